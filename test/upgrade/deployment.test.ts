@@ -48,7 +48,7 @@ async function checkpointsAt(url: string): Promise<readonly number[]> {
   return [...new Set(checkpoints.map(({ checkpoint_index }) => checkpoint_index))];
 }
 
-test.each(["30744aa"])(
+test.each(["30744aa", "b79d78a"])(
   "replicas of commit %s are upgraded one by one while clients write",
   async (commit) => {
     const workerd = await startOlder(commit);

@@ -16,7 +16,7 @@ import { Disk, storageOn } from "../replica/platform.ts";
 import { differences } from "../support/records.ts";
 import { EVENTS, type Held, recorded, unpackStorage, VARIABLES } from "./recorded.ts";
 
-describe.each(["30744aa"])("the state of commit %s", (commit) => {
+describe.each(["30744aa", "b79d78a"])("the state of commit %s", (commit) => {
   let workerd: Workerd;
   let group: Group;
 
