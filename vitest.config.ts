@@ -5,7 +5,7 @@ import { defineConfig } from "vitest/config";
 process.env.NODE_COMPILE_CACHE ??= fileURLToPath(new URL("node_modules/.cache/node", import.meta.url));
 
 /** Their tests leave nothing in modules that another file could notice, so all files share what was imported. */
-const PURE = ["raft", "state-machine", "proofs", "api", "dashboard", "simulation", "bench"].map(
+const PURE = ["raft", "state-machine", "proofs", "api", "dashboard", "simulation"].map(
   (folder) => `test/${folder}/**/*.test.ts`,
 );
 
@@ -24,7 +24,7 @@ export default defineConfig({
     reporters: ["default"],
     projects: [
       { extends: true, test: { name: "pure", include: PURE, isolate: false } },
-      { extends: true, test: { name: "parts", include: ["test/**/*.test.ts"], exclude: PURE } },
+      { extends: true, test: { name: "parts", include: ["{test,bench}/**/*.test.ts"], exclude: PURE } },
     ],
   },
 });

@@ -11,15 +11,15 @@
  */
 import { parseArgs } from "node:util";
 import { createClient } from "../src/client/index.ts";
+import { HttpError, httpTo } from "../test/support/generator.ts";
+import { REPLICAS } from "../test/support/group.ts";
+import { startTroika } from "../test/support/troika.ts";
+import type { Workerd } from "../test/support/workerd.ts";
 import type { Counts } from "./counting/counts.ts";
-import { HttpError, httpTo } from "./generator.ts";
-import { REPLICAS } from "./group.ts";
 import { startPool } from "./pool.ts";
 import { bill, type Meter, MONTH_S, OBJECT_GB, type Used } from "./prices.ts";
 import { checkpoint, vkHash } from "./sections/task-lifecycle.ts";
-import { startTroika } from "./troika.ts";
 import { metric, processorMs } from "./vitals.ts";
-import type { Workerd } from "./workerd.ts";
 import { live } from "./workloads.ts";
 
 const MILLIONS = [1, 10, 100] as const;

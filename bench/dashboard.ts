@@ -8,8 +8,8 @@
  */
 import type { Page } from "playwright-core";
 import { launchBrowser, visit } from "../test/browser/browser.ts";
+import { startTroika } from "../test/support/troika.ts";
 import { median, rounded } from "./figure.ts";
-import { startTroika } from "./troika.ts";
 
 const PROVERS = 1_000;
 const TIMES = 7;

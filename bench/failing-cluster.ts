@@ -1,9 +1,9 @@
 /** Clusters whose leader can be made to fail, in one process or in three. */
 import { eventually } from "../test/cluster/harness.ts";
-import { Group } from "./group.ts";
-import { startHosts } from "./hosts.ts";
-import { linksMissing } from "./links.ts";
-import { startWorkerd } from "./workerd.ts";
+import { Group } from "../test/support/group.ts";
+import { startHosts } from "../test/support/hosts.ts";
+import { linksMissing } from "../test/support/links.ts";
+import { startWorkerd } from "../test/support/workerd.ts";
 
 export interface Failure {
   /** When it began. */

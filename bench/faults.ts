@@ -14,10 +14,10 @@
  * itself.
  */
 import { parseArgs } from "node:util";
+import { longestGap, REPLICAS, recovery } from "../test/support/group.ts";
 import { answerOf, PATIENCE_MS, pause, READ_MS } from "../test/support/load/clients.ts";
 import { type Findings, startLoad } from "../test/support/load/load.ts";
 import { oneProcess, threeProcesses } from "./failing-cluster.ts";
-import { longestGap, REPLICAS, recovery } from "./group.ts";
 import { startRealProofs } from "./real-proofs.ts";
 
 const WRITERS = 4;

@@ -18,14 +18,14 @@
 import { appendFileSync, writeFileSync } from "node:fs";
 import { parseArgs } from "node:util";
 import { parseConfiguration } from "../src/config/configuration.ts";
+import { type Fault, Group, REPLICAS, recovery } from "../test/support/group.ts";
 import { pause } from "../test/support/load/clients.ts";
 import { type Findings, type Progress, startLoad } from "../test/support/load/load.ts";
-import { type Fault, Group, REPLICAS, recovery } from "./group.ts";
-import { type Curve, svgOf } from "./plot.ts";
-import { freePort } from "./ports.ts";
+import { type Curve, svgOf } from "../test/support/plot.ts";
+import { freePort } from "../test/support/ports.ts";
+import { startWorkerd } from "../test/support/workerd.ts";
 import { startRealProofs } from "./real-proofs.ts";
 import { type Vitals, vitalsOf } from "./vitals.ts";
-import { startWorkerd } from "./workerd.ts";
 
 const { values: flags } = parseArgs({
   options: {

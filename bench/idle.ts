@@ -11,10 +11,10 @@ import { readdirSync, statSync } from "node:fs";
 import { join } from "node:path";
 import { parseArgs } from "node:util";
 import { createClient } from "../src/client/index.ts";
+import { startWorkerd, type Workerd } from "../test/support/workerd.ts";
 import { quantile } from "./figure.ts";
 import { startPool } from "./pool.ts";
 import { processorMs } from "./vitals.ts";
-import { startWorkerd, type Workerd } from "./workerd.ts";
 import { firstWrite } from "./workloads.ts";
 
 const SETTLE_MS = 60_000;

@@ -6,9 +6,9 @@
  */
 import { once } from "node:events";
 import { Worker } from "node:worker_threads";
-import { httpTo } from "./generator.ts";
+import { httpTo } from "../test/support/generator.ts";
+import { startTroika } from "../test/support/troika.ts";
 import type { Counts } from "./impatient-clients.ts";
-import { startTroika } from "./troika.ts";
 
 const PATIENT = 16;
 const IMPATIENT = 16;

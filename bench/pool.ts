@@ -1,7 +1,7 @@
 /** A worker pool beside a measurement: a process of its own. */
 import { spawn } from "node:child_process";
 import { once } from "node:events";
-import { endsWithUs } from "./children.ts";
+import { endsWithUs } from "../test/support/children.ts";
 
 export interface Pool {
   /** Lets it finish what it has begun. */

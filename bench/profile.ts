@@ -7,11 +7,11 @@
  */
 import { writeFile } from "node:fs/promises";
 import { parseArgs } from "node:util";
-import { drive, type Http, httpTo, type Send } from "./generator.ts";
+import { drive, type Http, httpTo, type Send } from "../test/support/generator.ts";
+import { freePort } from "../test/support/ports.ts";
+import { startWorkerd } from "../test/support/workerd.ts";
 import { Inspector } from "./inspector.ts";
-import { freePort } from "./ports.ts";
 import { vkHash } from "./sections/task-lifecycle.ts";
-import { startWorkerd } from "./workerd.ts";
 import { live, submitBatch, submitNoop } from "./workloads.ts";
 
 const { values: flags, positionals } = parseArgs({

@@ -8,12 +8,12 @@
  * other while almost nothing happens, and from a stopped leader to the next acknowledged write. Loopback only.
  */
 import { parseArgs } from "node:util";
+import { httpTo, paced } from "../test/support/generator.ts";
+import { Group, REPLICAS } from "../test/support/group.ts";
+import { measureAt, startTroika } from "../test/support/troika.ts";
 import type { Counts } from "./counting/counts.ts";
 import { median, quantile } from "./figure.ts";
-import { httpTo, paced } from "./generator.ts";
-import { Group, REPLICAS } from "./group.ts";
 import { stopLeaders } from "./sections/failover.ts";
-import { measureAt, startTroika } from "./troika.ts";
 import { metric } from "./vitals.ts";
 import { submitNoop } from "./workloads.ts";
 

@@ -9,11 +9,11 @@
  */
 import { parseArgs } from "node:util";
 import { atOnce, circuits, newBlinding } from "../src/proofs/index.ts";
+import { untilReady } from "../test/support/troika.ts";
+import { startWorkerd } from "../test/support/workerd.ts";
 import { createProver } from "../worker-sim/prover/index.ts";
 import { startPool } from "./pool.ts";
-import { untilReady } from "./troika.ts";
 import { metric } from "./vitals.ts";
-import { startWorkerd } from "./workerd.ts";
 
 /** Tasks waiting in the queue at any time, so that the pool never starves. */
 const BACKLOG = 16;

@@ -4,9 +4,9 @@
  * `node bench/registered-circuits.ts`
  */
 import verifying_key from "../src/proofs/preimage/verifying-key.json" with { type: "json" };
+import { burst, httpTo } from "../test/support/generator.ts";
+import { startTroika } from "../test/support/troika.ts";
 import { median } from "./figure.ts";
-import { burst, httpTo } from "./generator.ts";
-import { startTroika } from "./troika.ts";
 import { submitNoop } from "./workloads.ts";
 
 const CIRCUITS = 1_000;

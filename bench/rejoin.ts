@@ -6,9 +6,9 @@
  *     node bench/rejoin.ts [--tasks 20000] [--seconds 5]
  */
 import { parseArgs } from "node:util";
-import { httpTo } from "./generator.ts";
-import { Group, REPLICAS } from "./group.ts";
-import { startTroika } from "./troika.ts";
+import { httpTo } from "../test/support/generator.ts";
+import { Group, REPLICAS } from "../test/support/group.ts";
+import { startTroika } from "../test/support/troika.ts";
 import { submitBatch, submitNoop } from "./workloads.ts";
 
 const { values: flags } = parseArgs({

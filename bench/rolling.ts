@@ -10,9 +10,9 @@
 import { parseArgs } from "node:util";
 import { deploy } from "../cli/commands/deploy.ts";
 import { Scripts } from "../test/scripts/scripts.ts";
+import { Group, REPLICAS } from "../test/support/group.ts";
 import { pause } from "../test/support/load/clients.ts";
 import { startLoad } from "../test/support/load/load.ts";
-import { Group, REPLICAS } from "./group.ts";
 
 const { values: flags } = parseArgs({ options: { rounds: { type: "string", default: "5" } } });
 

@@ -9,8 +9,8 @@ import { mkdtemp, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { parseArgs } from "node:util";
-import { startHosts } from "./hosts.ts";
-import { measureAt } from "./troika.ts";
+import { startHosts } from "../test/support/hosts.ts";
+import { measureAt } from "../test/support/troika.ts";
 import { submitNoop } from "./workloads.ts";
 
 const { values: flags } = parseArgs({

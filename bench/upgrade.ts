@@ -10,10 +10,10 @@ import { mkdtemp } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { parseArgs } from "node:util";
+import { directoryEndsWithUs } from "../test/support/children.ts";
+import { buildHostWorker, startHosts } from "../test/support/hosts.ts";
+import { rollingUpgrade } from "../test/support/rolling-upgrade.ts";
 import { unpackHostWorker } from "../test/upgrade/recorded.ts";
-import { directoryEndsWithUs } from "./children.ts";
-import { buildHostWorker, startHosts } from "./hosts.ts";
-import { rollingUpgrade } from "./rolling-upgrade.ts";
 
 /** The first commit that runs on hosts. */
 const FIRST = "f673a3f";

@@ -1,9 +1,9 @@
 /** Samples a running group: memory of its process and isolate, size of its log and tables, and its leader. */
 import { readdirSync, readFileSync, statSync } from "node:fs";
 import { join } from "node:path";
-import { REPLICAS } from "./group.ts";
+import { REPLICAS } from "../test/support/group.ts";
+import type { Workerd } from "../test/support/workerd.ts";
 import { Inspector } from "./inspector.ts";
-import type { Workerd } from "./workerd.ts";
 
 /** Null if there was no response, because the replica is stopped or the process is starting. */
 export interface Vitals {

@@ -1,7 +1,7 @@
 /** The requests that the systems are measured with. Every key and every task is new. */
 import type { JetStreamClient } from "@nats-io/jetstream";
 import type { Etcd3 } from "etcd3";
-import { type Http, HttpError, httpTo, type Send } from "./generator.ts";
+import { type Http, HttpError, httpTo, type Send } from "../test/support/generator.ts";
 import { put, putAll } from "./peers/etcd.ts";
 import { SUBJECT } from "./peers/nats.ts";
 

@@ -7,9 +7,9 @@ import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { layoutOf, type ReplicaCount } from "../cli/local-cluster/layout.ts";
 import { wranglerArguments, wranglerEnvironment } from "../cli/local-cluster/runtime.ts";
-import { directoryEndsWithUs, groupEndsWithUs, killGroup } from "./children.ts";
-import { freePort } from "./ports.ts";
-import { untilReady } from "./troika.ts";
+import { directoryEndsWithUs, groupEndsWithUs, killGroup } from "../test/support/children.ts";
+import { freePort } from "../test/support/ports.ts";
+import { untilReady } from "../test/support/troika.ts";
 
 export interface Wrangler {
   readonly url: string;

@@ -1,6 +1,7 @@
 /** Parses the command line. Errors show the usage and end with exit code 2. */
 import { availableParallelism } from "node:os";
 import type { ParseArgsOptionsConfig } from "node:util";
+import { UsageProblem } from "../process/problem.ts";
 import { ROLES } from "../src/config/variables.ts";
 import type { TokenOptions } from "./commands/token.ts";
 import {
@@ -14,7 +15,6 @@ import {
 } from "./flags.ts";
 import type { InitOptions } from "./hosts/init.ts";
 import { DEFAULT_PORT, type ReplicaCount } from "./local-cluster/layout.ts";
-import { UsageProblem } from "./problem.ts";
 import {
   isRemoteCommand,
   REMOTE_USAGE,

@@ -1,7 +1,7 @@
 /** Parses flags. */
 import { type ParseArgsOptionsConfig, parseArgs } from "node:util";
+import { UsageProblem } from "../process/problem.ts";
 import { REPLICA_COUNTS, type ReplicaCount } from "./local-cluster/layout.ts";
-import { UsageProblem } from "./problem.ts";
 
 /** Selects a local cluster. */
 export interface ClusterChoice {

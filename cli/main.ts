@@ -1,8 +1,8 @@
 /** Runs the command line. Expected errors are shown without a stack trace. */
 import { join, resolve } from "node:path";
 import { fileURLToPath } from "node:url";
+import { Problem, UsageProblem } from "../process/problem.ts";
 import { PACKAGE_USAGE, readArguments, USAGE } from "./arguments.ts";
-import { Problem, UsageProblem } from "./problem.ts";
 
 const root = fileURLToPath(new URL("..", import.meta.url)).replace(/\/$/, "");
 

@@ -1,5 +1,5 @@
 import { readFileSync } from "node:fs";
-import { Problem } from "./problem.ts";
+import { Problem } from "../process/problem.ts";
 
 function orProblem<Content>(file: string, read: () => Content): Content {
   try {

@@ -1,14 +1,14 @@
 /** Parses the arguments of commands that work with any cluster. */
 import type { ParseArgsOptionsConfig } from "node:util";
+import { addresses } from "../process/addresses.ts";
+import { UsageProblem } from "../process/problem.ts";
 import { taskStatuses } from "../src/api/constants.ts";
-import { addresses } from "./addresses.ts";
 import type { CircuitsOptions } from "./commands/circuits.ts";
-import type { EventsOptions, TasksOptions } from "./commands/lists.ts";
+import type { ListInvocation } from "./commands/lists.ts";
 import type { SmokeOptions } from "./commands/smoke.ts";
 import type { SubmitOptions, WatchOptions } from "./commands/submit.ts";
 import type { Target } from "./commands/target.ts";
 import { CHOICE_OPTIONS, choice, parsed, required, wholeNumber } from "./flags.ts";
-import { UsageProblem } from "./problem.ts";
 
 const REMOTE_COMMANDS = [
   "status",
@@ -28,10 +28,7 @@ export type RemoteInvocation =
   | ({ readonly type: "circuits" } & CircuitsOptions)
   | ({ readonly type: "submit" } & SubmitOptions)
   | ({ readonly type: "watch" } & WatchOptions)
-  | ({ readonly type: "tasks" } & TasksOptions)
-  | ({ readonly type: "workers"; readonly worker_id: string | undefined; readonly json: boolean } & Target)
-  | ({ readonly type: "cluster"; readonly json: boolean } & Target)
-  | ({ readonly type: "events" } & EventsOptions)
+  | ListInvocation
   | ({ readonly type: "smoke" } & SmokeOptions);
 
 export const REMOTE_USAGE = `  npm run troika -- status                   show replicas and workers

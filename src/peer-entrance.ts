@@ -5,9 +5,9 @@
 import { WorkerEntrypoint } from "cloudflare:workers";
 import { NODE_ID } from "./api/members.ts";
 import { parseConfiguration } from "./config/configuration.ts";
-import { ADDRESSEE_HEADER, ASK_PREFIX, KEY_HEADER, SENDER_HEADER } from "./replica/peers/remote-replica.ts";
+import { ADDRESSEE_HEADER, ASK_PREFIX, KEY_HEADER, SENDER_HEADER } from "./protocol/remote-replica.ts";
+import { stubsOf } from "./protocol/stubs.ts";
 import type { Env } from "./replica/replica.ts";
-import { stubsOf } from "./replica/stubs.ts";
 import { equalDigests } from "./router/compute/digest.ts";
 
 /** Passes calls of the routers and replicas on other hosts to a replica here. */

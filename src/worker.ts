@@ -3,8 +3,8 @@ import viewer from "openapi-explorer/dist/browser/openapi-explorer.min.js" with 
 import dashboard from "../.dashboard/files.json";
 import { installPoseidon } from "./proofs/poseidon/poseidon.ts";
 import poseidonModule from "./proofs/poseidon/poseidon.wasm";
+import { replicasOf } from "./protocol/stubs.ts";
 import { type Env, Replica } from "./replica/replica.ts";
-import { replicasOf } from "./replica/stubs.ts";
 import { ClusterCache } from "./router/cluster-client/cluster-cache.ts";
 import { routerTransport } from "./router/cluster-client/transport.ts";
 import { route } from "./router/router.ts";

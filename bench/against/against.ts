@@ -3,12 +3,13 @@
  * figure it reports the ratio of their speeds, measured in pairs. A figure fails if its whole 95 % interval lies below
  * 0.95.
  */
+
+import { checkOut } from "../../test/support/checkout.ts";
+import { startTroika } from "../../test/support/troika.ts";
 import { median, rounded } from "../figure.ts";
-import { startTroika } from "../troika.ts";
 import { type Comparison, measureInPairs } from "./pairs.ts";
 import type { Row } from "./rows.ts";
 import { LEAST_RATIO, PAIRS_MAX, PAIRS_MIN, type Verdict, verdictOf } from "./verdict.ts";
-import { checkOut } from "./version.ts";
 
 interface Options {
   readonly pairs: number;

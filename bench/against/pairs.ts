@@ -1,6 +1,6 @@
 /** Measures two versions in turn, so that a change in the speed of the machine affects both equally. */
 import { setTimeout as after } from "node:timers/promises";
-import type { Workerd } from "../workerd.ts";
+import type { Workerd } from "../../test/support/workerd.ts";
 import type { Reading, Row, Subject } from "./rows.ts";
 
 export type Side = "new" | "old";

@@ -2,16 +2,17 @@
  * The measurements that are compared between two versions. Each version runs on its own clusters and is measured over
  * HTTP.
  */
+
+import { burst, type Http, httpTo, type Send } from "../../test/support/generator.ts";
+import { Group, REPLICAS } from "../../test/support/group.ts";
+import type { Workerd } from "../../test/support/workerd.ts";
 import type { Figure } from "../figure.ts";
-import { burst, type Http, httpTo, type Send } from "../generator.ts";
-import { Group, REPLICAS } from "../group.ts";
 import { ASLEEP_MS } from "../idle.ts";
 import { stopLeaders } from "../sections/failover.ts";
 import { liveAndCountRows } from "../sections/rows.ts";
 import { restart, submitWaiting } from "../sections/start-up.ts";
 import { vkHash } from "../sections/task-lifecycle.ts";
 import { processorMs } from "../vitals.ts";
-import type { Workerd } from "../workerd.ts";
 import { appendEvent, firstWrite, live, putOperation, submitBatch, submitNoop } from "../workloads.ts";
 
 /** One measurement. The figure is the sum of all amounts divided by the sum of all counts. */

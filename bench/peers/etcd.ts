@@ -6,8 +6,8 @@ import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { Etcd3 } from "etcd3";
-import { type Http, httpTo } from "../generator.ts";
-import { freePort } from "../ports.ts";
+import { type Http, httpTo } from "../../test/support/generator.ts";
+import { freePort } from "../../test/support/ports.ts";
 import { startProgram } from "./process.ts";
 
 export interface Etcd {

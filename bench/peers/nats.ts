@@ -7,7 +7,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { type JetStreamClient, jetstream, jetstreamManager } from "@nats-io/jetstream";
 import { connect } from "@nats-io/transport-node";
-import { freePort } from "../ports.ts";
+import { freePort } from "../../test/support/ports.ts";
 import { startProgram } from "./process.ts";
 
 export const SUBJECT = "tasks.submitted";

@@ -9,8 +9,8 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { promisify } from "node:util";
 import { Client } from "pg";
-import { directoryEndsWithUs } from "../children.ts";
-import { freePort } from "../ports.ts";
+import { directoryEndsWithUs } from "../../test/support/children.ts";
+import { freePort } from "../../test/support/ports.ts";
 import { type Running, startProgram } from "./process.ts";
 
 const VERSIONS = "/usr/lib/postgresql";

@@ -1,7 +1,7 @@
 /** A program of the system that is started for a measurement, and ends with it. */
 import { spawn } from "node:child_process";
 import { once } from "node:events";
-import { endsWithUs } from "../children.ts";
+import { endsWithUs } from "../../test/support/children.ts";
 
 const READY_MS = 20_000;
 

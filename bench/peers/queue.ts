@@ -4,7 +4,7 @@
  */
 import { fileURLToPath } from "node:url";
 import { Client } from "pg";
-import { freePort } from "../ports.ts";
+import { freePort } from "../../test/support/ports.ts";
 import { startPostgres } from "./postgres.ts";
 import { startProgram } from "./process.ts";
 

@@ -1,8 +1,9 @@
 /** Batches of a hundred tasks beside those to a queue in PostgreSQL and etcd's transactions of a hundred puts. */
+
+import { measure, measureAt, startTroika } from "../../test/support/troika.ts";
 import type { Section } from "../figure.ts";
 import { startEtcd } from "../peers/etcd.ts";
 import { startQueue } from "../peers/queue.ts";
-import { measure, measureAt, startTroika } from "../troika.ts";
 import { putMany, submitBatch } from "../workloads.ts";
 
 const SIZE = 100;

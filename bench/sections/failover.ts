@@ -1,8 +1,9 @@
 /** The leader is stopped: from then to the first acknowledgement of a write that was sent afterwards, by any of four clients. */
+
+import { httpTo } from "../../test/support/generator.ts";
+import { Group } from "../../test/support/group.ts";
+import { startTroika } from "../../test/support/troika.ts";
 import { quantile, type Section } from "../figure.ts";
-import { httpTo } from "../generator.ts";
-import { Group } from "../group.ts";
-import { startTroika } from "../troika.ts";
 
 const WRITERS = 4;
 const RECOVERY_MS = 30_000;

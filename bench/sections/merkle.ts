@@ -1,6 +1,7 @@
 /** Submissions whose statement has to be computed: two leaves and their tree. By the processor time that workerd took. */
+
+import { measureAt, startTroika } from "../../test/support/troika.ts";
 import type { Section } from "../figure.ts";
-import { measureAt, startTroika } from "../troika.ts";
 import { processorMs } from "../vitals.ts";
 import { submitMerkle } from "../workloads.ts";
 

@@ -2,12 +2,13 @@
  * Compares Troika with the published figures of the systems that it replaces, which were not measured here. Troika runs
  * on plain workerd and under `wrangler dev`, as with `npm start`. All replicas share one thread.
  */
+
+import { drive, type Http, httpTo, paced } from "../../test/support/generator.ts";
+import { freePort } from "../../test/support/ports.ts";
+import { measureAt, startTroika } from "../../test/support/troika.ts";
 import type { Bench, Figure, Section } from "../figure.ts";
 import { median, quantile } from "../figure.ts";
-import { drive, type Http, httpTo, paced } from "../generator.ts";
 import { Inspector } from "../inspector.ts";
-import { freePort } from "../ports.ts";
-import { measureAt, startTroika } from "../troika.ts";
 import { metric } from "../vitals.ts";
 import { putOperation, submitMerkle, submitNoop } from "../workloads.ts";
 import { startWrangler } from "../wrangler.ts";

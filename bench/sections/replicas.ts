@@ -1,6 +1,7 @@
 /** What three replicas cost against one. Here all of them share one thread. */
+
+import { measureAt, startTroika } from "../../test/support/troika.ts";
 import type { Section } from "../figure.ts";
-import { measureAt, startTroika } from "../troika.ts";
 import { submitNoop } from "../workloads.ts";
 
 export const replicas: Section = {

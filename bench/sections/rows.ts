@@ -2,9 +2,10 @@
  * Rows written per task in three replicas together, by SQLite's own count: a batch of tasks that is leased, completed
  * and written to its tables to the end. Nothing is deleted for its age meanwhile.
  */
+
+import { type Http, httpTo } from "../../test/support/generator.ts";
+import { startTroika } from "../../test/support/troika.ts";
 import type { Section } from "../figure.ts";
-import { type Http, httpTo } from "../generator.ts";
-import { startTroika } from "../troika.ts";
 import { type Lives, live } from "../workloads.ts";
 import { checkpoint, rowsWritten, vkHash } from "./task-lifecycle.ts";
 

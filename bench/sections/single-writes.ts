@@ -2,12 +2,13 @@
  * Single submissions beside those to a queue in PostgreSQL, etcd's puts and NATS's publications, all with the same
  * generator in turn.
  */
+
+import { drive, type Measured } from "../../test/support/generator.ts";
+import { measure, measureAt, startTroika } from "../../test/support/troika.ts";
 import type { Bench, Figure, Section } from "../figure.ts";
-import { drive, type Measured } from "../generator.ts";
 import { startEtcd } from "../peers/etcd.ts";
 import { startNats } from "../peers/nats.ts";
 import { startQueue } from "../peers/queue.ts";
-import { measure, measureAt, startTroika } from "../troika.ts";
 import { publish, putOne, putOneByGrpc, submitNoop } from "../workloads.ts";
 
 interface Beside {

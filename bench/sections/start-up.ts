@@ -4,11 +4,12 @@
  * what they have read, which needs no leader. Beside it the whole group's: from the start of the process to a write that
  * is acknowledged, an election included.
  */
+
+import { httpTo } from "../../test/support/generator.ts";
+import { REPLICAS } from "../../test/support/group.ts";
+import { startTroika } from "../../test/support/troika.ts";
+import type { Workerd } from "../../test/support/workerd.ts";
 import type { Section } from "../figure.ts";
-import { httpTo } from "../generator.ts";
-import { REPLICAS } from "../group.ts";
-import { startTroika } from "../troika.ts";
-import type { Workerd } from "../workerd.ts";
 import { firstWrite, submitBatch, whenNotTooBusy } from "../workloads.ts";
 
 const TASKS = 100_000;

@@ -3,9 +3,10 @@
  * an export of them would be (`POST /api/v1/cluster/import`), through the log like everything: one task that really ran
  * is exported, and its line repeated with an identity of its own.
  */
+
+import { HttpError, httpTo } from "../../test/support/generator.ts";
+import { measureAt, startTroika } from "../../test/support/troika.ts";
 import type { Bench, Section } from "../figure.ts";
-import { HttpError, httpTo } from "../generator.ts";
-import { measureAt, startTroika } from "../troika.ts";
 import { live, submitNoop, whenNotTooBusy } from "../workloads.ts";
 import { checkpoint, vkHash } from "./task-lifecycle.ts";
 

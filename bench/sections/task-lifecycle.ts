@@ -2,11 +2,12 @@
  * Tasks from submission to completion, with provers that do no work, beside a queue in PostgreSQL, and the rows that this
  * writes.
  */
+
+import { httpTo } from "../../test/support/generator.ts";
+import { REPLICAS } from "../../test/support/group.ts";
+import { startTroika } from "../../test/support/troika.ts";
 import type { Section } from "../figure.ts";
-import { httpTo } from "../generator.ts";
-import { REPLICAS } from "../group.ts";
 import { startQueue } from "../peers/queue.ts";
-import { startTroika } from "../troika.ts";
 import { metric } from "../vitals.ts";
 import { live } from "../workloads.ts";
 

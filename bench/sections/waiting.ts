@@ -2,9 +2,10 @@
  * How much waiting pulls slow down writes: the median time of a submission on one connection while a hundred pulls
  * wait, compared with the same group without them. The backlog contains no task that these pulls could receive.
  */
+
+import { type Http, httpTo } from "../../test/support/generator.ts";
+import { measureAt, startTroika } from "../../test/support/troika.ts";
 import type { Bench, Section } from "../figure.ts";
-import { type Http, httpTo } from "../generator.ts";
-import { measureAt, startTroika } from "../troika.ts";
 import { submitBatch, submitNoop } from "../workloads.ts";
 
 const PULLS = 100;

@@ -1,6 +1,7 @@
 /** The public signals of a circom circuit: names from its `.sym` file, and from its wasm which of them are inputs. */
+
+import { Problem } from "../../process/problem.ts";
 import type { CircuitDefinition } from "../../src/api/circuits.ts";
-import { Problem } from "../problem.ts";
 
 type Signals = Extract<CircuitDefinition, { readonly system: "groth16" }>["signals"];
 

@@ -8,13 +8,13 @@ import { existsSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { parseArgs } from "node:util";
+import { Problem, UsageProblem } from "../../process/problem.ts";
 import { type Client, ClientError, createClient } from "../../src/client/index.ts";
 import {
   type Configuration,
   ConfigurationError,
   parseConfiguration,
 } from "../../src/config/configuration.ts";
-import { Problem, UsageProblem } from "../problem.ts";
 import { deployRolling } from "../rolling/deploy-rolling.ts";
 import { RunningGroup } from "../rolling/running-group.ts";
 import { addressOf, checkRunning, checkScripts, SKIP_FLAG } from "./running-versions.ts";

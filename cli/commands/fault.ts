@@ -1,9 +1,9 @@
 /** `stop`, `start` and `restart`: controls one replica of the local cluster through its fault injection API. */
 import { setTimeout as sleep } from "node:timers/promises";
+import { Problem } from "../../process/problem.ts";
 import type { FaultAction } from "../../src/api/cluster.ts";
 import { type Client, ClientError, createClient } from "../../src/client/index.ts";
 import type { ReplicaCount } from "../local-cluster/layout.ts";
-import { Problem } from "../problem.ts";
 import { printJson } from "./output.ts";
 import { requireRunning } from "./running.ts";
 

@@ -2,7 +2,6 @@
 import type { Health } from "../../src/api/cluster.ts";
 import type { ClusterView } from "../../src/api/members.ts";
 import { type Client, ClientError, type TaskFilter } from "../../src/client/index.ts";
-import type { RemoteInvocation } from "../remote-arguments.ts";
 import { printJson, short, table, workerTable } from "./output.ts";
 import { roleOf } from "./replica-role.ts";
 import { clientFor, orProblem, type Target } from "./target.ts";
@@ -201,10 +200,11 @@ async function showEvents(
   }
 }
 
-type ListInvocation = Extract<
-  RemoteInvocation,
-  { readonly type: "tasks" | "workers" | "cluster" | "events" }
->;
+export type ListInvocation =
+  | ({ readonly type: "tasks" } & TasksOptions)
+  | ({ readonly type: "workers"; readonly worker_id: string | undefined; readonly json: boolean } & Target)
+  | ({ readonly type: "cluster"; readonly json: boolean } & Target)
+  | ({ readonly type: "events" } & EventsOptions);
 
 export async function showList(stateRoot: string, invocation: ListInvocation): Promise<void> {
   switch (invocation.type) {

@@ -11,9 +11,9 @@ import {
 } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
+import { runningCluster } from "../../process/lock.ts";
+import { Problem } from "../../process/problem.ts";
 import type { ReplicaCount } from "../local-cluster/layout.ts";
-import { runningCluster } from "../local-cluster/lock.ts";
-import { Problem } from "../problem.ts";
 
 interface LogsOptions {
   readonly name: string;

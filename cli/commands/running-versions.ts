@@ -2,12 +2,13 @@
  * Checks before a deployment that the new code can read the data of the running cluster. Otherwise the replicas would not start,
  * and the whole cluster would stop within minutes.
  */
+
+import { Problem } from "../../process/problem.ts";
 import type { Status } from "../../src/api/cluster.ts";
 import type { ClusterView } from "../../src/api/members.ts";
 import { ClientError, createClient } from "../../src/client/index.ts";
-import { VERSIONS } from "../../src/replica/wire/versions.ts";
+import { VERSIONS } from "../../src/protocol/versions.ts";
 import { RULES_VERSION } from "../../src/state-machine/versions.ts";
-import { Problem } from "../problem.ts";
 import { orProblem } from "./target.ts";
 
 export const SKIP_FLAG = "--skip-version-check";

@@ -2,10 +2,10 @@
 import { existsSync, readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { getCACertificates, setDefaultCACertificates } from "node:tls";
+import { type Running, runningCluster } from "../../process/lock.ts";
+import { Problem } from "../../process/problem.ts";
 import { isLoopback } from "../../src/api/loopback.ts";
 import type { ReplicaCount } from "../local-cluster/layout.ts";
-import { type Running, runningCluster } from "../local-cluster/lock.ts";
-import { Problem } from "../problem.ts";
 
 function clustersIn(stateRoot: string): readonly { readonly name: string; readonly running: Running }[] {
   const names = existsSync(stateRoot) ? readdirSync(stateRoot) : [];

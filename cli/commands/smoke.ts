@@ -4,12 +4,12 @@
  */
 import { randomBytes, randomUUID } from "node:crypto";
 import { setTimeout as sleep } from "node:timers/promises";
+import { Problem } from "../../process/problem.ts";
 import { isLoopback } from "../../src/api/loopback.ts";
 import { type Client, ClientError, createClient } from "../../src/client/index.ts";
 import { VERSION } from "../../src/config/version.ts";
 import { circuits } from "../../src/proofs/index.ts";
 import { createTerminal } from "../local-cluster/terminal.ts";
-import { Problem } from "../problem.ts";
 import { printJson } from "./output.ts";
 
 export interface SmokeOptions {

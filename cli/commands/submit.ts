@@ -1,10 +1,10 @@
 /** `submit` and `watch`: follows a task until it ends, and prints each change of its status. */
 import { readFileSync } from "node:fs";
+import { Problem, UsageProblem } from "../../process/problem.ts";
 import { endedStatuses } from "../../src/api/constants.ts";
 import type { TaskAnswer } from "../../src/api/tasks.ts";
 import { RETRY_FOR_MS } from "../../src/client/channel.ts";
 import type { Client } from "../../src/client/index.ts";
-import { Problem, UsageProblem } from "../problem.ts";
 import { printJson, short } from "./output.ts";
 import { clientFor, orProblem, type Target } from "./target.ts";
 

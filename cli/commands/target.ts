@@ -1,8 +1,9 @@
 /** The coordinator that a command uses: `--url`, `TROIKA_URL`, or else the running local cluster. */
+
+import { addresses } from "../../process/addresses.ts";
+import { Problem } from "../../process/problem.ts";
 import { type Client, ClientError, createClient } from "../../src/client/index.ts";
-import { addresses } from "../addresses.ts";
 import type { ClusterChoice } from "../flags.ts";
-import { Problem } from "../problem.ts";
 import { requireRunning } from "./running.ts";
 
 export interface Target extends ClusterChoice {

@@ -1,13 +1,13 @@
 /** `token NAME ROLE`: creates a bearer token, prints it once, and stores its hash in the secrets file of the deployment. */
 import { createHash, randomBytes } from "node:crypto";
 import { existsSync, fchmodSync, fstatSync, readFileSync, writeFileSync } from "node:fs";
+import { Problem } from "../../process/problem.ts";
 import {
   ConfigurationError,
   parseConfiguration,
   type Role,
   type TokenEntry,
 } from "../../src/config/configuration.ts";
-import { Problem } from "../problem.ts";
 import { printJson } from "./output.ts";
 
 export interface TokenOptions {

@@ -3,7 +3,7 @@ import { execFileSync } from "node:child_process";
 import { existsSync, mkdirSync, rmSync, writeFileSync } from "node:fs";
 import { isIP } from "node:net";
 import { join } from "node:path";
-import { Problem } from "../problem.ts";
+import { Problem } from "../../process/problem.ts";
 
 const AUTHORITY_DAYS = 3_650;
 const HOST_DAYS = 825;

@@ -4,8 +4,8 @@ import { request as requestHttp } from "node:http";
 import { request as requestHttps } from "node:https";
 import { join } from "node:path";
 import { text } from "node:stream/consumers";
-import { ASK_PREFIX, KEY_HEADER, SENDER_HEADER } from "../../src/replica/peers/remote-replica.ts";
-import type { Leadership, ReplicaCalls } from "../../src/replica/rpc.ts";
+import { ASK_PREFIX, KEY_HEADER, SENDER_HEADER } from "../../src/protocol/remote-replica.ts";
+import type { Leadership, ReplicaCalls } from "../../src/protocol/rpc.ts";
 import type { HostSettings } from "./settings.ts";
 
 const HAND_OVER_MS = 3_000;

@@ -4,10 +4,10 @@ import { existsSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { createRequire } from "node:module";
 import { isIP } from "node:net";
 import { join, relative } from "node:path";
+import type { Guarded } from "../../process/guarded.ts";
+import { Problem } from "../../process/problem.ts";
 import { isLoopback } from "../../src/api/loopback.ts";
-import type { Guarded } from "../local-cluster/guarded.ts";
 import { type KeptRunning, keepRunning } from "../local-cluster/kept-running.ts";
-import { Problem } from "../problem.ts";
 import { HOST_CERTIFICATE, type HostSettings, PUBLIC_CERTIFICATE } from "./settings.ts";
 import { type TlsFiles, type WorkerdSocket, workerdConfiguration } from "./workerd-configuration.ts";
 

@@ -2,10 +2,10 @@
 import { randomBytes } from "node:crypto";
 import { copyFileSync, existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
+import { Problem, UsageProblem } from "../../process/problem.ts";
 import { isLoopback } from "../../src/api/loopback.ts";
 import { ConfigurationError, parseConfiguration } from "../../src/config/configuration.ts";
 import { sharedKey } from "../../src/config/shared-key.ts";
-import { Problem, UsageProblem } from "../problem.ts";
 import { ensureAuthority, issueCertificate } from "./certificates.ts";
 import { listeningAt } from "./host-process.ts";
 import { type HostSettings, readSettings, readVariables, requireSafe } from "./settings.ts";

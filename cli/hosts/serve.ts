@@ -2,9 +2,9 @@
 import { once } from "node:events";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
+import { Problem } from "../../process/problem.ts";
 import { portStateBy } from "../local-cluster/ports.ts";
 import { listenForStop } from "../local-cluster/stop-signal.ts";
-import { Problem } from "../problem.ts";
 import { buildHostWorker } from "./build-worker.ts";
 import { askOwn, handOver, type OwnReplica } from "./hand-over.ts";
 import { listeningAt, startHost } from "./host-process.ts";

@@ -2,8 +2,8 @@
 import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { z } from "zod";
+import { Problem } from "../../process/problem.ts";
 import { isLoopback } from "../../src/api/loopback.ts";
-import { Problem } from "../problem.ts";
 import { readJson } from "../read-json.ts";
 
 const address = z.url({ protocol: /^https?$/ });

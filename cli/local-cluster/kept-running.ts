@@ -1,7 +1,7 @@
 /** Restarts a program that ends unexpectedly, unless this happens too often. */
 import { setTimeout as sleep } from "node:timers/promises";
-import { Problem } from "../problem.ts";
-import { type Ended, type Guarded, type Program, startGuarded } from "./guarded.ts";
+import { type Ended, type Guarded, type Program, startGuarded } from "../../process/guarded.ts";
+import { Problem } from "../../process/problem.ts";
 
 /** After this number of restarts within the window, the launcher gives up. */
 const RESTARTS_MAX = 5;

@@ -1,7 +1,7 @@
 /** Checks that the ports of a local cluster are free. */
 import { type AddressInfo, createServer } from "node:net";
 import { setTimeout as sleep } from "node:timers/promises";
-import { Problem } from "../problem.ts";
+import { Problem } from "../../process/problem.ts";
 import { HOST, type Layout } from "./layout.ts";
 
 const POLL_MS = 100;

@@ -4,10 +4,10 @@
  */
 import { randomBytes } from "node:crypto";
 import { setTimeout as sleep } from "node:timers/promises";
+import { Problem } from "../../process/problem.ts";
 import type { TaskAnswer } from "../../src/api/tasks.ts";
 import { type Client, ClientError, createClient } from "../../src/client/index.ts";
 import { short } from "../commands/output.ts";
-import { Problem } from "../problem.ts";
 import { type Layout, routerUrl } from "./layout.ts";
 import type { LocalPool } from "./local-pool.ts";
 import type { Terminal } from "./terminal.ts";

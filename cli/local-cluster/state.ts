@@ -15,8 +15,8 @@ import {
 } from "node:fs";
 import { join } from "node:path";
 import { z } from "zod";
-import { VERSIONS } from "../../src/replica/wire/versions.ts";
-import { Problem } from "../problem.ts";
+import { Problem } from "../../process/problem.ts";
+import { VERSIONS } from "../../src/protocol/versions.ts";
 import type { Layout } from "./layout.ts";
 import { localFilesDirectory } from "./local-files.ts";
 import { storedVersion } from "./stored-version.ts";

@@ -1,8 +1,8 @@
 /** What a rolling deployment asks of the running group, and has it do. */
 import { setTimeout as sleep } from "node:timers/promises";
+import { Problem } from "../../process/problem.ts";
 import type { ClusterView } from "../../src/api/members.ts";
 import { type Client, ClientError } from "../../src/client/index.ts";
-import { Problem } from "../problem.ts";
 
 const POLL_MS = 100;
 /** A replica that starts reads its tables first. One that is moved receives all data. */

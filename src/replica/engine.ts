@@ -2,6 +2,10 @@
  * The event loop of a replica that belongs to a group. Every input (a message, a request, a timer) runs as one event: the core
  * is told the time, then the input, and what it asks for is carried out. A write that fails ends the instance.
  */
+
+import type { LogEntry, PeerMessage } from "../protocol/codec.ts";
+import { idOf, nameOf } from "../protocol/replica-id.ts";
+import type { Declined, Propose, Query, QueryAnswers } from "../protocol/rpc.ts";
 import type { Raft, StableConfiguration, Status } from "../raft/index.ts";
 import type { Command } from "../state-machine/commands.ts";
 import type { StateMachine } from "../state-machine/index.ts";
@@ -29,12 +33,9 @@ import { Membership } from "./membership/membership-changes.ts";
 import { StateAgreement } from "./membership/state-agreement.ts";
 import { Peers, type PeersOptions } from "./peers/peers.ts";
 import { ReadyLoop } from "./ready-loop.ts";
-import type { Declined, Propose, Query, QueryAnswers } from "./rpc.ts";
 import { Checkpoints } from "./snapshot/checkpoints.ts";
 import { SnapshotReceiver } from "./snapshot/snapshot-receiver.ts";
 import type { Store } from "./storage/store.ts";
-import type { LogEntry, PeerMessage } from "./wire/codec.ts";
-import { idOf, nameOf } from "./wire/replica-id.ts";
 
 export interface EngineOptions
   extends Omit<

@@ -5,6 +5,9 @@
  */
 import { DurableObject } from "cloudflare:workers";
 import { type Configuration, parseConfiguration } from "../config/configuration.ts";
+import type { PeerBody } from "../protocol/codec.ts";
+import type { HostNetwork } from "../protocol/remote-replica.ts";
+import type { Answer, Declined, Fault, Observe, ReplicaName } from "../protocol/rpc.ts";
 import { describeError, log } from "../telemetry/log.ts";
 import { Engine, type EngineOptions } from "./engine.ts";
 import { Observations } from "./events/local-events.ts";
@@ -17,14 +20,11 @@ import { peerTransport } from "./peers/address-transport.ts";
 import { ArrivalOrder } from "./peers/arrival-order.ts";
 import { FaultInjector } from "./peers/fault-injector.ts";
 import { answerPeer } from "./peers/peer-handlers.ts";
-import type { HostNetwork } from "./peers/remote-replica.ts";
 import { registerObject } from "./peers/shared-thread.ts";
 import { type PeerTransport, respond } from "./peers/transport.ts";
-import type { Answer, Declined, Fault, Observe, ReplicaName } from "./rpc.ts";
 import { answerCall, type CallContext, observe, refusalOfListener } from "./rpc-handlers.ts";
 import { FailureRecord } from "./storage/failure-record.ts";
 import { type FaultState, NO_FAULT, Store } from "./storage/store.ts";
-import type { PeerBody } from "./wire/codec.ts";
 
 export interface Env {
   readonly REPLICA: DurableObjectNamespace<Replica>;

@@ -1,12 +1,5 @@
 /** Answers the router's calls at a replica that takes part in the group. */
-import { firstVersion } from "../state-machine/index.ts";
-import type { Refused } from "../state-machine/outcomes.ts";
-import { ownedBy } from "../state-machine/owners.ts";
-import type { ProposeAnswer } from "./consensus/proposal-queue.ts";
-import type { Engine } from "./engine.ts";
-import { eventsOf, streamExport, streamOperations } from "./events/streamed-answers.ts";
-import { untilTaskEnded } from "./events/task-waits.ts";
-import { type Listener, listenerRefusal } from "./leader/work-notifications.ts";
+
 import type {
   Answer,
   Consistency,
@@ -16,7 +9,15 @@ import type {
   Observations,
   ReplicaCalls,
   ReplicaStreams,
-} from "./rpc.ts";
+} from "../protocol/rpc.ts";
+import { firstVersion } from "../state-machine/index.ts";
+import type { Refused } from "../state-machine/outcomes.ts";
+import { ownedBy } from "../state-machine/owners.ts";
+import type { ProposeAnswer } from "./consensus/proposal-queue.ts";
+import type { Engine } from "./engine.ts";
+import { eventsOf, streamExport, streamOperations } from "./events/streamed-answers.ts";
+import { untilTaskEnded } from "./events/task-waits.ts";
+import { type Listener, listenerRefusal } from "./leader/work-notifications.ts";
 import { clusterOf, leadershipOf } from "./status/cluster-view.ts";
 import { healthOf, type ReplicaView, statusOf } from "./status/health.ts";
 import { metricsOf } from "./status/metrics.ts";

@@ -1,6 +1,6 @@
 /** Combines what the replicas answer into the overview. A replica that does not answer is part of it, and never an error. */
 import type { Overview, ReplicaOverview } from "../api/overview.ts";
-import type { ReplicaReport } from "../replica/rpc.ts";
+import type { ReplicaReport } from "../protocol/rpc.ts";
 import type { Reported } from "./cluster-client/cluster-client.ts";
 import { type FaultTolerance, faultToleranceOf } from "./fault-tolerance.ts";
 import type { RequestContext } from "./route.ts";

@@ -8,7 +8,7 @@ import { operationId } from "../api/operations.ts";
 import type { Problem, ProblemCode, Reply, Result } from "../api/problem.ts";
 import { pathPart, validate } from "../api/validation.ts";
 import type { Configuration, Role } from "../config/configuration.ts";
-import type { ReplicaName } from "../replica/rpc.ts";
+import type { ReplicaName } from "../protocol/rpc.ts";
 import type { Caller } from "../state-machine/owners.ts";
 import type { Cluster } from "./cluster-client/cluster-client.ts";
 import { type JsonBody, readJson } from "./middleware/request-body.ts";

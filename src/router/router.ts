@@ -5,7 +5,7 @@
 import { Router } from "itty-router";
 import { type Problem, problem, problemReply } from "../api/problem.ts";
 import { type Configuration, ConfigurationError, parseConfiguration } from "../config/configuration.ts";
-import type { ReplicaName } from "../replica/rpc.ts";
+import type { ReplicaName } from "../protocol/rpc.ts";
 import { describeError, log } from "../telemetry/log.ts";
 import { Cluster } from "./cluster-client/cluster-client.ts";
 import type { Transport } from "./cluster-client/transport.ts";

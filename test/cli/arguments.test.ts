@@ -1,7 +1,7 @@
 /** What the command line understands, and that everything else is one sentence and exit code 2. */
 import { describe, expect, test } from "vitest";
 import { readArguments } from "../../cli/arguments.ts";
-import { Problem, UsageProblem } from "../../cli/problem.ts";
+import { Problem, UsageProblem } from "../../process/problem.ts";
 
 function sentence(...argv: string[]): string {
   try {

@@ -8,7 +8,7 @@ import { afterAll, afterEach, beforeAll, expect, test, vi } from "vitest";
 import { publicSignals } from "../../cli/commands/circuit-signals.ts";
 import { circuits } from "../../cli/commands/circuits.ts";
 import { submit } from "../../cli/commands/submit.ts";
-import { takeLock } from "../../cli/local-cluster/lock.ts";
+import { takeLock } from "../../process/lock.ts";
 import { type Cluster, ready, startCluster } from "../cluster/harness.ts";
 import { type FileServer, startFileServer } from "../worker-sim/artifacts/file-server.ts";
 import { registerPreimage, verifying_key } from "../worker-sim/registered.ts";

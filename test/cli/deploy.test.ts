@@ -20,7 +20,7 @@ import {
   SKIP_FLAG,
 } from "../../cli/commands/running-versions.ts";
 import { parseConfiguration } from "../../src/config/configuration.ts";
-import { VERSIONS } from "../../src/replica/wire/versions.ts";
+import { VERSIONS } from "../../src/protocol/versions.ts";
 import { RULES_VERSION } from "../../src/state-machine/versions.ts";
 
 const TROIKA = fileURLToPath(new URL("../../cli/troika.js", import.meta.url));

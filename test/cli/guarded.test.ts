@@ -10,9 +10,9 @@ import { createInterface } from "node:readline";
 import type { Readable } from "node:stream";
 import { setTimeout as sleep } from "node:timers/promises";
 import { afterEach, beforeEach, expect, test } from "vitest";
-import { type Program, startGuarded } from "../../cli/local-cluster/guarded.ts";
+import { type Program, startGuarded } from "../../process/guarded.ts";
 
-const GUARDED = new URL("../../cli/local-cluster/guarded.ts", import.meta.url).href;
+const GUARDED = new URL("../../process/guarded.ts", import.meta.url).href;
 
 let mark: string;
 

@@ -8,9 +8,9 @@ import { createInterface } from "node:readline";
 import { DatabaseSync } from "node:sqlite";
 import { afterEach, beforeEach, describe, expect, test, vi } from "vitest";
 import { type Layout, layoutOf } from "../../cli/local-cluster/layout.ts";
-import { runningCluster, takeLock } from "../../cli/local-cluster/lock.ts";
 import { emptyState, openState, requireDirectory } from "../../cli/local-cluster/state.ts";
-import { VERSIONS } from "../../src/replica/wire/versions.ts";
+import { runningCluster, takeLock } from "../../process/lock.ts";
+import { VERSIONS } from "../../src/protocol/versions.ts";
 import { unpackStorage } from "../upgrade/recorded.ts";
 
 let root: string;

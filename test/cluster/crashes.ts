@@ -5,13 +5,13 @@
  * there, once, and the replicas' files whether they hold the same records. Prints its seed; ends by itself.
  */
 import { parseArgs } from "node:util";
-import { Group, REPLICAS } from "../../bench/group.ts";
-import { startWorkerd } from "../../bench/workerd.ts";
 import { Random } from "../simulation/random.ts";
+import { Group, REPLICAS } from "../support/group.ts";
 import { pause } from "../support/load/clients.ts";
 import { startLoad } from "../support/load/load.ts";
 import { differences } from "../support/records.ts";
 import type { Order } from "../support/steps.ts";
+import { startWorkerd } from "../support/workerd.ts";
 import { recordsIn } from "./storage.ts";
 
 const CRASHING = new URL("../support/crashing-worker.ts", import.meta.url);

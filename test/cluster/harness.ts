@@ -7,7 +7,7 @@ import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { Log, LogLevel, Miniflare } from "miniflare";
-import type { ReplicaStub } from "../../src/replica/rpc.ts";
+import type { ReplicaStub } from "../../src/protocol/rpc.ts";
 import { bundleWorker } from "../support/bundle.ts";
 
 const CLUSTER_ID = "test";

@@ -3,7 +3,7 @@
  * when they are passed to a replica directly.
  */
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
-import { VERSIONS } from "../../src/replica/wire/versions.ts";
+import { VERSIONS } from "../../src/protocol/versions.ts";
 import { type Cluster, eventually, followersOf, leaderOf, ready, settled, startCluster } from "./harness.ts";
 import { submitTask, TestProver, taskOf } from "./provers.ts";
 import { raw } from "./raw-request.ts";

@@ -9,8 +9,8 @@ import { createProver, type Prover } from "../../worker-sim/prover/index.ts";
 import { allHealthy, type Cluster, leaderOf, ready, settled, startCluster } from "./harness.ts";
 import { prove, submitTask, TestProver } from "./provers.ts";
 
-const ALERTS = new URL("../../docs/alerts.yml", import.meta.url);
-const DASHBOARD = new URL("../../docs/grafana.json", import.meta.url);
+const ALERTS = new URL("../../deploy/alerts.yml", import.meta.url);
+const DASHBOARD = new URL("../../deploy/grafana.json", import.meta.url);
 
 /** Not the coordinator's: what every pool's process and Prometheus itself say. */
 const FOREIGN: ReadonlySet<string> = new Set(["process_resident_memory_bytes", "up"]);

@@ -10,10 +10,10 @@ import { join } from "node:path";
 import { build } from "esbuild";
 import { Miniflare } from "miniflare";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
-import { endsWithUs } from "../../bench/children.ts";
-import { freePort } from "../../bench/ports.ts";
 import { workerdConfiguration } from "../../cli/hosts/workerd-configuration.ts";
 import { CALLER, CASES } from "../replica/peer-transport.ts";
+import { endsWithUs } from "../support/children.ts";
+import { freePort } from "../support/ports.ts";
 import { eventually } from "./harness.ts";
 
 const WORKER = `

@@ -9,9 +9,9 @@
  * `npm run worst-cases [-- TYPE,TYPE]` runs all of them; `worst-cases.test.ts` runs a part.
  */
 import { pathToFileURL } from "node:url";
-import { untilReady } from "../../bench/troika.ts";
-import { startWorkerd, type Workerd } from "../../bench/workerd.ts";
 import type { Command } from "../../src/state-machine/commands.ts";
+import { untilReady } from "../support/troika.ts";
+import { startWorkerd, type Workerd } from "../support/workerd.ts";
 
 const LIMITED = new URL("../support/limited-worker.ts", import.meta.url);
 const HEAP = ["--max-heap-size=128"];

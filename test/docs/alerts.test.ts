@@ -11,7 +11,7 @@ import { promisify } from "node:util";
 import { describe, expect, test } from "vitest";
 import { type Case, cases, INTERVAL_S } from "./alert-cases.ts";
 
-const RULES = fileURLToPath(new URL("../../docs/alerts.yml", import.meta.url));
+const RULES = fileURLToPath(new URL("../../deploy/alerts.yml", import.meta.url));
 
 /** Longer than any alert waits. */
 const LAST_S = 400;

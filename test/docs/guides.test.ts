@@ -213,7 +213,7 @@ test("a pool accepts each PROVERS_FILE of the guides", async () => {
 
 test("every alert links to an existing chapter", async () => {
   const chapters = new Map(GUIDES.map((name) => [`${name}.md`, parseGuide(textOf(name)).headings]));
-  const alerts = await readFile(join(ROOT, "docs", "alerts.yml"), "utf8");
+  const alerts = await readFile(join(ROOT, "deploy", "alerts.yml"), "utf8");
   const runbooks = Array.from(alerts.matchAll(/runbook: "docs\/(\S+), (.+)"/g));
   expect(runbooks.length).toBeGreaterThanOrEqual(10);
   for (const [, file = "", chapter] of runbooks)

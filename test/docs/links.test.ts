@@ -53,7 +53,7 @@ describe.each(pages)("%s", (page) => {
 
 test("docs/architecture.md lists all messages between processes", () => {
   const table = /^\| from → to .*?\n\n/ms.exec(textOf("docs/architecture.md"))?.[0] ?? "";
-  const calls = ["src/replica/rpc.ts", "src/replica/peers/calls.ts"].flatMap((file) =>
+  const calls = ["src/protocol/rpc.ts", "src/replica/peers/calls.ts"].flatMap((file) =>
     Array.from(textOf(file).matchAll(/^ {2}readonly "(\/.+?)": \{/gm), ([, path = ""]) => path),
   );
   expect(calls.length).toBeGreaterThan(15);

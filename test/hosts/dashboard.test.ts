@@ -4,10 +4,10 @@ import { readFile } from "node:fs/promises";
 import { join } from "node:path";
 import type { Browser, Page } from "playwright-core";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
-import { type Hosts, startHosts } from "../../bench/hosts.ts";
 import { VERSION } from "../../src/config/version.ts";
 import { day } from "../../src/dashboard/model/format.ts";
 import { browserMissing, launchBrowser, type Visit, visit } from "../browser/browser.ts";
+import { type Hosts, startHosts } from "../support/hosts.ts";
 
 describe.skipIf(browserMissing() !== undefined)("the Cluster view of three hosts", () => {
   let cluster: Hosts;

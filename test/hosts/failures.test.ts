@@ -3,9 +3,9 @@
  * load, and all guarantees of the contract hold. `npm run host-failures` repeats it under more load.
  */
 import { afterAll, beforeAll, expect, test } from "vitest";
-import { type Host, type Hosts, startHosts } from "../../bench/hosts.ts";
-import { linksMissing } from "../../bench/links.ts";
 import { eventually } from "../cluster/harness.ts";
+import { type Host, type Hosts, startHosts } from "../support/hosts.ts";
+import { linksMissing } from "../support/links.ts";
 import { type Findings, startLoad } from "../support/load/load.ts";
 
 /** A busy machine takes its time, and how long the group takes is not the question here. */

@@ -6,9 +6,6 @@ import { createRequire } from "node:module";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, test } from "vitest";
-import { directoryEndsWithUs, endsWithUs } from "../../bench/children.ts";
-import { Group, REPLICAS } from "../../bench/group.ts";
-import { freePort } from "../../bench/ports.ts";
 import { buildWorker, HOST_WORKER } from "../../cli/hosts/build-worker.ts";
 import { issueCertificate } from "../../cli/hosts/certificates.ts";
 import { writeConfiguration } from "../../cli/hosts/host-process.ts";
@@ -18,7 +15,10 @@ import { workerdConfiguration } from "../../cli/hosts/workerd-configuration.ts";
 import { RunningGroup } from "../../cli/rolling/running-group.ts";
 import { createClient } from "../../src/client/index.ts";
 import { eventually } from "../cluster/harness.ts";
+import { directoryEndsWithUs, endsWithUs } from "../support/children.ts";
+import { Group, REPLICAS } from "../support/group.ts";
 import { startLoad } from "../support/load/load.ts";
+import { freePort } from "../support/ports.ts";
 
 const { default: WORKERD } = createRequire(import.meta.url)("workerd") as { readonly default: string };
 /** Three processes on a busy machine miss more heartbeats than one. */

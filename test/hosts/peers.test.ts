@@ -5,12 +5,12 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { text } from "node:stream/consumers";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
-import { type Host, type Hosts, startHosts } from "../../bench/hosts.ts";
 import { ensureAuthority, issueCertificate } from "../../cli/hosts/certificates.ts";
+import { KEY_HEADER, SENDER_HEADER } from "../../src/protocol/remote-replica.ts";
+import type { ReplicaCalls, ReplicaStreams } from "../../src/protocol/rpc.ts";
+import { VERSIONS } from "../../src/protocol/versions.ts";
 import type { PeerCalls } from "../../src/replica/peers/calls.ts";
-import { KEY_HEADER, SENDER_HEADER } from "../../src/replica/peers/remote-replica.ts";
-import type { ReplicaCalls, ReplicaStreams } from "../../src/replica/rpc.ts";
-import { VERSIONS } from "../../src/replica/wire/versions.ts";
+import { type Host, type Hosts, startHosts } from "../support/hosts.ts";
 
 const [ONE, TWO, THREE] = ["coordinator-1", "coordinator-2", "coordinator-3"];
 

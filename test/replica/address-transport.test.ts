@@ -1,10 +1,10 @@
 /** Calls to other hosts, with any name. */
 import { expect, test } from "vitest";
+import { encode } from "../../src/protocol/json-text.ts";
+import { RemoteReplica } from "../../src/protocol/remote-replica.ts";
 import { AddressTransport } from "../../src/replica/peers/address-transport.ts";
 import { NoConnection } from "../../src/replica/peers/failures.ts";
-import { RemoteReplica } from "../../src/replica/peers/remote-replica.ts";
 import { respond } from "../../src/replica/peers/transport.ts";
-import { encode } from "../../src/replica/wire/json-text.ts";
 
 function transportTo(address: string, answer: (url: string) => Promise<Response>): AddressTransport {
   const hosts = { own: "coordinator-1", keyOf: () => "5".repeat(64) };

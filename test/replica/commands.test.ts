@@ -1,8 +1,8 @@
 /** Commands on the leader: which are refused, when they are sent, and what happens when a write fails. */
 import { afterEach, describe, expect, test } from "vitest";
+import type { PeerMessage } from "../../src/protocol/codec.ts";
 import type { ProposeAnswer } from "../../src/replica/consensus/proposal-queue.ts";
 import { versioned } from "../../src/replica/leader/admission.ts";
-import type { PeerMessage } from "../../src/replica/wire/codec.ts";
 import { type Command, RULES_VERSION } from "../../src/state-machine/index.ts";
 import { EVENT, Group, NAMES, rowsOf } from "./harness.ts";
 

@@ -3,10 +3,10 @@
  * kind `faulty`, after it has changed the state.
  */
 import { afterEach, beforeEach, describe, expect, test, vi } from "vitest";
+import type { LogEntry } from "../../src/protocol/codec.ts";
 import { Applier } from "../../src/replica/consensus/apply.ts";
 import type { ProposeAnswer } from "../../src/replica/consensus/proposal-queue.ts";
 import { Store } from "../../src/replica/storage/store.ts";
-import type { LogEntry } from "../../src/replica/wire/codec.ts";
 import { type Command, UnknownCommand } from "../../src/state-machine/index.ts";
 import { differences, recordsOf } from "../support/records.ts";
 import { type Body, EVENT, Group, NAMES } from "./harness.ts";

@@ -7,9 +7,9 @@
  * what anything costs. The tests on real workerd are in test/cluster.
  */
 import { vi } from "vitest";
+import type { PeerMessage } from "../../src/protocol/codec.ts";
+import type { Answer, Declined, Fault, Pull } from "../../src/protocol/rpc.ts";
 import type { ProposeAnswer } from "../../src/replica/consensus/proposal-queue.ts";
-import type { Answer, Declined, Fault, Pull } from "../../src/replica/rpc.ts";
-import type { PeerMessage } from "../../src/replica/wire/codec.ts";
 import type { Command } from "../../src/state-machine/commands.ts";
 import { RULES_VERSION } from "../../src/state-machine/versions.ts";
 import { Random } from "../simulation/random.ts";

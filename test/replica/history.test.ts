@@ -1,6 +1,6 @@
 /** Every replica has the same history of the group's work, after checkpoints, restarts, a snapshot and a change of leader. */
 import { afterEach, expect, test } from "vitest";
-import type { Answer, Declined } from "../../src/replica/rpc.ts";
+import type { Answer, Declined } from "../../src/protocol/rpc.ts";
 import type { QueryAnswers } from "../../src/state-machine/index.ts";
 import { taskOf } from "../state-machine/machine.ts";
 import { Group, NAMES } from "./harness.ts";

@@ -2,7 +2,7 @@
  * An interrupted bootstrap, and replicas that must not join. The decisions themselves are tested in bootstrap.test.ts.
  */
 import { afterEach, beforeEach, describe, expect, test } from "vitest";
-import type { Fault } from "../../src/replica/rpc.ts";
+import type { Fault } from "../../src/protocol/rpc.ts";
 import { Group, NAMES } from "./harness.ts";
 import type { Call } from "./platform.ts";
 

@@ -1,6 +1,6 @@
 /** When a leader stays and when it is replaced, with lost messages and suspended replicas. */
 import { afterEach, beforeEach, describe, expect, test } from "vitest";
-import { decodeBatch } from "../../src/replica/wire/codec.ts";
+import { decodeBatch } from "../../src/protocol/codec.ts";
 import { EVENT, Group, NAMES } from "./harness.ts";
 
 /** The longest wait for a leader, and one more election should the first one end in a draw. */

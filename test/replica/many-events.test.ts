@@ -3,7 +3,7 @@
  * need few rows and reads.
  */
 import { expect, test } from "vitest";
-import type { QueryAnswers } from "../../src/replica/rpc.ts";
+import type { QueryAnswers } from "../../src/protocol/rpc.ts";
 import { Store } from "../../src/replica/storage/store.ts";
 import type { FeedReader } from "../../src/state-machine/index.ts";
 import type { Table } from "../../src/state-machine/record-store.ts";

@@ -3,8 +3,8 @@
  * test/cluster/contract-cluster.test.ts checks on the real platform that no write is lost.
  */
 import { afterEach, beforeEach, describe, expect, test } from "vitest";
+import type { Change } from "../../src/protocol/rpc.ts";
 import type { ChangeAnswer } from "../../src/replica/membership/leadership-transfer.ts";
-import type { Change } from "../../src/replica/rpc.ts";
 import { Group, NAMES } from "./harness.ts";
 import { ELSEWHERE } from "./platform.ts";
 

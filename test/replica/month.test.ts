@@ -9,10 +9,10 @@
  */
 import { writeFileSync } from "node:fs";
 import { afterEach, expect, test } from "vitest";
-import { svgOf } from "../../bench/plot.ts";
+import type { Answer } from "../../src/protocol/rpc.ts";
 import { LOG_TAIL_BYTES_MAX, POSTPONED_BYTES_MAX, ROW_BYTES_MAX } from "../../src/replica/limits.ts";
-import type { Answer } from "../../src/replica/rpc.ts";
 import { taskOf } from "../state-machine/machine.ts";
+import { svgOf } from "../support/plot.ts";
 import { type Body, Group, NAMES, rowsOf } from "./harness.ts";
 
 const DAYS = Number(process.env.DAYS ?? 0.25);

@@ -1,6 +1,6 @@
 /** What a replica contributes to the overview is bounded, and a newer router can ask what this code does not know. */
 import { afterEach, expect, test } from "vitest";
-import type { ReplicaReport } from "../../src/replica/rpc.ts";
+import type { ReplicaReport } from "../../src/protocol/rpc.ts";
 import { Group } from "./harness.ts";
 
 let group: Group;

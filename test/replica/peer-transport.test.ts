@@ -1,8 +1,8 @@
 /** The transports between replicas, each at the same tests. */
 import { afterEach, describe, expect, test } from "vitest";
 import { parseConfiguration } from "../../src/config/configuration.ts";
+import { stubsOf } from "../../src/protocol/stubs.ts";
 import { StubTransport } from "../../src/replica/peers/transport.ts";
-import { stubsOf } from "../../src/replica/stubs.ts";
 import { CALLER, CASES, TestPeer } from "./peer-transport.ts";
 import { Platform } from "./platform.ts";
 

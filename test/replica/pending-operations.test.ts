@@ -1,8 +1,8 @@
 /** Operations on their way, as a replica knows of them from its log and from what its peers hold. */
 import { describe, expect, test } from "vitest";
+import type { QueryAnswers } from "../../src/protocol/rpc.ts";
 import type { Configuration, Status } from "../../src/raft/index.ts";
 import { answerWithPending, PendingOperations } from "../../src/replica/events/pending-operations.ts";
-import type { QueryAnswers } from "../../src/replica/rpc.ts";
 import { Store } from "../../src/replica/storage/store.ts";
 import type { Command } from "../../src/state-machine/commands.ts";
 import { createStateMachine } from "../../src/state-machine/index.ts";

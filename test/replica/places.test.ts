@@ -1,7 +1,7 @@
 /** Which of its addresses a replica is called at. */
 import { describe, expect, test } from "vitest";
 import { parseConfiguration } from "../../src/config/configuration.ts";
-import { placesOf } from "../../src/replica/stubs.ts";
+import { placesOf } from "../../src/protocol/stubs.ts";
 
 const namespace = (name: string) => ({ name, idFromName: () => name, get: () => ({}) }) as never;
 const WORKER = { REPLICA: namespace("REPLICA"), REPLICA_2: namespace("REPLICA_2") };

@@ -15,7 +15,7 @@
  */
 import { AsyncLocalStorage } from "node:async_hooks";
 import { DatabaseSync, type StatementSync } from "node:sqlite";
-import type { PeerAnswer, PeerBody, PeerMessage } from "../../src/replica/wire/codec.ts";
+import type { PeerAnswer, PeerBody, PeerMessage } from "../../src/protocol/codec.ts";
 import { stepping } from "../support/steps.ts";
 import { VirtualTime } from "./time.ts";
 

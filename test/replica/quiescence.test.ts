@@ -1,6 +1,6 @@
 /** Quiescence of a whole group: what it costs, what wakes it and what does not. */
 import { afterEach, describe, expect, test } from "vitest";
-import type { PeerBody } from "../../src/replica/wire/codec.ts";
+import type { PeerBody } from "../../src/protocol/codec.ts";
 import { taskOf } from "../state-machine/machine.ts";
 import { EVENT, Group, NAMES } from "./harness.ts";
 import type { Call } from "./platform.ts";

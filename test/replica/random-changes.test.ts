@@ -4,8 +4,8 @@
  * missing.
  */
 import { afterEach, expect, test } from "vitest";
+import type { Change } from "../../src/protocol/rpc.ts";
 import type { ChangeAnswer } from "../../src/replica/membership/leadership-transfer.ts";
-import type { Change } from "../../src/replica/rpc.ts";
 import { EVENT, Group } from "./harness.ts";
 
 const SHORT_LOG = { CHECKPOINT_ENTRIES: "40", LOG_TAIL_ENTRIES: "10", MAX_BATCH_ENTRIES: "4" };

@@ -1,7 +1,7 @@
 /** Linearizable reads: what a grant rests on, and how many may wait for one. */
 import { afterEach, describe, expect, test } from "vitest";
+import { encodeAnswer, type PeerMessage } from "../../src/protocol/codec.ts";
 import { type Grant, ReadIndex } from "../../src/replica/consensus/read-index.ts";
-import { encodeAnswer, type PeerMessage } from "../../src/replica/wire/codec.ts";
 import { startedCore } from "./core.ts";
 import { EVENT, Group } from "./harness.ts";
 import { turn } from "./time.ts";

@@ -1,7 +1,7 @@
 /** Replicas with failures must not report that they are ready, healthy or the leader. */
 import { afterEach, describe, expect, test, vi } from "vitest";
+import type { Leadership } from "../../src/protocol/rpc.ts";
 import { Applier } from "../../src/replica/consensus/apply.ts";
-import type { Leadership } from "../../src/replica/rpc.ts";
 import { EVENT, Group, NAMES } from "./harness.ts";
 
 const DETECTION_MS = 2_000;

@@ -3,7 +3,7 @@
  * newest registrations and leases.
  */
 import { afterEach, beforeEach, expect, test } from "vitest";
-import type { Declined, HeartbeatResult } from "../../src/replica/rpc.ts";
+import type { Declined, HeartbeatResult } from "../../src/protocol/rpc.ts";
 import type { Refused } from "../../src/state-machine/outcomes.ts";
 import { taskOf } from "../state-machine/machine.ts";
 import { Group } from "./harness.ts";

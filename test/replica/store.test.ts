@@ -4,10 +4,10 @@
  * The file is long because all tests use the same model and the same disk.
  */
 import { afterEach, describe, expect, test } from "vitest";
+import type { LogEntry } from "../../src/protocol/codec.ts";
+import { VERSIONS } from "../../src/protocol/versions.ts";
 import type { HardState } from "../../src/raft/index.ts";
 import { Store } from "../../src/replica/storage/store.ts";
-import type { LogEntry } from "../../src/replica/wire/codec.ts";
-import { VERSIONS } from "../../src/replica/wire/versions.ts";
 import type { Command } from "../../src/state-machine/commands.ts";
 import { Random } from "../simulation/random.ts";
 import { Group, NAMES, rowsOf } from "./harness.ts";

@@ -1,7 +1,7 @@
 /** `GET /api/v1/tasks/{id}?wait=`: the replica delays its response until the task has ended. */
 import { afterEach, beforeEach, expect, test } from "vitest";
+import type { Answer, Declined, TaskView } from "../../src/protocol/rpc.ts";
 import { CLIENT_SLOTS_MAX } from "../../src/replica/events/client-slots.ts";
-import type { Answer, Declined, TaskView } from "../../src/replica/rpc.ts";
 import { taskOf } from "../state-machine/machine.ts";
 import { Group } from "./harness.ts";
 

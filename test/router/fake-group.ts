@@ -3,8 +3,8 @@
  * real replicas check that real responses have this form.
  */
 import { vi } from "vitest";
-import type { Declined, Leadership, Propose } from "../../src/replica/rpc.ts";
-import { encode } from "../../src/replica/wire/json-text.ts";
+import { encode } from "../../src/protocol/json-text.ts";
+import type { Declined, Leadership, Propose } from "../../src/protocol/rpc.ts";
 import { startAttempt, startStream } from "../../src/router/cluster-client/call.ts";
 import { FORWARD_MS } from "../../src/router/cluster-client/cluster-client.ts";
 import type { Group } from "../../src/router/cluster-client/find-leader.ts";

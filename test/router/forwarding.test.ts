@@ -4,7 +4,7 @@
  * The file is long because each kind of answer has a test.
  */
 import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
-import { encode } from "../../src/replica/wire/json-text.ts";
+import { encode } from "../../src/protocol/json-text.ts";
 import { startAttempt } from "../../src/router/cluster-client/call.ts";
 import { FORWARD_MS } from "../../src/router/cluster-client/cluster-client.ts";
 import {

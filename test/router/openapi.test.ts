@@ -2,7 +2,7 @@
 import { readFile } from "node:fs/promises";
 import { Validator } from "@seriousme/openapi-schema-validator";
 import { describe, expect, it } from "vitest";
-import { apiPage } from "../../docs/make-api.ts";
+import { apiPage } from "../../scripts/make-api.ts";
 import { openApi } from "../../src/router/openapi.ts";
 import { routes } from "../../src/router/routes/index.ts";
 

@@ -2,7 +2,7 @@
 import { createHash } from "node:crypto";
 import { afterEach, beforeEach, expect, test, vi } from "vitest";
 import type { Overview } from "../../src/api/overview.ts";
-import type { Answer, ReplicaReport } from "../../src/replica/rpc.ts";
+import type { Answer, ReplicaReport } from "../../src/protocol/rpc.ts";
 import { routerTransport } from "../../src/router/cluster-client/transport.ts";
 import { route } from "../../src/router/router.ts";
 import { answer } from "./answer.ts";

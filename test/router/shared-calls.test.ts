@@ -1,7 +1,7 @@
 /** Proposals of several requests in one call, with a scripted leader and a fake clock. */
 import { afterEach, beforeEach, describe, expect, it, test, vi } from "vitest";
-import type { Propose } from "../../src/replica/rpc.ts";
-import { encode } from "../../src/replica/wire/json-text.ts";
+import { encode } from "../../src/protocol/json-text.ts";
+import type { Propose } from "../../src/protocol/rpc.ts";
 import { SharedCalls } from "../../src/router/cluster-client/shared-calls.ts";
 import type { Transport } from "../../src/router/cluster-client/transport.ts";
 import { applied } from "./fake-group.ts";

@@ -1,6 +1,6 @@
 /** `GET /api/v1/tasks/{id}?wait=` as the router sees it. */
 import { afterEach, beforeEach, expect, it, vi } from "vitest";
-import type { Read } from "../../src/replica/rpc.ts";
+import type { Read } from "../../src/protocol/rpc.ts";
 import { answer } from "./answer.ts";
 import { type Behaviour, fakeGroup, NAMES, notLeader, timed } from "./fake-group.ts";
 

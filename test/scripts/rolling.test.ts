@@ -1,9 +1,9 @@
 /** `npm run deploy -- --rolling`: a group whose replicas are in three Worker scripts, each deployed while clients write. */
 import { afterEach, beforeEach, expect, test, vi } from "vitest";
-import { REPLICAS } from "../../bench/group.ts";
 import { deploy } from "../../cli/commands/deploy.ts";
 import { createClient } from "../../src/client/index.ts";
 import { eventually } from "../cluster/harness.ts";
+import { REPLICAS } from "../support/group.ts";
 import { type Load, startLoad } from "../support/load/load.ts";
 import { Scripts } from "./scripts.ts";
 

@@ -11,11 +11,11 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { Log, LogLevel, Miniflare } from "miniflare";
 import { experimental_readRawConfig, type Unstable_RawConfig as RawConfig } from "wrangler";
-import { directoryEndsWithUs } from "../../bench/children.ts";
 import type { Wrangler } from "../../cli/commands/deploy.ts";
 import { type LocalProxy, openLocalProxy } from "../../cli/local-cluster/local-proxy.ts";
-import type { ReplicaStub } from "../../src/replica/rpc.ts";
+import type { ReplicaStub } from "../../src/protocol/rpc.ts";
 import { bundleWorker } from "../support/bundle.ts";
+import { directoryEndsWithUs } from "../support/children.ts";
 
 const ROOT = join(import.meta.dirname, "..", "..");
 /** Requests that the old router has begun end within this time. */

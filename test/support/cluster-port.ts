@@ -1,6 +1,7 @@
 /** Finds ports for a local cluster, which uses several in a row. */
-import { freePort } from "../../bench/ports.ts";
+
 import { portState } from "../../cli/local-cluster/ports.ts";
+import { freePort } from "./ports.ts";
 
 /** After the port of the router: the metrics of the pool, and three replicas. */
 const OTHERS = [9, 10, 11, 12];

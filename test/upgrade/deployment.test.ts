@@ -7,14 +7,14 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { fileURLToPath, pathToFileURL } from "node:url";
 import { expect, test } from "vitest";
-import { Group, REPLICAS } from "../../bench/group.ts";
-import { startWorkerd, type Workerd } from "../../bench/workerd.ts";
 import { checkRunning } from "../../cli/commands/running-versions.ts";
 import { RULES_VERSION } from "../../src/state-machine/index.ts";
 import { recordsIn } from "../cluster/storage.ts";
+import { Group, REPLICAS } from "../support/group.ts";
 import { pause } from "../support/load/clients.ts";
 import { startLoad } from "../support/load/load.ts";
 import { differences } from "../support/records.ts";
+import { startWorkerd, type Workerd } from "../support/workerd.ts";
 import { recorded } from "./recorded.ts";
 
 const UPGRADING = fileURLToPath(new URL("../support/upgrading-worker.ts", import.meta.url));

@@ -6,9 +6,9 @@ import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect, test } from "vitest";
-import { buildHostWorker, type Hosts, startHosts } from "../../bench/hosts.ts";
-import { rollingUpgrade } from "../../bench/rolling-upgrade.ts";
 import { RULES_VERSION } from "../../src/state-machine/index.ts";
+import { buildHostWorker, type Hosts, startHosts } from "../support/hosts.ts";
+import { rollingUpgrade } from "../support/rolling-upgrade.ts";
 import { unpackHostWorker } from "./recorded.ts";
 
 /** With the rules of its state machine. */

@@ -4,8 +4,8 @@
  */
 import { fileURLToPath } from "node:url";
 import { build, type Plugin } from "esbuild";
-import { checkOut } from "../../bench/against/version.ts";
 import { bundling } from "../../cli/hosts/build-worker.ts";
+import { checkOut } from "../support/checkout.ts";
 import { keep } from "./recorded.ts";
 
 const [commit = ""] = process.argv.slice(2);

@@ -8,10 +8,10 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { fileURLToPath, pathToFileURL } from "node:url";
 import { build } from "esbuild";
-import { startWorkerd } from "../../bench/workerd.ts";
 import { createClient } from "../../src/client/index.ts";
 import { circuits } from "../../src/proofs/index.ts";
 import { createProver } from "../../worker-sim/prover/index.ts";
+import { startWorkerd } from "../support/workerd.ts";
 import { EVENTS, type Held, keep, OPERATIONS, VARIABLES } from "./recorded.ts";
 
 const root = fileURLToPath(new URL("../..", import.meta.url));

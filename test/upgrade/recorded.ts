@@ -3,8 +3,8 @@ import { mkdir, readdir, readFile, writeFile } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { brotliCompressSync, brotliDecompressSync, constants } from "node:zlib";
-import type { BuiltWorker } from "../../bench/hosts.ts";
 import type { CompletionRequest } from "../../src/api/workers.ts";
+import type { BuiltWorker } from "../support/hosts.ts";
 
 export const VARIABLES = {
   CLUSTER_ID: "recorded",

@@ -6,14 +6,14 @@ import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
-import { Group, REPLICAS } from "../../bench/group.ts";
-import { startWorkerd, type Workerd } from "../../bench/workerd.ts";
 import { Store } from "../../src/replica/storage/store.ts";
 import { createStateMachine } from "../../src/state-machine/index.ts";
 import type { AnswerRecord } from "../../src/state-machine/records.ts";
 import { databaseOf, recordsIn } from "../cluster/storage.ts";
 import { Disk, storageOn } from "../replica/platform.ts";
+import { Group, REPLICAS } from "../support/group.ts";
 import { differences } from "../support/records.ts";
+import { startWorkerd, type Workerd } from "../support/workerd.ts";
 import { EVENTS, type Held, recorded, unpackStorage, VARIABLES } from "./recorded.ts";
 
 describe.each(["30744aa", "b79d78a"])("the state of commit %s", (commit) => {

@@ -1,7 +1,7 @@
 /** What the environment tells a pool, and that a wrong value is one sentence with name, value and what is allowed. */
 import { availableParallelism } from "node:os";
 import { expect, test } from "vitest";
-import { UsageProblem } from "../../cli/problem.ts";
+import { UsageProblem } from "../../process/problem.ts";
 import { identifier } from "../../src/api/fields.ts";
 import { readPoolConfiguration } from "../../worker-sim/pool/configuration.ts";
 

@@ -5,7 +5,7 @@
 import { readFileSync } from "node:fs";
 import { dirname, resolve } from "node:path";
 import { z } from "zod";
-import { UsageProblem } from "../../cli/problem.ts";
+import { UsageProblem } from "../../process/problem.ts";
 import { identifier } from "../../src/api/fields.ts";
 import type { AllowedHosts } from "../artifacts/hosts.ts";
 import { servedCircuits } from "../prover/index.ts";

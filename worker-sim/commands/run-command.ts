@@ -5,7 +5,7 @@ import { join } from "node:path";
 import type { Readable } from "node:stream";
 import { finished } from "node:stream/promises";
 import { setTimeout as sleep } from "node:timers/promises";
-import { type Ended, type Guarded, startGuarded } from "../../cli/local-cluster/guarded.ts";
+import { type Ended, type Guarded, startGuarded } from "../../process/guarded.ts";
 import { killStraysOf, MARK, markOf } from "./strays.ts";
 
 /** A proof and its public signals, or the output of a program. */

@@ -4,7 +4,7 @@
  */
 import { readdirSync, readFileSync, readlinkSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
-import { lives, statOf } from "../../cli/local-cluster/lock.ts";
+import { lives, statOf } from "../../process/lock.ts";
 
 export const MARK = "TROIKA_RUN";
 const ROUNDS_MAX = 50;

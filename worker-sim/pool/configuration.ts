@@ -1,8 +1,8 @@
 /** Reads the configuration of a pool from environment variables. */
 import { randomBytes } from "node:crypto";
 import { availableParallelism } from "node:os";
-import { addresses } from "../../cli/addresses.ts";
-import { UsageProblem } from "../../cli/problem.ts";
+import { addresses } from "../../process/addresses.ts";
+import { UsageProblem } from "../../process/problem.ts";
 import { identifier } from "../../src/api/fields.ts";
 import { type ProversFile, readProversFile } from "../commands/provers-file.ts";
 

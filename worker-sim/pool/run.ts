@@ -1,5 +1,5 @@
 /** Runs a worker pool as a process, which is configured by environment variables. */
-import { Problem } from "../../cli/problem.ts";
+import { Problem } from "../../process/problem.ts";
 import { createClient } from "../../src/client/index.ts";
 import { readPoolConfiguration } from "./configuration.ts";
 import { createPoolLog } from "./log.ts";

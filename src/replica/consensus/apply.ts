@@ -5,6 +5,10 @@
  * The changes that it had made by then cannot be undone, so the state is rebuilt from the newest checkpoint and the log. Errors
  * of storage, memory or stack may happen on one replica alone, and end its instance.
  */
+
+import type { LogEntry } from "../../protocol/codec.ts";
+import { nameOf } from "../../protocol/replica-id.ts";
+import type { Applied } from "../../protocol/rpc.ts";
 import type { Membership } from "../../raft/index.ts";
 import {
   createStateMachine,
@@ -13,11 +17,8 @@ import {
   type StateMachine,
   UnknownCommand,
 } from "../../state-machine/index.ts";
-import type { Applied } from "../rpc.ts";
 import { WorkTimes } from "../status/work-times.ts";
 import type { Store } from "../storage/store.ts";
-import type { LogEntry } from "../wire/codec.ts";
-import { nameOf } from "../wire/replica-id.ts";
 import { RecentDigests } from "./recent-digests.ts";
 
 /** Read from the log at once when the state is rebuilt. */

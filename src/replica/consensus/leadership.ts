@@ -1,10 +1,11 @@
 /** Who leads, as this replica knows it, and what it reports when that changes. */
+
+import { nameOf } from "../../protocol/replica-id.ts";
+import type { Declined } from "../../protocol/rpc.ts";
 import type { Raft, Status } from "../../raft/index.ts";
 import type { Command } from "../../state-machine/commands.ts";
 import type { Observation } from "../events/local-events.ts";
-import type { Declined } from "../rpc.ts";
 import type { Store } from "../storage/store.ts";
-import { nameOf } from "../wire/replica-id.ts";
 
 interface View {
   readonly role: Status["role"];

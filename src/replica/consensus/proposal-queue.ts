@@ -6,12 +6,13 @@
  * the log and one append per follower. Where a flush takes no time, each command would make a batch of its own while the
  * next ones still wait in sockets. So a batch waits for one turn of the event loop, as long as that brings other commands.
  */
+
+import { bytesOf } from "../../protocol/codec.ts";
+import type { Appended, Applied, Declined, Propose } from "../../protocol/rpc.ts";
 import type { Raft } from "../../raft/index.ts";
 import type { Command } from "../../state-machine/commands.ts";
 import { Histogram } from "../../telemetry/histogram.ts";
 import { BATCH_BYTES_MAX, COMMAND_BYTES_MAX, QUEUE_BYTES_MAX } from "../limits.ts";
-import type { Appended, Applied, Declined, Propose } from "../rpc.ts";
-import { bytesOf } from "../wire/codec.ts";
 import { declinedBy } from "./raft-node.ts";
 
 const QUEUE_COMMANDS_MAX = 10_000;

@@ -1,5 +1,8 @@
 /** Starts the Raft core with this project's options, and translates its refusals for callers. */
 import type { Configuration } from "../../config/configuration.ts";
+import { bytesOf } from "../../protocol/codec.ts";
+import { nameOf } from "../../protocol/replica-id.ts";
+import type { Declined } from "../../protocol/rpc.ts";
 import {
   createRaft,
   type Raft,
@@ -9,10 +12,7 @@ import {
 import type { Command } from "../../state-machine/commands.ts";
 import { COMMAND_BYTES_MAX } from "../limits.ts";
 import { sharesThread } from "../peers/shared-thread.ts";
-import type { Declined } from "../rpc.ts";
 import type { Store } from "../storage/store.ts";
-import { bytesOf } from "../wire/codec.ts";
-import { nameOf } from "../wire/replica-id.ts";
 import { IdlePosition } from "./idle-position.ts";
 
 const MEBIBYTE = 1024 * 1024;

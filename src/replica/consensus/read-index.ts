@@ -3,9 +3,10 @@
  * follower asks the leader for an index, which needs no round in a group of three, and answers from its own state once it has
  * applied that entry. Reads that arrive while a follower's question is on its way share the next question.
  */
+
+import type { Declined } from "../../protocol/rpc.ts";
 import type { Raft, ReadResult, Requester } from "../../raft/index.ts";
 import type { Command } from "../../state-machine/commands.ts";
-import type { Declined } from "../rpc.ts";
 import type { Store } from "../storage/store.ts";
 import { declinedBy } from "./raft-node.ts";
 

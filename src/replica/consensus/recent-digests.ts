@@ -1,8 +1,7 @@
 /** Digests of the outcomes of all entries up to each of the newest ones. Replicas compare them at an entry that both have applied. */
-import type { LogIndex } from "../../raft/index.ts";
 
-/** The digest of all outcomes up to the entry at `index`, as sent to other replicas. */
-export type OutcomePoint = readonly [index: LogIndex, digest: number];
+import type { OutcomePoint } from "../../protocol/codec.ts";
+import type { LogIndex } from "../../raft/index.ts";
 
 /** A replica that lacks more entries is compared after it has caught up. */
 const KEPT = 4_096;

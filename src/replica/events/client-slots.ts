@@ -2,7 +2,7 @@
  * Limits how many event streams and waiting reads a replica holds, and shares the slots between tokens: when all are taken, a
  * client whose token has fewer than another's gets the other's oldest slot.
  */
-import type { Declined } from "../rpc.ts";
+import type { Declined } from "../../protocol/rpc.ts";
 
 export const CLIENT_SLOTS_MAX = 1_000;
 

@@ -3,9 +3,10 @@
  * takes more, so it needs no memory but a cursor. Only events that are in no log (Ephemeral events, and what this replica observes)
  * are buffered for it. A client that is too slow for the buffer is disconnected, and resumes with `Last-Event-ID`.
  */
+
+import type { EphemeralEvent } from "../../protocol/codec.ts";
 import type { FeedCursor, FeedReader } from "../../state-machine/index.ts";
 import { type Caller, maySee } from "../../state-machine/owners.ts";
-import type { EphemeralEvent } from "../wire/codec.ts";
 import type { ClientSlots, WaitEnd } from "./client-slots.ts";
 import type { Observation } from "./local-events.ts";
 

@@ -2,11 +2,12 @@
  * Operations that are in this replica's log and not applied yet. The leader's log has all that can still be committed, another
  * replica's may lack some.
  */
+
+import type { Query, QueryAnswers } from "../../protocol/rpc.ts";
 import { isQuorum, type Raft } from "../../raft/index.ts";
 import type { Command } from "../../state-machine/commands.ts";
 import type { StateMachine } from "../../state-machine/index.ts";
 import { type Caller, maySee, ownedBy } from "../../state-machine/owners.ts";
-import type { Query, QueryAnswers } from "../rpc.ts";
 import type { Store } from "../storage/store.ts";
 
 type OperationView = QueryAnswers["operations"]["items"][number];

@@ -1,8 +1,9 @@
 /** Reads that wait until a task has ended. */
+
+import type { Declined, Read } from "../../protocol/rpc.ts";
 import { hasEnded, type StateMachine } from "../../state-machine/index.ts";
 import { maySee } from "../../state-machine/owners.ts";
 import type { LeadershipState } from "../consensus/leadership.ts";
-import type { Declined, Read } from "../rpc.ts";
 import { type ClientSlots, noFreeSlot, type WaitEnd } from "./client-slots.ts";
 
 export class TaskWaits {

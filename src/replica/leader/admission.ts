@@ -1,9 +1,9 @@
 /** Which commands are refused before they are appended: they have no effect. */
 import type { Configuration } from "../../config/configuration.ts";
+import type { Declined } from "../../protocol/rpc.ts";
 import type { Command } from "../../state-machine/commands.ts";
 import { isKnownCommand, type StateMachine } from "../../state-machine/index.ts";
 import { type RecordLimits, recordLimits } from "../limits.ts";
-import type { Declined } from "../rpc.ts";
 import type { Checkpoints } from "../snapshot/checkpoints.ts";
 import { BYTES_PER_CHARACTER } from "../storage/record-cache.ts";
 import type { Store } from "../storage/store.ts";

@@ -3,9 +3,10 @@
  * a start. So that a client that repeats such a command does not block the group, the leader refuses its type for some seconds after
  * several failures.
  */
+
+import type { LogEntry } from "../../protocol/codec.ts";
+import type { Declined } from "../../protocol/rpc.ts";
 import type { Command } from "../../state-machine/commands.ts";
-import type { Declined } from "../rpc.ts";
-import type { LogEntry } from "../wire/codec.ts";
 
 const FAILURES_MAX = 3;
 const WITHIN_MS = 60_000;

@@ -6,6 +6,15 @@
  * leader the timeouts of all workers and leases start again.
  */
 import type { Configuration } from "../../config/configuration.ts";
+import type {
+  Declined,
+  HeartbeatResult,
+  Pull,
+  Query,
+  QueryAnswers,
+  TaskView,
+  WorkerHeartbeat,
+} from "../../protocol/rpc.ts";
 import type { Raft } from "../../raft/index.ts";
 import type { Command } from "../../state-machine/commands.ts";
 import { type CommandBody, firstVersion, type StateMachine } from "../../state-machine/index.ts";
@@ -20,15 +29,6 @@ import type { ProposalQueue, ProposeAnswer } from "../consensus/proposal-queue.t
 import type { RaftClock } from "../consensus/raft-clock.ts";
 import { declinedBy } from "../consensus/raft-node.ts";
 import type { Members } from "../membership/members.ts";
-import type {
-  Declined,
-  HeartbeatResult,
-  Pull,
-  Query,
-  QueryAnswers,
-  TaskView,
-  WorkerHeartbeat,
-} from "../rpc.ts";
 import type { Checkpoints } from "../snapshot/checkpoints.ts";
 import type { Store } from "../storage/store.ts";
 import { Admission } from "./admission.ts";

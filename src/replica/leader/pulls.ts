@@ -2,12 +2,13 @@
  * Pulls of workers. A pull is answered with a grant if there is a task for it. Otherwise it is held in the leader's memory
  * until there is one, so that waiting costs no log entry.
  */
+
+import { type Declined, newNonce, type Pull } from "../../protocol/rpc.ts";
 import type { Raft } from "../../raft/index.ts";
 import type { Command } from "../../state-machine/commands.ts";
 import { firstVersion, type StateMachine } from "../../state-machine/index.ts";
 import type { Applier } from "../consensus/apply.ts";
 import type { ProposeAnswer } from "../consensus/proposal-queue.ts";
-import { type Declined, newNonce, type Pull } from "../rpc.ts";
 import { type WaitingPull, WaitingPulls } from "./waiting-pulls.ts";
 
 const PULLS_WAITING_MAX = 10_000;

@@ -2,9 +2,10 @@
  * Pulls that wait for a task, by worker, and the workers among them that have a free slot, by circuit: a new task is only
  * offered to workers that could take it.
  */
+
+import type { Pull } from "../../protocol/rpc.ts";
 import { Deadlines } from "../../state-machine/scheduling/deadlines.ts";
 import type { ProposeAnswer } from "../consensus/proposal-queue.ts";
-import type { Pull } from "../rpc.ts";
 
 export interface WaitingPull {
   readonly pull: Pull;

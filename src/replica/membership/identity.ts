@@ -3,14 +3,14 @@
  * Each decision is stored before other replicas are told.
  */
 import { type Configuration, replicaNames } from "../../config/configuration.ts";
+import { decode, encode } from "../../protocol/json-text.ts";
+import { idOf, incarnationOf, nameOf } from "../../protocol/replica-id.ts";
+import type { Unavailable } from "../../protocol/rpc.ts";
+import { checkVersion, VERSIONS } from "../../protocol/versions.ts";
 import { RULES_VERSION } from "../../state-machine/versions.ts";
 import type { FoundingMessage } from "../peers/calls.ts";
 import type { PeerTransport } from "../peers/transport.ts";
-import type { Unavailable } from "../rpc.ts";
 import type { Store } from "../storage/store.ts";
-import { decode, encode } from "../wire/json-text.ts";
-import { idOf, incarnationOf, nameOf } from "../wire/replica-id.ts";
-import { checkVersion, VERSIONS } from "../wire/versions.ts";
 import { bootstrapStep, type Founding, type Introduction } from "./bootstrap.ts";
 
 const CALL_TIMEOUT_MS = 2000;

@@ -3,10 +3,11 @@
  * connection, or another instance answers that it does not lead, the follower does not wait for its election timeout. A leader that
  * does not answer may only be slow: that is no reason to replace it.
  */
+
+import { nameOf } from "../../protocol/replica-id.ts";
 import type { Raft } from "../../raft/index.ts";
 import type { Command } from "../../state-machine/commands.ts";
 import type { Peers } from "../peers/peers.ts";
-import { nameOf } from "../wire/replica-id.ts";
 
 /** In heartbeat intervals. */
 const SILENCE = 1.5;

@@ -1,10 +1,11 @@
 /**
  * Transfers leadership to a voter that can be reached, and explains the core's refusals to an operator.
  */
+
+import { nameOf } from "../../protocol/replica-id.ts";
+import type { Changed, ChangeRefused, Declined, ReplicaName } from "../../protocol/rpc.ts";
 import type { Raft, Refused, Started } from "../../raft/index.ts";
 import type { Command } from "../../state-machine/commands.ts";
-import type { Changed, ChangeRefused, Declined, ReplicaName } from "../rpc.ts";
-import { nameOf } from "../wire/replica-id.ts";
 import type { Members } from "./members.ts";
 
 /** The core gives up a transfer after the leader stickiness period. This is the extra time until the result is known. */

@@ -2,8 +2,9 @@
  * The leader's commands to one replica, sent to `/peer/member`: join the group, accept no more requests before a removal, accept
  * them again, or leave and forget the group. A command for another incarnation or another founding changes nothing.
  */
+
+import { checkVersion, VERSIONS } from "../../protocol/versions.ts";
 import type { MemberCommand, MemberCommandAnswer } from "../peers/calls.ts";
-import { checkVersion, VERSIONS } from "../wire/versions.ts";
 import type { Identity } from "./identity.ts";
 
 /** After so long a draining replica accepts requests again: the leader may have failed before it removed the replica. */

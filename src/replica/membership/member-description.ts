@@ -1,8 +1,9 @@
 /** What the group records about a replica before it becomes a member: its region and its address. */
+
+import type { Declined, ReplicaName } from "../../protocol/rpc.ts";
 import type { CommandBody } from "../../state-machine/commands.ts";
 import { firstVersion, type StateMachine } from "../../state-machine/index.ts";
 import type { ProposalQueue } from "../consensus/proposal-queue.ts";
-import type { Declined, ReplicaName } from "../rpc.ts";
 
 interface Description {
   readonly node_id: ReplicaName;

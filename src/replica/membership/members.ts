@@ -1,4 +1,6 @@
 /** The members in the current configuration, and which of them this replica hears. */
+
+import { nameOf } from "../../protocol/replica-id.ts";
 import {
   isQuorum,
   type Progress,
@@ -13,7 +15,6 @@ import type { LeadershipState } from "../consensus/leadership.ts";
 import type { RecentDigests } from "../consensus/recent-digests.ts";
 import type { Observation } from "../events/local-events.ts";
 import type { Peers } from "../peers/peers.ts";
-import { nameOf } from "../wire/replica-id.ts";
 import { aheadOfMajority } from "./clock-check.ts";
 import { FailureDetector } from "./failure-detector.ts";
 import { LeaderCheck } from "./leader-check.ts";

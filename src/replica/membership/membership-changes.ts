@@ -2,6 +2,11 @@
  * The leader's changes of the members, one at a time. The core makes a configuration effective. This file prepares the change: it
  * contacts new members, waits for requests in flight, and refuses a change that could lose committed entries.
  */
+
+import type { LogEntry } from "../../protocol/codec.ts";
+import { idOf, incarnationOf, nameOf } from "../../protocol/replica-id.ts";
+import type { Change, Declined, ReplicaName } from "../../protocol/rpc.ts";
+import { VERSIONS } from "../../protocol/versions.ts";
 import {
   type Appended,
   type Configuration,
@@ -16,10 +21,6 @@ import type { ProposalQueue } from "../consensus/proposal-queue.ts";
 import type { Grant } from "../consensus/read-index.ts";
 import type { MemberCommand, MemberCommandAnswer } from "../peers/calls.ts";
 import type { Peers } from "../peers/peers.ts";
-import type { Change, Declined, ReplicaName } from "../rpc.ts";
-import type { LogEntry } from "../wire/codec.ts";
-import { idOf, incarnationOf, nameOf } from "../wire/replica-id.ts";
-import { VERSIONS } from "../wire/versions.ts";
 import type { Founding, Introduction } from "./bootstrap.ts";
 import {
   type ChangeAnswer,

@@ -3,15 +3,16 @@
  * and does not campaign. If it leads, it first transfers leadership. Then it replaces its tables by those of another member. Its
  * log is correct, so it still stores entries and votes.
  */
+
+import type { OutcomePoint } from "../../protocol/codec.ts";
+import { nameOf } from "../../protocol/replica-id.ts";
+import type { Unavailable } from "../../protocol/rpc.ts";
 import type { Raft, SnapshotDescriptor, Status } from "../../raft/index.ts";
 import type { Command } from "../../state-machine/commands.ts";
 import type { Applier } from "../consensus/apply.ts";
-import type { OutcomePoint } from "../consensus/recent-digests.ts";
 import type { Peers } from "../peers/peers.ts";
-import type { Unavailable } from "../rpc.ts";
 import type { SnapshotReceiver } from "../snapshot/snapshot-receiver.ts";
 import type { Store } from "../storage/store.ts";
-import { nameOf } from "../wire/replica-id.ts";
 import type { Members } from "./members.ts";
 
 /** Between attempts to replace the tables. */

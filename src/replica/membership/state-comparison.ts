@@ -2,13 +2,15 @@
  * Lets a leader find out whose state differs. Every member reports a digest of its outcomes with its answers, and the leader
  * compares it with its own digest at the same entry. The majority is right.
  */
+
+import type { OutcomePoint } from "../../protocol/codec.ts";
 import {
   isQuorum,
   type LogIndex,
   type Configuration as RaftConfiguration,
   replicasOf,
 } from "../../raft/index.ts";
-import type { OutcomePoint, RecentDigests } from "../consensus/recent-digests.ts";
+import type { RecentDigests } from "../consensus/recent-digests.ts";
 
 export type Verdict =
   /** No member is known to differ. */

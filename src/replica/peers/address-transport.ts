@@ -1,13 +1,13 @@
 /** Calls to replicas wherever they are, and by HTTP to those in other processes. */
 import type { Configuration } from "../../config/configuration.ts";
-import type { ReplicaName } from "../rpc.ts";
-import { type AddressOf, type Place, placesOf, type ReplicaBindings, stubsOf } from "../stubs.ts";
-import type { JsonText } from "../wire/json-text.ts";
-import { nameOf } from "../wire/replica-id.ts";
+import type { JsonText } from "../../protocol/json-text.ts";
+import { RemoteReplica } from "../../protocol/remote-replica.ts";
+import { nameOf } from "../../protocol/replica-id.ts";
+import type { ReplicaName } from "../../protocol/rpc.ts";
+import { type AddressOf, type Place, placesOf, type ReplicaBindings, stubsOf } from "../../protocol/stubs.ts";
 import { Numbering, ORDER_HEADER } from "./arrival-order.ts";
 import type { PeerCalls } from "./calls.ts";
 import { NoConnection } from "./failures.ts";
-import { RemoteReplica } from "./remote-replica.ts";
 import { type PeerTransport, StubTransport, Timeouts } from "./transport.ts";
 
 interface Link {

@@ -2,8 +2,9 @@
  * Requests to one replica travel over several connections, and a small one may overtake a large one. So the sender numbers them, and
  * the receiver takes them in this order, as an object takes calls on one stub.
  */
-import type { ReplicaName } from "../rpc.ts";
-import { SENDER_HEADER } from "./remote-replica.ts";
+
+import { SENDER_HEADER } from "../../protocol/remote-replica.ts";
+import type { ReplicaName } from "../../protocol/rpc.ts";
 
 /** `series.oldest.number`: the sender still waits for the answer to `oldest`, and for none before it. */
 export const ORDER_HEADER = "x-troika-order";

@@ -2,11 +2,12 @@
  * The calls of one replica to another. {@link PeerCalls} is the contract: callers and handlers are both checked against it.
  * Requests and responses carry a version, because replicas of two versions talk to each other during a deployment.
  */
+
+import type { PeerAnswer, PeerBody, PeerRefusal } from "../../protocol/codec.ts";
 import type { Term } from "../../raft/index.ts";
 import type { Grant } from "../consensus/read-index.ts";
 import type { Founding, Introduction } from "../membership/bootstrap.ts";
 import type { TransferAnswer, TransferRequest } from "../snapshot/snapshot-sender.ts";
-import type { PeerAnswer, PeerBody, PeerRefusal } from "../wire/codec.ts";
 
 export interface PeerCalls {
   /** Raft messages. */

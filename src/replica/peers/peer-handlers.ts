@@ -1,10 +1,5 @@
 /** Answers the calls of other replicas. */
-import type { Engine } from "../engine.ts";
-import type { Identity } from "../membership/identity.ts";
-import type { MemberCommands } from "../membership/member-commands.ts";
-import type { ReplicaName } from "../rpc.ts";
-import type { TransferAnswer } from "../snapshot/snapshot-sender.ts";
-import type { Store } from "../storage/store.ts";
+
 import {
   type AnswerNotes,
   encodeAnswer,
@@ -12,10 +7,16 @@ import {
   type PeerBody,
   type PeerMessage,
   type PeerRefusal,
-} from "../wire/codec.ts";
-import type { JsonText } from "../wire/json-text.ts";
-import { nameOf } from "../wire/replica-id.ts";
-import { checkVersion, VERSIONS } from "../wire/versions.ts";
+} from "../../protocol/codec.ts";
+import type { JsonText } from "../../protocol/json-text.ts";
+import { nameOf } from "../../protocol/replica-id.ts";
+import type { ReplicaName } from "../../protocol/rpc.ts";
+import { checkVersion, VERSIONS } from "../../protocol/versions.ts";
+import type { Engine } from "../engine.ts";
+import type { Identity } from "../membership/identity.ts";
+import type { MemberCommands } from "../membership/member-commands.ts";
+import type { TransferAnswer } from "../snapshot/snapshot-sender.ts";
+import type { Store } from "../storage/store.ts";
 import type { PeerCalls } from "./calls.ts";
 
 export interface PeerCallContext {

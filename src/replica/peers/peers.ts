@@ -3,13 +3,7 @@
  * fails, its outcome is unknown, and the core is told that the peer could not be reached.
  */
 import type { Configuration } from "../../config/configuration.ts";
-import type { Status } from "../../raft/index.ts";
-import type { Grant } from "../consensus/read-index.ts";
-import type { OutcomePoint } from "../consensus/recent-digests.ts";
-import type { InvocationTimer } from "../consensus/timer.ts";
-import type { Founding } from "../membership/bootstrap.ts";
-import { aheadOf } from "../membership/clock-check.ts";
-import type { TransferAnswer, TransferRequest } from "../snapshot/snapshot-sender.ts";
+import type { OutcomePoint } from "../../protocol/codec.ts";
 import {
   type EphemeralEvent,
   encodeEphemeral,
@@ -17,10 +11,16 @@ import {
   type PeerBody,
   type PeerHeader,
   type PeerMessage,
-} from "../wire/codec.ts";
-import { decode, encode, type JsonText } from "../wire/json-text.ts";
-import { incarnationOf } from "../wire/replica-id.ts";
-import { checkVersion, isReadable, VERSIONS } from "../wire/versions.ts";
+} from "../../protocol/codec.ts";
+import { decode, encode, type JsonText } from "../../protocol/json-text.ts";
+import { incarnationOf } from "../../protocol/replica-id.ts";
+import { checkVersion, isReadable, VERSIONS } from "../../protocol/versions.ts";
+import type { Status } from "../../raft/index.ts";
+import type { Grant } from "../consensus/read-index.ts";
+import type { InvocationTimer } from "../consensus/timer.ts";
+import type { Founding } from "../membership/bootstrap.ts";
+import { aheadOf } from "../membership/clock-check.ts";
+import type { TransferAnswer, TransferRequest } from "../snapshot/snapshot-sender.ts";
 import type { PeerCalls } from "./calls.ts";
 import { NoConnection, Unwilling } from "./failures.ts";
 import type { FaultInjector } from "./fault-injector.ts";

@@ -2,7 +2,7 @@
  * Replicas whose objects are in one isolate share its thread, as in a local cluster. Sending new entries to all followers at once
  * would delay the commit there, because all of them write before the leader sees the first answer.
  */
-import type { ReplicaName } from "../rpc.ts";
+import type { ReplicaName } from "../../protocol/rpc.ts";
 
 /** Names of the objects in this isolate: cluster id, slash, replica. */
 const objects = new Set<string>();

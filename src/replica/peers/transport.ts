@@ -1,7 +1,8 @@
 /** How replicas reach each other. Every transport must pass the tests in test/replica/peer-transport.ts. */
-import type { ReplicaName, ReplicaStub } from "../rpc.ts";
-import type { GetStub } from "../stubs.ts";
-import type { JsonText } from "../wire/json-text.ts";
+
+import type { JsonText } from "../../protocol/json-text.ts";
+import type { ReplicaName, ReplicaStub } from "../../protocol/rpc.ts";
+import type { GetStub } from "../../protocol/stubs.ts";
 import type { PeerCalls } from "./calls.ts";
 
 export interface PeerTransport {

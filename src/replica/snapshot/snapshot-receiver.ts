@@ -3,9 +3,10 @@
  * when they are complete. The tables in use do not change until then. An interrupted download leaves its rows for the next one,
  * also after a restart. Most of them need not be sent again, because ended tasks do not change.
  */
+
+import { Unreadable } from "../../protocol/versions.ts";
 import type { SnapshotOffer } from "../../raft/index.ts";
 import type { Store } from "../storage/store.ts";
-import { Unreadable } from "../wire/versions.ts";
 import { SnapshotDownload } from "./snapshot-download.ts";
 import type { TransferAnswer, TransferRequest } from "./snapshot-sender.ts";
 

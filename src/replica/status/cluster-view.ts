@@ -1,10 +1,10 @@
 /** The group as one replica knows it: members and their logs, tolerated failures, and warnings for operators. */
 import type { ClusterView } from "../../api/members.ts";
 import { replicaNames } from "../../config/configuration.ts";
+import { incarnationOf, nameOf } from "../../protocol/replica-id.ts";
+import type { Leadership } from "../../protocol/rpc.ts";
 import { isVoter, majorityOf, type Progress, votersOf } from "../../raft/index.ts";
 import type { Engine } from "../engine.ts";
-import type { Leadership } from "../rpc.ts";
-import { incarnationOf, nameOf } from "../wire/replica-id.ts";
 import { partitionState, type ReplicaView } from "./health.ts";
 
 type MemberView = {

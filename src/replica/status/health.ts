@@ -4,11 +4,11 @@
  */
 import type { Health, Status } from "../../api/cluster.ts";
 import { type Configuration, replicaNames } from "../../config/configuration.ts";
+import { nameOf } from "../../protocol/replica-id.ts";
+import type { Unavailable } from "../../protocol/rpc.ts";
+import { VERSIONS } from "../../protocol/versions.ts";
 import type { Engine } from "../engine.ts";
-import type { Unavailable } from "../rpc.ts";
 import type { FaultState, Store } from "../storage/store.ts";
-import { nameOf } from "../wire/replica-id.ts";
-import { VERSIONS } from "../wire/versions.ts";
 
 export interface ReplicaView {
   readonly name: string;

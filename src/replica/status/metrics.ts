@@ -1,11 +1,11 @@
 /** A replica's metrics in Prometheus text. Metrics that the replaced systems had keep their names. */
 
+import { nameOf } from "../../protocol/replica-id.ts";
 import { type Status, votersOf } from "../../raft/index.ts";
 import { LEASE_PERIODS_UNTIL_DEAD } from "../../state-machine/records.ts";
 import { family, histogram, histograms, type Plain } from "../../telemetry/prometheus.ts";
 import { usageOf } from "../leader/admission.ts";
 import { recordLimits } from "../limits.ts";
-import { nameOf } from "../wire/replica-id.ts";
 import { partitionState, type ReplicaView } from "./health.ts";
 import { retentionMetrics } from "./retention-metrics.ts";
 

@@ -1,10 +1,10 @@
 /** What a replica contributes to the overview: itself, and the cluster as it knows it. */
 import type { CircuitOverview } from "../../api/overview.ts";
+import { nameOf } from "../../protocol/replica-id.ts";
+import type { ClusterReport, ReplicaReport } from "../../protocol/rpc.ts";
 import type { StateMachine } from "../../state-machine/index.ts";
 import type { CircuitCounts } from "../../state-machine/views.ts";
 import type { Engine } from "../engine.ts";
-import type { ClusterReport, ReplicaReport } from "../rpc.ts";
-import { nameOf } from "../wire/replica-id.ts";
 import { clusterOf, leadershipOf } from "./cluster-view.ts";
 import { partitionState, type ReplicaView, reasonOf } from "./health.ts";
 

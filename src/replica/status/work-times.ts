@@ -3,11 +3,11 @@
  * replica. A restart begins at zero.
  */
 
+import type { Applied } from "../../protocol/rpc.ts";
 import type { StateMachine } from "../../state-machine/index.ts";
 import type { Instant } from "../../state-machine/records.ts";
 import { DURATION_BOUNDS_MS } from "../../state-machine/state/work-history.ts";
 import { Histogram } from "../../telemetry/histogram.ts";
-import type { Applied } from "../rpc.ts";
 
 export class WorkTimes {
   /** From when a task could be granted for the first time until it was. */

@@ -1,5 +1,5 @@
 /** Ids of tasks in their order of arrival, 512 to a row. An SQL index would cost a row for each task. */
-import { checkVersion, VERSIONS } from "../wire/versions.ts";
+import { checkVersion, VERSIONS } from "../../protocol/versions.ts";
 import type { TableSet } from "./table-set.ts";
 
 const BUCKET_TASKS = 512;

@@ -4,9 +4,9 @@
  * processor time from the other replicas, and health checks would not see the reason.
  */
 import { VERSION } from "../../config/version.ts";
+import type { Unavailable } from "../../protocol/rpc.ts";
 import type { LogIndex } from "../../raft/index.ts";
 import { RULES_VERSION } from "../../state-machine/versions.ts";
-import type { Unavailable } from "../rpc.ts";
 import type { Failure, Store } from "./store.ts";
 
 const FAILURES_MAX = 3;

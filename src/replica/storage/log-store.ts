@@ -4,10 +4,11 @@
  * deleting a row costs as much as writing one, so only large ones are deleted. The commit hint is a column of the rows, so that
  * it costs no write of its own.
  */
+
+import { decodeBatch, encodeBatch, entryBytes, type LogEntry } from "../../protocol/codec.ts";
 import type { LogIndex, LogPosition, LogReader, Term } from "../../raft/index.ts";
 import type { Command } from "../../state-machine/commands.ts";
 import { BATCH_BYTES_MAX, LOG_CACHE_BYTES_MAX } from "../limits.ts";
-import { decodeBatch, encodeBatch, entryBytes, type LogEntry } from "../wire/codec.ts";
 
 /** Larger free rows are deleted at once. */
 const FREE_ROW_BYTES_MAX = 8 * 1024;

@@ -2,8 +2,9 @@
  * Where each kind of record is stored. A new kind is one line here, beside its type in `RecordTypes`: its table is created when
  * older state is opened, and snapshots include it, so no version has to rise. Older code refuses a kind that it does not know.
  */
+
+import { Unreadable } from "../../protocol/versions.ts";
 import type { Table } from "../../state-machine/record-store.ts";
-import { Unreadable } from "../wire/versions.ts";
 
 /**
  * `pages`: records that are few or short-lived. They are kept in memory and share rows (record-pages.ts). Every other kind has a

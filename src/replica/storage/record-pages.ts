@@ -3,11 +3,12 @@
  * lists its records, with an index entry for each waiting task. The JSON texts of the records follow, so that a start does not
  * have to parse all of them.
  */
+
+import { checkVersion, VERSIONS } from "../../protocol/versions.ts";
 import { sharedName } from "../../state-machine/owners.ts";
 import type { Table, TaskIndexEntry } from "../../state-machine/record-store.ts";
 import type { TaskRecord } from "../../state-machine/records.ts";
 import { isWaiting } from "../../state-machine/state/task-lifecycle.ts";
-import { checkVersion, VERSIONS } from "../wire/versions.ts";
 import { checkKind } from "./record-kinds.ts";
 
 /** A single record may be longer. To read one waiting task, a whole segment is read. */

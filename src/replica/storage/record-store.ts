@@ -3,6 +3,8 @@
  * their table when they are needed. Records that have changed since the last checkpoint are in memory in any case: until the
  * next checkpoint only the log makes them durable.
  */
+
+import { checkVersion } from "../../protocol/versions.ts";
 import type {
   Arrival,
   ArrivalPlace,
@@ -14,7 +16,6 @@ import type {
 } from "../../state-machine/record-store.ts";
 import type { TaskRecord } from "../../state-machine/records.ts";
 import { hasEnded } from "../../state-machine/state/task-lifecycle.ts";
-import { checkVersion } from "../wire/versions.ts";
 import { ArrivalIndex } from "./arrival-index.ts";
 import { RecordCache } from "./record-cache.ts";
 import { isStored, type StoredTable } from "./record-kinds.ts";

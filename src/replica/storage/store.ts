@@ -4,6 +4,7 @@
  * injected fault.
  */
 
+import { checkVersion, VERSIONS } from "../../protocol/versions.ts";
 import type {
   HardState,
   LogIndex,
@@ -16,7 +17,6 @@ import type {
 import type { Command } from "../../state-machine/commands.ts";
 import type { RecordKey } from "../../state-machine/record-store.ts";
 import type { Founding } from "../membership/bootstrap.ts";
-import { checkVersion, VERSIONS } from "../wire/versions.ts";
 import { LogStore } from "./log-store.ts";
 import type { Storing } from "./record-store.ts";
 import { checkTables, TableSet } from "./table-set.ts";

@@ -1,6 +1,7 @@
 /** One call to one replica. */
-import type { Declined, ReplicaCalls, ReplicaName, ReplicaStreams } from "../../replica/rpc.ts";
-import { decode, type JsonText } from "../../replica/wire/json-text.ts";
+
+import { decode, type JsonText } from "../../protocol/json-text.ts";
+import type { Declined, ReplicaCalls, ReplicaName, ReplicaStreams } from "../../protocol/rpc.ts";
 import type { Refused } from "../../state-machine/outcomes.ts";
 import type { Transport } from "./transport.ts";
 

@@ -4,7 +4,7 @@
  */
 import { NODE_ID } from "../../api/members.ts";
 import { type Configuration, replicaNames } from "../../config/configuration.ts";
-import type { Leadership, ReplicaName } from "../../replica/rpc.ts";
+import type { Leadership, ReplicaName } from "../../protocol/rpc.ts";
 import { knowLeader, type LeaderHint } from "./find-leader.ts";
 import { ObservationCache } from "./observation-cache.ts";
 import { SharedCalls } from "./shared-calls.ts";

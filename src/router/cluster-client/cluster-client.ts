@@ -1,6 +1,7 @@
 /** Sends the commands and reads of one request to the group. Failures are returned as problems for the client. */
 import { problem, type Result } from "../../api/problem.ts";
 import type { Configuration } from "../../config/configuration.ts";
+import { encode } from "../../protocol/json-text.ts";
 import type {
   Answer,
   Appended,
@@ -28,8 +29,7 @@ import type {
   ReplicaReport,
   ReplicaStreams,
   WorkerHeartbeat,
-} from "../../replica/rpc.ts";
-import { encode } from "../../replica/wire/json-text.ts";
+} from "../../protocol/rpc.ts";
 import type { Command } from "../../state-machine/commands.ts";
 import type { Refused } from "../../state-machine/outcomes.ts";
 import type { Caller, WithCaller } from "../../state-machine/owners.ts";

@@ -1,5 +1,5 @@
 /** Asks the replicas which of them leads. */
-import type { Leadership, ReplicaName } from "../../replica/rpc.ts";
+import type { Leadership, ReplicaName } from "../../protocol/rpc.ts";
 import type { LogEvent } from "../../telemetry/log.ts";
 import type { ObservationCache } from "./observation-cache.ts";
 import { observeOnce } from "./replica-request.ts";

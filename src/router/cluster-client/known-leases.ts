@@ -3,7 +3,7 @@
  * completion needs no read before the proof is verified. Whether the lease is still current is checked when the command is
  * applied. A completion at another isolate costs one read.
  */
-import type { LeaseStanding } from "../../replica/rpc.ts";
+import type { LeaseStanding } from "../../protocol/rpc.ts";
 import type { LeaseGrant } from "../../state-machine/outcomes.ts";
 
 export type KnownLease = Pick<

@@ -4,7 +4,7 @@
  * leader gets the same command as well. Repeated commands have the same id, so they are applied once.
  */
 import { NODE_ID } from "../../api/members.ts";
-import type { Declined, Leadership, ReplicaName } from "../../replica/rpc.ts";
+import type { Declined, Leadership, ReplicaName } from "../../protocol/rpc.ts";
 import type { Attempt, AttemptResult } from "./call.ts";
 import { type Group, knowLeader, probeLeader } from "./find-leader.ts";
 import type { Observed } from "./observation-cache.ts";

@@ -1,6 +1,6 @@
 /** Problems for the client when the group gives no answer. */
 import { type Problem, problem } from "../../api/problem.ts";
-import type { Declined, ReplicaName } from "../../replica/rpc.ts";
+import type { Declined, ReplicaName } from "../../protocol/rpc.ts";
 
 export type Unanswered =
   | { readonly type: "stopped"; readonly replica: ReplicaName }

@@ -1,7 +1,7 @@
 /** Requests that only one replica can answer: what it says of itself, and what is done to it alone. */
 import { problem, type Result } from "../../api/problem.ts";
-import type { Fault, Observations, ReplicaName } from "../../replica/rpc.ts";
-import { encode } from "../../replica/wire/json-text.ts";
+import { encode } from "../../protocol/json-text.ts";
+import type { Fault, Observations, ReplicaName } from "../../protocol/rpc.ts";
 import { type AttemptOptions, type AttemptResult, startAttempt } from "./call.ts";
 import { stoppedProblem, unreachableProblem } from "./problems.ts";
 import type { Transport } from "./transport.ts";

@@ -3,8 +3,9 @@
  * new proposals wait for its end, but at most a few milliseconds. Then the request that has waited longest makes the next call, in
  * its own invocation, and takes the others along.
  */
-import type { Appended, Applied, Declined, Propose, ReplicaName } from "../../replica/rpc.ts";
-import { decode, type JsonText } from "../../replica/wire/json-text.ts";
+
+import { decode, type JsonText } from "../../protocol/json-text.ts";
+import type { Appended, Applied, Declined, Propose, ReplicaName } from "../../protocol/rpc.ts";
 import type { CallOptions, Transport } from "./transport.ts";
 
 const WAIT_MS_MAX = 5;

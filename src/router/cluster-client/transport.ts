@@ -1,7 +1,8 @@
 /** Calls of the router to the replicas. */
-import type { Declined, ReplicaCalls, ReplicaName, ReplicaStreams, ReplicaStub } from "../../replica/rpc.ts";
-import type { GetStub } from "../../replica/stubs.ts";
-import type { JsonText } from "../../replica/wire/json-text.ts";
+
+import type { JsonText } from "../../protocol/json-text.ts";
+import type { Declined, ReplicaCalls, ReplicaName, ReplicaStreams, ReplicaStub } from "../../protocol/rpc.ts";
+import type { GetStub } from "../../protocol/stubs.ts";
 
 export interface CallOptions {
   readonly request_id: string;

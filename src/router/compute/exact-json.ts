@@ -3,7 +3,7 @@
  * can do this too, but takes half a second for 1 MB of numbers. So numbers that could change are parsed as strings with a
  * random prefix, and the prefix and the quotes are removed when the JSON is written.
  */
-import { newNonce } from "../../replica/rpc.ts";
+import { newNonce } from "../../protocol/rpc.ts";
 
 /** Finds numbers that could change: with more than 15 digits, or like 1.50, 1e3 and -0, which print as 1.5, 1000 and 0. */
 const CANDIDATE = /\d[.eE]|\d{16}|-0/;

@@ -6,7 +6,7 @@ import type { z } from "zod";
 import { type Problem, problem, type Result } from "../../api/problem.ts";
 import { withoutUndefined } from "../../api/render.ts";
 import { BULK_TASKS_MAX, bulkDone, bulkRequest } from "../../api/tasks.ts";
-import type { TaskFilter } from "../../replica/rpc.ts";
+import type { TaskFilter } from "../../protocol/rpc.ts";
 import { json } from "../reply.ts";
 import { createRoute, type RequestContext, type Route, WRITE_PROBLEMS } from "../route.ts";
 import { propose } from "./requests.ts";

@@ -4,7 +4,7 @@ import { alive, fault, faultAnswer, health, readiness, service, session, status 
 import { overview } from "../../api/overview.ts";
 import { type Problem, problem, type Reply, type Result } from "../../api/problem.ts";
 import { validate } from "../../api/validation.ts";
-import type { Observations } from "../../replica/rpc.ts";
+import type { Observations } from "../../protocol/rpc.ts";
 import type { Cluster } from "../cluster-client/cluster-client.ts";
 import { httpMetrics } from "../http-metrics.ts";
 import { readJson } from "../middleware/request-body.ts";

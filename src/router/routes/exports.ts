@@ -3,7 +3,7 @@ import { z } from "zod";
 import { exportLine, exportParameters, importAnswer, importParameters } from "../../api/exports.ts";
 import { type Problem, problem, type Result } from "../../api/problem.ts";
 import { validate } from "../../api/validation.ts";
-import type { ExportLine } from "../../replica/rpc.ts";
+import type { ExportLine } from "../../protocol/rpc.ts";
 import { linesOf, UnreadableBody } from "../middleware/request-body.ts";
 import { forwardStream, json } from "../reply.ts";
 import {

@@ -15,7 +15,7 @@ import {
   leaseEnded,
   release,
 } from "../../api/workers.ts";
-import { type LeaseStanding, newNonce } from "../../replica/rpc.ts";
+import { type LeaseStanding, newNonce } from "../../protocol/rpc.ts";
 import type { CommandBody, CompleteLease } from "../../state-machine/commands.ts";
 import type { Cluster } from "../cluster-client/cluster-client.ts";
 import { type KnownLease, knownLeases } from "../cluster-client/known-leases.ts";

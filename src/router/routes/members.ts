@@ -10,7 +10,7 @@ import {
 } from "../../api/members.ts";
 import { problem } from "../../api/problem.ts";
 import { withoutUndefined } from "../../api/render.ts";
-import type { Change } from "../../replica/rpc.ts";
+import type { Change } from "../../protocol/rpc.ts";
 import { ANSWER_MS, certificateWarnings, toleranceOf } from "../overview.ts";
 import { json } from "../reply.ts";
 import {

@@ -3,7 +3,7 @@ import { WAIT_S_MAX } from "../../api/constants.ts";
 import { idempotencyKey } from "../../api/fields.ts";
 import { type Problem, problem, type Result } from "../../api/problem.ts";
 import { header, validate } from "../../api/validation.ts";
-import type { Answer } from "../../replica/rpc.ts";
+import type { Answer } from "../../protocol/rpc.ts";
 import type { ClientKey, Command, CommandBody } from "../../state-machine/commands.ts";
 import type { Outcome, Refused } from "../../state-machine/outcomes.ts";
 import { firstVersion } from "../../state-machine/versions.ts";

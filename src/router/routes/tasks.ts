@@ -14,7 +14,7 @@ import {
   taskListParameters,
   taskParameters,
 } from "../../api/tasks.ts";
-import type { Answer, TaskView } from "../../replica/rpc.ts";
+import type { Answer, TaskView } from "../../protocol/rpc.ts";
 import { circuitNamed } from "../compute/circuits.ts";
 import { json, jsonWithoutId } from "../reply.ts";
 import {

@@ -1,4 +1,4 @@
-// `node worker-sim/prover/measure.ts [threads] [proofs]` measures proofs without a cluster, and their verification in Node and in
+// `node bench/circuits.ts [threads] [proofs]` measures proofs without a cluster, and their verification in Node and in
 // workerd. docs/proofs.md has the results.
 
 import { availableParallelism, cpus } from "node:os";
@@ -6,10 +6,10 @@ import { basename } from "node:path";
 import { fileURLToPath } from "node:url";
 import { build } from "esbuild";
 import { Log, LogLevel, Miniflare } from "miniflare";
-import { taskContext } from "../../src/proofs/context.ts";
-import { atOnce, circuits, newBlinding } from "../../src/proofs/index.ts";
-import { sampleOf } from "../../test/proofs/samples.ts";
-import { createProver, type Proved } from "./index.ts";
+import { taskContext } from "../src/proofs/context.ts";
+import { atOnce, circuits, newBlinding } from "../src/proofs/index.ts";
+import { sampleOf } from "../test/proofs/samples.ts";
+import { createProver, type Proved } from "../worker-sim/prover/index.ts";
 
 const PROOFS_OF_EACH = 7;
 
@@ -131,7 +131,7 @@ async function measureCoordinator(
 }
 
 async function inWorkerd(): Promise<{ readonly run: Run; readonly stop: () => Promise<void> }> {
-  const resolveDir = fileURLToPath(new URL("../../", import.meta.url));
+  const resolveDir = fileURLToPath(new URL("../", import.meta.url));
   const stdin = { contents: COORDINATOR, resolveDir, loader: "js" as const };
   const { outputFiles } = await build({
     stdin,

@@ -1,8 +1,8 @@
 import { expect, test } from "vitest";
-import { measureInPairs, type Side } from "../../bench/against/pairs.ts";
-import type { Row } from "../../bench/against/rows.ts";
-import { verdictOf } from "../../bench/against/verdict.ts";
-import type { Workerd } from "../../bench/workerd.ts";
+import type { Workerd } from "../../test/support/workerd.ts";
+import { measureInPairs, type Side } from "../against/pairs.ts";
+import type { Row } from "../against/rows.ts";
+import { verdictOf } from "../against/verdict.ts";
 
 type Pair = readonly [now: number, before: number];
 

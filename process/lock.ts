@@ -5,7 +5,7 @@
 import { linkSync, mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { z } from "zod";
-import { Problem } from "../problem.ts";
+import { Problem } from "./problem.ts";
 
 const lockSchema = z.object({
   v: z.literal(1),

@@ -1,10 +1,10 @@
 /** The queue in PostgreSQL that Troika is compared with stores what a coordinator must, on a majority of three disks. */
 import { Client } from "pg";
 import { afterAll, beforeAll, expect, test } from "vitest";
-import { type Http, HttpError, httpTo } from "../../bench/generator.ts";
-import { postgresMissing } from "../../bench/peers/postgres.ts";
-import { type Queue, startQueue } from "../../bench/peers/queue.ts";
-import { live, submitBatch } from "../../bench/workloads.ts";
+import { type Http, HttpError, httpTo } from "../../test/support/generator.ts";
+import { postgresMissing } from "../peers/postgres.ts";
+import { type Queue, startQueue } from "../peers/queue.ts";
+import { live, submitBatch } from "../workloads.ts";
 
 interface Leases {
   readonly leases: readonly {

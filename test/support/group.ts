@@ -1,8 +1,8 @@
 /** Controls the three replicas under test: finds the leader, checks their health and causes failures. */
-import type { FaultAction } from "../src/api/cluster.ts";
-import { type Client, createClient } from "../src/client/index.ts";
-import { PATIENCE_MS, pause } from "../test/support/load/clients.ts";
-import type { AcknowledgedEvent } from "../test/support/load/ledger.ts";
+import type { FaultAction } from "../../src/api/cluster.ts";
+import { type Client, createClient } from "../../src/client/index.ts";
+import { PATIENCE_MS, pause } from "./load/clients.ts";
+import type { AcknowledgedEvent } from "./load/ledger.ts";
 
 export const REPLICAS = ["coordinator-1", "coordinator-2", "coordinator-3"] as const;
 const RECOVERY_MS = 60_000;

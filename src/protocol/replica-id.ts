@@ -1,5 +1,5 @@
 /** A replica has a name, and a Raft identity made of name and incarnation. After it loses its storage, only the name stays. */
-import type { ReplicaName } from "../rpc.ts";
+import type { ReplicaName } from "./rpc.ts";
 
 /** The Raft identity of a member. */
 export function idOf({ name, incarnation }: { readonly name: string; readonly incarnation: string }): string {

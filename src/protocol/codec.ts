@@ -2,13 +2,15 @@
  * Messages between replicas and rows of the log as JSON text. A command is encoded once: the log row and all messages that carry
  * the command share its text. Commands and entries are immutable, so the text is kept in the object itself.
  */
-import type { Entry, Message } from "../../raft/index.ts";
-import type { Command } from "../../state-machine/commands.ts";
-import type { Owned } from "../../state-machine/owners.ts";
-import { RULES_VERSION } from "../../state-machine/versions.ts";
-import type { OutcomePoint } from "../consensus/recent-digests.ts";
+import type { Entry, LogIndex, Message } from "../raft/index.ts";
+import type { Command } from "../state-machine/commands.ts";
+import type { Owned } from "../state-machine/owners.ts";
+import { RULES_VERSION } from "../state-machine/versions.ts";
 import { encode, type JsonText } from "./json-text.ts";
 import { checkVersion, VERSIONS } from "./versions.ts";
+
+/** The digest of all outcomes up to the entry at `index`, as sent to other replicas. */
+export type OutcomePoint = readonly [index: LogIndex, digest: number];
 
 export type LogEntry = Entry<Command>;
 export type PeerMessage = Message<Command>;

@@ -9,12 +9,12 @@ import { createRequire } from "node:module";
 import { createServer } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { buildWorker, HOST_WORKER } from "../cli/hosts/build-worker.ts";
-import { handOver } from "../cli/hosts/hand-over.ts";
-import { writeConfiguration } from "../cli/hosts/host-process.ts";
-import { initHosts } from "../cli/hosts/init.ts";
-import { GRACE_MS } from "../cli/hosts/serve.ts";
-import { type HostSettings, readSettings } from "../cli/hosts/settings.ts";
+import { buildWorker, HOST_WORKER } from "../../cli/hosts/build-worker.ts";
+import { handOver } from "../../cli/hosts/hand-over.ts";
+import { writeConfiguration } from "../../cli/hosts/host-process.ts";
+import { initHosts } from "../../cli/hosts/init.ts";
+import { GRACE_MS } from "../../cli/hosts/serve.ts";
+import { type HostSettings, readSettings } from "../../cli/hosts/settings.ts";
 import { directoryEndsWithUs, endsWithUs } from "./children.ts";
 import { Group, REPLICAS } from "./group.ts";
 import { createLinks, type Links } from "./links.ts";
@@ -74,7 +74,7 @@ export interface HostsOptions {
 }
 
 export async function buildHostWorker(directory: string): Promise<BuiltWorker> {
-  return { directory, wasm: await buildWorker(join(import.meta.dirname, "..", HOST_WORKER), directory) };
+  return { directory, wasm: await buildWorker(join(import.meta.dirname, "../..", HOST_WORKER), directory) };
 }
 
 export async function startHosts(options: HostsOptions = {}): Promise<Hosts> {

@@ -2,7 +2,7 @@
  * Writes the pictures of the dashboard for the README and docs/dashboard.md, from a running cluster:
  *
  *     npm start                                       # in another terminal
- *     npx node docs/make-screenshots.ts [http://localhost:8080]
+ *     npx node scripts/make-screenshots.ts [http://localhost:8080]
  *
  * It submits tasks first. The worker pool proves most of them. Some fail, because their prover has too little memory.
  */
@@ -14,7 +14,8 @@ const TASKS = 40;
 const FAILED = 3;
 
 const [url = "http://localhost:8080"] = process.argv.slice(2);
-const fileOf = (name: string): string => fileURLToPath(new URL(`dashboard-${name}.png`, import.meta.url));
+const fileOf = (name: string): string =>
+  fileURLToPath(new URL(`../docs/dashboard-${name}.png`, import.meta.url));
 
 async function post(path: string, body: object): Promise<Response> {
   const response = await fetch(`${url}${path}`, { method: "POST", body: JSON.stringify(body) });

@@ -3,8 +3,8 @@
  * for: each two hosts share a key, which travels in a header and therefore costs no computation. TLS keeps it secret, and proves to
  * the caller whom it gives the key.
  */
-import type { Hosts } from "../../config/configuration.ts";
-import type { ReplicaName, ReplicaStub } from "../rpc.ts";
+import type { Hosts } from "../config/configuration.ts";
+import type { ReplicaName, ReplicaStub } from "./rpc.ts";
 
 /** The replica that is called. */
 export const ADDRESSEE_HEADER = "x-troika-addressee";

@@ -3,9 +3,9 @@
  * another host.
  */
 import { type Configuration, replicaNames } from "../config/configuration.ts";
-import { type HostNetwork, RemoteReplica } from "./peers/remote-replica.ts";
+import { type HostNetwork, RemoteReplica } from "./remote-replica.ts";
+import { nameOf } from "./replica-id.ts";
 import type { ReplicaName, ReplicaStub } from "./rpc.ts";
-import { nameOf } from "./wire/replica-id.ts";
 
 /** What is needed of a `DurableObjectNamespace`. */
 export interface ReplicaNamespace<Id, Stub> {

@@ -12,7 +12,7 @@ import { openApi, pathOf, problemsOf } from "../src/router/openapi.ts";
 import { READ_PROBLEMS, type Route, tags, WRITE_PROBLEMS } from "../src/router/route.ts";
 import { routes } from "../src/router/routes/index.ts";
 
-const PAGE = new URL("./api.md", import.meta.url);
+const PAGE = new URL("../docs/api.md", import.meta.url);
 
 interface Schema {
   readonly title?: string;

@@ -6,7 +6,7 @@ import { join } from "node:path";
 import { fileURLToPath, pathToFileURL } from "node:url";
 import { promisify } from "node:util";
 import { buildDashboard } from "../../src/dashboard/build.ts";
-import { directoryEndsWithUs } from "../children.ts";
+import { directoryEndsWithUs } from "./children.ts";
 
 const ROOT = fileURLToPath(new URL("../..", import.meta.url));
 const LOCK = "package-lock.json";

@@ -1,8 +1,9 @@
 /** Upgrades three hosts one after the other, as docs/hosts.md describes, under a steady, mixed load. */
-import { pause } from "../test/support/load/clients.ts";
-import { type Findings, type LoadOptions, startLoad } from "../test/support/load/load.ts";
+
 import { longestGap, REPLICAS } from "./group.ts";
 import { type BuiltWorker, ENTRY, type Hosts } from "./hosts.ts";
+import { pause } from "./load/clients.ts";
+import { type Findings, type LoadOptions, startLoad } from "./load/load.ts";
 
 /** Longer than a client waits between two attempts. */
 const BETWEEN_MS = 700;
