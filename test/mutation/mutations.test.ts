@@ -3,7 +3,7 @@
  * find the faults; it is too slow to run here.
  */
 import { readFileSync } from "node:fs";
-import { describe, expect, test } from "vitest";
+import { expect, test } from "vitest";
 import { mutations } from "./faults/index.ts";
 import { mutated } from "./mutation.ts";
 
@@ -15,20 +15,17 @@ function textOf(path: string): string {
   return readFileSync(new URL(path, import.meta.url), "utf8");
 }
 
-describe("every fault", () => {
-  test.each(mutations)("$id occurs in its file exactly once", (mutation) => {
-    const source = textOf(`../../${mutation.file}`);
-    expect(mutated(source, mutation)).not.toBe(source);
-  });
-
-  test.each(mutations)("$id names a test that exists", ({ killer }) => {
-    if (killer.type === "simulator") expect(killer.seeds).toBeGreaterThan(0);
-    else expect(textOf(`../../${killer.file}`).split(JSON.stringify(killer.title))).toHaveLength(2);
-  });
-
-  test("has a unique id", () => {
-    expect(new Set(mutations.map(({ id }) => id)).size).toBe(mutations.length);
-  });
+test("every fault has a unique id, fits its file, and names a test that exists", () => {
+  expect(new Set(mutations.map(({ id }) => id)).size).toBe(mutations.length);
+  const occursOnce = (file: string, text: string) => textOf(`../../${file}`).split(text).length === 2;
+  const unfit = mutations.filter(({ file, before, after }) => before === after || !occursOnce(file, before));
+  const untested = mutations.filter(({ killer }) =>
+    killer.type === "simulator" ? killer.seeds < 1 : !occursOnce(killer.file, JSON.stringify(killer.title)),
+  );
+  expect([
+    ...unfit.map(({ id, file }) => `${id} does not fit ${file}`),
+    ...untested.map(({ id }) => `${id} names no test`),
+  ]).toEqual([]);
 });
 
 test("every trap that concerns the core has a fault", () => {
