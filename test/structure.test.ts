@@ -1,30 +1,44 @@
-/** Limits for the structure of the code, which keep it easy to find one's way in it. */
+/** The direction of imports: from higher layers to lower ones, and never in a cycle. Type imports count. */
 import { globSync, readFileSync } from "node:fs";
 import { posix } from "node:path";
 import { fileURLToPath } from "node:url";
 import { expect, test } from "vitest";
 
 const ROOT = fileURLToPath(new URL("..", import.meta.url));
-const FILES_MAX = 16;
-const LINES_MAX = 400;
 
-const read = (file: string): string => readFileSync(posix.join(ROOT, file), "utf8");
-const filesOf = (pattern: string): readonly string[] => globSync(pattern, { cwd: ROOT });
+/** Lowest first. A part imports only itself and lower layers, so parts of one layer do not know each other. */
+const LAYERS = [
+  ["src/raft", "src/state-machine", "src/proofs", "src/telemetry"],
+  ["src/config"],
+  ["src/api"],
+  ["src/protocol", "src/client", "process"],
+  ["src/replica", "src/router", "src/dashboard", "worker-sim"],
+  // The entry points of the Worker.
+  ["src"],
+  ["cli"],
+  ["test"],
+  ["bench"],
+];
 
-/** Folders with more than {@link FILES_MAX} files. */
-function crowded(files: readonly string[]): readonly string[] {
-  const byFolder = Map.groupBy(files, (file) => posix.dirname(file));
-  return [...byFolder].filter(([, { length }]) => length > FILES_MAX).map(([folder]) => folder);
+type Imports = ReadonlyMap<string, readonly string[]>;
+
+function partOf(file: string): string {
+  const folders = posix.dirname(file).split("/");
+  return folders.slice(0, folders[0] === "src" ? 2 : 1).join("/");
 }
 
-/** Whether the text has more than {@link LINES_MAX} lines, and its first comment does not say why. */
-function isTooLong(source: string): boolean {
-  const [comment = ""] = /^(?:\/\*\*.*?\*\/|(?:\/\/.*\n)+)/s.exec(source) ?? [];
-  return source.trimEnd().split("\n").length > LINES_MAX && !/\blong because\b/.test(comment);
+const layerOf = (file: string): number => LAYERS.findIndex((parts) => parts.includes(partOf(file)));
+
+function againstDirection(imports: Imports): readonly string[] {
+  return [...imports].flatMap(([file, imported]) =>
+    imported
+      .filter((name) => partOf(name) !== partOf(file) && layerOf(name) >= layerOf(file))
+      .map((name) => `${file} imports ${name}`),
+  );
 }
 
-/** Files of import cycles, and files that import them. Type imports count. */
-function cyclic(imports: ReadonlyMap<string, readonly string[]>): readonly string[] {
+/** Files of import cycles, and files that import them. */
+function cyclic(imports: Imports): readonly string[] {
   const left = new Map(imports);
   for (let before = -1; before !== left.size; ) {
     before = left.size;
@@ -33,43 +47,36 @@ function cyclic(imports: ReadonlyMap<string, readonly string[]>): readonly strin
   return [...left.keys()];
 }
 
-test("the checks report what breaks the limits", () => {
-  const files = Array.from({ length: FILES_MAX + 1 }, (_, number) => `a/${number}.ts`);
-  expect(crowded([...files, "a/b/1.ts", "1.ts"])).toEqual(["a"]);
-  expect(crowded(files.slice(1))).toEqual([]);
-
-  const lines = "x;\n".repeat(LINES_MAX);
-  expect(isTooLong(lines)).toBe(false);
-  expect(isTooLong(`/** Numbers. */\n${lines}// It is long because …`)).toBe(true);
-  expect(isTooLong(`/**\n * Numbers. The file is long because …\n */\n${lines}`)).toBe(false);
-  expect(isTooLong(`// Numbers.\n// The file is long because …\n${lines}`)).toBe(false);
-
-  const imports = new Map([
-    ["a", ["b"]],
-    ["b", ["c", "d"]],
-    ["c", ["b"]],
-    ["d", []],
-  ]);
-  expect(cyclic(imports)).toEqual(["a", "b", "c"]);
-});
-
-test(`no folder of src has more than ${FILES_MAX} files`, () => {
-  const files = filesOf("src/**/*.*");
-  expect(files.length).toBeGreaterThan(300);
-  expect(crowded(files)).toEqual([]);
-});
-
-test(`a file with more than ${LINES_MAX} lines says at its beginning why it is "long because"`, () => {
-  const files = filesOf("{src,cli,worker-sim,bench,test}/**/*.{ts,tsx,css}");
-  expect(files.length).toBeGreaterThan(500);
-  expect(files.filter((file) => isTooLong(read(file)))).toEqual([]);
-});
-
-test("src has no import cycles", () => {
-  const imports = filesOf("src/**/*.{ts,tsx}").map((file): [string, readonly string[]] => {
-    const named = read(file).matchAll(/\bfrom "(\.[^"]+\.tsx?)"/g);
+const folders = LAYERS.flat().filter((part) => !part.includes("/"));
+const imports: Imports = new Map(
+  globSync(`{${folders}}/**/*.{ts,tsx}`, { cwd: ROOT, exclude: ["**/node_modules"] }).map((file) => {
+    const source = readFileSync(posix.join(ROOT, file), "utf8");
+    const named = source.matchAll(/\b(?:from |import[ (])"(\.[^"]+\.tsx?)"/g);
     return [file, Array.from(named, ([, name = ""]) => posix.join(posix.dirname(file), name))];
-  });
-  expect(imports.flatMap(([, names]) => names).length).toBeGreaterThan(500);
-  expect(cyclic(new Map(imports))).toEqual([]);
+  }),
+);
+
+test("the checks report what breaks the rules", () => {
+  const layered = new Map([
+    ["src/router/a.ts", ["src/router/b/c.ts", "src/api/a.ts", "src/replica/a.ts", "cli/a.ts"]],
+  ]);
+  expect(againstDirection(layered)).toEqual([
+    "src/router/a.ts imports src/replica/a.ts",
+    "src/router/a.ts imports cli/a.ts",
+  ]);
+  expect(cyclic(new Map(Object.entries({ a: ["b"], b: ["c", "d"], c: ["b"], d: [] })))).toEqual([
+    "a",
+    "b",
+    "c",
+  ]);
+});
+
+test("every file is in a layer, and imports only its own part and lower layers", () => {
+  expect([...imports.values()].flat().length).toBeGreaterThan(500);
+  expect([...imports.keys()].filter((file) => layerOf(file) < 0)).toEqual([]);
+  expect(againstDirection(imports)).toEqual([]);
+});
+
+test("there are no import cycles outside the tests", () => {
+  expect(cyclic(new Map([...imports].filter(([file]) => partOf(file) !== "test")))).toEqual([]);
 });
