@@ -56,7 +56,8 @@ test.each(["30744aa", "b79d78a"])(
       const group = new Group(workerd.url);
       await group.ready();
       const { url } = workerd;
-      await expect(checkRunning(url)).rejects.toThrow("does not report them");
+      if (commit === "30744aa") await expect(checkRunning(url)).rejects.toThrow("does not report them");
+      else expect(await checkRunning(url)).toContain("3 of 3 replicas were checked");
       const load = await startLoad({
         ...{ url, replicas: REPLICAS, name: "load" },
         ...{ writers: 2, readers: 1, pause_ms: 20 },

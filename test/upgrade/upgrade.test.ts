@@ -37,15 +37,15 @@ describe.each(["30744aa", "b79d78a"])("the state of commit %s", (commit) => {
   test("has every event, operation, task and worker, and accepts writes, also after kill -9", async () => {
     const before = recordsOf((await recorded(commit, "export.jsonl")).toString());
     // Newer code may add fields.
-    expect(await everything()).toMatchObject(before);
+    expect(lasting(await everything())).toMatchObject(lasting(before));
 
     const { lease_id, ...completion } = JSON.parse(String(await recorded(commit, "held.json"))) as Held;
     const completed = await group.client.workers.complete(lease_id, completion);
     expect(completed).toMatchObject({ status: "completed" });
     await group.client.events.append({ Critical: { Noted: { after: "the upgrade" } } });
     const after = await everything();
-    // The event, and the first minute and hour of the history.
-    expect(after).toHaveLength(before.length + 3);
+    expect(lasting(after)).toHaveLength(lasting(before).length + 1);
+    expect(after.length).toBeGreaterThan(lasting(after).length);
 
     await workerd.kill();
     await workerd.start();
@@ -90,4 +90,9 @@ describe.each(["30744aa", "b79d78a"])("the state of commit %s", (commit) => {
 function recordsOf(exported: string): readonly object[] {
   const lines = exported.split("\n").slice(1, -2);
   return lines.map((line) => JSON.parse(line) as object);
+}
+
+/** Without the history, whose minutes and hours expire as the recording grows older. */
+function lasting(records: readonly object[]): readonly object[] {
+  return records.filter((record) => !("type" in record && record.type === "history"));
 }
