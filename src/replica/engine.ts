@@ -26,7 +26,7 @@ import { answerWithPending, PendingOperations } from "./events/pending-operation
 import { TaskWaits } from "./events/task-waits.ts";
 import { unknownVersion, versioned } from "./leader/admission.ts";
 import { describeSkipped, FailingCommands } from "./leader/failing-commands.ts";
-import { Leader, type LeaderOptions } from "./leader/leader.ts";
+import { Leader } from "./leader/leader.ts";
 import type { WorkNotifier } from "./leader/work-notifications.ts";
 import { Members } from "./membership/members.ts";
 import { Membership } from "./membership/membership-changes.ts";
@@ -79,150 +79,51 @@ export class Engine {
   readonly #alarm: WakeAlarm;
   readonly #readyLoop: ReadyLoop;
   readonly #failingCommands = new FailingCommands();
-  readonly #leaderOptions: LeaderOptions;
   /** From when the first entry of this replica's term is applied until the term ends. */
   #leader: Leader | undefined;
   #closed = false;
 
   constructor(options: EngineOptions) {
-    const { configuration, founding, store, now, log, notifier } = options;
-    this.id = options.id;
+    const { id, configuration, founding, store, now, sync, log, observe, setAlarm } = options;
+    const { heartbeat_ms, lease_ms } = configuration;
+    this.id = id;
     this.#options = options;
     const founded: StableConfiguration = { type: "stable", voters: founding.members.map(idOf), learners: [] };
-    this.applier = new Applier(store, founded);
+    const applier = new Applier(store, founded);
+    this.applier = applier;
+    this.#alarm = new WakeAlarm({ setAlarm, lease_ms });
     const pass = (): void => this.event(() => {});
     const renew = (at: number): void => this.#alarm.setNow(at);
     this.invocationTimer = new InvocationTimer(configuration.invocation, now(), pass, renew);
-    const due = (): number | undefined => this.invocationTimer.due;
-    this.#clock = new RaftClock({ now, due, tolerance_ms: configuration.heartbeat_ms });
-    this.peers = new Peers({
-      ...options,
-      invocationTimer: this.invocationTimer,
-      stalled: (peer) => this.members.stalls(peer),
-      receive: (messages) => this.receive(messages),
-      unreachable: (peer) => this.event(() => this.raft.reportUnreachable(peer)),
-      reported: (peer, outcomes) => this.members.states.report(peer, outcomes),
-      shouldBe: (peer) => this.agreement.shouldBe(peer),
-      mayCampaign: () => this.agreement.refusal === undefined,
-    });
-    this.raft = startCore({ ...options, founded, now: now() });
+    this.#clock = new RaftClock({ now, due: () => this.invocationTimer.due, tolerance_ms: heartbeat_ms });
+    const raft = startCore({ id, store, founded, configuration, now: now() });
+    this.raft = raft;
 
-    /** What most parts use; each declares what it needs. */
-    const common = {
-      ...options,
-      ...configuration,
-      raft: this.raft,
-      applier: this.applier,
-      peers: this.peers,
-      event: (input: () => void) => this.event(input),
-      notLeader: () => this.leadership.notLeader(),
-      fail: (error: unknown) => this.#fail(error),
-    };
-    this.checkpoints = new Checkpoints({
-      ...common,
-      sent: (peer, result) => this.raft.reportSnapshot(peer, result),
-    });
-    this.snapshotReceiver = new SnapshotReceiver({
-      ...common,
-      ask: (sender, request) => this.peers.transfer(sender, request),
-      install: (offer) => {
-        this.event(() => this.raft.step(offer));
-        this.event(() => this.agreement.install(offer.snapshot) && this.eventStreams.applied());
-      },
-      failed: common.fail,
-    });
-    this.proposals = new ProposalQueue({
-      ...common,
-      sync: () => this.#readyLoop.sync(),
-      versioned: (command) => versioned(command, this.members.rules, this.stateMachine.rules),
-    });
-    this.readIndex = new ReadIndex({
-      ...common,
-      askLeader: async () => (await this.peers.readIndex(this.raft.status)) ?? common.notLeader(),
-    });
-    this.leadership = new LeadershipState({
-      ...common,
-      observe: (observation) => {
-        options.observe(observation);
-        if (observation.type === "raft.leader_lost") this.taskWaits.wakeAll();
-      },
-      onLost: (term) => {
-        notifier.closeAll("this replica leads no longer");
-        const detail = `leadership of term ${term} was lost before the entry was committed`;
-        this.#stopLeading(this.leadership.notLeader(), detail);
-      },
-    });
-    this.quiescence = new Quiescence({
-      ...common,
-      leadership: this.leadership,
-      leads: () => this.#leader !== undefined,
-      onQuiesced: () => {
-        log("raft: idle");
-        this.members.onQuiesced();
-        if (this.#leader) this.#alarm.setForTasks(this.stateMachine);
-      },
-      onWoken: (quiesced_ms) => {
-        log(`raft: woken after_ms=${quiesced_ms}`);
-        this.peers.skipIdleTime(quiesced_ms);
-        this.leadership.leaderlessSince = now();
-        this.#leader?.restartLiveness();
-      },
-    });
-    this.members = new Members({
-      ...common,
-      now: () => this.quiescence.activeTime,
-      leadership: this.leadership,
-      digests: this.applier.digests,
-      cutOff: () => this.quiescence.noLeader(),
-    });
-    const parts = {
-      ...common,
-      checkpoints: this.checkpoints,
-      proposals: this.proposals,
-      leadership: this.leadership,
-      members: this.members,
-    };
-    this.membership = new Membership({
-      ...parts,
-      stateMachine: () => this.stateMachine,
-      confirm: () => this.readIndex.grantAsLeader(),
-    });
-    this.agreement = new StateAgreement({
-      ...parts,
-      snapshotReceiver: this.snapshotReceiver,
-      transferLeadership: async (successor) => {
-        const { type } = await this.membership.change({ change: "transfer", to: nameOf(successor) });
-        return type === "transferred";
-      },
-      stopped: () => this.eventStreams.endStreams(),
-    });
-    this.#alarm = new WakeAlarm(common);
-    this.#leaderOptions = {
-      ...parts,
-      clock: this.#clock,
-      alarm: this.#alarm,
-      failingCommands: this.#failingCommands,
-    };
-    this.#readyLoop = new ReadyLoop({
-      ...parts,
-      readIndex: this.readIndex,
-      onApplied: (entry) => this.#onApplied(entry),
-      onSkipped: (entry, error) => this.#onSkipped(entry, error),
-      onStateChanged: () => {
-        this.eventStreams.applied();
-        this.taskWaits.applied();
-      },
-    });
+    // Each part is given only parts that stand above it here. It reaches the others through callbacks.
+    const sent = raft.reportSnapshot.bind(raft);
+    this.checkpoints = new Checkpoints({ store, raft, applier, configuration, now, observe, log, sent });
+    this.peers = this.#createPeers();
+    this.snapshotReceiver = this.#createSnapshotReceiver();
+    this.leadership = this.#createLeadership();
+    this.proposals = this.#createProposals();
+    this.readIndex = this.#createReadIndex();
+    this.quiescence = this.#createQuiescence();
+    this.members = this.#createMembers();
+    this.membership = this.#createMembership();
+    this.agreement = this.#createAgreement();
+    this.#readyLoop = this.#createReadyLoop();
+
     const slots = new ClientSlots();
     const appliedIndex = (): number => this.appliedIndex;
     this.eventStreams = new EventStreams({
-      ...common,
       slots,
+      now,
+      sync,
       appliedIndex,
       feed: () => this.stateMachine.feed,
     });
     this.taskWaits = new TaskWaits(slots, () => this.stateMachine);
-    this.pendingOperations = new PendingOperations({ ...common, applied: appliedIndex });
+    this.pendingOperations = new PendingOperations({ id, raft, store, applied: appliedIndex });
   }
 
   /** Stopped or failed: it does nothing any more. */
@@ -313,7 +214,7 @@ export class Engine {
     const { role, term } = this.raft.status;
     if (entry.type !== "barrier" || role !== "leader" || term !== entry.term || this.#leader) return;
     this.#options.log(`raft: leadership established term=${term} index=${entry.index}`);
-    this.#leader = new Leader(this.#leaderOptions);
+    this.#leader = this.#createLeader();
   }
 
   #onSkipped(entry: LogEntry, error: Error): void {
@@ -397,5 +298,215 @@ export class Engine {
       // Also if closing fails: an instance that is closed and not ended would take part in nothing forever.
       this.#options.failed(text);
     }
+  }
+
+  #createPeers(): Peers {
+    const { id, configuration, founding, transport, link, now, addressOf, blank, removed, report } =
+      this.#options;
+    return new Peers({
+      id,
+      configuration,
+      founding,
+      transport,
+      link,
+      now,
+      addressOf,
+      blank,
+      removed,
+      report,
+      invocationTimer: this.invocationTimer,
+      stalled: (peer) => this.members.stalls(peer),
+      receive: (messages) => this.receive(messages),
+      unreachable: (peer) => this.event(() => this.raft.reportUnreachable(peer)),
+      reported: (peer, outcomes) => this.members.states.report(peer, outcomes),
+      shouldBe: (peer) => this.agreement.shouldBe(peer),
+      mayCampaign: () => this.agreement.refusal === undefined,
+    });
+  }
+
+  #createSnapshotReceiver(): SnapshotReceiver {
+    const { store, log } = this.#options;
+    return new SnapshotReceiver({
+      store,
+      log,
+      ask: (sender, request) => this.peers.transfer(sender, request),
+      install: (offer) => {
+        this.event(() => this.raft.step(offer));
+        this.event(() => this.agreement.install(offer.snapshot) && this.eventStreams.applied());
+      },
+      failed: (error) => this.#fail(error),
+    });
+  }
+
+  #createLeadership(): LeadershipState {
+    const { store, now, log, observe, notifier } = this.#options;
+    return new LeadershipState({
+      store,
+      now,
+      log,
+      raft: this.raft,
+      observe: (observation) => {
+        observe(observation);
+        if (observation.type === "raft.leader_lost") this.taskWaits.wakeAll();
+      },
+      onLost: (term) => {
+        notifier.closeAll("this replica leads no longer");
+        const detail = `leadership of term ${term} was lost before the entry was committed`;
+        this.#stopLeading(this.leadership.notLeader(), detail);
+      },
+    });
+  }
+
+  #createProposals(): ProposalQueue {
+    const { now, configuration } = this.#options;
+    return new ProposalQueue({
+      now,
+      max_batch_entries: configuration.max_batch_entries,
+      raft: this.raft,
+      event: (input) => this.event(input),
+      notLeader: () => this.leadership.notLeader(),
+      fail: (error) => this.#fail(error),
+      sync: () => this.#readyLoop.sync(),
+      versioned: (command) => versioned(command, this.members.rules, this.stateMachine.rules),
+    });
+  }
+
+  #createReadIndex(): ReadIndex {
+    const { store } = this.#options;
+    return new ReadIndex({
+      store,
+      raft: this.raft,
+      event: (input) => this.event(input),
+      notLeader: () => this.leadership.notLeader(),
+      askLeader: async () => (await this.peers.readIndex(this.raft.status)) ?? this.leadership.notLeader(),
+    });
+  }
+
+  #createQuiescence(): Quiescence {
+    const { id, configuration, store, now, log } = this.#options;
+    return new Quiescence({
+      id,
+      configuration,
+      store,
+      now,
+      raft: this.raft,
+      peers: this.peers,
+      leadership: this.leadership,
+      event: (input) => this.event(input),
+      leads: () => this.#leader !== undefined,
+      onQuiesced: () => {
+        log("raft: idle");
+        this.members.onQuiesced();
+        if (this.#leader) this.#alarm.setForTasks(this.stateMachine);
+      },
+      onWoken: (quiesced_ms) => {
+        log(`raft: woken after_ms=${quiesced_ms}`);
+        this.peers.skipIdleTime(quiesced_ms);
+        this.leadership.leaderlessSince = now();
+        this.#leader?.restartLiveness();
+      },
+    });
+  }
+
+  #createMembers(): Members {
+    const { id, observe, log, configuration } = this.#options;
+    return new Members({
+      id,
+      observe,
+      log,
+      heartbeat_ms: configuration.heartbeat_ms,
+      leader_stickiness_ms: configuration.leader_stickiness_ms,
+      partition_detection_ms: configuration.partition_detection_ms,
+      raft: this.raft,
+      peers: this.peers,
+      leadership: this.leadership,
+      event: (input) => this.event(input),
+      now: () => this.quiescence.activeTime,
+      digests: this.applier.digests,
+      cutOff: () => this.quiescence.noLeader(),
+    });
+  }
+
+  #createMembership(): Membership {
+    const { id, founding, now, drain, configuration } = this.#options;
+    return new Membership({
+      id,
+      founding,
+      now,
+      drain,
+      leader_stickiness_ms: configuration.leader_stickiness_ms,
+      raft: this.raft,
+      peers: this.peers,
+      members: this.members,
+      proposals: this.proposals,
+      event: (input) => this.event(input),
+      notLeader: () => this.leadership.notLeader(),
+      stateMachine: () => this.stateMachine,
+      confirm: () => this.readIndex.grantAsLeader(),
+    });
+  }
+
+  #createAgreement(): StateAgreement {
+    const { id, store, now, log } = this.#options;
+    return new StateAgreement({
+      id,
+      store,
+      now,
+      log,
+      raft: this.raft,
+      applier: this.applier,
+      members: this.members,
+      peers: this.peers,
+      snapshotReceiver: this.snapshotReceiver,
+      fail: (error) => this.#fail(error),
+      transferLeadership: async (successor) => {
+        const { type } = await this.membership.change({ change: "transfer", to: nameOf(successor) });
+        return type === "transferred";
+      },
+      stopped: () => this.eventStreams.endStreams(),
+    });
+  }
+
+  #createReadyLoop(): ReadyLoop {
+    const { configuration, store, now, sync } = this.#options;
+    return new ReadyLoop({
+      configuration,
+      store,
+      now,
+      sync,
+      raft: this.raft,
+      peers: this.peers,
+      applier: this.applier,
+      checkpoints: this.checkpoints,
+      proposals: this.proposals,
+      readIndex: this.readIndex,
+      event: (input) => this.event(input),
+      onApplied: (entry) => this.#onApplied(entry),
+      onSkipped: (entry, error) => this.#onSkipped(entry, error),
+      onStateChanged: () => {
+        this.eventStreams.applied();
+        this.taskWaits.applied();
+      },
+    });
+  }
+
+  #createLeader(): Leader {
+    const { configuration, store, notifier, now } = this.#options;
+    return new Leader({
+      configuration,
+      store,
+      notifier,
+      now,
+      raft: this.raft,
+      clock: this.#clock,
+      alarm: this.#alarm,
+      applier: this.applier,
+      proposals: this.proposals,
+      leadership: this.leadership,
+      members: this.members,
+      checkpoints: this.checkpoints,
+      failingCommands: this.#failingCommands,
+      event: (input) => this.event(input),
+    });
   }
 }

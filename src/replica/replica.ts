@@ -11,8 +11,7 @@ import type { Answer, Declined, Fault, Observe, ReplicaName } from "../protocol/
 import { describeError, log } from "../telemetry/log.ts";
 import { Engine, type EngineOptions } from "./engine.ts";
 import { Observations } from "./events/local-events.ts";
-import { openSocket, openSockets, ownerOf } from "./leader/notification-sockets.ts";
-import { WorkNotifier } from "./leader/work-notifications.ts";
+import { type Listener, WorkNotifier } from "./leader/work-notifications.ts";
 import type { Founding } from "./membership/bootstrap.ts";
 import { Identity } from "./membership/identity.ts";
 import { MemberCommands } from "./membership/member-commands.ts";
@@ -45,6 +44,10 @@ const ENDING_MS_MAX = 1000;
 
 function textOf(answer: string | object | undefined): string | undefined {
   return answer === undefined || typeof answer === "string" ? answer : JSON.stringify(answer);
+}
+
+function ownerOf(socket: WebSocket): Listener {
+  return socket.deserializeAttachment() as Listener;
 }
 
 export class Replica extends DurableObject<Env> {
@@ -80,7 +83,10 @@ export class Replica extends DurableObject<Env> {
     this.#store = new Store(context.storage);
     this.#failures = new FailureRecord(this.#store, () => this.#now());
     this.#fault = this.#store.state("fault") ?? NO_FAULT;
-    for (const { listener, socket } of openSockets(context)) this.#notifier.connected(listener, socket);
+    // Sockets outlive the instance that accepted them. The platform also returns those that it has closed, until the client does.
+    for (const socket of context.getWebSockets()) {
+      if (socket.readyState === WebSocket.OPEN) this.#notifier.connected(ownerOf(socket), socket);
+    }
   }
 
   /**
@@ -169,11 +175,15 @@ export class Replica extends DurableObject<Env> {
     const refused = await refusalOfListener(listener, this.#contextOf(engine));
     if (refused) return Response.json(refused);
     this.#store.assertCurrentInstance();
-    const { socket, response } = openSocket(this.ctx, listener);
+    const { 0: client, 1: socket } = new WebSocketPair();
+    // The platform answers without waking the object. A worker finds out with it that its socket is dead.
+    this.ctx.setWebSocketAutoResponse(new WebSocketRequestResponsePair("ping", "pong"));
+    this.ctx.acceptWebSocket(socket);
+    socket.serializeAttachment(listener);
     this.#notifier.connected(listener, socket);
     // Also while the group is idle: the worker's pull will wake it.
     this.#notifier.notify(engine.stateMachine, engine.raft.entryTime);
-    return response;
+    return new Response(null, { status: 101, webSocket: client } as ResponseInit);
   }
 
   override async alarm(): Promise<void> {

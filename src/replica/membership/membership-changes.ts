@@ -16,7 +16,8 @@ import {
   type Refused,
   votersOf,
 } from "../../raft/index.ts";
-import type { StateMachine } from "../../state-machine/index.ts";
+import type { CommandBody } from "../../state-machine/commands.ts";
+import { firstVersion, type StateMachine } from "../../state-machine/index.ts";
 import type { ProposalQueue } from "../consensus/proposal-queue.ts";
 import type { Grant } from "../consensus/read-index.ts";
 import type { MemberCommand, MemberCommandAnswer } from "../peers/calls.ts";
@@ -32,7 +33,6 @@ import {
   refused,
   untilCaughtUp,
 } from "./leadership-transfer.ts";
-import { describeMember, lastAddressOf } from "./member-description.ts";
 
 /** How long a replica that is to be removed may finish its requests. */
 export const WORK_MS_MAX = 30_000;
@@ -394,4 +394,37 @@ export class Membership {
     const answer = await peers.askAny(id, "/peer/member", command, ASK_MS, address);
     return answer?.type === "done" ? answer : undefined;
   }
+}
+
+/** What the group records about a replica before it becomes a member. */
+interface Description {
+  readonly node_id: ReplicaName;
+  readonly location_hint?: string | undefined;
+  readonly address: string | undefined;
+}
+
+/** Where the last replica of this name was. */
+function lastAddressOf(machine: StateMachine, node_id: ReplicaName): string | undefined {
+  const last = machine.members().findLast((member) => member.node_id === node_id);
+  return last && machine.address(last.replica_id);
+}
+
+/** Records what is new. Returns why it could not. */
+async function describeMember(
+  { stateMachine, proposals }: MembershipOptions,
+  replica_id: string,
+  { node_id, location_hint, address }: Description,
+): Promise<Declined | undefined> {
+  const commands: CommandBody[] = [];
+  if (location_hint !== undefined && stateMachine().location(node_id) !== location_hint)
+    commands.push({ type: "describe-member", node_id, location_hint });
+  if (address !== undefined && stateMachine().address(replica_id) !== address)
+    commands.push({ type: "put-address", replica_id, address });
+  for (const body of commands) {
+    const command = { ...body, v: firstVersion(body.type), id: crypto.randomUUID() };
+    const described = await proposals.propose(command);
+    if (described.type === "appended") throw new Error("an answer was given before the entry was applied");
+    if (described.type !== "applied") return described;
+  }
+  return undefined;
 }

@@ -1,13 +1,13 @@
-/** A replica's metrics in Prometheus text. Metrics that the replaced systems had keep their names. */
+/** A replica's metrics in Prometheus text. The names are a stable contract. */
 
 import { nameOf } from "../../protocol/replica-id.ts";
 import { type Status, votersOf } from "../../raft/index.ts";
+import type { StateMachine } from "../../state-machine/index.ts";
 import { LEASE_PERIODS_UNTIL_DEAD } from "../../state-machine/records.ts";
 import { family, histogram, histograms, type Plain } from "../../telemetry/prometheus.ts";
 import { usageOf } from "../leader/admission.ts";
 import { recordLimits } from "../limits.ts";
 import { partitionState, type ReplicaView } from "./health.ts";
-import { retentionMetrics } from "./retention-metrics.ts";
 
 /** Label of workers that are no longer registered. No worker can have this name. */
 const GONE = "(removed)";
@@ -281,6 +281,31 @@ export function metricsOf(view: ReplicaView): string {
       "storage_database_bytes_max",
       "Limit of storage_database_bytes: above it, new tasks, workers, operations and events are refused as overloaded.",
       limits.database_bytes,
+    ),
+  ].join("");
+}
+
+/** Records with a limited lifetime: their number and their limits. */
+function retentionMetrics(stateMachine: StateMachine | undefined): string {
+  const gauge = (name: string, help: string, value = 0) => family(name, "gauge", help, [[value]]);
+  const operations = stateMachine?.operationSpace;
+  return [
+    gauge("troika_operations", "Stored operations.", operations?.count),
+    gauge(
+      "troika_operations_max",
+      "Limit of troika_operations: above it, new operations fail.",
+      operations?.count_max,
+    ),
+    gauge("troika_operation_payload_bytes", "Size of the payloads of stored operations.", operations?.bytes),
+    gauge(
+      "troika_operation_payload_bytes_max",
+      "Limit of troika_operation_payload_bytes: above it, new operations fail.",
+      operations?.bytes_max,
+    ),
+    gauge(
+      "troika_idempotency_key_seconds",
+      "How long an idempotency key is stored now: a day, or less if there are more than a million keys a day.",
+      (stateMachine?.idempotencyKeyMs ?? 0) / 1_000,
     ),
   ].join("");
 }

@@ -34,11 +34,17 @@ import type { Command } from "../../state-machine/commands.ts";
 import type { Refused } from "../../state-machine/outcomes.ts";
 import type { Caller, WithCaller } from "../../state-machine/owners.ts";
 import { log } from "../../telemetry/log.ts";
-import { type AttemptOptions, type AttemptResult, attemptOf, startAttempt, startStream } from "./call.ts";
+import {
+  type AttemptOptions,
+  type AttemptResult,
+  attemptOf,
+  openSocket,
+  startAttempt,
+  startStream,
+} from "./call.ts";
 import { ClusterCache } from "./cluster-cache.ts";
 import { type Group, knowLeader, probeLeader } from "./find-leader.ts";
 import { type ForwardCall, type Forwarded, Forwarding, type TimeLeft } from "./leader-request.ts";
-import { listenAtLeader } from "./notification-socket.ts";
 import type { ObservationCache } from "./observation-cache.ts";
 import { problemOf } from "./problems.ts";
 import { observeOnce, resultOf, setFault } from "./replica-request.ts";
@@ -50,6 +56,7 @@ export const FORWARD_MS = 4_800;
 /** Part of the deadline that is kept for the answer, when a write is answered before it is applied. */
 const ANSWER_SLACK_MS = 300;
 const OBSERVE_MS = 2_000;
+const SOCKET_PAUSE_MS = 50;
 /** Before a replica is removed, it finishes its requests, and the others catch up. */
 const CHANGE_MS = 35_000;
 
@@ -196,13 +203,32 @@ export class Cluster {
   }
 
   /** Opens a socket on which the leader tells this worker that there are tasks to pull. */
-  hints(listener: {
+  async hints(listener: {
     readonly worker_id: string;
     readonly boot_id: string;
   }): Promise<Result<Response | Refused>> {
     const { deadline } = this;
-    const call = { request_id: this.#request_id, deadline, probe_ms: OBSERVE_MS };
-    return listenAtLeader(this.#group, listener, call);
+    const group = this.#group;
+    const path = `/hints?${new URLSearchParams(listener)}`;
+    let { leader } = group.hint;
+    while (Date.now() < deadline) {
+      if (leader === undefined) {
+        const found = await probeLeader(group, this.#request_id, OBSERVE_MS);
+        leader = found?.leads === true ? found.name : found?.leader;
+      }
+      if (leader === undefined) break;
+      const asked = await openSocket(group.transport, leader, path, deadline);
+      if (asked.type === "open") return { ok: true, value: asked.response };
+      if (asked.type === "refused") return { ok: true, value: asked };
+      if (asked.type === "not-leader" && asked.leader !== undefined && asked.leader !== leader) {
+        leader = asked.leader;
+        continue;
+      }
+      await new Promise((resolve) => setTimeout(resolve, SOCKET_PAUSE_MS));
+      // Another replica finds out whether there is a new leader. It wakes the group for that.
+      leader = group.names[(group.names.indexOf(leader) + 1) % group.names.length];
+    }
+    return { ok: false, problem: problem("no-leader", "no leader was found at which the worker could wait") };
   }
 
   async heartbeat(beat: WorkerHeartbeat): Promise<Result<Answer<HeartbeatResult> | Refused>> {
