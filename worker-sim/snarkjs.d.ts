@@ -9,7 +9,7 @@ declare module "snarkjs" {
   }
 
   export const curves: {
-    getCurveFromName(name: "bn128", options?: { singleThread?: boolean }): Promise<Curve>;
+    getCurveFromName(name: "bn128" | "bls12381", options?: { singleThread?: boolean }): Promise<Curve>;
   };
 
   export const powersOfTau: {
@@ -30,7 +30,7 @@ declare module "snarkjs" {
     calculate(input: Record<string, unknown>, wasm: File, witness: File): Promise<void>;
   };
 
-  export const groth16: {
+  interface Protocol {
     prove(zkey: File, witness: File): Promise<{ proof: Record<string, unknown>; publicSignals: string[] }>;
     fullProve(
       input: Record<string, unknown>,
@@ -38,5 +38,12 @@ declare module "snarkjs" {
       zkey: File,
     ): Promise<{ proof: Record<string, unknown>; publicSignals: string[] }>;
     verify(verifyingKey: unknown, publicSignals: unknown, proof: unknown): Promise<boolean>;
-  };
+  }
+  interface UniversalProtocol extends Protocol {
+    setup(r1cs: File, ptau: File, zkey: File): Promise<unknown>;
+  }
+
+  export const groth16: Protocol;
+  export const plonk: UniversalProtocol;
+  export const fflonk: UniversalProtocol;
 }

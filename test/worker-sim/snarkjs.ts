@@ -2,6 +2,8 @@
 
 import { curves } from "snarkjs";
 
-export async function startSnarkjs(): Promise<void> {
-  Object.assign(globalThis, { curve_bn128: await curves.getCurveFromName("bn128", { singleThread: true }) });
+export async function startSnarkjs(curve: "bn128" | "bls12381" = "bn128"): Promise<void> {
+  Object.assign(globalThis, {
+    [`curve_${curve}`]: await curves.getCurveFromName(curve, { singleThread: true }),
+  });
 }

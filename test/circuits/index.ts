@@ -1,0 +1,59 @@
+/** Tiny circuits with throw-away keys for each protocol and curve. `make.ts` writes the files in `made/`. */
+import { readFileSync } from "node:fs";
+import { fileURLToPath } from "node:url";
+
+export interface Scheme {
+  readonly protocol: "groth16" | "plonk" | "fflonk";
+  readonly curve: "bn128" | "bls12381";
+}
+
+const GROTH16: Scheme = { protocol: "groth16", curve: "bn128" };
+export const SCHEMES: readonly Scheme[] = [
+  GROTH16,
+  { protocol: "groth16", curve: "bls12381" },
+  { protocol: "plonk", curve: "bn128" },
+  { protocol: "plonk", curve: "bls12381" },
+  { protocol: "fflonk", curve: "bn128" },
+];
+
+/** The schemes for which a circuit has keys, and the input of its recorded proofs. */
+export const CIRCUITS = {
+  mul: { schemes: SCHEMES, input: { p: 2, s: 3 } },
+  // The PLONK prover of snarkjs fails without a public signal.
+  nopub: { schemes: SCHEMES.filter(({ protocol }) => protocol !== "plonk"), input: { a: 2, b: 3 } },
+  shapes: {
+    schemes: SCHEMES,
+    input: { line: [1, 2, 3, 4, 5, 6], hidden: [7, 8, 9, 10], m: [11, 12, 13, 14], one: 15, s: 16 },
+  },
+  bits: { schemes: [GROTH16], input: { tag: 2, s: 3 } },
+  bus: { schemes: [GROTH16], input: { p: [1, 2], s: 3 } },
+  busarr: { schemes: [GROTH16], input: { p: [1, 2, 3, 4], s: 5 } },
+  grid: { schemes: [GROTH16], input: { m: [1, 2, 3, 4], unused: 5, s: 1200, gone: 1000 } },
+  mul2: { schemes: [], input: {} },
+  mul3: { schemes: [], input: {} },
+} as const;
+export type CircuitName = keyof typeof CIRCUITS;
+
+export function circuitFiles(
+  name: CircuitName,
+  { protocol, curve }: Scheme = GROTH16,
+): Readonly<Record<"wasm" | "sym" | "zkey" | "recorded", string>> {
+  const path = (ending: string) => fileURLToPath(new URL(`made/${curve}/${name}.${ending}`, import.meta.url));
+  return {
+    wasm: path("wasm"),
+    sym: path("sym"),
+    zkey: path(`${protocol}.zkey`),
+    recorded: path(`${protocol}.json`),
+  };
+}
+
+/** As snarkjs wrote them. */
+export interface Recorded {
+  readonly verifying_key: { protocol: string; curve: string; nPublic: number; [field: string]: unknown };
+  readonly proof: Record<string, unknown>;
+  readonly public_inputs: string[];
+}
+
+export function recorded(name: CircuitName, scheme: Scheme = GROTH16): Recorded {
+  return JSON.parse(readFileSync(circuitFiles(name, scheme).recorded, "utf8"));
+}

@@ -1,0 +1,66 @@
+// `node test/circuits/make.ts [NAME …]` compiles the test circuits, makes new keys for them, and records one proof under each.
+
+import { execFileSync } from "node:child_process";
+import { cpSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { fileURLToPath } from "node:url";
+import * as snarkjs from "snarkjs";
+import { CIRCUITS, type CircuitName, circuitFiles, type Scheme } from "./index.ts";
+
+/** `bits` needs 2^10 powers of tau. */
+const POWERS = { bn128: 10, bls12381: 5 };
+const COMPILER = fileURLToPath(new URL("../../node_modules/circom2/cli.js", import.meta.url));
+
+const folder = mkdtempSync(join(tmpdir(), "troika-test-circuits-"));
+const path = (name: string): string => join(folder, name);
+const ptau = path("prepared.ptau");
+
+async function makePowersOfTau(curve: Scheme["curve"]): Promise<void> {
+  const { curves, powersOfTau } = snarkjs;
+  await powersOfTau.newAccumulator(await curves.getCurveFromName(curve), POWERS[curve], path("0.ptau"));
+  await powersOfTau.contribute(path("0.ptau"), path("1.ptau"), "test", crypto.randomUUID());
+  await powersOfTau.preparePhase2(path("1.ptau"), ptau);
+}
+
+function compile(name: CircuitName, curve: Scheme["curve"]): void {
+  const options = ["--r1cs", "--wasm", "--sym", "--O2", "--prime", curve];
+  execFileSync(process.execPath, [COMPILER, `${name}.circom`, ...options], { cwd: folder });
+  const { wasm, sym } = circuitFiles(name, { protocol: "groth16", curve });
+  cpSync(path(`${name}_js/${name}.wasm`), wasm);
+  cpSync(path(`${name}.sym`), sym);
+}
+
+async function makeKeys(name: CircuitName, scheme: Scheme): Promise<void> {
+  const { wasm, zkey, recorded } = circuitFiles(name, scheme);
+  const { protocol } = scheme;
+  if (protocol === "groth16") {
+    await snarkjs.zKey.newZKey(path(`${name}.r1cs`), ptau, path("0.zkey"));
+    await snarkjs.zKey.contribute(path("0.zkey"), zkey, "test", crypto.randomUUID());
+  } else {
+    await snarkjs[protocol].setup(path(`${name}.r1cs`), ptau, zkey);
+  }
+  const verifying_key = await snarkjs.zKey.exportVerificationKey(zkey);
+  const { proof, publicSignals } = await snarkjs[protocol].fullProve(CIRCUITS[name].input, wasm, zkey);
+  writeFileSync(recorded, `${JSON.stringify({ verifying_key, proof, public_inputs: publicSignals })}\n`);
+  const valid = await snarkjs[protocol].verify(verifying_key, publicSignals, proof);
+  console.log(`${name}, ${protocol} on ${scheme.curve}: ${valid ? "verified" : "NOT VERIFIED"}`);
+  if (!valid) process.exitCode = 1;
+}
+
+const asked = process.argv.slice(2);
+const names = (Object.keys(CIRCUITS) as CircuitName[]).filter(
+  (name) => asked.length === 0 || asked.includes(name),
+);
+cpSync(new URL("sources", import.meta.url), folder, { recursive: true });
+for (const curve of ["bn128", "bls12381"] as const) {
+  await makePowersOfTau(curve);
+  for (const name of names) {
+    const schemes = CIRCUITS[name].schemes.filter((scheme) => scheme.curve === curve);
+    if (curve === "bn128" || schemes.length > 0) compile(name, curve);
+    for (const scheme of schemes) await makeKeys(name, scheme);
+  }
+}
+rmSync(folder, { recursive: true });
+// The threads of snarkjs would keep the process running.
+process.exit();
