@@ -1,5 +1,6 @@
-/** Parses flags. */
-import { type ParseArgsOptionsConfig, parseArgs } from "node:util";
+/** Flags that several commands have, and parsers of values. A parser throws a {@link UsageProblem}. */
+import type { Command } from "commander";
+import { addresses } from "../process/addresses.ts";
 import { UsageProblem } from "../process/problem.ts";
 import { REPLICA_COUNTS, type ReplicaCount } from "./local-cluster/layout.ts";
 
@@ -11,29 +12,34 @@ export interface ClusterChoice {
   readonly state: string | undefined;
 }
 
-export const CHOICE_OPTIONS = {
-  replicas: { type: "string" },
-  state: { type: "string" },
-} as const satisfies ParseArgsOptionsConfig;
-
-export function wholeNumber(
-  flag: string,
-  text: string | undefined,
-  min: number,
-  max: number,
-  otherwise: number,
-): number {
-  if (text === undefined) return otherwise;
-  const value = Number(text);
-  if (/^\d+$/.test(text) && value >= min && value <= max) return value;
-  throw new UsageProblem(`--${flag} is "${text}", but it must be a whole number from ${min} to ${max}.`);
+/** What {@link withTarget} adds. */
+export interface TargetFlags extends ClusterChoice {
+  readonly url: string | undefined;
+  readonly json: boolean;
 }
 
-export function replicaCount(text: string | undefined): ReplicaCount | undefined {
-  if (text === undefined) return undefined;
+export const PORT_MAX = 65_500;
+export const TARGET_HEADING = "Cluster options:";
+const TIMEOUT_S = 120;
+const TIMEOUT_S_MAX = 86_400;
+
+export function wholeNumber(flag: string, min: number, max: number): (text: string) => number {
+  return (text) => {
+    const value = Number(text);
+    if (/^\d+$/.test(text) && value >= min && value <= max) return value;
+    throw new UsageProblem(`--${flag} is "${text}", but it must be a whole number from ${min} to ${max}.`);
+  };
+}
+
+export function replicaCount(text: string): ReplicaCount {
   const found = REPLICA_COUNTS.find((count) => String(count) === text);
   if (found === undefined) throw new UsageProblem(`--replicas is "${text}", but it must be 1, 3, 5 or 7.`);
   return found;
+}
+
+/** For a flag that may be given several times. */
+export function repeated(text: string, earlier: readonly string[] = []): readonly string[] {
+  return [...earlier, text];
 }
 
 export function required(value: string | undefined, what: string): string {
@@ -41,24 +47,32 @@ export function required(value: string | undefined, what: string): string {
   return value;
 }
 
-export function parsed<const Options extends ParseArgsOptionsConfig>(
-  args: readonly string[],
-  options: Options,
-  positionals: number,
-) {
-  let result: ReturnType<typeof parseArgs<{ options: Options; allowPositionals: true; allowNegative: true }>>;
-  try {
-    result = parseArgs({ args: [...args], options, allowPositionals: true, allowNegative: true });
-  } catch (error) {
-    // The first sentence of the message is enough. The others explain arguments that begin with a dash.
-    const [sentence] = (error instanceof Error ? error.message : String(error)).split(/\. |\n/);
-    throw new UsageProblem(`${sentence?.replace(/\.$/, "")}.`);
-  }
-  const extra = result.positionals[positionals];
-  if (extra !== undefined) throw new UsageProblem(`There is an unexpected argument "${extra}".`);
-  return result;
+/** Adds the flags of {@link ClusterChoice}. */
+export function withChoice(command: Command): Command {
+  return command
+    .option("--replicas <n>", "which local cluster, if several are running", replicaCount)
+    .option("--state <dir>", "directory of the local clusters (default: .troika)");
 }
 
-export function choice(values: { readonly replicas?: string; readonly state?: string }): ClusterChoice {
-  return { replicas: replicaCount(values.replicas), state: values.state };
+/** Adds {@link TargetFlags}, for a command that works with any cluster. */
+export function withTarget(command: Command): Command {
+  command
+    .optionsGroup(TARGET_HEADING)
+    .option(
+      "--url <url>",
+      "addresses, separated by commas (default: TROIKA_URL, else the local cluster)",
+      (text) => addresses("--url", text).join(","),
+    )
+    .option("--json", "print JSON");
+  return withChoice(command).optionsGroup("Options:");
+}
+
+/** Adds `timeout`, in seconds. */
+export function withTimeout(command: Command): Command {
+  return command.option(
+    "--timeout <seconds>",
+    "how long to wait",
+    wholeNumber("timeout", 1, TIMEOUT_S_MAX),
+    TIMEOUT_S,
+  );
 }

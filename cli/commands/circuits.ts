@@ -3,11 +3,14 @@ import { createHash } from "node:crypto";
 import { copyFileSync, createReadStream, existsSync, mkdirSync } from "node:fs";
 import { basename, dirname, join, resolve } from "node:path";
 import { createInterface } from "node:readline/promises";
+import type { Command } from "commander";
 import { addresses } from "../../process/addresses.ts";
 import type { Running } from "../../process/lock.ts";
-import { Problem } from "../../process/problem.ts";
+import { Problem, UsageProblem } from "../../process/problem.ts";
 import type { CircuitDefinition, CircuitView, RegisteredCircuit } from "../../src/api/circuits.ts";
 import { reasonOf } from "../../src/client/errors.ts";
+import { stateRootOf } from "../directories.ts";
+import { required, type TargetFlags, withTarget } from "../flags.ts";
 import { localFilesDirectory, localFileUrl } from "../local-cluster/local-files.ts";
 import { readJson, readText } from "../read-json.ts";
 import { publicSignals } from "./circuit-signals.ts";
@@ -239,4 +242,46 @@ export async function circuits(stateRoot: string, options: CircuitsOptions): Pro
       if (circuit.source === "registered") console.log(describe(circuit));
     }
   }
+}
+
+type AddFlags = TargetFlags &
+  Pick<Addition, "setup" | "context" | "sym" | "unchecked"> &
+  Partial<Pick<Addition, "key" | "wasm" | "zkey">>;
+
+function add(name: string, definition: string | undefined, flags: AddFlags): Promise<void> {
+  if (definition?.startsWith("@"))
+    return circuits(stateRootOf(flags), { ...flags, action: "define", name, file: definition.slice(1) });
+  if (definition !== undefined) throw new UsageProblem(`There is an unexpected argument "${definition}".`);
+  return circuits(stateRootOf(flags), {
+    ...flags,
+    action: "add",
+    name,
+    key: required(flags.key, "flag --key with the verifying key"),
+    wasm: required(flags.wasm, "flag --wasm with the URL or file of the witness calculator"),
+    zkey: required(flags.zkey, "flag --zkey with the URL or file of the proving key"),
+  });
+}
+
+export function circuitsCommand(command: Command): void {
+  withTarget(command)
+    .description("show the available circuits")
+    .action((flags: TargetFlags) => circuits(stateRootOf(flags), { ...flags, action: "list" }));
+  withTarget(command.command("add"))
+    .description("register a circuit or program")
+    .argument("<name>", "name of the circuit")
+    .argument("[@file]", "its definition in JSON, instead of the flags")
+    .option("--key <file>", "verification_key.json")
+    .option("--wasm <url|file>", "the witness calculator")
+    .option("--zkey <url|file>", "the proving key")
+    .option("--sym <file>", "names of the signals (default: NAME.sym near NAME.wasm or the key)")
+    .option("--unchecked", "without names: a prover may choose all public signals")
+    .option("--context <signal>", "the public input that ties a proof to its task")
+    .option("--setup <text>", "who generated the keys, and how")
+    .action(add);
+  withTarget(command.command("remove"))
+    .description("accept no new tasks for a circuit; its name can never be used again")
+    .argument("<name>", "name of the circuit")
+    .action((name: string, flags: TargetFlags) =>
+      circuits(stateRootOf(flags), { ...flags, action: "remove", name }),
+    );
 }

@@ -8,6 +8,7 @@ import { existsSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { parseArgs } from "node:util";
+import type { Command } from "commander";
 import { Problem, UsageProblem } from "../../process/problem.ts";
 import { type Client, ClientError, createClient } from "../../src/client/index.ts";
 import {
@@ -15,6 +16,7 @@ import {
   ConfigurationError,
   parseConfiguration,
 } from "../../src/config/configuration.ts";
+import { ROOT } from "../directories.ts";
 import { deployRolling } from "../rolling/deploy-rolling.ts";
 import { RunningGroup } from "../rolling/running-group.ts";
 import { addressOf, checkRunning, checkScripts, SKIP_FLAG } from "./running-versions.ts";
@@ -182,4 +184,20 @@ export async function deploy({
   } else await run([]);
   for (const target of urls)
     console.log(`To check the deployment: TROIKA_TOKEN=… npm run smoke -- ${target}`);
+}
+
+export function deployCommand(command: Command): void {
+  command
+    .description("check the configuration and deploy to Cloudflare")
+    .argument("[flags...]", "flags of wrangler deploy, such as --dry-run and --secrets-file")
+    .option(ROLLING_FLAG, "deploy a script for each replica, one after the other")
+    .option(FIRST_FLAG, `with ${ROLLING_FLAG}: there is no cluster yet`)
+    .option(SKIP_FLAG, "do not ask the running cluster whether this version can read its data")
+    .allowUnknownOption()
+    .action((args: readonly string[]) => {
+      const own = command.options.filter(
+        (option) => !option.negate && command.getOptionValue(option.attributeName()),
+      );
+      return deploy({ root: ROOT, args: [...own.map(({ flags }) => flags), ...args] });
+    });
 }

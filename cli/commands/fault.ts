@@ -1,31 +1,29 @@
 /** `stop`, `start` and `restart`: controls one replica of the local cluster through its fault injection API. */
 import { setTimeout as sleep } from "node:timers/promises";
-import { Problem } from "../../process/problem.ts";
+import type { Command } from "commander";
+import { Problem, UsageProblem } from "../../process/problem.ts";
 import type { FaultAction } from "../../src/api/cluster.ts";
 import { type Client, ClientError, createClient } from "../../src/client/index.ts";
-import type { ReplicaCount } from "../local-cluster/layout.ts";
+import { stateRootOf } from "../directories.ts";
+import { type ClusterChoice, withChoice } from "../flags.ts";
 import { printJson } from "./output.ts";
 import { requireRunning } from "./running.ts";
 
-interface FaultOptions {
-  readonly action: "stop" | "start" | "restart";
-  readonly replica: string;
-  readonly replicas: ReplicaCount | undefined;
-  readonly json: boolean;
-}
+type Action = "stop" | "start" | "restart";
+type FaultFlags = ClusterChoice & { readonly json: boolean };
 
 const CALL_MS = 5_000;
 const LEADER_MS = 10_000;
 const POLL_MS = 50;
 
-const actionsOf: Readonly<Record<FaultOptions["action"], readonly FaultAction[]>> = {
+const actionsOf: Readonly<Record<Action, readonly FaultAction[]>> = {
   stop: ["stop"],
   start: ["start"],
   // A reset is like a crash: the replica loses its memory and restarts from storage.
   restart: ["reset", "start"],
 };
 
-const doneOf: Readonly<Record<FaultOptions["action"], string>> = {
+const doneOf: Readonly<Record<Action, string>> = {
   stop: "is stopped and refuses all requests until you start it, also after a restart of the cluster",
   start: "is running again",
   restart: "was restarted from its storage",
@@ -49,11 +47,8 @@ async function leader(client: Client, except: string | undefined): Promise<strin
   }
 }
 
-export async function setFault(
-  stateRoot: string,
-  { action, replica, replicas, json }: FaultOptions,
-): Promise<void> {
-  const running = requireRunning(stateRoot, replicas);
+export async function setFault(action: Action, replica: string, flags: FaultFlags): Promise<void> {
+  const running = requireRunning(stateRootOf(flags), flags.replicas);
   if (!running.members.some(({ name }) => name === replica)) {
     throw new Problem(
       `The running cluster has no replica ${replica}. Its replicas are ${running.members.map(({ name }) => name).join(", ")}.`,
@@ -67,8 +62,26 @@ export async function setFault(
       throw new Problem(`The command ${action} failed for ${replica}: ${error.message}`);
     throw error;
   }
-  if (json) return printJson({ replica, action });
+  if (flags.json) return printJson({ replica, action });
   console.log(
     `${replica} ${doneOf[action]}; ${await leader(client, action === "stop" ? replica : undefined)}.`,
   );
 }
+
+export function replicaName(text: string): string {
+  if (/^coordinator-\d+$/.test(text)) return text;
+  throw new UsageProblem(
+    `"${text}" is not the name of a replica: use coordinator-1, coordinator-2 and so on.`,
+  );
+}
+
+function faultCommand(command: Command, action: Action): void {
+  withChoice(command)
+    .description(`${action} one replica of the local cluster`)
+    .argument("<replica>", "for example coordinator-2", replicaName)
+    .option("--json", "print JSON")
+    .action((replica: string, flags: FaultFlags) => setFault(action, replica, flags));
+}
+
+export const stopCommand = (command: Command): void => faultCommand(command, "stop");
+export const restartCommand = (command: Command): void => faultCommand(command, "restart");

@@ -11,17 +11,20 @@ import {
 } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
+import type { Command } from "commander";
 import { runningCluster } from "../../process/lock.ts";
 import { Problem } from "../../process/problem.ts";
+import { stateRootOf } from "../directories.ts";
+import { type ClusterChoice, wholeNumber, withChoice } from "../flags.ts";
 import type { ReplicaCount } from "../local-cluster/layout.ts";
 
-interface LogsOptions {
-  readonly name: string;
+interface LogsFlags extends ClusterChoice {
   readonly follow: boolean;
   readonly lines: number;
-  readonly replicas: ReplicaCount | undefined;
 }
 
+const LINES = 50;
+const LINES_MAX = 100_000;
 const BLOCK_BYTES = 64 * 1024;
 const FOLLOW_POLL_MS = 200;
 
@@ -66,10 +69,9 @@ function logDirectory(stateRoot: string, replicas: ReplicaCount | undefined): st
   return first.logs;
 }
 
-export async function showLogs(
-  stateRoot: string,
-  { name, follow, lines, replicas }: LogsOptions,
-): Promise<void> {
+async function showLogs(name: string, flags: LogsFlags): Promise<void> {
+  const { follow, lines, replicas } = flags;
+  const stateRoot = stateRootOf(flags);
   const directory = logDirectory(stateRoot, replicas);
   const path = join(directory, `${name}.log`);
   if (!existsSync(path)) {
@@ -104,4 +106,13 @@ async function followFile(path: string, from: number): Promise<void> {
       closeSync(descriptor);
     }
   }
+}
+
+export function logsCommand(command: Command): void {
+  withChoice(command)
+    .description("show a log of the local cluster")
+    .argument("<name>", "a replica like coordinator-2, or router, wrangler or pool")
+    .option("-f, --follow", "wait for new lines")
+    .option("--lines <n>", "how many of the last lines", wholeNumber("lines", 0, LINES_MAX), LINES)
+    .action(showLogs);
 }

@@ -4,11 +4,13 @@
  */
 import { randomBytes, randomUUID } from "node:crypto";
 import { setTimeout as sleep } from "node:timers/promises";
+import type { Command } from "commander";
+import { addresses } from "../../process/addresses.ts";
 import { Problem } from "../../process/problem.ts";
 import { isLoopback } from "../../src/api/loopback.ts";
 import { type Client, ClientError, createClient } from "../../src/client/index.ts";
 import { VERSION } from "../../src/config/version.ts";
-import { circuits } from "../../src/proofs/index.ts";
+import { withTimeout } from "../flags.ts";
 import { createTerminal } from "../local-cluster/terminal.ts";
 import { printJson } from "./output.ts";
 
@@ -145,6 +147,7 @@ const proof: Check = async ({ client, options }) => {
   }
   // Verified with the key of this checkout, so that the result does not depend on the deployment.
   const inputs = (task.public_inputs ?? []).map(String);
+  const { circuits } = await import("../../src/proofs/index.ts");
   const verdict = circuits.get(CIRCUIT)?.verify(task.proof, inputs, inputs);
   if (verdict?.valid !== true)
     throw new Problem(`The proof of task ${task_id} is invalid with the verifying key of this checkout.`);
@@ -187,4 +190,20 @@ export async function smoke(options: SmokeOptions): Promise<void> {
   }
   if (options.json) printJson({ ok: true, url, checks: results });
   else terminal.step("passed", `${results.length} of ${checks.length} steps at ${url}`);
+}
+
+export function smokeCommand(command: Command): void {
+  withTimeout(command)
+    .description("test a deployment step by step")
+    .argument("<url>", "addresses of the deployment, separated by commas", (text) =>
+      addresses("The address", text),
+    )
+    .option("--no-proof", "skip the step that needs a worker")
+    .option("--json", "print JSON")
+    .action(
+      (
+        urls: readonly string[],
+        flags: Omit<SmokeOptions, "urls" | "timeout_ms"> & { readonly timeout: number },
+      ) => smoke({ ...flags, urls, timeout_ms: flags.timeout * 1_000 }),
+    );
 }

@@ -1,11 +1,15 @@
 /** `status`: shows replicas and workers. Each replica reports its own status. */
+
+import type { Command } from "commander";
 import type { Health, Status } from "../../src/api/cluster.ts";
 import type { WorkerView } from "../../src/api/workers.ts";
 import { type Client, ClientError } from "../../src/client/index.ts";
+import { stateRootOf } from "../directories.ts";
+import { type TargetFlags, withTarget } from "../flags.ts";
 import { printJson, table, workerTable } from "./output.ts";
 import { roleOf } from "./replica-role.ts";
 import { requireRunning } from "./running.ts";
-import { clientFor, orProblem, type Target, urlOf } from "./target.ts";
+import { clientFor, orProblem, urlOf } from "./target.ts";
 
 type ReplicaReport =
   | { readonly name: string; readonly url: string; readonly status: Status; readonly health: Health }
@@ -53,10 +57,8 @@ async function membersOf(
   return members.map(({ node_id }) => ({ name: node_id, url: `/replicas/${node_id}` }));
 }
 
-export async function showStatus(
-  stateRoot: string,
-  target: Target & { readonly json: boolean },
-): Promise<void> {
+async function showStatus(target: TargetFlags): Promise<void> {
+  const stateRoot = stateRootOf(target);
   const client = clientFor(target, stateRoot, 0);
   const members =
     urlOf(target) === undefined
@@ -80,4 +82,8 @@ export async function showStatus(
     return;
   }
   console.log(workerTable(workers));
+}
+
+export function statusCommand(command: Command): void {
+  withTarget(command).description("show replicas and workers").action(showStatus);
 }

@@ -1,10 +1,13 @@
 /** `submit` and `watch`: follows a task until it ends, and prints each change of its status. */
 import { readFileSync } from "node:fs";
+import type { Command } from "commander";
 import { Problem, UsageProblem } from "../../process/problem.ts";
 import { endedStatuses } from "../../src/api/constants.ts";
 import type { TaskAnswer } from "../../src/api/tasks.ts";
 import { RETRY_FOR_MS } from "../../src/client/channel.ts";
 import type { Client } from "../../src/client/index.ts";
+import { stateRootOf } from "../directories.ts";
+import { type TargetFlags, withTarget, withTimeout } from "../flags.ts";
 import { printJson, short } from "./output.ts";
 import { clientFor, orProblem, type Target } from "./target.ts";
 
@@ -174,6 +177,25 @@ export async function submit(stateRoot: string, options: SubmitOptions): Promise
   await follow(client, { ...options, task_id: submission.task_id });
 }
 
-export async function watch(stateRoot: string, options: WatchOptions): Promise<void> {
-  await follow(patientClient(options, stateRoot), options);
+type WaitFlags = TargetFlags & { readonly timeout: number };
+
+export function submitCommand(command: Command): void {
+  withTimeout(withTarget(command))
+    .description("submit a task and wait for its proof")
+    .argument("<circuit>", "name of the circuit")
+    .argument("<input>", "JSON, @file, or - for standard input")
+    .option("--no-wait", "do not wait for the proof")
+    .action((circuit: string, input: string, flags: WaitFlags & { readonly wait: boolean }) =>
+      submit(stateRootOf(flags), { ...flags, circuit, input, timeout_ms: flags.timeout * 1_000 }),
+    );
+}
+
+export function watchCommand(command: Command): void {
+  withTimeout(withTarget(command))
+    .description("wait for the proof of a task")
+    .argument("<task>", "id of the task")
+    .action((task_id: string, flags: WaitFlags) => {
+      const options = { ...flags, task_id, timeout_ms: flags.timeout * 1_000 };
+      return follow(patientClient(options, stateRootOf(flags)), options);
+    });
 }

@@ -3,6 +3,7 @@
 import { addresses } from "../../process/addresses.ts";
 import { Problem } from "../../process/problem.ts";
 import { type Client, ClientError, createClient } from "../../src/client/index.ts";
+import { stateRootOf } from "../directories.ts";
 import type { ClusterChoice } from "../flags.ts";
 import { requireRunning } from "./running.ts";
 
@@ -18,7 +19,11 @@ export function urlOf({ url }: Target): string | undefined {
 }
 
 /** The token comes only from the environment, because arguments are visible in the process list. */
-export function clientFor(target: Target, stateRoot: string, retry_for_ms?: number): Client {
+export function clientFor(
+  target: Target,
+  stateRoot: string = stateRootOf(target),
+  retry_for_ms?: number,
+): Client {
   const url = urlOf(target) ?? requireRunning(stateRoot, target.replicas).router_url;
   const token = process.env.TROIKA_TOKEN;
   return createClient({

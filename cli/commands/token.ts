@@ -1,6 +1,7 @@
 /** `token NAME ROLE`: creates a bearer token, prints it once, and stores its hash in the secrets file of the deployment. */
 import { createHash, randomBytes } from "node:crypto";
 import { existsSync, fchmodSync, fstatSync, readFileSync, writeFileSync } from "node:fs";
+import { Argument, type Command } from "commander";
 import { Problem } from "../../process/problem.ts";
 import {
   ConfigurationError,
@@ -8,6 +9,7 @@ import {
   type Role,
   type TokenEntry,
 } from "../../src/config/configuration.ts";
+import { ROLES } from "../../src/config/variables.ts";
 import { printJson } from "./output.ts";
 
 export interface TokenOptions {
@@ -67,4 +69,16 @@ export function makeToken({ name, role, file, json }: TokenOptions): void {
   console.error(
     `This is the token of ${name} (${role}). Save it now: it is not shown again, and ${file} has only its hash.`,
   );
+}
+
+export function tokenCommand(command: Command): void {
+  command
+    .description("create a token, and store its hash in a secrets file")
+    .argument("<name>", "who uses the token")
+    .addArgument(new Argument("<role>", "what the token may do").choices(ROLES))
+    .requiredOption("--file <file>", "the secrets file")
+    .option("--json", "print JSON")
+    .action((name: string, role: Role, flags: Omit<TokenOptions, "name" | "role">) =>
+      makeToken({ ...flags, name, role }),
+    );
 }

@@ -1,94 +1,75 @@
 /** What the command line understands, and that everything else is one sentence and exit code 2. */
-import { describe, expect, test } from "vitest";
-import { readArguments } from "../../cli/arguments.ts";
-import { Problem, UsageProblem } from "../../process/problem.ts";
+import type { Command } from "commander";
+import { expect, test } from "vitest";
+import { createProgram, run } from "../../cli/program.ts";
+import { Problem } from "../../process/problem.ts";
+import { VERSION } from "../../src/config/version.ts";
+import { troika } from "./in-process.ts";
 
-function sentence(...argv: string[]): string {
-  try {
-    readArguments(argv);
-  } catch (error) {
-    if (error instanceof UsageProblem && error.exitCode === 2) return error.message;
-    throw error;
+const tree = (command: Command): readonly Command[] => [command, ...command.commands.flatMap(tree)];
+
+/** What the handler would get, or what is printed instead. */
+async function parsed(line: string): Promise<object | string | undefined> {
+  const argv = line.split(" ");
+  const program = await createProgram(argv[0]);
+  let found: object | string | undefined;
+  for (const command of tree(program)) {
+    command.configureOutput({
+      writeOut: (text) => {
+        found ??= text;
+      },
+    });
+    if (command !== program)
+      command.action(() => {
+        found = { verb: command.name(), args: command.args, ...command.opts() };
+      });
   }
-  throw new Error(`accepted: ${argv.join(" ")}`);
+  await run(program, argv);
+  return found;
 }
 
-describe("commands", () => {
-  test("start without flags runs three replicas on port 8080 with a pool and keeps their state", () => {
-    expect(readArguments(["start"])).toMatchObject({
-      type: "start",
-      demo: false,
-      replicas: 3,
-      port: 8080,
-      https: false,
-      fresh: false,
-      pool: true,
-    });
-  });
-
-  test("demo accepts the flags of start", () => {
-    const argv = [
-      "demo",
-      "--replicas",
-      "1",
-      "--fresh",
-      "--https",
-      "--no-pool",
-      "--threads",
-      "2",
-      "--port=9000",
-    ];
-    expect(readArguments(argv)).toMatchObject({
-      type: "start",
-      demo: true,
-      replicas: 1,
-      port: 9000,
-      https: true,
-      fresh: true,
-      pool: false,
-      threads: 2,
-    });
-  });
-
-  test("start with the name of a replica starts that replica instead of a cluster", () => {
-    expect(readArguments(["start", "coordinator-2"])).toMatchObject({
-      type: "fault",
-      action: "start",
-      replica: "coordinator-2",
-    });
-  });
-
-  test("stop, restart and logs take the name of a replica", () => {
-    expect(readArguments(["stop", "coordinator-3"])).toMatchObject({
-      action: "stop",
-      replica: "coordinator-3",
-    });
-    expect(readArguments(["restart", "coordinator-3"])).toMatchObject({ action: "restart" });
-    expect(readArguments(["logs", "coordinator-2", "-f", "--lines", "7"])).toMatchObject({
-      type: "logs",
-      name: "coordinator-2",
-      follow: true,
-      lines: 7,
-    });
-  });
+test.each([
+  ["start", { port: 8080, https: false, fresh: false, pool: true }],
+  [
+    "demo --replicas 1 --fresh --https --no-pool --threads 2 --port=9000",
+    { replicas: 1, port: 9000, https: true, fresh: true, pool: false, threads: 2 },
+  ],
+  ["start --no-pool --pool --fresh --no-fresh", { pool: true, fresh: false }],
+  ["start coordinator-2 --json", { args: ["coordinator-2"], json: true }],
+  ["logs coordinator-2 -f --lines 7", { args: ["coordinator-2"], follow: true, lines: 7 }],
+  ["submit --wait merkle -", { args: ["merkle", "-"], wait: true, timeout: 120 }],
+  ["circuits --json --key remove add age", { verb: "add", args: ["age"], key: "remove", json: true }],
+  ["circuits --state add", { verb: "circuits", state: "add" }],
+  [
+    "deploy --var A:1 --rolling -e x --dry-run",
+    { args: ["--var", "A:1", "-e", "x", "--dry-run"], rolling: true },
+  ],
+])("%s is understood", async (line, expected) => {
+  expect(await parsed(line)).toMatchObject(expected);
 });
 
-describe("refused arguments", () => {
-  test.each([
-    [[], "A command is missing."],
-    [["strat"], 'There is no command "strat".'],
-    [["start", "--foo"], "Unknown option '--foo'."],
-    [["start", "now"], 'There is an unexpected argument "now".'],
-    [["start", "--replicas", "2"], '--replicas is "2", but it must be 1, 3, 5 or 7.'],
-    [["start", "--port", "80x"], '--port is "80x", but it must be a whole number from 1 to 65500.'],
-    [["start", "--port", "70000"], '--port is "70000", but it must be a whole number from 1 to 65500.'],
-    [["demo", "--threads", "0"], '--threads is "0", but it must be a whole number from 1 to 256.'],
-    [["stop"], "The name of the replica is missing, for example coordinator-2."],
-    [["stop", "two"], '"two" is not the name of a replica: use coordinator-1, coordinator-2 and so on.'],
-    [["logs"], "The name of the log is missing, for example coordinator-2."],
-  ])("%j: %s", (argv, expected) => {
-    expect(sentence(...argv)).toBe(expected);
-  });
+test("--version prints the version, and every command has --help", async () => {
+  expect(await parsed("--version")).toBe(`${VERSION}\n`);
+  for (const command of tree(await createProgram()).slice(1)) {
+    const name = `${command.parent?.name()} ${command.name()}`.replace("troika ", "");
+    expect(command.description(), name).not.toBe("");
+    expect(await parsed(`${name} --help`)).toContain(`Usage: troika ${name} `);
+  }
+});
+
+test.each([
+  [[], "A command is missing."],
+  [["strat"], "Unknown command 'strat'. Did you mean start?"],
+  [["start", "--frsh"], "Unknown option '--frsh'. Did you mean --fresh?"],
+  [["start", "coordinator-2", "--fresh"], "--fresh is for a whole cluster, not for coordinator-2."],
+  [["start", "--replicas", "2"], '--replicas is "2", but it must be 1, 3, 5 or 7.'],
+  [["start", "--port", "80x"], '--port is "80x", but it must be a whole number from 1 to 65500.'],
+  [["start", "--port", "70000"], '--port is "70000", but it must be a whole number from 1 to 65500.'],
+  [["demo", "--threads", "0"], '--threads is "0", but it must be a whole number from 1 to 256.'],
+  [["stop"], "Missing required argument 'replica'."],
+  [["stop", "two"], '"two" is not the name of a replica: use coordinator-1, coordinator-2 and so on.'],
+])("%j is refused: %s", async (argv, message) => {
+  await expect(troika(...argv)).rejects.toMatchObject({ message, exitCode: 2 });
 });
 
 test("a message ended with two full stops if it quoted a sentence: now with one", () => {

@@ -94,11 +94,11 @@ test("an error is printed as one sentence, with exit code 1 or 2", async () => {
   expect(await troika(["submit", "merkle", "{leaves}"])).toMatchObject({
     code: 2,
     errors: expect.stringMatching(
-      /^troika: The input is not valid JSON.*\n\nusage:\n.* submit CIRCUIT INPUT .*\n.*--no-wait.*\n.*--timeout.*\n$/,
+      /^troika: The input is not valid JSON.*\n\nusage: troika submit .*<circuit> <input>\n.*--help.*\n$/,
     ),
   });
   expect((await troika(["sumbit"])).errors).toBe(
-    'troika: There is no command "sumbit".\n\n`npm run troika -- help` lists all commands.\n',
+    "troika: Unknown command 'sumbit'. Did you mean submit?\n\nusage: troika [options] [command]\nAdd --help for more.\n",
   );
   expect((await troika(["watch", "00000000-0000-4000-8000-000000000000"])).errors).toContain(
     "Task not found",

@@ -6,12 +6,11 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { afterEach, beforeEach, describe, expect, test } from "vitest";
-import { readArguments } from "../../cli/arguments.ts";
 import { makeToken } from "../../cli/commands/token.ts";
 import { listeningAt } from "../../cli/hosts/host-process.ts";
-import { initHosts } from "../../cli/hosts/init.ts";
 import { readSettings, readVariables } from "../../cli/hosts/settings.ts";
 import { memberAddition } from "../../src/api/members.ts";
+import { troika } from "./in-process.ts";
 
 const ROOT = fileURLToPath(new URL("../..", import.meta.url));
 const TROIKA = join(ROOT, "cli", "troika.js");
@@ -23,14 +22,12 @@ beforeEach(() => {
 });
 afterEach(() => rmSync(directory, { recursive: true, force: true }));
 
-function hostsInit(...args: readonly string[]): void {
-  const invocation = readArguments(["hosts", "init", join(directory, "hosts"), ...args]);
-  if (invocation.type !== "hosts") throw new Error(`it is ${invocation.type}`);
-  initHosts(invocation);
+async function hostsInit(...args: readonly string[]): Promise<void> {
+  await troika("hosts", "init", join(directory, "hosts"), ...args);
 }
 
-function init(addressOf: (nth: number) => string, ...more: readonly string[]): void {
-  hostsInit(...NAMES.flatMap((name, at) => ["--name", `${name}=${addressOf(at + 1)}`]), ...more);
+async function init(addressOf: (nth: number) => string, ...more: readonly string[]): Promise<void> {
+  await hostsInit(...NAMES.flatMap((name, at) => ["--name", `${name}=${addressOf(at + 1)}`]), ...more);
 }
 
 const host = (name: string) => join(directory, "hosts", name);
@@ -44,8 +41,8 @@ function tokensFile(): string {
 }
 
 describe("hosts init", () => {
-  test("gives each two hosts a key that no other host has, and each host a certificate for its address", () => {
-    init((nth) => `https://10.0.0.${nth}:9443`, "--variables", tokensFile());
+  test("gives each two hosts a key that no other host has, and each host a certificate for its address", async () => {
+    await init((nth) => `https://10.0.0.${nth}:9443`, "--variables", tokensFile());
     const keys = NAMES.map((name) => readSettings(host(name)).keys);
     for (const [at, name] of NAMES.entries()) {
       for (const [other, peer] of NAMES.entries()) expect(keys[at]?.[peer]).toBe(keys[other]?.[name]);
@@ -57,17 +54,17 @@ describe("hosts init", () => {
     expect(new Set(keys.map((own) => own["coordinator-4"])).size).toBe(3);
   });
 
-  test("git could commit the keys of the hosts and of their authority: now it ignores them", () => {
-    init((nth) => `http://127.0.0.${nth}:9443`);
+  test("git could commit the keys of the hosts and of their authority: now it ignores them", async () => {
+    await init((nth) => `http://127.0.0.${nth}:9443`);
     execFileSync("git", ["init", "-q"], { cwd: directory });
     const seen = execFileSync("git", ["status", "--porcelain"], { cwd: directory, encoding: "utf8" });
     expect(seen).toBe("");
   });
 
-  test("called again, keeps keys and tokens, and takes a new address", () => {
-    init((nth) => `https://10.0.0.${nth}:9443`, "--variables", tokensFile());
+  test("called again, keeps keys and tokens, and takes a new address", async () => {
+    await init((nth) => `https://10.0.0.${nth}:9443`, "--variables", tokensFile());
     const before = readSettings(host("coordinator-1"));
-    init((nth) => `https://10.0.1.${nth}:9443`);
+    await init((nth) => `https://10.0.1.${nth}:9443`);
     const after = readSettings(host("coordinator-1"));
     expect(after.keys).toEqual(before.keys);
     expect(after.peers["coordinator-3"]).toBe("https://10.0.1.3:9443");
@@ -75,10 +72,10 @@ describe("hosts init", () => {
     expect(readVariables(join(host("coordinator-1"), "variables.json")).TROIKA_TOKENS).toContain('"ops"');
   });
 
-  test("called again for one host, keeps the others and the name of the cluster: else it would found a cluster of its own", () => {
+  test("called again for one host, keeps the others and the name of the cluster: else it would found a cluster of its own", async () => {
     const settings = ["--cluster-id", "prod", "--public-port", "443"];
-    init((nth) => `https://10.0.0.${nth}:9443`, "--variables", tokensFile(), ...settings);
-    hostsInit("--name", "coordinator-1=https://10.0.1.1:9443");
+    await init((nth) => `https://10.0.0.${nth}:9443`, "--variables", tokensFile(), ...settings);
+    await hostsInit("--name", "coordinator-1=https://10.0.1.1:9443");
     for (const name of NAMES)
       expect(readSettings(host(name))).toMatchObject({
         cluster_id: "prod",
@@ -89,28 +86,34 @@ describe("hosts init", () => {
           "coordinator-3": "https://10.0.0.3:9443",
         },
       });
-    expect(() => hostsInit("--cluster-id", "test")).toThrow(/belong to the cluster prod/);
+    await expect(hostsInit("--cluster-id", "test")).rejects.toThrow(/belong to the cluster prod/);
   });
 
-  test("refuses addresses of other machines without TLS or without tokens", () => {
-    expect(() => init((nth) => `http://10.0.0.${nth}:9443`)).toThrow(/must begin with https/);
-    expect(() => init((nth) => `https://10.0.0.${nth}:9443`)).toThrow(/Clients need tokens/);
-    init((nth) => `http://127.0.0.${nth}:9443`);
+  test("refuses addresses of other machines without TLS or without tokens", async () => {
+    await expect(init((nth) => `http://10.0.0.${nth}:9443`)).rejects.toThrow(/must begin with https/);
+    await expect(init((nth) => `https://10.0.0.${nth}:9443`)).rejects.toThrow(/Clients need tokens/);
+    await init((nth) => `http://127.0.0.${nth}:9443`);
   });
 
-  test("refuses wrong addresses, ports, names and variables", () => {
-    expect(() => init(() => "https://127.0.0.1:9443")).toThrow(/same address/);
-    expect(() => init((nth) => `https://127.0.0.${nth}:99443`)).toThrow(/must be like coordinator-1=/);
+  test("refuses wrong addresses, ports, names and variables", async () => {
+    await expect(init(() => "https://127.0.0.1:9443")).rejects.toThrow(/same address/);
+    await expect(init((nth) => `https://127.0.0.${nth}:99443`)).rejects.toThrow(
+      /must be like coordinator-1=/,
+    );
     const good = (nth: number) => `https://127.0.0.${nth}:9443`;
-    expect(() => init(good, "--from", "troika")).toThrow(/--from is "troika", but it must be like https:/);
-    expect(() => init(good, "--name", "coordinator-1=https://127.0.0.9:9443")).toThrow(/named twice/);
-    expect(() => init((nth) => `https://127.0.0.${nth}:8443`)).toThrow(/has the port for clients, 8443/);
-    expect(() => init((nth) => `https://127.0.0.${nth}:9443`, "--cluster-id", "a b")).toThrow(
+    await expect(init(good, "--from", "troika")).rejects.toThrow(
+      /--from is "troika", but it must be like https:/,
+    );
+    await expect(init(good, "--name", "coordinator-1=https://127.0.0.9:9443")).rejects.toThrow(/named twice/);
+    await expect(init((nth) => `https://127.0.0.${nth}:8443`)).rejects.toThrow(
+      /has the port for clients, 8443/,
+    );
+    await expect(init((nth) => `https://127.0.0.${nth}:9443`, "--cluster-id", "a b")).rejects.toThrow(
       /CLUSTER_ID is "a b"/,
     );
     const file = join(directory, "wrong.json");
     writeFileSync(file, '{"LEASE_MS":"soon"}');
-    expect(() => init((nth) => `https://127.0.0.${nth}:9443`, "--variables", file)).toThrow(
+    await expect(init((nth) => `https://127.0.0.${nth}:9443`, "--variables", file)).rejects.toThrow(
       /LEASE_MS is "soon"/,
     );
   });
@@ -144,8 +147,8 @@ test("git ignores the files with secrets that the guides write into a clone", as
   expect(stdout.trimEnd().split("\n")).toEqual(files);
 });
 
-test("a host does not start with an address of another machine without TLS", () => {
-  init((nth) => `http://127.0.0.${nth}:9443`);
+test("a host does not start with an address of another machine without TLS", async () => {
+  await init((nth) => `http://127.0.0.${nth}:9443`);
   const path = join(host("coordinator-1"), "host.json");
   writeFileSync(path, readFileSync(path, "utf8").replaceAll("127.0.0.2", "10.0.0.2"));
   expect(() => readSettings(host("coordinator-1"))).toThrow(/must begin with https/);

@@ -1,7 +1,7 @@
 /** What the tables of lists show. */
-import { expect, test, vi } from "vitest";
-import { showList } from "../../cli/commands/lists.ts";
+import { expect, test } from "vitest";
 import { answering, scriptedServer } from "../client/scripted-server.ts";
+import { troika } from "./in-process.ts";
 
 test("tasks shows why tasks have failed, in one line each", async () => {
   const task = { task_id: "a", status: "failed", circuit: "merkle", created_at: "2026-12-24T20:00:00Z" };
@@ -10,11 +10,7 @@ test("tasks shows why tasks have failed, in one line each", async () => {
     { ...task, task_id: "b", status: "completed" },
   ];
   const { url } = await scriptedServer(answering(200, { items }));
-  const print = vi.spyOn(console, "log").mockImplementation(() => undefined);
-  const options = { task_id: undefined, filter: {}, json: false, replicas: undefined, state: undefined };
-  await showList("", { type: "tasks", url, ...options });
-  const lines = print.mock.calls.join("\n").split("\n");
-  print.mockRestore();
+  const lines = (await troika("tasks", "--url", url)).output.trimEnd().split("\n");
   expect(lines).toEqual([
     expect.stringMatching(/^TASK .* ERROR$/),
     expect.stringMatching(/^a .* out of memory$/),

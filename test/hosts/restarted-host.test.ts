@@ -4,9 +4,8 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { afterAll, beforeAll, expect, test } from "vitest";
-import { readArguments } from "../../cli/arguments.ts";
-import { initHosts } from "../../cli/hosts/init.ts";
 import type { Overview } from "../../src/api/overview.ts";
+import { troika } from "../cli/in-process.ts";
 import { event, eventually } from "../cluster/harness.ts";
 import { GuideHosts } from "../docs/guide-hosts.ts";
 
@@ -21,9 +20,7 @@ beforeAll(async () => {
   const variables = join(directory, "variables.json");
   await writeFile(variables, JSON.stringify({ SLEEP_AFTER_MS: "500" }));
   const names = NAMES.flatMap((name, at) => ["--name", `${name}=http://${ADDRESSES}.${at + 1}:9443`]);
-  const init = readArguments(["hosts", "init", join(directory, "hosts"), "--variables", variables, ...names]);
-  if (init.type !== "hosts") throw new Error(`it is ${init.type}`);
-  initHosts(init);
+  await troika("hosts", "init", join(directory, "hosts"), "--variables", variables, ...names);
   hosts = new GuideHosts(TROIKA, directory, ADDRESSES);
   await hosts.act("serve", NAMES);
 });

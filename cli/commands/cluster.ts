@@ -1,0 +1,91 @@
+/** `cluster`: shows the health of the cluster and of each replica. */
+import type { Command } from "commander";
+import type { Health } from "../../src/api/cluster.ts";
+import type { ClusterView } from "../../src/api/members.ts";
+import { type Client, ClientError } from "../../src/client/index.ts";
+import { stateRootOf } from "../directories.ts";
+import { type TargetFlags, withTarget } from "../flags.ts";
+import { printJson, table } from "./output.ts";
+import { roleOf } from "./replica-role.ts";
+import { clientFor, orProblem } from "./target.ts";
+
+type View =
+  | { readonly name: string; readonly health: Health }
+  | { readonly name: string; readonly trouble: string };
+
+const TROUBLE: Readonly<Record<string, string>> = {
+  "replica-stopped": "stopped",
+  "replica-unreachable": "does not answer",
+};
+
+async function viewOf(client: Client, name: string): Promise<View> {
+  try {
+    return { name, health: await client.health(name) };
+  } catch (error) {
+    if (!(error instanceof ClientError) || error.code === "unreachable") throw error;
+    return { name, trouble: TROUBLE[error.code] ?? error.message };
+  }
+}
+
+/** The health of the cluster is that of its leader. An operator who stops one replica after the other must know of the others. */
+function summaryOf({ status, reason }: Health, { degraded }: ClusterView, views: readonly View[]): string {
+  if (typeof reason === "string") return `${status}: ${reason}`;
+  if (status !== "healthy") return status;
+  const others = views.filter((view) => !("health" in view) || view.health.status !== "healthy");
+  if (others.length === 0)
+    return degraded === undefined ? status : `degraded: no further replica may fail, because ${degraded}`;
+  const names = others.map(({ name }) => name).join(", ");
+  return `degraded: the cluster accepts writes, but ${names} ${others.length === 1 ? "is" : "are"} not healthy`;
+}
+
+function groupRows({ members }: ClusterView, views: readonly View[]): readonly (readonly string[])[] {
+  const healths = views.flatMap((view) => ("health" in view ? [view.health] : []));
+  return members.map(({ node_id, role, region, match_index }, at) => {
+    const view = views[at];
+    const known = [region ?? "", match_index === null ? "" : String(match_index)];
+    if (view === undefined || !("health" in view)) return [node_id, view?.trouble ?? role, "", "", ...known];
+    const { raft, status } = view.health;
+    // The new replica of this name answers. The old one is a member until the new one is promoted.
+    const isReplaced = role !== "learner" && raft.role === "learner";
+    if (isReplaced) return [node_id, "being replaced", "", "", ...known];
+    const shown = role === "learner" ? role : roleOf(view.health, healths);
+    return [node_id, shown, String(raft.term), status, ...known];
+  });
+}
+
+/** Those that remain now. What the group tolerates when all replicas run is no help while one does not. */
+function toleranceLine({ voters, quorum, failure_tolerance, failures_tolerated_now }: ClusterView): string {
+  const tolerated = Math.max(0, failures_tolerated_now ?? failure_tolerance ?? 0);
+  return `${voters} voters, quorum ${quorum}, tolerates ${tolerated === 0 ? "no" : tolerated} ${tolerated === 1 ? "failure" : "failures"}${tolerated < (failure_tolerance ?? 0) ? " now" : ""}`;
+}
+
+async function showCluster({ json, ...target }: TargetFlags): Promise<void> {
+  const client = clientFor(target, stateRootOf(target), 0);
+  const what = "The cluster cannot be shown";
+  const [health, group] = await orProblem(what, Promise.all([client.health(), client.cluster.get()]));
+  const replicas = await orProblem(
+    what,
+    Promise.all(group.members.map(({ node_id }) => viewOf(client, node_id))),
+  );
+  if (json) {
+    printJson({ health, group, replicas });
+    return;
+  }
+  const { workers, capacity } = health;
+  console.log(summaryOf(health, group, replicas));
+  if (workers !== undefined && capacity !== undefined) {
+    console.log(
+      `${workers.active} of ${workers.total} workers active, ${capacity.used} of ${capacity.total} slots in use`,
+    );
+  }
+  if (group.voters !== undefined) console.log(toleranceLine(group));
+  for (const warning of group.warnings) console.log(`warning: ${warning}`);
+  console.log();
+  console.log(
+    table([["REPLICA", "ROLE", "TERM", "HEALTH", "REGION", "MATCH"], ...groupRows(group, replicas)]),
+  );
+}
+
+export function clusterCommand(command: Command): void {
+  withTarget(command).description("show the health of the cluster and of each replica").action(showCluster);
+}

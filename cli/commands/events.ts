@@ -1,0 +1,47 @@
+/** `events`: prints one event per line, as it was submitted. */
+import type { Command } from "commander";
+import { UsageProblem } from "../../process/problem.ts";
+import { type TargetFlags, wholeNumber, withTarget } from "../flags.ts";
+import { clientFor, orProblem } from "./target.ts";
+
+const EVENTS_PAGE = 1_000;
+
+interface EventsFlags extends TargetFlags {
+  readonly after: number;
+  readonly follow: boolean;
+  readonly system: boolean;
+}
+
+async function showEvents({ after, follow, system, json, ...target }: EventsFlags): Promise<void> {
+  if (system && !follow)
+    throw new UsageProblem(
+      "--system works only with -f: the list without -f has no events about the system.",
+    );
+  const client = clientFor(target);
+  const show = (place: string, text: string): void => {
+    console.log(json ? text : `${place.padStart(8)}  ${text}`);
+  };
+  if (follow) {
+    const options = { after, ...(system ? { include: "system" as const } : {}) };
+    const followed = async (): Promise<void> => {
+      for await (const { id = "", text } of client.events.stream(options)) show(id, text);
+    };
+    await orProblem("The events cannot be followed", followed());
+    return;
+  }
+  for (let seq = after; ; ) {
+    const page = client.events.list({ after: seq, limit: EVENTS_PAGE });
+    const { events } = await orProblem("The events cannot be read", page);
+    for (const event of events) show(String(++seq), JSON.stringify(event));
+    if (events.length < EVENTS_PAGE) return;
+  }
+}
+
+export function eventsCommand(command: Command): void {
+  withTarget(command)
+    .description("show Critical events, one per line")
+    .option("--after <n>", "begin after this event", wholeNumber("after", 0, Number.MAX_SAFE_INTEGER), 0)
+    .option("-f, --follow", "wait for new events")
+    .option("--system", "with -f: also show events about the system")
+    .action(showEvents);
+}

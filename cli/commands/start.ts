@@ -1,0 +1,72 @@
+/** `start` and `demo`: a cluster with a worker pool on this machine. */
+import { availableParallelism } from "node:os";
+import type { Command } from "commander";
+import { UsageProblem } from "../../process/problem.ts";
+import { ROOT, stateRootOf } from "../directories.ts";
+import { type ClusterChoice, PORT_MAX, replicaCount, wholeNumber } from "../flags.ts";
+import { DEFAULT_PORT } from "../local-cluster/layout.ts";
+import type { StartOptions } from "../local-cluster/start.ts";
+import { createTerminal } from "../local-cluster/terminal.ts";
+import { replicaName, setFault } from "./fault.ts";
+
+interface StartFlags
+  extends ClusterChoice,
+    Pick<StartOptions, "port" | "https" | "fresh" | "pool" | "apart"> {
+  readonly threads: number | undefined;
+}
+
+const THREADS_MAX = 256;
+const FLAGS_OF_A_REPLICA: readonly string[] = ["replicas", "state", "json"];
+
+function withStartFlags(command: Command): Command {
+  return command
+    .option("--replicas <n>", "number of replicas: 1, 3, 5 or 7 (default: 3)", replicaCount)
+    .option("--fresh", "delete the stored state first")
+    .option("--https", "serve HTTPS")
+    .option("--apart", "run each replica in a process of its own")
+    .option("--no-pool", "start no worker pool")
+    .option(
+      "--threads <n>",
+      "threads of the worker pool (default: one per core)",
+      wholeNumber("threads", 1, THREADS_MAX),
+    )
+    .option(
+      "--port <n>",
+      "port of the router; replicas use n + 10 and up",
+      wholeNumber("port", 1, PORT_MAX),
+      DEFAULT_PORT,
+    )
+    .option("--state <dir>", "directory of state and logs (default: .troika)");
+}
+
+async function startCluster(flags: StartFlags, demo: boolean): Promise<void> {
+  const terminal = createTerminal(Date.now());
+  const { replicas = 3, threads = availableParallelism() } = flags;
+  const { start } = await import("../local-cluster/start.ts");
+  await start({ ...flags, root: ROOT, stateRoot: stateRootOf(flags), replicas, threads, demo }, terminal);
+}
+
+export function startCommand(command: Command): void {
+  withStartFlags(command)
+    .description("start a cluster and a worker pool, and run a sample task")
+    .argument("[replica]", "start only this stopped replica of the running cluster", replicaName)
+    .option("--json", "with a replica: print JSON")
+    .action((replica: string | undefined, flags: StartFlags & { readonly json: boolean }) => {
+      if (replica === undefined) {
+        if (flags.json) throw new UsageProblem("--json works only with the name of a replica.");
+        return startCluster(flags, false);
+      }
+      const other = Object.keys(flags).find(
+        (name) => command.getOptionValueSource(name) === "cli" && !FLAGS_OF_A_REPLICA.includes(name),
+      );
+      if (other !== undefined)
+        throw new UsageProblem(`--${other} is for a whole cluster, not for ${replica}.`);
+      return setFault("start", replica, flags);
+    });
+}
+
+export function demoCommand(command: Command): void {
+  withStartFlags(command)
+    .description("like start, but stop after the sample task")
+    .action((flags: StartFlags) => startCluster(flags, true));
+}

@@ -1,0 +1,109 @@
+/** The list of commands. Each is defined beside its handler, and only the one that is called is loaded. */
+import { Command, CommanderError, Option } from "commander";
+import { UsageProblem } from "../process/problem.ts";
+import { VERSION } from "../src/config/version.ts";
+
+type Definition = (command: Command) => void;
+
+/** By heading of the help, and by name. */
+const COMMANDS: Readonly<Record<string, Readonly<Record<string, () => Promise<Definition>>>>> = {
+  "Local cluster:": {
+    start: async () => (await import("./commands/start.ts")).startCommand,
+    demo: async () => (await import("./commands/start.ts")).demoCommand,
+    stop: async () => (await import("./commands/fault.ts")).stopCommand,
+    restart: async () => (await import("./commands/fault.ts")).restartCommand,
+    logs: async () => (await import("./commands/logs.ts")).logsCommand,
+  },
+  "Tasks and circuits:": {
+    submit: async () => (await import("./commands/submit.ts")).submitCommand,
+    watch: async () => (await import("./commands/submit.ts")).watchCommand,
+    tasks: async () => (await import("./commands/tasks.ts")).tasksCommand,
+    circuits: async () => (await import("./commands/circuits.ts")).circuitsCommand,
+    events: async () => (await import("./commands/events.ts")).eventsCommand,
+  },
+  "Workers:": {
+    pool: async () => (await import("./commands/pool.ts")).poolCommand,
+    workers: async () => (await import("./commands/workers.ts")).workersCommand,
+  },
+  "Deployment and operation:": {
+    deploy: async () => (await import("./commands/deploy.ts")).deployCommand,
+    hosts: async () => (await import("./commands/hosts.ts")).hostsCommand,
+    serve: async () => (await import("./commands/hosts.ts")).serveCommand,
+    token: async () => (await import("./commands/token.ts")).tokenCommand,
+    smoke: async () => (await import("./commands/smoke.ts")).smokeCommand,
+    status: async () => (await import("./commands/status.ts")).statusCommand,
+    cluster: async () => (await import("./commands/cluster.ts")).clusterCommand,
+  },
+};
+
+/** Every switch has both forms, `--json` and `--no-json`, and is never undefined. */
+function completeSwitches(command: Command): void {
+  for (const option of [...command.options]) {
+    if (!option.isBoolean() && !option.negate) continue;
+    const opposite = option.negate ? option.name().replace("no-", "--") : `--no-${option.name()}`;
+    if (command.options.some(({ long }) => long === opposite)) continue;
+    command.addOption(new Option(opposite).hideHelp());
+    command.setOptionValueWithSource(option.attributeName(), option.negate, "default");
+  }
+  command.commands.forEach(completeSwitches);
+}
+
+/** The program with the command `only`. If there is no such command, it has all, for help and suggestions. */
+export async function createProgram(only = ""): Promise<Command> {
+  const program = new Command("troika")
+    .description("A highly available job queue for zero-knowledge proofs")
+    .version(VERSION, "-V, --version", "print the version")
+    .helpOption("-h, --help", "show this help")
+    .helpCommand("help [command]", "show the help of a command")
+    .enablePositionalOptions()
+    .configureOutput({ outputError: () => undefined })
+    .exitOverride();
+  const known = Object.values(COMMANDS).some((group) => Object.hasOwn(group, only));
+  for (const [heading, group] of Object.entries(COMMANDS)) {
+    for (const [name, load] of Object.entries(group)) {
+      if (!known || name === only) (await load())(program.command(name).helpGroup(heading));
+    }
+  }
+  program.commands.forEach(completeSwitches);
+  return program;
+}
+
+/** Flags may stand before a verb, as in `circuits --url URL add`. Commander would not hand them to it. */
+function verbFirst(program: Command, argv: readonly string[]): readonly string[] {
+  const verbs = program.commands.find((command) => command.name() === argv[0])?.commands ?? [];
+  const withValue = verbs.flatMap(({ options }) => options.filter(({ required }) => required));
+  const at = argv.findIndex(
+    (word, index) =>
+      index > 0 && !word.startsWith("-") && !withValue.some(({ long }) => long === argv[index - 1]),
+  );
+  const verb = verbs.find((command) => command.name() === argv[at]);
+  return verb === undefined ? argv : argv.toSpliced(at, 1).toSpliced(1, 0, verb.name());
+}
+
+/** Two lines about the command that `argv` calls. Its whole help would hide the error above them. */
+export function usageOf(program: Command, argv: readonly string[]): string {
+  let called = program;
+  const words = [program.name()];
+  for (const word of verbFirst(program, argv)) {
+    const next = called.commands.find((command) => command.name() === word);
+    if (next === undefined) break;
+    called = next;
+    words.push(word);
+  }
+  return `usage: ${words.join(" ")} ${called.usage()}\nAdd --help for more.`;
+}
+
+/** @throws {Problem} for every expected failure, a {@link UsageProblem} for wrong arguments */
+export async function run(program: Command, argv: readonly string[]): Promise<void> {
+  try {
+    await program.parseAsync(verbFirst(program, argv), { from: "user" });
+  } catch (error) {
+    if (!(error instanceof CommanderError)) throw error;
+    if (error.exitCode === 0) return;
+    if (error.code === "commander.help") throw new UsageProblem("A command is missing.");
+    const sentence = error.message
+      .replace(/^error: (.)/, (_, first: string) => first.toUpperCase())
+      .replace(/\n\((.*)\)$/, ". $1");
+    throw new UsageProblem(sentence.endsWith("?") ? sentence : `${sentence}.`);
+  }
+}

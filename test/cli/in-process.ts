@@ -1,0 +1,21 @@
+/** Runs the command line in the process of the test, which saves the start of Node. */
+import { vi } from "vitest";
+import { createProgram, run } from "../../cli/program.ts";
+
+/** What the command printed. Rejects with its `Problem`. */
+export async function troika(...argv: readonly string[]): Promise<{ output: string; errors: string }> {
+  const printed = { output: "", errors: "" };
+  const log = vi.spyOn(console, "log").mockImplementation((line = "") => {
+    printed.output += `${line}\n`;
+  });
+  const error = vi.spyOn(console, "error").mockImplementation((line = "") => {
+    printed.errors += `${line}\n`;
+  });
+  try {
+    await run(await createProgram(argv[0]), argv);
+    return printed;
+  } finally {
+    log.mockRestore();
+    error.mockRestore();
+  }
+}
