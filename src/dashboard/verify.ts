@@ -1,11 +1,20 @@
 /** A Web Worker that verifies proofs with the same code as the server. */
 import { taskContext } from "../proofs/context.ts";
-import { type Groth16Verifier, groth16Verifier } from "../proofs/groth16.ts";
+import { atOnce } from "../proofs/steps.ts";
+import {
+  type Fields,
+  type KeyVerifier,
+  keyVerifier,
+  verifyingPart,
+} from "../proofs/systems/circom/protocol.ts";
+import { protocolNamed } from "../proofs/systems/protocols.ts";
 import { verifyingKeyHash } from "../proofs/verifying-key.ts";
 
 export interface ProofCheck {
   readonly task_id: string;
   readonly circuit: string;
+  /** The hash of a registered key leaves out the fields that verification does not use. */
+  readonly registered: boolean;
   readonly verifying_key: unknown;
   readonly proof: unknown;
   readonly public_inputs: unknown;
@@ -22,13 +31,23 @@ export interface CheckedProof {
 }
 
 /** To prepare a key takes longer than to verify a proof, so the last verifier is kept. */
-let last: { readonly key_hash: string; readonly verifier: Groth16Verifier } | undefined;
+let last: { readonly key_hash: string; readonly verifier: KeyVerifier } | undefined;
 
-function check({ task_id, circuit, verifying_key, proof, public_inputs }: ProofCheck): CheckedProof {
-  const key_hash = verifyingKeyHash(verifying_key);
+function check({
+  task_id,
+  circuit,
+  registered,
+  verifying_key,
+  proof,
+  public_inputs,
+}: ProofCheck): CheckedProof {
+  const key = verifying_key as Fields;
+  const protocol = protocolNamed(key.protocol);
+  if (protocol === undefined) throw new Error(`it does not know the protocol ${key.protocol}`);
+  const key_hash = verifyingKeyHash(registered ? verifyingPart(protocol, key) : key);
   const began = performance.now();
-  if (last?.key_hash !== key_hash) last = { key_hash, verifier: groth16Verifier(verifying_key) };
-  const verdict = last.verifier(proof, public_inputs);
+  if (last?.key_hash !== key_hash) last = { key_hash, verifier: keyVerifier(protocol, key) };
+  const verdict = atOnce(last.verifier(proof, public_inputs));
   const took_ms = performance.now() - began;
   return { ...verdict, took_ms, key_hash, context: taskContext(circuit, key_hash, task_id) };
 }

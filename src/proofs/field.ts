@@ -24,7 +24,8 @@ export function fieldToHex(element: bigint): string {
   return `0x${element.toString(16).padStart(64, "0")}`;
 }
 
-const CANONICAL_DECIMAL = /^(?:0|[1-9][0-9]{0,77})$/;
+/** The longest are the coordinates of BLS12-381. */
+const CANONICAL_DECIMAL = /^(?:0|[1-9][0-9]{0,114})$/;
 
 /** The number that a canonical decimal below `bound` stands for; undefined for anything else ("00", "+1", hex, 7). */
 export function parseDecimal(text: unknown, bound: bigint): bigint | undefined {

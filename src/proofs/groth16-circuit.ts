@@ -1,11 +1,21 @@
 // The common part of all built-in circuits with Groth16 proofs over BN254.
 
 import type { z } from "zod";
-import type { CanonicalInput, Circuit, Contradiction, Signal, Statement, WitnessInput } from "./circuit.ts";
+import type {
+  CanonicalInput,
+  Circuit,
+  Contradiction,
+  Signal,
+  Statement,
+  Verdict,
+  WitnessInput,
+} from "./circuit.ts";
 import { taskContext } from "./context.ts";
 import { difference } from "./expected.ts";
-import { groth16Verifier, type VerifyingKey } from "./groth16.ts";
-import type { Steps } from "./steps.ts";
+import { atOnce, type Steps } from "./steps.ts";
+import { keyVerifier } from "./systems/circom/protocol.ts";
+import type { VerifyingKey } from "./systems/groth16/key.ts";
+import { groth16 } from "./systems/groth16/protocol.ts";
 import { verifyingKeyHash } from "./verifying-key.ts";
 
 interface CircuitTask<Input> {
@@ -32,7 +42,15 @@ interface Groth16Circuit<Input extends CanonicalInput> {
 export function groth16Circuit<Input extends CanonicalInput>(own: Groth16Circuit<Input>): Circuit<Input> {
   const { name, circuit_type, description, setup, verifying_key, signals, input } = own;
   const vk_hash = verifyingKeyHash(verifying_key);
-  const verifyProof = groth16Verifier(verifying_key);
+  const verifyProof = keyVerifier(groth16, verifying_key);
+  function* verifyInSteps(
+    proof: unknown,
+    publicInputs: unknown,
+    expected: readonly string[],
+  ): Steps<Verdict> {
+    const reason = difference(publicInputs, expected);
+    return reason === undefined ? yield* verifyProof(proof, expected) : { valid: false, reason };
+  }
   if (signals.length !== verifying_key.nPublic) {
     throw new Error(`${name} describes ${signals.length} signals, its key has ${verifying_key.nPublic}`);
   }
@@ -53,10 +71,8 @@ export function groth16Circuit<Input extends CanonicalInput>(own: Groth16Circuit
       return yield* own.statement({ input: given, blinding: BigInt(blinding), context });
     },
     witness: ({ input: given, ...secrets }) => own.witness({ input: input.parse(given), ...secrets }),
-    verify(proof, publicInputs, expected) {
-      const reason = difference(publicInputs, expected);
-      return reason === undefined ? verifyProof(proof, expected) : { valid: false, reason };
-    },
+    verifyInSteps,
+    verify: (...given) => atOnce(verifyInSteps(...given)),
   };
 }
 

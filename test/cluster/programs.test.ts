@@ -1,8 +1,8 @@
 /** Tasks for SP1 and RISC Zero programs, from registration to an output that the client expected, with real proofs. */
 import { afterAll, beforeAll, expect, test } from "vitest";
 import type { LeaseOffer } from "../../src/api/workers.ts";
-import { risc0Versions } from "../../src/proofs/registered/risc0.ts";
-import { sp1Versions } from "../../src/proofs/registered/sp1.ts";
+import { risc0Versions } from "../../src/proofs/systems/risc0/system.ts";
+import { sp1Versions } from "../../src/proofs/systems/sp1/system.ts";
 import { flipped, refusedSp1Proofs, risc0Fixture, sp1Fixture } from "../proofs/registered/fixtures.ts";
 import { type Cluster, ready, startCluster } from "./harness.ts";
 

@@ -4,10 +4,11 @@
 import { bn254 } from "@noble/curves/bn254.js";
 import { describe, expect, test } from "vitest";
 import { FIELD_ORDER } from "../../src/proofs/field.ts";
-import { groth16Verifier, type VerifyingKey } from "../../src/proofs/groth16.ts";
 import { atOnce, circuits } from "../../src/proofs/index.ts";
+import type { VerifyingKey } from "../../src/proofs/systems/groth16/key.ts";
 import { merkleFixture } from "./fixture.ts";
 import { randomProof } from "./forged.ts";
+import { groth16Verifier } from "./points.ts";
 import { seeded } from "./random.ts";
 
 const circuit = circuits.get("merkle");
@@ -336,7 +337,7 @@ function randomJson(random: ReturnType<typeof seeded>, depth: number): unknown {
     case 0:
       return null;
     case 1:
-      return random.pick(["", "0", "1", "2", "groth17", "bn254", "NaN", "1e3", "__proto__", "٣"]);
+      return random.pick(["", "0", "1", "2", "groth17", "bn255", "NaN", "1e3", "__proto__", "٣"]);
     case 2:
       return random.below(10) - 5;
     case 3:

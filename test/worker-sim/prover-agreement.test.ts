@@ -5,10 +5,10 @@ import { bn254 } from "@noble/curves/bn254.js";
 import { groth16 } from "snarkjs";
 import { beforeAll, describe, expect, test } from "vitest";
 import { FIELD_ORDER } from "../../src/proofs/field.ts";
-import { groth16Verifier, type VerifyingKey } from "../../src/proofs/groth16.ts";
-import { parseG2, parseProof } from "../../src/proofs/groth16-proof.ts";
 import { circuits } from "../../src/proofs/index.ts";
+import type { VerifyingKey } from "../../src/proofs/systems/groth16/key.ts";
 import { merkleFixture, type SnarkjsProof } from "../proofs/fixture.ts";
+import { g1Of, g1Text, g2Of, g2Text, groth16Verifier } from "../proofs/points.ts";
 import { type Random, seeded } from "../proofs/random.ts";
 import { startSnarkjs } from "./snarkjs.ts";
 
@@ -28,27 +28,13 @@ beforeAll(startSnarkjs);
 
 const scalar = (random: Random) => 1n + random.bigBelow(FIELD_ORDER - 1n);
 
-function g1Text(point: ReturnType<typeof parseProof>["a"]): string[] {
-  const { x, y } = point.toAffine();
-  return [x.toString(), y.toString(), "1"];
-}
-
-function g2Text(point: ReturnType<typeof parseProof>["b"]): string[][] {
-  const { x, y } = point.toAffine();
-  return [
-    [x.c0.toString(), x.c1.toString()],
-    [y.c0.toString(), y.c1.toString()],
-    ["1", "0"],
-  ];
-}
-
 /** Another proof of the same statement, which can be computed from any valid proof without the witness. */
 function rerandomised(random: Random): Submission {
-  const { a, b, c } = parseProof(proof);
+  const [a, b, c] = [g1Of(proof.pi_a), g2Of(proof.pi_b), g1Of(proof.pi_c)];
   const [r, s] = [scalar(random), scalar(random)];
   const inverse = bn254.fields.Fr.inv(r);
   // e(rA, B/r + s·delta) = e(A, B)·e(rA, s·delta) = e(A, B)·e(rs·A, delta), and C + rs·A takes it back.
-  const delta = parseG2(key.vk_delta_2, "delta");
+  const delta = g2Of(key.vk_delta_2);
   const randomised = {
     ...proof,
     pi_a: g1Text(a.multiply(r)),

@@ -1,6 +1,9 @@
 /** What a command hands over: the files that snarkjs and rapidsnark write, or one JSON object on stdout. */
+
 import { open } from "node:fs/promises";
-import { z } from "zod";
+import type { z } from "zod";
+import { factsOf } from "../../src/proofs/systems/catalog.ts";
+import { systemNamed } from "../../src/proofs/systems/index.ts";
 import { ProverError } from "../prover/index.ts";
 import { RESULT_BYTES_MAX } from "./run-command.ts";
 
@@ -9,48 +12,20 @@ export interface Result {
   readonly public_inputs: readonly string[];
 }
 
-const signals = z.array(z.string());
-const circuitOutput = z
-  .object({
-    proof: z.record(z.string(), z.unknown()),
-    public_inputs: signals.optional(),
-    publicSignals: signals.optional(),
-    public: signals.optional(),
-  })
-  .transform(({ proof, public_inputs, publicSignals, public: inputs }) => ({
-    proof,
-    public_inputs: public_inputs ?? publicSignals ?? inputs,
-  }));
-/** `publicValues` is how the project template of SP1 writes it. */
-const sp1Output = z
-  .object({ proof: z.string(), public_values: z.string().optional(), publicValues: z.string().optional() })
-  .transform(({ proof, public_values, publicValues }) => ({
-    proof,
-    public_values: public_values ?? publicValues,
-  }))
-  .refine(({ public_values }) => public_values !== undefined, { error: "has no public_values" });
-const risc0Output = z.object({ seal: z.string(), journal: z.string() });
-
 /** @throws {ProverError} `no-proof` */
 export async function readResult(
   system: string,
   paths: { readonly proof: string; readonly public: string },
   stdout: string | undefined,
 ): Promise<Result> {
+  const output = systemNamed(system)?.output;
+  if (output === undefined) throw noProof(`this version cannot read proofs of the system ${system}`);
   const proof = await readJson(paths.proof);
-  if (system === "groth16") {
-    if (proof !== undefined) {
-      const file = z.record(z.string(), z.unknown()).safeParse(proof);
-      const inputs = signals.safeParse(await readJson(paths.public));
-      if (file.success && inputs.success) return { proof: file.data, public_inputs: inputs.data };
-      throw noProof("proof.json is not an object, or public.json is not a list of strings");
-    }
-    const { proof: made, public_inputs } = parsed(circuitOutput, fromStdout(stdout));
-    if (public_inputs === undefined) throw noProof("the object on stdout has no public_inputs");
-    return { proof: made, public_inputs };
-  }
-  const output = proof ?? fromStdout(stdout);
-  return { proof: parsed(system === "sp1" ? sp1Output : risc0Output, output), public_inputs: [] };
+  if (proof === undefined) return parsed(output, fromStdout(stdout));
+  if (factsOf(system)?.kind !== "circuit") return parsed(output, proof);
+  const files = output.safeParse({ proof, public_inputs: await readJson(paths.public) });
+  if (files.success) return files.data;
+  throw noProof("proof.json is not an object, or public.json is not a list of strings");
 }
 
 function parsed<Schema extends z.ZodType>(schema: Schema, output: unknown): z.output<Schema> {

@@ -2,11 +2,13 @@
  * All pools of one process: one for the threads, and one for each group of commands. Each has its own slots, so that a long queue
  * for one prover does not block the others. Together they follow the list of registered circuits.
  */
+
 import { randomUUID } from "node:crypto";
 import { homedir, hostname } from "node:os";
 import { join } from "node:path";
 import { isLoopback } from "../../src/api/loopback.ts";
 import type { Client } from "../../src/client/index.ts";
+import { factsOf } from "../../src/proofs/systems/catalog.ts";
 import { openArtifactCache } from "../artifacts/cache.ts";
 import { createCommandProver } from "../commands/command-prover.ts";
 import { killStraysOfDeadPools } from "../commands/strays.ts";
@@ -91,7 +93,7 @@ export async function createPoolGroup(options: PoolGroupOptions): Promise<PoolGr
 
   function laneOf({ name, system, artifacts }: RegisteredCircuit): Lane | undefined {
     if (circuits !== undefined && !circuits.includes(name)) return undefined;
-    const inThreads = system === "groth16" && "wasm" in artifacts && "zkey" in artifacts;
+    const inThreads = factsOf(system)?.kind === "circuit" && "wasm" in artifacts && "zkey" in artifacts;
     return commands.get(name) ?? (inThreads ? first : undefined);
   }
 

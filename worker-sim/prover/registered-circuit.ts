@@ -1,6 +1,8 @@
 /** Registered circuits, as provers need them. */
+
 import { z } from "zod";
 import { identifier } from "../../src/api/fields.ts";
+import { factsOf } from "../../src/proofs/systems/catalog.ts";
 import type { Artifact, ArtifactCache } from "../artifacts/cache.ts";
 import { ArtifactProblem } from "../artifacts/problem.ts";
 import { ProverError } from "./prover-error.ts";
@@ -35,7 +37,7 @@ export function inputOf(circuit: RegisteredCircuit, { input, context }: ProofJob
 
 /** The file with a large input, if the task names one. Only programs of zkVMs can have it. */
 export function inputFileOf({ system }: RegisteredCircuit, { input }: ProofJob): Artifact | undefined {
-  return system === "groth16" ? undefined : artifact.safeParse(input).data;
+  return factsOf(system)?.kind === "program" ? artifact.safeParse(input).data : undefined;
 }
 
 /** Downloads this file to `path`. Throws `ProverError`. */

@@ -1,5 +1,6 @@
 /** What a submission consists of: the fields of the circuit, and the options that every task has. */
 import type { CircuitView, RegisteredCircuit } from "../../api/circuits.ts";
+import { factsOf } from "../../proofs/systems/catalog.ts";
 import { exampleOf, type Field, fieldOf, type Json, type ObjectField, type Property } from "./schema.ts";
 
 /** The bounds are those of `submissionOptions` in the API. */
@@ -49,18 +50,20 @@ export function isOption(name: string): boolean {
 
 /** A registered circuit has no schema. Its definition names the public signals that the input or the client determines. */
 function registeredFields({ system, signals = [] }: RegisteredCircuit): readonly Property[] {
-  const isProgram = system !== "groth16";
+  const kind = factsOf(system)?.kind;
+  const isProgram = kind === "program";
   const fromInput = new Set(signals.filter(({ from }) => from === "input").map(({ name }) => name));
   const fromProver = signals.filter(({ from, equals }) => from === undefined && equals === undefined);
-  const input: Field = isProgram
-    ? { kind: "json", secret: true, description: "The input of the program, as a JSON object." }
-    : {
-        kind: "record",
-        // The private inputs are in no definition.
-        names: [...fromInput, ""],
-        fieldOf: (name) => ({ kind: "signal", secret: !fromInput.has(name) }),
-        description: 'All inputs of the circuit by name: numbers, or lists like ["1", "2"].',
-      };
+  const input: Field =
+    kind !== "circuit"
+      ? { kind: "json", secret: true, description: "The input of the program, as a JSON object." }
+      : {
+          kind: "record",
+          // The private inputs are in no definition.
+          names: [...fromInput, ""],
+          fieldOf: (name) => ({ kind: "signal", secret: !fromInput.has(name) }),
+          description: 'All inputs of the circuit by name: numbers, or lists like ["1", "2"].',
+        };
   const pinned = isProgram ? ["sha256", "prefix", "equals"] : fromProver.map(({ name }) => name);
   const expect: ObjectField = {
     kind: "object",

@@ -38,6 +38,7 @@ export const noop: Circuit = {
   contradiction: () => inOneStep(() => undefined),
   statement: ({ task_id }) => inOneStep(() => ({ public_inputs: [taskContext(NAME, VK_HASH, task_id)] })),
   witness: () => ({}),
+  verifyInSteps: (...given) => inOneStep(() => noop.verify(...given)),
   verify(proof, publicInputs, expected) {
     const reason =
       difference(publicInputs, expected) ?? (isEmpty(proof) ? undefined : "the proof is not empty");

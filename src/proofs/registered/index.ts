@@ -9,18 +9,78 @@
 //   const verify = registeredVerifier(definition);                  kept for the circuit's next proof
 //   const verdict = verify(statement, { proof, public_inputs });    {valid, public_inputs, public_values} or a reason
 
-export { checkDefinition, type DefinitionCheck } from "./check.ts";
-export { type CircuitDefinition, circuitDefinition, immutablePart, vkHash } from "./definition.ts";
-export {
-  namesFile,
+import { type Judged, judged } from "../malformed.ts";
+import { atOnce, type Steps } from "../steps.ts";
+import { type CircuitDefinition, systemOf } from "../systems/index.ts";
+import {
+  type Accepted,
+  type Findings,
+  InvalidField,
   type RegisteredStatement,
-  type StatementResult,
-  statementOf,
-  type TaskRequest,
-} from "./statement.ts";
-export {
-  type RegisteredVerdict,
-  type RegisteredVerifier,
-  registeredVerifier,
   type Submission,
-} from "./verifier.ts";
+  type TaskRequest,
+} from "../systems/system.ts";
+import { canonicalJson, verifyingKeyHash } from "../verifying-key.ts";
+
+export { type CircuitDefinition, circuitDefinition } from "../systems/index.ts";
+
+export type DefinitionCheck =
+  | ({ readonly ok: true } & Findings)
+  | { readonly ok: false; readonly reason: string };
+
+export function* checkInSteps(definition: CircuitDefinition): Steps<DefinitionCheck> {
+  const found = yield* judged(systemOf(definition).check(definition));
+  return found.valid
+    ? { ok: true, binds: found.binds, warnings: found.warnings }
+    : { ok: false, reason: found.reason };
+}
+
+export function checkDefinition(definition: CircuitDefinition): DefinitionCheck {
+  return atOnce(checkInSteps(definition));
+}
+
+/**
+ * Everything that a name stands for forever, as canonical JSON: two definitions with the same text are the same circuit.
+ * URLs, texts and the time limit are not part of it. Call it after `checkDefinition`.
+ */
+export function immutablePart(definition: CircuitDefinition): string {
+  const artifacts = Object.entries(definition.artifacts).map(([name, { sha256, bytes }]) => [
+    name,
+    { sha256, bytes },
+  ]);
+  return canonicalJson({
+    system: definition.system,
+    ...systemOf(definition).identity(definition),
+    artifacts: Object.fromEntries(artifacts),
+  });
+}
+
+/** SHA-256, in hex, of the fields that verification uses. Call it after `checkDefinition`. */
+export function vkHash(definition: CircuitDefinition): string {
+  return verifyingKeyHash(systemOf(definition).identity(definition).key);
+}
+
+export type StatementResult =
+  | { readonly ok: true; readonly statement: RegisteredStatement }
+  /** `detail` continues the name of the field, and never shows a value. */
+  | { readonly ok: false; readonly field: string; readonly detail: string };
+
+/** Takes anything for `input` and `expect`. */
+export function statementOf(definition: CircuitDefinition, task: TaskRequest): StatementResult {
+  try {
+    const statement = systemOf(definition).statement(definition, task);
+    return { ok: true, statement };
+  } catch (error) {
+    if (error instanceof InvalidField) return { ok: false, field: error.field, detail: error.detail };
+    throw error;
+  }
+}
+
+/** Takes anything that a prover may send, and never throws. */
+export type RegisteredVerifier = (statement: RegisteredStatement, submission: Submission) => Judged<Accepted>;
+
+/** Verifies without a pause. The first proof prepares the key. The definition has passed `checkDefinition`. */
+export function registeredVerifier(definition: CircuitDefinition): RegisteredVerifier {
+  const verify = systemOf(definition).verifier(definition);
+  return (statement, submission) => atOnce(judged(verify(statement, submission)));
+}

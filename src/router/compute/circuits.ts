@@ -8,14 +8,13 @@ import { identifier } from "../../api/fields.ts";
 import { problem, type Result } from "../../api/problem.ts";
 import type { Configuration } from "../../config/configuration.ts";
 import { taskContext } from "../../proofs/context.ts";
-import { type CanonicalInput, type Circuit, circuitsOf, type Json, type Steps } from "../../proofs/index.ts";
-import {
-  circuitDefinition,
-  namesFile,
-  registeredVerifier,
-  statementOf,
-} from "../../proofs/registered/index.ts";
+import { type CanonicalInput, type Circuit, circuitsOf, type Steps } from "../../proofs/index.ts";
+import { type Judged, judged } from "../../proofs/malformed.ts";
+import { circuitDefinition, statementOf } from "../../proofs/registered/index.ts";
 import { inOneStep } from "../../proofs/steps.ts";
+import { shallowJson } from "../../proofs/systems/fields.ts";
+import { systemOf } from "../../proofs/systems/index.ts";
+import type { Accepted } from "../../proofs/systems/system.ts";
 import type { SubmittedTask } from "../../state-machine/records.ts";
 import type { CircuitView } from "../../state-machine/views.ts";
 import type { Cluster } from "../cluster-client/cluster-client.ts";
@@ -26,14 +25,8 @@ export type TaskStatement = Pick<
   "public_inputs" | "merkle_root" | "context" | "expected_values"
 >;
 
-export type ProofVerdict =
-  | {
-      readonly valid: true;
-      /** Only where the prover determines some of them. */
-      readonly public_inputs?: readonly string[];
-      readonly public_values?: string;
-    }
-  | { readonly valid: false; readonly reason: string };
+/** Built-in circuits add nothing to `valid`: their tasks have all signals. */
+export type ProofVerdict = Judged<Partial<Accepted>>;
 
 /** A circuit as the routes of tasks and leases need it. */
 export interface TaskCircuit
@@ -42,6 +35,8 @@ export interface TaskCircuit
     "name" | "circuit_type" | "vk_hash" | "verifying_key" | "input" | "quick" | "contradiction"
   > {
   readonly registered?: true;
+  /** Verification computes nothing, so it waits for no turn. */
+  readonly trivial?: true;
   /** What makes two submissions the same task, if this is not all of the input. */
   content?(input: CanonicalInput): CanonicalInput;
   statement(task: Parameters<Circuit["statement"]>[0]): Steps<TaskStatement>;
@@ -49,7 +44,7 @@ export interface TaskCircuit
     proof: unknown,
     public_inputs: unknown,
     statement: Pick<TaskStatement, "public_inputs" | "expected_values">,
-  ): ProofVerdict;
+  ): Steps<ProofVerdict>;
 }
 
 const CIRCUITS_MAX = 64;
@@ -119,16 +114,19 @@ async function readCircuit(cluster: Cluster, name: string): Promise<Result<TaskC
 function taskCircuit(circuit: Circuit): TaskCircuit {
   return {
     ...circuit,
-    verify: (proof, given, { public_inputs }) => circuit.verify(proof, given, public_inputs.map(String)),
+    ...(circuit.quick && { trivial: true }),
+    verify: (proof, given, { public_inputs }) =>
+      circuit.verifyInSteps(proof, given, public_inputs.map(String)),
   };
 }
 
 function registeredCircuit({ name, vk_hash, definition: stored = {} }: CircuitView): TaskCircuit {
   const { binds: _, warnings: _w, ...rest } = stored;
   const definition = circuitDefinition.parse(rest);
-  const isCircuit = definition.system === "groth16";
-  const hasContext = isCircuit && definition.signals.some(({ from }) => from === "context");
-  const verifyProof = registeredVerifier(definition);
+  const system = systemOf(definition);
+  const { content } = system;
+  const hasContext = "signals" in definition && definition.signals.some(({ from }) => from === "context");
+  const verifyProof = system.verifier(definition);
   const statement = ({ input, expect }: CanonicalInput, context: string) =>
     statementOf(definition, { input, context, ...(expect === undefined ? {} : { expect }) });
   return {
@@ -136,9 +134,9 @@ function registeredCircuit({ name, vk_hash, definition: stored = {} }: CircuitVi
     registered: true,
     circuit_type: definition.system,
     vk_hash,
-    verifying_key: isCircuit ? definition.verifying_key : undefined,
-    input: isCircuit ? circuitSubmission : programSubmission,
-    ...(isCircuit ? {} : { content: withoutUrl }),
+    verifying_key: "verifying_key" in definition ? definition.verifying_key : undefined,
+    input: submissionOf(system.input),
+    ...(content && { content: (given) => ({ ...given, input: content(given.input as CanonicalInput) }) }),
     quick: true,
     contradiction: (input) =>
       inOneStep(() => {
@@ -159,52 +157,13 @@ function registeredCircuit({ name, vk_hash, definition: stored = {} }: CircuitVi
       }),
     verify(proof, public_inputs, { public_inputs: expected, expected_values }) {
       const condition = expected_values === undefined ? {} : { public_values: expected_values };
-      return verifyProof({ public_inputs: expected, ...condition }, { proof, public_inputs });
+      return judged(verifyProof({ public_inputs: expected, ...condition }, { proof, public_inputs }));
     },
   };
 }
 
-/** URLs move and expire. The hash of a file says what the input is. */
-function withoutUrl(submission: CanonicalInput): CanonicalInput {
-  const { input } = submission;
-  return namesFile(input) ? { ...submission, input: { ...input, url: "" } } : submission;
-}
-
-/** Lists of a circuit have a few dimensions. */
-const LEVELS_MAX = 32;
-const TOO_DEEP = `must have at most ${LEVELS_MAX} levels of lists and objects`;
-
-function isNestedUpTo(levels: number, value: unknown): boolean {
-  if (typeof value !== "object" || value === null) return true;
-  return levels > 0 && Object.values(value).every((part) => isNestedUpTo(levels - 1, part));
-}
-
-/** JSON numbers above 2^53 have been rounded when they arrive here. */
-function isExact(value: unknown): boolean {
-  if (typeof value === "number") return Number.isSafeInteger(value);
-  return typeof value !== "object" || value === null || Object.values(value).every(isExact);
-}
-
-/** The body is JSON, so only its outer form has to be checked. */
-const json = z.custom<Json>((value) => isNestedUpTo(LEVELS_MAX, value), {
-  error: TOO_DEEP,
-});
-const inputs = z
-  .custom<CanonicalInput>((value) => typeof value === "object" && value !== null && !Array.isArray(value), {
-    error: "must be an object with the inputs of the circuit by name",
-    abort: true,
-  })
-  .refine((value) => isNestedUpTo(LEVELS_MAX, value), { error: TOO_DEEP, abort: true });
-
 function submissionOf(input: z.ZodType<CanonicalInput>): z.ZodType<CanonicalInput> {
   return z
-    .object({ input, expect: json.optional() })
+    .object({ input, expect: shallowJson.optional() })
     .transform(({ input, expect }) => (expect === undefined ? { input } : { input, expect }));
 }
-
-const programSubmission = submissionOf(inputs);
-const circuitSubmission = submissionOf(
-  inputs.refine(isExact, {
-    error: "must have only whole numbers, with those above 2^53 as strings, because JSON rounds them",
-  }),
-);

@@ -1,5 +1,5 @@
 /** Verifies one proof, within the limits of this isolate, and counts it in the metrics. */
-import { inItsOwnTurn } from "../../proofs/index.ts";
+import { atOnce, type Steps } from "../../proofs/index.ts";
 import { countVerification } from "../http-metrics.ts";
 import type { ProofVerdict, TaskCircuit, TaskStatement } from "./circuits.ts";
 import type { Computed, ConcurrencyLimiter } from "./concurrency-limiter.ts";
@@ -14,12 +14,13 @@ export async function verify(
   { limiter, deadline }: { readonly limiter: ConcurrencyLimiter; readonly deadline: number },
 ): Promise<Computed<ProofVerdict>> {
   const began = Date.now();
-  const check = (): ProofVerdict => circuit.verify(proof, signals.given, signals.expected);
-  // Without a verifying key there is nothing to compute, so this does not wait for a slot.
-  const computed: Computed<ProofVerdict> =
-    circuit.verifying_key === null
-      ? { type: "result", value: check() }
-      : await limiter.run(inItsOwnTurn(check), deadline);
+  function* check(): Steps<ProofVerdict> {
+    yield;
+    return yield* circuit.verify(proof, signals.given, signals.expected);
+  }
+  const computed: Computed<ProofVerdict> = circuit.trivial
+    ? { type: "result", value: atOnce(check()) }
+    : await limiter.run(check(), deadline);
   if (computed.type === "result") countVerification(circuit.name, computed.value.valid, Date.now() - began);
   return computed;
 }

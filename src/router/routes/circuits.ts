@@ -165,7 +165,8 @@ export const circuitRoutes: readonly Route[] = [
       const signals = { given: public_inputs, expected: { public_inputs } };
       const limits = { limiter: proofChecks, deadline: context.cluster.deadline };
       const verified = await verify(circuit.value, proof, signals, limits);
-      return verified.type === "too-busy" ? tooBusy("proof checks") : json(context, 200, verified.value);
+      if (verified.type === "too-busy") return tooBusy("proof checks");
+      return json(context, 200, withoutUndefined({ ...verified.value, proof: undefined }));
     },
   }),
 ];

@@ -81,12 +81,6 @@ function unverifiable({ task_id, circuit }: Lease, failure: Problem): Problem {
   return problem("not-available", detail);
 }
 
-/** The proof of a program without its output, which the task has as `public_values`. */
-function withoutValues(proof: unknown): unknown {
-  const { public_values: _, journal: _j, ...rest } = proof as Readonly<Record<string, unknown>>;
-  return rest;
-}
-
 async function verifyFor(
   context: RequestContext,
   task: Lease,
@@ -95,8 +89,7 @@ async function verifyFor(
   const found = await circuitNamed(context, task.circuit);
   if (!found.ok) return { type: "problem", problem: unverifiable(task, found.problem) };
   const circuit = found.value;
-  // The output of a program is part of its proof.
-  if (public_inputs === undefined && circuit.verifying_key !== undefined) {
+  if (public_inputs === undefined && task.public_inputs.length > 0 && circuit.verifying_key !== undefined) {
     const error = { pointer: "/public_inputs", detail: "public_inputs is missing: it must be given" };
     return { type: "problem", problem: invalid([error]) };
   }
@@ -111,10 +104,8 @@ async function verifyFor(
   if (!verdict.valid) return { type: "invalid", reason: verdict.reason };
   // An invalid proof can have any size and depth, so only valid proofs are converted to canonical JSON.
   const proof_digest = await sha256Hex(canonicalJson(proof));
-  if (!circuit.registered) return { type: "valid", accepted: { proof, proof_digest, verified_ms } };
   const { valid: _, ...output } = verdict;
-  const kept = output.public_values === undefined ? proof : withoutValues(proof);
-  return { type: "valid", accepted: { proof: kept, proof_digest, verified_ms, ...output } };
+  return { type: "valid", accepted: { proof, proof_digest, verified_ms, ...output } };
 }
 
 /** A worker can report any number, and a clock can be set back. */

@@ -4,7 +4,6 @@
 import { bn254 } from "@noble/curves/bn254.js";
 import { describe, expect, test } from "vitest";
 import { FIELD_ORDER } from "../../../src/proofs/field.ts";
-import { groth16Verifier } from "../../../src/proofs/groth16.ts";
 import {
   type CircuitDefinition,
   checkDefinition,
@@ -14,6 +13,7 @@ import {
   statementOf,
   vkHash,
 } from "../../../src/proofs/registered/index.ts";
+import { groth16Verifier } from "../points.ts";
 import { define, snarkjsFixture } from "./fixtures.ts";
 
 const sudoku = snarkjsFixture("sudoku");

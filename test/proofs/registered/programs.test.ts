@@ -3,16 +3,12 @@
 import { sha256 } from "@noble/hashes/sha2.js";
 import { bytesToHex, hexToBytes } from "@noble/hashes/utils.js";
 import { describe, expect, test } from "vitest";
-import {
-  checkDefinition,
-  type RegisteredStatement,
-  type RegisteredVerdict,
-  registeredVerifier,
-  statementOf,
-} from "../../../src/proofs/registered/index.ts";
-import key from "../../../src/proofs/registered/keys/risc0.json" with { type: "json" };
-import { BN254_CONTROL_ID, risc0Versions, structDigest } from "../../../src/proofs/registered/risc0.ts";
-import { sp1Versions } from "../../../src/proofs/registered/sp1.ts";
+import type { Verdict } from "../../../src/proofs/circuit.ts";
+import { checkDefinition, registeredVerifier, statementOf } from "../../../src/proofs/registered/index.ts";
+import key from "../../../src/proofs/systems/risc0/keys/2.2.json" with { type: "json" };
+import { BN254_CONTROL_ID, risc0Versions, structDigest } from "../../../src/proofs/systems/risc0/system.ts";
+import { sp1Versions } from "../../../src/proofs/systems/sp1/system.ts";
+import type { RegisteredStatement } from "../../../src/proofs/systems/system.ts";
 import { define, flipped, refusedSp1Proofs, risc0Fixture, sp1Fixture } from "./fixtures.ts";
 
 const UNPINNED: RegisteredStatement = { public_inputs: [] };
@@ -20,7 +16,7 @@ const NO_PAIRING = "the pairing equation does not hold";
 /** The words of a proof, in their order: a changed one is no point. */
 const WORDS = ["pi_a", "pi_a", "pi_b", "pi_b", "pi_b", "pi_b", "pi_c", "pi_c"];
 
-function reasonOf(verdict: RegisteredVerdict): string {
+function reasonOf(verdict: Verdict): string {
   expect(verdict.valid).toBe(false);
   return verdict.valid ? "" : verdict.reason;
 }
@@ -38,7 +34,7 @@ describe.each(sp1Versions.map(({ version }) => version))("SP1 %s", (version) => 
     reasonOf(verify(UNPINNED, { proof: { proof, public_values, ...changed } }));
 
   test("a proof is accepted, and its output returned", () => {
-    const output = { valid: true, public_inputs, public_values };
+    const output = { valid: true, public_inputs, public_values, proof: { proof } };
     expect(verify(UNPINNED, { proof: { proof, public_values } })).toEqual(output);
     expect(verify(UNPINNED, { proof: { proof, public_values }, public_inputs })).toEqual(output);
   });
@@ -101,7 +97,7 @@ describe.each(risc0Versions.map(({ version }) => version))("RISC Zero %s", (vers
   const reason = (changed: object) => reasonOf(verify(UNPINNED, { proof: { seal, journal, ...changed } }));
 
   test("a receipt is accepted, and its journal returned", () => {
-    const output = { valid: true, public_inputs, public_values: journal };
+    const output = { valid: true, public_inputs, public_values: journal, proof: { seal } };
     expect(verify(UNPINNED, { proof: { seal, journal } })).toEqual(output);
   });
 

@@ -1,5 +1,6 @@
 /** What the proof of a task states, and what a browser can check of it. */
 import type { CircuitAnswer } from "../../../api/circuits.ts";
+import { factsOf } from "../../../proofs/systems/catalog.ts";
 
 export interface Signal {
   readonly name: string;
@@ -34,14 +35,12 @@ export function signalsOf(circuit: Circuit): readonly Signal[] {
   });
 }
 
-const systems: Readonly<Record<string, string>> = { sp1: "SP1", risc0: "RISC Zero" };
-
 /** Why a browser cannot verify the proofs of this circuit; undefined where it can. */
 export function uncheckable({ source, verifying_key, ...circuit }: Circuit): string | undefined {
   if (verifying_key !== undefined && verifying_key !== null) return undefined;
-  const system = source === "registered" && "system" in circuit ? systems[circuit.system ?? ""] : undefined;
-  if (system !== undefined)
-    return `This is the proof of a program for ${system}. The server verified it before it accepted it. This page verifies only circuits with a key of their own. To check this proof without the server, use the verifier of ${system}.`;
+  const system = source === "registered" && "system" in circuit ? factsOf(circuit.system) : undefined;
+  if (system?.kind === "program")
+    return `This is the proof of a program for ${system.title}. The server verified it before it accepted it. This page verifies only circuits with a key of their own. To check this proof without the server, use the verifier of ${system.title}.`;
   return "This circuit has no verifying key, so its proofs cannot be checked.";
 }
 

@@ -12,8 +12,6 @@ import { Button, Panel } from "../basics.tsx";
 import { Command } from "../command.tsx";
 import { Icon } from "../icon.tsx";
 
-const COMMAND = "npx snarkjs groth16 verify verification_key.json public.json proof.json";
-
 interface Props {
   readonly task: TaskView;
   readonly circuit: CircuitAnswer;
@@ -70,6 +68,7 @@ function save(name: string, content: unknown): void {
 }
 
 function Downloads({ task, circuit }: Props) {
+  const { protocol } = circuit.verifying_key as { readonly protocol: string };
   const files = {
     "proof.json": task.proof,
     "public.json": task.public_inputs,
@@ -88,7 +87,10 @@ function Downloads({ task, circuit }: Props) {
           </Button>
         ))}
       </p>
-      <Command text={COMMAND} what="the command" />
+      <Command
+        text={`npx snarkjs ${protocol} verify verification_key.json public.json proof.json`}
+        what="the command"
+      />
     </div>
   );
 }
@@ -109,6 +111,7 @@ function Check({ task, circuit }: Props) {
       const result = await verifyHere({
         task_id: task.task_id,
         circuit: circuit.name,
+        registered: circuit.source === "registered",
         verifying_key: circuit.verifying_key,
         proof: task.proof,
         public_inputs: used?.public_inputs ?? inputs,

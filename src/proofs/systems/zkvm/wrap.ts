@@ -2,9 +2,10 @@
 // proof as eight words of 32 bytes, as contracts take it.
 
 import { bytesToHex, hexToBytes } from "@noble/hashes/utils.js";
-import { bytesToField } from "../field.ts";
-import type { Groth16Verifier } from "../groth16.ts";
-import { Malformed } from "../groth16-proof.ts";
+import { bytesToField } from "../../field.ts";
+import { Malformed } from "../../malformed.ts";
+import type { Steps } from "../../steps.ts";
+import type { KeyVerifier } from "../circom/protocol.ts";
 
 /** A version of a zkVM whose proofs have a format or a key of their own. */
 export interface WrapVersion {
@@ -14,13 +15,6 @@ export interface WrapVersion {
   readonly selector: string;
   /** Why proofs of this version count only for circuits that list it. */
   readonly caution?: string;
-}
-
-/** What a verified proof says. */
-export interface ProgramOutput {
-  readonly public_inputs: readonly string[];
-  /** "0x" and hexadecimal digits. */
-  readonly public_values: string;
 }
 
 const SELECTOR_BYTES = 4;
@@ -64,11 +58,11 @@ export function wordAt(words: Uint8Array, index: number): Uint8Array {
 }
 
 /** Verifies the eight words, and returns the signals as decimals. */
-export function requireProof(
-  verify: Groth16Verifier,
+export function* requireProof(
+  verify: KeyVerifier,
   words: Uint8Array,
   signals: readonly bigint[],
-): readonly string[] {
+): Steps<readonly string[]> {
   const word = (index: number) => bytesToField(wordAt(words, index)).toString();
   const proof = {
     pi_a: [word(0), word(1), "1"],
@@ -80,7 +74,7 @@ export function requireProof(
     pi_c: [word(6), word(7), "1"],
   };
   const public_inputs = signals.map(String);
-  const verdict = verify(proof, public_inputs);
+  const verdict = yield* verify(proof, public_inputs);
   if (!verdict.valid) throw new Malformed(verdict.reason);
   return public_inputs;
 }

@@ -6,17 +6,22 @@
 
 import { sha256 } from "@noble/hashes/sha2.js";
 import { bytesToHex } from "@noble/hashes/utils.js";
-import { bytesToField } from "../field.ts";
-import { type Groth16Verifier, groth16Verifier } from "../groth16.ts";
-import { Malformed } from "../groth16-proof.ts";
-import key40 from "./keys/sp1-4.0.json" with { type: "json" };
-import key50 from "./keys/sp1-5.0.json" with { type: "json" };
-import key60 from "./keys/sp1-6.0.json" with { type: "json" };
-import key61 from "./keys/sp1-6.1.json" with { type: "json" };
-import { PUBLIC_VALUES_BYTES_MAX, type PublicValuesCondition, requireCondition } from "./public-values.ts";
+import { z } from "zod";
+import { bytesToField, FIELD_ORDER } from "../../field.ts";
+import { Malformed } from "../../malformed.ts";
+import type { Steps } from "../../steps.ts";
+import { type KeyVerifier, keyVerifier } from "../circom/protocol.ts";
+import { commonFields } from "../fields.ts";
+import { groth16 } from "../groth16/protocol.ts";
+import type { Accepted } from "../system.ts";
+import {
+  PUBLIC_VALUES_BYTES_MAX,
+  type PublicValuesCondition,
+  requireCondition,
+} from "../zkvm/public-values.ts";
+import { acceptedVersions, programId, programSystem } from "../zkvm/system.ts";
 import {
   PROOF_BYTES,
-  type ProgramOutput,
   readProof,
   requireLength,
   requireProof,
@@ -24,12 +29,16 @@ import {
   WORD_BYTES,
   type WrapVersion,
   wordAt,
-} from "./wrap.ts";
+} from "../zkvm/wrap.ts";
+import key40 from "./keys/4.0.json" with { type: "json" };
+import key50 from "./keys/5.0.json" with { type: "json" };
+import key60 from "./keys/6.0.json" with { type: "json" };
+import key61 from "./keys/6.1.json" with { type: "json" };
 
 interface Sp1Version extends WrapVersion {
   /** Names the recursion programs that SP1 itself uses. Without this check, those of a forger would count. */
   readonly vk_root?: string;
-  readonly verify: Groth16Verifier;
+  readonly verify: KeyVerifier;
 }
 
 /** Keys and constants are those of succinctlabs/sp1-contracts (MIT), `contracts/src`, one folder for each entry. */
@@ -38,33 +47,57 @@ export const sp1Versions: readonly Sp1Version[] = [
     version: "4.0",
     selector: "11b6a09d",
     caution: "it has a soundness defect, GHSA-6248-228x-mmvh, fixed in 5.0.0",
-    verify: groth16Verifier(key40),
+    verify: keyVerifier(groth16, key40),
   },
-  { version: "5.0", selector: "a4594c59", verify: groth16Verifier(key50) },
+  { version: "5.0", selector: "a4594c59", verify: keyVerifier(groth16, key50) },
   {
     version: "6.0",
     selector: "0e78f4db",
     vk_root: "008cd56e10c2fe24795cff1e1d1f40d3a324528d315674da45d26afb376e8670",
     caution: "it has a soundness defect, GHSA-63x8-x938-vx33, fixed in 6.1.0",
-    verify: groth16Verifier(key60),
+    verify: keyVerifier(groth16, key60),
   },
   {
     version: "6.1",
     selector: "4388a21c",
     vk_root: "002f850ee998974d6cc00e50cd0814b098c05bfade466d28573240d057f25352",
-    verify: groth16Verifier(key61),
+    verify: keyVerifier(groth16, key61),
   },
 ];
+
+export const sp1 = programSystem({
+  title: "SP1",
+  definition: z.strictObject({
+    system: z.literal("sp1"),
+    program_vkey: programId,
+    versions: acceptedVersions,
+    ...commonFields,
+  }),
+  versions: sp1Versions,
+  // `publicValues` is how the project template of SP1 writes it.
+  output: z
+    .object({ proof: z.string(), public_values: z.string().optional(), publicValues: z.string().optional() })
+    .transform(({ proof, public_values, publicValues }) => ({
+      proof,
+      public_values: public_values ?? publicValues,
+    }))
+    .refine(({ public_values }) => public_values !== undefined, { error: "has no public_values" }),
+  program: ({ program_vkey }) => ({ program_vkey }),
+  check({ program_vkey }) {
+    if (BigInt(program_vkey) < FIELD_ORDER) return;
+    throw new Malformed("program_vkey is not below the field's order: it is not the key of an SP1 program");
+  },
+  verify: verifySp1,
+});
 
 /** A public signal holds 253 bits of the hash. */
 const DIGEST_MASK = 2n ** 253n - 1n;
 
-/** Throws `Malformed` with the reason for what is not a valid proof of the program and the condition. */
-export function verifySp1(
+function* verifySp1(
   program: { readonly program_vkey: string; readonly versions?: readonly string[] | undefined },
   condition: PublicValuesCondition | undefined,
   submitted: unknown,
-): ProgramOutput {
+): Steps<Accepted> {
   const { proof, values } = readProof(submitted, ["proof", "public_values"], PUBLIC_VALUES_BYTES_MAX);
   if (proof.length === 0) {
     throw new Malformed("the proof is empty, as SP1_PROVER=mock makes it: it proves nothing");
@@ -85,7 +118,8 @@ export function verifySp1(
   }
   requireCondition(condition, values, digest, "public_values");
   return {
-    public_inputs: requireProof(version.verify, body.subarray(head), signals),
+    public_inputs: yield* requireProof(version.verify, body.subarray(head), signals),
     public_values: `0x${bytesToHex(values)}`,
+    proof: { proof: `0x${bytesToHex(proof)}` },
   };
 }

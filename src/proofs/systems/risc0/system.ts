@@ -4,20 +4,29 @@
 
 import { sha256 } from "@noble/hashes/sha2.js";
 import { bytesToHex, concatBytes, hexToBytes, utf8ToBytes } from "@noble/hashes/utils.js";
-import { bytesToField } from "../field.ts";
-import { groth16Verifier } from "../groth16.ts";
-import { Malformed } from "../groth16-proof.ts";
-import key from "./keys/risc0.json" with { type: "json" };
-import { PUBLIC_VALUES_BYTES_MAX, type PublicValuesCondition, requireCondition } from "./public-values.ts";
+import { z } from "zod";
+import { bytesToField } from "../../field.ts";
+import { Malformed } from "../../malformed.ts";
+import type { Steps } from "../../steps.ts";
+import { keyVerifier } from "../circom/protocol.ts";
+import { commonFields } from "../fields.ts";
+import { groth16 } from "../groth16/protocol.ts";
+import type { Accepted } from "../system.ts";
+import {
+  PUBLIC_VALUES_BYTES_MAX,
+  type PublicValuesCondition,
+  requireCondition,
+} from "../zkvm/public-values.ts";
+import { acceptedVersions, programId, programSystem } from "../zkvm/system.ts";
 import {
   PROOF_BYTES,
-  type ProgramOutput,
   readProof,
   requireLength,
   requireProof,
   selectVersion,
   type WrapVersion,
-} from "./wrap.ts";
+} from "../zkvm/wrap.ts";
+import key from "./keys/2.2.json" with { type: "json" };
 
 interface Risc0Version extends WrapVersion {
   readonly control_root: string;
@@ -50,14 +59,27 @@ const FAKE_SELECTOR = "0xffffffff";
 const HALTED = hexToBytes("a3acc27117418996340b84e5a90f3ef4c49d22c79e44aad822ec9c313e1eb8e2");
 const ZERO = new Uint8Array(32);
 
-const verify = groth16Verifier(key);
+const verify = keyVerifier(groth16, key);
 
-/** Throws `Malformed` with the reason for what is not a valid receipt of the program and the condition. */
-export function verifyRisc0(
+export const risc0 = programSystem({
+  title: "RISC Zero",
+  definition: z.strictObject({
+    system: z.literal("risc0"),
+    image_id: programId,
+    versions: acceptedVersions,
+    ...commonFields,
+  }),
+  versions: risc0Versions,
+  output: z.object({ seal: z.string(), journal: z.string() }),
+  program: ({ image_id }) => ({ image_id }),
+  verify: verifyRisc0,
+});
+
+function* verifyRisc0(
   program: { readonly image_id: string; readonly versions?: readonly string[] | undefined },
   condition: PublicValuesCondition | undefined,
   submitted: unknown,
-): ProgramOutput {
+): Steps<Accepted> {
   const { proof, values } = readProof(submitted, ["seal", "journal"], PUBLIC_VALUES_BYTES_MAX);
   if (`0x${bytesToHex(proof.subarray(0, 4))}` === FAKE_SELECTOR) {
     throw new Malformed("the receipt is a fake of development mode (RISC0_DEV_MODE): it proves nothing");
@@ -72,7 +94,11 @@ export function verifyRisc0(
     ...halves(claimDigest(hexToBytes(program.image_id.slice(2)), digest)),
     BN254_CONTROL_ID,
   ];
-  return { public_inputs: requireProof(verify, body, signals), public_values: `0x${bytesToHex(values)}` };
+  return {
+    public_inputs: yield* requireProof(verify, body, signals),
+    public_values: `0x${bytesToHex(values)}`,
+    proof: { seal: `0x${bytesToHex(proof)}` },
+  };
 }
 
 /** The last eight bytes are the exit code, 0 for halted and 0 for the program's own. */

@@ -1,52 +1,20 @@
 // What a proof must say to count for one task. Signals that the prover determines are gaps in the statement, and are
 // known when the proof is there.
 
-import type { CanonicalInput } from "../circuit.ts";
-import { FIELD_ORDER, parseDecimal } from "../field.ts";
-import {
-  type CircuitDefinition,
-  type Groth16Definition,
-  INPUT_BYTES_MAX,
-  inputFile,
-  type SignalDefinition,
-} from "./definition.ts";
-import { conditionOf, expectedPublicValues, type PublicValuesCondition } from "./public-values.ts";
+import { FIELD_ORDER, parseDecimal } from "../../field.ts";
+import { inputObject } from "../fields.ts";
+import { InvalidField, type RegisteredStatement, type TaskRequest } from "../system.ts";
+import type { KeyedDefinition, SignalDefinition } from "./definition.ts";
 
-/** JSON-serialisable: stored with the task. */
-export interface RegisteredStatement {
-  /** For a circuit one for each public signal, as canonical decimals; null where the prover determines it. Empty for a program. */
-  readonly public_inputs: readonly (string | null)[];
-  /** Only for a program of a zkVM, where the task says what it expects. */
-  readonly public_values?: PublicValuesCondition;
+/** JSON numbers above 2^53 have been rounded when they arrive here. */
+function isExact(value: unknown): boolean {
+  if (typeof value === "number") return Number.isSafeInteger(value);
+  return typeof value !== "object" || value === null || Object.values(value).every(isExact);
 }
 
-export interface TaskRequest {
-  /** As submitted. Circuits read the fields that their signals name; programs take anything, or a file by its URL. */
-  readonly input: unknown;
-  /** The task's `taskContext`. */
-  readonly context: string;
-  /** As submitted. Pins what the prover would determine. */
-  readonly expect?: unknown;
-}
-
-export type StatementResult =
-  | { readonly ok: true; readonly statement: RegisteredStatement }
-  /** `detail` continues the name of the field, and never shows a value. */
-  | { readonly ok: false; readonly field: string; readonly detail: string };
-
-/** Takes anything for `input` and `expect`. */
-export function statementOf(definition: CircuitDefinition, task: TaskRequest): StatementResult {
-  try {
-    const statement =
-      definition.system === "groth16"
-        ? { public_inputs: circuitSignals(definition, task) }
-        : programStatement(task);
-    return { ok: true, statement };
-  } catch (error) {
-    if (error instanceof InvalidField) return { ok: false, field: error.field, detail: error.detail };
-    throw error;
-  }
-}
+export const circuitInput = inputObject.refine(isExact, {
+  error: "must have only whole numbers, with those above 2^53 as strings, because JSON rounds them",
+});
 
 /** Why these are not the signals of the statement; undefined where they are. Takes anything. */
 export function signalDifference(
@@ -65,19 +33,8 @@ export function signalDifference(
   return `public input ${different} (${names[different]}) is not the task's`;
 }
 
-class InvalidField extends Error {
-  readonly field: string;
-  readonly detail: string;
-
-  constructor(field: string, detail: string) {
-    super(`${field} ${detail}`);
-    this.field = field;
-    this.detail = detail;
-  }
-}
-
-function circuitSignals(
-  { signals }: Groth16Definition,
+export function circuitSignals(
+  { signals }: KeyedDefinition,
   { input, context, expect }: TaskRequest,
 ): readonly (string | null)[] {
   const inputs = fieldsOf(input, "input");
@@ -102,27 +59,6 @@ function circuitSignals(
       ? numbers(pinned.get(name), count, `expect.${name}`)
       : Array<null>(count).fill(null);
   });
-}
-
-/** A program takes any input. An object with these two fields stands for the file that it names. */
-export function namesFile(input: unknown): input is CanonicalInput {
-  return typeof input === "object" && input !== null && "url" in input && "sha256" in input;
-}
-
-function programStatement({ input, expect }: TaskRequest): RegisteredStatement {
-  if (namesFile(input) && !inputFile.safeParse(input).success) {
-    throw new InvalidField(
-      "input",
-      `names a file, so it must have an https url, its sha256 (64 hexadecimal digits in lower case), its bytes (at most ${INPUT_BYTES_MAX}), and no other field`,
-    );
-  }
-  if (expect === undefined) return { public_inputs: [] };
-  const { data, error } = expectedPublicValues.safeParse(expect);
-  if (data === undefined) {
-    const [issue] = error.issues;
-    throw new InvalidField(["expect", ...(issue?.path ?? [])].join("."), issue?.message ?? "is not valid");
-  }
-  return { public_inputs: [], public_values: conditionOf(data) };
 }
 
 /** A map, because an object inherits names such as `constructor`. */

@@ -4,7 +4,7 @@
 import { sha256 } from "@noble/hashes/sha2.js";
 import { bytesToHex } from "@noble/hashes/utils.js";
 import { z } from "zod";
-import { Malformed } from "../groth16-proof.ts";
+import { Malformed } from "../../malformed.ts";
 import { readBytes } from "./wrap.ts";
 
 export const PUBLIC_VALUES_BYTES_MAX = 256_000;

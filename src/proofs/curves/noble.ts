@@ -1,0 +1,70 @@
+// A curve on @noble/curves, which runs everywhere.
+
+import type { BlsCurvePair } from "@noble/curves/abstract/bls.js";
+import { interleavedMSMUnsafe } from "@noble/curves/abstract/curve.js";
+import type { Curve, G1, G2 } from "./curve.ts";
+
+type Point1 = BlsCurvePair["G1"]["Point"]["BASE"] & G1;
+type Point2 = BlsCurvePair["G2"]["Point"]["BASE"] & G2;
+type Lines = ReturnType<BlsCurvePair["utils"]["calcPairingPrecomputes"]>;
+
+/** Bits of a scalar that one addition takes. Wider windows need larger tables and are no faster for a single sum. */
+const WINDOW_BITS = 4;
+
+export function nobleCurve(name: string, aliases: readonly string[], noble: BlsCurvePair): Curve {
+  const { Fr, Fp, Fp2, Fp12 } = noble.fields;
+  const [P1, P2] = [noble.G1.Point, noble.G2.Point];
+  const [first, second] = [P1.CURVE(), P2.CURVE()];
+  /** The points of a key come back with each proof. */
+  const lines = new WeakMap<G2, Lines>();
+  function linesOf(point: Point2): Lines {
+    const found = lines.get(point) ?? noble.utils.calcPairingPrecomputes(point);
+    lines.set(point, found);
+    return found;
+  }
+  return {
+    name,
+    aliases,
+    Fr,
+    Fp,
+    generators: {
+      g1: [first.Gx, first.Gy],
+      g2: [
+        [second.Gx.c0, second.Gx.c1],
+        [second.Gy.c0, second.Gy.c1],
+      ],
+    },
+    g1: (x, y) =>
+      Fp.sqr(y) === Fp.create(x ** 3n + first.b) ? (P1.fromAffine({ x, y }) as Point1) : undefined,
+    g2(xs, ys) {
+      const [x, y] = [Fp2.fromBigTuple([...xs]), Fp2.fromBigTuple([...ys])];
+      const onCurve = Fp2.eql(Fp2.sqr(y), Fp2.add(Fp2.mul(Fp2.sqr(x), x), second.b));
+      return onCurve ? (P2.fromAffine({ x, y }) as Point2) : undefined;
+    },
+    inG1: (point: Point1) => point.isTorsionFree(),
+    inG2: (point: Point2) => point.isTorsionFree(),
+    negate: (point: Point1) => point.negate() as Point1,
+    sum(terms: readonly (readonly [Point1, bigint])[]) {
+      // Most signals of large circuits are bits, which need no table.
+      const large = terms.filter(([, scalar]) => scalar > 1n);
+      const multiply = interleavedMSMUnsafe(
+        P1,
+        large.map(([point]): typeof P1.BASE => point),
+        WINDOW_BITS,
+      );
+      let sum = multiply(large.map(([, scalar]) => scalar));
+      for (const [point, scalar] of terms) if (scalar === 1n) sum = sum.add(point);
+      return sum as Point1;
+    },
+    pairingsCancel(pairs: readonly (readonly [Point1, Point2])[]) {
+      // The pairing of infinity is 1, but the Miller loop has no affine coordinates to work with.
+      const loops = pairs
+        .filter(([p]) => !p.is0())
+        .map(([p, q]): [Lines, bigint, bigint] => {
+          const { x, y } = p.toAffine();
+          return [linesOf(q), x, y];
+        });
+      return Fp12.eql(Fp12.finalExponentiate(noble.millerLoopBatch(loops)), Fp12.ONE);
+    },
+  };
+}

@@ -1,0 +1,69 @@
+// Points and scalars as snarkjs writes them, read strictly. snarkjs itself takes "00", hexadecimal and points whose z is 2;
+// accepting what it accepts would let one proof be written in many ways and would leave open what else slips through.
+// So: canonical decimals below the field's order, z = 1, no infinity, on the curve, in the subgroup. All throw `Malformed`.
+
+import { parseDecimal } from "../field.ts";
+import { Malformed } from "../malformed.ts";
+import type { Curve, Fp2, G1, G2 } from "./curve.ts";
+
+const OUTSIDE = "is on the curve, but not in its subgroup of prime order";
+
+/** `["x", "y", "1"]` */
+export function parseG1(curve: Curve, value: unknown, name: string): G1 {
+  const point = parseOnCurve(curve, value, name);
+  if (!curve.inG1(point)) throw new Malformed(`${name} ${OUTSIDE}`);
+  return point;
+}
+
+/** Without the subgroup check, for points that have passed it before. */
+export function parseOnCurve(curve: Curve, value: unknown, name: string): G1 {
+  const [x, y, z] = list(value, 3, name);
+  // snarkjs writes infinity as (0, 1, 0), contracts write it as (0, 0).
+  if (x === "0" && (y === "0" || z === "0")) throw new Malformed(`${name} is the point at infinity`);
+  if (z !== "1") throw new Malformed(`${name}[2] is not "1"`);
+  const point = curve.g1(parseElement(curve.Fp, x, `${name}[0]`), parseElement(curve.Fp, y, `${name}[1]`));
+  if (point === undefined) throw new Malformed(`${name} is not on the curve`);
+  return point;
+}
+
+/** `[["x0", "x1"], ["y0", "y1"], ["1", "0"]]` */
+export function parseG2(curve: Curve, value: unknown, name: string): G2 {
+  const [xs, ys, z] = list(value, 3, name);
+  const [z0, z1] = list(z, 2, `${name}[2]`);
+  const [x, y] = [coordinates(curve, xs, `${name}[0]`), coordinates(curve, ys, `${name}[1]`)];
+  const is0 = ([c0, c1]: Fp2): boolean => c0 === 0n && c1 === 0n;
+  if (is0(x) && (is0(y) || (z0 === "0" && z1 === "0")))
+    throw new Malformed(`${name} is the point at infinity`);
+  if (z0 !== "1" || z1 !== "0") throw new Malformed(`${name}[2] is not ["1","0"]`);
+  const point = curve.g2(x, y);
+  if (point === undefined) throw new Malformed(`${name} is not on the curve`);
+  if (!curve.inG2(point)) throw new Malformed(`${name} ${OUTSIDE}`);
+  return point;
+}
+
+export function parseElement(field: Curve["Fr"], value: unknown, name: string): bigint {
+  const number = parseDecimal(value, field.ORDER);
+  if (number === undefined) throw new Malformed(`${name} is not a canonical decimal below the field's order`);
+  return number;
+}
+
+/** Of two points as lists of coordinates: they share x. */
+export function isSameOrNegated(a: unknown, b: unknown): boolean {
+  const x = (point: unknown): string =>
+    [Array.isArray(point) ? point[0] : []]
+      .flat()
+      .map((c) => (typeof c === "object" ? "" : c))
+      .join();
+  return x(a) !== "" && x(a) === x(b);
+}
+
+function coordinates({ Fp }: Curve, value: unknown, name: string): Fp2 {
+  const [c0, c1] = list(value, 2, name);
+  return [parseElement(Fp, c0, `${name}[0]`), parseElement(Fp, c1, `${name}[1]`)];
+}
+
+function list(value: unknown, length: number, name: string): readonly unknown[] {
+  if (!Array.isArray(value) || value.length !== length)
+    throw new Malformed(`${name} is not a list of ${length}`);
+  return value;
+}

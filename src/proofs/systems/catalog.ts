@@ -1,0 +1,28 @@
+// The names and kinds of the proof systems. It imports nothing, so that the dashboard's page stays small.
+
+export interface SystemFacts {
+  readonly title: string;
+  /**
+   * A circuit has a verifying key and named signals, and takes numbers. A program runs in a zkVM, takes any input, and its
+   * output is part of its proof.
+   */
+  readonly kind: "circuit" | "program";
+}
+
+const catalog = {
+  groth16: { title: "Groth16", kind: "circuit" },
+  sp1: { title: "SP1", kind: "program" },
+  risc0: { title: "RISC Zero", kind: "program" },
+} as const satisfies Record<string, SystemFacts>;
+
+export type SystemName = keyof typeof catalog;
+export type CircuitSystemName = {
+  [Name in SystemName]: (typeof catalog)[Name]["kind"] extends "circuit" ? Name : never;
+}[SystemName];
+
+/** Undefined for a system of a later version. */
+export function factsOf(name: SystemName): SystemFacts;
+export function factsOf(name: string | undefined): SystemFacts | undefined;
+export function factsOf(name: string | undefined): SystemFacts | undefined {
+  return Object.entries(catalog).find(([known]) => known === name)?.[1];
+}

@@ -1,0 +1,111 @@
+// The cryptography of a system whose circuits have a verifying key of their own. It needs no schemas, so browsers load it too.
+
+import type { Verdict } from "../../circuit.ts";
+import type { Curve } from "../../curves/curve.ts";
+import { curveNamed } from "../../curves/index.ts";
+import { parseElement } from "../../curves/points.ts";
+import { judged, Malformed } from "../../malformed.ts";
+import { type Steps, shared } from "../../steps.ts";
+
+/** A key or a proof in the format of snarkjs, before it is checked. */
+export type Fields = Readonly<Record<string, unknown>>;
+
+/** Whether the pairing equation holds. */
+export type Equation = (proof: Fields, signals: readonly bigint[]) => Steps<boolean>;
+
+/** Its functions throw `Malformed`. */
+export interface Protocol<Name extends string = string> {
+  readonly name: Name;
+  /** By their names in snarkjs. */
+  readonly curves: readonly string[];
+  /** The fields of a key that verification uses, besides protocol, curve and nPublic. */
+  readonly keyFields: readonly string[];
+  /** The fields of a proof, besides protocol and curve. */
+  readonly proofFields: readonly string[];
+  /** Refuses a key that is malformed, or with which anyone can forge proofs. */
+  checkKey(curve: Curve, key: Fields): Steps<void>;
+  prepare(curve: Curve, key: Fields): Steps<Equation>;
+}
+
+export const NO_FIRST_PHASE =
+  "the first phase of the setup has no contribution, so anyone can forge proofs. " +
+  "Run `snarkjs powersoftau contribute` and make the keys again";
+
+export function curveOf(protocol: Protocol, key: Fields): Curve {
+  if (key.protocol !== protocol.name) {
+    throw new Malformed(`protocol is ${JSON.stringify(key.protocol)}, not "${protocol.name}"`);
+  }
+  const curve = curveNamed(key.curve);
+  if (curve !== undefined && protocol.curves.includes(curve.name)) return curve;
+  throw new Malformed(`curve is ${JSON.stringify(key.curve)}, not "${protocol.curves.join('" or "')}"`);
+}
+
+/** What the `vk_hash` of a registered circuit covers. */
+export function verifyingPart(protocol: Protocol, key: Fields): Fields {
+  return Object.fromEntries(
+    ["protocol", "curve", "nPublic", ...protocol.keyFields].map((name) => [name, key[name]]),
+  );
+}
+
+export type KeyVerifier = (proof: unknown, signals: unknown) => Steps<Verdict>;
+
+/**
+ * Takes anything as proof and signals. The key is prepared at the first use, and a malformed key throws then: keys are
+ * checked before they come here. `implementation` replaces that of the key's curve.
+ */
+export function keyVerifier(protocol: Protocol, key: object, implementation?: Curve): KeyVerifier {
+  const fields = key as Fields;
+  const prepared = shared(function* () {
+    const curve = implementation ?? curveOf(protocol, fields);
+    const holds = yield* protocol.prepare(curve, fields);
+    yield;
+    return function* (proof: unknown, signals: unknown): Steps<object> {
+      if (yield* holds(proofFields(protocol, curve, proof), parseSignals(curve, signals, fields.nPublic)))
+        return {};
+      throw new Malformed("the pairing equation does not hold");
+    };
+  });
+  return function* (proof, signals) {
+    const verify = yield* prepared();
+    return yield* judged(verify(proof, signals));
+  };
+}
+
+export function isObject(value: unknown): value is Fields {
+  return typeof value === "object" && value !== null && !Array.isArray(value);
+}
+
+/** An object with no other fields than these. */
+export function only(
+  value: unknown,
+  name: string,
+  required: readonly string[],
+  optional: readonly string[] = [],
+): Fields {
+  const listed = (names: readonly string[]): string => `${names.slice(0, -1).join(", ")} and ${names.at(-1)}`;
+  if (!isObject(value)) throw new Malformed(`${name} is not an object with ${listed(required)}`);
+  const allowed = [...required, ...optional];
+  if (Object.keys(value).some((field) => !allowed.includes(field))) {
+    throw new Malformed(`${name} has fields besides ${listed(allowed)}`);
+  }
+  return value;
+}
+
+function proofFields(protocol: Protocol, curve: Curve, value: unknown): Fields {
+  const proof = only(value, "the proof", protocol.proofFields, ["protocol", "curve"]);
+  if (proof.protocol !== undefined && proof.protocol !== protocol.name) {
+    throw new Malformed(`protocol is not ${protocol.name}`);
+  }
+  if (proof.curve !== undefined && curveNamed(proof.curve)?.name !== curve.name) {
+    throw new Malformed(`curve is not ${curve.name}`);
+  }
+  return proof;
+}
+
+/** snarkjs takes a list that is too short if the signals that are missing are 0. */
+function parseSignals({ Fr }: Curve, signals: unknown, count: unknown): readonly bigint[] {
+  if (!Array.isArray(signals) || signals.length !== count) {
+    throw new Malformed(`the public signals are not a list of ${count}`);
+  }
+  return signals.map((signal, i) => parseElement(Fr, signal, `public signal ${i}`));
+}

@@ -1,0 +1,66 @@
+// Schemas that the definitions and tasks of all systems share.
+
+import { z } from "zod";
+import type { CanonicalInput, Json } from "../circuit.ts";
+
+const URL_LENGTH_MAX = 2_048;
+const ARTIFACTS_MAX = 16;
+export const INPUT_BYTES_MAX = 1_000_000_000;
+const TEXT_LENGTH_MAX = 1_000;
+const RUNTIME_MS_MAX = 7 * 24 * 3_600_000;
+
+const LOOPBACK = /^(?:localhost|127(?:\.[0-9]{1,3}){3}|\[::1\])$/;
+
+const artifactUrl = z
+  .string()
+  .max(URL_LENGTH_MAX)
+  .refine(isDownloadable, { error: "must be an https URL without a user name (http on loopback only)" });
+
+const artifact = z.strictObject({
+  url: artifactUrl,
+  sha256: z.string().regex(/^[0-9a-f]{64}$/, { error: "must have 64 hexadecimal digits in lower case" }),
+  bytes: z.int().positive(),
+});
+
+/** What a task for a program may name in place of a large input. */
+export const inputFile = artifact.extend({ bytes: z.int().positive().max(INPUT_BYTES_MAX) });
+
+export const commonFields = {
+  artifacts: z
+    .record(z.string().regex(/^[a-z][a-z0-9_-]{0,31}$/), artifact)
+    .refine((files) => Object.keys(files).length <= ARTIFACTS_MAX, {
+      error: `must have at most ${ARTIFACTS_MAX} files`,
+    })
+    .default({})
+    .describe("Files that provers download, by name."),
+  description: z.string().max(TEXT_LENGTH_MAX).default(""),
+  setup: z.string().max(TEXT_LENGTH_MAX).default("unknown").describe("How the keys were made, and by whom."),
+  max_runtime_ms: z.int().positive().max(RUNTIME_MS_MAX).optional(),
+};
+
+function isDownloadable(text: string): boolean {
+  if (!URL.canParse(text)) return false;
+  const { protocol, hostname, username, password } = new URL(text);
+  if (username !== "" || password !== "") return false;
+  return protocol === "https:" || (protocol === "http:" && LOOPBACK.test(hostname));
+}
+
+/** Lists of a circuit have a few dimensions. */
+const LEVELS_MAX = 32;
+const TOO_DEEP = `must have at most ${LEVELS_MAX} levels of lists and objects`;
+
+function isNestedUpTo(levels: number, value: unknown): boolean {
+  if (typeof value !== "object" || value === null) return true;
+  return levels > 0 && Object.values(value).every((part) => isNestedUpTo(levels - 1, part));
+}
+
+/** The body is JSON, so only its outer form has to be checked. */
+export const shallowJson = z.custom<Json>((value) => isNestedUpTo(LEVELS_MAX, value), {
+  error: TOO_DEEP,
+});
+export const inputObject = z
+  .custom<CanonicalInput>((value) => typeof value === "object" && value !== null && !Array.isArray(value), {
+    error: "must be an object with the inputs of the circuit by name",
+    abort: true,
+  })
+  .refine((value) => isNestedUpTo(LEVELS_MAX, value), { error: TOO_DEEP, abort: true });

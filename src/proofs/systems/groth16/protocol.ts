@@ -1,0 +1,36 @@
+// Groth16. A proof (A, B, C) for public signals s holds if
+//
+//   e(-A, B) · e(alpha, beta) · e(IC[0] + sum s[i]·IC[i+1], gamma) · e(C, delta) = 1      (Groth 2016, section 3.2)
+
+import { sumInSteps } from "../../curves/curve.ts";
+import { parseG1, parseG2 } from "../../curves/points.ts";
+import type { Protocol } from "../circom/protocol.ts";
+import { checkKey, parseKey } from "./key.ts";
+
+export const groth16: Protocol<"groth16"> = {
+  name: "groth16",
+  curves: ["bn128"],
+  keyFields: ["vk_alpha_1", "vk_beta_2", "vk_gamma_2", "vk_delta_2", "IC"],
+  proofFields: ["pi_a", "pi_b", "pi_c"],
+  checkKey,
+  *prepare(curve, fields) {
+    const { alpha, beta, gamma, delta, IC } = yield* parseKey(curve, fields);
+    return function* ({ pi_a, pi_b, pi_c }, signals) {
+      const [a, b, c] = [
+        parseG1(curve, pi_a, "pi_a"),
+        parseG2(curve, pi_b, "pi_b"),
+        parseG1(curve, pi_c, "pi_c"),
+      ];
+      const statement = yield* sumInSteps(
+        curve,
+        IC.map((point, i) => [point, signals[i - 1] ?? 1n]),
+      );
+      return curve.pairingsCancel([
+        [curve.negate(a), b],
+        [alpha, beta],
+        [statement, gamma],
+        [c, delta],
+      ]);
+    };
+  },
+};

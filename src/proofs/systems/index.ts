@@ -1,0 +1,38 @@
+// The registry of proof systems.
+
+import { z } from "zod";
+import type { SystemName } from "./catalog.ts";
+import { circuitSystem } from "./circom/system.ts";
+import { protocols } from "./protocols.ts";
+import { risc0 } from "./risc0/system.ts";
+import { sp1 } from "./sp1/system.ts";
+import type { ProofSystem } from "./system.ts";
+
+const systems = {
+  groth16: circuitSystem(protocols.groth16),
+  sp1,
+  risc0,
+} satisfies Record<SystemName, ProofSystem>;
+
+type Schema = (typeof systems)[SystemName]["definition"];
+
+/** Checks the form only; `checkDefinition` checks the cryptography. */
+export const circuitDefinition = z.discriminatedUnion(
+  "system",
+  Object.values(systems).map(({ definition }) => definition) as [Schema, ...Schema[]],
+);
+export type CircuitDefinition = z.output<typeof circuitDefinition>;
+
+export function systemOf({ system }: CircuitDefinition): ProofSystem {
+  return systems[system];
+}
+
+/** Undefined for a system of a later version. */
+export function systemNamed(name: string): ProofSystem | undefined {
+  return Object.entries(systems).find(([known]) => known === name)?.[1];
+}
+
+/** What a worker announces if it can prove every system of this version. */
+export const systemCapabilities: readonly string[] = Object.values(systems).flatMap(
+  ({ capabilities }) => capabilities,
+);

@@ -1,0 +1,35 @@
+// Points in the text of snarkjs and as numbers, for tests that make or change proofs.
+
+import type { BlsCurvePair } from "@noble/curves/abstract/bls.js";
+import { bn254 } from "@noble/curves/bn254.js";
+import type { Verdict } from "../../src/proofs/circuit.ts";
+import { atOnce } from "../../src/proofs/steps.ts";
+import { keyVerifier } from "../../src/proofs/systems/circom/protocol.ts";
+import { groth16 } from "../../src/proofs/systems/groth16/protocol.ts";
+
+export type Point1 = BlsCurvePair["G1"]["Point"]["BASE"];
+export type Point2 = BlsCurvePair["G2"]["Point"]["BASE"];
+
+export function g1Text(point: Point1): string[] {
+  const { x, y } = point.toAffine();
+  return [String(x), String(y), "1"];
+}
+
+export function g2Text(point: Point2): string[][] {
+  const { x, y } = point.toAffine();
+  return [x, y, { c0: 1n, c1: 0n }].map(({ c0, c1 }) => [String(c0), String(c1)]);
+}
+
+export function g1Of([x = "", y = ""]: readonly string[], curve: BlsCurvePair = bn254): Point1 {
+  return curve.G1.Point.fromAffine({ x: BigInt(x), y: BigInt(y) });
+}
+
+export function g2Of([x = [], y = []]: readonly (readonly string[])[], curve: BlsCurvePair = bn254): Point2 {
+  const element = ([c0 = "", c1 = ""]: readonly string[]) => ({ c0: BigInt(c0), c1: BigInt(c1) });
+  return curve.G2.Point.fromAffine({ x: element(x), y: element(y) });
+}
+
+export function groth16Verifier(key: object): (proof: unknown, signals: unknown) => Verdict {
+  const verify = keyVerifier(groth16, key);
+  return (proof, signals) => atOnce(verify(proof, signals));
+}
