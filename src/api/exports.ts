@@ -1,10 +1,11 @@
 /** Schemas for export and import. The lines have the records of the state machine as they are stored. */
 import { z } from "zod";
-import type { HistoryRecord, HistoryStep } from "../state-machine/bucket-records.ts";
 import type { ExportedRecords } from "../state-machine/export-format.ts";
 import type {
   AttemptRecord,
   EventRecord,
+  HistoryRecord,
+  HistoryStep,
   OperationRecord,
   TaskRecord,
   WorkerRecord,
@@ -113,6 +114,7 @@ const worker = z.strictObject({
   max_concurrent_tasks: position,
   circuits: z.array(word).max(1_000),
   labels: z.record(text, text),
+  capabilities: z.array(word).max(16).optional(),
   owner,
   registered_at: instant,
   leases_granted: count.optional(),

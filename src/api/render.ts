@@ -64,6 +64,7 @@ export function renderWorker(worker: shown.WorkerView): WorkerView {
   return declared(workerView, {
     ...worker,
     circuits: [...worker.circuits],
+    capabilities: worker.capabilities && [...worker.capabilities],
     leases: [...worker.leases],
     granted: worker.leases_granted ?? 0,
     completed: worker.leases_completed ?? 0,

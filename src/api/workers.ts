@@ -39,6 +39,11 @@ export const registration = z.object({
     .max(100)
     .describe("The circuits that this worker supports, each with the hash of its verifying key."),
   labels: labels.default({}),
+  capabilities: z
+    .array(identifier)
+    .max(16)
+    .default([])
+    .describe("Optional parts of the protocol that this worker supports. Tasks with files need `files`."),
 });
 export type Registration = z.input<typeof registration>;
 
@@ -70,6 +75,7 @@ export const registered = z.object({
   circuits: z
     .array(z.string())
     .describe("Circuits whose key hash is correct. The worker receives tasks only for these."),
+  capabilities: z.array(z.string()).optional().describe("As they were recorded. Absent: none."),
   leases: z.array(leaseOffer),
   request_id: z.string(),
 });
@@ -192,6 +198,7 @@ export const workerView = z
     labels: z
       .record(z.string(), z.string())
       .describe("Empty unless the token registered this worker or has the role operator."),
+    capabilities: z.array(z.string()).optional().describe("Absent: none."),
     registered_at: time,
     leases: z.array(z.string()),
     granted: z.number().describe("Leases that the worker has received so far."),

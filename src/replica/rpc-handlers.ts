@@ -10,7 +10,7 @@ import type {
   ReplicaCalls,
   ReplicaStreams,
 } from "../protocol/rpc.ts";
-import { firstVersion } from "../state-machine/index.ts";
+import { commandOf } from "../state-machine/index.ts";
 import type { Refused } from "../state-machine/outcomes.ts";
 import { ownedBy } from "../state-machine/owners.ts";
 import type { ProposeAnswer } from "./consensus/proposal-queue.ts";
@@ -134,7 +134,7 @@ async function importLines(engine: Engine, { export_id, first, items }: ImportLi
     items.map((item, nth) => {
       const id = crypto.randomUUID();
       return engine.propose({
-        command: { v: firstVersion(type), id, type, export_id, line: first + nth, item },
+        command: commandOf({ type, export_id, line: first + nth, item }, id),
       });
     }),
   );

@@ -14,6 +14,9 @@ import type {
   SubmittedTask,
   WorkerRecord,
 } from "./records.ts";
+import type { TaskAction } from "./task-status.ts";
+
+export type { TaskAction };
 
 interface CommandBase extends WithCaller {
   /** Version of the rules that apply the command: see `versions.ts`. */
@@ -65,7 +68,6 @@ export interface ChangeTasks extends CommandBase {
   readonly action: TaskAction;
   readonly task_ids: readonly string[];
 }
-export type TaskAction = "cancel" | "retry";
 /** Proposed by the leader. Deletes up to `limit` tasks that ended before `ended_before`. */
 export interface ForgetTasks extends CommandBase {
   readonly type: "forget-tasks";
@@ -81,7 +83,7 @@ export interface RegisterWorker extends CommandBase {
   readonly type: "register-worker";
   readonly worker: Pick<
     WorkerRecord,
-    "worker_id" | "boot_id" | "max_concurrent_tasks" | "circuits" | "labels"
+    "worker_id" | "boot_id" | "max_concurrent_tasks" | "circuits" | "labels" | "capabilities"
   >;
 }
 export interface GrantLeases extends CommandBase {

@@ -1,9 +1,9 @@
 /** The format of an export: JSON lines with the records as they are stored. */
-import type { HistoryRecord } from "./bucket-records.ts";
 import type {
   CircuitDefinition,
   CircuitRecord,
   EventRecord,
+  HistoryRecord,
   Instant,
   OperationRecord,
   TaskRecord,

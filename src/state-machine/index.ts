@@ -3,7 +3,6 @@
  * this folder and those in it.
  */
 export type { MemberChange, MemberRole } from "./apply/members.ts";
-export type * from "./bucket-records.ts";
 export type * from "./commands.ts";
 export type { ExportLine } from "./export-format.ts";
 export type * from "./outcomes.ts";
@@ -13,11 +12,11 @@ export type { FeedCursor, FeedPiece, FeedReader } from "./queries/event-feed.ts"
 export type { Export } from "./queries/export.ts";
 export type * from "./record-store.ts";
 export type * from "./records.ts";
-export { hasEnded } from "./state/task-lifecycle.ts";
 export {
   type Applied,
   createStateMachine,
   type StateMachine,
 } from "./state-machine.ts";
-export { firstVersion, isKnownCommand, RULES_VERSION, UnknownCommand } from "./versions.ts";
+export { hasEnded } from "./task-status.ts";
+export { commandOf, isKnownCommand, RULES_VERSION, UnknownCommand } from "./versions.ts";
 export type * from "./views.ts";

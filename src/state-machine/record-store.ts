@@ -2,17 +2,21 @@
  * The tables of records, and the synchronous interface through which the state machine reads and writes them. The host decides
  * which records are in memory and which only on disk.
  */
-import type { BucketRecord, EndedEntry, HistoryRecord, KeyEntry } from "./bucket-records.ts";
+
 import type {
   AddressRecord,
   AnswerRecord,
   AttemptRecord,
+  BucketRecord,
   CircuitDefinitionRecord,
   CircuitRecord,
   CommandAnswer,
   ContentRecord,
+  EndedEntry,
   EventRecord,
+  HistoryRecord,
   InputRecord,
+  KeyEntry,
   LocationRecord,
   MemberRecord,
   MetaRecord,
@@ -22,6 +26,7 @@ import type {
   TaskRecord,
   WorkerRecord,
 } from "./records.ts";
+import type { StatusIn } from "./task-status.ts";
 
 export interface RecordTypes {
   tasks: TaskRecord;
@@ -92,7 +97,7 @@ export interface TaskIndexEntry
     | "tags"
     | "owner"
   > {
-  readonly status: "scheduled" | "pending";
+  readonly status: StatusIn<"waiting">;
   /** The workers that had a lease of the task. */
   readonly attempts: readonly Pick<AttemptRecord, "worker_id">[];
 }

@@ -1,20 +1,12 @@
 /** The records of the replicated state machine. Each is an immutable JSON value; a change replaces it. */
+
 import type { Owned } from "./owners.ts";
+import type { EndedStatus, TaskStatus } from "./task-status.ts";
 
 /** Milliseconds since 1970, UTC, from a log entry and never from a clock. */
 export type Instant = number;
 
-export type TaskStatus =
-  | "scheduled"
-  | "pending"
-  | "assigned"
-  | "in_progress"
-  | "completed"
-  | "failed"
-  | "cancelled"
-  | "expired";
-
-export type EndedStatus = "completed" | "failed" | "cancelled" | "expired";
+export type { EndedStatus, TaskStatus };
 
 /** How an attempt ended. */
 export type AttemptOutcome =
@@ -146,6 +138,8 @@ export interface WorkerRecord extends Owned {
   /** Circuits for which the worker has the same verifying key as the coordinator. It receives only their tasks. */
   readonly circuits: readonly string[];
   readonly labels: Readonly<Record<string, string>>;
+  /** Parts of the protocol that older workers lack, such as `files`; absent: none. */
+  readonly capabilities?: readonly string[];
   /** Time of the last registration. */
   readonly registered_at: Instant;
   /** Leases granted under this worker id so far; absent: none. */
@@ -367,4 +361,41 @@ export interface MetaRecord {
   /** Size of all stored payloads. */
   readonly operation_bytes: number;
   readonly imported?: ImportRecord;
+}
+
+/** An idempotency key in order of arrival. If its record has another `index`, the entry is stale. */
+export interface KeyEntry {
+  readonly key: string;
+  readonly index: number;
+}
+
+/** The end of a task. The task may have been retried since. */
+export interface EndedEntry {
+  readonly task_id: string;
+  readonly at: Instant;
+  readonly status: EndedStatus;
+}
+
+/** Consecutive entries of a ring log in one record, because every row written costs money. */
+export interface BucketRecord<Entry> {
+  readonly v: 1;
+  /** Time of the newest entry, or expiry of the entries. The ring log deletes buckets by this time. */
+  readonly time: Instant;
+  readonly entries: readonly Entry[];
+}
+
+/** Consecutive minutes or hours of the group's work: see `state/work-history.ts`. */
+export interface HistoryRecord {
+  readonly v: 1;
+  readonly step: "minute" | "hour";
+  /** Counted since 1970. */
+  readonly page: number;
+  /** Those with tasks, oldest first. */
+  readonly steps: readonly HistoryStep[];
+}
+
+export interface HistoryStep {
+  /** Of the minute or hour, counted since 1970. */
+  readonly number: number;
+  readonly circuits: readonly (readonly [circuit: string, counts: readonly number[]])[];
 }

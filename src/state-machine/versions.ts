@@ -21,20 +21,37 @@
  * for workers that have not failed it, also while these are busy (`scheduling/candidates.ts`); there are system events for new
  * leaders (`state-machine.ts`) and promoted members (`apply/members.ts`).
  */
-import type { Command } from "./commands.ts";
+import type { Command, CommandBody } from "./commands.ts";
+import type { ExportLine } from "./export-format.ts";
+import type { TaskRecord } from "./records.ts";
 
 /** The newest rules that this code knows. */
-export const RULES_VERSION = 7;
+export const RULES_VERSION = 8;
 
-/** The oldest rules by which each command can be applied. */
-const SINCE: Readonly<Record<Command["type"], number>> = {
-  "submit-task": 1,
-  "submit-batch": 1,
+/** Fields of a task that older rules would store and then disregard. */
+const TASK_FIELDS_OF_8: readonly (keyof TaskRecord)[] = [];
+
+function taskVersion(task: Partial<TaskRecord>): number {
+  return TASK_FIELDS_OF_8.some((field) => task[field] !== undefined) ? 8 : 1;
+}
+
+/** The oldest rules that import a line correctly or refuse it. */
+export function lineVersion(item: ExportLine): number {
+  return item.type === "task" ? taskVersion(item.record) : 1;
+}
+
+type Since<Body> = number | ((command: Body) => number);
+
+/** The oldest rules by which each command can be applied: a function where that depends on its fields. */
+const SINCE: { readonly [Body in CommandBody as Body["type"]]: Since<Body> } = {
+  "submit-task": ({ task }) => taskVersion(task),
+  "submit-batch": ({ items }) => Math.max(1, ...items.map(({ task }) => taskVersion(task))),
   "cancel-task": 1,
   "retry-task": 1,
   "change-tasks": 1,
   "advance-tasks": 1,
   "forget-tasks": 1,
+  // All rules store `capabilities`, so a worker can register during a deployment.
   "register-worker": 1,
   "grant-leases": 1,
   "start-leases": 1,
@@ -53,12 +70,16 @@ const SINCE: Readonly<Record<Command["type"], number>> = {
   "retire-circuit": 4,
   "describe-member": 1,
   "put-address": 6,
-  "import-line": 1,
+  "import-line": ({ item }) => lineVersion(item),
 };
 
-/** The oldest version for a command type. The leader raises it before it appends the command. */
-export function firstVersion(type: Command["type"]): number {
-  return SINCE[type];
+/**
+ * Gives a command the oldest version that has all its fields. The leader raises it before it appends the command, and refuses the
+ * command while a replica lacks that version. A leader with older code refuses it too, without knowing the fields.
+ */
+export function commandOf(body: CommandBody, id: string): Command {
+  const since = SINCE[body.type] as Since<CommandBody>;
+  return { v: typeof since === "number" ? since : since(body), id, ...body };
 }
 
 /** Removes the fields that the current rules do not have, because replicas with older code ignore them. */

@@ -1,6 +1,5 @@
 /** Queries of the state machine and the types of their results. */
 
-import type { HistoryRecord } from "./bucket-records.ts";
 import type { ClientKey, TaskAction } from "./commands.ts";
 import type { BatchOutcome, Refused } from "./outcomes.ts";
 import type { WithCaller } from "./owners.ts";
@@ -9,6 +8,7 @@ import type {
   AttemptRecord,
   CircuitDefinition,
   CircuitRecord,
+  HistoryRecord,
   Instant,
   OperationRecord,
   TaskRecord,

@@ -1,8 +1,8 @@
 /** The counts by minute and hour, compared with a list of everything that happened to tasks. */
 import { describe, expect, test } from "vitest";
-import type { HistoryRecord } from "../../src/state-machine/bucket-records.ts";
 import type { QueryAnswers, TaskRecord } from "../../src/state-machine/index.ts";
 import { COLUMNS_CIRCUITS_MAX } from "../../src/state-machine/queries/history.ts";
+import type { HistoryRecord } from "../../src/state-machine/records.ts";
 import { CIRCUITS_MAX, DURATION_BOUNDS_MS } from "../../src/state-machine/state/work-history.ts";
 import { createMemoryRecords } from "../support/memory-records.ts";
 import fc from "../support/properties.ts";

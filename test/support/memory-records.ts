@@ -1,7 +1,7 @@
 /** Records in memory only, for tests and simulations. */
 import type { Records, RecordTypes, Table } from "../../src/state-machine/record-store.ts";
 import type { TaskRecord } from "../../src/state-machine/records.ts";
-import { hasEnded } from "../../src/state-machine/state/task-lifecycle.ts";
+import { hasEnded } from "../../src/state-machine/task-status.ts";
 
 type Tables = { readonly [T in Table]: Map<string, RecordTypes[T]> };
 

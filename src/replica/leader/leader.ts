@@ -17,7 +17,7 @@ import type {
 } from "../../protocol/rpc.ts";
 import type { Raft } from "../../raft/index.ts";
 import type { Command } from "../../state-machine/commands.ts";
-import { type CommandBody, firstVersion, type StateMachine } from "../../state-machine/index.ts";
+import { type CommandBody, commandOf, type StateMachine } from "../../state-machine/index.ts";
 import type { Refused } from "../../state-machine/outcomes.ts";
 import { RETRY_ELSEWHERE_MS } from "../../state-machine/scheduling/candidates.ts";
 import { BACKOFF_MAX_MS } from "../../state-machine/state/task-lifecycle.ts";
@@ -286,7 +286,7 @@ export class Leader {
   }
 
   #proposeBody(body: CommandBody): Promise<ProposeAnswer> {
-    return this.#propose({ v: firstVersion(body.type), id: crypto.randomUUID(), ...body } as Command);
+    return this.#propose(commandOf(body, crypto.randomUUID()));
   }
 
   #propose(command: Command): Promise<ProposeAnswer> {

@@ -6,7 +6,7 @@
 import { type Declined, newNonce, type Pull } from "../../protocol/rpc.ts";
 import type { Raft } from "../../raft/index.ts";
 import type { Command } from "../../state-machine/commands.ts";
-import { firstVersion, type StateMachine } from "../../state-machine/index.ts";
+import { commandOf, type StateMachine } from "../../state-machine/index.ts";
 import type { Applier } from "../consensus/apply.ts";
 import type { ProposeAnswer } from "../consensus/proposal-queue.ts";
 import { type WaitingPull, WaitingPulls } from "./waiting-pulls.ts";
@@ -150,15 +150,9 @@ export class Pulls {
     this.#waiting.setCircuits(worker_id, []);
     this.#reserve(circuits, max);
     // Refusals go through the log as well: only the applied state knows that a worker is unknown.
-    const answer = await this.#options.propose({
-      v: firstVersion("grant-leases"),
-      id: command_id,
-      type: "grant-leases",
-      worker_id,
-      boot_id,
-      max,
-      nonce: newNonce(),
-    });
+    const answer = await this.#options.propose(
+      commandOf({ type: "grant-leases", worker_id, boot_id, max, nonce: newNonce() }, command_id),
+    );
     this.#reserve(circuits, -max);
     const empty =
       answer.type === "applied" && answer.outcome.type === "granted" && answer.outcome.leases.length === 0;

@@ -13,8 +13,9 @@ import {
   type WorkerState,
 } from "../../state-machine/records.ts";
 import { Heap } from "../../state-machine/scheduling/heap.ts";
-import { hasEnded, leaseName } from "../../state-machine/state/task-lifecycle.ts";
+import { leaseName } from "../../state-machine/state/task-lifecycle.ts";
 import type { StateMachine } from "../../state-machine/state-machine.ts";
+import { hasEnded } from "../../state-machine/task-status.ts";
 import type { HeartbeatResult, LeaseView, WorkerView } from "../../state-machine/views.ts";
 
 /** What is known of one worker process. */

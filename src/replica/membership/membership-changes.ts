@@ -17,7 +17,7 @@ import {
   votersOf,
 } from "../../raft/index.ts";
 import type { CommandBody } from "../../state-machine/commands.ts";
-import { firstVersion, type StateMachine } from "../../state-machine/index.ts";
+import { commandOf, type StateMachine } from "../../state-machine/index.ts";
 import type { ProposalQueue } from "../consensus/proposal-queue.ts";
 import type { Grant } from "../consensus/read-index.ts";
 import type { MemberCommand, MemberCommandAnswer } from "../peers/calls.ts";
@@ -421,7 +421,7 @@ async function describeMember(
   if (address !== undefined && stateMachine().address(replica_id) !== address)
     commands.push({ type: "put-address", replica_id, address });
   for (const body of commands) {
-    const command = { ...body, v: firstVersion(body.type), id: crypto.randomUUID() };
+    const command = commandOf(body, crypto.randomUUID());
     const described = await proposals.propose(command);
     if (described.type === "appended") throw new Error("an answer was given before the entry was applied");
     if (described.type !== "applied") return described;

@@ -8,7 +8,7 @@ import { checkVersion, VERSIONS } from "../../protocol/versions.ts";
 import { sharedName } from "../../state-machine/owners.ts";
 import type { Table, TaskIndexEntry } from "../../state-machine/record-store.ts";
 import type { TaskRecord } from "../../state-machine/records.ts";
-import { isWaiting } from "../../state-machine/state/task-lifecycle.ts";
+import { isWaiting } from "../../state-machine/task-status.ts";
 import { checkKind } from "./record-kinds.ts";
 
 /** A single record may be longer. To read one waiting task, a whole segment is read. */

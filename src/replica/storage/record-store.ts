@@ -15,7 +15,7 @@ import type {
   Table,
 } from "../../state-machine/record-store.ts";
 import type { TaskRecord } from "../../state-machine/records.ts";
-import { hasEnded } from "../../state-machine/state/task-lifecycle.ts";
+import { hasEnded } from "../../state-machine/task-status.ts";
 import { ArrivalIndex } from "./arrival-index.ts";
 import { RecordCache } from "./record-cache.ts";
 import { isStored, type StoredTable } from "./record-kinds.ts";

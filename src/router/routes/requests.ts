@@ -6,7 +6,7 @@ import { header, validate } from "../../api/validation.ts";
 import type { Answer } from "../../protocol/rpc.ts";
 import type { ClientKey, Command, CommandBody } from "../../state-machine/commands.ts";
 import type { Outcome, Refused } from "../../state-machine/outcomes.ts";
-import { firstVersion } from "../../state-machine/versions.ts";
+import { commandOf } from "../../state-machine/versions.ts";
 import { STREAM_HEADER } from "../cluster-client/call.ts";
 import { sha256Hex } from "../compute/digest.ts";
 import type { RequestContext } from "../route.ts";
@@ -16,7 +16,7 @@ type OutcomeOf<Type extends Outcome["type"]> = Extract<Outcome, { readonly type:
 /** Makes a command with a new id. Retries of the router send the same command, so the id prevents duplicates. */
 export function command({ caller }: Pick<RequestContext, "caller">, body: CommandBody): Command {
   const by = caller === undefined ? {} : { by: caller };
-  return { v: firstVersion(body.type), id: crypto.randomUUID(), ...body, ...by } as Command;
+  return commandOf({ ...body, ...by }, crypto.randomUUID());
 }
 
 /** The outcome of a command, or the problem if the state machine refused the command. */

@@ -40,7 +40,7 @@ export const workerRoutes: readonly Route[] = [
       200: { description: "The worker was already registered.", body: registered },
     },
     problems: ["not-owner", ...WRITE_PROBLEMS],
-    handle: async (context, { body: worker }) => {
+    handle: async (context, { body: { capabilities, ...worker } }) => {
       // Proofs that were made with another key would fail verification.
       const known = circuitsOf(context.configuration);
       const names = worker.circuits.map(({ name }) => name).filter((name) => !known.has(name));
@@ -54,7 +54,8 @@ export const workerRoutes: readonly Route[] = [
         ({ name, vk_hash }) => (known.get(name)?.vk_hash ?? registeredKeys[name]) === vk_hash,
       );
       const circuits = [...new Set(shared.map(({ name }) => name))];
-      const registration = { type: "register-worker", worker: { ...worker, circuits } } as const;
+      const able = capabilities.length === 0 ? {} : { capabilities };
+      const registration = { type: "register-worker", worker: { ...worker, circuits, ...able } } as const;
       const result = await propose(context, registration, "registered");
       if (!result.ok) return result.problem;
       const { created, leases } = result.value;
@@ -64,6 +65,7 @@ export const workerRoutes: readonly Route[] = [
         lease_ms,
         heartbeat_interval_ms: Math.floor(lease_ms / HEARTBEATS_PER_LEASE),
         circuits,
+        ...able,
         leases: renderOffers(worker.worker_id, leases, lease_ms),
       });
     },

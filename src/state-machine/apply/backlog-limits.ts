@@ -2,7 +2,7 @@
 import type { Command, RegisterWorker, SubmitTask } from "../commands.ts";
 import type { Caller } from "../owners.ts";
 import type { State } from "../state/state.ts";
-import { hasEnded } from "../state/task-lifecycle.ts";
+import { hasEnded } from "../task-status.ts";
 import type { Backlog, Limits } from "../views.ts";
 import { duplicateOf } from "./tasks.ts";
 import { WORKERS_MAX } from "./workers.ts";

@@ -3,10 +3,9 @@
  * and by idempotency key for a day, for repeats of clients. Of leases only the ids are stored; inputs are read from the tasks.
  */
 
-import type { BucketRecord, KeyEntry } from "../bucket-records.ts";
 import type { ClientKey, Command, EntryPlace } from "../commands.ts";
 import type { Outcome } from "../outcomes.ts";
-import type { CommandAnswer, RingPosition } from "../records.ts";
+import type { BucketRecord, CommandAnswer, KeyEntry, RingPosition } from "../records.ts";
 import { bucketsOf, Ring } from "../state/ring-log.ts";
 import type { State } from "../state/state.ts";
 import { leaseGrant } from "../state/task-lifecycle.ts";

@@ -4,14 +4,14 @@
  * must not make the state machine throw.
  */
 
-import type { HistoryRecord } from "../bucket-records.ts";
 import type { Command, EntryPlace, ImportLine } from "../commands.ts";
 import type { ExportLine } from "../export-format.ts";
 import type { Outcome, Refused } from "../outcomes.ts";
 import { refused } from "../outcomes.ts";
-import type { EventRecord, ImportRecord, TaskRecord, WorkerRecord } from "../records.ts";
+import type { EventRecord, HistoryRecord, ImportRecord, TaskRecord, WorkerRecord } from "../records.ts";
 import type { State } from "../state/state.ts";
-import { currentAttempt, endAttempt, hasEnded, taskOfLease } from "../state/task-lifecycle.ts";
+import { currentAttempt, endAttempt, taskOfLease } from "../state/task-lifecycle.ts";
+import { hasEnded, isLeased } from "../task-status.ts";
 import { restoreCircuit } from "./circuits.ts";
 import type { Operations } from "./operations.ts";
 
@@ -155,7 +155,7 @@ function importTask(state: State, record: TaskRecord): string | undefined {
   if (state.task(task_id) !== undefined) return `task ${task_id} was already imported`;
   if (attempts.some(({ lease_id }) => taskOfLease(lease_id) !== task_id))
     return `task ${task_id} has leases of another task`;
-  const held = status === "assigned" || status === "in_progress";
+  const held = isLeased(status);
   if (attempts.some(({ outcome }, nth) => (outcome === undefined) !== (held && nth === attempts.length - 1)))
     return `task ${task_id} is ${status}, but its attempts do not match that`;
   if (held && attempts.length === 0) return `task ${task_id} is ${status} without an attempt`;

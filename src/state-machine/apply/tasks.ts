@@ -18,9 +18,9 @@ import { notOwner, refused } from "../outcomes.ts";
 import { type Caller, mayChange, maySee, ownedBy } from "../owners.ts";
 import type { TaskRecord } from "../records.ts";
 import type { Deadlines } from "../scheduling/deadlines.ts";
-import { cancel, endDelay, expire, retry } from "../state/interventions.ts";
 import type { State } from "../state/state.ts";
-import { hasEnded, isWaiting } from "../state/task-lifecycle.ts";
+import { cancel, endDelay, expire, retry } from "../state/task-lifecycle.ts";
+import { hasEnded, isWaiting } from "../task-status.ts";
 import { circuitRefusal } from "./circuits.ts";
 
 /** Tasks that one command may change. */

@@ -3,12 +3,11 @@
  * leader's thread does this work. A page can therefore be short or even empty and still have a cursor. Open tasks are filtered in
  * memory; ended ones are read from disk, one by one.
  */
-import type { TaskAction } from "../commands.ts";
 import { type Caller, mayChange, maySee, type WithCaller } from "../owners.ts";
 import { type Arrival, isWhole, type OpenTask } from "../record-store.ts";
-import type { TaskRecord, TaskStatus } from "../records.ts";
+import type { TaskRecord } from "../records.ts";
 import type { State } from "../state/state.ts";
-import { hasEnded } from "../state/task-lifecycle.ts";
+import { allows, hasEnded, statusesIn } from "../task-status.ts";
 import type { ChangeablePage, Page, Query, TaskFilter, TaskSummary } from "../views.ts";
 import { PageBuilder } from "./page-builder.ts";
 import { withoutHidden } from "./tasks-and-workers.ts";
@@ -23,11 +22,7 @@ const LOOK_BYTES = 64;
 /** Estimated size of an ended task without its input. */
 const RECORD_BYTES = 2_048;
 
-const OPEN: ReadonlySet<string> = new Set(["scheduled", "pending", "assigned", "in_progress"]);
-const CHANGEABLE: Readonly<Record<TaskAction, ReadonlySet<TaskStatus>>> = {
-  cancel: new Set(["scheduled", "pending", "assigned", "in_progress"]),
-  retry: new Set(["scheduled", "failed", "cancelled", "expired"]),
-};
+const OPEN: ReadonlySet<string> = new Set(statusesIn("waiting", "leased"));
 
 /** Newest first. The cursor is the sequence of the last task that was read. */
 export function tasksPage(state: State, query: TasksQuery): Page<TaskSummary> {
@@ -59,7 +54,7 @@ export function tasksPage(state: State, query: TasksQuery): Page<TaskSummary> {
  */
 export function changeablePage(state: State, query: ChangeableQuery): ChangeablePage {
   const { action, cursor } = query;
-  const wanted = (task: OpenTask): boolean => CHANGEABLE[action].has(task.status) && matches(task, query);
+  const wanted = (task: OpenTask): boolean => allows(task.status, action) && matches(task, query);
   if (cursor?.startsWith("e")) return endedPage(state, query, Number(cursor.slice(1)), wanted);
   const page = openPage(state, query, wanted);
   if (page.next_cursor !== undefined || action === "cancel") return page;
@@ -101,7 +96,7 @@ function endedPage(
       return { ...byOwner(found, by), next_cursor: `e${last}` };
     read += LOOK_BYTES;
     last = ordinal;
-    if (!CHANGEABLE[action].has(entry.status)) continue;
+    if (!allows(entry.status, action)) continue;
     const task = state.task(entry.task_id);
     read += costOf(task);
     // A task that was retried and ended again has a newer entry.

@@ -1,6 +1,5 @@
 /** A queue in records of 64 entries. Removing an entry does not write its record again. */
-import type { BucketRecord } from "../bucket-records.ts";
-import type { Instant, RingPosition } from "../records.ts";
+import type { BucketRecord, Instant, RingPosition } from "../records.ts";
 import { BUCKET_ENTRIES, type BucketStore } from "./ring-log.ts";
 
 export class BucketQueue<Entry> {

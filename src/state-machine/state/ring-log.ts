@@ -3,9 +3,8 @@
  * deleted whole. A large entry can have a bucket of its own, because a bucket is written again for every entry that is added.
  */
 
-import type { BucketRecord } from "../bucket-records.ts";
 import type { Records, RecordTypes } from "../record-store.ts";
-import type { Instant, RingPosition } from "../records.ts";
+import type { BucketRecord, Instant, RingPosition } from "../records.ts";
 
 export const BUCKET_ENTRIES = 64;
 

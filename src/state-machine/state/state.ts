@@ -3,7 +3,6 @@
  * the list of changed records stay complete. A state that is rebuilt from the same records behaves in the same way.
  */
 
-import type { EndedEntry } from "../bucket-records.ts";
 import type { EntryPlace } from "../commands.ts";
 import { digestWith } from "../outcome-digest.ts";
 import type { Outcome } from "../outcomes.ts";
@@ -17,8 +16,9 @@ import type {
   RecordTypes,
   Table,
 } from "../record-store.ts";
-import type { EndedStatus, ImportRecord, Instant, MetaRecord, TaskRecord } from "../records.ts";
+import type { EndedEntry, EndedStatus, ImportRecord, Instant, MetaRecord, TaskRecord } from "../records.ts";
 import { FairShare, type Round } from "../scheduling/fair-share.ts";
+import { hasEnded, isWaiting } from "../task-status.ts";
 import type { LeaseView } from "../views.ts";
 import { BucketQueue } from "./bucket-queue.ts";
 import { ChangedRecords } from "./change-tracker.ts";
@@ -28,7 +28,7 @@ import type { ReadSnapshot } from "./read-snapshot.ts";
 import { bucketsOf } from "./ring-log.ts";
 import { type SystemEvent, taskEvent } from "./system-events.ts";
 import { TaskIndex } from "./task-index.ts";
-import { currentAttempt, findLease, hasEnded, isWaiting, taskOfLease, wasWork } from "./task-lifecycle.ts";
+import { currentAttempt, findLease, taskOfLease, wasWork } from "./task-lifecycle.ts";
 import { WorkHistory } from "./work-history.ts";
 import { WorkerCapacity } from "./worker-capacity.ts";
 import { Workers } from "./workers.ts";

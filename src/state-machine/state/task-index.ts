@@ -3,15 +3,15 @@
  * change of a task.
  */
 
-import type { EndedEntry } from "../bucket-records.ts";
 import { isWhole, type OpenTask } from "../record-store.ts";
-import type { AttemptRecord, EndedStatus, Instant, TaskRecord, TaskStatus } from "../records.ts";
+import type { AttemptRecord, EndedEntry, EndedStatus, Instant, TaskRecord, TaskStatus } from "../records.ts";
 import { Deadlines } from "../scheduling/deadlines.ts";
 import { Tally } from "../scheduling/tally.ts";
 import { WaitingQueue } from "../scheduling/task-queue.ts";
+import { hasEnded, isWaiting } from "../task-status.ts";
 import type { Backlog } from "../views.ts";
 import { OpenContents } from "./open-contents.ts";
-import { currentAttempt, hasEnded, isWaiting } from "./task-lifecycle.ts";
+import { currentAttempt } from "./task-lifecycle.ts";
 import type { WorkerCapacity } from "./worker-capacity.ts";
 
 export class TaskIndex {

@@ -1,14 +1,9 @@
-/** The transitions of one task through its leases, as pure functions from record to record. */
+/** The transitions of one task, as pure functions from record to record. */
+
 import type { CompleteLease } from "../commands.ts";
 import type { LeaseGrant } from "../outcomes.ts";
-import type {
-  AttemptOutcome,
-  AttemptRecord,
-  EndedStatus,
-  Instant,
-  TaskRecord,
-  TaskStatus,
-} from "../records.ts";
+import type { AttemptOutcome, AttemptRecord, Instant, TaskRecord } from "../records.ts";
+import { isLeased } from "../task-status.ts";
 import type { LeaseView } from "../views.ts";
 
 /** A task that has lost this many workers fails, because it is probably the cause. */
@@ -39,14 +34,6 @@ export function taskEnd({ now, index, rules }: Moment): Pick<TaskRecord, "comple
 
 const SPENDING: ReadonlySet<AttemptOutcome> = new Set(["failed", "proof-invalid", "timed-out"]);
 const LOSING: ReadonlySet<AttemptOutcome> = new Set(["worker-lost", "missing"]);
-
-export function isWaiting(status: TaskStatus): boolean {
-  return status === "pending" || status === "scheduled";
-}
-
-export function hasEnded(status: TaskStatus): status is EndedStatus {
-  return status === "completed" || status === "failed" || status === "cancelled" || status === "expired";
-}
 
 /** Whether the attempt failed because of the worker or the task, and therefore counts against `max_attempts`. */
 export function spends(attempt: AttemptRecord): boolean {
@@ -97,7 +84,7 @@ export function leaseName(task_id: string, lease_id: string): string {
 export function currentAttempt(
   task: Pick<TaskRecord, "task_id" | "status" | "attempts">,
 ): AttemptRecord | undefined {
-  if (task.status !== "assigned" && task.status !== "in_progress") return undefined;
+  if (!isLeased(task.status)) return undefined;
   const last = task.attempts.at(-1);
   if (last === undefined || last.outcome !== undefined) {
     throw new Error(
@@ -263,4 +250,55 @@ function hash(text: string): number {
   h = Math.imul(h ^ (h >>> 16), 0x85ebca6b);
   h = Math.imul(h ^ (h >>> 13), 0xc2b2ae35);
   return (h ^ (h >>> 16)) >>> 0;
+}
+
+export function endDelay(task: TaskRecord): TaskRecord {
+  return { ...task, status: "pending" };
+}
+
+export function cancel(task: TaskRecord, moment: Moment): TaskRecord {
+  const attempts = attemptsEnded(task, "cancelled", moment);
+  return { ...task, status: "cancelled", ...taskEnd(moment), attempts };
+}
+
+export function expire(task: TaskRecord, moment: Moment): TaskRecord {
+  if (task.deadline === undefined) throw new Error(`task ${task.task_id} has no deadline to pass`);
+  return {
+    ...task,
+    status: "expired",
+    ...taskEnd(moment),
+    attempts: attemptsEnded(task, "expired", moment),
+    error: `expired: no proof before ${new Date(task.deadline).toISOString()}`,
+  };
+}
+
+/** Makes a task pending at once, with at least one more attempt. Removes a deadline that has passed. */
+export function retry(task: TaskRecord, now: Instant): TaskRecord {
+  const {
+    not_before: _n,
+    started_at: _s,
+    worker_id: _w,
+    completed_at: _c,
+    ended_index: _i,
+    deadline,
+    ...rest
+  } = task;
+  const { attempts_spent, losses, losses_max = LOSSES_MAX } = task;
+  return {
+    ...rest,
+    status: "pending",
+    max_attempts: Math.max(task.max_attempts, attempts_spent + 1),
+    ...(losses >= losses_max ? { losses_max: losses + LOSSES_MAX } : {}),
+    ...(deadline === undefined || deadline <= now ? {} : { deadline }),
+  };
+}
+
+function attemptsEnded(
+  task: TaskRecord,
+  outcome: "cancelled" | "expired",
+  moment: Moment,
+): readonly AttemptRecord[] {
+  const current = currentAttempt(task);
+  if (current === undefined) return task.attempts;
+  return [...task.attempts.slice(0, -1), { ...current, ...attemptEnd(moment), outcome }];
 }

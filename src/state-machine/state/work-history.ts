@@ -4,9 +4,8 @@
  * the record with its page, which has several steps. The places of the pages form a ring, so nothing has to be deleted.
  */
 
-import type { HistoryRecord, HistoryStep } from "../bucket-records.ts";
 import type { Records } from "../record-store.ts";
-import type { Instant, TaskRecord } from "../records.ts";
+import type { HistoryRecord, HistoryStep, Instant, TaskRecord } from "../records.ts";
 
 /** From a tenth of a second to an hour. Records have one count for each bound, and one for longer times. */
 export const DURATION_BOUNDS_MS = [

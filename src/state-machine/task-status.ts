@@ -1,0 +1,52 @@
+/**
+ * The statuses of a task. Code asks this table what a status means, or has a `Record<TaskStatus, …>` of its own, so that a new
+ * status does not compile until it is handled everywhere.
+ */
+
+/** What a client can do with a task. */
+export type TaskAction = "cancel" | "retry";
+
+/** `waiting`: in the queue, with only its index entry in memory. `leased`: a worker holds it. */
+export type TaskPhase = "waiting" | "leased" | "ended";
+
+const STATUSES = {
+  scheduled: { phase: "waiting", cancel: true, retry: true },
+  pending: { phase: "waiting", cancel: true, retry: false },
+  assigned: { phase: "leased", cancel: true, retry: false },
+  in_progress: { phase: "leased", cancel: true, retry: false },
+  completed: { phase: "ended", cancel: false, retry: false },
+  failed: { phase: "ended", cancel: false, retry: true },
+  cancelled: { phase: "ended", cancel: false, retry: true },
+  expired: { phase: "ended", cancel: false, retry: true },
+} as const satisfies Record<string, { phase: TaskPhase } & Record<TaskAction, boolean>>;
+
+export type TaskStatus = keyof typeof STATUSES;
+export type StatusIn<Phase extends TaskPhase> = {
+  [Status in TaskStatus]: (typeof STATUSES)[Status]["phase"] extends Phase ? Status : never;
+}[TaskStatus];
+export type EndedStatus = StatusIn<"ended">;
+
+export const TASK_STATUSES = Object.keys(STATUSES) as readonly TaskStatus[];
+
+export function statusesIn<Phase extends TaskPhase>(...phases: readonly Phase[]): StatusIn<Phase>[] {
+  return TASK_STATUSES.filter((status): status is StatusIn<Phase> =>
+    phases.some((phase) => phase === STATUSES[status].phase),
+  );
+}
+
+export function isWaiting(status: TaskStatus): status is StatusIn<"waiting"> {
+  return STATUSES[status].phase === "waiting";
+}
+
+export function isLeased(status: TaskStatus): status is StatusIn<"leased"> {
+  return STATUSES[status].phase === "leased";
+}
+
+export function hasEnded(status: TaskStatus): status is EndedStatus {
+  return STATUSES[status].phase === "ended";
+}
+
+/** Whether the action changes every task that has this status. */
+export function allows(status: TaskStatus, action: TaskAction): boolean {
+  return STATUSES[status][action];
+}
