@@ -1,13 +1,21 @@
+import { globSync } from "node:fs";
 import { fileURLToPath } from "node:url";
 import { defineConfig } from "vitest/config";
+import { LAYERS, layerOf } from "./test/support/layers.ts";
+import { Skips } from "./test/support/skips.ts";
 
 // What Node has compiled once, every process of the tests and every one that they start takes from there.
 process.env.NODE_COMPILE_CACHE ??= fileURLToPath(new URL("node_modules/.cache/node", import.meta.url));
 
 /** Their tests leave nothing in modules that another file could notice, so all files share what was imported. */
-const PURE = ["raft", "state-machine", "proofs", "api", "dashboard", "simulation"].map(
-  (folder) => `test/${folder}/**/*.test.ts`,
-);
+const PURE = /^test\/(raft|state-machine|proofs|api|dashboard|simulation)\//;
+
+const files = globSync("{test,bench}/**/*.test.ts", { cwd: import.meta.dirname });
+const projectOf = (file: string): string =>
+  layerOf(file) === "unit" && PURE.test(file) ? "unit-pure" : layerOf(file);
+
+/** A file for the results as JSON. */
+const { TEST_REPORT } = process.env;
 
 export default defineConfig({
   test: {
@@ -21,10 +29,15 @@ export default defineConfig({
     maxWorkers: 2,
     // Concurrent tests start a cluster each.
     maxConcurrency: 3,
-    reporters: ["default"],
-    projects: [
-      { extends: true, test: { name: "pure", include: PURE, isolate: false } },
-      { extends: true, test: { name: "parts", include: ["{test,bench}/**/*.test.ts"], exclude: PURE } },
-    ],
+    reporters: ["default", new Skips(), ...(TEST_REPORT ? ["json"] : [])],
+    ...(TEST_REPORT && { outputFile: TEST_REPORT }),
+    projects: [...LAYERS, "unit-pure"].map((name) => ({
+      extends: true,
+      test: {
+        name,
+        include: files.filter((file) => projectOf(file) === name),
+        isolate: name !== "unit-pure",
+      },
+    })),
   },
 });

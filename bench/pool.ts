@@ -1,6 +1,8 @@
 /** A worker pool beside a measurement: a process of its own. */
+
 import { spawn } from "node:child_process";
 import { once } from "node:events";
+import { fileURLToPath } from "node:url";
 import { endsWithUs } from "../test/support/children.ts";
 
 export interface Pool {
@@ -10,7 +12,7 @@ export interface Pool {
 
 /** @param threads that prove at once */
 export function startPool(url: string, worker_id: string, threads = 1): Pool {
-  const program = new URL("../cli/main.ts", import.meta.url).pathname;
+  const program = fileURLToPath(new URL("../cli/main.ts", import.meta.url));
   const pool = endsWithUs(
     spawn(process.execPath, [program, "pool"], {
       env: { ...process.env, TROIKA_URL: url, CONCURRENCY: String(threads), WORKER_ID: worker_id },

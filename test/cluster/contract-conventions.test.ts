@@ -1,7 +1,7 @@
 /**
  * The conventions of the HTTP contract that hold for every route, on real workerd. Other tests cover roles
  * (authentication.test.ts), a group without a quorum (no-quorum.test.ts), internal routes (internal-routes.test.ts) and
- * rate limits (test/router/rate-limit.test.ts).
+ * rate limits (test/router/rate-limit.cluster.test.ts).
  */
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import type { ProblemBody } from "../../src/api/problem.ts";

@@ -1,6 +1,6 @@
 /**
  * A running system exports all documented metrics, and alert rules and dashboard use no others. When each alert fires
- * is tested in test/docs/alerts.test.ts.
+ * is tested in test/docs/alerts.system.test.ts.
  */
 import { readFile } from "node:fs/promises";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";

@@ -4,7 +4,6 @@ import { describe, expect, test } from "vitest";
 import { routes } from "../../src/router/routes/index.ts";
 
 const ROOT = new URL("../../", import.meta.url);
-const GENERATED = ["docs/api.md", "docs/mutations.md"];
 
 const pages = [
   ...readdirSync(ROOT),
@@ -46,7 +45,7 @@ describe.each(pages)("%s", (page) => {
     expect(brokenLinks(page, textOf(page))).toEqual([]);
   });
 
-  test.skipIf(GENERATED.includes(page))("names only files that exist", () => {
+  test("names only files that exist", () => {
     expect(missingPaths(textOf(page))).toEqual([]);
   });
 });

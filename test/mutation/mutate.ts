@@ -1,28 +1,25 @@
 /**
- * `npm run mutate [-- --only ID,ID] [--seeds N] [--write]`: puts each fault into the code and
+ * `npm run mutate [-- --only ID,ID] [--seeds N]`: puts each fault into the code and
  * fails unless the test named for it fails. With `--seeds`, the simulation also runs with each fault, for
- * information only. `--write` writes `docs/mutations.md`.
+ * information only.
  */
-import { writeFileSync } from "node:fs";
 import { parseArgs } from "node:util";
 import { attempt, found, unsound } from "./attempts.ts";
 import { mutationNamed, mutations } from "./faults/index.ts";
 import type { Mutation } from "./mutation.ts";
-import { lineOf, pageOf, type Row } from "./table.ts";
+import { lineOf, type Row } from "./table.ts";
 
 const AT_ONCE = 2;
-const PAGE = new URL("../../docs/mutations.md", import.meta.url);
 
 const { values } = parseArgs({
   options: {
     only: { type: "string" },
     seeds: { type: "string", default: "0" },
-    write: { type: "boolean", default: false },
   },
 });
 const seeds = Number(values.seeds);
-if (!Number.isInteger(seeds) || seeds < 0 || (values.write && (seeds === 0 || values.only !== undefined))) {
-  console.error("npm run mutate [-- --only ID,ID] [--seeds N], and for the page: --seeds 1000 --write");
+if (!Number.isInteger(seeds) || seeds < 0) {
+  console.error("npm run mutate [-- --only ID,ID] [--seeds N]");
   process.exit(2);
 }
 const chosen = values.only === undefined ? mutations : values.only.split(",").map(mutationNamed);
@@ -61,5 +58,4 @@ for (const { mutation, attempt: outcome } of left) {
   const by = killer.type === "test" ? `${killer.file}, "${killer.title}"` : `${killer.seeds} seeds`;
   console.log(`${outcome.type}: ${mutation.id}, should be found by ${by}`);
 }
-if (values.write) writeFileSync(PAGE, pageOf(inOrder, seeds));
 process.exitCode = left.length === 0 ? 0 : 1;

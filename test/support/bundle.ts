@@ -2,6 +2,7 @@
 import { mkdtemp, readdir, readFile, rename, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { fileURLToPath } from "node:url";
 import { build, type Format } from "esbuild";
 import { buildWorker, bundling } from "../../cli/hosts/build-worker.ts";
 import { BUNDLES } from "./bundles.ts";
@@ -20,14 +21,15 @@ const workers = new Map<string, Promise<WorkerBundle>>();
  * The Worker, or one made around it: built once per process. Where a run of tests has a directory for it, the Worker is
  * built once in all of its processes.
  */
-export function bundleWorker({ pathname }: URL = WORKER): Promise<WorkerBundle> {
-  const known = workers.get(pathname) ?? bundledWorker(pathname);
-  workers.set(pathname, known);
+export function bundleWorker(entry: URL = WORKER): Promise<WorkerBundle> {
+  const path = fileURLToPath(entry);
+  const known = workers.get(path) ?? bundledWorker(path);
+  workers.set(path, known);
   return known;
 }
 
 async function bundledWorker(entry: string): Promise<WorkerBundle> {
-  const shared = entry === WORKER.pathname ? process.env[BUNDLES] : undefined;
+  const shared = entry === fileURLToPath(WORKER) ? process.env[BUNDLES] : undefined;
   const made = shared === undefined ? undefined : await read(join(shared, "worker"));
   if (made !== undefined) return made;
   const scratch = await mkdtemp(join(shared ?? tmpdir(), "troika-bundle-"));
@@ -60,14 +62,14 @@ async function read(directory: string): Promise<WorkerBundle | undefined> {
 }
 
 /** `iife` is for a page: what the module exports becomes the global `bundled`. */
-export async function bundle({ pathname }: URL, format: Format): Promise<string> {
+export async function bundle(entry: URL, format: Format): Promise<string> {
   const { outputFiles } = await build({
     ...bundling(format),
-    entryPoints: [pathname],
+    entryPoints: [fileURLToPath(entry)],
     write: false,
     ...(format === "iife" && { globalName: "bundled" }),
   });
   const [file] = outputFiles;
-  if (!file) throw new Error(`esbuild made no output for ${pathname}`);
+  if (!file) throw new Error(`esbuild made no output for ${entry}`);
   return file.text;
 }

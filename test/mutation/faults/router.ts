@@ -48,7 +48,7 @@ export const router: readonly Mutation[] = [
     file: "src/router/middleware/rate-limit.ts",
     before: 'if (!address.includes(":")) return address;',
     after: "return address;",
-    killer: test("test/router/rate-limit.test.ts", "%s counts as %s"),
+    killer: test("test/router/rate-limit.cluster.test.ts", "%s counts as %s"),
   },
   {
     id: "burst-unbounded",
@@ -57,7 +57,7 @@ export const router: readonly Mutation[] = [
     before: "bucket.tokens = Math.min(this.#burst, bucket.tokens + earned);",
     after: "bucket.tokens = bucket.tokens + earned;",
     killer: test(
-      "test/router/rate-limit.test.ts",
+      "test/router/rate-limit.cluster.test.ts",
       "is separate for each client, and never exceeds the burst",
     ),
   },

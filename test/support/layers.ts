@@ -1,0 +1,23 @@
+/** A test is in the layer that its name states, as in `guides.system.test.ts`, and otherwise in that of its folder. */
+export const LAYERS = ["unit", "cluster", "browser", "system"] as const;
+export type Layer = (typeof LAYERS)[number];
+
+/** All other folders are of the layer `unit`. */
+const FOLDERS: Readonly<Record<string, Layer>> = {
+  "test/cluster": "cluster",
+  "test/cli": "cluster",
+  "test/client": "cluster",
+  "test/upgrade": "cluster",
+  "test/worker-sim": "cluster",
+  "test/browser": "browser",
+  "test/hosts": "system",
+  "test/package": "system",
+  "test/scripts": "system",
+  "bench/test": "system",
+};
+
+/** @param file relative to the root of the repository */
+export function layerOf(file: string): Layer {
+  const stated = LAYERS.find((layer) => file.endsWith(`.${layer}.test.ts`));
+  return stated ?? FOLDERS[file.split("/", 2).join("/")] ?? "unit";
+}

@@ -1,0 +1,32 @@
+/** A reporter that says what was skipped and why. With `CI` set, a skip fails the run. */
+import { readFileSync } from "node:fs";
+import type { Reporter, TestModule, Vitest } from "vitest/node";
+
+/** Vitest keeps no reason for a test that was skipped by its declaration, so the file's conditions are shown. */
+function conditionsIn(file: string): string {
+  const conditions = readFileSync(file, "utf8").match(/\b(?:skipIf|runIf)\(.*?\)(?=\(|\.each)/g);
+  return conditions === null ? "no reason was given" : [...new Set(conditions)].join(", ");
+}
+
+export class Skips implements Reporter {
+  #filtered = false;
+
+  onInit({ config }: Vitest): void {
+    this.#filtered = config.testNamePattern !== undefined;
+  }
+
+  onTestRunEnd(modules: readonly TestModule[]): void {
+    if (this.#filtered) return;
+    for (const module of modules) {
+      // A hook that fails skips the tests after it.
+      if (module.state() === "failed") continue;
+      for (const test of module.children.allTests()) {
+        const result = test.result();
+        if (result.state !== "skipped") continue;
+        const why = result.note ?? conditionsIn(module.moduleId);
+        console.log(`skipped: ${module.relativeModuleId} > ${test.fullName}\n  ${why}`);
+        if (process.env.CI) process.exitCode = 1;
+      }
+    }
+  }
+}
