@@ -1,7 +1,9 @@
 /** Output of the commands: tables for people, JSON for programs. */
 import type { WorkerView } from "../../src/api/workers.ts";
+import { printable } from "../../src/telemetry/printable.ts";
 
-export function table(rows: readonly (readonly string[])[]): string {
+export function table(cells: readonly (readonly string[])[]): string {
+  const rows = cells.map((row) => row.map(printable));
   const columns = Math.max(0, ...rows.map((row) => row.length));
   const widths = Array.from({ length: columns }, (_, column) =>
     Math.max(...rows.map((row) => row[column]?.length ?? 0)),
@@ -16,9 +18,17 @@ export function table(rows: readonly (readonly string[])[]): string {
     .join("\n");
 }
 
-/** Prints one line. */
+/** Prints one line, whatever the text contains. */
+export function print(line: string): void {
+  console.log(printable(line));
+}
+
+export function warn(text: string): void {
+  console.error(`troika: warning: ${printable(text)}`);
+}
+
 export function printJson(value: unknown): void {
-  console.log(JSON.stringify(value));
+  print(JSON.stringify(value));
 }
 
 export function workerTable(workers: readonly WorkerView[]): string {

@@ -3,8 +3,10 @@
 import { addresses } from "../../process/addresses.ts";
 import { Problem } from "../../process/problem.ts";
 import { type Client, ClientError, createClient } from "../../src/client/index.ts";
+import { printable } from "../../src/telemetry/printable.ts";
 import { stateRootOf } from "../directories.ts";
 import type { ClusterChoice } from "../flags.ts";
+import { warn } from "./output.ts";
 import { requireRunning } from "./running.ts";
 
 export interface Target extends ClusterChoice {
@@ -18,6 +20,28 @@ export function urlOf({ url }: Target): string | undefined {
   return TROIKA_URL ? addresses("TROIKA_URL", TROIKA_URL).join(",") : undefined;
 }
 
+/** In answers to other methods, `warnings` describes a circuit or the cluster, and their commands show it. */
+const fetchAndWarn: typeof fetch = async (url, init) => {
+  const response = await fetch(url, init);
+  if (init?.method === "POST") {
+    const body = await response
+      .clone()
+      .json()
+      .catch(() => undefined);
+    const { warnings } = (body ?? {}) as { readonly warnings?: unknown };
+    if (Array.isArray(warnings)) for (const text of warnings) warn(String(text));
+  }
+  return response;
+};
+
+/** The message of the client's error, with what the user of a command can do about it. */
+export function explained({ code, message }: ClientError): string {
+  if (code !== "unauthorized") return printable(message);
+  return process.env.TROIKA_TOKEN
+    ? `${printable(message)}: check TROIKA_TOKEN`
+    : "the cluster needs a token: set TROIKA_TOKEN";
+}
+
 /** The token comes only from the environment, because arguments are visible in the process list. */
 export function clientFor(
   target: Target,
@@ -28,6 +52,7 @@ export function clientFor(
   const token = process.env.TROIKA_TOKEN;
   return createClient({
     url,
+    fetch: fetchAndWarn,
     ...(token === undefined || token === "" ? {} : { token }),
     ...(retry_for_ms === undefined ? {} : { retry_for_ms }),
   });
@@ -40,6 +65,6 @@ export async function orProblem<Result>(what: string, call: Promise<Result>): Pr
   } catch (error) {
     if (!(error instanceof ClientError)) throw error;
     const id = error.request_id === undefined ? "" : `, request ${error.request_id}`;
-    throw new Problem(`${what}: ${error.message} (${error.code}${id}).`);
+    throw new Problem(`${what}: ${explained(error)} (${error.code}${id}).`);
   }
 }

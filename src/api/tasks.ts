@@ -78,12 +78,18 @@ export interface MerkleSubmission extends SubmissionOptions {
   readonly leaf_index?: number;
 }
 
+const warnings = z
+  .array(z.string())
+  .optional()
+  .describe("What is doubtful in the request, such as unknown fields.");
+
 export const submission = z
   .object({
     success: z.literal(true),
     task_id: z.uuid(),
     status: z.union([taskStatus, z.literal("cached")]),
     message: z.string(),
+    warnings,
     request_id: z.string(),
   })
   .meta({ id: "Submission" });
@@ -128,16 +134,18 @@ const batchResult = z.union([
   z.object({ index: z.number(), status: z.union([taskStatus, z.literal("cached")]), task_id: z.uuid() }),
   z.object({ index: z.number(), problem: z.record(z.string(), z.unknown()) }),
 ]);
-export const batchSubmitted = z.object({ items: z.array(batchResult), request_id: z.string() });
+export const batchSubmitted = z.object({ items: z.array(batchResult), warnings, request_id: z.string() });
 export interface BatchSubmitted {
   readonly items: readonly (
     | { readonly index: number; readonly status: TaskStatus | "cached"; readonly task_id: string }
     | { readonly index: number; readonly problem: ProblemBody }
   )[];
+  readonly warnings?: readonly string[];
   readonly request_id: string;
 }
 
-const condition = z.object({
+/** Strict, because a condition that is ignored selects more tasks. */
+const condition = z.strictObject({
   status: z.union([taskStatus, z.array(taskStatus).min(1)]).optional(),
   circuit: identifier.optional(),
   worker_id: identifier.optional().describe("A worker that has or had a lease for the task."),
@@ -179,6 +187,7 @@ export const bulkDone = z.object({
   remaining: z
     .number()
     .describe("Matching tasks beyond the limit of one request. Repeat the request to change them."),
+  warnings,
   request_id: z.string(),
 });
 export type BulkDone = z.output<typeof bulkDone>;

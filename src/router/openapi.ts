@@ -210,6 +210,9 @@ Errors have the content type \`application/problem+json\` and a field \`code\`. 
 503: the service is unavailable, and the request had no effect. 504 \`commit-outcome-unknown\`: the write may still take
 effect; repeat it with the same id or the same \`Idempotency-Key\`.
 
+Unknown fields and query parameters are ignored, and an answer that has a \`request_id\` lists them in \`warnings\`. Unknown fields of
+a bulk filter, and near misses of \`dry_run\`, \`expected_count\` and \`expect\`, are refused with 400.
+
 Times are RFC 3339 in UTC, durations are in milliseconds, and field elements are decimal strings.`;
 
 /** The path in the notation of OpenAPI, like `/tasks/{task_id}`. */

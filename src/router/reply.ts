@@ -8,14 +8,14 @@ function jsonReply(status: number, body: string, headers: HeaderFields): Reply {
   return { status, body, headers: { ...headers, "content-type": "application/json" } };
 }
 
-/** JSON with the field `request_id`. */
+/** JSON with the field `request_id`, and `warnings` if there are any. */
 export function json(
-  { request_id }: Pick<RequestContext, "request_id">,
+  { request_id, warnings }: Pick<RequestContext, "request_id" | "warnings">,
   status: number,
   body: object,
   headers: HeaderFields = {},
 ): Reply {
-  return jsonReply(status, JSON.stringify({ ...body, request_id }), headers);
+  return jsonReply(status, JSON.stringify({ ...body, ...warnings.field(body), request_id }), headers);
 }
 
 /** JSON without `request_id`. */
@@ -23,13 +23,14 @@ export function jsonWithoutId(status: number, body: unknown, headers: HeaderFiel
   return jsonReply(status, JSON.stringify(body), headers);
 }
 
-/** Adds `request_id` to the JSON text of an object with at least one field. */
+/** Adds the same fields to the JSON text of an object with at least one field. */
 export function jsonText(
-  { request_id }: Pick<RequestContext, "request_id">,
+  { request_id, warnings }: Pick<RequestContext, "request_id" | "warnings">,
   text: string,
   headers: HeaderFields = {},
 ): Reply {
-  return jsonReply(200, `${text.slice(0, -1)},"request_id":${JSON.stringify(request_id)}}`, headers);
+  const added = JSON.stringify({ ...warnings.field(), request_id });
+  return jsonReply(200, `${text.slice(0, -1)},${added.slice(1)}`, headers);
 }
 
 export const NO_CONTENT: Reply = { status: 204, body: null, headers: {} };

@@ -12,6 +12,7 @@ import type { ReplicaName } from "../protocol/rpc.ts";
 import type { Caller } from "../state-machine/owners.ts";
 import type { Cluster } from "./cluster-client/cluster-client.ts";
 import { type JsonBody, readJson } from "./middleware/request-body.ts";
+import type { Warnings } from "./warnings.ts";
 
 /** `open` needs no token, `any` accepts a token of any role. Operators may call every route. */
 export type Access = "open" | "any" | Exclude<Role, "viewer">;
@@ -119,6 +120,8 @@ export interface RequestContext {
   /** Owner of the records that this request creates; undefined if no tokens are configured. */
   readonly caller: Caller | undefined;
   readonly pages: Pages;
+  /** What is added here appears in the answer. */
+  readonly warnings: Warnings;
 }
 
 export type HandlerResult = Reply | Response | Problem;
@@ -184,6 +187,10 @@ async function validateRequest<Path extends string, Query extends z.ZodObject, B
   if (query?.ok === false) return query;
   const received = bodySchema && (await readJson(context.request, bodyBytesMax, bodyDefault));
   if (received?.ok === false) return received;
+  const misspelt =
+    context.warnings.checkQuery(context.query, querySchema, bodySchema) ??
+    (bodySchema && context.warnings.checkFields(received?.value.value, [bodySchema]));
+  if (misspelt !== undefined) return { ok: false, problem: misspelt };
   const body = bodySchema && validate(bodySchema, received?.value.value);
   if (body?.ok === false) return body;
   const input = { params: params.value, query: query?.value, body: body?.value, received: received?.value };
@@ -201,7 +208,10 @@ export function createRoute<
     ...options,
     handle: async (context) => {
       const input = await validateRequest(context, options);
-      return input.ok ? options.handle(context, input.value) : input.problem;
+      const result = input.ok ? await options.handle(context, input.value) : input.problem;
+      return "code" in result
+        ? { ...result, extra: { ...result.extra, ...context.warnings.field() } }
+        : result;
     },
   };
 }

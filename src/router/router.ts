@@ -17,6 +17,7 @@ import { ANONYMOUS_DISCARD_BYTES_MAX, discardBody } from "./middleware/request-b
 import type { HandlerResult, Pages, RequestContext, Route } from "./route.ts";
 import { unknownReplica } from "./routes/cluster.ts";
 import { routes } from "./routes/index.ts";
+import { Warnings } from "./warnings.ts";
 
 interface Match {
   readonly route: Route;
@@ -167,6 +168,7 @@ async function dispatch(
     role: authenticated.role,
     caller,
     pages: options.pages,
+    warnings: new Warnings(),
   };
   const result = await route.handle(context);
   // A stopped replica must refuse every request under its own path, even if the router could answer without it.

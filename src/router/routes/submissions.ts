@@ -31,6 +31,7 @@ import {
 import { BODY_BYTES_MAX, ITEM_BYTES_MAX, readJson } from "../middleware/request-body.ts";
 import { json } from "../reply.ts";
 import { createRoute, type RequestContext, type Route, WRITE_PROBLEMS } from "../route.ts";
+import type { Warnings } from "../warnings.ts";
 import { clientKey, propose, refusal, replayHeader } from "./requests.ts";
 
 /** Maximum time for the statements of one log entry. */
@@ -51,10 +52,13 @@ function circuitOfItem(item: unknown): string {
   return typeof circuit === "string" ? circuit : "";
 }
 
+const builtInItem = batchItem.omit({ expect: true });
+
 function parseItem(
   circuits: ReadonlyMap<string, Result<TaskCircuit>>,
   value: unknown,
   characters: number,
+  { warnings, index }: { readonly warnings: Warnings; readonly index: number },
 ): Result<TaskRequest> {
   if (characters > ITEM_BYTES_MAX) {
     return { ok: false, problem: problem("too-large", "the item is larger than the limit of 1 MiB") };
@@ -65,6 +69,11 @@ function parseItem(
   const circuit = circuits.get(name);
   if (circuit === undefined) throw new Error(`circuit ${name} of a batch was not looked up`);
   if (!circuit.ok) return circuit;
+  const misspelt = circuit.value.registered
+    ? warnings.checkFields(value, [batchItem], ["items", index])
+    : (warnings.checkFields(value, [builtInItem], ["items", index]) ??
+      warnings.checkFields(input, [circuit.value.input], ["items", index, "input"]));
+  if (misspelt !== undefined) return { ok: false, problem: misspelt };
   if (circuit.value.registered) {
     const submitted = validate(circuit.value.input, { input, expect });
     return taskRequest(circuit.value, submitted, { ok: true, value: options });
@@ -227,6 +236,8 @@ export const submissionRoutes: readonly Route[] = [
       const body = await readJson(context.request, ITEM_BYTES_MAX);
       if (!body.ok) return body.problem;
       const { value, bytes } = body.value;
+      const misspelt = context.warnings.checkFields(value, [circuit.value.input, submissionOptions]);
+      if (misspelt !== undefined) return misspelt;
       const input = validate(circuit.value.input, value);
       const request = taskRequest(circuit.value, input, validate(submissionOptions, value));
       if (!request.ok) return request.problem;
@@ -281,7 +292,7 @@ export const submissionRoutes: readonly Route[] = [
       const named = await circuitsNamed(context, new Set(items.map(circuitOfItem)));
       const valid = new Map<number, TaskRequest>();
       for (const [index, item] of items.entries()) {
-        const task = parseItem(named, item, characters[index] ?? 0);
+        const task = parseItem(named, item, characters[index] ?? 0, { warnings: context.warnings, index });
         if (task.ok) valid.set(index, task.value);
         else fail(index, task.problem);
       }

@@ -1,0 +1,35 @@
+/** Shows on standard error that long work goes on: in one changing line on a terminal, else in a line now and then. */
+import { printable } from "../src/telemetry/printable.ts";
+
+const TERMINAL_MS = 200;
+const LOG_MS = 10_000;
+const CLEAR_LINE = "\r\x1b[K";
+
+export function megabytes(bytes: number): string {
+  return `${(bytes / 1e6).toFixed(1)} MB`;
+}
+
+/** Runs `work`, which may report as often as it likes. Short work shows nothing. */
+export async function withProgress<Result>(
+  what: string,
+  work: (report: (state: string) => void) => Promise<Result>,
+  stream: Pick<NodeJS.WriteStream, "isTTY" | "columns" | "write"> = process.stderr,
+): Promise<Result> {
+  const began = Date.now();
+  let state = "";
+  let shown = false;
+  const show = (): void => {
+    const line = printable(`${what}${state} (${Math.round((Date.now() - began) / 1_000)} s)`);
+    stream.write(stream.isTTY ? `${CLEAR_LINE}${line.slice(0, (stream.columns || 80) - 1)}` : `${line}\n`);
+    shown = true;
+  };
+  const timer = setInterval(show, stream.isTTY ? TERMINAL_MS : LOG_MS);
+  try {
+    return await work((reported) => {
+      state = `: ${reported}`;
+    });
+  } finally {
+    clearInterval(timer);
+    if (shown && stream.isTTY) stream.write(CLEAR_LINE);
+  }
+}

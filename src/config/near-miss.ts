@@ -1,0 +1,32 @@
+/** Finds the name that was probably meant, for fields, variables and commands. */
+
+/** So many letters may be added at the end, as in `expected` for `expect`. So many must remain of a name that is cut. */
+const ENDING = 3;
+/** From this length on, two neighbouring letters may be wrong. */
+const LONG = 8;
+
+export function lettersOf(name: string): string {
+  return name.toLowerCase().replaceAll(/[-_. ]/g, "");
+}
+
+function isTypo(given: string, right: string): boolean {
+  const shorter = Math.min(given.length, right.length);
+  if (shorter < ENDING) return false;
+  let start = 0;
+  while (start < shorter && given[start] === right[start]) start++;
+  if (start === shorter) return given.length <= right.length + ENDING;
+  let end = 0;
+  while (start + end < shorter && given.at(-1 - end) === right.at(-1 - end)) end++;
+  const differing = Math.max(given.length, right.length) - start - end;
+  const swapped = given[start] === right[start + 1] && given[start + 1] === right[start];
+  return differing <= (swapped || right.length >= LONG ? 2 : 1);
+}
+
+/** The known name that differs from `name` only in case, in separators, in its ending, or by one slip. */
+export function nearMiss(name: string, known: readonly string[]): string | undefined {
+  const given = lettersOf(name);
+  return (
+    known.find((right) => lettersOf(right) === given) ??
+    known.find((right) => isTypo(given, lettersOf(right)))
+  );
+}

@@ -1,0 +1,122 @@
+/**
+ * The `warnings` of an answer. Unknown fields are accepted and named there, because programs may send them. They are refused only where
+ * ignoring them would give a wrong result.
+ */
+import { z } from "zod";
+import type { Problem } from "../api/problem.ts";
+import { fieldName, invalid, pointer } from "../api/validation.ts";
+import { lettersOf, nearMiss } from "../config/near-miss.ts";
+
+const WARNINGS_MAX = 20;
+const NAME_LENGTH_MAX = 64;
+
+/** Fields that prevent harm. A request in which one is misspelt would do that harm. */
+const SAFEGUARDS: readonly string[] = ["dry_run", "expected_count", "expect"];
+const WORDS_FOR_EXPECT =
+  /^(except|expect(ation|(ed)?(public)?(output|value|signal|input|journal|result))s?)$/;
+
+type Path = readonly (string | number)[];
+type Schema = z.core.$ZodType;
+
+/** The schema that sees the value as it was sent. */
+function unwrapped(schema: Schema): Schema {
+  if (schema instanceof z.ZodPipe) return unwrapped(schema.in);
+  return schema instanceof z.ZodOptional || schema instanceof z.ZodDefault
+    ? unwrapped(schema.unwrap())
+    : schema;
+}
+
+function safeguardLike(name: string, objects: readonly z.ZodObject[]): string | undefined {
+  const safeguards = SAFEGUARDS.filter((field) => objects.some(({ shape }) => field in shape));
+  if (safeguards.length === 0) return undefined;
+  return nearMiss(WORDS_FOR_EXPECT.test(lettersOf(name)) ? "expect" : name, safeguards);
+}
+
+const namesOf = (objects: readonly z.ZodObject[]): readonly string[] =>
+  objects.flatMap(({ shape }) => Object.keys(shape));
+const suggestion = (meant: string | undefined): string =>
+  meant === undefined ? "" : `; did you mean ${meant}?`;
+
+export class Warnings {
+  readonly #texts: string[] = [];
+
+  get #full(): boolean {
+    return this.#texts.length > WARNINGS_MAX;
+  }
+
+  /** `text` must quote no values: they may be secret. */
+  add(text: string): void {
+    if (this.#full || this.#texts.includes(text)) return;
+    this.#texts.push(this.#texts.length < WARNINGS_MAX ? text : "there are more warnings");
+  }
+
+  /** The field for an answer, after the warnings that its resource has. Empty if the request caused none. */
+  field({ warnings = [] }: { readonly warnings?: readonly string[] } = {}): {
+    readonly warnings?: readonly string[];
+  } {
+    return this.#texts.length === 0 ? {} : { warnings: [...warnings, ...this.#texts] };
+  }
+
+  /** Notes unknown query parameters. Returns a problem for a safeguard that belongs in the `body`. */
+  checkQuery(query: object, schema: z.ZodObject | undefined, body: Schema | undefined): Problem | undefined {
+    for (const name of Object.keys(query)) {
+      if (schema !== undefined && Object.hasOwn(schema.shape, name)) continue;
+      const safeguard = body instanceof z.ZodObject ? safeguardLike(name, [body]) : undefined;
+      if (safeguard !== undefined)
+        return invalid([
+          { pointer: `/${safeguard}`, detail: `${safeguard} belongs in the body, not in the query` },
+        ]);
+      const meant = schema && nearMiss(name, namesOf([schema]));
+      this.add(
+        `the query parameter ${name.slice(0, NAME_LENGTH_MAX)} is unknown and was ignored${suggestion(meant)}`,
+      );
+    }
+    return undefined;
+  }
+
+  /**
+   * Notes the fields of `value` that none of the schemas has. Returns a problem for a misspelt safeguard, and for any unknown field of
+   * a strict object. `path` is the place of `value` in the body.
+   */
+  checkFields(value: unknown, schemas: readonly Schema[], path: Path = []): Problem | undefined {
+    if (typeof value !== "object" || value === null) return undefined;
+    const inner = schemas.map(unwrapped);
+    if (Array.isArray(value)) {
+      const [list] = inner;
+      if (!(list instanceof z.ZodArray && list.element instanceof z.ZodObject)) return undefined;
+      for (const [index, item] of value.entries()) {
+        const refused = this.checkFields(item, [list.element], [...path, index]);
+        if (refused !== undefined) return refused;
+      }
+      return undefined;
+    }
+    if (!inner.every((schema) => schema instanceof z.ZodObject)) return undefined;
+    for (const [name, part] of Object.entries(value)) {
+      const owner = inner.find(({ shape }) => Object.hasOwn(shape, name));
+      const refused =
+        owner === undefined
+          ? this.#unknown(name.slice(0, NAME_LENGTH_MAX), inner, path)
+          : this.checkFields(part, [owner.shape[name]], [...path, name]);
+      if (refused !== undefined) return refused;
+    }
+    return undefined;
+  }
+
+  #unknown(name: string, objects: readonly z.ZodObject[], parent: Path): Problem | undefined {
+    const others = objects.find(({ def }) => def.catchall !== undefined)?.def.catchall;
+    const strict = others instanceof z.ZodNever;
+    if (others !== undefined && !strict) return undefined;
+    const safeguard = safeguardLike(name, objects);
+    const harmless = safeguard === undefined && !strict;
+    if (harmless && this.#full) return undefined;
+    const path = [...parent, name];
+    const known = namesOf(objects);
+    const advice = suggestion(safeguard ?? nearMiss(name, known));
+    if (harmless) {
+      this.add(`the field ${fieldName(path)} is unknown and was ignored${advice}`);
+      return undefined;
+    }
+    const detail = `${fieldName(path)} is unknown${advice || `; the fields are ${known.join(", ")}`}`;
+    return invalid([{ pointer: pointer(path), detail }]);
+  }
+}
