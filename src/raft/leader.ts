@@ -34,6 +34,8 @@ interface LeaderContext<Command> {
   /** The newest durable snapshot. */
   readonly snapshot: () => SnapshotDescriptor | undefined;
   readonly timing: Timing;
+  /** `timing.leaderStickiness`, as the host has extended it. */
+  readonly patience: () => Millis;
   readonly limits: Limits;
   readonly mayLag: (peer: ReplicaId) => boolean;
 }
@@ -102,9 +104,8 @@ export class Leadership<Command> {
 
   /** Why `replica` cannot be promoted or lead; `undefined` if it has caught up. */
   catchUpRefusal(replica: ReplicaId, now: Millis): Refusal | undefined {
-    const { log, timing } = this.#context;
-    const keepsUp =
-      this.#tracker.peers.get(replica)?.keepsUp(log.commit, now, timing.leaderStickiness) ?? false;
+    const { log, patience } = this.#context;
+    const keepsUp = this.#tracker.peers.get(replica)?.keepsUp(log.commit, now, patience()) ?? false;
     return keepsUp ? undefined : { type: "learner-behind", matched: this.#matchedBy(replica) };
   }
 
@@ -174,7 +175,7 @@ export class Leadership<Command> {
   /** When this leader must step down, unless more responses arrive (§6.2). */
   quorumLostAt(now: Millis): Millis {
     const respondedAt = this.#tracker.quorumReached(now, (peer) => peer.respondedAt);
-    return respondedAt + this.#context.timing.leaderStickiness;
+    return respondedAt + this.#context.patience();
   }
 
   hasLostQuorum(now: Millis): boolean {
@@ -188,7 +189,7 @@ export class Leadership<Command> {
 
   startTransfer(successor: ReplicaId, now: Millis): void {
     this.active(now);
-    this.#transfer = { successor, until: now + this.#context.timing.leaderStickiness };
+    this.#transfer = { successor, until: now + this.#context.patience() };
   }
 
   get transferEndsAt(): Millis {
@@ -230,10 +231,8 @@ export class Leadership<Command> {
 
   /** An unreachable follower does not keep the group awake. */
   #reachablePeers(now: Millis): readonly PeerProgress[] {
-    const { leaderStickiness } = this.#context.timing;
-    return [...this.#tracker.peers.values()].filter(
-      ({ respondedAt }) => now < respondedAt + leaderStickiness,
-    );
+    const patience = this.#context.patience();
+    return [...this.#tracker.peers.values()].filter(({ respondedAt }) => now < respondedAt + patience);
   }
 
   read(id: ReadId, requester: Requester | undefined): void {

@@ -66,15 +66,15 @@ class Node<Command> implements Raft<Command> {
       if (leadership.transferEndsAt <= state.now) leadership.abortTransfer();
       const stepsDown = state.options.checkQuorum && leadership.hasLostQuorum(state.now);
       if (stepsDown) state.becomeFollower(state.term, undefined);
-    } else if (state.electionDueAt !== undefined && state.electionDueAt <= state.now) {
+    } else if ((state.campaignAt ?? Number.POSITIVE_INFINITY) <= state.now) {
       campaign(state);
     }
   }
 
   get wakeAt(): Millis | undefined {
-    const { role, electionDueAt, options, now, quiesced } = this.#state;
+    const { role, campaignAt, options, now, quiesced } = this.#state;
     if (quiesced) return undefined;
-    if (role.type !== "leader") return electionDueAt;
+    if (role.type !== "leader") return campaignAt;
     const { heartbeatDueAt, transferEndsAt } = role.leadership;
     if (heartbeatDueAt === undefined) return undefined;
     const quorumLostAt = options.checkQuorum ? role.leadership.quorumLostAt(now) : Number.POSITIVE_INFINITY;
@@ -202,6 +202,11 @@ class Node<Command> implements Raft<Command> {
     if (role.type === "leader") role.leadership.active(now);
   }
 
+  extendTimeouts(slack: Millis): void {
+    if (!Number.isFinite(slack) || slack < 0) throw new Error(`timeouts cannot be extended by ${slack}`);
+    this.#state.slack = slack;
+  }
+
   reportUnreachable(peer: ReplicaId): void {
     const { role } = this.#state;
     if (role.type === "leader") role.leadership.onUnreachable(peer);
@@ -270,7 +275,9 @@ class Node<Command> implements Raft<Command> {
     this.#applied = Math.max(this.#applied, state.log.installed);
     this.#commitAsLeader();
     const hasVoted = durable?.term === state.term && durable.vote === state.id;
-    if (state.role.type === "candidate" && hasVoted) countVote(state, state.role, state.id, true);
+    if (state.role.type !== "candidate" || !hasVoted) return;
+    state.ownVoteIsDurable(state.role);
+    countVote(state, state.role, state.id, true);
   }
 
   #commitAsLeader(): void {

@@ -80,6 +80,12 @@ export interface Raft<Command> {
    */
   reportLeaderGone(term: Term): void;
 
+  /**
+   * Writes or messages are slow: from now on `timing.leaderStickiness` and the election timeouts are longer by `slack`, also
+   * those that are running. It may be called before {@link tick}. Only progress depends on it, safety does not.
+   */
+  extendTimeouts(slack: Millis): void;
+
   /** A message to `peer` could not be delivered. */
   reportUnreachable(peer: ReplicaId): void;
 
@@ -159,7 +165,8 @@ export interface Timing {
   readonly leaderStickiness: Millis;
   /**
    * Range of the election timeout, drawn again for each wait. `min` must not be less than `leaderStickiness`.
-   * Replicas that should rather lead than others get lower values.
+   * Replicas that should rather lead than others get lower values. A candidate's timeout begins when its
+   * own vote is durable. It doubles with each term that passes without a leader, up to eight times its length.
    */
   readonly electionTimeout: readonly [min: Millis, max: Millis];
   /** The group quiesces after this time without requests. Never, if absent. */

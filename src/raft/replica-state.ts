@@ -34,6 +34,7 @@ export type Role<Command> =
   | { readonly type: "leader"; readonly leadership: Leadership<Command> };
 
 const BEFORE_ALL_ROUNDS = -1;
+const DOUBLINGS_MAX = 3;
 
 export class ReplicaState<Command> {
   readonly options: RaftOptions<Command>;
@@ -49,6 +50,12 @@ export class ReplicaState<Command> {
   #logClock: Millis;
   /** `undefined` while the replica does not vote, leads, or is quiescent. */
   electionDueAt: Millis | undefined;
+  /** By how much the host has extended all timeouts. */
+  slack: Millis = 0;
+  /** When this replica last voted for itself. */
+  #votedAt: Millis = 0;
+  /** Terms entered since a leader was known. Pre-votes do not count, so a replica that is cut off stays quick. */
+  #leaderlessTerms = 0;
   /** Leader stickiness: until then this replica ignores elections (§4.2.3). */
   #stickyUntil: Millis = Number.NEGATIVE_INFINITY;
 
@@ -147,13 +154,29 @@ export class ReplicaState<Command> {
     const [min, max] = this.options.timing.electionTimeout;
     // Whole milliseconds: some hosts cannot wake up between two of them.
     const timeout = min + Math.floor(this.options.random() * (max - min));
-    this.electionDueAt = this.isVoter && !this.quiesced ? this.now + timeout : undefined;
+    const backoff = 2 ** Math.min(Math.max(0, this.#leaderlessTerms - 1), DOUBLINGS_MAX);
+    this.electionDueAt = this.isVoter && !this.quiesced ? this.now + timeout * backoff : undefined;
+  }
+
+  /** When to campaign. A candidate whose vote is not durable has asked nobody yet, so its timer stands still. */
+  get campaignAt(): Millis | undefined {
+    const { role, electionDueAt } = this;
+    if (electionDueAt === undefined || (role.type === "candidate" && !role.votes.has(this.id)))
+      return undefined;
+    return electionDueAt + this.slack;
+  }
+
+  ownVoteIsDurable({ votes }: Candidacy): void {
+    if (this.electionDueAt !== undefined && !votes.has(this.id))
+      this.electionDueAt += this.now - this.#votedAt;
   }
 
   /** Whether `candidate` would disturb a leader that is known to be alive. A leader that campaigns leads no longer. */
   hasActiveLeaderBeside(candidate: ReplicaId): boolean {
     if (this.role.type === "leader") return true;
-    return this.leader !== undefined && this.leader !== candidate && this.now < this.#stickyUntil;
+    return (
+      this.leader !== undefined && this.leader !== candidate && this.now < this.#stickyUntil + this.slack
+    );
   }
 
   // Roles
@@ -169,6 +192,7 @@ export class ReplicaState<Command> {
     // A term has one leader. A message from a second one cannot be true.
     if (this.role.type === "leader" || (this.leader ?? from) !== from) return false;
     this.leader = from;
+    this.#leaderlessTerms = 0;
     this.roundSeen = Math.max(this.roundSeen, round);
     this.#stickyUntil = this.now + this.options.timing.leaderStickiness;
     this.resetElectionTimer();
@@ -210,6 +234,7 @@ export class ReplicaState<Command> {
   }
 
   becomeCandidate(): void {
+    this.#votedAt = this.now;
     this.leader = undefined;
     this.#enterTerm(this.term + 1);
     this.vote = this.id;
@@ -221,7 +246,9 @@ export class ReplicaState<Command> {
     const { id, term, log, configurations, now } = this;
     const { timing, limits, mayLag = () => false } = this.options;
     const snapshot = () => this.snapshot;
-    const context = { id, term, log, configurations, snapshot, timing, limits, mayLag };
+    const patience = () => timing.leaderStickiness + this.slack;
+    const context = { id, term, log, configurations, snapshot, timing, patience, limits, mayLag };
+    this.#leaderlessTerms = 0;
     this.role = { type: "leader", leadership: new Leadership<Command>(context, now) };
     this.leader = id;
     this.electionDueAt = undefined;
@@ -231,6 +258,7 @@ export class ReplicaState<Command> {
   #enterTerm(term: Term): void {
     this.term = term;
     this.roundSeen = 0;
+    this.#leaderlessTerms += 1;
   }
 
   // Log

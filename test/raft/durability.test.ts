@@ -65,11 +65,21 @@ describe("a batch", () => {
     expect(a.status.role).toBe("leader");
   });
 
+  test("starts a candidate's timer when its vote is durable", () => {
+    const a = new Replica("a", {}, { preVote: false, random: () => 0 });
+    a.raft.tick(200);
+    const { sequence } = take(a);
+    a.raft.tick(5_000);
+    expect([a.status.term, a.raft.wakeAt]).toEqual([1, undefined]);
+    a.raft.advance({ persisted: sequence });
+    expect(a.raft.wakeAt).toBe(5_200);
+  });
+
   test("does not count a vote for an earlier term that became durable meanwhile", () => {
     const a = new Replica("a", {}, { preVote: false });
     a.raft.tick(400);
     const first = take(a);
-    a.raft.tick(800);
+    a.raft.campaign();
     take(a);
     a.raft.advance({ persisted: first.sequence });
     expect(a.status).toMatchObject({ role: "candidate", term: 2, votes: new Map() });

@@ -188,9 +188,9 @@ describe("timers", () => {
       append(["c", "a", 1], at(0, 0)),
     );
     expect(a.raft.wakeAt).toBe(due);
-    // Only a granted vote does.
+    // Only a granted vote does. It is the second term without a leader.
     a.step(vote(["b", "a", 4], at(2, 1)));
-    expect(a.raft.wakeAt).toBe(100 + due);
+    expect(a.raft.wakeAt).toBe(100 + 2 * due);
   });
 
   test("trap 15: leader stickiness has ended after an hour without events", () => {
@@ -236,11 +236,34 @@ describe("timers", () => {
       const chances = [0.1, 0.6, 0.3, 0.9, 0.2, 0.7];
       const drawn = [...chances];
       const a = new Replica("a", {}, { preVote, random: () => drawn.shift() ?? 0 });
-      for (const chance of chances) {
-        expect(a.raft.wakeAt).toBe(a.now + TIMING.electionTimeout[0] + 200 * chance);
+      for (const [nth, chance] of chances.entries()) {
+        const backoff = preVote ? 1 : ([1, 1, 2, 4][nth] ?? 8);
+        expect(a.raft.wakeAt).toBe(a.now + backoff * (TIMING.electionTimeout[0] + 200 * chance));
         a.wake();
       }
     }
+  });
+
+  test("timeouts that have grown are as short as before once there is a leader", () => {
+    const a = new Replica("a", {}, { preVote: false, random: () => 0 });
+    for (let term = 1; term <= 10; term++) a.wake();
+    expect(a.raft.wakeAt).toBe(a.now + 1_600);
+    a.step(heartbeat(["b", "a", 10]));
+    expect(a.raft.wakeAt).toBe(a.now + 200);
+  });
+
+  test("the host extends running timeouts: followers stay loyal, and the leader stays", () => {
+    const [a, b] = [new Replica("a"), new Replica("b", {}, { random: () => 0 })];
+    a.lead("b");
+    b.step(heartbeat(["a", "b", 1]));
+    for (const replica of [a, b]) {
+      replica.raft.extendTimeouts(1_000);
+      replica.tick(1_199);
+    }
+    expect([a.status.role, b.status.role]).toEqual(["leader", "follower"]);
+    expect(b.step(preVote(["c", "b", 2], at(9, 9)))).toMatchObject([{ granted: false }]);
+    for (const replica of [a, b]) replica.tick(1_200);
+    expect([a.status.role, b.status.role]).toEqual(["follower", "pre-candidate"]);
   });
 
   test("nothing is due after a tick at wakeAt, also with fractions of milliseconds", () => {

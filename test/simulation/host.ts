@@ -121,6 +121,7 @@ export class Host {
       environment.schedule.at(this.busyUntil, () => this.event(input, life));
       return;
     }
+    raft.extendTimeouts(environment.knobs.slack * (Math.floor(Math.abs(this.#clock.now) / 500) % 3));
     raft.tick(this.#clock.now);
     input(raft);
     if (this.raft !== raft) return;

@@ -66,6 +66,8 @@ export interface Knobs {
   readonly founders: readonly string[];
   readonly spares: readonly string[];
   readonly timing: Timing;
+  /** Hosts extend their timeouts by multiples of this, which change every half second. */
+  readonly slack: number;
   /** A replica with a lower election timeout, which should rather lead. */
   readonly preferred: string | undefined;
   readonly limits: Limits;
@@ -154,6 +156,7 @@ function drawn(seed: number): Knobs {
       ...(quiesces && { quiesceAfter }),
       ...(seed % 2 === 1 && { commitNoticeAfter: heartbeatInterval / 5 }),
     },
+    slack: seed % 7 === 3 ? leaderStickiness : 0,
     preferred: random.chance(0.2) ? "r1" : undefined,
     limits: {
       ...WIDE,

@@ -203,7 +203,7 @@ export const elections: readonly Mutation[] = [
     traps: [15],
     fault: "leader stickiness does not end",
     file: "src/raft/replica-state.ts",
-    before: "this.leader !== candidate && this.now < this.#stickyUntil;",
+    before: "this.leader !== candidate && this.now < this.#stickyUntil + this.slack;",
     after: "this.leader !== candidate;",
     killer: test(
       "test/raft/quiescence.test.ts",

@@ -64,7 +64,7 @@ export const membership: readonly Mutation[] = [
     traps: [20],
     fault: "a transfer to an unreachable successor never ends",
     file: "src/raft/leader.ts",
-    before: "until: now + this.#context.timing.leaderStickiness };",
+    before: "until: now + this.#context.patience() };",
     after: "until: Number.POSITIVE_INFINITY };",
     killer: test(
       TRANSFERS,

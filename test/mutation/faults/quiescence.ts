@@ -117,8 +117,8 @@ export const quiescence: readonly Mutation[] = [
     traps: [],
     fault: "stayAwake does not postpone quiescence",
     file: "src/raft/node.ts",
-    before: '    if (role.type === "leader") role.leadership.active(now);\n  }\n\n  reportUnreachable',
-    after: "  }\n\n  reportUnreachable",
+    before: '    if (role.type === "leader") role.leadership.active(now);\n  }\n\n  extendTimeouts',
+    after: "  }\n\n  extendTimeouts",
     killer: test(TESTS, "does not quiesce while the leader's host calls stayAwake, and does afterwards"),
   },
   {
