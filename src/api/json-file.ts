@@ -1,0 +1,31 @@
+/** JSON as people save it. Windows tools add a byte order mark or write UTF-16, and some provers pad their files with NUL. */
+
+/** JSON begins with an ASCII character, so a zero byte shows UTF-16 without a byte order mark too. */
+export function encodingOf([first, second]: Uint8Array): "utf-8" | "utf-16le" | "utf-16be" {
+  if ((first === 0xff && second === 0xfe) || (first !== 0 && second === 0)) return "utf-16le";
+  if ((first === 0xfe && second === 0xff) || (first === 0 && second !== 0)) return "utf-16be";
+  return "utf-8";
+}
+
+/** @throws {SyntaxError} if the bytes are neither UTF-8 nor UTF-16 */
+export function decodeText(bytes: Uint8Array): string {
+  try {
+    return new TextDecoder(encodingOf(bytes), { fatal: true, ignoreBOM: false }).decode(bytes);
+  } catch (error) {
+    if (error instanceof TypeError) throw new SyntaxError("the text is neither UTF-8 nor UTF-16");
+    throw error;
+  }
+}
+
+/** @throws {SyntaxError} that quotes nothing of the text, unlike that of `JSON.parse`: inputs and tokens are secret. */
+export function parseJson(source: Uint8Array | string): ReturnType<typeof JSON.parse> {
+  const text = typeof source === "string" ? source.replace(/^\uFEFF/, "") : decodeText(source);
+  let end = text.length;
+  while (end > 0 && "\0\r\n".includes(text.charAt(end - 1))) end--;
+  try {
+    return JSON.parse(text.slice(0, end));
+  } catch (error) {
+    if (!(error instanceof SyntaxError) || !error.message.includes('"')) throw error;
+    throw new SyntaxError("Unexpected character, such as text without double quotes or a comma before ]");
+  }
+}

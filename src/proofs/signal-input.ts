@@ -1,0 +1,157 @@
+// Reads the input of a circuit as circom does. The router takes the public signals from it, and the pool all signals, so both
+// understand it alike. Errors name a signal and never show a value.
+
+/** A whole number in a spelling that `BigInt` reads. */
+export type Literal = number | bigint | boolean | string;
+/** The values of each signal, with lists flattened. A field of a bus has its full name, such as `p[0].x`. */
+export type SignalValues = ReadonlyMap<string, readonly Literal[]>;
+
+export class InvalidField extends Error {
+  readonly field: string;
+  /** Continues the name of the field. */
+  readonly detail: string;
+
+  constructor(field: string, detail: string) {
+    super(`${field} ${detail}`);
+    this.field = field;
+    this.detail = detail;
+  }
+}
+
+const LEVELS_MAX = 32;
+const NAME_LENGTH_MAX = 256;
+const LITERAL_LENGTH_MAX = 4_096;
+const INTEGER = /^\s*(?:[+-]?[0-9]+|0x[0-9a-f]+|0o[0-7]+|0b[01]+)\s*$/i;
+
+/** The name under which the main component declares it: `p` for `p[0].x`. */
+export function rootOf(name: string): string {
+  const end = name.search(/[.[]/);
+  return end < 0 ? name : name.slice(0, end);
+}
+
+export function toElement(literal: Literal, order: bigint): bigint {
+  const rest = BigInt(literal) % order;
+  return rest < 0n ? rest + order : rest;
+}
+
+/** Whether `toElement` loses information. A small negative number is only another spelling. */
+export function exceedsField(literal: Literal, order: bigint): boolean {
+  const value = BigInt(literal);
+  return value >= order || value <= -order;
+}
+
+/** One name for each number: `m[0]`, `m[1]`. */
+export function elementNames(
+  signals: readonly { readonly name: string; readonly count?: number | undefined }[],
+): readonly string[] {
+  return signals.flatMap(({ name, count = 1 }) =>
+    count === 1 ? [name] : Array.from({ length: count }, (_, i) => `${name}[${i}]`),
+  );
+}
+
+/**
+ * @param field the name of `input` in errors
+ * @param roots if given, all other fields are left unread
+ * @throws {InvalidField}
+ */
+export function readSignals(input: unknown, field: string, roots?: ReadonlySet<string>): SignalValues {
+  if (!isRecord(input)) throw new InvalidField(field, "is not an object");
+  const signals = new Map<string, readonly Literal[]>();
+  const invalid = (name: string, detail: string) => new InvalidField(`${field}.${name}`, detail);
+
+  function read(name: string, value: unknown): void {
+    // Each level makes the name longer, so this also bounds the recursion.
+    if (name.length > NAME_LENGTH_MAX) {
+      throw new InvalidField(field, `has a name of more than ${NAME_LENGTH_MAX} characters`);
+    }
+    if (isRecord(value)) {
+      for (const [key, part] of Object.entries(value)) read(`${name}.${key}`, part);
+    } else if (Array.isArray(value) && isRecord(firstOf(value))) {
+      for (const [index, part] of value.entries()) read(`${name}[${index}]`, part);
+    } else {
+      const values: readonly unknown[] = Array.isArray(value) ? value.flat(LEVELS_MAX) : [value];
+      if (!values.every(isLiteral)) {
+        const index = values.findIndex((item) => !isLiteral(item));
+        const which = Array.isArray(value) ? `has a value at index ${index} that ` : "";
+        throw invalid(name, which + flawOf(values[index]));
+      }
+      if (signals.has(name)) throw invalid(name, "is given twice");
+      signals.set(name, values);
+    }
+  }
+
+  for (const [name, value] of Object.entries(input)) {
+    if (roots?.has(rootOf(name)) !== false) read(name, value);
+  }
+  refuseOverlap(signals, field);
+  return signals;
+}
+
+/** @throws {InvalidField} if a bus is given both as a flat list and by its fields */
+export function refuseOverlap(signals: SignalValues, field: string): void {
+  for (const name of signals.keys()) {
+    const root = rootOf(name);
+    if (root !== name && signals.has(root)) {
+      throw new InvalidField(`${field}.${name}`, `is given twice: ${root} contains it`);
+    }
+  }
+}
+
+/**
+ * The values of those `declared` signals that are given. A bus that is given as a flat list is divided among its fields, which
+ * `declared` has in circom's order.
+ *
+ * @throws {InvalidField}
+ */
+export function declaredValues(
+  given: SignalValues,
+  declared: readonly { readonly name: string; readonly count: number }[],
+  field: string,
+): SignalValues {
+  const sizes = new Map<string, number>();
+  const found = new Map<string, readonly Literal[]>();
+  for (const { name, count } of declared) {
+    const root = rootOf(name);
+    const offset = sizes.get(root) ?? 0;
+    sizes.set(name, count).set(root, offset + count);
+    const values = given.get(name) ?? given.get(root)?.slice(offset, offset + count);
+    if (values !== undefined) found.set(name, values);
+  }
+  const names = new Set(declared.map(({ name }) => name));
+  for (const [name, { length }] of given) {
+    const size = sizes.get(name);
+    const root = rootOf(name);
+    if (size === undefined && names.has(root)) {
+      throw new InvalidField(`${field}.${root}`, "is registered without fields: give a number or a flat list");
+    }
+    if (size !== undefined && size !== length) throw wrongLength(`${field}.${name}`, size, length);
+  }
+  return found;
+}
+
+export function wrongLength(field: string, expected: number, found: number): InvalidField {
+  return new InvalidField(field, `does not have ${expected} number${expected === 1 ? "" : "s"}, but ${found}`);
+}
+
+function isRecord(value: unknown): value is Readonly<Record<string, unknown>> {
+  return typeof value === "object" && value !== null && !Array.isArray(value);
+}
+
+function firstOf(list: readonly unknown[]): unknown {
+  let first: unknown = list;
+  while (Array.isArray(first)) first = first[0];
+  return first;
+}
+
+function isLiteral(value: unknown): value is Literal {
+  if (typeof value === "string") return value.length <= LITERAL_LENGTH_MAX && INTEGER.test(value);
+  return Number.isSafeInteger(value) || typeof value === "boolean" || typeof value === "bigint";
+}
+
+function flawOf(value: unknown): string {
+  if (Number.isInteger(value)) return "is above 2^53, where JSON rounds numbers: put it in a string";
+  if (typeof value === "string" && value.length > LITERAL_LENGTH_MAX) {
+    return `has more than ${LITERAL_LENGTH_MAX} characters`;
+  }
+  return "is not a whole number: write it in decimal, or in hexadecimal with 0x";
+}

@@ -1,0 +1,206 @@
+// The files `.zkey` and `.wtns`. Both have four letters, a version, a number of sections, and then each section's id, length and
+// content. All numbers are little-endian. Only headers are read, because a file can have gigabytes. Needs no snarkjs.
+
+import { open } from "node:fs/promises";
+import { invert, pow } from "@noble/curves/abstract/modular.js";
+import { bytesToNumberLE, numberToBytesLE } from "@noble/curves/utils.js";
+import { FIELD_ORDER } from "../../src/proofs/field.ts";
+
+/** Of both curves' scalar fields. */
+export const ELEMENT_BYTES = 32;
+const HEAD_BYTES = 12;
+const SECTIONS_MAX = 64;
+/** Enough for the points of 40,000 public signals. */
+const READ_BYTES_MAX = 4_000_000;
+/** By their number in a zkey. */
+const PROTOCOLS = new Map<number, Protocol>([[1, "groth16"], [2, "plonk"], [10, "fflonk"]]);
+const CURVES = new Map<bigint, CurveName>([
+  [FIELD_ORDER, "bn128"],
+  [0x73eda753299d7d483339d80809a1d80553bda402fffe5bfeffffffff00000001n, "bls12381"],
+]);
+/** The smallest in both fields. The roots of unity in keys are its powers. */
+const NON_RESIDUE = 5n;
+
+export type Protocol = "groth16" | "plonk" | "fflonk";
+export type CurveName = "bn128" | "bls12381";
+
+/** The message continues the name of the file. */
+export class BadFile extends Error {}
+
+export interface WitnessShape {
+  /** The order of the scalar field. */
+  readonly order: bigint;
+  /** The number of elements: the constant 1, the public signals, and then all others. */
+  readonly witness_size: number;
+}
+
+export interface ProvingKey extends WitnessShape {
+  /** As snarkjs exports it, without `vk_alphabeta_12`, which follows from the other points. */
+  readonly verifying_key: {
+    readonly protocol: Protocol;
+    readonly curve: CurveName;
+    readonly nPublic: number;
+    readonly [field: string]: unknown;
+  };
+}
+
+/** Reads the beginning of a section from left to right. */
+class Section {
+  #rest: Buffer;
+  readonly length: number;
+
+  constructor(beginning: Buffer, length: number) {
+    this.#rest = beginning;
+    this.length = length;
+  }
+
+  integer(bytes: number): bigint {
+    if (bytes > this.#rest.length) throw new BadFile("is damaged: a section is too short");
+    const value = bytesToNumberLE(this.#rest.subarray(0, bytes));
+    this.#rest = this.#rest.subarray(bytes);
+    return value;
+  }
+
+  count(): number {
+    return Number(this.integer(4));
+  }
+}
+
+async function withSections<Result>(
+  path: string,
+  kind: "zkey" | "wtns",
+  use: (section: (id: number) => Promise<Section>) => Promise<Result>,
+): Promise<Result> {
+  const file = await open(path);
+  try {
+    const { size } = await file.stat();
+    const read = async (at: number, bytes: number) => (await file.read(Buffer.alloc(bytes), 0, bytes, at)).buffer;
+    const head = await read(0, HEAD_BYTES);
+    if (head.toString("latin1") === "version http") {
+      throw new BadFile("is a pointer of Git LFS: get the file with `git lfs pull`");
+    }
+    if (head.toString("latin1", 0, 4) !== kind || head.readUInt32LE(8) > SECTIONS_MAX) {
+      throw new BadFile(`is not a ${kind === "zkey" ? "proving key" : "witness"} in the format of snarkjs`);
+    }
+    const places = new Map<number, { readonly at: number; readonly length: number }>();
+    for (let left = head.readUInt32LE(8), at = HEAD_BYTES; left > 0; left--) {
+      const entry = await read(at, HEAD_BYTES);
+      const length = Number(entry.readBigUInt64LE(4));
+      places.set(entry.readUInt32LE(0), { at: at + HEAD_BYTES, length });
+      at += HEAD_BYTES + length;
+      if (at > size) throw new BadFile(`is cut off: it has ${size} bytes, and needs at least ${at}`);
+    }
+    return await use(async (id) => {
+      const { at = 0, length = 0 } = places.get(id) ?? {};
+      return new Section(await read(at, Math.min(length, READ_BYTES_MAX)), length);
+    });
+  } finally {
+    await file.close();
+  }
+}
+
+/** A zkey has the size and order of each field, and its elements in Montgomery form. */
+function fieldIn(header: Section) {
+  const bytes = header.count();
+  const order = header.integer(Math.min(bytes, 2 * ELEMENT_BYTES));
+  if (order % 2n === 0n || order < FIELD_ORDER || bytes > 2 * ELEMENT_BYTES) {
+    throw new BadFile("is damaged: its header names no field");
+  }
+  const factor = invert(1n << BigInt(8 * bytes), order);
+  return { order, next: (from: Section = header) => String((from.integer(bytes) * factor) % order) };
+}
+
+/** @throws {BadFile} */
+export function readProvingKey(path: string): Promise<ProvingKey> {
+  return withSections(path, "zkey", async (section) => {
+    const protocol = PROTOCOLS.get((await section(1)).count());
+    if (protocol === undefined) throw new BadFile("is not a key of Groth16, PLONK or FFLONK");
+    const header = await section(2);
+    const { next: coordinate } = fieldIn(header);
+    const { next: scalar, order } = fieldIn(header);
+    const curve = CURVES.get(order);
+    if (curve === undefined) throw new BadFile("is not a key on BN254 or BLS12-381");
+    const g1 = (from: Section = header) => {
+      const [x, y] = [coordinate(from), coordinate(from)];
+      return x === "0" && y === "0" ? ["0", "1", "0"] : [x, y, "1"];
+    };
+    const g2 = () => [[coordinate(), coordinate()], [coordinate(), coordinate()], ["1", "0"]];
+    const each = (names: string, read: () => unknown) =>
+      Object.fromEntries(names.split(" ").map((name) => [name, read()]));
+    const [variables, nPublic, domain] = [header.count(), header.count(), header.count()];
+    const head = { protocol, curve, nPublic };
+    if (protocol === "groth16") {
+      // Only the prover needs beta and delta in G1.
+      const [vk_alpha_1, , vk_beta_2, vk_gamma_2, , vk_delta_2] = [g1(), g1(), g2(), g2(), g1(), g2()];
+      const points = await section(3);
+      const IC: string[][] = [];
+      while (IC.length <= nPublic) IC.push(g1(points));
+      const verifying_key = { ...head, vk_alpha_1, vk_beta_2, vk_gamma_2, vk_delta_2, IC };
+      return { order, witness_size: variables, verifying_key };
+    }
+    const [additions, _constraints] = [header.count(), header.count()];
+    const power = 31 - Math.clz32(domain);
+    const verifying_key = {
+      ...head,
+      power,
+      ...each("k1 k2", scalar),
+      ...(protocol === "plonk"
+        ? { ...each("Qm Ql Qr Qo Qc S1 S2 S3", g1), X_2: g2() }
+        : { ...each("w3 w4 w8 wr", scalar), X_2: g2(), C0: g1() }),
+      w: String(pow(NON_RESIDUE, (order - 1n) >> BigInt(power), order)),
+    };
+    return { order, witness_size: variables - additions, verifying_key };
+  });
+}
+
+export interface Witness extends WitnessShape {
+  /** A path, or the content. */
+  readonly file: string | Uint8Array;
+  /** As many public signals as were asked for. */
+  readonly public_inputs: readonly string[];
+}
+
+/** @throws {BadFile} */
+export function readWitness(path: string, public_count: number): Promise<Witness> {
+  return withSections(path, "wtns", async (section) => witnessOf(path, await section(1), await section(2), public_count));
+}
+
+/** Where the elements begin in a witness that circom or `emptyWitness` has written. */
+export const WITNESS_HEAD_BYTES = 3 * HEAD_BYTES + ELEMENT_BYTES + 8;
+
+/** The same for such a witness in memory. */
+export function witnessIn(content: Uint8Array, public_count: number): Witness {
+  const from = (at: number) =>
+    new Section(Buffer.from(content.buffer, content.byteOffset + at, content.length - at), content.length - at);
+  return witnessOf(content, from(2 * HEAD_BYTES), from(WITNESS_HEAD_BYTES), public_count);
+}
+
+function witnessOf(file: Witness["file"], header: Section, elements: Section, public_count: number): Witness {
+  if (header.count() !== ELEMENT_BYTES) throw new BadFile("is for another field");
+  const [order, witness_size] = [header.integer(ELEMENT_BYTES), header.count()];
+  if (elements.length !== witness_size * ELEMENT_BYTES || elements.integer(ELEMENT_BYTES) !== 1n) {
+    throw new BadFile("is damaged: its elements do not fit its header");
+  }
+  const length = Math.min(public_count, witness_size - 1);
+  const public_inputs = Array.from({ length }, () => String(elements.integer(ELEMENT_BYTES)));
+  return { file, order, witness_size, public_inputs };
+}
+
+/** A `.wtns` file whose elements are all zero. */
+export function emptyWitness({ order, witness_size }: WitnessShape): Uint8Array {
+  const bytes = witness_size * ELEMENT_BYTES;
+  const u32 = (value: number) => numberToBytesLE(value, 4);
+  const section = (id: number, length: number) => [u32(id), numberToBytesLE(length, 8)];
+  const [version, sections] = [u32(2), u32(2)];
+  const header = Buffer.concat([u32(ELEMENT_BYTES), numberToBytesLE(order, ELEMENT_BYTES), u32(witness_size)]);
+  const content = new Uint8Array(WITNESS_HEAD_BYTES + bytes);
+  content.set(Buffer.concat([Buffer.from("wtns"), version, sections, ...section(1, header.length), header, ...section(2, bytes)]));
+  return content;
+}
+
+/** Why such a witness cannot be proved with this key, or undefined. */
+export function misfit(witness: WitnessShape, key: ProvingKey): string | undefined {
+  if (witness.order !== key.order) return `it is not for the curve ${key.verifying_key.curve}`;
+  if (witness.witness_size === key.witness_size) return undefined;
+  return `it has ${witness.witness_size} signals, and the key has ${key.witness_size}`;
+}
