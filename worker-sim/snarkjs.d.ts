@@ -5,6 +5,9 @@ declare module "snarkjs" {
 
   interface Curve {
     readonly name: string;
+    readonly tm: {
+      readonly workers?: readonly { addEventListener(type: "error", listener: () => void): void }[];
+    };
     terminate(): Promise<void>;
   }
 

@@ -122,7 +122,10 @@ export function declaredValues(
     const size = sizes.get(name);
     const root = rootOf(name);
     if (size === undefined && names.has(root)) {
-      throw new InvalidField(`${field}.${root}`, "is registered without fields: give a number or a flat list");
+      throw new InvalidField(
+        `${field}.${root}`,
+        "is registered without fields: give a number or a flat list",
+      );
     }
     if (size !== undefined && size !== length) throw wrongLength(`${field}.${name}`, size, length);
   }
@@ -130,7 +133,10 @@ export function declaredValues(
 }
 
 export function wrongLength(field: string, expected: number, found: number): InvalidField {
-  return new InvalidField(field, `does not have ${expected} number${expected === 1 ? "" : "s"}, but ${found}`);
+  return new InvalidField(
+    field,
+    `does not have ${expected} number${expected === 1 ? "" : "s"}, but ${found}`,
+  );
 }
 
 function isRecord(value: unknown): value is Readonly<Record<string, unknown>> {

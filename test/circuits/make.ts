@@ -5,11 +5,12 @@ import { cpSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
-import * as snarkjs from "snarkjs";
+import { curves, fflonk, groth16, plonk, powersOfTau, zKey } from "snarkjs";
 import { CIRCUITS, type CircuitName, circuitFiles, type Scheme } from "./index.ts";
 
 /** `bits` needs 2^10 powers of tau. */
 const POWERS = { bn128: 10, bls12381: 5 };
+const PROTOCOLS = { groth16, plonk, fflonk };
 const COMPILER = fileURLToPath(new URL("../../node_modules/circom2/cli.js", import.meta.url));
 
 const folder = mkdtempSync(join(tmpdir(), "troika-test-circuits-"));
@@ -17,7 +18,6 @@ const path = (name: string): string => join(folder, name);
 const ptau = path("prepared.ptau");
 
 async function makePowersOfTau(curve: Scheme["curve"]): Promise<void> {
-  const { curves, powersOfTau } = snarkjs;
   await powersOfTau.newAccumulator(await curves.getCurveFromName(curve), POWERS[curve], path("0.ptau"));
   await powersOfTau.contribute(path("0.ptau"), path("1.ptau"), "test", crypto.randomUUID());
   await powersOfTau.preparePhase2(path("1.ptau"), ptau);
@@ -35,15 +35,15 @@ async function makeKeys(name: CircuitName, scheme: Scheme): Promise<void> {
   const { wasm, zkey, recorded } = circuitFiles(name, scheme);
   const { protocol } = scheme;
   if (protocol === "groth16") {
-    await snarkjs.zKey.newZKey(path(`${name}.r1cs`), ptau, path("0.zkey"));
-    await snarkjs.zKey.contribute(path("0.zkey"), zkey, "test", crypto.randomUUID());
+    await zKey.newZKey(path(`${name}.r1cs`), ptau, path("0.zkey"));
+    await zKey.contribute(path("0.zkey"), zkey, "test", crypto.randomUUID());
   } else {
-    await snarkjs[protocol].setup(path(`${name}.r1cs`), ptau, zkey);
+    await PROTOCOLS[protocol].setup(path(`${name}.r1cs`), ptau, zkey);
   }
-  const verifying_key = await snarkjs.zKey.exportVerificationKey(zkey);
-  const { proof, publicSignals } = await snarkjs[protocol].fullProve(CIRCUITS[name].input, wasm, zkey);
+  const verifying_key = await zKey.exportVerificationKey(zkey);
+  const { proof, publicSignals } = await PROTOCOLS[protocol].fullProve(CIRCUITS[name].input, wasm, zkey);
   writeFileSync(recorded, `${JSON.stringify({ verifying_key, proof, public_inputs: publicSignals })}\n`);
-  const valid = await snarkjs[protocol].verify(verifying_key, publicSignals, proof);
+  const valid = await PROTOCOLS[protocol].verify(verifying_key, publicSignals, proof);
   console.log(`${name}, ${protocol} on ${scheme.curve}: ${valid ? "verified" : "NOT VERIFIED"}`);
   if (!valid) process.exitCode = 1;
 }

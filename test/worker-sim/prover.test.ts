@@ -24,7 +24,7 @@ function task(leaves: readonly string[], leaf_index: number, task_id: string = c
 
 const leaves = (count: number) => Array.from({ length: count }, (_, i) => (i + 1).toString(16));
 
-const prover = createProver({ threads: 1 });
+const prover = createProver({ threads: 1, cores: 2 });
 beforeAll(startSnarkjs);
 afterAll(() => prover.close());
 
@@ -118,15 +118,15 @@ test("a prover announces its circuits with the hash of the key that they are ver
 });
 
 test.runIf(process.platform === "linux" && getPriority() < constants.priority.PRIORITY_BELOW_NORMAL)(
-  "the proving thread has a lower priority than the main thread and those that it shares with it",
+  "the proving thread and its two helpers have a lower priority than the main thread and those that it shares with them",
   async () => {
-    await prover.prove({ ...task(["01"], 0).job, circuit: "none" }).catch(() => undefined);
+    await prover.prove(task(["01"], 0).job);
     const threads = readdirSync("/proc/self/task").map((id) => {
       const stat = readFileSync(`/proc/self/task/${id}/stat`, "utf8");
       const nice = Number(stat.slice(stat.lastIndexOf(")") + 2).split(" ")[16]);
       return { name: stat.slice(stat.indexOf("(") + 1, stat.lastIndexOf(")")), nice };
     });
     const lowered = threads.filter(({ nice }) => nice === constants.priority.PRIORITY_BELOW_NORMAL);
-    expect(lowered.map(({ name }) => name)).toEqual(["WorkerThread"]);
+    expect(lowered.map(({ name }) => name)).toEqual(Array(3).fill("WorkerThread"));
   },
 );

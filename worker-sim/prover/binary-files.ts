@@ -13,7 +13,11 @@ const SECTIONS_MAX = 64;
 /** Enough for the points of 40,000 public signals. */
 const READ_BYTES_MAX = 4_000_000;
 /** By their number in a zkey. */
-const PROTOCOLS = new Map<number, Protocol>([[1, "groth16"], [2, "plonk"], [10, "fflonk"]]);
+const PROTOCOLS = new Map<number, Protocol>([
+  [1, "groth16"],
+  [2, "plonk"],
+  [10, "fflonk"],
+]);
 const CURVES = new Map<bigint, CurveName>([
   [FIELD_ORDER, "bn128"],
   [0x73eda753299d7d483339d80809a1d80553bda402fffe5bfeffffffff00000001n, "bls12381"],
@@ -74,7 +78,8 @@ async function withSections<Result>(
   const file = await open(path);
   try {
     const { size } = await file.stat();
-    const read = async (at: number, bytes: number) => (await file.read(Buffer.alloc(bytes), 0, bytes, at)).buffer;
+    const read = async (at: number, bytes: number) =>
+      (await file.read(Buffer.alloc(bytes), 0, bytes, at)).buffer;
     const head = await read(0, HEAD_BYTES);
     if (head.toString("latin1") === "version http") {
       throw new BadFile("is a pointer of Git LFS: get the file with `git lfs pull`");
@@ -124,7 +129,11 @@ export function readProvingKey(path: string): Promise<ProvingKey> {
       const [x, y] = [coordinate(from), coordinate(from)];
       return x === "0" && y === "0" ? ["0", "1", "0"] : [x, y, "1"];
     };
-    const g2 = () => [[coordinate(), coordinate()], [coordinate(), coordinate()], ["1", "0"]];
+    const g2 = () => [
+      [coordinate(), coordinate()],
+      [coordinate(), coordinate()],
+      ["1", "0"],
+    ];
     const each = (names: string, read: () => unknown) =>
       Object.fromEntries(names.split(" ").map((name) => [name, read()]));
     const [variables, nPublic, domain] = [header.count(), header.count(), header.count()];
@@ -162,7 +171,9 @@ export interface Witness extends WitnessShape {
 
 /** @throws {BadFile} */
 export function readWitness(path: string, public_count: number): Promise<Witness> {
-  return withSections(path, "wtns", async (section) => witnessOf(path, await section(1), await section(2), public_count));
+  return withSections(path, "wtns", async (section) =>
+    witnessOf(path, await section(1), await section(2), public_count),
+  );
 }
 
 /** Where the elements begin in a witness that circom or `emptyWitness` has written. */
@@ -171,7 +182,10 @@ export const WITNESS_HEAD_BYTES = 3 * HEAD_BYTES + ELEMENT_BYTES + 8;
 /** The same for such a witness in memory. */
 export function witnessIn(content: Uint8Array, public_count: number): Witness {
   const from = (at: number) =>
-    new Section(Buffer.from(content.buffer, content.byteOffset + at, content.length - at), content.length - at);
+    new Section(
+      Buffer.from(content.buffer, content.byteOffset + at, content.length - at),
+      content.length - at,
+    );
   return witnessOf(content, from(2 * HEAD_BYTES), from(WITNESS_HEAD_BYTES), public_count);
 }
 
@@ -192,9 +206,22 @@ export function emptyWitness({ order, witness_size }: WitnessShape): Uint8Array 
   const u32 = (value: number) => numberToBytesLE(value, 4);
   const section = (id: number, length: number) => [u32(id), numberToBytesLE(length, 8)];
   const [version, sections] = [u32(2), u32(2)];
-  const header = Buffer.concat([u32(ELEMENT_BYTES), numberToBytesLE(order, ELEMENT_BYTES), u32(witness_size)]);
+  const header = Buffer.concat([
+    u32(ELEMENT_BYTES),
+    numberToBytesLE(order, ELEMENT_BYTES),
+    u32(witness_size),
+  ]);
   const content = new Uint8Array(WITNESS_HEAD_BYTES + bytes);
-  content.set(Buffer.concat([Buffer.from("wtns"), version, sections, ...section(1, header.length), header, ...section(2, bytes)]));
+  content.set(
+    Buffer.concat([
+      Buffer.from("wtns"),
+      version,
+      sections,
+      ...section(1, header.length),
+      header,
+      ...section(2, bytes),
+    ]),
+  );
   return content;
 }
 

@@ -4,7 +4,13 @@
 
 import { bytesToNumberLE, numberToBytesLE } from "@noble/curves/utils.js";
 import { InvalidField, type SignalValues, toElement, wrongLength } from "../../src/proofs/signal-input.ts";
-import { BadFile, ELEMENT_BYTES, emptyWitness, WITNESS_HEAD_BYTES, type WitnessShape } from "./binary-files.ts";
+import {
+  BadFile,
+  ELEMENT_BYTES,
+  emptyWitness,
+  WITNESS_HEAD_BYTES,
+  type WitnessShape,
+} from "./binary-files.ts";
 
 /** The types of Node do not have it. */
 declare const WebAssembly: {
@@ -66,7 +72,8 @@ function instantiate(module: object) {
   const ignore = () => {};
   const printErrorMessage = () => {
     let line = "";
-    for (let code = wasm.getMessageChar(); code !== 0; code = wasm.getMessageChar()) line += String.fromCharCode(code);
+    for (let code = wasm.getMessageChar(); code !== 0; code = wasm.getMessageChar())
+      line += String.fromCharCode(code);
     trace.push(line.trim());
   };
   const exceptionHandler = (code: number) => {
@@ -76,12 +83,15 @@ function instantiate(module: object) {
     throw new NoWitness(`${what} ${trace.join("\n")}`.trim());
   };
   const logging = { writeBufferMessage: ignore, showSharedRWMemory: ignore, printDebug: ignore };
-  const wasm: Exports = new WebAssembly.Instance(module, { runtime: { ...logging, printErrorMessage, exceptionHandler } }).exports;
+  const wasm: Exports = new WebAssembly.Instance(module, {
+    runtime: { ...logging, printErrorMessage, exceptionHandler },
+  }).exports;
   wasm.init(0);
   let view = new Uint8Array();
   /** A view becomes empty when the memory grows. */
   const shared = (): Uint8Array => {
-    if (view.length === 0) view = new Uint8Array(wasm.memory.buffer, wasm.getSharedRWMemoryStart(), ELEMENT_BYTES);
+    if (view.length === 0)
+      view = new Uint8Array(wasm.memory.buffer, wasm.getSharedRWMemoryStart(), ELEMENT_BYTES);
     return view;
   };
   return {
@@ -129,7 +139,8 @@ function calculate(module: object, shape: WitnessShape, signals: SignalValues): 
     }
   }
   const content = emptyWitness(shape);
-  for (let i = 0; i < shape.witness_size; i++) content.set(element(i), WITNESS_HEAD_BYTES + i * ELEMENT_BYTES);
+  for (let i = 0; i < shape.witness_size; i++)
+    content.set(element(i), WITNESS_HEAD_BYTES + i * ELEMENT_BYTES);
   return content;
 }
 

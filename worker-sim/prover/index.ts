@@ -16,5 +16,6 @@ export {
   inputOf,
   type RegisteredCircuit,
   registeredCircuit,
+  threadJobOf,
 } from "./registered-circuit.ts";
 export type { ProofJob } from "./witness.ts";

@@ -1,14 +1,13 @@
 // Proves in worker threads, so that the main thread can send heartbeats, and a crash ends only one proof. Each thread proves one
 // task at a time. Runs only in Node.
 
-import { fileURLToPath } from "node:url";
-import { Piscina } from "piscina";
 import { circuitsOf } from "../../src/proofs/index.ts";
 import { noop } from "../../src/proofs/noop/circuit.ts";
 import type { ArtifactCache } from "../artifacts/cache.ts";
 import { ProverError } from "./prover-error.ts";
-import { filesOf, inputOf, type RegisteredCircuit } from "./registered-circuit.ts";
-import type { ThreadAnswer, ThreadJob } from "./thread.ts";
+import { filesOf, type RegisteredCircuit, threadJobOf } from "./registered-circuit.ts";
+import type { TaskFiles, ThreadJob } from "./thread-job.ts";
+import { startThreads } from "./threads.ts";
 import { type ProofJob, validSecrets, witnessInput } from "./witness.ts";
 
 export interface Proved {
@@ -22,6 +21,8 @@ export interface Proved {
 
 export interface ProveOptions {
   readonly signal?: AbortSignal;
+  /** Paths of the files of the task, by name. */
+  readonly files?: Readonly<Record<string, string>> | undefined;
   /** Called with the progress from 0 to 1, if the prover knows it. */
   readonly onProgress?: (share: number) => void;
 }
@@ -53,6 +54,8 @@ export interface ThreadProver extends OpenProver {
 export interface ProverOptions {
   /** Number of proofs at the same time. More than one for each core is of no use. */
   readonly threads: number;
+  /** The cores that one proof may use while they are idle; all if absent. */
+  readonly cores?: number | undefined;
   /** Names of the circuits to prove; all if absent. */
   readonly circuits?: readonly string[];
   /** Has the files of registered circuits. Without it, none can be added. */
@@ -64,33 +67,18 @@ const known = circuitsOf({ bench: true });
 /** All built-in circuits. */
 export const servedCircuits: readonly string[] = [...known.keys()];
 
-export function createProver({ threads, circuits = servedCircuits, cache }: ProverOptions): ThreadProver {
+export function createProver({
+  threads,
+  cores,
+  circuits = servedCircuits,
+  cache,
+}: ProverOptions): ThreadProver {
   const served = circuits.flatMap((name) => known.get(name) ?? []);
   if (served.length !== circuits.length) throw new Error(`no such circuit among ${circuits.join(", ")}`);
   const registered = new Map<string, RegisteredCircuit>();
-  const pool = new Piscina<ThreadJob, ThreadAnswer>({
-    filename: fileURLToPath(import.meta.url.replace(/prover(?=\.[jt]s$)/, "thread")),
-    minThreads: threads,
-    maxThreads: threads,
-    concurrentTasksPerWorker: 1,
-    // web-worker, which snarkjs imports, takes a thread for one of its own unless it finds data without its fields.
-    workerData: {},
-  });
-  let closed = false;
+  const { run, close } = startThreads(threads, cores);
 
-  async function run(job: ThreadJob, signal: AbortSignal | undefined) {
-    const { circuit, task_id } = job;
-    const answer = await pool.run(job, { signal: signal ?? null }).catch((cause: unknown) => {
-      if (cause instanceof Error && cause.name === "AbortError") throw cause;
-      if (closed) throw new DOMException("the prover was closed", "AbortError");
-      const message = `proving ${circuit} for task ${task_id} failed: ${String(cause)}`;
-      throw new ProverError("prover-crashed", message, { cause });
-    });
-    if (answer.type === "failed") throw new ProverError(answer.code, answer.message);
-    return answer;
-  }
-
-  async function threadJob(job: ProofJob): Promise<ThreadJob> {
+  async function threadJob(job: ProofJob, task_files: TaskFiles | undefined): Promise<ThreadJob> {
     const { circuit: name, task_id, input } = job;
     const circuit = registered.get(name);
     if (circuit === undefined || cache === undefined) return { circuit: name, task_id, input };
@@ -98,7 +86,7 @@ export function createProver({ threads, circuits = servedCircuits, cache }: Prov
     if (wasm === undefined || zkey === undefined) {
       throw new ProverError("files-missing", `circuit ${name} is registered without wasm or zkey`);
     }
-    return { circuit: name, task_id, input: inputOf(circuit, job), files: { wasm, zkey } };
+    return { ...threadJobOf(circuit, job, { wasm, zkey }), task_files };
   }
 
   return {
@@ -111,14 +99,14 @@ export function createProver({ threads, circuits = servedCircuits, cache }: Prov
     remove(name) {
       registered.delete(name);
     },
-    async prove(job, { signal } = {}) {
+    async prove(job, { signal, files } = {}) {
       const { circuit } = job;
       if (!circuits.includes(circuit) && !registered.has(circuit)) {
         throw new ProverError("unknown-circuit", `this prover does not serve ${JSON.stringify(circuit)}`);
       }
       signal?.throwIfAborted();
       if (circuit === noop.name) return proveNothing(job);
-      const answer = await run(await threadJob(job), signal);
+      const answer = await run(await threadJob(job, files), signal);
       if (answer.type !== "proved") throw new Error(`a thread answered ${answer.type}`);
       const { proof, public_inputs, duration_ms } = answer;
       return { proof, public_inputs, duration_ms };
@@ -126,10 +114,7 @@ export function createProver({ threads, circuits = servedCircuits, cache }: Prov
     async writeWitness(job, signal) {
       await run(job, signal);
     },
-    async close() {
-      closed = true;
-      await pool.destroy();
-    },
+    close,
   };
 }
 

@@ -2,10 +2,13 @@
 
 import { z } from "zod";
 import { identifier } from "../../src/api/fields.ts";
+import { elementNames } from "../../src/proofs/signal-input.ts";
 import { factsOf } from "../../src/proofs/systems/catalog.ts";
 import type { Artifact, ArtifactCache } from "../artifacts/cache.ts";
 import { ArtifactProblem } from "../artifacts/problem.ts";
+import type { CircuitFiles } from "./built-in-files.ts";
 import { ProverError } from "./prover-error.ts";
+import type { ThreadJob } from "./thread-job.ts";
 import type { ProofJob } from "./witness.ts";
 
 const artifact = z.object({
@@ -20,7 +23,9 @@ export const registeredCircuit = z.object({
   name: identifier,
   vk_hash: z.string(),
   system: z.string(),
-  signals: z.array(z.object({ name: z.string(), from: z.string().optional() })).default([]),
+  signals: z
+    .array(z.object({ name: z.string(), from: z.string().optional(), count: z.number().optional() }))
+    .default([]),
   /** Files that provers need, by name. */
   artifacts: z.record(z.string().regex(/^[a-z][a-z0-9_-]{0,31}$/), artifact).default({}),
 });
@@ -33,6 +38,14 @@ export function inputOf(circuit: RegisteredCircuit, { input, context }: ProofJob
   }
   const signal = circuit.signals.find(({ from }) => from === "context");
   return { ...input, ...(signal === undefined ? {} : { [signal.name]: context }) };
+}
+
+export function threadJobOf(circuit: RegisteredCircuit, job: ProofJob, files: CircuitFiles): ThreadJob {
+  const expected = elementNames(circuit.signals).map((name, i) => ({
+    name,
+    value: job.public_inputs?.[i] ?? null,
+  }));
+  return { circuit: circuit.name, task_id: job.task_id, input: inputOf(circuit, job), files, expected };
 }
 
 /** The file with a large input, if the task names one. Only programs of zkVMs can have it. */

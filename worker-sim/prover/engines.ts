@@ -1,0 +1,34 @@
+// The engines of snarkjs in one proving thread. To build one takes 170 ms, so each is kept. snarkjs has no argument for an
+// engine: it looks for it in a global variable.
+
+import os from "node:os";
+import { type Curve, curves } from "snarkjs";
+import type { CurveName } from "./binary-files.ts";
+
+const engines = new Map<string, Curve>();
+
+/** Makes snarkjs compute on `cores` threads of its own from now on, or in this thread if `cores` is 1. */
+export async function useEngine(curve: CurveName, cores: number): Promise<void> {
+  const install = (engine: Curve | null) => Object.assign(globalThis, { [`curve_${curve}`]: engine });
+  const name = `${curve} on ${cores}`;
+  install(null);
+  const engine = engines.get(name) ?? (await build(curve, cores));
+  engines.set(name, engine);
+  install(engine);
+}
+
+async function build(curve: CurveName, cores: number): Promise<Curve> {
+  // snarkjs starts a thread for each entry of this list, which has all cores of the host even in a small container.
+  const { cpus } = os;
+  os.cpus = () => Array.from({ length: cores });
+  try {
+    const engine = await curves.getCurveFromName(curve, { singleThread: cores === 1 });
+    for (const worker of engine.tm.workers ?? []) {
+      // snarkjs would wait forever for a thread that has failed. This ends only the proving thread, which is replaced.
+      worker.addEventListener("error", () => process.exit(1));
+    }
+    return engine;
+  } finally {
+    os.cpus = cpus;
+  }
+}

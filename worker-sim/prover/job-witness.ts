@@ -1,0 +1,104 @@
+/** The witness of a job, in a proving thread: calculated from its inputs or taken from its file, and compared with its statement. */
+import { constants } from "node:buffer";
+import { readFile, stat } from "node:fs/promises";
+import { wtns } from "snarkjs";
+import { parseJson } from "../../src/api/json-file.ts";
+import {
+  InvalidField,
+  readSignals,
+  refuseOverlap,
+  type SignalValues,
+} from "../../src/proofs/signal-input.ts";
+import { BadFile, readWitness, type Witness, witnessIn } from "./binary-files.ts";
+import { builtInContent, builtInFiles } from "./built-in-files.ts";
+import { type Calculator, loadCalculator, NoWitness } from "./calculator.ts";
+import { ProverError } from "./prover-error.ts";
+import type { ThreadJob } from "./thread-job.ts";
+import { witnessInput } from "./witness.ts";
+
+/** Of the wasm files whose calculators a thread keeps, beside the one that it used last. */
+const KEPT_BYTES_MAX = 32_000_000;
+/** By path, the least recently used first. The path of a registered file has its hash. */
+const calculators = new Map<
+  string,
+  { readonly calculator: Calculator | undefined; readonly bytes: number }
+>();
+
+/** Throws `ProverError`, or `BadFile` for the circuit's wasm. */
+export async function witnessOf(job: ThreadJob): Promise<Witness> {
+  const { circuit, task_files, expected = [] } = job;
+  try {
+    const witness =
+      task_files?.witness === undefined
+        ? witnessIn(await calculate(job, await signalsOf(job)), expected.length)
+        : await readWitness(task_files.witness, expected.length).catch((error: unknown) => {
+            throw error instanceof BadFile ? new InvalidField("files.witness", error.message) : error;
+          });
+    const wrong = expected.find(({ value }, i) => value !== null && value !== witness.public_inputs[i]);
+    if (wrong === undefined) return witness;
+    throw new NoWitness(`the public signal ${wrong.name} has another value than the task expects`);
+  } catch (error) {
+    if (!(error instanceof InvalidField || error instanceof NoWitness)) throw error;
+    throw new ProverError("invalid-input", `the circuit ${circuit} has no witness for it: ${error.message}`);
+  }
+}
+
+async function signalsOf(job: ThreadJob): Promise<SignalValues> {
+  const inline = readSignals(job.files === undefined ? witnessInput(job) : job.input, "input");
+  const path = job.task_files?.input;
+  if (path === undefined) return inline;
+  const field = "files.input";
+  const signals = new Map(readSignals(await readInputFile(path, field), field));
+  // The file may be a whole `input.json`, whose public signals the task repeats.
+  for (const [name, values] of inline) {
+    const repeated = signals.get(name);
+    if (repeated !== undefined && repeated.map(BigInt).join() !== values.map(BigInt).join()) {
+      throw new InvalidField(`${field}.${name}`, `differs from input.${name}`);
+    }
+    signals.set(name, values);
+  }
+  refuseOverlap(signals, field);
+  return signals;
+}
+
+async function readInputFile(path: string, field: string): Promise<unknown> {
+  if ((await stat(path)).size > constants.MAX_STRING_LENGTH) {
+    throw new InvalidField(
+      field,
+      `has more than ${constants.MAX_STRING_LENGTH} bytes: send the witness instead`,
+    );
+  }
+  try {
+    return parseJson(await readFile(path));
+  } catch (error) {
+    throw error instanceof SyntaxError ? new InvalidField(field, `is not JSON: ${error.message}`) : error;
+  }
+}
+
+async function calculate({ circuit, files }: ThreadJob, signals: SignalValues): Promise<Uint8Array> {
+  const { wasm } = files ?? builtInFiles(circuit);
+  let kept = calculators.get(wasm);
+  calculators.delete(wasm);
+  if (kept === undefined) {
+    let bytes = 0;
+    for (const [path, other] of [...calculators].reverse()) {
+      bytes += other.bytes;
+      if (bytes > KEPT_BYTES_MAX) calculators.delete(path);
+    }
+    const code = await (files === undefined ? builtInContent(circuit, "wasm") : readFile(wasm));
+    kept = { calculator: await loadCalculator(code), bytes: code.length };
+  }
+  calculators.set(wasm, kept);
+  return kept.calculator?.calculate(signals) ?? calculateForCircom1(wasm, signals);
+}
+
+async function calculateForCircom1(wasm: string, signals: SignalValues): Promise<Uint8Array> {
+  const input = Object.fromEntries(Array.from(signals, ([name, values]) => [name, values.map(BigInt)]));
+  const file = { type: "mem" as const, data: new Uint8Array() };
+  await wtns.calculate(input, wasm, file).catch((error: Error) => {
+    if (error instanceof RangeError) throw error;
+    // Its message has both sides of the constraint.
+    throw new NoWitness(error.message.replace(/ -?\d+\b| !=/g, ""));
+  });
+  return file.data;
+}

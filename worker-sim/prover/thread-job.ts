@@ -1,0 +1,41 @@
+/** The messages between the main thread and a proving thread. */
+import type { CircuitFiles } from "./built-in-files.ts";
+import type { ProverErrorCode } from "./prover-error.ts";
+import type { ProofJob } from "./witness.ts";
+
+/** Paths of the files of one task. */
+export interface TaskFiles {
+  /** JSON with more private signals. */
+  readonly input?: string | undefined;
+  /** A `.wtns` file, which replaces the calculation. */
+  readonly witness?: string | undefined;
+}
+
+export interface ThreadJob extends Pick<ProofJob, "circuit" | "task_id" | "input"> {
+  /** Paths of the files of a registered circuit. Those of built-in circuits are in this project. */
+  readonly files?: CircuitFiles;
+  readonly task_files?: TaskFiles | undefined;
+  /** The public signals that the witness must have; null where any value is right. */
+  readonly expected?: readonly { readonly name: string; readonly value: string | null }[];
+  /** If set, the thread only writes the witness to this file. */
+  readonly witness_file?: string;
+}
+
+export interface ThreadOrder extends ThreadJob {
+  /** How many cores the proof may use. */
+  readonly cores: number;
+}
+
+export type ThreadResult =
+  | { readonly type: "written" }
+  | {
+      readonly type: "proved";
+      readonly proof: Record<string, unknown>;
+      readonly public_inputs: readonly string[];
+      readonly duration_ms: number;
+    };
+
+/** Errors are values, because they lose their class on the way to the main thread. */
+export type ThreadAnswer =
+  | ThreadResult
+  | { readonly type: "failed"; readonly code: ProverErrorCode; readonly message: string };
