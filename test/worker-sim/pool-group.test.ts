@@ -22,7 +22,7 @@ let log: string[];
 let pools: PoolGroup | undefined;
 let ended: Promise<void>;
 
-beforeAll(startSnarkjs);
+beforeAll(() => startSnarkjs());
 beforeEach(async () => {
   directory = mkdtempSync(join(tmpdir(), "troika-pools-"));
   coordinator = await startCoordinator();

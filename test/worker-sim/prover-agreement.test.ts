@@ -24,7 +24,7 @@ async function snarkjsAccepts({ proof, signals }: Submission): Promise<boolean> 
   return groth16.verify(key, signals, proof).catch(() => false);
 }
 
-beforeAll(startSnarkjs);
+beforeAll(() => startSnarkjs());
 
 const scalar = (random: Random) => 1n + random.bigBelow(FIELD_ORDER - 1n);
 

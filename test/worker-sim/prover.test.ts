@@ -25,7 +25,7 @@ function task(leaves: readonly string[], leaf_index: number, task_id: string = c
 const leaves = (count: number) => Array.from({ length: count }, (_, i) => (i + 1).toString(16));
 
 const prover = createProver({ threads: 1, cores: 2 });
-beforeAll(startSnarkjs);
+beforeAll(() => startSnarkjs());
 afterAll(() => prover.close());
 
 describe("a proof made in a thread", () => {
