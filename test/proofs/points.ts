@@ -33,3 +33,23 @@ export function groth16Verifier(key: object): (proof: unknown, signals: unknown)
   const verify = keyVerifier(groth16, key);
   return (proof, signals) => atOnce(verify(proof, signals));
 }
+
+/** About every second x has a y. Except in G1 of BN254, hardly any such point is in the subgroup. */
+export function outsideG1(curve: BlsCurvePair, from = 1n): Point1 {
+  const { Fp } = curve.fields;
+  for (let x = from; ; x++) {
+    try {
+      return curve.G1.Point.fromAffine({ x, y: Fp.sqrt(Fp.create(x ** 3n + curve.G1.Point.CURVE().b)) });
+    } catch {}
+  }
+}
+
+export function outsideG2(curve: BlsCurvePair, from = 1n): Point2 {
+  const { Fp2 } = curve.fields;
+  for (let c0 = from; ; c0++) {
+    const x = { c0, c1: 1n };
+    try {
+      return curve.G2.Point.fromAffine({ x, y: Fp2.sqrt(Fp2.add(Fp2.pow(x, 3n), curve.G2.Point.CURVE().b)) });
+    } catch {}
+  }
+}

@@ -4,7 +4,7 @@ import { bls12381 } from "./bls12-381.ts";
 import { bn254 } from "./bn254.ts";
 import type { Curve } from "./curve.ts";
 
-const curves: readonly Curve[] = [bn254, bls12381];
+export const curves: readonly Curve[] = [bn254, bls12381];
 
 export function curveNamed(name: unknown): Curve | undefined {
   const lower = typeof name === "string" ? name.toLowerCase() : "";

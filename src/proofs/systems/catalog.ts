@@ -1,5 +1,8 @@
 // The names and kinds of the proof systems. It imports nothing, so that the dashboard's page stays small.
 
+/** Public signals of one circuit, each element of a list counted. */
+export const SIGNALS_MAX = 4_096;
+
 export interface SystemFacts {
   readonly title: string;
   /**
@@ -11,6 +14,8 @@ export interface SystemFacts {
 
 const catalog = {
   groth16: { title: "Groth16", kind: "circuit" },
+  plonk: { title: "PLONK", kind: "circuit" },
+  fflonk: { title: "FFLONK", kind: "circuit" },
   sp1: { title: "SP1", kind: "program" },
   risc0: { title: "RISC Zero", kind: "program" },
 } as const satisfies Record<string, SystemFacts>;

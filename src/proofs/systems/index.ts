@@ -10,6 +10,8 @@ import type { ProofSystem } from "./system.ts";
 
 const systems = {
   groth16: circuitSystem(protocols.groth16),
+  plonk: circuitSystem(protocols.plonk),
+  fflonk: circuitSystem(protocols.fflonk),
   sp1,
   risc0,
 } satisfies Record<SystemName, ProofSystem>;

@@ -17,6 +17,8 @@ export interface ProofSystem<Schema extends z.ZodType = z.ZodType, Definition = 
   readonly capabilities: readonly string[];
   /** Whether proofs under the definition mean anything. Runs once, at registration, before the functions below. Throws `Malformed`. */
   check(definition: Definition): Steps<Findings>;
+  /** Warnings that depend on this build, so that they are not stored. Gets a definition as lists have it, without its key. */
+  advisories?(stored: Readonly<Record<string, unknown>>): readonly string[];
   /** What a name stands for forever. Hashes of it are stored, so it must not change for a definition that was valid once. */
   identity(definition: Definition): { readonly key: unknown; readonly signals?: unknown };
   /** What a worker must announce to get tasks. Undefined for what workers proved before they announced any. */

@@ -13,7 +13,7 @@ import {
   statementOf,
   vkHash,
 } from "../../../src/proofs/registered/index.ts";
-import { groth16Verifier } from "../points.ts";
+import { g2Text, groth16Verifier, outsideG2 } from "../points.ts";
 import { define, snarkjsFixture } from "./fixtures.ts";
 
 const sudoku = snarkjsFixture("sudoku");
@@ -180,7 +180,7 @@ describe("a statement", () => {
 
 describe("registration", () => {
   const { verifying_key } = single;
-  const generator = g2(bn254.G2.Point.BASE);
+  const generator = g2Text(bn254.G2.Point.BASE);
   const reasonFor = (change: object, signals: unknown = PRODUCT.signals) => {
     const check = checkDefinition(
       define({ system: "groth16", verifying_key: { ...verifying_key, ...change }, signals }),
@@ -208,7 +208,7 @@ describe("registration", () => {
 
   test.each<[string, object, RegExp]>([
     ["another protocol", { protocol: "plonk" }, /^protocol is "plonk", not "groth16"$/],
-    ["another curve", { curve: "bls12381" }, /^curve is "bls12381", not "bn128"$/],
+    ["another curve", { curve: "bls12377" }, /^curve is "bls12377", not "bn128" or "bls12381"$/],
     ["a point too few", { IC: single.verifying_key.IC.slice(1) }, /^IC has 1 points, and nPublic is 1/],
     ["a point off the curve", { vk_alpha_1: ["1", "3", "1"] }, /^vk_alpha_1 is not on the curve$/],
     [
@@ -223,7 +223,7 @@ describe("registration", () => {
     ],
     [
       "a point outside the subgroup",
-      { vk_beta_2: outsideSubgroup() },
+      { vk_beta_2: g2Text(outsideG2(bn254)) },
       /^vk_beta_2 is on the curve, but not in/,
     ],
     [
@@ -231,7 +231,11 @@ describe("registration", () => {
       { vk_gamma_2: single.verifying_key.vk_delta_2 },
       /^vk_delta_2 equals vk_gamma_2: the second/,
     ],
-    ["delta = -generator", { vk_delta_2: g2(bn254.G2.Point.BASE.negate()) }, /^vk_delta_2 is the generator/],
+    [
+      "delta = -generator",
+      { vk_delta_2: g2Text(bn254.G2.Point.BASE.negate()) },
+      /^vk_delta_2 is the generator/,
+    ],
     ["beta = generator", { vk_beta_2: generator }, /^vk_beta_2 is the generator of G2: the first phase/],
     ["alpha = generator", { vk_alpha_1: ["1", "2", "1"] }, /`snarkjs powersoftau contribute`/],
     ["gnark's commitments", { CommitmentKeys: [{}] }, /^the key has gnark commitments \(CommitmentKeys\)/],
@@ -256,12 +260,12 @@ describe("registration", () => {
 
   const artifact = { url: "https://example.org/a.wasm", sha256: "0".repeat(64), bytes: 1 };
   test.each<[string, object]>([
-    ["a key of more than 64 kB", { verifying_key: { ...verifying_key, more: "x".repeat(64_000) } }],
+    ["a key of more than 1 MB", { verifying_key: { ...verifying_key, more: "x".repeat(1_000_000) } }],
     ["a key that is nested too deeply", { verifying_key: { ...verifying_key, more: nested(30_000) } }],
-    ["257 signals", { signals: Array.from({ length: 257 }, (_, i) => ({ name: `s${i}` })) }],
+    ["4,097 signals", { signals: Array.from({ length: 4_097 }, (_, i) => ({ name: `s${i}` })) }],
     ["a constant beyond the field", { signals: [{ name: "c", equals: FIELD_ORDER.toString() }] }],
     ["an unknown field", { max_runtime: 1 }],
-    ["an unknown system", { system: "plonk" }],
+    ["an unknown system", { system: "halo2" }],
     ["plain http", { artifacts: { wasm: { ...artifact, url: "http://example.org/a.wasm" } } }],
     ["a file URL", { artifacts: { wasm: { ...artifact, url: "file:///etc/passwd" } } }],
     ["a password in a URL", { artifacts: { wasm: { ...artifact, url: "https://a:b@example.org/" } } }],
@@ -326,33 +330,6 @@ describe("registration", () => {
     );
   });
 });
-
-function g2(point: typeof bn254.G2.Point.BASE): readonly (readonly string[])[] {
-  const { x, y } = point.toAffine();
-  return [
-    [String(x.c0), String(x.c1)],
-    [String(y.c0), String(y.c1)],
-    ["1", "0"],
-  ];
-}
-
-/** On the twist: some x has a y, and hardly any such point is in the subgroup. */
-function outsideSubgroup(): readonly (readonly string[])[] {
-  const { Fp2 } = bn254.fields;
-  for (let c0 = 1n; ; c0++) {
-    const x = Fp2.fromBigTuple([c0, 1n]);
-    try {
-      const y = Fp2.sqrt(Fp2.add(Fp2.mul(Fp2.sqr(x), x), bn254.G2.Point.CURVE().b));
-      return [
-        [String(x.c0), String(x.c1)],
-        [String(y.c0), String(y.c1)],
-        ["1", "0"],
-      ];
-    } catch {
-      // No y for this x.
-    }
-  }
-}
 
 function nested(depth: number): unknown {
   return JSON.parse(`${"[".repeat(depth)}${"]".repeat(depth)}`);

@@ -1,13 +1,15 @@
 // What an operator registers for a circuit: its verifying key, and where each public signal comes from.
 
 import { z } from "zod";
-import { fieldElement } from "../../elements.ts";
+import { curveNamed } from "../../curves/index.ts";
+import { decimalBelow } from "../../elements.ts";
 import { Malformed } from "../../malformed.ts";
+import { SIGNALS_MAX } from "../catalog.ts";
 import { commonFields } from "../fields.ts";
+import type { Protocol } from "./protocol.ts";
 
-/** Of one circuit, each element of a list counted. */
-export const SIGNALS_MAX = 256;
-const KEY_BYTES_MAX = 64_000;
+/** A point of BLS12-381 takes 242 bytes. With the signals, a definition stays within one row. */
+const KEY_BYTES_MAX = 1_000_000;
 
 const signal = z.strictObject({
   // A field of a bus is a signal with a dot in its name.
@@ -20,7 +22,9 @@ const signal = z.strictObject({
     .describe(
       "What fixes the signal: the task's input of this name, or the number that binds a proof to its task.",
     ),
-  equals: fieldElement.optional().describe("The signal's constant value."),
+  equals: decimalBelow(2n ** 255n, "the order of the curve's scalar field")
+    .optional()
+    .describe("The signal's constant value."),
   count: z.int().positive().max(SIGNALS_MAX).default(1).describe("Length of a signal that is a list."),
 });
 
@@ -29,7 +33,7 @@ const verifyingKey = z
   .looseObject({ protocol: z.string(), curve: z.string(), nPublic: z.int().nonnegative() })
   .refine((key) => isJsonUpTo(KEY_BYTES_MAX, key), { error: `must have at most ${KEY_BYTES_MAX} bytes` });
 
-export const keyedDefinition = z.strictObject({
+const keyedDefinition = z.strictObject({
   verifying_key: verifyingKey,
   signals: z
     .array(signal)
@@ -39,6 +43,39 @@ export const keyedDefinition = z.strictObject({
 });
 export type KeyedDefinition = z.output<typeof keyedDefinition>;
 export type SignalDefinition = z.output<typeof signal>;
+
+export type KeyedSchema<Name extends string> = z.ZodObject<
+  Omit<typeof keyedDefinition.shape, "verifying_key"> & {
+    system: z.ZodLiteral<Name>;
+    verifying_key: z.ZodType<KeyedDefinition["verifying_key"], KeyedDefinition["verifying_key"]>;
+  },
+  z.core.$strict
+>;
+
+/** A key is stored as snarkjs would write it, so that it has one hash however it came. */
+export function definitionOf<Name extends string>({ name, dialect }: Protocol<Name>): KeyedSchema<Name> {
+  const verifying_key = z
+    .looseObject({})
+    .transform((given): unknown => {
+      const key = dialect?.key(given) ?? given;
+      return { ...key, curve: curveNamed(key.curve)?.name ?? key.curve };
+    })
+    .pipe(verifyingKey)
+    .describe("As snarkjs exports it. For Groth16, also gnark's JSON.") as unknown as typeof verifyingKey;
+  return z
+    .strictObject({ system: z.literal(name), ...keyedDefinition.shape, verifying_key })
+    .superRefine((definition, context) => {
+      const { verifying_key: key, signals } = definition as KeyedDefinition;
+      const order = curveNamed(key.curve)?.Fr.ORDER;
+      const place = signals.findIndex(({ equals = "0" }) => order !== undefined && BigInt(equals) >= order);
+      if (place >= 0)
+        context.addIssue({
+          code: "custom",
+          path: ["signals", place, "equals"],
+          message: `must be below the field's order ${order}`,
+        });
+    });
+}
 
 export function checkSignals(signals: readonly SignalDefinition[], count: number): void {
   if (count > SIGNALS_MAX)

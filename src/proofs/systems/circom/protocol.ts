@@ -25,6 +25,16 @@ export interface Protocol<Name extends string = string> {
   /** Refuses a key that is malformed, or with which anyone can forge proofs. */
   checkKey(curve: Curve, key: Fields): Steps<void>;
   prepare(curve: Curve, key: Fields): Steps<Equation>;
+  /** The arguments of a contract's `verifyProof`, for a valid proof on BN254. */
+  calldata(proof: Fields, signals: readonly unknown[]): string;
+  readonly dialect?: Dialect;
+}
+
+/** Translates another prover's JSON into that of snarkjs, and returns anything else as it is. */
+export interface Dialect {
+  key(key: Fields): Fields;
+  proof(proof: unknown, curve: string): unknown;
+  signals(signals: unknown, proof: Fields): unknown;
 }
 
 export const NO_FIRST_PHASE =

@@ -2,8 +2,8 @@
 
 import { z } from "zod";
 import { Malformed } from "../../malformed.ts";
-import type { ProofSystem } from "../system.ts";
-import { checkSignals, type KeyedDefinition, keyedDefinition } from "./definition.ts";
+import type { ProofSystem, ProverOutput } from "../system.ts";
+import { checkSignals, definitionOf, type KeyedDefinition, type KeyedSchema } from "./definition.ts";
 import { curveOf, keyVerifier, type Protocol, verifyingPart } from "./protocol.ts";
 import { circuitInput, circuitSignals, signalDifference } from "./statement.ts";
 
@@ -14,35 +14,29 @@ const NO_SETUP = "`setup` does not say who made the keys: their maker may be abl
 /** Workers proved this before they announced capabilities. */
 const IMPLIED = "groth16-bn128";
 
-const texts = z.array(z.string()).optional();
-const output = z
-  .object({
-    proof: z.record(z.string(), z.unknown()),
-    public_inputs: texts,
-    publicSignals: texts,
-    public: texts,
-  })
-  .transform(({ proof, ...lists }, context) => {
-    const public_inputs = lists.public_inputs ?? lists.publicSignals ?? lists.public;
-    if (public_inputs !== undefined) return { proof, public_inputs };
-    context.addIssue("has no public_inputs");
-    return z.NEVER;
-  });
-
-type Schema<Name extends string> = z.ZodObject<
-  { system: z.ZodLiteral<Name> } & typeof keyedDefinition.shape,
-  z.core.$strict
->;
+function outputOf({ dialect }: Protocol): z.ZodType<ProverOutput> {
+  const proof = z.record(z.string(), z.unknown());
+  return z
+    .looseObject({ proof })
+    .transform((output): unknown => {
+      const signals = output.public_inputs ?? output.publicSignals ?? output.public;
+      return {
+        proof: output.proof,
+        public_inputs: signals && (dialect?.signals(signals, output.proof) ?? signals),
+      };
+    })
+    .pipe(z.object({ proof, public_inputs: z.array(z.string()) }));
+}
 
 export function circuitSystem<Name extends string>(
   protocol: Protocol<Name>,
-): ProofSystem<Schema<Name>, KeyedDefinition> {
+): ProofSystem<KeyedSchema<Name>, KeyedDefinition> {
   const capabilitiesOn = (curve: string): string[] =>
     [`${protocol.name}-${curve}`].filter((name) => name !== IMPLIED);
   return {
-    definition: z.strictObject({ system: z.literal(protocol.name), ...keyedDefinition.shape }),
+    definition: definitionOf(protocol),
     input: circuitInput,
-    output,
+    output: outputOf(protocol),
     capabilities: protocol.curves.flatMap(capabilitiesOn),
     *check({ verifying_key, signals, setup }) {
       yield* protocol.checkKey(curveOf(protocol, verifying_key), verifying_key);
@@ -58,12 +52,13 @@ export function circuitSystem<Name extends string>(
     statement: (definition, task) => ({ public_inputs: circuitSignals(definition, task) }),
     verifier({ verifying_key, signals }) {
       const verify = keyVerifier(protocol, verifying_key);
-      return function* (statement, { proof, public_inputs = [] }) {
+      return function* (statement, { proof: given, public_inputs = [] }) {
         const reason = signalDifference(signals, statement.public_inputs, public_inputs);
         if (reason !== undefined) throw new Malformed(reason);
+        const proof = protocol.dialect?.proof(given, verifying_key.curve) ?? given;
         const verdict = yield* verify(proof, public_inputs);
         if (!verdict.valid) throw new Malformed(verdict.reason);
-        return { public_inputs: public_inputs as readonly string[] };
+        return { public_inputs: public_inputs as readonly string[], ...(proof !== given && { proof }) };
       };
     },
   };

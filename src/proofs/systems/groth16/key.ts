@@ -5,6 +5,7 @@ import { isSameOrNegated, parseG1, parseG2, parseOnCurve } from "../../curves/po
 import { Malformed } from "../../malformed.ts";
 import { inParts, type Steps } from "../../steps.ts";
 import { type Fields, NO_FIRST_PHASE } from "../circom/protocol.ts";
+import { commitmentsRefused, isEmpty } from "./gnark.ts";
 
 /** Fields that verification does not need are left out here. */
 export interface VerifyingKey {
@@ -63,16 +64,9 @@ function signalPoints({ IC, nPublic }: Fields): readonly unknown[] {
   throw new Malformed(`IC has ${points} points, and nPublic is ${nPublic}: IC must have nPublic + 1`);
 }
 
-/** gnark adds a point to the proof and a pairing to the verification for circuits that use them. */
 function refuseCommitments(key: Fields): void {
-  for (const [name, value] of Object.entries(key)) {
-    const empty = value === null || (Array.isArray(value) && value.length === 0);
-    if (/commitment/i.test(name) && !empty) {
-      throw new Malformed(
-        `the key has gnark commitments (${name}), which are not supported: use a circuit without api.Commit`,
-      );
-    }
-  }
+  const used = Object.keys(key).find((name) => /commitment/i.test(name) && !isEmpty(key[name]));
+  if (used !== undefined) throw commitmentsRefused("key", used);
 }
 
 /** With delta = ±gamma, (alpha, beta, ∓IC) is a proof of every statement. With beta = ±gamma or ±delta, two pairings merge too. */

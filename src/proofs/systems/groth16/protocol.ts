@@ -4,14 +4,22 @@
 
 import { sumInSteps } from "../../curves/curve.ts";
 import { parseG1, parseG2 } from "../../curves/points.ts";
+import { affine, proofWords, quotedWord } from "../circom/calldata.ts";
 import type { Protocol } from "../circom/protocol.ts";
+import { gnark } from "./gnark.ts";
 import { checkKey, parseKey } from "./key.ts";
 
 export const groth16: Protocol<"groth16"> = {
   name: "groth16",
-  curves: ["bn128"],
+  curves: ["bn128", "bls12381"],
   keyFields: ["vk_alpha_1", "vk_beta_2", "vk_gamma_2", "vk_delta_2", "IC"],
   proofFields: ["pi_a", "pi_b", "pi_c"],
+  dialect: gnark,
+  calldata({ pi_a, pi_b, pi_c }, signals) {
+    const pair = (numbers: readonly unknown[]): string => proofWords(numbers.map(quotedWord));
+    const b = affine(pi_b).map((coordinate) => pair(affine(coordinate).reverse()));
+    return `${pair(affine(pi_a))},[${b}],${pair(affine(pi_c))},[${signals.map(quotedWord)}]`;
+  },
   checkKey,
   *prepare(curve, fields) {
     const { alpha, beta, gamma, delta, IC } = yield* parseKey(curve, fields);
