@@ -25,12 +25,16 @@ export async function startWrangler(
   await mkdir(layout.directory, { recursive: true });
   const root = fileURLToPath(new URL("..", import.meta.url));
   const started = groupEndsWithUs(
-    spawn(process.execPath, wranglerArguments({ root, layout, port: layout.routerPort }, variables), {
-      cwd: root,
-      env: wranglerEnvironment(layout),
-      stdio: "ignore",
-      detached: true,
-    }),
+    spawn(
+      process.execPath,
+      wranglerArguments({ config: join(root, "wrangler.toml"), layout, port: layout.routerPort }, variables),
+      {
+        cwd: root,
+        env: wranglerEnvironment(layout),
+        stdio: "ignore",
+        detached: true,
+      },
+    ),
   );
   const url = `http://127.0.0.1:${layout.routerPort}`;
   const ended = once(started, "exit").then(() => {

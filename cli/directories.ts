@@ -1,7 +1,14 @@
-import { join, resolve } from "node:path";
-import { fileURLToPath } from "node:url";
+import { existsSync } from "node:fs";
+import { dirname, join, resolve } from "node:path";
+import { INSTALLATION, PACKAGED } from "../process/installation.ts";
 
-export const ROOT: string = resolve(fileURLToPath(new URL("..", import.meta.url)));
+function projectAround(directory: string): string | undefined {
+  if (["wrangler.toml", "package.json"].some((name) => existsSync(join(directory, name)))) return directory;
+  return dirname(directory) === directory ? undefined : projectAround(dirname(directory));
+}
+
+/** Has `wrangler.toml` and the local state: the clone, or the user's project in which the package is called. */
+export const ROOT: string = PACKAGED ? (projectAround(process.cwd()) ?? process.cwd()) : INSTALLATION;
 
 /** The directory with the state of all local clusters. */
 export function stateRootOf({ state }: { readonly state: string | undefined }): string {

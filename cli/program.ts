@@ -26,6 +26,7 @@ const COMMANDS: Readonly<Record<string, Readonly<Record<string, () => Promise<De
     workers: async () => (await import("./commands/workers.ts")).workersCommand,
   },
   "Deployment and operation:": {
+    init: async () => (await import("./commands/init.ts")).initCommand,
     deploy: async () => (await import("./commands/deploy.ts")).deployCommand,
     hosts: async () => (await import("./commands/hosts.ts")).hostsCommand,
     serve: async () => (await import("./commands/hosts.ts")).serveCommand,

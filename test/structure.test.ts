@@ -16,6 +16,7 @@ const LAYERS = [
   // The entry points of the Worker.
   ["src"],
   ["cli"],
+  ["testing"],
   ["test"],
   ["bench"],
 ];

@@ -2,6 +2,7 @@
  * `npm run deploy`: checks the configuration and the running cluster, then runs `wrangler deploy` with the given arguments. With
  * `--rolling` each replica has a script of its own, and they are deployed one after the other.
  */
+
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { existsSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
@@ -9,6 +10,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { parseArgs } from "node:util";
 import type { Command } from "commander";
+import { worded } from "../../process/installation.ts";
 import { Problem, UsageProblem } from "../../process/problem.ts";
 import { type Client, ClientError, createClient } from "../../src/client/index.ts";
 import {
@@ -17,6 +19,7 @@ import {
   parseConfiguration,
 } from "../../src/config/configuration.ts";
 import { ROOT } from "../directories.ts";
+import { prepareProject, wranglerPath, wranglerProgram } from "../project/wrangler.ts";
 import { deployRolling } from "../rolling/deploy-rolling.ts";
 import { RunningGroup } from "../rolling/running-group.ts";
 import { addressOf, checkRunning, checkScripts, SKIP_FLAG } from "./running-versions.ts";
@@ -46,7 +49,7 @@ async function wranglerConfiguration(root: string, args: readonly string[]) {
     strict: false,
   });
   const { env } = values;
-  const path = typeof values.config === "string" ? values.config : join(root, "wrangler.toml");
+  const path = typeof values.config === "string" ? values.config : await prepareProject(root);
   const config = unstable_readConfig(
     { config: path, ...(typeof env === "string" ? { env } : {}) },
     { hideWarnings: true },
@@ -96,11 +99,11 @@ function runWrangler(root: string): Wrangler {
     const scratch = mkdtempSync(join(tmpdir(), "troika-deploy-"));
     const output = join(scratch, "output.ndjson");
     try {
-      const wrangler = join(root, "node_modules", "wrangler", "wrangler-dist", "cli.js");
+      const wrangler = wranglerProgram();
       const child = spawn(process.execPath, ["--no-warnings", wrangler, "deploy", ...args], {
         cwd: root,
         stdio: "inherit",
-        env: { ...process.env, WRANGLER_OUTPUT_FILE_PATH: output },
+        env: { ...process.env, PATH: wranglerPath(), WRANGLER_OUTPUT_FILE_PATH: output },
       });
       const [code, signal] = (await once(child, "exit")) as [number | null, string | null];
       if (code !== 0)
@@ -183,7 +186,7 @@ export async function deploy({
     );
   } else await run([]);
   for (const target of urls)
-    console.log(`To check the deployment: TROIKA_TOKEN=… npm run smoke -- ${target}`);
+    console.log(worded(`To check the deployment: TROIKA_TOKEN=… npm run smoke -- ${target}`));
 }
 
 export function deployCommand(command: Command): void {

@@ -2,7 +2,6 @@
 import { resolve } from "node:path";
 import type { Command } from "commander";
 import { UsageProblem } from "../../process/problem.ts";
-import { ROOT } from "../directories.ts";
 import { PORT_MAX, wholeNumber } from "../flags.ts";
 import type { InitOptions } from "../hosts/init.ts";
 
@@ -58,6 +57,6 @@ export function serveCommand(command: Command): void {
     .argument("<dir>", "the directory that hosts init wrote for this host")
     .action(async (directory: string) => {
       const { serve } = await import("../hosts/serve.ts");
-      await serve(ROOT, resolve(directory));
+      await serve(resolve(directory));
     });
 }

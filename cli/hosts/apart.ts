@@ -7,7 +7,7 @@ import { HOST } from "../local-cluster/layout.ts";
 import { logOf } from "../local-cluster/logs.ts";
 import { freePort } from "../local-cluster/ports.ts";
 import { localVariables, type RuntimeOptions } from "../local-cluster/runtime.ts";
-import { buildHostWorker } from "./build-worker.ts";
+import { writeWorker } from "../project/worker.ts";
 import { startHost } from "./host-process.ts";
 
 const GRACE_MS = 3_000;
@@ -18,18 +18,17 @@ export interface Apart extends KeptRunning {
 }
 
 export async function startApart({
-  root,
   layout,
   logs,
   secret,
   say,
-}: Omit<RuntimeOptions, "port">): Promise<Apart> {
+}: Omit<RuntimeOptions, "port" | "config">): Promise<Apart> {
   const names = layout.members.map(({ name }) => name);
   const url = async () => `http://${HOST}:${await freePort()}`;
   const peers = Object.fromEntries(await Promise.all(names.map(async (name) => [name, await url()])));
   const routers = await Promise.all(names.map(url));
   const worker = join(layout.directory, "worker");
-  const wasm = await buildHostWorker(root, worker);
+  const wasm = await writeWorker(worker);
   const key = randomBytes(32).toString("hex");
   const hosts = names.map((replica, at) =>
     startHost({

@@ -5,7 +5,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { Problem } from "../../process/problem.ts";
 import { portStateBy } from "../local-cluster/ports.ts";
 import { listenForStop } from "../local-cluster/stop-signal.ts";
-import { buildHostWorker } from "./build-worker.ts";
+import { writeWorker } from "../project/worker.ts";
 import { askOwn, handOver, type OwnReplica } from "./hand-over.ts";
 import { listeningAt, startHost } from "./host-process.ts";
 import { type HostSettings, readSettings, readVariables } from "./settings.ts";
@@ -54,13 +54,12 @@ async function takePart(own: OwnReplica): Promise<void> {
   await askOwn(own, "/read", { query, consistency: "linearizable" }, ANSWER_MS).catch(() => {});
 }
 
-/** @param root directory of the project, whose version runs */
-export async function serve(root: string, directory: string): Promise<void> {
+export async function serve(directory: string): Promise<void> {
   const settings = readSettings(directory);
   const say = (line: string) => console.log(`host: ${line}`);
   await requireFreeAddresses(settings);
   const worker = join(directory, "run");
-  const wasm = await buildHostWorker(root, worker);
+  const wasm = await writeWorker(worker);
   const host = startHost({
     directory,
     settings,

@@ -1,4 +1,8 @@
-/** The service of one host, for a checkout in /opt/troika and the host's directory in /var/lib/troika. */
+import { PACKAGED } from "../../process/installation.ts";
+
+const INSTALLED = PACKAGED ? "/opt/troika/node_modules/troika" : "/opt/troika";
+
+/** The service of one host, for a project or a clone in /opt/troika and the host's directory in /var/lib/troika. */
 export function systemdUnit(replica: string): string {
   return `[Unit]
 Description=Troika ${replica}
@@ -9,8 +13,11 @@ After=network-online.target
 User=troika
 StateDirectory=troika
 StateDirectoryMode=0700
+# For the Node that Troika fetches if that of the system is too old.
+CacheDirectory=troika
+Environment=HOME=/var/cache/troika
 Environment=PATH=/opt/troika/node_modules/.bin:/usr/local/bin:/usr/bin:/bin
-ExecStart=/usr/bin/env node --no-warnings /opt/troika/cli/troika.js serve /var/lib/troika
+ExecStart=/usr/bin/env node --no-warnings ${INSTALLED}/cli/troika.js serve /var/lib/troika
 Restart=always
 RestartSec=1
 # The main process hands leadership over before it ends workerd.

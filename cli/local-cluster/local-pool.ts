@@ -1,6 +1,7 @@
 /** The worker pool beside a local cluster: a process of its own, below the cluster's priority. */
-import { join } from "node:path";
+
 import { createInterface } from "node:readline";
+import { LAUNCHER } from "../../process/installation.ts";
 import { type KeptRunning, keepRunning } from "./kept-running.ts";
 import { HOST, type Layout, routerUrl } from "./layout.ts";
 import type { Logs } from "./logs.ts";
@@ -40,7 +41,7 @@ export function startPool({
     title: "The worker pool",
     program: {
       command: process.execPath,
-      args: ["--no-warnings", join(root, "cli", "troika.js"), "pool"],
+      args: [...LAUNCHER, "pool"],
       cwd: root,
       env: {
         ...process.env,

@@ -25,13 +25,15 @@ function commandOf(pid: number): readonly string[] {
 
 /** The parent processes up to npm. On systems other than Linux, only the parent. */
 function ancestry(): readonly (number | undefined)[] {
-  const shell = commandOf(process.ppid)[1] === "-c";
-  return shell ? [process.ppid, parentOf(process.ppid)] : [process.ppid];
+  // With a private Node, the parent is the same command on the system's Node (select-node.js).
+  const parent = process.channel === undefined ? process.ppid : (parentOf(process.ppid) ?? process.ppid);
+  return commandOf(parent)[1] === "-c" ? [parent, parentOf(parent)] : [parent];
 }
 
-/** Returns a function that says whether npm has ended. Undefined if npm did not start this process as the script `name`. */
+/** Returns a function that says whether npm has ended. Undefined if npm did not start this process as the script `name` or as `npx troika`. */
 export function npmWatch(name: string): (() => boolean) | undefined {
-  if (process.env.npm_lifecycle_event !== name) return undefined;
+  const { npm_lifecycle_event: event, npm_lifecycle_script: script = "" } = process.env;
+  if (event !== name && !(event === "npx" && /^\W?troika\W?$/.test(script))) return undefined;
   const first = ancestry();
   const top = first.at(-1);
   // npm had ended before, so the parent is the init process. In a container, npm itself may be process 1.

@@ -2,10 +2,12 @@
  * Runs the Worker and its Durable Objects on this machine with `wrangler dev`, without any access to the network. It is started
  * again when it ends unexpectedly or no longer answers.
  */
+
 import { rmSync, symlinkSync } from "node:fs";
 import { devNull } from "node:os";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
+import { wranglerPath, wranglerProgram } from "../project/wrangler.ts";
 import { type KeptRunning, keepRunning } from "./kept-running.ts";
 import { HOST, type Layout } from "./layout.ts";
 import { type Logs, logOf } from "./logs.ts";
@@ -17,6 +19,8 @@ const PROBES_MISSED_MAX = 3;
 
 export interface RuntimeOptions {
   readonly root: string;
+  /** Path of `wrangler.toml`. */
+  readonly config: string;
   readonly layout: Layout;
   readonly logs: Logs;
   /** Port of the runtime. Clients use the ports of the proxies (local-proxy.ts). */
@@ -39,15 +43,15 @@ export function localVariables(layout: Layout): Readonly<Record<string, string>>
 
 /** @param more additional variables of the Worker */
 export function wranglerArguments(
-  { root, layout, port }: Pick<RuntimeOptions, "root" | "layout" | "port">,
+  { config, layout, port }: Pick<RuntimeOptions, "config" | "layout" | "port">,
   more: Readonly<Record<string, string>> = {},
 ): readonly string[] {
   const variables = { ...localVariables(layout), ...more };
   return [
     "--no-warnings",
-    join(root, "node_modules", "wrangler", "wrangler-dist", "cli.js"),
+    wranglerProgram(),
     "dev",
-    ...["--config", join(root, "wrangler.toml")],
+    ...["--config", config],
     "--local",
     ...["--ip", HOST],
     ...["--port", String(port)],
@@ -71,6 +75,7 @@ function debugSink(layout: Layout): string {
 export function wranglerEnvironment(layout: Layout): NodeJS.ProcessEnv {
   return {
     ...process.env,
+    PATH: wranglerPath(),
     NODE_OPTIONS: "",
     NO_COLOR: "1",
     FORCE_COLOR: "0",

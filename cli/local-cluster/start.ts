@@ -1,12 +1,15 @@
 /** `npm start` and `npm run demo`: starts a cluster with a worker pool on this machine, and stops all of it at the end. */
+
 import { randomUUID } from "node:crypto";
 import { once } from "node:events";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { getCACertificates, setDefaultCACertificates } from "node:tls";
+import { worded } from "../../process/installation.ts";
 import { type Lock, takeLock } from "../../process/lock.ts";
 import { Problem } from "../../process/problem.ts";
 import { startApart } from "../hosts/apart.ts";
+import { localConfiguration } from "../project/wrangler.ts";
 import { type CertificateFiles, ensureCertificate } from "./certificate.ts";
 import type { KeptRunning } from "./kept-running.ts";
 import { type Layout, layoutOf, memberUrl, type ReplicaCount, routerUrl } from "./layout.ts";
@@ -115,6 +118,7 @@ async function run(
     ...(options.https ? { certificate: `${layout.tlsDirectory}/certificate.pem` } : {}),
   });
   await requireFreePorts(layout, parts.lock.takenOver ? TAKEOVER_PATIENCE_MS : 0);
+  const config = await localConfiguration(options.root, join(layout.directory, "project"));
   if (options.fresh) emptyState(layout);
   const { founded, foundedAt } = openState(layout);
   if (options.https) {
@@ -140,7 +144,7 @@ async function run(
   };
   const port = await freePort();
   const apart = options.apart ? await startApart(how) : undefined;
-  const runtime = apart ?? startRuntime({ ...how, port });
+  const runtime = apart ?? startRuntime({ ...how, config, port });
   parts.runtime = runtime;
   const proxied = { secret, ...(tls === undefined ? {} : { tls }) };
   const runtimePorts = apart?.ports ?? [port];
@@ -178,7 +182,7 @@ async function run(
   if (parts.pool === undefined) {
     terminal.step(
       "no pool",
-      `tasks wait until you start a pool: npm run troika -- pool${options.port === 8080 && !options.https ? "" : ` (TROIKA_URL=${routerUrl(layout)})`}`,
+      `tasks wait until you start a pool: ${worded("npm run troika -- pool")}${options.port === 8080 && !options.https ? "" : ` (TROIKA_URL=${routerUrl(layout)})`}`,
     );
     if (options.demo) throw new Problem("The demo needs a pool: run it without --no-pool.");
   } else {
@@ -187,7 +191,7 @@ async function run(
   if (options.demo) return;
   stopped.throwIfAborted();
   const usual = options.stateRoot === join(options.root, ".troika");
-  terminal.text(tryNext(layout, tls?.certificateFile, usual ? "" : ` --state ${options.stateRoot}`));
+  terminal.text(worded(tryNext(layout, tls?.certificateFile, usual ? "" : ` --state ${options.stateRoot}`)));
   await Promise.race([failed, once(stopped, "abort")]);
 }
 

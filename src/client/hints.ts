@@ -2,7 +2,9 @@
  * The socket on which the leader tells a worker about new tasks. It reconnects by itself. If WebSockets are not available, for
  * example because of a proxy, the socket never opens and the worker polls instead.
  */
+
 import { addresses, type ClientOptions, pause } from "./channel.ts";
+import { deferred } from "./deferred.ts";
 import { at, query } from "./paths.ts";
 
 /** The server sends this before it closes the socket, because the runtime reports the end of a connection late. */
@@ -32,7 +34,7 @@ export class WorkHints {
   readonly #signal: AbortSignal;
   #open = false;
   #news = false;
-  #nextMessage = Promise.withResolvers<void>();
+  #nextMessage = deferred<void>();
   /** Messages so far, and changes of the connection. */
   messages = 0;
 
@@ -41,7 +43,8 @@ export class WorkHints {
     this.#path = at`/api/v1/workers/${worker_id}/hints` + query({ boot_id });
     this.#signal = signal;
     signal.addEventListener("abort", () => this.#tell(), { once: true });
-    void this.#keep();
+    // Node 20 has none.
+    if (typeof Socket === "function") void this.#keep();
   }
 
   /** While the socket is open, the leader announces new tasks, and a worker without leases needs no heartbeats. */
@@ -69,7 +72,7 @@ export class WorkHints {
     this.#news = true;
     this.messages++;
     this.#nextMessage.resolve();
-    this.#nextMessage = Promise.withResolvers();
+    this.#nextMessage = deferred();
   }
 
   async #keep(): Promise<void> {

@@ -3,20 +3,12 @@
  * loopback port, as any client would. It proves what runs in one process here; it does not prove the platform's
  * output gate across machines, nor its eviction.
  */
-import { mkdtemp, rm } from "node:fs/promises";
-import { tmpdir } from "node:os";
-import { join } from "node:path";
-import { Log, LogLevel, Miniflare } from "miniflare";
+
 import type { ReplicaStub } from "../../src/protocol/rpc.ts";
+import { type RuntimeOptions, startRuntime } from "../../testing/runtime.ts";
 import { bundleWorker } from "../support/bundle.ts";
 
-const CLUSTER_ID = "test";
-
-export interface ClusterOptions {
-  readonly variables?: Readonly<Record<string, string>>;
-  /** Where state is kept; a fresh directory, removed at the end, if absent. */
-  readonly directory?: string;
-}
+export type ClusterOptions = RuntimeOptions;
 
 export interface Reply<Body> {
   readonly status: number;
@@ -66,61 +58,16 @@ async function reply<Body>(response: {
 }
 
 export async function startCluster(options: ClusterOptions = {}): Promise<Cluster> {
-  const { code, wasm } = await bundleWorker();
-  const compiled = Object.entries(wasm).map(
-    ([name, contents]) => [name, { type: "wasm", contents }] as const,
-  );
-  const directory = options.directory ?? (await mkdtemp(join(tmpdir(), "troika-test-")));
-  const logs: string[] = [];
-  const variables: Readonly<Record<string, string>> = {
-    CLUSTER_ID,
-    REPLICAS: "3",
-    FAULTS: "on",
-    ...options.variables,
-  };
-  const env = Object.fromEntries(
-    Object.entries(variables).map(([name, value]) => [name, { type: "text" as const, value }]),
-  );
-  const boot = async (): Promise<Miniflare> => {
-    const miniflare = new Miniflare({
-      host: "127.0.0.1",
-      port: 0,
-      resourcePersistencePath: directory,
-      log: new Log(LogLevel.NONE),
-      logRequests: false,
-      telemetry: { enabled: false },
-      handleStructuredLogs: ({ message }) => logs.push(message),
-      workers: [
-        {
-          config: {
-            name: "troika",
-            compatibilityDate: "2026-11-01",
-            compatibilityFlags: ["enable_request_signal"],
-            manifest: {
-              mainModule: "worker.js",
-              modulesRoot: "/",
-              modules: { "worker.js": { type: "esm", contents: code }, ...Object.fromEntries(compiled) },
-            },
-            env: { ...env, REPLICA: { type: "durable-object", worker: "troika", exportName: "Replica" } },
-            exports: { Replica: { type: "durable-object", storage: "sqlite" } },
-          },
-        },
-      ],
-    });
-    await miniflare.ready;
-    return miniflare;
-  };
-  let miniflare = await boot();
-  let url = (await miniflare.ready).origin;
-
+  const runtime = await startRuntime(await bundleWorker(), options);
+  const { directory, names, logs, variables, restart, stop } = runtime;
   const cluster: Cluster = {
     get url() {
-      return url;
+      return runtime.url;
     },
     directory,
-    names: Array.from({ length: Number(variables.REPLICAS) }, (_, index) => `coordinator-${index + 1}`),
+    names,
     logs,
-    fetch: (path, init) => fetch(new URL(path, url), init),
+    fetch: (path, init) => fetch(new URL(path, runtime.url), init),
     json: async (path, init) => reply(await cluster.fetch(path, init)),
     post: (path, body, headers = {}) =>
       cluster.json(path, {
@@ -133,7 +80,7 @@ export async function startCluster(options: ClusterOptions = {}): Promise<Cluste
       if (status !== 200) throw new Error(`fault ${action} on ${replica}: ${status} ${text}`);
     },
     call: async (replica, path, body) => {
-      const namespace = await miniflare.getDurableObjectNamespace("REPLICA");
+      const namespace = await runtime.miniflare.getDurableObjectNamespace("REPLICA");
       const stub = namespace.get(namespace.idFromName(`${variables.CLUSTER_ID}/${replica}`));
       const { ask } = stub as unknown as ReplicaStub;
       const text = await ask.call(stub, path, JSON.stringify(body));
@@ -143,19 +90,14 @@ export async function startCluster(options: ClusterOptions = {}): Promise<Cluste
     evict: async (...replicas) => {
       for (const replica of replicas.length > 0 ? replicas : cluster.names) {
         const name = `${variables.CLUSTER_ID}/${replica}`;
-        await miniflare.unsafeEvictDurableObject("troika", "Replica", { name, webSockets: "hibernate" });
+        await runtime.miniflare.unsafeEvictDurableObject("troika", "Replica", {
+          name,
+          webSockets: "hibernate",
+        });
       }
     },
-    restart: async (whileDown) => {
-      await miniflare.dispose();
-      await whileDown?.();
-      miniflare = await boot();
-      url = (await miniflare.ready).origin;
-    },
-    stop: async () => {
-      await miniflare.dispose();
-      if (!options.directory) await rm(directory, { recursive: true, force: true });
-    },
+    restart,
+    stop,
   };
   return cluster;
 }

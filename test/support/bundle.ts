@@ -1,19 +1,17 @@
 /** Modules as one file each, as they would be deployed or loaded by a page. */
-import { mkdtemp, readdir, readFile, rename, rm } from "node:fs/promises";
+
+import { mkdtemp, rename, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { build, type Format } from "esbuild";
 import { buildWorker, bundling } from "../../cli/hosts/build-worker.ts";
+import { readBundle, type WorkerBundle } from "../../testing/bundle.ts";
 import { BUNDLES } from "./bundles.ts";
 
 const WORKER = new URL("../../src/worker.ts", import.meta.url);
 
-export interface WorkerBundle {
-  readonly code: string;
-  /** Modules that the code imports, by the name that it imports them under, without "./". */
-  readonly wasm: Readonly<Record<string, Uint8Array>>;
-}
+export type { WorkerBundle };
 
 const workers = new Map<string, Promise<WorkerBundle>>();
 
@@ -30,35 +28,20 @@ export function bundleWorker(entry: URL = WORKER): Promise<WorkerBundle> {
 
 async function bundledWorker(entry: string): Promise<WorkerBundle> {
   const shared = entry === fileURLToPath(WORKER) ? process.env[BUNDLES] : undefined;
-  const made = shared === undefined ? undefined : await read(join(shared, "worker"));
+  const made =
+    shared === undefined ? undefined : await readBundle(join(shared, "worker")).catch(() => undefined);
   if (made !== undefined) return made;
   const scratch = await mkdtemp(join(shared ?? tmpdir(), "troika-bundle-"));
   try {
     const outdir = join(scratch, "worker");
     await buildWorker(entry, outdir);
-    const bundle = await read(outdir);
-    if (bundle === undefined) throw new Error(`esbuild made no output for ${entry}`);
+    const bundle = await readBundle(outdir);
     // A rename is atomic. If another process has already written the file, that file stays.
     if (shared !== undefined) await rename(outdir, join(shared, "worker")).catch(() => undefined);
     return bundle;
   } finally {
     await rm(scratch, { recursive: true, force: true });
   }
-}
-
-async function read(directory: string): Promise<WorkerBundle | undefined> {
-  const names = await readdir(directory).catch(() => []);
-  const script = names.find((name) => name.endsWith(".js"));
-  if (script === undefined) return undefined;
-  const others = names.filter((name) => name !== script);
-  return {
-    code: await readFile(join(directory, script), "utf8"),
-    wasm: Object.fromEntries(
-      await Promise.all(
-        others.map(async (name) => [name, new Uint8Array(await readFile(join(directory, name)))] as const),
-      ),
-    ),
-  };
 }
 
 /** `iife` is for a page: what the module exports becomes the global `bundled`. */

@@ -1,0 +1,99 @@
+/** `troika init`: writes the files with which a project of the user's runs and deploys the Worker of the package. */
+import { appendFileSync, existsSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
+import { createRequire } from "node:module";
+import { dirname, join, resolve } from "node:path";
+import type { Command } from "commander";
+import { Problem } from "../../process/problem.ts";
+import {
+  CONFIGURATION,
+  ENTRY,
+  isConfigured,
+  projectConfiguration,
+  requireUsable,
+} from "../project/wrangler.ts";
+
+const ENTRY_TEXT = 'export { default, Replica } from "troika/worker";\n';
+/** Local state has secret inputs. The last four are the secrets that the guides write. */
+const IGNORED = [
+  "node_modules/",
+  ".troika/",
+  ".wrangler/",
+  ".*.wrangler.json",
+  ".dev.vars*",
+  "/token",
+  "/tokens.json",
+  "/variables.json",
+];
+
+const textOf = (path: string): string => (existsSync(path) ? readFileSync(path, "utf8") : "");
+
+/** A file of another program that is in the way. Wrangler prefers its JSON files to `wrangler.toml`. */
+function obstacleIn(root: string): string | undefined {
+  const names = [
+    "wrangler.json",
+    "wrangler.jsonc",
+    ...(isConfigured(root) ? [] : [CONFIGURATION]),
+    ...(textOf(join(root, ENTRY)).includes("troika/worker") ? [] : [ENTRY]),
+  ];
+  return names.map((name) => join(root, name)).find(existsSync);
+}
+
+function writeUnlessThere(path: string, text: string): void {
+  const there = existsSync(path);
+  if (!there) {
+    mkdirSync(dirname(path), { recursive: true });
+    writeFileSync(path, text, { flag: "wx" });
+  }
+  console.log(`${there ? "kept " : "wrote"} ${path}`);
+}
+
+function ignoreState(path: string): void {
+  const text = textOf(path);
+  const bare = (line: string): string => line.trim().replace(/\/$/, "");
+  const lines = text.split("\n").map(bare);
+  const missing = IGNORED.filter((line) => !lines.includes(bare(line)));
+  if (missing.length === 0) return;
+  const end = text.includes("\r\n") ? "\r\n" : "\n";
+  appendFileSync(path, (text === "" || text.endsWith("\n") ? "" : end) + missing.join(end) + end);
+  console.log(`${text === "" ? "wrote" : "added to"} ${path}`);
+}
+
+function hasPackage(root: string): boolean {
+  try {
+    createRequire(join(root, ENTRY)).resolve("troika/package.json");
+    return true;
+  } catch {
+    return false;
+  }
+}
+
+function writeProject(root: string): void {
+  const obstacle = obstacleIn(root);
+  if (obstacle !== undefined)
+    throw new Problem(
+      `Nothing was written, because ${obstacle} exists: name a new folder, as in \`npm run troika -- init queue\`.`,
+    );
+  writeUnlessThere(join(root, CONFIGURATION), projectConfiguration());
+  writeUnlessThere(join(root, ENTRY), ENTRY_TEXT);
+  ignoreState(join(root, ".gitignore"));
+}
+
+export function initCommand(command: Command): void {
+  command
+    .description("write wrangler.toml and the Worker's entry into your project; replaces no file")
+    .argument("[directory]", "the folder of the project", ".")
+    .action((directory: string) => {
+      const root = resolve(directory);
+      try {
+        writeProject(root);
+      } catch (error) {
+        if (!(error instanceof Error && "syscall" in error)) throw error;
+        throw new Problem(`The project cannot be written: ${error.message}.`);
+      }
+      requireUsable(root);
+      if (!hasPackage(root)) console.log("\nInstall Troika there, from its packed file or its git URL.");
+      console.log(
+        "\nIn that folder, `npx troika start` runs the cluster, and `npx troika deploy` deploys it.",
+      );
+    });
+}

@@ -1,0 +1,76 @@
+/** How wrangler is called, and the `wrangler.toml` that it gets. */
+import { existsSync, readFileSync, writeFileSync } from "node:fs";
+import { createRequire } from "node:module";
+import { delimiter, dirname, join } from "node:path";
+import { INSTALLATION, PACKAGED } from "../../process/installation.ts";
+import { Problem } from "../../process/problem.ts";
+import { writeWorker } from "./worker.ts";
+
+export const CONFIGURATION = "wrangler.toml";
+/** The same in a clone and in a user's project, so that a configuration can move from one to the other. */
+export const ENTRY = "src/worker.ts";
+const BUILD_SCRIPT = "src/dashboard/build.ts";
+
+export function wranglerProgram(): string {
+  return createRequire(import.meta.url).resolve("wrangler");
+}
+
+/** The build command of a clone needs the Node that runs Troika. That of a user's project keeps the user's. */
+export function wranglerPath(): string | undefined {
+  return PACKAGED ? process.env.PATH : [dirname(process.execPath), process.env.PATH].join(delimiter);
+}
+
+/** Without lines of comments; empty if there is no file. */
+function settingsIn(root: string): string {
+  const path = join(root, CONFIGURATION);
+  return existsSync(path) ? readFileSync(path, "utf8").replaceAll(/^\s*#.*/gm, "") : "";
+}
+
+/** A project may have a `wrangler.toml` of another Worker, which Troika must neither run nor deploy. */
+export function isConfigured(root: string): boolean {
+  return /class_name["']?\s*=\s*["']Replica["']/.test(settingsIn(root));
+}
+
+/** Troika's own configuration, without the section that builds its sources. */
+export function projectConfiguration(): string {
+  const own = readFileSync(join(INSTALLATION, CONFIGURATION), "utf8").replaceAll("\r\n", "\n");
+  return own.replace(/^(?:#.*\n)*\[build\]\n(?:[^[\n].*\n)*\n?/m, "");
+}
+
+/** @throws {Problem} that says what to change, if the configuration was kept from a clone and needs its sources */
+export function requireUsable(root: string): void {
+  const path = join(root, CONFIGURATION);
+  const settings = settingsIn(root);
+  const lacks = (file: string): boolean => settings.includes(file) && !existsSync(join(root, file));
+  if (lacks(BUILD_SCRIPT))
+    throw new Problem(
+      `${path} builds the sources of a clone: remove its [build] section, with the line \`command = "node ${BUILD_SCRIPT}"\`.`,
+    );
+  if (settings.includes(`"${ENTRY}"`) && lacks(ENTRY))
+    throw new Problem(`${path} names ${ENTRY}, which is missing: \`npm run troika -- init\` writes it.`);
+}
+
+/**
+ * Makes the project ready for wrangler, and returns the path of its configuration.
+ * @throws {Problem}
+ */
+export async function prepareProject(root: string): Promise<string> {
+  if (!isConfigured(root))
+    throw new Problem(`${root} has no ${CONFIGURATION} for Troika: \`npm run troika -- init\` writes one.`);
+  if (PACKAGED) requireUsable(root);
+  else if (!settingsIn(root).includes(BUILD_SCRIPT)) {
+    // The configuration of the first release has no [build] section.
+    const { buildDashboard } = await import("../../src/dashboard/build.ts");
+    await buildDashboard();
+  }
+  return join(root, CONFIGURATION);
+}
+
+/** The configuration for a local cluster: that of the project, or the default one, which is written into `scratch`. */
+export async function localConfiguration(root: string, scratch: string): Promise<string> {
+  if (!PACKAGED || isConfigured(root)) return prepareProject(root);
+  await writeWorker(scratch);
+  const path = join(scratch, CONFIGURATION);
+  writeFileSync(path, projectConfiguration().replace(`"${ENTRY}"`, '"worker.js"'));
+  return path;
+}

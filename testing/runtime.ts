@@ -1,0 +1,104 @@
+/** The Worker on real workerd through miniflare: router and replicas in one process, SQLite on disk, a loopback port. */
+
+import { mkdtemp, rm } from "node:fs/promises";
+import { tmpdir } from "node:os";
+import { join, resolve } from "node:path";
+import { Log, LogLevel, Miniflare } from "miniflare";
+import type { WorkerBundle } from "./bundle.ts";
+
+export interface RuntimeOptions {
+  readonly variables?: Readonly<Record<string, string>>;
+  /** Where state is kept; a fresh directory, removed at the end, if absent. */
+  readonly directory?: string;
+}
+
+export interface Runtime {
+  /** Both are new after a restart. */
+  readonly miniflare: Miniflare;
+  readonly url: string;
+  readonly directory: string;
+  readonly variables: Readonly<Record<string, string>>;
+  /** The configured replicas, `coordinator-1` and on. */
+  readonly names: readonly string[];
+  /** Every line that the Worker logged, oldest first. */
+  readonly logs: string[];
+  restart(whileDown?: () => Promise<void>): Promise<void>;
+  stop(): Promise<void>;
+}
+
+export const TEST_VARIABLES = { CLUSTER_ID: "test", REPLICAS: "3", FAULTS: "on" } as const;
+
+export async function startRuntime({ code, wasm }: WorkerBundle, options: RuntimeOptions): Promise<Runtime> {
+  const compiled = Object.entries(wasm).map(
+    ([name, contents]) => [name, { type: "wasm", contents }] as const,
+  );
+  const directory = options.directory ?? (await mkdtemp(join(tmpdir(), "troika-test-")));
+  const logs: string[] = [];
+  const variables: Readonly<Record<string, string>> = {
+    ...TEST_VARIABLES,
+    ...options.variables,
+  };
+  const env = Object.fromEntries(
+    Object.entries(variables).map(([name, value]) => [name, { type: "text" as const, value }]),
+  );
+  const boot = async (): Promise<Miniflare> => {
+    const miniflare = new Miniflare({
+      host: "127.0.0.1",
+      port: 0,
+      resourcePersistencePath: resolve(directory),
+      // Otherwise miniflare asks Cloudflare for an example of request metadata.
+      cf: false,
+      log: new Log(LogLevel.NONE),
+      logRequests: false,
+      telemetry: { enabled: false },
+      handleStructuredLogs: ({ message }) => logs.push(message),
+      workers: [
+        {
+          config: {
+            name: "troika",
+            compatibilityDate: "2026-11-01",
+            compatibilityFlags: ["enable_request_signal"],
+            manifest: {
+              mainModule: "worker.js",
+              modulesRoot: "/",
+              modules: { "worker.js": { type: "esm", contents: code }, ...Object.fromEntries(compiled) },
+            },
+            env: {
+              ...env,
+              FILES: { type: "r2", name: "troika-files" },
+              REPLICA: { type: "durable-object", worker: "troika", exportName: "Replica" },
+            },
+            exports: { Replica: { type: "durable-object", storage: "sqlite" } },
+          },
+        },
+      ],
+    });
+    await miniflare.ready;
+    return miniflare;
+  };
+  let miniflare = await boot();
+  let url = (await miniflare.ready).origin;
+
+  return {
+    get miniflare() {
+      return miniflare;
+    },
+    get url() {
+      return url;
+    },
+    directory,
+    variables,
+    names: Array.from({ length: Number(variables.REPLICAS) }, (_, index) => `coordinator-${index + 1}`),
+    logs,
+    restart: async (whileDown) => {
+      await miniflare.dispose();
+      await whileDown?.();
+      miniflare = await boot();
+      url = (await miniflare.ready).origin;
+    },
+    stop: async () => {
+      await miniflare.dispose();
+      if (!options.directory) await rm(directory, { recursive: true, force: true });
+    },
+  };
+}
