@@ -13,7 +13,7 @@ import type {
 import { CIRCUITS_MAX, COUNTED, SCALES } from "../state-machine/state/work-history.ts";
 import { consistencyParameter } from "./fields.ts";
 import { historySteps } from "./history.ts";
-import { taskStatus } from "./tasks.ts";
+import { requiredLabels, taskStatus } from "./tasks.ts";
 
 const instant = z.number().int().min(0);
 const count = z.number().int().min(0);
@@ -75,6 +75,9 @@ const task = z.strictObject({
   max_attempts: position,
   max_runtime_ms: position.optional(),
   tags: z.array(word).max(16).optional(),
+  requires: requiredLabels.optional(),
+  takes_turns: z.literal(true).optional(),
+  input_retention: z.literal("until-proved").optional(),
   owner,
   created_at: instant,
   created_index: position.optional(),
@@ -167,7 +170,9 @@ const history = z.strictObject({
     .max(SCALES.hour.page_steps),
 } satisfies FieldsOf<HistoryRecord>);
 
-const recordSchemas = { circuit, event, history, operation, task, worker } satisfies Readonly<
+const pause = z.strictObject({ v, circuit: word } satisfies FieldsOf<ExportedRecords["pause"]>);
+
+const recordSchemas = { circuit, event, history, operation, pause, task, worker } satisfies Readonly<
   Record<keyof ExportedRecords, z.ZodType>
 >;
 const recordLines = Object.entries(recordSchemas).map(([type, record]) =>

@@ -19,13 +19,27 @@ import type { ProblemBody } from "./problem.ts";
 export const taskStatus = z.enum(taskStatuses).meta({
   id: "TaskStatus",
   description:
-    "`scheduled`: waits for its start time or for the next attempt. `pending`: waits for a worker. `assigned`: a worker has received the task. `in_progress`: the worker has confirmed the task with a heartbeat. `completed`: has an accepted proof. `failed`: failed and is not tried again. `cancelled`: was cancelled. `expired`: had no proof at its deadline.",
+    "`scheduled`: waits for the end of `delay_ms`. `pending`: waits for a worker, or for the pause before its next attempt. `assigned`: a worker has received the task. `in_progress`: the worker has confirmed the task with a heartbeat. `completed`: has an accepted proof. `failed`: failed and is not tried again. `cancelled`: was cancelled. `expired`: had no proof at its deadline.",
 });
 export type TaskStatus = z.output<typeof taskStatus>;
 
 const DELAY_MS_MAX = 30 * 86_400_000;
 
 const tag = z.string().min(1).max(64);
+
+const REQUIRED_LABELS_MAX = 8;
+
+/** Checks the names first: zod would report each of a million labels, and drop one that is called `__proto__`. */
+export const requiredLabels = z.preprocess(
+  (given: Readonly<Record<string, string>>, context) => {
+    const names = typeof given === "object" && given !== null ? Object.keys(given) : [];
+    if (names.length > REQUIRED_LABELS_MAX)
+      context.addIssue(`must have at most ${REQUIRED_LABELS_MAX} labels`);
+    else if (names.includes("__proto__")) context.addIssue("must have no label __proto__");
+    return given;
+  },
+  z.record(z.string().min(1).max(64), z.string().max(256)),
+);
 
 /** Fields of a submission that are the same for all circuits. */
 export const submissionOptions = z.object({
@@ -57,6 +71,11 @@ export const submissionOptions = z.object({
     .max(16)
     .optional()
     .describe("Labels that the client chooses, for example to filter tasks."),
+  requires: requiredLabels
+    .optional()
+    .describe(
+      'Only a worker that has all these labels receives the task, for example `{"size":"large"}`. At most 8.',
+    ),
   delay_ms: z
     .number()
     .int()
@@ -158,7 +177,7 @@ export const BULK_TASKS_MAX = 10_000;
 
 export const bulkRequest = z
   .object({
-    action: z.enum(["cancel", "retry"]),
+    action: z.enum(["cancel", "retry", "delete"]),
     filter: condition.describe("Selects tasks that meet all conditions and allow the action."),
     dry_run: z.boolean().default(false).describe("Count the tasks but do not change them."),
     expected_count: z
@@ -177,7 +196,7 @@ export type BulkRequest = z.input<typeof bulkRequest>;
 
 export const bulkDone = z.object({
   success: z.literal(true),
-  action: z.enum(["cancel", "retry"]),
+  action: z.enum(["cancel", "retry", "delete"]),
   dry_run: z.boolean(),
   matched: z.number().describe("Number of matching tasks that this token may change."),
   changed: z.number(),
@@ -240,6 +259,16 @@ export const taskView = z.object({
   not_before: time.optional().describe("The task is not assigned before this time."),
   deadline: time.optional().describe("If the task has no proof by this time, it expires."),
   tags: z.array(z.string()).optional(),
+  requires: z.record(z.string(), z.string()).optional().describe("Labels that its worker must have."),
+  unmatched: z
+    .literal(true)
+    .optional()
+    .describe("The task waits, and no worker of its circuit has the labels or capabilities that it needs."),
+  paused: z.literal(true).optional().describe("The task waits, and its circuit is paused."),
+  input_retention: z
+    .literal("until-proved")
+    .optional()
+    .describe("The input is erased when the task is completed. Absent: it stays as long as the task."),
   created_index: logIndex.optional().describe("Log index of the submission."),
   ended_index: logIndex.optional().describe("Log index of the entry that ended the task."),
   worker_outcome: z
@@ -310,6 +339,19 @@ export const taskListParameters = z.object({
   tag: tag.optional(),
   created_before: instant.optional(),
   created_after: instant.optional(),
+  id: z
+    .string()
+    .regex(/^[0-9a-fA-F-]{4,36}((…|\.\.\.)[0-9a-fA-F-]{0,32})?$/, {
+      error: "must be 4 or more characters of a task id, or a short id like 019b5f3a…c41d",
+    })
+    .transform((text) => text.toLowerCase().replace("...", "…"))
+    .optional()
+    .describe("A part of the task's id, or its beginning and its end with `…` or `...` between them."),
+  unmatched: z
+    .literal("true", { error: "must be true, or be left out" })
+    .transform(() => true)
+    .optional()
+    .describe("Only tasks that are `unmatched`."),
   limit: limitParameter.optional(),
   cursor: taskCursorParameter.optional(),
 });

@@ -23,12 +23,16 @@ export const VERSIONS = {
   tables: { oldest: 2, newest: 3 },
   /**
    * Rows of the tables that hold several records. They travel in snapshots. Since version 3 an index entry may also be that of
-   * a task that was assigned before.
+   * a task that was assigned before. Version 4 has state of rules 8, and is written only once all replicas know these: older code
+   * then refuses the state, and does not go on with rules that it lacks.
    */
-  pages: { oldest: 2, newest: 3 },
+  pages: { oldest: 2, newest: 4 },
   /** Single records. They travel in snapshots, too. */
   records: { oldest: 1, newest: 1 },
 } as const satisfies Readonly<Record<string, VersionRange>>;
+
+/** The version of pages that hold nothing of rules 8. */
+export const PLAIN_PAGES = 3;
 
 export type Versioned = keyof typeof VERSIONS;
 

@@ -1,5 +1,5 @@
 /** Calls the function that applies a command, by the command's type. */
-import { putCircuit, retireCircuit } from "./apply/circuits.ts";
+import { pauseCircuit, putCircuit, retireCircuit } from "./apply/circuits.ts";
 import { appendEvent, forgetEvents } from "./apply/events.ts";
 import { importLine, refusalDuringImport } from "./apply/import.ts";
 import {
@@ -17,6 +17,7 @@ import {
   advanceTasks,
   cancelTask,
   changeTasks,
+  deleteTask,
   forgetTasks,
   retryTask,
   submitBatch,
@@ -54,6 +55,13 @@ export function applyCommand(
       return cancelTask(state, command);
     case "retry-task":
       return retryTask(state, command);
+    case "delete-task":
+      return deleteTask(state, command);
+    case "purge-copies":
+      state.erasures.purge(command.erased_by);
+      return { type: "done" };
+    case "pause-circuit":
+      return pauseCircuit(state, command);
     case "advance-tasks":
       return advanceTasks(state, command);
     case "register-worker":

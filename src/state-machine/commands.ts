@@ -37,7 +37,12 @@ export interface ClientKey {
   readonly digest: string;
 }
 
-export interface SubmitTask extends CommandBase {
+interface Submission extends CommandBase {
+  /** Not part of the task, so that rules before version 8 disregard it and tasks are accepted during a deployment. */
+  readonly input_retention?: "until-proved";
+}
+
+export interface SubmitTask extends Submission {
   readonly type: "submit-task";
   readonly task: SubmittedTask & {
     /** The task is not assigned before this time has passed. */
@@ -46,7 +51,7 @@ export interface SubmitTask extends CommandBase {
   readonly client_key?: ClientKey;
 }
 /** Several independent submissions in one log entry. */
-export interface SubmitBatch extends CommandBase {
+export interface SubmitBatch extends Submission {
   readonly type: "submit-batch";
   /** `index`: position in the client's list. The outcome repeats it. */
   readonly items: readonly { readonly index: number; readonly task: SubmitTask["task"] }[];
@@ -62,7 +67,17 @@ export interface RetryTask extends CommandBase {
   readonly type: "retry-task";
   readonly task_id: string;
 }
-/** Cancels or retries several tasks. Tasks that do not allow it, or belong to another owner, are skipped. */
+/** Removes an ended task. */
+export interface DeleteTask extends CommandBase {
+  readonly type: "delete-task";
+  readonly task_id: string;
+}
+/** Proposed by the leader. Replicas remove their copies of erased inputs: see `state/erasures.ts`. */
+export interface PurgeCopies extends CommandBase {
+  readonly type: "purge-copies";
+  readonly erased_by: Instant;
+}
+/** Cancels, retries or deletes several tasks. Tasks that do not allow it, or belong to another owner, are skipped. */
 export interface ChangeTasks extends CommandBase {
   readonly type: "change-tasks";
   readonly action: TaskAction;
@@ -193,6 +208,14 @@ export interface RetireCircuit extends CommandBase {
   readonly type: "retire-circuit";
   readonly name: string;
 }
+/** Stops or resumes handing out the tasks of a circuit. */
+export interface PauseCircuit extends CommandBase {
+  readonly type: "pause-circuit";
+  readonly name: string;
+  /** False for a circuit of the code, which has no record. */
+  readonly registered: boolean;
+  readonly paused: boolean;
+}
 /** Records the location hint with which a replica was created. */
 export interface DescribeMember extends CommandBase {
   readonly type: "describe-member";
@@ -227,6 +250,9 @@ export type Command =
   | ForgetTasks
   | CancelTask
   | RetryTask
+  | DeleteTask
+  | PurgeCopies
+  | PauseCircuit
   | AdvanceTasks
   | RegisterWorker
   | GrantLeases

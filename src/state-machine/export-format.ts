@@ -20,6 +20,7 @@ export interface ExportedRecords {
   event: EventRecord;
   history: HistoryRecord;
   operation: OperationRecord;
+  pause: { readonly v: 1; readonly circuit: string };
   task: TaskRecord;
   worker: WorkerRecord;
 }

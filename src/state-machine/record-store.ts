@@ -96,8 +96,11 @@ export interface TaskIndexEntry
     | "deadline"
     | "tags"
     | "owner"
+    | "takes_turns"
   > {
   readonly status: StatusIn<"waiting">;
+  /** See `scheduling/needs.ts`; absent: none. */
+  readonly needs?: string;
   /** The workers that had a lease of the task. */
   readonly attempts: readonly Pick<AttemptRecord, "worker_id">[];
 }
@@ -127,9 +130,9 @@ export interface Records {
   openTasks(): Iterable<OpenTask>;
   /**
    * Arrivals with a smaller `sequence` than `before` (default: all), newest first, read lazily. Deleted tasks may be included,
-   * so that the caller can limit the number of rows it reads.
+   * so that the caller can limit the number of rows it reads. A task whose id is not `wanted` may be given like a deleted one.
    */
-  newestTasks(before?: number): Iterable<Arrival>;
+  newestTasks(before?: number, wanted?: (task_id: string) => boolean): Iterable<Arrival>;
   /** Up to `limit` arrivals with a larger `sequence` than `after`, oldest first. Deleted tasks may be included. */
   arrivals(after: number, limit: number): readonly ArrivalPlace[];
 }

@@ -51,7 +51,7 @@ export interface SubmittedTask {
   /** Registered by an operator, and not part of the code. */
   readonly registered?: true;
   readonly circuit_type: string;
-  /** Canonical input. Only the lease holder receives it. Absent where it is large and has a record of its own. */
+  /** Canonical input. Only the lease holder receives it. Absent where it is large and has a record of its own; null once erased. */
   readonly input?: unknown;
   /** Size of `input` as canonical JSON; absent in logs that are older than this field. */
   readonly input_bytes?: number;
@@ -73,6 +73,8 @@ export interface SubmittedTask {
   readonly max_attempts: number;
   readonly max_runtime_ms?: number;
   readonly tags?: readonly string[];
+  /** Labels that a worker must have to receive the task. */
+  readonly requires?: Readonly<Record<string, string>>;
   /** The task expires if it has no proof by then. */
   readonly deadline?: Instant;
 }
@@ -87,6 +89,10 @@ export interface TaskRecord extends SubmittedTask, Owned {
   /** The order of arrival: at least the log index of the submission, and more for the later ones of a batch. */
   readonly sequence: number;
   readonly status: TaskStatus;
+  /** Its owner is a separate tenant, and takes turns with the others. */
+  readonly takes_turns?: true;
+  /** Input and blinding are erased when the task is completed; absent: they stay as long as the task. */
+  readonly input_retention?: "until-proved";
   readonly created_at: Instant;
   /** Log index of the submission; absent in tasks that are older than version 5 of the rules. */
   readonly created_index?: number;
@@ -233,13 +239,13 @@ export interface CircuitRecord {
   readonly name: string;
   /** Of the verifying key. */
   readonly vk_hash: string;
-  /** Hash of everything that the name stands for; absent where only name and `vk_hash` are left of a retired circuit. */
+  /** Hash of everything that the name stands for; absent once a retired circuit has no open tasks. */
   readonly digest?: string;
   /** Of tasks that have no limit of their own. */
   readonly max_runtime_ms?: number;
   /** Takes no new tasks. */
   readonly retired?: true;
-  /** Of a retired circuit: its definition is kept until they have ended. */
+  /** Of a retired circuit: provers serve it until they have ended. */
   readonly open_tasks?: number;
 }
 
@@ -318,6 +324,12 @@ export interface RingPosition {
   readonly unused?: number;
 }
 
+/** Erasures whose copies are purged together: the time of the first one, and the log index of the last. */
+export interface ErasurePeriod {
+  readonly since: Instant;
+  readonly index: number;
+}
+
 /** Counters and the time of the last entry. */
 export interface MetaRecord {
   readonly v: 1;
@@ -361,6 +373,14 @@ export interface MetaRecord {
   /** Size of all stored payloads. */
   readonly operation_bytes: number;
   readonly imported?: ImportRecord;
+  /** Circuits whose tasks are not handed out; absent: none. */
+  readonly paused?: readonly string[];
+  /** For circuits in which several tenants wait: the order of their turns. */
+  readonly turns?: readonly (readonly [circuit: string, tenants: readonly string[]])[];
+  /** Oldest first; absent: none. See `state/erasures.ts`. */
+  readonly erasures?: readonly ErasurePeriod[];
+  /** Replicas keep no copies of what was erased up to this log index. */
+  readonly purged_index?: number;
 }
 
 /** An idempotency key in order of arrival. If its record has another `index`, the entry is stale. */

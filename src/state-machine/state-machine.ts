@@ -2,6 +2,7 @@
  * The replicated state machine. It has no clock, no random numbers, no input and no output: the same commands at the same log
  * positions give the same records and outcomes, even if the object is rebuilt from its records in between.
  */
+
 import { backlogRefusal } from "./apply/backlog-limits.ts";
 import { eventsAfter } from "./apply/events.ts";
 import { type GrantPreview, previewGrant } from "./apply/grant.ts";
@@ -17,10 +18,12 @@ import { circuitsPage, circuitView } from "./queries/circuits.ts";
 import { Feed, type FeedReader } from "./queries/event-feed.ts";
 import { type Export, type ExportPlace, startExport } from "./queries/export.ts";
 import { historyView } from "./queries/history.ts";
+import { holdsIn } from "./queries/holds.ts";
 import { changeablePage, tasksPage } from "./queries/task-pages.ts";
 import { leaseStanding, taskView, workersPage, workerView } from "./queries/tasks-and-workers.ts";
 import type { RecordKey, Records } from "./record-store.ts";
 import type { EventRecord, Instant, MemberRecord, TaskRecord, WorkerRecord } from "./records.ts";
+import type { Demand } from "./scheduling/task-queue.ts";
 import { CountsOf } from "./state/counts.ts";
 import { State } from "./state/state.ts";
 import { isKnownCommand, UnknownCommand, withoutNewerFields } from "./versions.ts";
@@ -106,8 +109,15 @@ export interface StateMachine {
   workerPauses(now: Instant): boolean;
   /** Changes of the list of registered circuits since this replica started. */
   readonly circuitChanges: number;
-  /** Upper bound of the tasks of a circuit that could be assigned at `now`; 0 only if there is none. */
-  dueTasks(circuit: string, now: Instant): number;
+  /** Upper bound of the tasks of a circuit that could be assigned at `now`, to this worker or to any; 0 only if there is none. */
+  dueTasks(circuit: string, now: Instant, worker?: WorkerRecord): number;
+  /** By circuit. Looks at every waiting task. */
+  demand(now: Instant): ReadonlyMap<string, Demand>;
+  /** An estimate of the queue's memory beyond what each task takes. */
+  readonly queueBytes: number;
+  /** No open task has a larger input. */
+  readonly inputBytesMax: number;
+  readonly erasures: Pick<State["erasures"], "since" | "purged_index">;
   /** Sets the one function that is called whenever the record or the leases of a worker change. */
   watchWorkers(changed: ((worker_id: string) => void) | undefined): void;
   /** Sets the one function that is called whenever a task ends. */
@@ -164,6 +174,8 @@ export function createStateMachine({ records }: { readonly records: Records }): 
       check(command, place);
       state.advance(place);
       state.adoptRules(command.v);
+      // The entry has the input even if it creates no task, as a repeat after the proof does.
+      if ("input_retention" in command) state.erasures.note(state);
       answers.expire();
       operations.expire();
       const applied = answers.findByCommand(command.id) ?? applyNew(command, place);
@@ -201,7 +213,9 @@ export function createStateMachine({ records }: { readonly records: Records }): 
       switch (query.type) {
         case "task": {
           const task = state.task(query.task_id);
-          return task === undefined || !maySee(task, query.by) ? null : taskView(task);
+          return task === undefined || !maySee(task, query.by)
+            ? null
+            : { ...taskView(task), ...holdsIn(state)(task) };
         }
         case "tasks":
           return tasksPage(state, query);
@@ -221,8 +235,10 @@ export function createStateMachine({ records }: { readonly records: Records }): 
           return workersPage(state, query);
         case "circuit":
           return circuitView(state, query.name);
-        case "circuits":
-          return circuitsPage(state, query);
+        case "circuits": {
+          const paused = [...state.tasks.queue.paused].sort();
+          return { ...circuitsPage(state, query), ...(paused.length === 0 ? {} : { paused }) };
+        }
         case "circuit-keys":
           return Object.fromEntries(
             query.names.flatMap((name) => {
@@ -293,7 +309,15 @@ export function createStateMachine({ records }: { readonly records: Records }): 
     get circuitChanges() {
       return state.circuits.changes;
     },
-    dueTasks: (circuit, now) => state.tasks.queue.due(circuit, now),
+    dueTasks: (circuit, now, worker) => state.tasks.queue.due(circuit, now, worker),
+    demand: (now) => state.tasks.queue.demand(now),
+    get queueBytes() {
+      return state.tasks.queue.bytes;
+    },
+    get inputBytesMax() {
+      return state.tasks.input_bytes_max;
+    },
+    erasures: state.erasures,
     watchWorkers(changed) {
       state.capacity.onWorkerChanged = changed;
     },

@@ -4,20 +4,20 @@
  */
 
 /** What a client can do with a task. */
-export type TaskAction = "cancel" | "retry";
+export type TaskAction = "cancel" | "retry" | "delete";
 
 /** `waiting`: in the queue, with only its index entry in memory. `leased`: a worker holds it. */
 export type TaskPhase = "waiting" | "leased" | "ended";
 
 const STATUSES = {
-  scheduled: { phase: "waiting", cancel: true, retry: true },
-  pending: { phase: "waiting", cancel: true, retry: false },
-  assigned: { phase: "leased", cancel: true, retry: false },
-  in_progress: { phase: "leased", cancel: true, retry: false },
-  completed: { phase: "ended", cancel: false, retry: false },
-  failed: { phase: "ended", cancel: false, retry: true },
-  cancelled: { phase: "ended", cancel: false, retry: true },
-  expired: { phase: "ended", cancel: false, retry: true },
+  scheduled: { phase: "waiting", cancel: true, retry: true, delete: false },
+  pending: { phase: "waiting", cancel: true, retry: false, delete: false },
+  assigned: { phase: "leased", cancel: true, retry: false, delete: false },
+  in_progress: { phase: "leased", cancel: true, retry: false, delete: false },
+  completed: { phase: "ended", cancel: false, retry: false, delete: true },
+  failed: { phase: "ended", cancel: false, retry: true, delete: true },
+  cancelled: { phase: "ended", cancel: false, retry: true, delete: true },
+  expired: { phase: "ended", cancel: false, retry: true, delete: true },
 } as const satisfies Record<string, { phase: TaskPhase } & Record<TaskAction, boolean>>;
 
 export type TaskStatus = keyof typeof STATUSES;

@@ -20,6 +20,8 @@
  * Version 7: workers have counts of their completed and failed leases (`state/workers.ts`); half of a task's attempts are kept
  * for workers that have not failed it, also while these are busy (`scheduling/candidates.ts`); there are system events for new
  * leaders (`state-machine.ts`) and promoted members (`apply/members.ts`).
+ * Version 8: tasks have needs, and tenants take turns (`scheduling/lanes.ts`); circuits pause, and keep their keys when they are
+ * retired; inputs are erased (`state/erasures.ts`); the inputs in one answer are bounded (`apply/grant.ts`).
  */
 import type { Command, CommandBody } from "./commands.ts";
 import type { ExportLine } from "./export-format.ts";
@@ -29,7 +31,7 @@ import type { TaskRecord } from "./records.ts";
 export const RULES_VERSION = 8;
 
 /** Fields of a task that older rules would store and then disregard. */
-const TASK_FIELDS_OF_8: readonly (keyof TaskRecord)[] = [];
+const TASK_FIELDS_OF_8: readonly (keyof TaskRecord)[] = ["requires", "takes_turns", "input_retention"];
 
 function taskVersion(task: Partial<TaskRecord>): number {
   return TASK_FIELDS_OF_8.some((field) => task[field] !== undefined) ? 8 : 1;
@@ -37,6 +39,8 @@ function taskVersion(task: Partial<TaskRecord>): number {
 
 /** The oldest rules that import a line correctly or refuse it. */
 export function lineVersion(item: ExportLine): number {
+  if (item.type === "pause") return 8;
+  if (item.type === "circuit" && item.record.definition && item.record.digest === undefined) return 8;
   return item.type === "task" ? taskVersion(item.record) : 1;
 }
 
@@ -48,7 +52,10 @@ const SINCE: { readonly [Body in CommandBody as Body["type"]]: Since<Body> } = {
   "submit-batch": ({ items }) => Math.max(1, ...items.map(({ task }) => taskVersion(task))),
   "cancel-task": 1,
   "retry-task": 1,
-  "change-tasks": 1,
+  "delete-task": 8,
+  "purge-copies": 8,
+  "pause-circuit": 8,
+  "change-tasks": ({ action }) => (action === "delete" ? 8 : 1),
   "advance-tasks": 1,
   "forget-tasks": 1,
   // All rules store `capabilities`, so a worker can register during a deployment.

@@ -52,7 +52,14 @@ export type Query = WithCaller & Question;
 type Question =
   | { readonly type: "task"; readonly task_id: string }
   /** Newest first. */
-  | (TaskFilter & { readonly type: "tasks"; readonly limit: number; readonly cursor?: string })
+  | (TaskFilter & {
+      readonly type: "tasks";
+      readonly limit: number;
+      readonly cursor?: string;
+      /** See `idMatcher`. */
+      readonly id?: string;
+      readonly unmatched?: boolean;
+    })
   /** Ids of the tasks that the caller can cancel or retry. A task that changes between two pages may be in both. */
   | (TaskFilter & {
       readonly type: "changeable";
@@ -97,7 +104,8 @@ export interface QueryAnswers {
   readonly workers: Page<WorkerView>;
   readonly worker: WorkerView | null;
   readonly circuit: CircuitView | null;
-  readonly circuits: Page<CircuitView>;
+  /** `paused`: the names of all paused circuits, also of built-in ones; absent: none. */
+  readonly circuits: Page<CircuitView> & { readonly paused?: readonly string[] };
   readonly "circuit-keys": Readonly<Record<string, string>>;
   readonly history: HistoryView;
   readonly operation: OperationView | null;
@@ -121,6 +129,7 @@ export interface ChangeablePage extends Page<string> {
 
 type HiddenOfTask =
   | "registered"
+  | "takes_turns"
   | "input"
   | "blinding"
   | "content_hash"
@@ -132,10 +141,19 @@ type HiddenOfTask =
 
 /** A task in a list, without its large fields. */
 export type TaskSummary = Without<TaskRecord, HiddenOfTask | "proof" | "public_values"> &
+  Holds &
   Progress & {
     /** With the filter `worker_id`: how the last attempt of this worker ended. Absent while it lasts. */
     readonly worker_outcome?: AttemptOutcome;
   };
+
+/** Why a waiting task is not handed out. */
+export interface Holds {
+  /** Its circuit is. */
+  readonly paused?: true;
+  /** No worker of its circuit has what it needs. */
+  readonly unmatched?: true;
+}
 
 interface Progress {
   /** Progress of the current attempt, from 0 to 1. Added by the leader when it answers; not part of the state. */
@@ -144,6 +162,7 @@ interface Progress {
 
 /** A task without its secret fields. */
 export type TaskView = Without<TaskRecord, HiddenOfTask> &
+  Holds &
   Progress & { readonly history: readonly AttemptView[] };
 
 export type AttemptView = Without<AttemptRecord, "lease_id" | "boot_id"> & {
@@ -153,6 +172,7 @@ export type AttemptView = Without<AttemptRecord, "lease_id" | "boot_id"> & {
 
 /** In lists without the key. */
 export type CircuitView = Pick<CircuitRecord, "name" | "vk_hash" | "retired"> & {
+  readonly paused?: true;
   /** Absent where only the name is left. */
   readonly definition?: CircuitDefinition;
 };
@@ -261,6 +281,9 @@ export interface CircuitCounts {
   readonly leased: number;
   /** Workers that are neither dead nor draining. */
   readonly provers: number;
+  readonly paused?: true;
+  /** Waiting tasks with needs that none of these workers meets; absent: none. */
+  readonly unmatched?: number;
   /** The slots of these workers. */
   readonly slots: number;
 }
@@ -281,7 +304,7 @@ export interface Counts {
   readonly capacity: { readonly total: number; readonly used: number; readonly available: number };
   /** Tasks that have not ended, and the bytes of their inputs. */
   readonly backlog: Backlog;
-  /** Circuits that have waiting or leased tasks, or workers, in any order. */
+  /** Circuits that have waiting or leased tasks, or workers, or are paused, in any order. */
   readonly circuits: readonly CircuitCounts[];
   /** Leases granted, by worker. */
   readonly tasks_assigned: Readonly<Record<string, number>>;

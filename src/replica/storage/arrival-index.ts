@@ -1,5 +1,5 @@
 /** Ids of tasks in their order of arrival, 512 to a row. An SQL index would cost a row for each task. */
-import { checkVersion, VERSIONS } from "../../protocol/versions.ts";
+import { checkVersion, PLAIN_PAGES } from "../../protocol/versions.ts";
 import type { TableSet } from "./table-set.ts";
 
 const BUCKET_TASKS = 512;
@@ -106,7 +106,7 @@ export class ArrivalIndex {
       sequence(tasks, 0),
       sequence(tasks, -1),
       JSON.stringify({
-        v: VERSIONS.pages.newest,
+        v: PLAIN_PAGES,
         tasks: tasks.map((task) => [task.sequence, task.task_id]),
       }),
     ).rowsWritten;

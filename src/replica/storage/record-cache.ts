@@ -18,6 +18,7 @@ import {
   type SegmentEntry,
   SegmentWriter,
   textIn,
+  withoutTasks,
 } from "./record-pages.ts";
 import type { TableSet } from "./table-set.ts";
 
@@ -63,6 +64,8 @@ export class RecordCache {
   readonly #segments: Segment[] = [];
   /** Deleted records that segments still hold. */
   readonly #deleted = new Map<Table, Set<string>>();
+  /** Segments that may hold outdated copies of tasks, with their inputs. */
+  readonly #unpurged = new Set<number>();
   #count = 0;
   #entries = 0;
   /** Length of the texts in all segments, and of the newest copies among them. */
@@ -120,7 +123,7 @@ export class RecordCache {
     const records = this.#table(table);
     const held = records.get(key);
     if (held !== undefined) {
-      if (held.record === undefined) this.#parsedCharacters += held.characters;
+      this.#parsedCharacters += held.characters - parsedCharacters(held);
       held.record = record;
       held.indexEntry = undefined;
       return;
@@ -138,6 +141,7 @@ export class RecordCache {
     this.#liveCharacters -= held.characters;
     this.#parsedCharacters -= parsedCharacters(held);
     if (held.segment === 0) return;
+    this.#outdate(table, held);
     const gone = this.#deleted.get(table);
     if (gone === undefined) this.#deleted.set(table, new Set([key]));
     else gone.add(key);
@@ -173,6 +177,28 @@ export class RecordCache {
     return rows;
   }
 
+  get unpurged(): readonly number[] {
+    return [...this.#unpurged];
+  }
+
+  /** Overwrites the copies of tasks in a segment that a checkpoint has replaced or deleted. Returns the rows written. */
+  purge(number: number): number {
+    if (!this.#unpurged.delete(number)) return 0;
+    const body = this.#tableSet.liveBody(number);
+    const purged = withoutTasks(number, body, (task_id) => {
+      // The task has ended since the last checkpoint: a restart would need this copy.
+      const needed = this.#deleted.get("tasks")?.has(task_id) === true;
+      if (needed) this.#unpurged.add(number);
+      return !needed && this.#tables.get("tasks")?.get(task_id)?.segment !== number;
+    });
+    this.#bodies.delete(number);
+    return purged === body ? 0 : this.#tableSet.putLive(number, purged);
+  }
+
+  #outdate(table: Table, { segment }: CachedRecord): void {
+    if (table === "tasks" && segment !== 0) this.#unpurged.add(segment);
+  }
+
   #clean(segments: SegmentWriter): number {
     let rows = 0;
     let looked = 0;
@@ -191,6 +217,7 @@ export class RecordCache {
         this.#add(segments, table, key, held, content);
       }
       this.#bodies.delete(oldest.number);
+      this.#unpurged.delete(oldest.number);
       rows += this.#tableSet.deleteLive(oldest.number);
       this.#entries -= oldest.entries;
       this.#characters -= oldest.characters;
@@ -210,6 +237,7 @@ export class RecordCache {
     const { segment, at, characters } = segments.add(table, key, content);
     this.#liveCharacters += characters - held.characters;
     this.#parsedCharacters -= parsedCharacters(held);
+    this.#outdate(table, held);
     held.segment = segment;
     held.at = at;
     held.characters = characters;
@@ -238,6 +266,7 @@ export class RecordCache {
   #load({ table, key, indexEntry, record, segment, at, characters }: SegmentEntry): void {
     const records = this.#table(table);
     const before = records.get(key);
+    if (before !== undefined) this.#outdate(table, before);
     this.#liveCharacters -= before?.characters ?? 0;
     this.#parsedCharacters -= before === undefined ? 0 : parsedCharacters(before);
     if (characters === 0) {
@@ -261,6 +290,8 @@ export class RecordCache {
   }
 }
 
-function parsedCharacters({ record, characters }: CachedRecord): number {
-  return record === undefined ? 0 : characters;
+function parsedCharacters({ record, characters, indexEntry }: CachedRecord): number {
+  if (record !== undefined) return characters;
+  const { needs = "", tags = [] } = indexEntry ?? {};
+  return tags.reduce((sum, tag) => sum + tag.length, needs.length);
 }

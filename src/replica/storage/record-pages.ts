@@ -4,10 +4,11 @@
  * have to parse all of them.
  */
 
-import { checkVersion, VERSIONS } from "../../protocol/versions.ts";
+import { checkVersion, PLAIN_PAGES, VERSIONS } from "../../protocol/versions.ts";
 import { sharedName } from "../../state-machine/owners.ts";
 import type { Table, TaskIndexEntry } from "../../state-machine/record-store.ts";
-import type { TaskRecord } from "../../state-machine/records.ts";
+import type { MetaRecord, TaskRecord } from "../../state-machine/records.ts";
+import { needsOf } from "../../state-machine/scheduling/needs.ts";
 import { isWaiting } from "../../state-machine/task-status.ts";
 import { checkKind } from "./record-kinds.ts";
 
@@ -18,6 +19,8 @@ const SEGMENT_CHARACTERS = 128 * 1024;
 export interface Content {
   /** Empty for a deleted record. */
   readonly text: string;
+  /** Its segment needs the newest version. */
+  readonly ofRules8?: boolean;
   /** For a waiting task. */
   readonly indexEntry?: TaskIndexEntry;
 }
@@ -51,8 +54,10 @@ type StoredIndexEntry = readonly [
   tags: readonly string[] | null,
   /** Those that have had a lease on it. */
   workers: readonly string[] | null,
-  /** One or none. */
-  ...owner: readonly string[],
+  owner?: string | null,
+  /** This and the next since version 4. */
+  needs?: string,
+  takes_turns?: boolean,
 ];
 type Listed = readonly [table: Table, key: string, length: number, indexEntry?: StoredIndexEntry];
 
@@ -62,7 +67,7 @@ function storedIndexEntry(task: TaskIndexEntry): StoredIndexEntry {
   const { sequence, circuit, status, content_hash, priority, created_at, attempts } = task;
   const { input_bytes = null, not_before = null, deadline = null, tags = null, owner } = task;
   const workers = [...new Set(attempts.map(({ worker_id }) => worker_id))];
-  return [
+  const always = [
     sequence,
     circuit,
     status,
@@ -74,13 +79,15 @@ function storedIndexEntry(task: TaskIndexEntry): StoredIndexEntry {
     deadline,
     tags,
     workers.length === 0 ? null : workers,
-    ...(owner === undefined ? [] : [owner]),
-  ];
+  ] as const;
+  const needs = needsOf(task);
+  if (needs !== "" || task.takes_turns) return [...always, owner ?? null, needs, task.takes_turns === true];
+  return owner === undefined ? always : [...always, owner];
 }
 
 function indexEntryFrom(task_id: string, stored: StoredIndexEntry): TaskIndexEntry {
   const [sequence, circuit, status, content_hash, input_bytes, priority, created_at] = stored;
-  const [, , , , , , , not_before, deadline, tags, workers, owner] = stored;
+  const [, , , , , , , not_before, deadline, tags, workers, owner, needs, takes_turns] = stored;
   const entry: { -readonly [Name in keyof TaskIndexEntry]: TaskIndexEntry[Name] } = {
     task_id,
     sequence,
@@ -95,7 +102,9 @@ function indexEntryFrom(task_id: string, stored: StoredIndexEntry): TaskIndexEnt
   if (not_before !== null) entry.not_before = not_before;
   if (deadline !== null) entry.deadline = deadline;
   if (tags !== null) entry.tags = tags;
-  if (owner !== undefined) entry.owner = sharedName(owner);
+  if (typeof owner === "string") entry.owner = sharedName(owner);
+  if (needs) entry.needs = needs;
+  if (takes_turns) entry.takes_turns = true;
   return entry;
 }
 
@@ -108,6 +117,7 @@ function isWaitingTask(table: Table, record: unknown): record is WaitingTask {
 
 export function contentOf(table: Table, key: string, record: unknown): Content {
   const text = JSON.stringify(record);
+  if (table === "meta") return { text, ofRules8: ((record as MetaRecord).rules ?? 1) >= 8 };
   if (!isWaitingTask(table, record)) return { text };
   return { text, indexEntry: indexEntryFrom(key, storedIndexEntry(record)) };
 }
@@ -147,6 +157,18 @@ export function textIn(body: string, { at, characters }: Pick<TextPosition, "at"
   return body.slice(start, start + characters);
 }
 
+/** The segment with blanks for the texts of these tasks. All positions stay, and a blank is valid JSON. */
+export function withoutTasks(number: number, body: string, isOutdated: (task_id: string) => boolean): string {
+  let at = body.indexOf("\n") + 1;
+  const line = body.slice(0, at);
+  const texts = listOf(number, line).map(([table, key, characters]) => {
+    at += characters;
+    const blank = table === "tasks" && characters > 0 && isOutdated(key);
+    return blank ? "0".padEnd(characters) : body.slice(at - characters, at);
+  });
+  return line + texts.join("");
+}
+
 export function keysOf(number: number, body: string): readonly (readonly [table: Table, key: string])[] {
   return listOf(number, body.slice(0, body.indexOf("\n"))).map(([table, key]) => [table, key]);
 }
@@ -166,12 +188,13 @@ export class SegmentWriter {
   #texts: string[] = [];
   #listedCharacters = 0;
   #characters = 0;
+  #version: number = PLAIN_PAGES;
 
   constructor(first: number) {
     this.#number = first;
   }
 
-  add(table: Table, key: string, { text, indexEntry }: Content): TextPosition {
+  add(table: Table, key: string, { text, indexEntry, ofRules8 }: Content): TextPosition {
     const characters = text.length;
     const entry: Listed =
       indexEntry === undefined
@@ -181,6 +204,7 @@ export class SegmentWriter {
     const size = this.#listedCharacters + this.#characters;
     if (size > 0 && size + listed.length + characters > SEGMENT_CHARACTERS) this.#close();
     const place = { segment: this.#number, at: this.#characters, characters };
+    if (ofRules8 || indexEntry?.needs || indexEntry?.takes_turns) this.#version = VERSIONS.pages.newest;
     this.#listed.push(listed);
     this.#texts.push(text);
     this.#listedCharacters += listed.length;
@@ -195,7 +219,7 @@ export class SegmentWriter {
 
   #close(): void {
     const texts = this.#texts;
-    const line = `{"v":${VERSIONS.pages.newest},"entries":[${this.#listed.join(",")}]}\n`;
+    const line = `{"v":${this.#version},"entries":[${this.#listed.join(",")}]}\n`;
     const body = [line, ...texts].join("");
     this.#done.push({ number: this.#number, entries: texts.length, characters: this.#characters, body });
     this.#number++;

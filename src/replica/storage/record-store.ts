@@ -51,6 +51,10 @@ export class RecordStore implements Records {
     this.#lastTask = this.tableSet.lastRowKey("tasks");
   }
 
+  get segments(): Pick<RecordCache, "unpurged" | "purge"> {
+    return this.#live;
+  }
+
   /** An estimate: records and index entries as of the last checkpoint. */
   get memoryBytes(): number {
     return this.#live.bytes;
@@ -126,9 +130,12 @@ export class RecordStore implements Records {
     return this.#arrivals.oldest(after, limit);
   }
 
-  *newestTasks(before = Number.POSITIVE_INFINITY): Iterable<Arrival> {
+  *newestTasks(before = Number.POSITIVE_INFINITY, wanted?: (task_id: string) => boolean): Iterable<Arrival> {
     for (const { task_id, sequence } of this.#arrivals.newest(before)) {
-      const task = this.#live.openTask(task_id) ?? this.get("tasks", task_id);
+      const task =
+        wanted?.(task_id) === false
+          ? undefined
+          : (this.#live.openTask(task_id) ?? this.get("tasks", task_id));
       yield { sequence, task: task?.sequence === sequence ? task : undefined };
     }
   }

@@ -1,11 +1,11 @@
 /** Circuits are registered and retired. Whether a key can be trusted was checked before the command was proposed. */
-import type { PutCircuit, RetireCircuit, SubmitTask } from "../commands.ts";
+import type { PauseCircuit, PutCircuit, RetireCircuit, SubmitTask } from "../commands.ts";
 import type { ExportedRecords } from "../export-format.ts";
 import type { Outcome, Refused } from "../outcomes.ts";
 import { refused } from "../outcomes.ts";
 import type { State } from "../state/state.ts";
 
-/** Circuits with a definition. */
+/** Circuits that take tasks or have open ones. */
 export const CIRCUITS_MAX = 1_000;
 /** With those that are retired: of each, memory holds some 500 bytes forever. */
 export const CIRCUIT_NAMES_MAX = 10_000;
@@ -48,6 +48,14 @@ export function retireCircuit(state: State, { name }: RetireCircuit): Outcome {
   return { type: "done" };
 }
 
+/** Tasks are still accepted, and leases run to their end. */
+export function pauseCircuit(state: State, { name, registered, paused }: PauseCircuit): Outcome {
+  const is_served = !registered || state.circuits.get(name)?.digest !== undefined;
+  const refusal = is_served ? undefined : circuitRefusal(state, { circuit: name, registered: true });
+  if (refusal === undefined) state.setPaused(name, paused);
+  return refusal ?? { type: "done" };
+}
+
 /** Why a circuit takes no task now. A router may know less than the log: it remembers definitions, which never change. */
 export function circuitRefusal(
   { circuits }: State,
@@ -61,10 +69,14 @@ export function circuitRefusal(
 }
 
 /** One of another group. Says what is wrong with it: then nothing has changed. */
-export function restoreCircuit({ circuits }: State, record: ExportedRecords["circuit"]): string | undefined {
+export function restoreCircuit(
+  { circuits, rules }: State,
+  record: ExportedRecords["circuit"],
+): string | undefined {
   const { definition, ...circuit } = record;
   const { name, vk_hash, digest } = circuit;
-  if ((digest === undefined) !== (definition === undefined))
+  const keeps_key = rules >= 8 && circuit.retired && definition !== undefined;
+  if (!keeps_key && (digest === undefined) !== (definition === undefined))
     return `circuit ${name} has only one of digest and definition`;
   const here = circuits.get(name);
   if (here === undefined) circuits.put(circuit, definition);

@@ -9,6 +9,20 @@ import type { LeaseView } from "../views.ts";
 import { assignableSlots } from "./worker-pauses.ts";
 
 const GRANT_MAX = 500;
+/** A list of leases ends when its inputs have this size: the backlog is far larger than the memory. */
+export const GRANT_BYTES = 4_000_000;
+
+function grantBytes({ rules }: State): number {
+  return rules >= 8 ? GRANT_BYTES : Number.POSITIVE_INFINITY;
+}
+
+/** The last of these leases, as many as fit into an answer. */
+export function newestThatFit(state: State, leases: readonly LeaseView[]): readonly LeaseView[] {
+  let from = leases.length;
+  for (let bytes = 0; from > 0 && bytes < grantBytes(state); from--)
+    bytes += leases[from - 1]?.task.input_bytes ?? 0;
+  return leases.slice(from);
+}
 
 interface Selection {
   readonly tasks: readonly TaskRecord[];
@@ -22,7 +36,7 @@ interface Selection {
 export function grant(state: State, worker: WorkerRecord, max: number, nonce: string): readonly LeaseGrant[] {
   if (worker.draining || worker.state === "dead") return [];
   const free = state.capacity.free(worker);
-  const again = newestUnstartedLeases(state, worker, max - free);
+  const again = newestThatFit(state, newestUnstartedLeases(state, worker, max - free));
   const limit = Math.min(max, assignableSlots(state, worker, state.now), GRANT_MAX);
   const { tasks, round } = select(state, worker, limit, state.now);
   round?.commit();
@@ -68,10 +82,12 @@ function select(state: State, worker: WorkerRecord, most: number, now: Instant):
   const round = state.startRound();
   if (!(most > 0)) return { tasks, round };
   const candidates = new Candidates(state, worker, now);
-  while (tasks.length < most) {
+  let bytes = 0;
+  while (tasks.length < most && bytes < grantBytes(state)) {
     const first = round === undefined ? candidates.first() : round.next(candidates.all(), candidates.before);
     if (first === undefined) break;
     tasks.push(first.task);
+    bytes += first.task.input_bytes ?? 0;
     round?.grant(first.circuit);
     candidates.take(first);
   }

@@ -108,7 +108,8 @@ export class IdempotencyCache {
     const { lease_ids, ...rest } = outcome;
     const leases = lease_ids
       .map((lease_id) => this.#state.lease(lease_id))
-      .filter((lease) => lease !== undefined);
+      .filter((lease) => lease !== undefined)
+      .filter(({ task }) => task.input !== null);
     return {
       ...rest,
       leases: leases.map((lease) => leaseGrant(lease, this.#state.inputOf(lease.task))),
@@ -125,6 +126,7 @@ const REPEATS_HARMLESSLY: ReadonlySet<Command["type"]> = new Set([
   "advance-tasks",
   "forget-tasks",
   "forget-events",
+  "purge-copies",
 ]);
 
 function keyOf({ scope, key }: ClientKey): string {

@@ -117,6 +117,10 @@ function importRecord(
       return state.rules < 4 ? unknownType(item) : restoreCircuit(state, item.record);
     case "history":
       return state.rules < 5 ? unknownType(item) : importHistory(state, item.record);
+    case "pause":
+      if (state.rules < 8) return unknownType(item);
+      state.setPaused(item.record.circuit, true);
+      return undefined;
     case "task":
       return importTask(state, item.record);
     case "worker":
@@ -161,6 +165,8 @@ function importTask(state: State, record: TaskRecord): string | undefined {
   if (held && attempts.length === 0) return `task ${task_id} is ${status} without an attempt`;
   if (hasEnded(status) && record.completed_at === undefined)
     return `task ${task_id} is ${status}, but has no completed_at`;
+  if (state.rules >= 8 && record.input === null && status !== "completed")
+    return `task ${task_id} is ${status}, but has no input`;
   // Leases of the other group end here. A proof for one of them is still accepted.
   const given = state.rules >= 5 ? withoutIndexes(record) : record;
   const task = currentAttempt(given) ? endAttempt(given, { outcome: "released" }, state) : given;

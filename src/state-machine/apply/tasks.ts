@@ -6,6 +6,7 @@ import type {
   CancelTask,
   ChangeTasks,
   Command,
+  DeleteTask,
   EntryPlace,
   ForgetTasks,
   RetryTask,
@@ -30,11 +31,11 @@ const FORGOTTEN_BYTES_MAX = 4 * 1024 * 1024;
 
 type Submitted = Extract<Outcome, { readonly type: "submitted" }>;
 
-export function submitBatch(state: State, { items, by }: SubmitBatch, place: EntryPlace): Outcome {
+export function submitBatch(state: State, { items, ...common }: SubmitBatch, place: EntryPlace): Outcome {
   const submitted: BatchOutcome["items"][number][] = [];
   const refusals: NonNullable<BatchOutcome["refused"]>[number][] = [];
   for (const { index, task } of items) {
-    const outcome = submitTask(state, { task, by }, place);
+    const outcome = submitTask(state, { ...common, task }, place);
     if (outcome.type === "refused") refusals.push({ index, code: outcome.code, detail: outcome.detail });
     else {
       const { task_id, cached, status } = outcome;
@@ -47,7 +48,7 @@ export function submitBatch(state: State, { items, by }: SubmitBatch, place: Ent
 
 export function submitTask(
   state: State,
-  { task, by }: { readonly task: SubmitTask["task"]; readonly by?: Caller | undefined },
+  { task, by, input_retention }: Pick<SubmitTask, "task" | "by" | "input_retention">,
   { index }: EntryPlace,
 ): Submitted | Refused {
   const same = state.task(task.task_id);
@@ -67,6 +68,8 @@ export function submitTask(
     ...withoutDelay(task),
     ...(max_runtime_ms === undefined ? {} : { max_runtime_ms }),
     ...ownedBy(by),
+    ...(state.rules >= 8 && by?.separate ? { takes_turns: true } : {}),
+    ...(state.rules >= 8 && input_retention ? { input_retention } : {}),
     content_hash: contentOf(task, by),
     v: 1,
     sequence: state.nextSequence(index),
@@ -117,6 +120,10 @@ export function retryTask(state: State, { task_id, by }: RetryTask): Outcome {
   return outcomeOf(changeOne(state, "retry", task_id, by));
 }
 
+export function deleteTask(state: State, { task_id, by }: DeleteTask): Outcome {
+  return outcomeOf(changeOne(state, "delete", task_id, by));
+}
+
 export function changeTasks(state: State, { action, task_ids, by }: ChangeTasks): Outcome {
   const changed = task_ids.slice(0, CHANGED_MAX).filter((task_id) => {
     const done = changeOne(state, action, task_id, by);
@@ -140,7 +147,15 @@ function changeOne(
   const task = state.task(task_id);
   if (task === undefined || !maySee(task, by)) return refused("task-not-found", "Task not found");
   if (!mayChange(task, by)) return notOwner(`task ${task_id}`);
-  return action === "cancel" ? cancelOne(state, task) : retryOne(state, task);
+  return { cancel: cancelOne, retry: retryOne, delete: deleteOne }[action](state, task);
+}
+
+function deleteOne(state: State, task: TaskRecord): Changed | Refused {
+  const { task_id, circuit, status } = task;
+  if (!hasEnded(status)) return refused("task-conflict", `task ${task_id} is ${status}: cancel it first`);
+  state.deleteTask(task);
+  state.emit({ name: "task.deleted", body: { task_id, circuit, status } }, task);
+  return { task, changed: true };
 }
 
 function cancelOne(state: State, task: TaskRecord): Changed | Refused {
@@ -179,8 +194,6 @@ export function forgetTasks(state: State, { ended_before, limit }: ForgetTasks):
     const task = state.task(first.task_id);
     bytes += task?.input_bytes ?? 0;
     if (task === undefined || !hasEnded(task.status) || task.completed_at !== first.at) continue;
-    if (state.get("content", task.content_hash)?.task_id === task.task_id)
-      state.delete("content", task.content_hash);
     state.deleteTask(task);
   }
   return { type: "done" };

@@ -1,4 +1,5 @@
 /** Commands about workers. A dead or removed worker has no leases. */
+
 import type { DrainWorker, RegisterWorker, RemoveWorker, SetWorkerState } from "../commands.ts";
 import type { Outcome } from "../outcomes.ts";
 import { notOwner, workerUnknown } from "../outcomes.ts";
@@ -6,6 +7,7 @@ import { mayChange, maySee, ownedBy } from "../owners.ts";
 import type { WorkerRecord } from "../records.ts";
 import type { State } from "../state/state.ts";
 import { leaseGrant } from "../state/task-lifecycle.ts";
+import { newestThatFit } from "./grant.ts";
 import { endLeasesOf } from "./leases.ts";
 
 /** With more workers than this, dead ones are deleted, in order of their registration. */
@@ -36,7 +38,9 @@ export function registerWorker(state: State, { worker, by }: RegisterWorker): Ou
   return {
     type: "registered",
     created: before === undefined,
-    leases: state.leasesOf(worker_id).map((lease) => leaseGrant(lease, state.inputOf(lease.task))),
+    leases: newestThatFit(state, state.leasesOf(worker_id)).map((lease) =>
+      leaseGrant(lease, state.inputOf(lease.task)),
+    ),
   };
 }
 

@@ -4,13 +4,15 @@ import type { State } from "../state/state.ts";
 import type { CircuitView, Page, Query } from "../views.ts";
 import { PageBuilder } from "./page-builder.ts";
 
-export function circuitView({ circuits }: State, name: string): CircuitView | null {
+export function circuitView({ circuits, tasks }: State, name: string): CircuitView | null {
   const circuit = circuits.get(name);
-  return circuit === undefined ? null : viewOf(circuit, circuits.definition(name));
+  if (circuit === undefined) return null;
+  const view = viewOf(circuit, circuits.definition(name));
+  return tasks.queue.paused.has(name) ? { ...view, paused: true } : view;
 }
 
 /**
- * Those that have a definition, without their keys, in order of their names; the cursor is the last one's. Provers ask for
+ * Those that provers serve, without their keys, in order of their names; the cursor is the last one's. Provers ask for
  * this list every few seconds.
  */
 export function circuitsPage(

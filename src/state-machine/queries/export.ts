@@ -108,6 +108,7 @@ function linesOf(
   /** In the order in which an import needs them. */
   const records: { readonly [Type in RecordType]: Iterable<ExportedRecords[Type]> } = {
     circuit: wholeCircuits(),
+    pause: [...state.tasks.queue.paused].sort().map((circuit) => ({ v: 1, circuit })),
     history,
     event: inOrder(snapshot, "events", {
       from: events_forgotten.seq,

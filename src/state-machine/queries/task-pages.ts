@@ -3,12 +3,14 @@
  * leader's thread does this work. A page can therefore be short or even empty and still have a cursor. Open tasks are filtered in
  * memory; ended ones are read from disk, one by one.
  */
+
 import { type Caller, mayChange, maySee, type WithCaller } from "../owners.ts";
 import { type Arrival, isWhole, type OpenTask } from "../record-store.ts";
 import type { TaskRecord } from "../records.ts";
 import type { State } from "../state/state.ts";
 import { allows, hasEnded, statusesIn } from "../task-status.ts";
 import type { ChangeablePage, Page, Query, TaskFilter, TaskSummary } from "../views.ts";
+import { holdsIn } from "./holds.ts";
 import { PageBuilder } from "./page-builder.ts";
 import { withoutHidden } from "./tasks-and-workers.ts";
 
@@ -24,22 +26,33 @@ const RECORD_BYTES = 2_048;
 
 const OPEN: ReadonlySet<string> = new Set(statusesIn("waiting", "leased"));
 
+/** @param id a part of an id, or its beginning and its end with `…` between them; absent: any */
+export function idMatcher(id = ""): (task_id: string) => boolean {
+  const [first = "", last] = id.split("…");
+  return (task_id) =>
+    last === undefined ? task_id.includes(first) : task_id.startsWith(first) && task_id.endsWith(last);
+}
+
 /** Newest first. The cursor is the sequence of the last task that was read. */
 export function tasksPage(state: State, query: TasksQuery): Page<TaskSummary> {
-  const { limit, cursor, statuses, worker_id } = query;
+  const { limit, cursor, statuses, worker_id, id, unmatched } = query;
   const before = cursor === undefined ? undefined : Number(cursor);
-  const wanted = (task: OpenTask): boolean => matches(task, query);
+  const holds = holdsIn(state);
+  const hasId = idMatcher(id);
+  const wanted = (task: OpenTask): boolean =>
+    hasId(task.task_id) && matches(task, query) && (!unmatched || holds(task).unmatched === true);
   const arrivals: Iterable<Arrival> =
-    statuses?.every((status) => OPEN.has(status)) === true
+    unmatched || statuses?.every((status) => OPEN.has(status)) === true
       ? newestOpen(state, before, limit, wanted).map((task) => ({ sequence: task.sequence, task }))
-      : state.newestTasks(before);
+      : state.newestTasks(before, hasId);
   const page = new PageBuilder<TaskSummary>(limit);
   let last = 0;
   let read = 0;
   for (const { sequence, task } of arrivals) {
     const ends =
       task !== undefined &&
-      (page.full || (wanted(task) && !page.add(taskSummary(wholeOf(state, task), worker_id))));
+      (page.full ||
+        (wanted(task) && !page.add({ ...taskSummary(wholeOf(state, task), worker_id), ...holds(task) })));
     if (ends) return { items: page.items, next_cursor: String(last) };
     if (task !== undefined) last = sequence;
     read += costOf(task);
@@ -49,7 +62,7 @@ export function tasksPage(state: State, query: TasksQuery): Page<TaskSummary> {
 }
 
 /**
- * Ids of the tasks that can be cancelled or retried: the open ones by `sequence`, then the ended ones by the time of their end,
+ * Ids of the tasks that can be cancelled, retried or deleted: the open ones by `sequence`, then the ended ones by the time of their end,
  * the newest first. The cursor is a sequence, or `e` and the position among the ended tasks.
  */
 export function changeablePage(state: State, query: ChangeableQuery): ChangeablePage {
@@ -128,7 +141,10 @@ function newestOpen(
 
 function costOf(task: OpenTask | undefined): number {
   if (task === undefined || !hasEnded(task.status)) return LOOK_BYTES;
-  return RECORD_BYTES + (task.input_bytes ?? 0);
+  if (!isWhole(task)) return RECORD_BYTES;
+  const { input, input_bytes = 0, public_inputs, public_values = "" } = task;
+  // A large input has a record of its own, which is not read.
+  return RECORD_BYTES + (input ? input_bytes : 0) + public_inputs.join("").length + public_values.length;
 }
 
 function matches(task: OpenTask, filter: TaskFilter & WithCaller): boolean {

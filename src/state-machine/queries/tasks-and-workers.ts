@@ -29,6 +29,7 @@ export function workersPage(
 export function withoutHidden(task: TaskRecord) {
   const {
     registered: _,
+    takes_turns: _t,
     input: _i,
     blinding: _b,
     content_hash: _h,

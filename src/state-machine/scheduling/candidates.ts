@@ -54,7 +54,8 @@ export class Candidates {
   readonly before = (a: Candidate, b: Candidate): boolean => this.#state.tasks.queue.before(a.entry, b.entry);
 
   /** Grants the candidate. The next task of its circuit takes its place. */
-  take({ circuit }: Candidate): void {
+  take({ circuit, entry }: Candidate): void {
+    this.#state.tasks.queue.served(entry);
     this.#by_circuit.delete(circuit);
     this.#fill(circuit);
   }
@@ -70,7 +71,7 @@ export class Candidates {
     const most = this.#state.rules >= 7 ? PASSED_OVER_MAX : READ_MAX;
     let kept: Waiting | undefined;
     for (let looked = 0; looked <= most; looked++) {
-      const entry = this.#state.tasks.queue.pop(circuit, this.#now);
+      const entry = this.#state.tasks.queue.pop(circuit, this.#now, this.#worker);
       if (entry === undefined) return;
       const unread = looked > READ_MAX && entry.tried_by.includes(this.#worker.worker_id);
       if (unread || hasPassed(entry.deadline, this.#now)) {
@@ -106,10 +107,12 @@ export class Candidates {
     const { failed, waiting_since, busy_until } = entry.failures;
     if (!failed.has(this.#worker.worker_id)) return false;
     const { capacity, rules } = this.#state;
-    if (rules >= 7 && this.#now < busy_until && capacity.hasBusy(entry.circuit, failed)) return true;
+    if (rules >= 7 && this.#now < busy_until && capacity.hasBusy(entry.circuit, failed, entry.lane.needs))
+      return true;
     if (this.#now >= waiting_since + RETRY_ELSEWHERE_MS) return false;
     // Checks at most one more worker than have failed the task.
-    for (const other of capacity.available(entry.circuit)) if (!failed.has(other)) return true;
+    for (const other of capacity.available(entry.circuit, entry.lane.needs))
+      if (!failed.has(other)) return true;
     return false;
   }
 }

@@ -1,10 +1,13 @@
 /**
  * The queue of tasks that wait for a worker. It is rebuilt from the task records at start, so its order depends only on the
- * records and not on the time when a task was added.
+ * records and the stored line of tenants, and not on the time when a task was added.
  */
+
 import type { OpenTask } from "../record-store.ts";
-import type { Instant } from "../records.ts";
+import type { Instant, MetaRecord, WorkerRecord } from "../records.ts";
 import { Heap } from "./heap.ts";
+import { type Lane, Lanes } from "./lanes.ts";
+import { needsOf, type Traited } from "./needs.ts";
 import { Tally } from "./tally.ts";
 
 export interface Failures {
@@ -17,6 +20,7 @@ export interface Failures {
 export interface Waiting {
   readonly task_id: string;
   readonly circuit: string;
+  readonly lane: Lane<Waiting>;
   readonly priority: number;
   readonly created_at: Instant;
   readonly sequence: number;
@@ -60,33 +64,76 @@ function dueBefore(a: Waiting, b: Waiting): boolean {
   return a.not_before === b.not_before ? a.sequence < b.sequence : a.not_before < b.not_before;
 }
 
+/** The tasks of a circuit whose delay or backoff is over. */
+export interface Demand {
+  due: number;
+  /** Since when the one that has waited longest is due. */
+  due_since: Instant;
+}
+
+type StoredQueue = Pick<MetaRecord, "paused" | "turns">;
+
 export class WaitingQueue {
   readonly #waiting = new Map<string, Waiting>();
-  readonly #ready = new Map<string, Heap<Waiting>>();
+  /** By circuit. */
+  readonly #lanes = new Map<string, Lanes<Waiting>>();
   readonly #delayed = new Heap<Waiting>(dueBefore);
   /** Tasks that wait, by circuit, including delayed ones. */
   readonly by_circuit = new Tally();
+  /** Circuits whose tasks are not handed out. */
+  readonly paused: Set<string>;
   #stale = 0;
+  #bytes = 0;
   #before: (a: Waiting, b: Waiting) => boolean;
+  readonly #order = (a: Waiting, b: Waiting): boolean => this.#before(a, b);
 
-  constructor(rules: number) {
+  constructor(rules: number, { paused = [], turns = [] }: StoredQueue = {}) {
     this.#before = rules === 1 ? higherBefore : servedBefore;
+    this.paused = new Set(paused);
+    for (const [circuit, line] of turns) this.#lanes.set(circuit, new Lanes(this.#order, line));
+  }
+
+  /** What cannot be derived from the tasks. */
+  get stored(): StoredQueue {
+    const turns = Array.from(this.#lanes, ([circuit, { line }]) => [circuit, [...line]] as const)
+      .filter(([, line]) => line.length > 1)
+      .sort(([a], [b]) => (a < b ? -1 : 1));
+    return {
+      ...(this.paused.size === 0 ? {} : { paused: [...this.paused].sort() }),
+      ...(turns.length === 0 ? {} : { turns }),
+    };
+  }
+
+  /** An estimate of the memory of the lanes. */
+  get bytes(): number {
+    return this.#bytes;
   }
 
   /** Reorders the queue by the new rules. */
   adoptRules(rules: number): void {
     this.#before = rules === 1 ? higherBefore : servedBefore;
-    const ready = [...this.#ready.values()];
-    this.#ready.clear();
-    for (const heap of ready) for (const entry of heap.items) if (this.#counts(entry)) this.#push(entry);
     this.#clean();
   }
 
   add(task: OpenTask, now: Instant): void {
-    const { task_id, circuit, priority, created_at, sequence, not_before = 0 } = task;
+    const { task_id, circuit, priority, created_at, sequence, not_before = 0, deadline } = task;
     const tried_by = task.attempts.length === 0 ? NONE : task.attempts.map(({ worker_id }) => worker_id);
-    const place = { priority, created_at, sequence, not_before, deadline: task.deadline };
-    const entry: Waiting = { task_id, circuit, ...place, tried_by, queued: false };
+    const lanes = this.#lanesOf(circuit);
+    const { bytes } = lanes;
+    const lane = lanes.enter(needsOf(task), (task.takes_turns && task.owner) || "");
+    this.#bytes += lanes.bytes - bytes;
+    const entry: Waiting = {
+      task_id,
+      circuit,
+      lane,
+      priority,
+      created_at,
+      sequence,
+      not_before,
+      deadline,
+      tried_by,
+      queued: false,
+    };
     this.#waiting.set(task_id, entry);
     this.by_circuit.add(circuit, 1);
     this.restore(entry, now);
@@ -95,39 +142,109 @@ export class WaitingQueue {
   remove(task_id: string): void {
     const entry = this.#waiting.get(task_id);
     if (entry === undefined) return;
+    const { circuit, lane } = entry;
     this.#waiting.delete(task_id);
-    this.by_circuit.add(entry.circuit, -1);
+    this.by_circuit.add(circuit, -1);
+    const lanes = this.#lanesOf(circuit);
+    const { bytes } = lanes;
+    lanes.leave(lane);
+    this.#bytes += lanes.bytes - bytes;
+    if (this.by_circuit.get(circuit) === 0) this.#lanes.delete(circuit);
     if (!entry.queued) return;
     this.#stale++;
     if (this.#stale > this.#waiting.size + STALE_MAX) this.#clean();
   }
 
-  /** Circuits with waiting tasks, including delayed ones. */
+  #lanesOf(circuit: string): Lanes<Waiting> {
+    const lanes = this.#lanes.get(circuit) ?? new Lanes(this.#order);
+    this.#lanes.set(circuit, lanes);
+    return lanes;
+  }
+
+  /** Circuits that are not paused and have waiting tasks, including delayed ones. */
   get circuits(): readonly string[] {
-    return this.by_circuit.names;
+    return this.by_circuit.names.filter((circuit) => !this.paused.has(circuit));
   }
 
-  /** Upper bound of the tasks of a circuit that are due; 0 only if there is none. */
-  due(circuit: string, now: Instant): number {
+  /** Upper bound of the due tasks of a circuit that this worker, or any, can take; 0 only if there is none. */
+  due(circuit: string, now: Instant, worker?: Traited): number {
     this.#promote(now);
-    const heap = this.#ready.get(circuit);
-    return heap === undefined || this.#top(heap) === undefined ? 0 : heap.size;
+    const lanes = this.#lanes.get(circuit);
+    if (lanes === undefined || this.paused.has(circuit)) return 0;
+    let due = worker === undefined ? lanes.demanding : 0;
+    for (const needs of worker === undefined ? [""] : lanes.metBy(worker))
+      for (const { ready } of lanes.withNeeds(needs)) if (this.#top(ready) !== undefined) due += ready.size;
+    return due;
   }
 
-  /** Takes out the first due task of a circuit. `restore` puts it back. */
-  pop(circuit: string, now: Instant): Waiting | undefined {
+  /** Takes out the first due task of a circuit that the worker can take. `restore` puts it back. */
+  pop(circuit: string, now: Instant, worker: Traited): Waiting | undefined {
     this.#promote(now);
-    const heap = this.#ready.get(circuit);
-    if (heap === undefined) return undefined;
+    const lanes = this.#lanes.get(circuit);
+    if (lanes === undefined || this.paused.has(circuit)) return undefined;
+    const met = lanes.metBy(worker);
     for (;;) {
-      const first = this.#top(heap);
+      const first = this.#first(lanes, met);
       if (first === undefined) return undefined;
-      heap.pop();
+      first.lane.ready.pop();
       first.queued = false;
       if (first.not_before <= now) return first;
       // An earlier call with a later `now` made it ready.
       this.restore(first, now);
     }
+  }
+
+  #first(lanes: Lanes<Waiting>, met: readonly string[]): Waiting | undefined {
+    for (const tenant of lanes.line) {
+      let first: Waiting | undefined;
+      for (const needs of met) {
+        const lane = lanes.lane(needs, tenant);
+        const top = lane && this.#top(lane.ready);
+        if (top !== undefined && (first === undefined || this.#before(top, first))) first = top;
+      }
+      if (first !== undefined) return first;
+    }
+    return undefined;
+  }
+
+  /** The task is granted, so its tenant has had its turn. */
+  served({ circuit, lane }: Waiting): void {
+    this.#lanes.get(circuit)?.served(lane.tenant);
+  }
+
+  /** By circuit. Looks at every waiting task. */
+  demand(now: Instant): ReadonlyMap<string, Demand> {
+    const demands = new Map<string, Demand>();
+    for (const { circuit, created_at, not_before } of this.#waiting.values()) {
+      if (not_before > now) continue;
+      const due_since = Math.max(created_at, not_before);
+      const demand = demands.get(circuit);
+      if (demand === undefined) demands.set(circuit, { due: 1, due_since });
+      else {
+        demand.due++;
+        demand.due_since = Math.min(demand.due_since, due_since);
+      }
+    }
+    return demands;
+  }
+
+  /** The needs of a circuit's tasks that a worker meets, and the number of tasks with other needs. */
+  matching(
+    circuit: string,
+    workers: Iterable<WorkerRecord>,
+  ): { readonly met: ReadonlySet<string>; readonly unmatched: number } {
+    const lanes = this.#lanes.get(circuit);
+    const met = new Set([""]);
+    let unmatched = lanes?.demanding ?? 0;
+    for (const worker of workers) {
+      if (lanes === undefined || unmatched === 0) break;
+      if (worker.state === "dead" || worker.draining || !worker.circuits.includes(circuit)) continue;
+      for (const needs of lanes.metBy(worker).filter((one) => !met.has(one))) {
+        met.add(needs);
+        for (const { tasks } of lanes.withNeeds(needs)) unmatched -= tasks;
+      }
+    }
+    return { met, unmatched };
   }
 
   /** Whether a task is served before another, also between circuits. */
@@ -141,28 +258,19 @@ export class WaitingQueue {
       this.#delayed.push(entry);
       return;
     }
-    this.#push(entry);
+    entry.lane.ready.push(entry);
   }
 
   /** Number of entries in memory, including stale ones. */
   get size(): number {
     let size = this.#delayed.size;
-    for (const heap of this.#ready.values()) size += heap.size;
+    for (const lanes of this.#lanes.values()) for (const { ready } of lanes.all()) size += ready.size;
     return size;
   }
 
   /** Earliest `not_before` of the tasks that were not due at the last call. */
   get nextDue(): Instant | undefined {
     return this.#top(this.#delayed)?.not_before;
-  }
-
-  #push(entry: Waiting): void {
-    let heap = this.#ready.get(entry.circuit);
-    if (heap === undefined) {
-      heap = new Heap(this.#before);
-      this.#ready.set(entry.circuit, heap);
-    }
-    heap.push(entry);
   }
 
   #counts(entry: Waiting): boolean {
@@ -192,10 +300,7 @@ export class WaitingQueue {
   #clean(): void {
     const current = (entry: Waiting): boolean => this.#counts(entry);
     this.#delayed.retain(current);
-    for (const [circuit, heap] of this.#ready) {
-      heap.retain(current);
-      if (heap.size === 0) this.#ready.delete(circuit);
-    }
+    for (const lanes of this.#lanes.values()) for (const { ready } of lanes.all()) ready.retain(current);
     this.#stale = 0;
   }
 }

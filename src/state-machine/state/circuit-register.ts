@@ -8,6 +8,8 @@ import type { CircuitDefinition, CircuitRecord } from "../records.ts";
 type CircuitTable = Extract<Table, "circuits" | "circuit_definitions">;
 
 interface CircuitRecords {
+  readonly rules: number;
+  setPaused(circuit: string, paused: boolean): void;
   get<T extends CircuitTable>(table: T, key: string): RecordTypes[T] | undefined;
   put<T extends CircuitTable>(table: T, key: string, record: RecordTypes[T]): void;
   delete(table: CircuitTable, key: string): void;
@@ -44,7 +46,7 @@ export class CircuitRegister {
       this.#records.put("circuit_definitions", circuit.name, { v: 1, definition });
   }
 
-  /** The definition is kept until the last open task has ended: its proof has to be verified. */
+  /** The circuit is listed until its last open task has ended. Its definition stays, because proofs are useless without their key. */
   retire(circuit: CircuitRecord, open_tasks: number): void {
     const { v, name, vk_hash } = circuit;
     if (!circuit.retired || open_tasks === 0) this.changes++;
@@ -53,7 +55,8 @@ export class CircuitRegister {
       return;
     }
     this.#records.put("circuits", name, { v, name, vk_hash, retired: true });
-    this.#records.delete("circuit_definitions", name);
+    this.#records.setPaused(name, false);
+    if (this.#records.rules < 8) this.#records.delete("circuit_definitions", name);
   }
 
   /** An open task of this circuit has ended. */

@@ -26,18 +26,25 @@ export class CountsOf implements Counts {
   }
 
   get circuits(): Counts["circuits"] {
-    const { tasks, capacity } = this.#state;
+    const { tasks, capacity, workers } = this.#state;
     const waiting = tasks.queue.by_circuit;
     const { leased } = tasks;
     const { provers, slots_by_circuit: slots } = capacity;
     const names = new Set([waiting, leased, provers].flatMap((tally) => tally.names));
-    return Array.from(names, (name) => ({
-      name,
-      waiting: waiting.get(name),
-      leased: leased.get(name),
-      provers: provers.get(name),
-      slots: slots.get(name),
-    }));
+    const { paused } = tasks.queue;
+    for (const name of paused) names.add(name);
+    return Array.from(names, (name) => {
+      const { unmatched } = tasks.queue.matching(name, workers.all());
+      return {
+        name,
+        waiting: waiting.get(name),
+        leased: leased.get(name),
+        provers: provers.get(name),
+        slots: slots.get(name),
+        ...(paused.has(name) ? { paused: true } : {}),
+        ...(unmatched === 0 ? {} : { unmatched }),
+      };
+    });
   }
 
   get tasks_assigned(): Counts["tasks_assigned"] {

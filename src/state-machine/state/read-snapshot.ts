@@ -5,11 +5,14 @@
 import type { Records, RecordTypes, Table } from "../record-store.ts";
 
 export const SNAPSHOT_CHANGES_MAX = 50_000;
+/** Of large inputs that were erased or deleted meanwhile. */
+const INPUT_CHARACTERS_MAX = 16_000_000;
 
 export class ReadSnapshot {
   readonly #records: Records;
   readonly #before = new Map<Table, Map<string, unknown>>();
   #kept = 0;
+  #input_characters = 0;
 
   /** @param tables the tables that can be read */
   constructor(records: Records, tables: readonly Table[]) {
@@ -19,7 +22,7 @@ export class ReadSnapshot {
 
   /** Too many records have changed, and the snapshot can no longer be read. */
   get lost(): boolean {
-    return this.#kept > SNAPSHOT_CHANGES_MAX;
+    return this.#kept > SNAPSHOT_CHANGES_MAX || this.#input_characters > INPUT_CHARACTERS_MAX;
   }
 
   /** Must be called before a record is created, replaced or deleted. */
@@ -28,6 +31,7 @@ export class ReadSnapshot {
     if (before === undefined || before.has(key) || this.lost) return;
     before.set(key, this.#records.get(table, key));
     this.#kept++;
+    if (table === "inputs") this.#input_characters += JSON.stringify(before.get(key) ?? "").length;
     if (this.lost) for (const kept of this.#before.values()) kept.clear();
   }
 

@@ -23,6 +23,7 @@ import type { LeaseView } from "../views.ts";
 import { BucketQueue } from "./bucket-queue.ts";
 import { ChangedRecords } from "./change-tracker.ts";
 import { CircuitRegister } from "./circuit-register.ts";
+import { Erasures } from "./erasures.ts";
 import { FRESH, isSame, META, NO_RING } from "./meta.ts";
 import type { ReadSnapshot } from "./read-snapshot.ts";
 import { bucketsOf } from "./ring-log.ts";
@@ -43,6 +44,7 @@ export class State {
   readonly tasks: TaskIndex;
   readonly circuits: CircuitRegister;
   readonly history: WorkHistory;
+  readonly erasures: Erasures;
   /** The counters as read at start. The current values are in the other fields; `takeChanges` stores them. */
   readonly stored: MetaRecord;
   /** Critical events so far: the `seq` of the last one. */
@@ -86,12 +88,13 @@ export class State {
     this.#rules = meta.rules ?? 1;
     this.#last_sequence = meta.last_sequence ?? 0;
     this.imported = meta.imported;
+    this.erasures = new Erasures(meta);
     this.ended = new BucketQueue(bucketsOf(this, "ended"), meta.ended ?? NO_RING);
     this.#shares = new FairShare(meta.shares ?? {});
     this.tasks = new TaskIndex({
       rules: this.#rules,
       capacity: this.capacity,
-      tasks_ended: meta.tasks_ended,
+      stored: meta,
       ended: (entry) => {
         this.ended.append(entry, entry.at);
         this.onTaskEnded?.(entry.task_id);
@@ -162,7 +165,9 @@ export class State {
   }
 
   /** @param before the current record, if the caller already has it */
-  putTask(task: TaskRecord, before = this.task(task.task_id)): void {
+  putTask(given: TaskRecord, before = this.task(given.task_id)): void {
+    const erases = given.status === "completed" && given.input_retention === "until-proved";
+    const task = erases ? this.#dropInputs(given) : given;
     this.put("tasks", task.task_id, task);
     this.#taskChanged(before, task);
   }
@@ -182,14 +187,24 @@ export class State {
     return kept.input;
   }
 
-  /** Deletes a task and its input. */
-  deleteTask({ task_id, input }: TaskRecord): void {
-    if (input === undefined) this.delete("inputs", task_id);
+  /** Removes an ended task. Its content can then be proved anew. */
+  deleteTask(task: TaskRecord): void {
+    const { task_id, content_hash } = task;
+    if (this.get("content", content_hash)?.task_id === task_id) this.delete("content", content_hash);
+    this.#dropInputs(task);
     this.delete("tasks", task_id);
   }
 
+  /** The task without its secrets. Every task passes here before it is removed, also one that has passed before. */
+  #dropInputs(task: TaskRecord): TaskRecord {
+    if (task.input === null) return task;
+    if (task.input === undefined) this.delete("inputs", task.task_id);
+    this.erasures.note(this);
+    return { ...task, input: null, blinding: "" };
+  }
+
   #withoutLargeInput(task: TaskRecord): TaskRecord {
-    if ((task.input_bytes ?? 0) <= INLINE_INPUT_BYTES_MAX) return task;
+    if (task.input === null || (task.input_bytes ?? 0) <= INLINE_INPUT_BYTES_MAX) return task;
     const { input, ...rest } = task;
     this.put("inputs", task.task_id, { v: 1, input });
     return rest;
@@ -214,6 +229,18 @@ export class State {
   /** Starts to select tasks for a grant; undefined before version 3 of the rules, which has no fair sharing. */
   startRound(): Round | undefined {
     return this.#sharesTime ? this.#shares.startRound() : undefined;
+  }
+
+  /** A circuit is not owed the time for which it was paused. */
+  setPaused(circuit: string, paused: boolean): void {
+    const { queue } = this.tasks;
+    if (queue.paused.has(circuit) === paused) return;
+    if (paused) queue.paused.add(circuit);
+    else {
+      this.#shares.startWaiting(circuit, queue.circuits);
+      queue.paused.delete(circuit);
+    }
+    this.emit({ name: paused ? "circuit.paused" : "circuit.resumed", body: { circuit } });
   }
 
   get #sharesTime(): boolean {
@@ -266,8 +293,8 @@ export class State {
     return this.#last_sequence;
   }
 
-  newestTasks(before?: number): Iterable<Arrival> {
-    return this.#records.newestTasks(before);
+  newestTasks(before?: number, wanted?: (task_id: string) => boolean): Iterable<Arrival> {
+    return this.#records.newestTasks(before, wanted);
   }
 
   arrivals(after: number, limit: number): readonly ArrivalPlace[] {
@@ -347,6 +374,8 @@ export class State {
       ...(this.leader === undefined ? {} : { leader: this.leader }),
       tasks_ended: { completed, failed, cancelled, expired } satisfies Record<EndedStatus, number>,
       ...beside,
+      ...this.tasks.queue.stored,
+      ...this.erasures.stored,
       last_sequence: this.#last_sequence,
       ended: this.ended.position,
       ...(this.#sharesTime ? { shares: this.#shares.stored } : {}),

@@ -4,7 +4,7 @@
  */
 
 import { isWhole, type OpenTask } from "../record-store.ts";
-import type { AttemptRecord, EndedEntry, EndedStatus, Instant, TaskRecord, TaskStatus } from "../records.ts";
+import type { AttemptRecord, EndedEntry, Instant, MetaRecord, TaskRecord, TaskStatus } from "../records.ts";
 import { Deadlines } from "../scheduling/deadlines.ts";
 import { Tally } from "../scheduling/tally.ts";
 import { WaitingQueue } from "../scheduling/task-queue.ts";
@@ -26,6 +26,8 @@ export class TaskIndex {
   /** Tasks with a lease, by circuit. */
   readonly leased = new Tally();
   readonly contents = new OpenContents();
+  /** No open task has a larger input. It differs between replicas, so commands must not depend on it. */
+  input_bytes_max = 0;
   readonly #capacity: WorkerCapacity;
   /** Called when an open task ends. */
   readonly #ended: (entry: EndedEntry) => void;
@@ -34,14 +36,14 @@ export class TaskIndex {
   constructor(options: {
     readonly rules: number;
     readonly capacity: WorkerCapacity;
-    /** Number of ended tasks. Open ones are counted when they are added. */
-    readonly tasks_ended: Readonly<Record<EndedStatus, number>>;
+    /** Open tasks are counted when they are added. */
+    readonly stored: Pick<MetaRecord, "tasks_ended" | "paused" | "turns">;
     readonly ended: (entry: EndedEntry) => void;
   }) {
-    this.queue = new WaitingQueue(options.rules);
+    this.queue = new WaitingQueue(options.rules, options.stored);
     this.#capacity = options.capacity;
     this.#ended = options.ended;
-    this.by_status = { scheduled: 0, pending: 0, assigned: 0, in_progress: 0, ...options.tasks_ended };
+    this.by_status = { scheduled: 0, pending: 0, assigned: 0, in_progress: 0, ...options.stored.tasks_ended };
   }
 
   /** Number of open tasks and the size of their inputs. */
@@ -54,6 +56,8 @@ export class TaskIndex {
     if (before !== undefined) this.by_status[before.status]--;
     this.by_status[after.status]++;
     this.#count(before, after, now);
+    this.input_bytes_max =
+      this.#backlog.tasks === 0 ? 0 : Math.max(this.input_bytes_max, after.input_bytes ?? 0);
     this.#schedule(before, after, now);
     this.#queue(before, after, now);
     this.#lease(before, after);

@@ -1,5 +1,7 @@
-/** Leases and free slots by worker, derived from the records. The cost of a lookup does not depend on the number of workers. */
+/** Leases and free slots by worker, derived from the records. Only lookups for tasks with needs look at every worker. */
+
 import type { Instant, WorkerRecord, WorkerState } from "../records.ts";
+import { meets } from "../scheduling/needs.ts";
 import { Tally } from "../scheduling/tally.ts";
 
 interface WorkerUsage {
@@ -76,13 +78,21 @@ export class WorkerCapacity {
     return Math.max(0, worker.max_concurrent_tasks - this.leases(worker.worker_id).size);
   }
 
-  /** Active workers with a free slot for this circuit that are not draining or failing. */
-  available(circuit: string): ReadonlySet<string> {
-    return this.#available.get(circuit) ?? NONE;
+  /** Active workers with a free slot for this circuit that meet the needs and are not draining or failing. */
+  *available(circuit: string, needs: string): Iterable<string> {
+    for (const worker_id of this.#available.get(circuit) ?? NONE) {
+      const worker = this.#usage_by_worker.get(worker_id)?.worker;
+      if (worker !== undefined && meets(worker, needs)) yield worker_id;
+    }
   }
 
   /** Whether another worker than these would be available for this circuit if it had a free slot. */
-  hasBusy(circuit: string, except: ReadonlySet<string>): boolean {
+  hasBusy(circuit: string, except: ReadonlySet<string>, needs: string): boolean {
+    if (needs !== "") {
+      for (const [worker_id, { worker, busy }] of this.#usage_by_worker)
+        if (worker && busy.includes(circuit) && !except.has(worker_id) && meets(worker, needs)) return true;
+      return false;
+    }
     let busy = this.#busy.get(circuit);
     for (const worker_id of except) if (this.#usage_by_worker.get(worker_id)?.busy.includes(circuit)) busy--;
     return busy > 0;

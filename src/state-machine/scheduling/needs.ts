@@ -1,0 +1,42 @@
+/**
+ * What a task needs of a worker. Labels and capabilities are both traits, and a worker can take a task if it has every trait that
+ * the task needs. A trait is a line of text, and the needs of a task are its traits in sorted order, so equal needs are equal texts.
+ */
+import { isWhole, type OpenTask } from "../record-store.ts";
+import type { WorkerRecord } from "../records.ts";
+
+export type Traited = Pick<WorkerRecord, "labels" | "capabilities">;
+
+function sortedTraits({ labels, capabilities = [] }: Traited): readonly string[] {
+  const traits = [...Object.entries(labels), ...new Set(capabilities)];
+  return traits.map((trait) => `\n${JSON.stringify(trait)}`).sort();
+}
+
+/** Empty if any worker of the circuit can take the task. Index entries store this text. */
+export function needsOf(task: OpenTask): string {
+  if (!isWhole(task)) return task.needs ?? "";
+  const { requires } = task;
+  const capabilities = "files" in task || "verified" in task ? ["files"] : [];
+  if (requires === undefined && capabilities.length === 0) return "";
+  return sortedTraits({ labels: requires ?? {}, capabilities }).join("");
+}
+
+const known = new WeakMap<Traited, readonly string[]>();
+
+/** In sorted order. */
+export function traitsOf(worker: Traited): readonly string[] {
+  let traits = known.get(worker);
+  if (traits === undefined) {
+    traits = sortedTraits(worker);
+    known.set(worker, traits);
+  }
+  return traits;
+}
+
+export function traitsIn(needs: string): readonly string[] {
+  return needs === "" ? [] : needs.split(/(?=\n)/);
+}
+
+export function meets(worker: Traited, needs: string): boolean {
+  return traitsIn(needs).every((trait) => traitsOf(worker).includes(trait));
+}

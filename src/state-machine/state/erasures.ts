@@ -1,0 +1,60 @@
+/**
+ * An input that has left the records still has copies: in the log, and in outdated rows. The state remembers when that happened.
+ * Some minutes later the leader proposes `purge-copies`, and each replica that applies it removes its own copies. So one alarm
+ * serves an idle group, and a replica that was away purges when it catches up.
+ */
+import type { ErasurePeriod, Instant, MetaRecord } from "../records.ts";
+import type { Moment } from "./task-lifecycle.ts";
+
+/** Later erasures wait for the next purge, so that a purge spares the newest entries, which a slow follower still needs. */
+const PERIOD_MS = 180_000;
+const PERIODS_MAX = 32;
+
+type StoredErasures = Pick<MetaRecord, "erasures" | "purged_index">;
+
+export class Erasures {
+  readonly #periods: ErasurePeriod[];
+  #purged_index: number;
+
+  constructor({ erasures = [], purged_index = 0 }: StoredErasures) {
+    this.#periods = [...erasures];
+    this.#purged_index = purged_index;
+  }
+
+  get stored(): StoredErasures {
+    return {
+      ...(this.#periods.length === 0 ? {} : { erasures: [...this.#periods] }),
+      ...(this.#purged_index === 0 ? {} : { purged_index: this.#purged_index }),
+    };
+  }
+
+  /** Time of the first erasure that was not purged. */
+  get since(): Instant | undefined {
+    return this.#periods[0]?.since;
+  }
+
+  get purged_index(): number {
+    return this.#purged_index;
+  }
+
+  note({ now, index, rules }: Moment): void {
+    if (rules < 8) return;
+    const last = this.#periods.at(-1);
+    const lasts =
+      last !== undefined && (now < last.since + PERIOD_MS || this.#periods.length === PERIODS_MAX);
+    if (lasts) this.#periods.pop();
+    this.#periods.push({ since: lasts ? last.since : now, index });
+  }
+
+  /** Ends the periods that began up to this instant. */
+  purge(erased_by: Instant): void {
+    for (
+      let [first] = this.#periods;
+      first !== undefined && first.since <= erased_by;
+      [first] = this.#periods
+    ) {
+      this.#purged_index = first.index;
+      this.#periods.shift();
+    }
+  }
+}
