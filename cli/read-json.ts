@@ -1,5 +1,6 @@
 import { readFileSync } from "node:fs";
 import { Problem } from "../process/problem.ts";
+import { decodeText, parseJson } from "../src/api/json-file.ts";
 
 function orProblem<Content>(file: string, read: () => Content): Content {
   try {
@@ -11,10 +12,10 @@ function orProblem<Content>(file: string, read: () => Content): Content {
 
 /** @throws {Problem} if the file cannot be read */
 export function readText(file: string): string {
-  return orProblem(file, () => readFileSync(file, "utf8"));
+  return orProblem(file, () => decodeText(readFileSync(file)));
 }
 
 /** @throws {Problem} if the file cannot be read or is not JSON */
 export function readJson(file: string) {
-  return orProblem(file, () => JSON.parse(readFileSync(file, "utf8")));
+  return orProblem(file, () => parseJson(readFileSync(file)));
 }

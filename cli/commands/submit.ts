@@ -1,8 +1,10 @@
 /** `submit` and `watch`: follows a task until it ends, and prints each change of its status. */
+
 import { readFileSync } from "node:fs";
 import type { Command } from "commander";
 import { Problem, UsageProblem } from "../../process/problem.ts";
 import { endedStatuses } from "../../src/api/constants.ts";
+import { parseJson } from "../../src/api/json-file.ts";
 import type { TaskAnswer } from "../../src/api/tasks.ts";
 import { RETRY_FOR_MS } from "../../src/client/channel.ts";
 import type { Client } from "../../src/client/index.ts";
@@ -35,15 +37,15 @@ export interface WatchOptions extends Target {
 
 function readInput(text: string): object {
   const source = text === "-" ? 0 : text.startsWith("@") ? text.slice(1) : undefined;
-  let json = text;
+  let json: string | Uint8Array = text;
   try {
-    if (source !== undefined) json = readFileSync(source, "utf8");
+    if (source !== undefined) json = readFileSync(source);
   } catch (error) {
     throw new Problem(`${text} cannot be read: ${error instanceof Error ? error.message : String(error)}.`);
   }
   let value: unknown;
   try {
-    value = JSON.parse(json);
+    value = parseJson(json);
   } catch (error) {
     const what = error instanceof Error ? error.message : String(error);
     throw new UsageProblem(

@@ -1,8 +1,10 @@
 /** `token NAME ROLE`: creates a bearer token, prints it once, and stores its hash in the secrets file of the deployment. */
+
 import { createHash, randomBytes } from "node:crypto";
 import { existsSync, fchmodSync, fstatSync, readFileSync, writeFileSync } from "node:fs";
 import { Argument, type Command } from "commander";
 import { Problem } from "../../process/problem.ts";
+import { parseJson } from "../../src/api/json-file.ts";
 import {
   ConfigurationError,
   parseConfiguration,
@@ -26,7 +28,7 @@ function secretsIn(file: string): Record<string, unknown> {
   if (!existsSync(file)) return {};
   let value: unknown;
   try {
-    value = JSON.parse(readFileSync(file, "utf8"));
+    value = parseJson(readFileSync(file));
   } catch (error) {
     throw new Problem(`${file} cannot be read: ${error instanceof Error ? error.message : String(error)}.`);
   }

@@ -17,13 +17,18 @@ export function decodeText(bytes: Uint8Array): string {
   }
 }
 
-/** @throws {SyntaxError} that quotes nothing of the text, unlike that of `JSON.parse`: inputs and tokens are secret. */
+/** The content of a file. @throws {SyntaxError} */
 export function parseJson(source: Uint8Array | string): ReturnType<typeof JSON.parse> {
   const text = typeof source === "string" ? source.replace(/^\uFEFF/, "") : decodeText(source);
   let end = text.length;
   while (end > 0 && "\0\r\n".includes(text.charAt(end - 1))) end--;
+  return parseJsonText(text.slice(0, end));
+}
+
+/** @throws {SyntaxError} that quotes nothing of the text, unlike that of `JSON.parse`: inputs and tokens are secret. */
+export function parseJsonText(text: string): ReturnType<typeof JSON.parse> {
   try {
-    return JSON.parse(text.slice(0, end));
+    return JSON.parse(text);
   } catch (error) {
     if (!(error instanceof SyntaxError) || !error.message.includes('"')) throw error;
     throw new SyntaxError("Unexpected character, such as text without double quotes or a comma before ]");

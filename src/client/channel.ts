@@ -4,6 +4,7 @@
  * therefore be safe to repeat, by its own id or by an idempotency key.
  */
 import { isLoopback } from "../api/loopback.ts";
+import { checkHeaders, encodeBody, notSent } from "./encode.ts";
 import { ClientError, errorFrom, isUntrusted, unreachable } from "./errors.ts";
 
 export interface ClientOptions {
@@ -96,23 +97,29 @@ export function createChannel(options: ClientOptions): Channel {
   const send = options.fetch ?? fetch;
   let preferred = 0;
 
-  async function attempt(url: string, call: Call): Promise<Response | ClientError> {
+  function requestOf({ method, path, body, headers: more }: Call): RequestInit {
+    if (options.fetch === undefined && !urls.some((url) => /^(?:https?:|\/)/i.test(url))) {
+      throw notSent(`the address ${urls[0]} does not begin with http:// or https://`);
+    }
+    const headers = {
+      ...(body === undefined ? {} : { "content-type": "application/json" }),
+      ...(options.token === undefined ? {} : { authorization: `Bearer ${options.token}` }),
+      ...more,
+    };
+    checkHeaders(headers);
+    if (body === undefined) return { method, headers };
+    // Readers of events and operations rely on the form that `JSON.stringify` gives a buffer.
+    return { method, headers, body: encodeBody(body, path.startsWith("/api/v1/tasks/")) };
+  }
+
+  async function attempt(url: string, call: Call, request: RequestInit): Promise<Response | ClientError> {
     const timeout_ms = (call.wait_ms ?? 0) + ANSWER_MS;
     const { signal: timeout, clear } = call.streamed
       ? untilCleared(timeout_ms)
       : { signal: AbortSignal.timeout(timeout_ms), clear: undefined };
     const signal = call.signal === undefined ? timeout : AbortSignal.any([timeout, call.signal]);
     try {
-      const response = await send(`${url}${call.path}`, {
-        method: call.method,
-        headers: {
-          ...(call.body === undefined ? {} : { "content-type": "application/json" }),
-          ...(options.token === undefined ? {} : { authorization: `Bearer ${options.token}` }),
-          ...call.headers,
-        },
-        ...(call.body === undefined ? {} : { body: JSON.stringify(call.body) }),
-        signal,
-      });
+      const response = await send(`${url}${call.path}`, { ...request, signal });
       clear?.();
       if (!response.ok && call.accept?.(response) !== true) return await errorFrom(response);
       return call.streamed ? response : await buffered(response);
@@ -124,11 +131,11 @@ export function createChannel(options: ClientOptions): Channel {
   }
 
   /** Tries every address once. Returns the first response, or an error of a server rather than a connection error. */
-  async function round(call: Call): Promise<Response | ClientError> {
+  async function round(call: Call, request: RequestInit): Promise<Response | ClientError> {
     let failure: ClientError | undefined;
     for (let i = 0; i < urls.length; i++) {
       const index = (preferred + i) % urls.length;
-      const result = await attempt(urls[index] ?? "", call);
+      const result = await attempt(urls[index] ?? "", call, request);
       if (!(result instanceof ClientError)) {
         preferred = index;
         return result;
@@ -144,9 +151,10 @@ export function createChannel(options: ClientOptions): Channel {
   }
 
   return async (call) => {
+    const request = requestOf(call);
     const deadline = Date.now() + (call.retry_for_ms ?? options.retry_for_ms ?? RETRY_FOR_MS);
     for (let pause_ms = PAUSE_MS_FIRST; ; pause_ms = Math.min(pause_ms * 2, PAUSE_MS_MAX)) {
-      const result = await round(call);
+      const result = await round(call, request);
       if (!(result instanceof ClientError)) return result;
       const next_ms =
         result.code === "overloaded" || result.code === "rate-limited"

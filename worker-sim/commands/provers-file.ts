@@ -2,11 +2,13 @@
  * The file in which the operator of a pool names commands that prove, and hosts to download from. Only this file can
  * name a command: a coordinator never can.
  */
+
 import { readFileSync } from "node:fs";
 import { dirname, resolve } from "node:path";
 import { z } from "zod";
 import { UsageProblem } from "../../process/problem.ts";
 import { identifier } from "../../src/api/fields.ts";
+import { parseJson } from "../../src/api/json-file.ts";
 import type { AllowedHosts } from "../artifacts/hosts.ts";
 import { servedCircuits } from "../prover/index.ts";
 
@@ -73,15 +75,15 @@ export interface ProversFile {
 /** @throws {UsageProblem} */
 export function readProversFile(path: string): ProversFile {
   const wrong = (reason: string) => new UsageProblem(`PROVERS_FILE is "${path}", but ${reason}.`);
-  let text: string;
+  let bytes: Uint8Array;
   try {
-    text = readFileSync(path, "utf8");
+    bytes = readFileSync(path);
   } catch (error) {
     throw wrong(`it cannot be read (${(error as NodeJS.ErrnoException).code})`);
   }
   let json: unknown;
   try {
-    json = JSON.parse(text);
+    json = parseJson(bytes);
   } catch (error) {
     throw wrong(`it is not JSON (${(error as Error).message})`);
   }

@@ -1,4 +1,5 @@
 /** Reads request bodies. Every body has a size limit. JSON is parsed regardless of the content type. */
+import { decodeText, encodingOf, parseJsonText } from "../../api/json-file.ts";
 import { type Problem, problem, type Result } from "../../api/problem.ts";
 
 const MIB = 1_048_576;
@@ -84,11 +85,12 @@ export function invalidBody(detail: string): Failure {
   return { ok: false, problem: problem("invalid-request", detail, { errors: [{ pointer: "", detail }] }) };
 }
 
-const decoder = new TextDecoder("utf-8", { fatal: true, ignoreBOM: false });
-
-function parse(bytes: Uint8Array): Result<JsonBody> {
+function parse(received: Uint8Array, limit: number): Result<JsonBody> {
   try {
-    return { ok: true, value: { value: JSON.parse(decoder.decode(bytes)), bytes } };
+    const text = decodeText(received);
+    const bytes = encodingOf(received) === "utf-8" ? received : new TextEncoder().encode(text);
+    if (bytes.byteLength > limit) return tooLarge(limit);
+    return { ok: true, value: { value: parseJsonText(text), bytes } };
   } catch (error) {
     return invalidBody(
       `the body is not valid JSON: ${error instanceof Error ? error.message : String(error)}`,
@@ -110,7 +112,7 @@ export async function readJson(
   if (bytes === undefined) return tooLarge(limit);
   if (bytes.byteLength === 0 && empty !== undefined) return { ok: true, value: { value: empty, bytes } };
   if (bytes.byteLength === 0) return invalidBody("the body is empty; it must be a JSON object");
-  return parse(bytes);
+  return parse(bytes, limit);
 }
 
 /**

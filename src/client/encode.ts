@@ -1,0 +1,35 @@
+/** Makes headers and body of a request before the first attempt, so that a mistake of the caller is not taken for an outage. */
+import { ClientError } from "./errors.ts";
+
+export function notSent(reason: string, cause?: unknown): ClientError {
+  const message = `the request was not sent: ${reason}`;
+  return new ClientError({ code: "invalid-request", status: 0, message, retryable: false, cause });
+}
+
+/**
+ * A `BigInt` becomes a decimal string.
+ *
+ * @param lists whether typed arrays and buffers become lists of numbers, as circuits take them
+ */
+export function encodeBody(body: unknown, lists: boolean): string {
+  try {
+    return JSON.stringify(body, function (this: Record<string, unknown>, key, value: unknown) {
+      if (typeof value === "bigint") return value.toString();
+      // `value` is what `toJSON` has made of a buffer.
+      const given = this[key];
+      return lists && ArrayBuffer.isView(given) && "length" in given
+        ? Array.from(given as Uint8Array)
+        : value;
+    });
+  } catch (cause) {
+    throw notSent(`its body cannot be written as JSON (${String(cause).split("\n")[0]})`, cause);
+  }
+}
+
+export function checkHeaders(headers: Readonly<Record<string, string>>): void {
+  for (const [name, value] of Object.entries(headers)) {
+    // The error of `fetch` would quote the token.
+    if (/[^\t -~\x80-\xff]/.test(value.trim()))
+      throw notSent(`the header ${name} has a character that HTTP does not allow`);
+  }
+}
