@@ -19,6 +19,7 @@ import {
   ProverError,
   type RegisteredCircuit,
   type ThreadProver,
+  threadJobOf,
 } from "../prover/index.ts";
 import type { Command, CommandGroup } from "./provers-file.ts";
 import { startResident } from "./resident-program.ts";
@@ -114,7 +115,7 @@ export function createCommandProver(options: CommandProverOptions): CommandProve
     else await fetchInput(cache, input_file, paths.input, signal);
     const { wasm, zkey = "" } = files;
     if (wasm !== undefined && [...command.run, command.job].some((part) => part?.includes("{witness}"))) {
-      const witness = { circuit: name, task_id, input, files: { wasm, zkey }, witness_file: paths.witness };
+      const witness = { ...threadJobOf(circuit, job, { wasm, zkey }), witness_file: paths.witness };
       await threads.writeWitness(witness, signal);
     }
     const values: Readonly<Record<string, string>> = { ...files, ...paths };

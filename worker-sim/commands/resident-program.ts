@@ -2,7 +2,9 @@
  * A program that stays, with its keys loaded, and proves one task after the other: for each it gets a line on stdin, and
  * writes one to stdout when it is done.
  */
+
 import { z } from "zod";
+import { objectsIn } from "./json-in-log.ts";
 import {
   type CommandEnded,
   createTail,
@@ -49,11 +51,9 @@ export function startResident(options: Launch, done: string | undefined): Reside
   stderr.setEncoding("utf8").on("data", (chunk: string) => tail.take(chunk));
   let rest = "";
   stdout.setEncoding("utf8").on("data", (chunk: string) => {
-    const lines = (rest + chunk).split("\n");
+    const lines = (rest + chunk.replaceAll("\0", "")).split("\n");
     rest = lines.pop() ?? "";
-    const last = lines.find((line) =>
-      done === undefined ? line.startsWith("{") : line.trimEnd().endsWith(done),
-    );
+    const last = lines.find((line) => (done === undefined ? isAnswer(line) : line.trimEnd().endsWith(done)));
     if (last !== undefined) answer(done === undefined ? last : "");
     if (rest.length <= RESULT_BYTES_MAX) return;
     rest = "";
@@ -89,6 +89,13 @@ export function startResident(options: Launch, done: string | undefined): Reside
       await ended;
     },
   };
+}
+
+/** Loggers that write JSON give each line a `level`. */
+function isAnswer(line: string): boolean {
+  if (!line.startsWith("{")) return false;
+  const [object = {}] = objectsIn(line);
+  return !("level" in object) || ["proof", "seal", "exit"].some((field) => field in object);
 }
 
 function failureIn(line: string): z.output<typeof failure> | undefined {

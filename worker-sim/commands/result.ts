@@ -1,10 +1,12 @@
-/** What a command hands over: the files that snarkjs and rapidsnark write, or one JSON object on stdout. */
+/** What a command hands over: the files that snarkjs and rapidsnark write, or a JSON object among the lines on stdout. */
 
 import { open } from "node:fs/promises";
 import type { z } from "zod";
+import { parseJson } from "../../src/api/json-file.ts";
 import { factsOf } from "../../src/proofs/systems/catalog.ts";
 import { systemNamed } from "../../src/proofs/systems/index.ts";
-import { ProverError } from "../prover/index.ts";
+import { ProverError } from "../prover/prover-error.ts";
+import { objectsIn } from "./json-in-log.ts";
 import { RESULT_BYTES_MAX } from "./run-command.ts";
 
 export interface Result {
@@ -16,14 +18,16 @@ export interface Result {
 export async function readResult(
   system: string,
   paths: { readonly proof: string; readonly public: string },
-  stdout: string | undefined,
+  stdout: string,
 ): Promise<Result> {
   const output = systemNamed(system)?.output;
   if (output === undefined) throw noProof(`this version cannot read proofs of the system ${system}`);
   const proof = await readJson(paths.proof);
-  if (proof === undefined) return parsed(output, fromStdout(stdout));
+  if (proof === undefined) return parsed(output, fromStdout(output, stdout));
   if (factsOf(system)?.kind !== "circuit") return parsed(output, proof);
-  const files = output.safeParse({ proof, public_inputs: await readJson(paths.public) });
+  const signals = await readJson(paths.public);
+  // rapidsnark writes null for a circuit without public signals.
+  const files = output.safeParse({ proof, public_inputs: signals === null ? [] : signals });
   if (files.success) return files.data;
   throw noProof("proof.json is not an object, or public.json is not a list of strings");
 }
@@ -35,13 +39,12 @@ function parsed<Schema extends z.ZodType>(schema: Schema, output: unknown): z.ou
   throw noProof(`the output is not as expected (${issue?.path.join(".") || "object"}: ${issue?.message})`);
 }
 
-function fromStdout(stdout: string | undefined): unknown {
-  if (stdout === undefined) throw noProof(`stdout has more than ${RESULT_BYTES_MAX} bytes`);
-  try {
-    return JSON.parse(stdout);
-  } catch {
-    throw noProof("there is no proof.json, and stdout is not one JSON object");
-  }
+/** The last object that is a result. Without one, the last object, so that the error says what it lacks. */
+function fromStdout(schema: z.ZodType, stdout: string): unknown {
+  const objects = [...objectsIn(stdout)];
+  const found = objects.findLast((object) => schema.safeParse(object).success) ?? objects.at(-1);
+  if (found === undefined) throw noProof("there is no proof.json, and stdout has no JSON object");
+  return found;
 }
 
 /** Undefined when there is no such file. */
@@ -56,7 +59,7 @@ async function readJson(path: string): Promise<unknown> {
     if (!stats.isFile() || stats.size > RESULT_BYTES_MAX) {
       throw noProof(`${path} is not a file of at most ${RESULT_BYTES_MAX} bytes`);
     }
-    return JSON.parse(await file.readFile("utf8"));
+    return parseJson(await file.readFile());
   } catch (error) {
     if (error instanceof SyntaxError) throw noProof(`${path} is not JSON`);
     throw error;

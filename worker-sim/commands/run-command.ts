@@ -44,8 +44,8 @@ export interface CommandRun extends Launch, Limits {
 export interface CommandEnded extends Ended {
   /** Why the command was stopped. */
   readonly stopped?: "timed-out" | "disk-limit" | "aborted";
-  /** Undefined when it was longer than {@link RESULT_BYTES_MAX}. */
-  readonly stdout: string | undefined;
+  /** At least its first and its last {@link RESULT_BYTES_MAX} bytes. */
+  readonly stdout: string;
   /** The end of what was written to stderr. */
   readonly stderr: string;
 }
@@ -115,15 +115,15 @@ export async function withinLimits<Result>(
   return { result, stopped };
 }
 
-function collect(stream: Readable): () => string | undefined {
-  const chunks: Buffer[] = [];
-  let size = 0;
-  stream.on("data", (chunk: Buffer) => {
-    size += chunk.length;
-    if (size <= RESULT_BYTES_MAX) chunks.push(chunk);
-    else chunks.length = 0;
+/** Leaves out the middle of a long log. */
+function collect(stream: Readable): () => string {
+  let [first, older, newer] = ["", "", ""];
+  stream.setEncoding("utf8").on("data", (chunk: string) => {
+    if (first.length < RESULT_BYTES_MAX) first += chunk;
+    else if (newer.length < RESULT_BYTES_MAX) newer += chunk;
+    else [older, newer] = [older === "" ? newer : `\n…\n${newer}`, chunk];
   });
-  return () => (size > RESULT_BYTES_MAX ? undefined : Buffer.concat(chunks).toString());
+  return () => first + older + newer;
 }
 
 interface Tail {

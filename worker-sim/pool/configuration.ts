@@ -1,6 +1,8 @@
 /** Reads the configuration of a pool from environment variables. */
 import { randomBytes } from "node:crypto";
+import { accessSync, constants, statSync } from "node:fs";
 import { availableParallelism } from "node:os";
+import { resolve } from "node:path";
 import { addresses } from "../../process/addresses.ts";
 import { UsageProblem } from "../../process/problem.ts";
 import { identifier } from "../../src/api/fields.ts";
@@ -13,6 +15,10 @@ export interface PoolConfiguration {
   readonly worker_id: string;
   /** Proofs at the same time. */
   readonly threads: number;
+  /** The cores that one proof may use while they are idle; all if absent. */
+  readonly proof_cores?: number;
+  /** Absolute path of the program that proves Groth16 on BN254 in place of snarkjs. */
+  readonly rapidsnark?: string;
   /** Number of leases that wait in the pool for a thread; 1 if absent. */
   readonly prefetch?: number;
   /** Names of the circuits to prove; if absent, all that the pool can prove. */
@@ -56,6 +62,16 @@ function circuitNames(text: string | undefined): readonly string[] | undefined {
   throw new UsageProblem(`CIRCUITS is "${text}", but "${wrong}" in it is not the name of a circuit.`);
 }
 
+function program(name: string, path: string): string {
+  try {
+    accessSync(path, constants.X_OK);
+    if (statSync(path).isFile()) return resolve(path);
+  } catch {
+    // The same advice as for a directory.
+  }
+  throw new UsageProblem(`${name} is "${path}", but it must be the path of a program that can be run.`);
+}
+
 /** @throws {UsageProblem} with the variable, its value and the allowed values */
 export function readPoolConfiguration(env: NodeJS.ProcessEnv): PoolConfiguration {
   const variable = env.TROIKA_URL ? "TROIKA_URL" : "MASTER_URL";
@@ -65,6 +81,7 @@ export function readPoolConfiguration(env: NodeJS.ProcessEnv): PoolConfiguration
   if (!checked.success) {
     throw new UsageProblem(`WORKER_ID is "${worker_id}", but it ${checked.error.issues[0]?.message}.`);
   }
+  const proof_cores = wholeNumber("PROOF_CORES", env.PROOF_CORES, 1, THREADS_MAX);
   const prefetch = wholeNumber("PREFETCH", env.PREFETCH, 0, THREADS_MAX);
   const drain_ms = wholeNumber("DRAIN_MS", env.DRAIN_MS, 0, DRAIN_MS_MAX);
   const circuits = circuitNames(env.CIRCUITS);
@@ -75,6 +92,8 @@ export function readPoolConfiguration(env: NodeJS.ProcessEnv): PoolConfiguration
     urls,
     worker_id,
     threads: wholeNumber("CONCURRENCY", env.CONCURRENCY, 1, THREADS_MAX) ?? availableParallelism(),
+    ...(proof_cores === undefined ? {} : { proof_cores }),
+    ...(env.RAPIDSNARK ? { rapidsnark: program("RAPIDSNARK", env.RAPIDSNARK) } : {}),
     ...(env.TROIKA_TOKEN ? { token: env.TROIKA_TOKEN } : {}),
     ...(prefetch === undefined ? {} : { prefetch }),
     ...(drain_ms === undefined ? {} : { drain_ms }),

@@ -61,7 +61,10 @@ export async function createPoolGroup(options: PoolGroupOptions): Promise<PoolGr
   const labels = { host: hostname(), pid: String(process.pid) };
 
   const built_in = servedCircuits.filter((name) => circuits === undefined || circuits.includes(name));
-  const prover = createProver({ threads, circuits: built_in, cache });
+  const { rapidsnark: program, proof_cores: cores } = configuration;
+  const rapidsnark =
+    program === undefined ? undefined : { program, scratch: cache.scratch, env: withoutToken(env) };
+  const prover = createProver({ threads, cores, circuits: built_in, cache, rapidsnark });
   const first = {
     prover,
     pool: createPool({

@@ -1,7 +1,9 @@
 /** Registers a pool with the coordinator and sends its heartbeats. It registers again if the coordinator no longer knows it. */
+
 import { setTimeout as sleep } from "node:timers/promises";
 import type { HeartbeatAnswer, HeartbeatRequest, Registered, Registration } from "../../src/api/workers.ts";
 import { type Client, ClientError } from "../../src/client/index.ts";
+import { systemCapabilities } from "../../src/proofs/systems/index.ts";
 import type { PoolLog } from "./log.ts";
 
 const PAUSE_MS_FIRST = 100;
@@ -76,7 +78,11 @@ export function createSession(options: SessionOptions): Session {
     while (!signal.aborted) {
       try {
         const registered = await client.workers.register(
-          { ...registration, circuits: [...options.circuits()] },
+          {
+            ...registration,
+            capabilities: [...systemCapabilities, ...(registration.capabilities ?? [])],
+            circuits: [...options.circuits()],
+          },
           { signal, retry_for_ms: 0 },
         );
         const { lease_ms, circuits } = registered;

@@ -5,6 +5,7 @@ import { circuitsOf } from "../../src/proofs/index.ts";
 import { noop } from "../../src/proofs/noop/circuit.ts";
 import type { ArtifactCache } from "../artifacts/cache.ts";
 import { ProverError } from "./prover-error.ts";
+import { proveNatively, type Rapidsnark } from "./rapidsnark.ts";
 import { filesOf, type RegisteredCircuit, threadJobOf } from "./registered-circuit.ts";
 import type { TaskFiles, ThreadJob } from "./thread-job.ts";
 import { startThreads } from "./threads.ts";
@@ -60,6 +61,7 @@ export interface ProverOptions {
   readonly circuits?: readonly string[];
   /** Has the files of registered circuits. Without it, none can be added. */
   readonly cache?: ArtifactCache;
+  readonly rapidsnark?: Rapidsnark | undefined;
 }
 
 const known = circuitsOf({ bench: true });
@@ -72,11 +74,21 @@ export function createProver({
   cores,
   circuits = servedCircuits,
   cache,
+  rapidsnark,
 }: ProverOptions): ThreadProver {
   const served = circuits.flatMap((name) => known.get(name) ?? []);
   if (served.length !== circuits.length) throw new Error(`no such circuit among ${circuits.join(", ")}`);
   const registered = new Map<string, RegisteredCircuit>();
   const { run, close } = startThreads(threads, cores);
+  const over = new AbortController();
+  const programs = new Set<Promise<unknown>>();
+
+  async function natively(job: ThreadJob, signal: AbortSignal = over.signal): Promise<Proved | undefined> {
+    if (rapidsnark === undefined) return undefined;
+    const proving = proveNatively(rapidsnark, run, job, AbortSignal.any([signal, over.signal]));
+    programs.add(proving);
+    return proving.finally(() => programs.delete(proving));
+  }
 
   async function threadJob(job: ProofJob, task_files: TaskFiles | undefined): Promise<ThreadJob> {
     const { circuit: name, task_id, input } = job;
@@ -106,7 +118,10 @@ export function createProver({
       }
       signal?.throwIfAborted();
       if (circuit === noop.name) return proveNothing(job);
-      const answer = await run(await threadJob(job, files), signal);
+      const order = await threadJob(job, files);
+      const proved = await natively(order, signal);
+      if (proved !== undefined) return proved;
+      const answer = await run(order, signal);
       if (answer.type !== "proved") throw new Error(`a thread answered ${answer.type}`);
       const { proof, public_inputs, duration_ms } = answer;
       return { proof, public_inputs, duration_ms };
@@ -114,7 +129,11 @@ export function createProver({
     async writeWitness(job, signal) {
       await run(job, signal);
     },
-    close,
+    async close() {
+      over.abort();
+      await Promise.allSettled(programs);
+      await close();
+    },
   };
 }
 

@@ -19,6 +19,8 @@ export interface ThreadJob extends Pick<ProofJob, "circuit" | "task_id" | "input
   readonly expected?: readonly { readonly name: string; readonly value: string | null }[];
   /** If set, the thread only writes the witness to this file. */
   readonly witness_file?: string;
+  /** The written witness must fit the zkey. Commands can have keys in other formats. */
+  readonly for_zkey?: true;
 }
 
 export interface ThreadOrder extends ThreadJob {

@@ -4,7 +4,14 @@ import { copyFile, readFile, writeFile } from "node:fs/promises";
 import { constants, getPriority, setPriority } from "node:os";
 import { fflonk, groth16, plonk } from "snarkjs";
 import { compiled, installPoseidon } from "../../src/proofs/poseidon/poseidon.ts";
-import { BadFile, misfit, readProvingKey } from "./binary-files.ts";
+import {
+  BadFile,
+  type CurveName,
+  misfit,
+  type Protocol,
+  readProvingKey,
+  type WitnessShape,
+} from "./binary-files.ts";
 import { builtInContent, builtInFiles } from "./built-in-files.ts";
 import { useEngine } from "./engines.ts";
 import { witnessOf } from "./job-witness.ts";
@@ -40,29 +47,30 @@ export default async function answer(order: ThreadOrder): Promise<ThreadAnswer> 
 }
 
 async function carryOut(order: ThreadOrder): Promise<ThreadResult> {
-  const { circuit, files, task_files, witness_file, cores } = order;
+  const { witness_file, cores } = order;
   const began_ms = performance.now();
   const witness = await witnessOf(order);
+  const { file, witness_size } = witness;
   if (witness_file !== undefined) {
-    await (typeof witness.file === "string"
-      ? copyFile(witness.file, witness_file)
-      : writeFile(witness_file, witness.file));
+    if (order.for_zkey) await keyFor(order, witness);
+    await (typeof file === "string" ? copyFile(file, witness_file) : writeFile(witness_file, file));
     return { type: "written" };
   }
+  const { zkey, protocol, curve } = await keyFor(order, witness);
+  await useEngine(curve, witness_size < SPREAD_SIGNALS_MIN ? 1 : cores);
+  const { proof, publicSignals } = await PROTOCOLS[protocol].prove(zkey, file);
+  const duration_ms = Math.round(performance.now() - began_ms);
+  return { type: "proved", proof, public_inputs: publicSignals, duration_ms };
+}
+
+async function keyFor(
+  { circuit, files, task_files }: ThreadOrder,
+  witness: WitnessShape,
+): Promise<{ zkey: string | Uint8Array; protocol: Protocol; curve: CurveName }> {
   const zkey = files?.zkey ?? (await builtInContent(circuit, "zkey"));
   const key = await readProvingKey((files ?? builtInFiles(circuit)).zkey);
   const reason = misfit(witness, key);
-  if (reason !== undefined) {
-    const code = task_files?.witness === undefined ? "key-mismatch" : "invalid-input";
-    throw new ProverError(code, `the witness does not fit the proving key of ${circuit}: ${reason}`);
-  }
-  const { protocol, curve } = key.verifying_key;
-  await useEngine(curve, key.witness_size < SPREAD_SIGNALS_MIN ? 1 : cores);
-  const { proof, publicSignals } = await PROTOCOLS[protocol].prove(zkey, witness.file);
-  return {
-    type: "proved",
-    proof,
-    public_inputs: publicSignals,
-    duration_ms: Math.round(performance.now() - began_ms),
-  };
+  if (reason === undefined) return { ...key.verifying_key, zkey };
+  const code = task_files?.witness === undefined ? "key-mismatch" : "invalid-input";
+  throw new ProverError(code, `the witness does not fit the proving key of ${circuit}: ${reason}`);
 }

@@ -111,10 +111,10 @@ describe.runIf(process.platform === "linux")(
       ],
       ["a signal", "kill -KILL $$", "killed-SIGKILL", "ended by SIGKILL", {}],
       ["a crash", "kill -SEGV $$", "killed-SIGSEGV", "ended by SIGSEGV", {}],
-      ["no output", "true", "no-proof", "stdout is not one JSON object", {}],
+      ["no output", "true", "no-proof", "stdout has no JSON object", {}],
       ["nonsense in files", 'echo "[1" > "$2"', "no-proof", "proof.json is not JSON", {}],
       ["a huge result", 'head -c 5000000 /dev/zero > "$2"', "no-proof", "is not a file of at most", {}],
-      ["a huge stdout", "head -c 9000000 /dev/zero", "no-proof", "stdout has more than", {}],
+      ["a huge stdout", "head -c 9000000 /dev/zero", "no-proof", "stdout has no JSON object", {}],
       [
         "a full disk",
         `${fork} head -c 40000000 /dev/zero > big; sleep 600`,
