@@ -24,7 +24,8 @@ const read = (path: string): string => readFileSync(path, "utf8");
 /** The licence texts of the packages that `src` names, and of their dependencies. */
 function notices(): string {
   const sources = globSync("src/**/*.{ts,tsx}").map(read).join("");
-  const dependencies = Object.keys(JSON.parse(read("package.json")).dependencies);
+  const manifest = JSON.parse(read("package.json"));
+  const dependencies = Object.keys({ ...manifest.dependencies, ...manifest.devDependencies });
   const names = new Set(
     dependencies.filter((name) => sources.includes(`from "${name}"`) || sources.includes(`"${name}/`)),
   );
@@ -44,12 +45,9 @@ process.chdir(join(import.meta.dirname, ".."));
 // For a wrangler.toml without a [build] section.
 await buildDashboard();
 
-// A clone that was installed with --omit=dev runs from its sources, and cannot be packed.
-if (existsSync(TSC) || process.env.npm_command === "pack") {
-  rmSync("dist/package", { recursive: true, force: true });
-  execFileSync(process.execPath, [TSC, "-p", "tsconfig.package.json"], { stdio: "inherit" });
-  for (const file of globSync(ASSETS)) cpSync(file, join("dist/package", file));
-  await buildWorker(join(process.cwd(), HOST_WORKER), join(process.cwd(), "dist/worker"));
-  writeFileSync("dist/worker/worker.d.ts", WORKER_TYPES);
-  writeFileSync("dist/worker/NOTICES.txt", notices());
-}
+rmSync("dist/package", { recursive: true, force: true });
+execFileSync(process.execPath, [TSC, "-p", "tsconfig.package.json"], { stdio: "inherit" });
+for (const file of globSync(ASSETS)) cpSync(file, join("dist/package", file));
+await buildWorker(join(process.cwd(), HOST_WORKER), join(process.cwd(), "dist/worker"));
+writeFileSync("dist/worker/worker.d.ts", WORKER_TYPES);
+writeFileSync("dist/worker/NOTICES.txt", notices());

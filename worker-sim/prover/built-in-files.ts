@@ -1,7 +1,8 @@
 /** The files of built-in circuits, checked against their manifest. A thread keeps those that it has used. */
 import { createHash } from "node:crypto";
 import { readFile } from "node:fs/promises";
-import { fileURLToPath } from "node:url";
+import { join } from "node:path";
+import { INSTALLATION } from "../../process/installation.ts";
 import { ProverError } from "./prover-error.ts";
 
 interface Manifest {
@@ -13,13 +14,7 @@ export interface CircuitFiles {
   readonly zkey: string;
 }
 
-/** In a clone, the circuits are beside the prover. The package `troika` does not contain them, because they are under GPL. */
-const circuits = (): URL | string =>
-  import.meta.url.endsWith(".ts")
-    ? new URL("../circuits/", import.meta.url)
-    : import.meta.resolve("troika-circuits/manifest.json");
-
-const pathOf = (file: string): string => fileURLToPath(new URL(file, circuits()));
+const pathOf = (file: string): string => join(INSTALLATION, "worker-sim/circuits", file);
 const contents = new Map<string, Uint8Array>();
 
 export function builtInFiles(circuit: string): CircuitFiles {
