@@ -102,6 +102,8 @@ export interface PeerHeader {
   readonly differs?: OutcomePoint;
   /** From a leader: the addressee lacks entries and has stored none for the detection period. */
   readonly stalled?: true;
+  /** From a leader whose writes or calls are slow: how long to wait for its next message. */
+  readonly patience_ms?: number;
 }
 
 export interface PeerBody extends PeerHeader {

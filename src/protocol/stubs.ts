@@ -102,3 +102,8 @@ export function replicasOf(
       : stubsOf(place, configuration)(replica, location_hint);
   };
 }
+
+/** The platform says that the object has more calls than it can take. To call again at once would make that worse. */
+export function isOverloaded(error: unknown): error is Error {
+  return error instanceof Error && "overloaded" in error && error.overloaded === true;
+}

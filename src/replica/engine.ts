@@ -13,6 +13,7 @@ import { describeError } from "../telemetry/log.ts";
 import { WakeAlarm } from "./consensus/alarm.ts";
 import { Applier } from "./consensus/apply.ts";
 import { LeadershipState } from "./consensus/leadership.ts";
+import { Patience } from "./consensus/patience.ts";
 import { ProposalQueue, type ProposeAnswer } from "./consensus/proposal-queue.ts";
 import { Quiescence } from "./consensus/quiescence.ts";
 import { RaftClock } from "./consensus/raft-clock.ts";
@@ -40,7 +41,14 @@ import type { Store } from "./storage/store.ts";
 export interface EngineOptions
   extends Omit<
     PeersOptions,
-    "receive" | "unreachable" | "invocationTimer" | "stalled" | "reported" | "shouldBe" | "mayCampaign"
+    | "receive"
+    | "unreachable"
+    | "invocationTimer"
+    | "patience"
+    | "stalled"
+    | "reported"
+    | "shouldBe"
+    | "mayCampaign"
   > {
   readonly store: Store;
   /** Resolves when everything written so far is durable. */
@@ -61,6 +69,7 @@ export class Engine {
   readonly raft: Raft<Command>;
   readonly applier: Applier;
   readonly peers: Peers;
+  readonly patience: Patience;
   readonly proposals: ProposalQueue;
   readonly readIndex: ReadIndex;
   readonly leadership: LeadershipState;
@@ -85,7 +94,7 @@ export class Engine {
 
   constructor(options: EngineOptions) {
     const { id, configuration, founding, store, now, sync, log, observe, setAlarm } = options;
-    const { heartbeat_ms, lease_ms } = configuration;
+    const { heartbeat_ms, leader_stickiness_ms, lease_ms } = configuration;
     this.id = id;
     this.#options = options;
     const founded: StableConfiguration = { type: "stable", voters: founding.members.map(idOf), learners: [] };
@@ -96,6 +105,7 @@ export class Engine {
     const renew = (at: number): void => this.#alarm.setNow(at);
     this.invocationTimer = new InvocationTimer(configuration.invocation, now(), pass, renew);
     this.#clock = new RaftClock({ now, due: () => this.invocationTimer.due, tolerance_ms: heartbeat_ms });
+    this.patience = new Patience({ leader_stickiness_ms, now, sync });
     const raft = startCore({ id, store, founded, configuration, now: now() });
     this.raft = raft;
 
@@ -156,6 +166,8 @@ export class Engine {
   event(input: () => void): void {
     if (this.#closed) return;
     try {
+      this.patience.update(this.raft.status);
+      this.raft.extendTimeouts(this.patience.slack_ms);
       this.raft.tick(this.#clock.read());
       input();
       this.#react();
@@ -184,6 +196,7 @@ export class Engine {
     }
     this.agreement.update(status);
     wrote = checkpoints.update() || wrote;
+    if (wrote) this.patience.wrote();
     // The platform holds a follower's answers back until then.
     if (wrote && status.role === "leader") proposals.flush();
     if (quiescence.quiesced) {
@@ -315,6 +328,7 @@ export class Engine {
       removed,
       report,
       invocationTimer: this.invocationTimer,
+      patience: this.patience,
       stalled: (peer) => this.members.stalls(peer),
       receive: (messages) => this.receive(messages),
       unreachable: (peer) => this.event(() => this.raft.reportUnreachable(peer)),
@@ -325,11 +339,12 @@ export class Engine {
   }
 
   #createSnapshotReceiver(): SnapshotReceiver {
-    const { store, log } = this.#options;
+    const { store, log, sync } = this.#options;
     return new SnapshotReceiver({
       store,
       log,
-      ask: (sender, request) => this.peers.transfer(sender, request),
+      // The call would wait for the last chunk's write anyway, and its depth may change meanwhile.
+      ask: (sender, request) => sync().then(() => this.peers.transfer(sender, request)),
       install: (offer) => {
         this.event(() => this.raft.step(offer));
         this.event(() => this.agreement.install(offer.snapshot) && this.eventStreams.applied());
@@ -415,7 +430,7 @@ export class Engine {
       observe,
       log,
       heartbeat_ms: configuration.heartbeat_ms,
-      leader_stickiness_ms: configuration.leader_stickiness_ms,
+      patience: this.patience,
       partition_detection_ms: configuration.partition_detection_ms,
       raft: this.raft,
       peers: this.peers,
@@ -428,13 +443,13 @@ export class Engine {
   }
 
   #createMembership(): Membership {
-    const { id, founding, now, drain, configuration } = this.#options;
+    const { id, founding, now, drain } = this.#options;
     return new Membership({
       id,
       founding,
       now,
       drain,
-      leader_stickiness_ms: configuration.leader_stickiness_ms,
+      patience: this.patience,
       raft: this.raft,
       peers: this.peers,
       members: this.members,

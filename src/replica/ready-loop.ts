@@ -94,7 +94,8 @@ export class ReadyLoop {
     const wrote = this.#persist(ready);
     const applies = ready.committed.length > 0;
     if (applies) applier.apply(ready.committed, this.#events);
-    raft.advance({ persisted: ready.sequence, ...(applies ? { applied: applier.index } : {}) });
+    this.#reportDurable(ready);
+    if (applies) raft.advance({ applied: applier.index });
     peers.send(ready.sendAfterPersist);
     for (const read of ready.reads) readIndex.confirmed(read, raft.status.term);
     if (applies) store.log.release(this.#releasable);
@@ -103,6 +104,19 @@ export class ReadyLoop {
       onStateChanged();
     }
     return wrote;
+  }
+
+  /** At once, because of the output gate. Only a candidate needs the true instant: its timer begins then. */
+  #reportDurable({ sequence, sendAfterPersist }: Ready<Command>): void {
+    const { raft, sync, event } = this.#options;
+    const report = (): void => raft.advance({ persisted: sequence });
+    if (!sendAfterPersist.some(({ type }) => type === "vote-request")) report();
+    // If the write fails, the platform ends this instance.
+    else
+      sync().then(
+        () => event(report),
+        () => {},
+      );
   }
 
   /**

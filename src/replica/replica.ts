@@ -17,6 +17,7 @@ import { Identity } from "./membership/identity.ts";
 import { MemberCommands } from "./membership/member-commands.ts";
 import { peerTransport } from "./peers/address-transport.ts";
 import { ArrivalOrder } from "./peers/arrival-order.ts";
+import { CallDepth, DEPTH_HEADER, OUTSIDE } from "./peers/call-depth.ts";
 import { FaultInjector } from "./peers/fault-injector.ts";
 import { answerPeer } from "./peers/peer-handlers.ts";
 import { registerObject } from "./peers/shared-thread.ts";
@@ -53,6 +54,7 @@ function ownerOf(socket: WebSocket): Listener {
 export class Replica extends DurableObject<Env> {
   readonly #configuration: Configuration;
   readonly #peers: PeerTransport;
+  readonly #depth = new CallDepth(() => void this.ctx.storage.setAlarm(Date.now() + 1));
   #store: Store;
   #failures: FailureRecord;
   /** Outlives the engine: event streams go on while the replica is stopped and started. */
@@ -79,6 +81,7 @@ export class Replica extends DurableObject<Env> {
       this.#configuration,
       () => this.#name,
       (member) => this.#addressOf(member),
+      this.#depth,
     );
     this.#store = new Store(context.storage);
     this.#failures = new FailureRecord(this.#store, () => this.#now());
@@ -94,6 +97,7 @@ export class Replica extends DurableObject<Env> {
    * from hearing its peers.
    */
   async ask(path: string, text: string, request_id?: string): Promise<string | undefined> {
+    this.#entered(path, null);
     const answer = path.startsWith("/peer")
       ? await this.#answerPeer(path, text)
       : await this.#answerRouter(path, text, request_id);
@@ -104,6 +108,7 @@ export class Replica extends DurableObject<Env> {
   /** Answers another replica; or the router with a stream, or else with JSON and status 409; or a worker with a socket. */
   override async fetch(request: Request): Promise<Response> {
     const { pathname, searchParams } = new URL(request.url);
+    this.#entered(pathname, request.headers.get(DEPTH_HEADER));
     if (pathname === "/hints") return this.#listen(searchParams);
     const text = await request.text();
     if (pathname.startsWith("/peer")) {
@@ -113,6 +118,11 @@ export class Replica extends DurableObject<Env> {
     }
     const answer = await this.#answerRouter(pathname, text);
     return answer instanceof Response ? answer : Response.json(answer, { status: 409 });
+  }
+
+  #entered(path: string, depth: string | null): void {
+    if (path.startsWith("/peer")) this.#depth.enteredByPeer(depth);
+    else this.#depth.entered(OUTSIDE);
   }
 
   async #answerRouter(path: string, text: string, request_id?: string): Promise<object> {
@@ -187,6 +197,7 @@ export class Replica extends DurableObject<Env> {
   }
 
   override async alarm(): Promise<void> {
+    this.#depth.entered(OUTSIDE);
     this.#getIdentity();
     await this.#getOrStartEngine()?.alarm();
   }

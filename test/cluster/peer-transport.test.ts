@@ -21,8 +21,9 @@ const WORKER = `
   import { parseConfiguration } from "./src/config/configuration.ts";
   import { peerTransport } from "./src/replica/peers/address-transport.ts";
   import { ArrivalOrder } from "./src/replica/peers/arrival-order.ts";
+  import { CallDepth } from "./src/replica/peers/call-depth.ts";
   import { respond } from "./src/replica/peers/transport.ts";
-  import { stubsOf } from "./src/replica/stubs.ts";
+  import { stubsOf } from "./src/protocol/stubs.ts";
   import { TestPeer } from "./test/replica/peer-transport.ts";
   export { PeerEntrance } from "./src/peer-entrance.ts";
 
@@ -32,7 +33,7 @@ const WORKER = `
     constructor(context, env) {
       super(context, env);
       const own = context.id.name.split("/").at(-1);
-      const transport = peerTransport(env, parseConfiguration(env), () => own, () => undefined);
+      const transport = peerTransport(env, parseConfiguration(env), () => own, () => undefined, new CallDepth(() => {}));
       this.#peer = new TestPeer(own, transport, () => context.abort("ended by a test"));
     }
     ask(path, text) {

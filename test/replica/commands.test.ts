@@ -78,7 +78,7 @@ describe("the leader's appends", () => {
     };
     platform.latency = () => random.between(5, 35);
     const stop = group.load(48);
-    await time.pass(800);
+    await time.pass(1_200);
     stop();
     expect(appends).toBeGreaterThan(50);
     expect(seen.conflicts).toBe(0);

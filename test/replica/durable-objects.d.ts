@@ -53,7 +53,10 @@ interface ResponseInit {
 
 interface DurableObjectStub {
   ask(path: string, text: string): Promise<string | undefined>;
-  fetch(url: string, init: { readonly body: string }): Promise<Response>;
+  fetch(
+    url: string,
+    init: { readonly body: string; readonly headers?: Record<string, string>; readonly signal?: AbortSignal },
+  ): Promise<Response>;
 }
 
 interface DurableObjectNamespace<_Class = unknown> {

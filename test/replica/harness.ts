@@ -46,6 +46,9 @@ export interface GroupOptions {
   readonly statesDiffer?: boolean;
   /** As in a local cluster. On the platform, each replica has a thread of its own. */
   readonly sharedThread?: boolean;
+  /** With the rules that only Cloudflare has: see platform.ts. */
+  readonly production?: boolean;
+  readonly round_trip_ms?: number;
 }
 
 /** A command as the router makes it. */
@@ -86,6 +89,7 @@ export class Group {
     this.platform = new Platform({
       cluster: CLUSTER,
       flush_ms,
+      production: options.production ?? false,
       create: (ctx, REPLICA, REPLICA_2) =>
         new Replica(ctx, {
           CLUSTER_ID: CLUSTER,
@@ -97,6 +101,7 @@ export class Group {
         } as never),
     });
     this.time = this.platform.time;
+    this.platform.latency = () => (options.round_trip_ms ?? 2) / 2;
     vi.spyOn(Math, "random").mockImplementation(random.next);
     vi.spyOn(console, "log").mockImplementation((line: string) => void this.logs.push(line));
     this.platform.watch = (call) => {
@@ -111,7 +116,7 @@ export class Group {
   static async founded(options: GroupOptions = {}): Promise<Group> {
     const group = new Group(options);
     for (const name of NAMES) await group.time.outcome(group.call(name, "/observe", { what: "leadership" }));
-    await group.time.until("a first leader", 10_000, () => group.seen.commit > 0);
+    await group.time.until("a first leader", 30_000, () => group.seen.commit > 0);
     await group.time.pass(300);
     return group;
   }

@@ -2,6 +2,7 @@
 import { afterEach, describe, expect, test } from "vitest";
 import { parseConfiguration } from "../../src/config/configuration.ts";
 import { stubsOf } from "../../src/protocol/stubs.ts";
+import { CallDepth } from "../../src/replica/peers/call-depth.ts";
 import { StubTransport } from "../../src/replica/peers/transport.ts";
 import { CALLER, CASES, TestPeer } from "./peer-transport.ts";
 import { Platform } from "./platform.ts";
@@ -26,7 +27,7 @@ describe.each(Object.entries(PEERS))("between objects of %s, in this process, a 
       cluster: configuration.cluster_id,
       flush_ms: 2,
       create: (context, namespace) => {
-        const transport = new StubTransport(stubsOf(namespace, configuration));
+        const transport = new StubTransport(stubsOf(namespace, configuration), new CallDepth(() => {}));
         const own = context.id.name?.split("/").at(-1) ?? "";
         return new Peer(own, transport, () => context.abort("ended by a test"));
       },

@@ -6,6 +6,8 @@
  *   it had begun, until it touches storage: that destroys it.
  * - **Invocations.** Everything that an event starts, including timers and their calls, belongs to its invocation.
  * - **Stubs.** Calls on one stub arrive in the order in which they were made; a stub that threw stays broken.
+ * - **Call depth.** A call is one deeper than the newest event of its object, or than the stub's first call, up to 16.
+ * - **With `production`:** six waiting connections, hibernation, and a clock that does not pass the next timer.
  *
  * Storage is SQLite in memory and outlives its instances. What an instance that is destroyed had written stays, unless
  * a {@link Platform.strike} ends it: then what was not flushed may be lost, all of it, as when a process is killed.
@@ -16,6 +18,15 @@
 import { AsyncLocalStorage } from "node:async_hooks";
 import { DatabaseSync, type StatementSync } from "node:sqlite";
 import type { PeerAnswer, PeerBody, PeerMessage } from "../../src/protocol/codec.ts";
+import {
+  abortable,
+  CALL_DEPTH_MAX,
+  Connections,
+  type DepthRule,
+  depthError,
+  HIBERNATE_AFTER_MS,
+  overloadedError,
+} from "../support/production-rules.ts";
 import { stepping } from "../support/steps.ts";
 import { VirtualTime } from "./time.ts";
 
@@ -34,11 +45,8 @@ export interface Invocation {
   subrequests: number;
 }
 
-/** The platform refuses calls that are nested deeper. It does not document the number; users report 16. */
-const CALL_DEPTH_MAX = 16;
-
 /** The fate of a call: it arrives, it is lost, or the test holds it and decides later. */
-export type Fate = "arrives" | "lost" | "kept";
+export type Fate = "arrives" | "lost" | "kept" | "overloaded";
 
 /** Ends the names of instances in the other script. */
 export const ELSEWHERE = "@elsewhere";
@@ -159,6 +167,11 @@ export class Instance {
   superseded = false;
   destroyed = false;
   touches = 0;
+  newest: Invocation | undefined;
+  /** Events that are not answered yet. */
+  pending = 0;
+  activeAt = 0;
+  readonly connections = new Connections();
   #object: Durable | undefined;
 
   constructor(platform: Platform, name: string, disk: Disk) {
@@ -201,10 +214,10 @@ export class Instance {
   #setAlarm(at: number | undefined): void {
     this.#touched(true);
     const { disk, name } = this;
-    const { time } = this.#platform;
+    const { time, flush_ms, alarmLate_ms } = this.#platform;
     disk.alarm = at;
     if (at === undefined) return;
-    time.arrive(Math.max(0, at - time.now), name, () => {
+    time.arrive(Math.max(flush_ms, at - time.now) + alarmLate_ms, name, () => {
       if (disk.alarm !== at) return;
       disk.alarm = undefined;
       void this.#platform.alarm(name);
@@ -324,8 +337,8 @@ export class Call {
     this.#answered.resolve(text);
   }
 
-  lose(): void {
-    this.#answered.reject(new Error(`the call of ${this.from.name} to ${this.to} was lost`));
+  lose(error = new Error(`the call of ${this.from.name} to ${this.to} was lost`)): void {
+    this.#answered.reject(error);
   }
 }
 
@@ -338,6 +351,7 @@ export interface PlatformOptions {
     elsewhere: DurableObjectNamespace,
   ) => Durable;
   readonly flush_ms: number;
+  readonly production?: boolean;
 }
 
 export class Platform {
@@ -346,12 +360,18 @@ export class Platform {
   readonly create: PlatformOptions["create"];
   readonly time: VirtualTime;
   readonly invocations: Invocation[] = [];
+  readonly #production: boolean;
+  depthRule: DepthRule = "newest";
+  depthErrors = 0;
+  /** Whether the headers of a call arrive. Older releases send none. */
+  hasHeaders: (from: Instance) => boolean = () => true;
+  alarmLate_ms = 0;
   /** One way, in ms. */
   latency: (call: Call) => number = () => 1;
   latencyOfAnswer: (call: Call) => number = (call) => this.latency(call);
   fate: (call: Call) => Fate = () => "arrives";
   /** What becomes of the response, once the call has arrived. */
-  fateOfAnswer: (call: Call) => Exclude<Fate, "kept"> = () => "arrives";
+  fateOfAnswer: (call: Call) => "arrives" | "lost" = () => "arrives";
   failFlush: (instance: Instance) => boolean = () => false;
   /** How much longer than usual the disk of an instance takes. */
   flushLate_ms: (instance: Instance) => number = () => 0;
@@ -372,21 +392,32 @@ export class Platform {
   readonly #current = new AsyncLocalStorage<Invocation>();
   readonly #instances = new Map<string, Instance>();
 
-  constructor({ cluster, create, flush_ms }: PlatformOptions) {
+  constructor({ cluster, create, flush_ms, production = false }: PlatformOptions) {
+    this.#production = production;
     this.cluster = cluster;
     this.create = create;
     this.flush_ms = flush_ms;
-    this.time = new VirtualTime(() => this.#current.getStore()?.instance.name);
+    this.time = new VirtualTime(() => this.#current.getStore()?.instance.name, production);
     this.#bindTimers();
   }
 
   /** The instance that gets the events. */
   instance(name: string): Instance {
     const known = this.#instances.get(name);
+    if (known && this.#hasHibernated(known)) known.destroy();
     if (known && !known.destroyed) return known;
     const instance = new Instance(this, name, known?.disk ?? new Disk(true));
     this.#instances.set(name, instance);
     return instance;
+  }
+
+  #hasHibernated({ name, pending, activeAt, newest }: Instance): boolean {
+    const isIdle =
+      this.#production &&
+      newest !== undefined &&
+      pending === 0 &&
+      this.time.now - activeAt >= HIBERNATE_AFTER_MS;
+    return isIdle && this.time.nextTimer(name) === undefined;
   }
 
   /** A new instance takes over, and the old one, which is returned, does not know. */
@@ -415,7 +446,7 @@ export class Platform {
   async alarm(name: string): Promise<void> {
     const instance = this.instance(name);
     const invocation: Invocation = { instance, path: "alarm", depth: 0, subrequests: 0 };
-    this.invocations.push(invocation);
+    this.#entered(invocation);
     await this.#current.run(invocation, () => instance.object.alarm?.());
   }
 
@@ -425,9 +456,21 @@ export class Platform {
   }
 
   /** The same where the answer is a stream. */
-  fetch(name: string, path: string, body: string, depth = 0): Promise<Response> {
-    const request = new Request(`https://replica${path}`, { method: "POST", body });
+  fetch(
+    name: string,
+    path: string,
+    body: string,
+    depth = 0,
+    headers: Record<string, string> = {},
+  ): Promise<Response> {
+    const request = new Request(`https://replica${path}`, { method: "POST", body, headers });
     return this.#event(name, path, depth, (object) => object.fetch(request));
+  }
+
+  #entered(invocation: Invocation): void {
+    this.invocations.push(invocation);
+    invocation.instance.newest = invocation;
+    invocation.instance.activeAt = this.time.now;
   }
 
   async #event<Result>(
@@ -438,8 +481,11 @@ export class Platform {
   ): Promise<Result> {
     const instance = this.instance(name);
     const invocation: Invocation = { instance, path, depth, subrequests: 0 };
-    this.invocations.push(invocation);
-    const answer = await this.#current.run(invocation, () => deliver(instance.object));
+    this.#entered(invocation);
+    instance.pending++;
+    const answer = await this.#current
+      .run(invocation, () => deliver(instance.object))
+      .finally(() => instance.pending--);
     await instance.flushed;
     if (instance.destroyed) throw new Error(`${name} was destroyed before it answered`);
     return answer;
@@ -455,24 +501,34 @@ export class Platform {
   #stub(from: Instance, to: string): DurableObjectStub {
     let broken: unknown;
     let lastArrival = 0;
+    let first: Invocation | undefined;
     const send = async (
       path: string,
       text: string,
       receive: (depth: number) => Promise<string | undefined>,
+      signal?: AbortSignal,
     ): Promise<string | undefined> => {
       if (broken) throw broken;
       const invocation = this.#current.getStore();
       if (invocation) invocation.subrequests++;
-      const depth = (invocation?.depth ?? 0) + 1;
-      if (depth > CALL_DEPTH_MAX) throw new Error("Subrequest depth limit exceeded");
+      first ??= from.newest;
+      const depth = ((this.depthRule === "newest" ? from.newest : first)?.depth ?? 0) + 1;
+      // Depths count from 0 here, and the router is a level of its own.
+      if (depth + 2 > CALL_DEPTH_MAX) {
+        this.depthErrors++;
+        throw depthError();
+      }
       const call = new Call(this, from, to, path, text, () => receive(depth));
       this.watch(call);
       try {
         await from.flushed;
         if (from.destroyed) throw new Error(`${from.name} was destroyed before its call left`);
-        lastArrival = Math.max(lastArrival, this.time.now + this.latency(call));
-        this.#carry(call, lastArrival - this.time.now);
-        return await call.outcome;
+        const travel = (): Promise<string | undefined> => {
+          lastArrival = Math.max(lastArrival, this.time.now + this.latency(call));
+          this.#carry(call, lastArrival - this.time.now);
+          return call.outcome;
+        };
+        return await (this.#production ? from.connections.use(travel, signal) : abortable(travel(), signal));
       } catch (error) {
         broken = error;
         throw error;
@@ -480,14 +536,25 @@ export class Platform {
     };
     return {
       ask: (path, text) => send(path, text, (depth) => this.ask(to, path, text, depth)),
-      fetch: async (url, { body }) => {
+      fetch: async (url, { body, headers, signal }) => {
         const { pathname } = new URL(url);
         let status = 200;
-        const text = await send(pathname, body, async (depth) => {
-          const response = await this.fetch(to, pathname, body, depth);
-          status = response.status;
-          return response.text();
-        });
+        const text = await send(
+          pathname,
+          body,
+          async (depth) => {
+            const response = await this.fetch(
+              to,
+              pathname,
+              body,
+              depth,
+              this.hasHeaders(from) ? headers : {},
+            );
+            status = response.status;
+            return response.text();
+          },
+          signal,
+        );
         return new Response(text, { status });
       },
     };
@@ -496,6 +563,7 @@ export class Platform {
   #carry(call: Call, ms: number): void {
     const fate = this.fate(call);
     if (fate === "kept") this.kept.push(call);
+    else if (fate === "overloaded") this.time.arrive(ms, call.from.name, () => call.lose(overloadedError()));
     else if (fate === "lost") this.time.arrive(ms, call.from.name, () => call.lose());
     else this.time.arrive(ms, call.to, () => void this.#bringBack(call));
   }
@@ -521,6 +589,7 @@ export class Platform {
       const invocation = this.#current.getStore();
       if (!invocation) return set(run, ms);
       return set(() => {
+        invocation.instance.activeAt = this.time.now;
         if (!invocation.instance.destroyed) this.#current.run(invocation, run);
       }, ms);
     }) as unknown as typeof setTimeout;

@@ -11,6 +11,8 @@ type Kind = "timer" | "arrival";
 
 interface Due {
   at: number;
+  /** {@link at} before any stall. */
+  readonly planned: number;
   readonly kind: Kind;
   readonly order: number;
   readonly owner: string | undefined;
@@ -27,18 +29,26 @@ export class VirtualTime {
   /** Sorted by instant; at one instant timers first. */
   readonly #due: Due[] = [];
   readonly #stalled = new Map<string, number>();
+  readonly #capped: boolean;
+  #running: Due | undefined;
   #order = 0;
   #steps = 0;
 
-  /** Takes the globals over until {@link release}. `ownerOfTimers` names whose timer is being set. */
-  constructor(ownerOfTimers: () => string | undefined) {
+  /**
+   * Takes the globals over until {@link release}. `ownerOfTimers` names whose timer is being set.
+   *
+   * @param capped as in production: an owner's clock does not pass the instant of its next timer, so no timer seems late
+   */
+  constructor(ownerOfTimers: () => string | undefined, capped = false) {
     this.#ownerOfTimers = ownerOfTimers;
-    vi.spyOn(Date, "now").mockImplementation(
-      () => this.now + (this.ahead.get(this.#ownerOfTimers() ?? "") ?? 0),
-    );
+    this.#capped = capped;
+    vi.spyOn(Date, "now").mockImplementation(() => {
+      const owner = this.#ownerOfTimers();
+      return this.#clockOf(owner) + (this.ahead.get(owner ?? "") ?? 0);
+    });
     vi.stubGlobal("setTimeout", (run: () => void, ms = 0) => {
       const owner = this.#ownerOfTimers();
-      return this.#add(Math.max(1, ms), "timer", owner, () => {
+      return this.#add(Math.max(1, ms) + this.#clockOf(owner) - this.now, "timer", owner, () => {
         if (owner !== undefined) this.timersRun.set(owner, (this.timersRun.get(owner) ?? 0) + 1);
         run();
       });
@@ -51,6 +61,21 @@ export class VirtualTime {
       );
       return controller.signal;
     });
+  }
+
+  /** When the first timer of `owner` that has not ended is, or was, due. */
+  nextTimer(owner: string): number | undefined {
+    let next: number | undefined;
+    for (const due of [this.#running, ...this.#due]) {
+      if (due?.kind === "timer" && due.owner === owner) next = Math.min(next ?? due.planned, due.planned);
+    }
+    return next;
+  }
+
+  #clockOf(owner: string | undefined): number {
+    return this.#capped && owner !== undefined
+      ? Math.min(this.now, this.nextTimer(owner) ?? this.now)
+      : this.now;
   }
 
   release(): void {
@@ -102,7 +127,14 @@ export class VirtualTime {
   }
 
   #add(ms: number, kind: Kind, owner: string | undefined, run: () => void): Due {
-    const due = { at: this.now + ms, kind, order: this.#order++, owner, run };
+    const due = {
+      at: this.now + Math.max(0, ms),
+      planned: this.now + ms,
+      kind,
+      order: this.#order++,
+      owner,
+      run,
+    };
     this.#insert(due);
     return due;
   }
@@ -138,7 +170,9 @@ export class VirtualTime {
     this.now = Math.max(this.now, next.at);
     // The globals' stand-ins remember every call.
     if (++this.#steps % 1_000 === 0) vi.clearAllMocks();
+    this.#running = next;
     next.run();
+    this.#running = undefined;
     await turn();
     return true;
   }

@@ -7,6 +7,7 @@
 import { nameOf } from "../../protocol/replica-id.ts";
 import type { Raft } from "../../raft/index.ts";
 import type { Command } from "../../state-machine/commands.ts";
+import type { Patience } from "../consensus/patience.ts";
 import type { Peers } from "../peers/peers.ts";
 
 /** In heartbeat intervals. */
@@ -17,7 +18,7 @@ export interface LeaderCheckOptions {
   readonly peers: Peers;
   readonly now: () => number;
   readonly heartbeat_ms: number;
-  readonly leader_stickiness_ms: number;
+  readonly patience: Patience;
   readonly event: (input: () => void) => void;
   readonly log: (text: string) => void;
 }
@@ -32,12 +33,13 @@ export class LeaderCheck {
 
   /** After every event of an awake group. */
   update(): void {
-    const { raft, peers, now, heartbeat_ms } = this.#options;
+    const { raft, peers, now, heartbeat_ms, patience } = this.#options;
     const { role, leader, term } = raft.status;
     if (this.#asking || role !== "follower" || leader === undefined) return;
     const heardAt = peers.heardAt(leader);
     // If it was never heard, this replica has just started, and wakes the leader itself.
-    if (heardAt > 0 && now() - heardAt >= SILENCE * heartbeat_ms) void this.#check(leader, term);
+    if (heardAt > 0 && now() - heardAt >= SILENCE * heartbeat_ms + patience.slack_ms / 2)
+      void this.#check(leader, term);
   }
 
   async #check(leader: string, term: number): Promise<void> {
@@ -53,6 +55,6 @@ export class LeaderCheck {
   }
 
   #leads(leader: string): Promise<boolean | undefined> {
-    return this.#options.peers.wake(leader, this.#options.leader_stickiness_ms);
+    return this.#options.peers.wake(leader, this.#options.patience.ms);
   }
 }

@@ -6,6 +6,7 @@ import { nameOf } from "../../protocol/replica-id.ts";
 import type { ReplicaName } from "../../protocol/rpc.ts";
 import { type AddressOf, type Place, placesOf, type ReplicaBindings, stubsOf } from "../../protocol/stubs.ts";
 import { Numbering, ORDER_HEADER } from "./arrival-order.ts";
+import type { CallDepth } from "./call-depth.ts";
 import type { PeerCalls } from "./calls.ts";
 import { NoConnection } from "./failures.ts";
 import { type PeerTransport, StubTransport, Timeouts } from "./transport.ts";
@@ -25,6 +26,7 @@ export function peerTransport(
   configuration: Configuration,
   own: () => ReplicaName,
   recorded: AddressOf,
+  depth: CallDepth,
 ): PeerTransport {
   const access = { network: env.HOST_NETWORK, hosts: configuration.hosts };
   const findPlace = placesOf(env, configuration, recorded);
@@ -35,7 +37,7 @@ export function peerTransport(
     const made =
       typeof place === "string"
         ? new AddressTransport((name) => new RemoteReplica(access, name, place, own()))
-        : new StubTransport(stubsOf(place, configuration));
+        : new StubTransport(stubsOf(place, configuration), depth);
     transports.set(place, made);
     return made;
   };

@@ -113,7 +113,7 @@ const MEMBER: {
 
 /** Returns the core's answers, which are sent in the response. */
 function receiveMessages(
-  { from, address, messages, stalled }: PeerBody,
+  { from, address, messages, stalled, patience_ms }: PeerBody,
   { engine, store, now }: MemberCallContext,
 ): readonly PeerMessage[] {
   engine.peers.heardFrom(from, now, address);
@@ -126,6 +126,7 @@ function receiveMessages(
   const { writes } = store;
   const answers = engine.peers.answering(from, () => engine.receive(messages));
   if (hasEntries && store.writes === writes) store.assertCurrentInstance();
+  if (from === engine.leadership.current.leader) engine.patience.askedBy(from, patience_ms);
   return answers;
 }
 

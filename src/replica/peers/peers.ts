@@ -8,6 +8,7 @@ import {
   type EphemeralEvent,
   encodeEphemeral,
   encodePeerBody,
+  type PeerAnswer,
   type PeerBody,
   type PeerHeader,
   type PeerMessage,
@@ -16,6 +17,7 @@ import { decode, encode, type JsonText } from "../../protocol/json-text.ts";
 import { incarnationOf } from "../../protocol/replica-id.ts";
 import { checkVersion, isReadable, VERSIONS } from "../../protocol/versions.ts";
 import type { Status } from "../../raft/index.ts";
+import { PATIENCE_MS_MAX, type Patience } from "../consensus/patience.ts";
 import type { Grant } from "../consensus/read-index.ts";
 import type { InvocationTimer } from "../consensus/timer.ts";
 import type { Founding } from "../membership/bootstrap.ts";
@@ -32,6 +34,8 @@ const FAILURES_BEFORE_PAUSE = 3;
 const EVENTS_WAITING_MAX = 1_000;
 const EVENTS_AT_ONCE_MAX = 100;
 const EVENT_CHARACTERS_AT_ONCE = 4 * 1_048_576;
+/** To one peer: the platform lets six calls wait for a response. A peer whose last call failed gets one at a time. */
+const CALLS_AT_ONCE_MAX = 3;
 const CALL_TIMEOUT_MS_MIN = 1000;
 const TRANSFER_TIMEOUT_MS = 5_000;
 /** Between attempts to reach a replica that was replaced by another one of the same name. */
@@ -44,6 +48,7 @@ export interface PeersOptions {
   readonly id: string;
   readonly transport: PeerTransport;
   readonly invocationTimer: InvocationTimer;
+  readonly patience: Patience;
   readonly link: FaultInjector;
   readonly now: () => number;
   /** Whether this peer lacks log entries and stores none. Messages to it say so. */
@@ -73,6 +78,10 @@ function isAnswer({ type }: PeerMessage): boolean {
   return type.endsWith("-response");
 }
 
+function causesWrite(message: PeerMessage): boolean {
+  return message.type === "vote-request" || (message.type === "append-request" && message.entries.length > 0);
+}
+
 /** How many events fit into one call, at least one. The platform limits the size of a call. */
 function atOnce(events: readonly EphemeralEvent[]): number {
   let characters = 0;
@@ -84,6 +93,10 @@ function atOnce(events: readonly EphemeralEvent[]): number {
 }
 
 interface PeerState {
+  /** Calls with Raft messages that are under way. */
+  calls: number;
+  /** They share the next call. The core limits the entries among them, and the timeout of a call the rest. */
+  waiting: PeerMessage[];
   failures: number;
   failedAt: number;
   retryAt: number;
@@ -145,7 +158,17 @@ export class Peers {
       if (group) group.push(message);
       else groups.set(message.to, [message]);
     }
-    for (const [to, group] of groups) void this.post(to, group);
+    for (const [to, group] of groups) {
+      const state = this.#state(to);
+      state.waiting.push(...group);
+      this.#postWaiting(to, state);
+    }
+  }
+
+  #postWaiting(to: string, state: PeerState): void {
+    const isLimited = this.#options.configuration.hosts?.own === undefined;
+    const isFull = isLimited && state.calls >= (state.failures > 0 ? 1 : CALLS_AT_ONCE_MAX);
+    if (!isFull && !this.#closed && state.waiting.length > 0) void this.#post(to, state.waiting.splice(0));
   }
 
   heardFrom(peer: string, now: number, address?: string): void {
@@ -181,8 +204,23 @@ export class Peers {
     for (const state of this.#states.values()) if (state.heardAt > 0) state.heardAt += idle_ms;
   }
 
-  async post(to: string, messages: readonly PeerMessage[]): Promise<void> {
-    const { configuration, transport, invocationTimer, link, now, receive, unreachable } = this.#options;
+  async #deliver(to: string, state: PeerState, messages: readonly PeerMessage[]): Promise<PeerAnswer> {
+    const { transport, invocationTimer, patience } = this.#options;
+    // Votes are the first measure of how slow the group is, so they get as long as any group may take.
+    const timeout_ms = messages.some(({ type }) => type === "vote-request")
+      ? PATIENCE_MS_MAX
+      : Math.max(CALL_TIMEOUT_MS_MIN, 2 * patience.towards(to));
+    invocationTimer.countSubrequest();
+    state.calls++;
+    try {
+      return decode(await transport.ask(to, "/peer", encodePeerBody(this.#header(to), messages), timeout_ms));
+    } finally {
+      state.calls--;
+    }
+  }
+
+  async #post(to: string, messages: readonly PeerMessage[]): Promise<void> {
+    const { patience, invocationTimer, link, now, receive, unreachable } = this.#options;
     const state = this.#state(to);
     if (link.isolated || now() < state.retryAt || (link.degraded && !(await link.passes()))) {
       // The core may be in the middle of a batch, so the failure is reported in a later event.
@@ -190,17 +228,16 @@ export class Peers {
       if (!this.#closed) unreachable(to);
       return;
     }
-    const body = encodePeerBody(this.#header(to), messages);
-    invocationTimer.countSubrequest();
     const startedAt = now();
     try {
-      const timeout = Math.max(CALL_TIMEOUT_MS_MIN, 2 * configuration.leader_stickiness_ms);
-      const given = decode(await transport.ask(to, "/peer", body, timeout));
+      const given = await this.#deliver(to, state, messages);
       checkVersion("messages", `answer of ${to}`, given);
       if (link.degraded && !(await link.passes())) throw new Error("the answer was lost");
       if (this.#closed || link.isolated) return;
       if (given.type === "messages") {
         this.heardFrom(to, now());
+        if (messages.some(causesWrite)) patience.answered(to, now() - startedAt);
+        this.#postWaiting(to, state);
         state.listening = given.listening === true;
         if (given.time !== undefined) state.ahead_ms = aheadOf(given.time, startedAt, now());
         if (given.outcomes !== undefined) this.#options.reported(to, given.outcomes);
@@ -220,6 +257,8 @@ export class Peers {
       }
       throw new Unwilling(given.detail, true);
     } catch (error) {
+      // Appends that follow a lost one would be refused, and the newest other message stands for the rest.
+      state.waiting = state.waiting.filter(({ type }) => type !== "append-request").slice(-1);
       // Calls that were under way at the same time fail together and count as one failure.
       const again = startedAt >= state.failedAt;
       if (again) {
@@ -229,11 +268,13 @@ export class Peers {
       if (error instanceof Unwilling && error.forGood) state.retryAt = now() + GONE_RETRY_MS;
       else if (state.failures >= FAILURES_BEFORE_PAUSE) state.retryAt = now() + this.#pause;
       if (again && state.failures === FAILURES_BEFORE_PAUSE) {
+        patience.lost(to);
         this.#options.report(
           `peer ${to} unreachable: ${error instanceof Error ? error.message : String(error)}`,
         );
       }
       if (!this.#closed) unreachable(to);
+      this.#postWaiting(to, state);
     }
   }
 
@@ -254,7 +295,7 @@ export class Peers {
   }
 
   async #tellAll(peer: string, state: PeerState): Promise<void> {
-    const { configuration, transport, invocationTimer, link } = this.#options;
+    const { patience, transport, invocationTimer, link } = this.#options;
     state.telling = true;
     while (state.events.length > 0 && !this.#closed) {
       const events = state.events.splice(0, atOnce(state.events));
@@ -262,7 +303,7 @@ export class Peers {
       invocationTimer.countSubrequest();
       const body = encodeEphemeral(this.#header(peer), events);
       try {
-        await transport.ask(peer, "/peer/ephemeral", body, 2 * configuration.leader_stickiness_ms);
+        await transport.ask(peer, "/peer/ephemeral", body, 2 * patience.ms);
       } catch {
         // The peer's clients miss these events. Heartbeats find out whether the peer is reachable.
       }
@@ -277,7 +318,7 @@ export class Peers {
     commit,
   }: Pick<Status, "leader" | "term" | "commit">): Promise<Grant | undefined> {
     if (leader === undefined) return undefined;
-    const timeout_ms = 2 * this.#options.configuration.leader_stickiness_ms;
+    const timeout_ms = 2 * this.#options.patience.ms;
     const body = encode({ v: VERSIONS.messages.newest, ...this.#header(leader), messages: [], term, commit });
     const answer = await this.#ask(leader, "/peer/read-index", body, timeout_ms);
     switch (answer?.type) {
@@ -362,6 +403,7 @@ export class Peers {
   #header(to: string): PeerHeader {
     const { configuration, founding, id } = this.#options;
     const { cluster_id } = configuration;
+    const patience_ms = this.#options.patience.towards(to);
     const differs = this.#options.shouldBe(to);
     const address = this.#options.addressOf(id);
     return {
@@ -371,6 +413,7 @@ export class Peers {
       to,
       ...(address === undefined ? {} : { address }),
       answer: "response",
+      ...(patience_ms > configuration.leader_stickiness_ms ? { patience_ms } : {}),
       ...(this.#options.stalled(to) ? { stalled: true } : {}),
       ...(differs === undefined ? {} : { differs }),
     };
@@ -380,6 +423,8 @@ export class Peers {
     let state = this.#states.get(peer);
     if (!state) {
       state = {
+        calls: 0,
+        waiting: [],
         failures: 0,
         failedAt: 0,
         retryAt: 0,

@@ -2,13 +2,14 @@
 
 import type { JsonText } from "../../protocol/json-text.ts";
 import type { ReplicaName, ReplicaStub } from "../../protocol/rpc.ts";
-import type { GetStub } from "../../protocol/stubs.ts";
+import { type GetStub, isOverloaded } from "../../protocol/stubs.ts";
+import { type CallDepth, DEPTH_HEADER } from "./call-depth.ts";
 import type { PeerCalls } from "./calls.ts";
 
 export interface PeerTransport {
   /**
-   * Calls to the same replica arrive in the order in which they were made. Rejects without an answer within `timeout_ms`. The
-   * outcome of a call that was rejected is unknown.
+   * Calls to the same replica arrive in the order in which they were made, except around a failure or a change of depth. Rejects
+   * without an answer within `timeout_ms`. The outcome of a call that was rejected is unknown.
    *
    * @param to Raft identity of a member, or name of a replica
    * @param address where it is; by default where the group or the configuration knows it
@@ -22,14 +23,28 @@ export interface PeerTransport {
   ): Promise<JsonText<PeerCalls[Path]["response"]>>;
 }
 
+/** After `.overloaded` a replica gets no calls for so long. The pause doubles until it answers. */
+const OVERLOAD_PAUSE_MS_MIN = 100;
+const OVERLOAD_PAUSE_MS_MAX = 2_000;
+/** The platform may keep the depth of a stub's first call for all later ones. Up to this depth that does no harm. */
+const SHALLOW = 3;
+
+interface Channel {
+  readonly stub: ReplicaStub;
+  readonly depth: number;
+}
+
 export class StubTransport implements PeerTransport {
   readonly #getStub: GetStub<ReplicaStub>;
+  readonly #depth: CallDepth;
   /** One for each replica, because only calls on the same stub arrive in order. It is replaced when a call fails. */
-  readonly #stubs = new Map<ReplicaName, ReplicaStub>();
+  readonly #channels = new Map<ReplicaName, Channel>();
+  readonly #overloaded = new Map<ReplicaName, { readonly pause_ms: number; readonly until: number }>();
   readonly #timeouts = new Timeouts();
 
-  constructor(getStub: GetStub<ReplicaStub>) {
+  constructor(getStub: GetStub<ReplicaStub>, depth: CallDepth) {
     this.#getStub = getStub;
+    this.#depth = depth;
   }
 
   async ask<Path extends keyof PeerCalls>(
@@ -38,15 +53,48 @@ export class StubTransport implements PeerTransport {
     request: JsonText<PeerCalls[Path]["request"]>,
     timeout_ms: number,
   ): Promise<JsonText<PeerCalls[Path]["response"]>> {
-    const stub = this.#stubs.get(name) ?? this.#getStub(name);
-    this.#stubs.set(name, stub);
+    if (this.#isPaused(name)) throw new Error("it is overloaded");
+    const controller = new AbortController();
+    const { signal } = controller;
+    let channel: Channel | undefined;
+    const call = async (): Promise<string> => {
+      channel = this.#channelTo(name);
+      const headers = { [DEPTH_HEADER]: String(this.#depth.next(channel.depth)) };
+      return fetchAnswer(channel.stub, path, { method: "POST", body: request, headers, signal });
+    };
     try {
-      const answer = await this.#timeouts.limit(fetchAnswer(stub, path, request), timeout_ms);
+      const made = this.#depth.allows(path) ? call() : this.#depth.hold(path, signal, call);
+      const answer = await this.#timeouts.limit(made, timeout_ms);
+      this.#overloaded.delete(name);
       return answer as JsonText<PeerCalls[Path]["response"]>;
     } catch (error) {
-      if (this.#stubs.get(name) === stub) this.#stubs.delete(name);
+      // Otherwise it would go on using one of the six connections that may wait for a response.
+      controller.abort(error);
+      if (this.#channels.get(name) === channel) this.#channels.delete(name);
+      this.#depth.failed(error);
+      if (isOverloaded(error) && !this.#isPaused(name)) this.#pause(name);
       throw error;
     }
+  }
+
+  #channelTo(name: ReplicaName): Channel {
+    const depth = this.#depth.current;
+    const known = this.#channels.get(name);
+    if (known !== undefined && known.depth <= Math.max(depth, SHALLOW)) return known;
+    const channel = { stub: this.#getStub(name), depth };
+    this.#channels.set(name, channel);
+    return channel;
+  }
+
+  #isPaused(name: ReplicaName): boolean {
+    const overloaded = this.#overloaded.get(name);
+    return overloaded !== undefined && Date.now() < overloaded.until;
+  }
+
+  #pause(name: ReplicaName): void {
+    const doubled_ms = 2 * (this.#overloaded.get(name)?.pause_ms ?? 0);
+    const pause_ms = Math.min(Math.max(doubled_ms, OVERLOAD_PAUSE_MS_MIN), OVERLOAD_PAUSE_MS_MAX);
+    this.#overloaded.set(name, { pause_ms, until: Date.now() + pause_ms });
   }
 }
 
@@ -61,15 +109,19 @@ const HEADER_CHARACTERS_MAX = 4_096;
 /** A header keeps only these as they are. */
 const HEADER_TEXT = /^[!-~](?:[ -~]*[!-~])?$/;
 
-async function fetchAnswer(stub: ReplicaStub, path: string, request: string): Promise<string> {
-  const response = await stub.fetch(ORIGIN + path, { method: "POST", body: request });
+async function fetchAnswer(
+  stub: ReplicaStub,
+  path: string,
+  init: RequestInit & { readonly body: string },
+): Promise<string> {
+  const response = await stub.fetch(ORIGIN + path, init);
   const short = response.headers.get(ANSWER_HEADER);
   if (short !== null) return short;
   if (response.ok) return response.text();
   await response.body?.cancel();
   if (response.status !== 404) throw new Error(`it answers ${response.status}`);
   // A replica of the release before knows only the method.
-  const answer = await stub.ask(path, request);
+  const answer = await stub.ask(path, init.body);
   if (answer === undefined) throw new Error("it does not hear its peers now");
   return answer;
 }

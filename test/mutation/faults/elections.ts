@@ -203,8 +203,8 @@ export const elections: readonly Mutation[] = [
     traps: [15],
     fault: "leader stickiness does not end",
     file: "src/raft/replica-state.ts",
-    before: "this.leader !== candidate && this.now < this.#stickyUntil + this.slack;",
-    after: "this.leader !== candidate;",
+    before: "this.leader !== candidate && this.now < this.#stickyUntil + this.slack",
+    after: "this.leader !== candidate",
     killer: test(
       "test/raft/quiescence.test.ts",
       "trap 15: for voters with a pre-vote request, which they grant because leader stickiness has ended",

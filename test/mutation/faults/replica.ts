@@ -241,7 +241,7 @@ export const replica: readonly Mutation[] = [
     id: "broken-stub-kept",
     fault: "a replica never reaches a peer again that was restarted once",
     file: "src/replica/peers/transport.ts",
-    before: "      if (this.#stubs.get(name) === stub) this.#stubs.delete(name);\n",
+    before: "      if (this.#channels.get(name) === channel) this.#channels.delete(name);\n",
     after: "",
     killer: test("test/replica/peer-transport.test.ts", "%s"),
   },

@@ -1,0 +1,113 @@
+/**
+ * How long leader and followers wait for each other. The platform holds back all messages of a replica while one of its writes is
+ * not confirmed, heartbeats too, so with fixed timeouts a group on slow storage would take each write for a failure. The configured
+ * time is therefore a minimum, which grows with the measured duration of writes and calls.
+ */
+import { quorumReached, type Status } from "../../raft/index.ts";
+
+export const PATIENCE_MS_MAX = 10_000;
+/** An answer may wait for a write of each side. The third one is the margin. */
+const WRITES = 3;
+const CALLS = 2;
+const SAMPLES = 5;
+/** A single long duration counts for this multiple of itself. */
+const PEAK_HOLD = 4;
+
+/** The median of the last durations, or a longer one that has just ended. One hiccup does not slow the next failover down. */
+class Durations {
+  readonly #last: number[] = [];
+  #median_ms = 0;
+  #peak_ms = 0;
+  #peakUntil = 0;
+
+  add(ms: number, now: number): void {
+    if (this.#last.push(ms) > SAMPLES) this.#last.shift();
+    this.#median_ms = this.#last.toSorted((a, b) => a - b)[(this.#last.length - 1) >> 1] ?? 0;
+    if (ms < this.#peak_ms && now < this.#peakUntil) return;
+    this.#peak_ms = ms;
+    this.#peakUntil = now + PEAK_HOLD * Math.min(ms, PATIENCE_MS_MAX);
+  }
+
+  expected(now: number): number {
+    return Math.max(this.#median_ms, now < this.#peakUntil ? this.#peak_ms : 0);
+  }
+}
+
+export interface PatienceOptions {
+  readonly leader_stickiness_ms: number;
+  readonly now: () => number;
+  /** Resolves when everything written so far is durable. */
+  readonly sync: () => Promise<void>;
+}
+
+export class Patience {
+  /** As of the last {@link update}. */
+  ms: number;
+  readonly #options: PatienceOptions;
+  readonly #writes = new Durations();
+  readonly #calls = new Map<string, Durations>();
+  #writingSince: number | undefined;
+  #asked = { by: "", ms: 0 };
+
+  constructor(options: PatienceOptions) {
+    this.#options = options;
+    this.ms = options.leader_stickiness_ms;
+  }
+
+  /** By how much it exceeds the configured time. */
+  get slack_ms(): number {
+    return this.ms - this.#options.leader_stickiness_ms;
+  }
+
+  /** Before every event. */
+  update({ id, role, leader, configuration }: Status): void {
+    const now = this.#options.now();
+    const write_ms = Math.max(this.#writes.expected(now), now - (this.#writingSince ?? now));
+    let others_ms = leader === this.#asked.by ? this.#asked.ms : 0;
+    if (configuration !== undefined && (role === "leader" || role === "candidate")) {
+      const callTo = (voter: string): number =>
+        voter === id ? 0 : (this.#calls.get(voter)?.expected(now) ?? Number.POSITIVE_INFINITY);
+      const majority_ms = -quorumReached(configuration, (voter) => -callTo(voter));
+      others_ms = Number.isFinite(majority_ms) ? CALLS * majority_ms : 0;
+    }
+    const needed_ms = Math.min(Math.max(WRITES * write_ms, others_ms), PATIENCE_MS_MAX);
+    this.ms = Math.max(this.#options.leader_stickiness_ms, needed_ms);
+  }
+
+  /** Longer than {@link ms} for a peer that is slower than the majority. */
+  towards(peer: string): number {
+    const call_ms = this.#calls.get(peer)?.expected(this.#options.now()) ?? 0;
+    return Math.max(this.ms, Math.min(CALLS * call_ms, PATIENCE_MS_MAX));
+  }
+
+  /** This event has written something. */
+  wrote(): void {
+    if (this.#writingSince !== undefined) return;
+    const { now, sync } = this.#options;
+    const began = now();
+    this.#writingSince = began;
+    const ended = (): void => {
+      this.#writingSince = undefined;
+      this.#writes.add(now() - began, now());
+    };
+    // If the write fails, the platform ends this instance.
+    sync().then(ended, ended);
+  }
+
+  /** A call that made the peer write took so long. */
+  answered(peer: string, ms: number): void {
+    const calls = this.#calls.get(peer) ?? new Durations();
+    this.#calls.set(peer, calls);
+    calls.add(ms, this.#options.now());
+  }
+
+  /** The majority has to do without this peer. */
+  lost(peer: string): void {
+    this.#calls.delete(peer);
+  }
+
+  /** Followers make no calls, so their leader tells them how long to wait. */
+  askedBy(leader: string, ms = 0): void {
+    this.#asked = { by: leader, ms: Number.isFinite(ms) ? ms : 0 };
+  }
+}

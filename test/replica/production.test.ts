@@ -1,0 +1,170 @@
+/** Groups under the rules that only Cloudflare has, in virtual time. test/cluster/production.ts does the same on workerd. */
+import { afterEach, describe, expect, test } from "vitest";
+import type { ProposeAnswer } from "../../src/replica/consensus/proposal-queue.ts";
+import { DEPTH_RULES } from "../support/production-rules.ts";
+import { EVENT, Group, type GroupOptions, NAMES } from "./harness.ts";
+
+let group: Group;
+afterEach(() => group.release());
+
+async function found(options: GroupOptions): Promise<void> {
+  group = await Group.founded({ production: true, round_trip_ms: 20, flush_ms: 30, ...options });
+}
+
+/** Asks one replica after the other until the write is applied. Returns how long that took. */
+async function write(first = 0): Promise<number> {
+  const { time } = group;
+  const began = time.now;
+  const command = { v: 1, id: `write-${began}`, ...EVENT };
+  for (let turn = first; time.now - began < 60_000; turn++) {
+    const asked = group.call<ProposeAnswer>(NAMES[turn % 3] ?? "", "/propose", { command });
+    if ((await time.outcome(asked, 60_000)).type === "applied") break;
+    await time.pass(50);
+  }
+  return time.now - began;
+}
+
+async function keepsLeader(ms: number): Promise<void> {
+  const { term } = group.seen;
+  const lost = () => group.logs.filter((line) => line.includes("leadership lost")).length;
+  const before = lost();
+  for (const until = group.time.now + ms; group.time.now < until; ) {
+    expect((await group.time.outcome(group.propose(EVENT), 15_000)).type).toBe("applied");
+    await group.time.pass(group.random.between(0, 1_500));
+  }
+  expect([group.seen.term, lost()]).toEqual([term, before]);
+}
+
+describe("a slow group", () => {
+  test.each([
+    ["balanced", 20, 200],
+    ["balanced", 150, 150],
+    ["balanced", 150, 500],
+    ["balanced", 500, 30],
+  ])(
+    "with the profile %s, round trips of %d ms and writes of %d ms wakes within 15 s and keeps its leader",
+    async (PROFILE, round_trip_ms, flush_ms) => {
+      await found({ round_trip_ms, flush_ms, variables: { PROFILE } });
+      for (const first of [0, 1, 2]) {
+        const before = NAMES.map((name) => group.platform.instance(name));
+        await group.time.pass(40_000);
+        expect(await write(first)).toBeLessThan(15_000);
+        expect(before.map(({ destroyed }) => destroyed)).toEqual([true, true, true]);
+      }
+      await keepsLeader(PROFILE === "balanced" ? 15_000 : 60_000);
+    },
+  );
+
+  test("keeps its leader when all writes become slow at once, and fails over as fast as before afterwards", async () => {
+    await found({});
+    group.platform.flushLate_ms = () => 600;
+    await keepsLeader(8_000);
+    group.platform.flushLate_ms = () => 0;
+    await keepsLeader(8_000);
+    await group.fault(group.leader, "stop");
+    expect(await write()).toBeLessThan(800);
+  });
+
+  test("replaces a leader whose storage hangs", async () => {
+    await found({});
+    const { leader, time, seen } = group;
+    group.platform.flushLate_ms = ({ name }) => (name === leader ? 30_000 : 0);
+    void group.propose(EVENT);
+    expect(await time.until("another leader", 5_000, () => (seen.leader ?? leader) !== leader)).toBeLessThan(
+      800,
+    );
+  });
+
+  test("transfers its leadership", async () => {
+    await found({ round_trip_ms: 150, flush_ms: 500 });
+    await write();
+    const [to] = group.followers;
+    const transfer = group.call(group.leader, "/membership", { change: "transfer", to });
+    expect(await group.time.outcome(transfer)).toMatchObject({ type: "transferred", leader: to });
+  });
+});
+
+describe.each(DEPTH_RULES)("calls stay below the depth limit by the rule %s", (rule) => {
+  test.each([0, 3_000])("during a snapshot without clients, with alarms %d ms late", async (late_ms) => {
+    await found({ round_trip_ms: 70, variables: { CHECKPOINT_ENTRIES: "10", LOG_TAIL_ENTRIES: "0" } });
+    const { platform, time, seen, logs } = group;
+    platform.depthRule = rule;
+    platform.alarmLate_ms = late_ms;
+    const [behind] = group.followers;
+    await group.fault(behind, "stop");
+    for (let nth = 0; nth < 40; nth++) await group.apply({ ...EVENT, body: `"${"x".repeat(200_000)}"` });
+    const { term } = seen;
+    await group.fault(behind, "start");
+    await time.until("the snapshot", 60_000, () => logs.some((line) => line.includes("snapshot: taken in")));
+    expect(platform.invocations.filter(({ path }) => path === "/peer/transfer").length).toBeGreaterThan(20);
+    expect([platform.depthErrors, seen.term]).toEqual([0, term]);
+  });
+
+  test.each([true, false])(
+    "while replicas campaign without success (they name their depth: %s)",
+    async (named) => {
+      await found({});
+      const { platform } = group;
+      platform.depthRule = rule;
+      platform.hasHeaders = () => named;
+      platform.fateOfAnswer = () => "lost";
+      await group.time.pass(15_000);
+      expect(platform.depthErrors).toBe(0);
+      platform.fateOfAnswer = () => "arrives";
+      expect(await write()).toBeLessThan(2_000);
+    },
+  );
+});
+
+test("a follower that hangs has one open call, and writes go on", async () => {
+  await found({});
+  const [hanging] = group.followers;
+  group.platform.fate = ({ to, from }) => (to === hanging || from.name === hanging ? "kept" : "arrives");
+  await keepsLeader(12_000);
+  expect(group.platform.kept.filter(({ from }) => from.name === group.leader).length).toBeLessThan(18);
+  expect(group.platform.instance(group.leader).connections.open).toBeLessThanOrEqual(2);
+});
+
+test("an overloaded follower is called ever more rarely, and catches up afterwards", async () => {
+  await found({});
+  const [overloaded] = group.followers;
+  let calls = 0;
+  group.platform.fate = ({ to }) => (to === overloaded && ++calls > 0 ? "overloaded" : "arrives");
+  await keepsLeader(10_000);
+  expect(calls).toBeLessThan(12);
+  group.platform.fate = () => "arrives";
+  await group.time.pass(3_000);
+  expect(await group.time.outcome(group.read(overloaded))).toMatchObject({
+    applied_index: group.seen.commit,
+  });
+});
+
+describe("with a clock that hides late timers", () => {
+  test("a follower that was held up does not disturb the leader", async () => {
+    await found({});
+    group.time.stall(2_000, group.followers[0]);
+    await keepsLeader(5_000);
+  });
+
+  test.each([0, 20, 40, 60])(
+    "a pause after %d ms is not taken for a wrong clock, and writes go on",
+    async (after_ms) => {
+      await found({ variables: { PROFILE: "geo", HEARTBEAT_MS: "75" } });
+      for (const held of [[group.leader], group.followers, NAMES]) {
+        await group.time.pass(after_ms);
+        group.time.stall(1_300, ...held);
+        await keepsLeader(3_000);
+      }
+      expect(group.logs.filter((line) => line.includes("clock: "))).toEqual([]);
+    },
+  );
+
+  test("a pause of all replicas costs one election at most", async () => {
+    await found({});
+    const { term } = group.seen;
+    group.time.stall(2_000, ...NAMES);
+    await group.time.pass(2_000);
+    expect(await write()).toBeLessThan(1_000);
+    expect(group.seen.term).toBeLessThanOrEqual(term + 1);
+  });
+});

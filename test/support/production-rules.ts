@@ -1,0 +1,68 @@
+/** Rules of Cloudflare that a local workerd lacks, for both stand-ins: production-worker.ts and test/replica/platform.ts. */
+
+/** The platform does not document the number; users report 16. */
+export const CALL_DEPTH_MAX = 16;
+const WAITING_CONNECTIONS_MAX = 6;
+export const HIBERNATE_AFTER_MS = 10_000;
+
+/** Which incoming request a call is charged to: the newest one, or the one that was the newest at the stub's first use. */
+export const DEPTH_RULES = ["newest", "first-use"] as const;
+export type DepthRule = (typeof DEPTH_RULES)[number];
+
+export function depthError(): Error {
+  return new Error("Subrequest depth limit exceeded. This request recursed through Workers too many times.");
+}
+
+export function overloadedError(): Error {
+  const error = new Error("Durable Object is overloaded. Too many requests queued.");
+  return Object.assign(error, { overloaded: true, retryable: true });
+}
+
+/** Rejects as soon as `signal` is aborted. */
+export function abortable<Result>(work: Promise<Result>, signal?: AbortSignal | null): Promise<Result> {
+  return new Promise((resolve, reject) => {
+    if (signal?.aborted) reject(signal.reason);
+    signal?.addEventListener("abort", () => reject(signal.reason));
+    work.then(resolve, reject);
+  });
+}
+
+/** Calls that wait for their response. The limit is applied to a whole object, which is the harsher reading. */
+export class Connections {
+  /** Under way or queued. */
+  open = 0;
+  readonly #queue: (() => void)[] = [];
+
+  async use<Result>(call: () => Promise<Result>, signal?: AbortSignal | null): Promise<Result> {
+    if (++this.open > WAITING_CONNECTIONS_MAX) await new Promise<void>((turn) => this.#queue.push(turn));
+    try {
+      signal?.throwIfAborted();
+      return await abortable(call(), signal);
+    } finally {
+      this.open--;
+      this.#queue.shift()?.();
+    }
+  }
+}
+
+/** What `POST /production` of production-worker.ts changes. The variable `PRODUCTION` has the first values, as JSON. */
+export interface Conditions {
+  readonly round_trip_ms: number;
+  /** Until a write is confirmed. */
+  readonly write_ms: number;
+  readonly depth_rule: DepthRule;
+  /** Replicas whose calls fail with `.overloaded`. */
+  readonly overloaded: readonly string[];
+  /** Replicas whose calls get no answer. */
+  readonly hanging: readonly string[];
+}
+
+/** The answer of `/production`, since the process started. To read it touches no replica. */
+export interface Observed {
+  deepest: number;
+  depth_errors: number;
+  overloaded_errors: number;
+  /** Of one replica at a time. */
+  most_open_calls: number;
+  instances: number;
+}

@@ -1,0 +1,179 @@
+/**
+ * The unchanged Worker under the rules of Cloudflare that a local workerd lacks: round-trip time, slowly confirmed writes behind the
+ * output gate, call depth, six waiting connections and `.overloaded`. Hibernation is workerd's own, after ten idle seconds. The gate
+ * holds responses, calls and alarms, but not the later chunks of a stream or the messages of a socket.
+ */
+import worker, { Replica as Deployed } from "../../src/worker.ts";
+import {
+  CALL_DEPTH_MAX,
+  type Conditions,
+  Connections,
+  depthError,
+  type Observed,
+  overloadedError,
+} from "./production-rules.ts";
+
+type Env = Parameters<typeof worker.fetch>[1];
+
+const DEPTH = "x-production-depth";
+/** The router and an alarm are the first level. */
+const FIRST = 1;
+const HANG_MS = 60_000;
+
+let conditions: Conditions = {
+  round_trip_ms: 20,
+  write_ms: 30,
+  depth_rule: "newest",
+  overloaded: [],
+  hanging: [],
+};
+let isConfigured = false;
+const observed: Observed = {
+  deepest: 0,
+  depth_errors: 0,
+  overloaded_errors: 0,
+  most_open_calls: 0,
+  instances: 0,
+};
+
+async function pause(ms: number): Promise<void> {
+  if (ms > 0) await scheduler.wait(ms);
+}
+
+/** What the platform knows about the router or an object. */
+class Caller {
+  /** Of the newest incoming request. */
+  depth = FIRST;
+  confirmedAt = 0;
+  /** The router's limit is for each request, and none comes near it. */
+  connections: Connections | undefined;
+
+  /** Resolves when all writes so far are confirmed. */
+  gate(): Promise<void> {
+    return pause(this.confirmedAt - Date.now());
+  }
+}
+
+function distant(stub: DurableObjectStub<Deployed>, name: string, caller: Caller): object {
+  let firstDepth: number | undefined;
+  let lastLeft: Promise<unknown> | undefined;
+  let lastArrived: Promise<unknown> | undefined;
+  const send = async <Answer>(
+    deliver: (depth: number) => Promise<Answer>,
+    signal?: AbortSignal | null,
+  ): Promise<Answer> => {
+    firstDepth ??= caller.depth;
+    const depth = (conditions.depth_rule === "newest" ? caller.depth : firstDepth) + 1;
+    observed.deepest = Math.max(observed.deepest, depth);
+    if (depth > CALL_DEPTH_MAX) {
+      observed.depth_errors++;
+      throw depthError();
+    }
+    const travel = async (): Promise<Answer> => {
+      lastArrived = Promise.all([lastArrived, pause(conditions.round_trip_ms / 2)]).then(() => {});
+      await lastArrived;
+      if (conditions.hanging.includes(name)) await scheduler.wait(HANG_MS, signal ? { signal } : {});
+      try {
+        if (!conditions.overloaded.includes(name)) return await deliver(depth);
+        observed.overloaded_errors++;
+        throw overloadedError();
+      } finally {
+        await pause(conditions.round_trip_ms / 2);
+      }
+    };
+    lastLeft = Promise.all([lastLeft, caller.gate()]).then(() => {});
+    await lastLeft;
+    const { connections } = caller;
+    if (connections === undefined) return travel();
+    observed.most_open_calls = Math.max(observed.most_open_calls, connections.open + 1);
+    return connections.use(travel, signal);
+  };
+  return {
+    ask: (path: string, text: string, request_id?: string) =>
+      send(async () => stub.ask(path, text, request_id)),
+    fetch: (url: string, init: RequestInit) =>
+      send(
+        (depth) => stub.fetch(url, { ...init, headers: { ...init.headers, [DEPTH]: String(depth) } }),
+        init.signal,
+      ),
+  };
+}
+
+function envOf(env: Env, caller: Caller): Env {
+  if (!isConfigured) conditions = { ...conditions, ...JSON.parse(Reflect.get(env, "PRODUCTION") ?? "{}") };
+  isConfigured = true;
+  const REPLICA = {
+    // With the prefix a replica does not find the others in its isolate, and takes no shortcuts for a shared thread.
+    idFromName: (name: string) => env.REPLICA.idFromName(`production/${name}`),
+    get: (id: DurableObjectId) => distant(env.REPLICA.get(id), id.name?.split("/").at(-1) ?? "", caller),
+  };
+  return { ...env, REPLICA } as unknown as Env;
+}
+
+function slowDown(storage: DurableObjectStorage, caller: Caller): void {
+  const written = (): void => {
+    caller.confirmedAt = Math.max(caller.confirmedAt, Date.now() + conditions.write_ms);
+  };
+  const { sql, sync, setAlarm, deleteAlarm } = storage;
+  const exec = sql.exec.bind(sql);
+  sql.exec = <Row extends Record<string, SqlStorageValue>>(query: string, ...bindings: unknown[]) => {
+    const cursor = exec<Row>(query, ...bindings);
+    if (cursor.rowsWritten > 0) written();
+    return cursor;
+  };
+  storage.setAlarm = (at) => {
+    written();
+    return setAlarm.call(storage, Math.max(Number(at), caller.confirmedAt));
+  };
+  storage.deleteAlarm = () => {
+    written();
+    return deleteAlarm.call(storage);
+  };
+  storage.sync = async () => {
+    await Promise.all([sync.call(storage), caller.gate()]);
+  };
+}
+
+export class Replica extends Deployed {
+  readonly #caller: Caller;
+
+  constructor(context: DurableObjectState, env: Env) {
+    const caller = new Caller();
+    caller.connections = new Connections();
+    slowDown(context.storage, caller);
+    super(context, envOf(env, caller));
+    this.#caller = caller;
+    observed.instances++;
+  }
+
+  async #event<Answer>(depth: number, handle: () => Promise<Answer>): Promise<Answer> {
+    this.#caller.depth = depth;
+    const answer = await handle();
+    await this.#caller.gate();
+    return answer;
+  }
+
+  override ask(path: string, text: string, request_id?: string): Promise<string | undefined> {
+    return this.#event(FIRST + 1, () => super.ask(path, text, request_id));
+  }
+
+  override fetch(request: Request): Promise<Response> {
+    return this.#event(Number(request.headers.get(DEPTH)), () => super.fetch(request));
+  }
+
+  override alarm(): Promise<void> {
+    return this.#event(FIRST, () => super.alarm());
+  }
+}
+
+let routerEnv: Env | undefined;
+
+export default {
+  async fetch(request, env, context) {
+    routerEnv ??= envOf(env, new Caller());
+    if (new URL(request.url).pathname !== "/production") return worker.fetch(request, routerEnv, context);
+    if (request.method === "POST")
+      conditions = { ...conditions, ...(await request.json<Partial<Conditions>>()) };
+    return Response.json(observed);
+  },
+} satisfies ExportedHandler<Env>;
