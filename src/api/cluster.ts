@@ -1,6 +1,8 @@
 /** Schemas for health, status, circuits and faults. */
+
 import { z } from "zod";
 import { ROLES } from "../config/variables.ts";
+import { SIGNALS_MAX } from "../proofs/systems/catalog.ts";
 
 /** Old clients rely on the order of these fields. Replicas add further fields after them. */
 export const health = z
@@ -91,7 +93,9 @@ export const proofCheck = z.object({
   proof: z.unknown(),
   public_inputs: z
     .array(z.string(), { error: "must be a list of decimal strings" })
-    .max(256, { error: "must have at most 256 items" }),
+    .max(SIGNALS_MAX, { error: `must have at most ${SIGNALS_MAX} items` })
+    .optional()
+    .describe("Can be absent for a program, because they follow from its proof."),
 });
 export type ProofCheck = z.input<typeof proofCheck>;
 

@@ -1,5 +1,7 @@
 /** Schemas for export and import. The lines have the records of the state machine as they are stored. */
+
 import { z } from "zod";
+import { SIGNALS_MAX } from "../proofs/systems/catalog.ts";
 import type { ExportedRecords } from "../state-machine/export-format.ts";
 import type {
   AttemptRecord,
@@ -66,7 +68,7 @@ const task = z.strictObject({
   input_bytes: count.optional(),
   blinding: text,
   content_hash: word,
-  public_inputs: z.array(text.nullable()).max(1_000),
+  public_inputs: z.array(text.nullable()).max(SIGNALS_MAX),
   context: text.optional(),
   expected_values: z.union([z.strictObject({ sha256: word }), z.strictObject({ prefix: text })]).optional(),
   public_values: text.optional(),
@@ -103,6 +105,7 @@ const circuit = z.strictObject({
   vk_hash: word,
   digest: word.optional(),
   max_runtime_ms: position.optional(),
+  capability: word.optional(),
   retired: z.literal(true).optional(),
   open_tasks: position.optional(),
   definition: z.record(text, z.unknown()).optional(),

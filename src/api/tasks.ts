@@ -325,7 +325,7 @@ export interface List<Item> {
 export const taskParameters = z.object({ consistency: consistencyParameter, wait: waitParameter.optional() });
 
 /** The files for `snarkjs groth16 verify verification_key.json public.json proof.json`. */
-export const proofFiles = ["proof", "public", "verification_key"] as const;
+export const proofFiles = ["proof", "public", "verification_key", "calldata"] as const;
 
 export const proofParameters = taskParameters.extend({
   file: z.enum(proofFiles, { error: `must be one of ${proofFiles.join(", ")}` }).default("proof"),

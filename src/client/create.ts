@@ -1,5 +1,5 @@
 /** Implements the methods of the client: paths, queries and idempotency keys. */
-import { endedStatuses, WAIT_S_MAX } from "../api/constants.ts";
+import { endedStatuses, KEY_CHECK_MS_MAX, MS_PER_SIGNAL, WAIT_S_MAX } from "../api/constants.ts";
 import type { TaskAnswer } from "../api/tasks.ts";
 import { type Call, createChannel } from "./channel.ts";
 import type { CallOptions, Client, ClientOptions, ReadOptions, WriteOptions } from "./client.ts";
@@ -17,6 +17,10 @@ const BULK_MS = 20_000;
 /** The 503 of an unhealthy cluster has a health report. The 503 of a stopped replica is a problem. */
 function isHealth(response: Response): boolean {
   return response.status === 503 && response.headers.get("content-type")?.includes("problem") !== true;
+}
+
+function timeFor({ public_inputs }: { readonly public_inputs?: unknown }): Partial<Call> {
+  return { wait_ms: Array.isArray(public_inputs) ? MS_PER_SIGNAL * public_inputs.length : 0 };
 }
 
 export function createClient(options: ClientOptions): Client {
@@ -63,12 +67,11 @@ export function createClient(options: ClientOptions): Client {
         }),
       attempts: (task_id, options = {}) =>
         get(at`/api/v1/tasks/${task_id}/attempts` + query({ consistency: options.consistency }), options),
-      proof: (task_id, options = {}) =>
-        get(
-          at`/api/v1/tasks/${task_id}/proof` +
-            query({ consistency: options.consistency, file: options.file }),
-          options,
-        ),
+      proof: async (task_id, { consistency, file, signal, retry_for_ms } = {}) => {
+        const path = at`/api/v1/tasks/${task_id}/proof` + query({ consistency, file });
+        const answer = await channel({ method: "GET", path, signal, retry_for_ms });
+        return file === "calldata" ? answer.text() : json(answer);
+      },
       batch: (items, options) => create("/api/v1/tasks/batch", { items }, options),
       bulk: async (request, options) =>
         json(await post("/api/v1/tasks/bulk", request, options, { wait_ms: BULK_MS })),
@@ -98,7 +101,7 @@ export function createClient(options: ClientOptions): Client {
       heartbeat: async (worker_id, beat, options) =>
         json(await post(at`/api/v1/workers/${worker_id}/heartbeat`, beat, options)),
       complete: async (lease_id, completion, options) =>
-        json(await post(at`/api/v1/leases/${lease_id}/complete`, completion, options)),
+        json(await post(at`/api/v1/leases/${lease_id}/complete`, completion, options, timeFor(completion))),
       fail: async (lease_id, failure, options) =>
         json(await post(at`/api/v1/leases/${lease_id}/fail`, failure, options)),
       release: async (lease_id, release, options) =>
@@ -131,13 +134,16 @@ export function createClient(options: ClientOptions): Client {
         get(at`/api/v1/circuits/${circuit}` + query({ consistency: options.consistency }), options),
       put: async (circuit, body, { signal, retry_for_ms } = {}) => {
         const path = at`/api/v1/circuits/${circuit}`;
-        return json(await channel({ method: "PUT", path, body, signal, retry_for_ms }));
+        return json(
+          await channel({ method: "PUT", path, body, signal, retry_for_ms, wait_ms: KEY_CHECK_MS_MAX }),
+        );
       },
       async retire(circuit, { signal, retry_for_ms } = {}) {
         const path = at`/api/v1/circuits/${circuit}`;
         await channel({ method: "DELETE", path, signal, retry_for_ms });
       },
-      verify: async (check, options) => json(await post("/api/v1/proofs/verify", check, options)),
+      verify: async (check, options) =>
+        json(await post("/api/v1/proofs/verify", check, options, timeFor(check))),
     },
     cluster: {
       get: (options) => get("/api/v1/cluster", options),

@@ -200,7 +200,7 @@ export interface ImportLine extends CommandBase {
 export interface PutCircuit extends CommandBase {
   readonly type: "put-circuit";
   readonly circuit: Required<Pick<CircuitRecord, "name" | "vk_hash" | "digest">> &
-    Pick<CircuitRecord, "max_runtime_ms">;
+    Pick<CircuitRecord, "max_runtime_ms" | "capability">;
   readonly definition: CircuitDefinition;
 }
 /** It takes no new tasks from then on; open ones are finished. */

@@ -243,6 +243,8 @@ export interface CircuitRecord {
   readonly digest?: string;
   /** Of tasks that have no limit of their own. */
   readonly max_runtime_ms?: number;
+  /** What a worker must announce to get its tasks. */
+  readonly capability?: string;
   /** Takes no new tasks. */
   readonly retired?: true;
   /** Of a retired circuit: provers serve it until they have ended. */
@@ -418,4 +420,10 @@ export interface HistoryStep {
   /** Of the minute or hour, counted since 1970. */
   readonly number: number;
   readonly circuits: readonly (readonly [circuit: string, counts: readonly number[]])[];
+}
+
+/** The number of public signals of a registered circuit; 0 where it has no key. */
+export function signalCount({ verifying_key }: CircuitDefinition): number {
+  const { nPublic } = (verifying_key ?? {}) as { readonly nPublic?: unknown };
+  return typeof nPublic === "number" ? nPublic : 0;
 }

@@ -14,7 +14,7 @@ import { applyCommand } from "./apply-command.ts";
 import type { Command, EntryPlace } from "./commands.ts";
 import { refused } from "./outcomes.ts";
 import { type Caller, maySee } from "./owners.ts";
-import { circuitsPage, circuitView } from "./queries/circuits.ts";
+import { circuitKeys, circuitsPage, circuitView } from "./queries/circuits.ts";
 import { Feed, type FeedReader } from "./queries/event-feed.ts";
 import { type Export, type ExportPlace, startExport } from "./queries/export.ts";
 import { historyView } from "./queries/history.ts";
@@ -240,12 +240,7 @@ export function createStateMachine({ records }: { readonly records: Records }): 
           return { ...circuitsPage(state, query), ...(paused.length === 0 ? {} : { paused }) };
         }
         case "circuit-keys":
-          return Object.fromEntries(
-            query.names.flatMap((name) => {
-              const vk_hash = state.circuits.get(name)?.vk_hash;
-              return vk_hash === undefined ? [] : [[name, vk_hash]];
-            }),
-          );
+          return circuitKeys(state, query);
         case "history":
           return historyView(state, query);
         case "operation":

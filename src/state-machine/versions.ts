@@ -22,10 +22,11 @@
  * leaders (`state-machine.ts`) and promoted members (`apply/members.ts`).
  * Version 8: tasks have needs, and tenants take turns (`scheduling/lanes.ts`); circuits pause, and keep their keys when they are
  * retired; inputs are erased (`state/erasures.ts`); the inputs in one answer are bounded (`apply/grant.ts`).
+ * Version 8: a circuit can need a capability of its workers (`queries/circuits.ts`).
  */
 import type { Command, CommandBody } from "./commands.ts";
 import type { ExportLine } from "./export-format.ts";
-import type { TaskRecord } from "./records.ts";
+import { type CircuitDefinition, type CircuitRecord, signalCount, type TaskRecord } from "./records.ts";
 
 /** The newest rules that this code knows. */
 export const RULES_VERSION = 8;
@@ -37,8 +38,17 @@ function taskVersion(task: Partial<TaskRecord>): number {
   return TASK_FIELDS_OF_8.some((field) => task[field] !== undefined) ? 8 : 1;
 }
 
+/** Older code would give it to any worker, or could not verify its proofs. */
+function isCircuitOf8(
+  { capability }: Pick<CircuitRecord, "capability">,
+  definition: CircuitDefinition = {},
+): boolean {
+  return capability !== undefined || signalCount(definition) > 256;
+}
+
 /** The oldest rules that import a line correctly or refuse it. */
 export function lineVersion(item: ExportLine): number {
+  if (item.type === "circuit" && isCircuitOf8(item.record, item.record.definition)) return 8;
   if (item.type === "pause") return 8;
   if (item.type === "circuit" && item.record.definition && item.record.digest === undefined) return 8;
   return item.type === "task" ? taskVersion(item.record) : 1;
@@ -73,7 +83,7 @@ const SINCE: { readonly [Body in CommandBody as Body["type"]]: Since<Body> } = {
   "append-event": 1,
   "forget-events": 4,
   "put-operation": 1,
-  "put-circuit": 4,
+  "put-circuit": ({ circuit, definition }) => (isCircuitOf8(circuit, definition) ? 8 : 4),
   "retire-circuit": 4,
   "describe-member": 1,
   "put-address": 6,

@@ -76,8 +76,12 @@ type Question =
   /** A registered one. */
   | { readonly type: "circuit"; readonly name: string }
   | { readonly type: "circuits"; readonly limit: number; readonly cursor?: string }
-  /** Hashes of the keys of those of these circuits that are registered. */
-  | { readonly type: "circuit-keys"; readonly names: readonly string[] }
+  /** Hashes of the keys of those of these circuits that are registered and need no other capability; absent: none. */
+  | {
+      readonly type: "circuit-keys";
+      readonly names: readonly string[];
+      readonly capabilities?: readonly string[] | "all";
+    }
   /** The steps from the one that includes `from` to the one that includes `to`; absent: from the oldest. */
   | {
       readonly type: "history";

@@ -17,7 +17,7 @@ function grantOf(lease_id: string): LeaseGrant {
 }
 
 test("returns the public data of a lease once, without its secrets", () => {
-  const leases = new KnownLeases(10);
+  const leases = new KnownLeases(1_000);
   leases.granted("worker", grantOf("a"));
   expect(leases.take("b")).toBeUndefined();
   expect(leases.take("a")).toEqual({
@@ -27,8 +27,8 @@ test("returns the public data of a lease once, without its secrets", () => {
 });
 
 test("forgets the oldest leases first", () => {
-  const leases = new KnownLeases(3);
-  for (const id of ["a", "b", "c", "d"]) leases.granted("worker", grantOf(id));
-  expect(leases.size).toBe(3);
+  const leases = new KnownLeases(2_000_000);
+  for (const id of ["a", "b", "c", "d"])
+    leases.granted("worker", { ...grantOf(id), public_inputs: Array(4_096).fill("7".repeat(77)) });
   expect(["a", "b", "c", "d"].filter((id) => leases.take(id) !== undefined)).toEqual(["b", "c", "d"]);
 });

@@ -3,34 +3,31 @@
  * completion needs no read before the proof is verified. Whether the lease is still current is checked when the command is
  * applied. A completion at another isolate costs one read.
  */
+
 import type { LeaseStanding } from "../../protocol/rpc.ts";
 import type { LeaseGrant } from "../../state-machine/outcomes.ts";
+import { BoundedCache } from "../compute/bounded-cache.ts";
 
 export type KnownLease = Pick<
   LeaseStanding,
   "task_id" | "circuit" | "public_inputs" | "expected_values" | "worker_id"
 >;
 
+/** Of a lease as JSON, with the overhead of its objects. */
+const BYTES_PER_CHARACTER = 2;
+
 export class KnownLeases {
-  readonly #max: number;
-  /** The oldest first. */
-  readonly #leases = new Map<string, KnownLease>();
+  readonly #leases: BoundedCache<KnownLease>;
 
-  constructor(max: number) {
-    this.#max = max;
-  }
-
-  get size(): number {
-    return this.#leases.size;
+  constructor(bytes_max: number) {
+    this.#leases = new BoundedCache(bytes_max);
   }
 
   granted(worker_id: string, grant: LeaseGrant): void {
     const { lease_id, task_id, circuit, public_inputs, expected_values } = grant;
     const condition = expected_values === undefined ? {} : { expected_values };
-    this.#leases.set(lease_id, { task_id, circuit, public_inputs, worker_id, ...condition });
-    if (this.#leases.size <= this.#max) return;
-    const [longest] = this.#leases.keys();
-    if (longest !== undefined) this.#leases.delete(longest);
+    const lease = { task_id, circuit, public_inputs, worker_id, ...condition };
+    this.#leases.set(lease_id, lease, BYTES_PER_CHARACTER * JSON.stringify(lease).length);
   }
 
   /** Returns a lease only once. For a repeated completion the group must say what became of the lease. */
@@ -41,5 +38,5 @@ export class KnownLeases {
   }
 }
 
-/** For this isolate. An entry takes some hundred bytes. */
-export const knownLeases = new KnownLeases(10_000);
+/** For this isolate. */
+export const knownLeases = new KnownLeases(4_000_000);

@@ -3,6 +3,7 @@
  * registered circuit once and keeps it with its prepared key, because a name never changes its meaning. Whether the circuit
  * still takes tasks is checked when a submission is applied.
  */
+
 import { z } from "zod";
 import { identifier } from "../../api/fields.ts";
 import { problem, type Result } from "../../api/problem.ts";
@@ -15,9 +16,10 @@ import { inOneStep } from "../../proofs/steps.ts";
 import { shallowJson } from "../../proofs/systems/fields.ts";
 import { systemOf } from "../../proofs/systems/index.ts";
 import type { Accepted } from "../../proofs/systems/system.ts";
-import type { SubmittedTask } from "../../state-machine/records.ts";
+import { type SubmittedTask, signalCount } from "../../state-machine/records.ts";
 import type { CircuitView } from "../../state-machine/views.ts";
 import type { Cluster } from "../cluster-client/cluster-client.ts";
+import { BoundedCache } from "./bounded-cache.ts";
 
 /** What a proof of a task must state, as the task stores it. */
 export type TaskStatement = Pick<
@@ -35,6 +37,7 @@ export interface TaskCircuit
     "name" | "circuit_type" | "vk_hash" | "verifying_key" | "input" | "quick" | "contradiction"
   > {
   readonly registered?: true;
+  readonly signal_count: number;
   /** Verification computes nothing, so it waits for no turn. */
   readonly trivial?: true;
   /** What makes two submissions the same task, if this is not all of the input. */
@@ -47,9 +50,21 @@ export interface TaskCircuit
   ): Steps<ProofVerdict>;
 }
 
-const CIRCUITS_MAX = 64;
-/** Registered circuits in this isolate, the least recently used first. */
-const prepared = new Map<string, TaskCircuit>();
+/** Memory for a prepared key, and for each of its signals as text and as a point. */
+const KEY_BYTES = 130_000;
+const KEY_BYTES_PER_SIGNAL = 600;
+/** Registered circuits in this isolate. */
+const prepared = new BoundedCache<TaskCircuit>(8_000_000);
+
+/** A signal in the JSON of a task. */
+const SIGNAL_BYTES = 80;
+/** Up to so many, signals count as part of the fixed size of a task. */
+const FEW_SIGNALS = 256;
+
+/** The room for the signals of a task. They can be far larger than its input, so limits in bytes count them with it. */
+export function statementBytes({ signal_count }: TaskCircuit): number {
+  return signal_count > FEW_SIGNALS ? signal_count * SIGNAL_BYTES : 0;
+}
 
 const unknown = (name: string): Result<never> => {
   const detail = `there is no circuit ${name}; GET /api/v1/circuits lists the available circuits`;
@@ -63,14 +78,13 @@ export async function circuitNamed(
   const builtIn = circuitsOf(configuration).get(name);
   if (builtIn !== undefined) return { ok: true, value: taskCircuit(builtIn) };
   const known = prepared.get(name);
-  const found: Result<TaskCircuit> =
-    known === undefined ? await readCircuit(cluster, name) : { ok: true, value: known };
+  if (known !== undefined) return { ok: true, value: known };
+  const found = await readCircuit(cluster, name);
   if (!found.ok) return found;
-  prepared.delete(name);
-  prepared.set(name, found.value);
-  const [oldest] = prepared.keys();
-  if (oldest !== undefined && prepared.size > CIRCUITS_MAX) prepared.delete(oldest);
-  return found;
+  // Requests that read it at the same time share one prepared key.
+  const value = prepared.get(name) ?? found.value;
+  prepared.set(name, value, KEY_BYTES + KEY_BYTES_PER_SIGNAL * value.signal_count);
+  return { ok: true, value };
 }
 
 /** The same for many names, most of which may be unknown: that costs one read for all of them. */
@@ -85,7 +99,10 @@ export async function circuitsNamed(
   const read =
     asked.length === 0
       ? undefined
-      : await context.cluster.read({ type: "circuit-keys", names: asked }, "linearizable");
+      : await context.cluster.read(
+          { type: "circuit-keys", names: asked, capabilities: "all" },
+          "linearizable",
+        );
   const found = new Map<string, Result<TaskCircuit>>();
   for (const name of names) {
     if (!asked.includes(name)) found.set(name, await circuitNamed(context, name));
@@ -114,6 +131,7 @@ async function readCircuit(cluster: Cluster, name: string): Promise<Result<TaskC
 function taskCircuit(circuit: Circuit): TaskCircuit {
   return {
     ...circuit,
+    signal_count: circuit.signals.length,
     ...(circuit.quick && { trivial: true }),
     verify: (proof, given, { public_inputs }) =>
       circuit.verifyInSteps(proof, given, public_inputs.map(String)),
@@ -132,6 +150,7 @@ function registeredCircuit({ name, vk_hash, definition: stored = {} }: CircuitVi
   return {
     name,
     registered: true,
+    signal_count: signalCount(stored),
     circuit_type: definition.system,
     vk_hash,
     verifying_key: "verifying_key" in definition ? definition.verifying_key : undefined,

@@ -6,7 +6,7 @@ import type { submissionOptions } from "../../api/tasks.ts";
 import { invalid } from "../../api/validation.ts";
 import { type CanonicalInput, newBlinding, type Steps } from "../../proofs/index.ts";
 import type { SubmitTask } from "../../state-machine/commands.ts";
-import type { TaskCircuit, TaskStatement } from "./circuits.ts";
+import { statementBytes, type TaskCircuit, type TaskStatement } from "./circuits.ts";
 import { type Computed, statements } from "./concurrency-limiter.ts";
 import { canonicalJson, sha256Hex } from "./digest.ts";
 
@@ -98,7 +98,9 @@ export async function newTask(request: TaskWithStatement, defaultMaxAttempts: nu
     circuit_type: circuit.circuit_type,
     ...(circuit.registered && { registered: true }),
     input: proverInput,
-    input_bytes: new TextEncoder().encode(circuit.registered ? canonicalJson(proverInput) : text).byteLength,
+    input_bytes:
+      new TextEncoder().encode(circuit.registered ? canonicalJson(proverInput) : text).byteLength +
+      statementBytes(circuit),
     blinding,
     content_hash: await sha256Hex(`${circuit.name}\n${content}`),
     ...statement,

@@ -1,5 +1,8 @@
 /** Verifies one proof, within the limits of this isolate, and counts it in the metrics. */
+
+import { MS_PER_SIGNAL } from "../../api/constants.ts";
 import { atOnce, type Steps } from "../../proofs/index.ts";
+import type { Cluster } from "../cluster-client/cluster-client.ts";
 import { countVerification } from "../http-metrics.ts";
 import type { ProofVerdict, TaskCircuit, TaskStatement } from "./circuits.ts";
 import type { Computed, ConcurrencyLimiter } from "./concurrency-limiter.ts";
@@ -11,8 +14,9 @@ export async function verify(
     readonly given: unknown;
     readonly expected: Pick<TaskStatement, "public_inputs" | "expected_values">;
   },
-  { limiter, deadline }: { readonly limiter: ConcurrencyLimiter; readonly deadline: number },
+  { limiter, cluster }: { readonly limiter: ConcurrencyLimiter; readonly cluster: Cluster },
 ): Promise<Computed<ProofVerdict>> {
+  cluster.extend(MS_PER_SIGNAL * circuit.signal_count);
   const began = Date.now();
   function* check(): Steps<ProofVerdict> {
     yield;
@@ -20,7 +24,7 @@ export async function verify(
   }
   const computed: Computed<ProofVerdict> = circuit.trivial
     ? { type: "result", value: atOnce(check()) }
-    : await limiter.run(check(), deadline);
+    : await limiter.run(check(), cluster.deadline);
   if (computed.type === "result") countVerification(circuit.name, computed.value.valid, Date.now() - began);
   return computed;
 }

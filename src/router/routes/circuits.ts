@@ -1,4 +1,5 @@
 /** The available circuits, registration of circuits, and verification of proofs that belong to no task. */
+
 import { z } from "zod";
 import {
   type BuiltInCircuit,
@@ -9,15 +10,17 @@ import {
   type RegisteredCircuit,
 } from "../../api/circuits.ts";
 import { proofCheck, verdict } from "../../api/cluster.ts";
+import { KEY_CHECK_MS_MAX } from "../../api/constants.ts";
 import { identifier } from "../../api/fields.ts";
 import { problem } from "../../api/problem.ts";
 import { withoutUndefined } from "../../api/render.ts";
-import { pathPart, validate } from "../../api/validation.ts";
+import { invalid, pathPart, validate } from "../../api/validation.ts";
 import { type Circuit, circuitsOf } from "../../proofs/index.ts";
-import { checkDefinition, circuitDefinition, immutablePart, vkHash } from "../../proofs/registered/index.ts";
+import { checkInSteps, circuitDefinition, immutablePart, vkHash } from "../../proofs/registered/index.ts";
+import { systemNamed, systemOf } from "../../proofs/systems/index.ts";
 import type { CircuitView } from "../../state-machine/views.ts";
 import { circuitNamed } from "../compute/circuits.ts";
-import { proofChecks, tooBusy } from "../compute/concurrency-limiter.ts";
+import { proofChecks, statements, tooBusy } from "../compute/concurrency-limiter.ts";
 import { sha256Hex } from "../compute/digest.ts";
 import { verify } from "../compute/verify-proof.ts";
 import { BODY_BYTES_MAX } from "../middleware/request-body.ts";
@@ -39,7 +42,9 @@ function renderBuiltIn(circuit: Circuit): BuiltInCircuit {
 }
 
 function renderRegistered({ definition, ...circuit }: CircuitView): RegisteredCircuit {
-  return { source: "registered", ...circuit, ...definition };
+  const view: RegisteredCircuit = { source: "registered", ...circuit, ...definition };
+  const advisories = systemNamed(view.system ?? "")?.advisories?.(view) ?? [];
+  return advisories.length === 0 ? view : { ...view, warnings: [...(view.warnings ?? []), ...advisories] };
 }
 
 export const circuitRoutes: readonly Route[] = [
@@ -97,6 +102,7 @@ export const circuitRoutes: readonly Route[] = [
     description:
       "From then on, clients can submit tasks for it and provers can serve it. A name never changes its meaning: only URLs, texts and the time limit can be changed later. A new version of a circuit needs a new name. The verifying key is checked: keys with which anyone could forge proofs are refused.",
     body: circuitDefinition,
+    bodyBytesMax: BODY_BYTES_MAX,
     responses: {
       201: { description: "The circuit is new.", body: circuitAnswer },
       200: { description: "The circuit was already registered.", body: circuitAnswer },
@@ -111,7 +117,9 @@ export const circuitRoutes: readonly Route[] = [
           "circuit-exists",
           `the name ${name} has a meaning in Troika itself: choose another name`,
         );
-      const checked = checkDefinition(definition);
+      const computed = await statements.run(checkInSteps(definition), Date.now() + KEY_CHECK_MS_MAX);
+      if (computed.type === "too-busy") return tooBusy("computations");
+      const checked = computed.value;
       if (!checked.ok) return problem("key-refused", checked.reason);
       const { binds, warnings } = checked;
       const { max_runtime_ms } = definition;
@@ -119,7 +127,7 @@ export const circuitRoutes: readonly Route[] = [
         name,
         vk_hash: vkHash(definition),
         digest: await sha256Hex(immutablePart(definition)),
-        ...withoutUndefined({ max_runtime_ms }),
+        ...withoutUndefined({ max_runtime_ms, capability: systemOf(definition).capability(definition) }),
       };
       const stored = { ...definition, binds, warnings };
       const put = await propose(context, { type: "put-circuit", circuit, definition: stored }, "circuit-put");
@@ -162,8 +170,10 @@ export const circuitRoutes: readonly Route[] = [
     handle: async (context, { body: { circuit: name, proof, public_inputs } }) => {
       const circuit = await circuitNamed(context, name);
       if (!circuit.ok) return circuit.problem;
-      const signals = { given: public_inputs, expected: { public_inputs } };
-      const limits = { limiter: proofChecks, deadline: context.cluster.deadline };
+      if (public_inputs === undefined && circuit.value.signal_count > 0)
+        return invalid([{ pointer: "/public_inputs", detail: "public_inputs is missing: it must be given" }]);
+      const signals = { given: public_inputs, expected: { public_inputs: public_inputs ?? [] } };
+      const limits = { limiter: proofChecks, cluster: context.cluster };
       const verified = await verify(circuit.value, proof, signals, limits);
       if (verified.type === "too-busy") return tooBusy("proof checks");
       return json(context, 200, withoutUndefined({ ...verified.value, proof: undefined }));

@@ -89,13 +89,13 @@ async function verifyFor(
   const found = await circuitNamed(context, task.circuit);
   if (!found.ok) return { type: "problem", problem: unverifiable(task, found.problem) };
   const circuit = found.value;
-  if (public_inputs === undefined && task.public_inputs.length > 0 && circuit.verifying_key !== undefined) {
+  if (public_inputs === undefined && circuit.signal_count > 0) {
     const error = { pointer: "/public_inputs", detail: "public_inputs is missing: it must be given" };
     return { type: "problem", problem: invalid([error]) };
   }
   // If this lease has already completed the task, only the proof is compared.
   const given = task.outcome === "completed" ? task.public_inputs : public_inputs;
-  const limits = { limiter: verifications, deadline: context.cluster.deadline };
+  const limits = { limiter: verifications, cluster: context.cluster };
   const began = Date.now();
   const verified = await verify(circuit, proof, { given, expected: task }, limits);
   const verified_ms = wholeMs(Date.now() - began);

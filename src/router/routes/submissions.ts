@@ -17,7 +17,7 @@ import { circuits, type Steps } from "../../proofs/index.ts";
 import type { ClientKey } from "../../state-machine/commands.ts";
 import type { BatchOutcome } from "../../state-machine/outcomes.ts";
 import { FORWARD_MS } from "../cluster-client/cluster-client.ts";
-import { circuitNamed, circuitsNamed, type TaskCircuit } from "../compute/circuits.ts";
+import { circuitNamed, circuitsNamed, statementBytes, type TaskCircuit } from "../compute/circuits.ts";
 import { statements, tooBusy } from "../compute/concurrency-limiter.ts";
 import {
   computeStatement,
@@ -295,6 +295,9 @@ export const submissionRoutes: readonly Route[] = [
         const task = parseItem(named, item, characters[index] ?? 0, { warnings: context.warnings, index });
         if (task.ok) valid.set(index, task.value);
         else fail(index, task.problem);
+        const circuit = named.get(circuitOfItem(item));
+        if (circuit?.ok)
+          characters[index] = (characters[index] ?? 0) + statementBytes(circuit.value) / BYTES_PER_CHARACTER;
       }
       let replayed = false;
       for (const [nth, indexes] of splitIntoEntries(characters).entries()) {

@@ -1,4 +1,5 @@
 /** Reading, cancelling and retrying single tasks. */
+
 import { z } from "zod";
 import { endedStatuses } from "../../api/constants.ts";
 import { LIST_LIMIT_DEFAULT } from "../../api/fields.ts";
@@ -14,6 +15,9 @@ import {
   taskListParameters,
   taskParameters,
 } from "../../api/tasks.ts";
+import { curveNamed } from "../../proofs/curves/index.ts";
+import type { Fields } from "../../proofs/systems/circom/protocol.ts";
+import { protocolNamed } from "../../proofs/systems/protocols.ts";
 import type { Answer, TaskView } from "../../protocol/rpc.ts";
 import { circuitNamed } from "../compute/circuits.ts";
 import { json, jsonWithoutId } from "../reply.ts";
@@ -44,6 +48,27 @@ async function readTask(
   const { result: task, ...rest } = read.value;
   if (task === null) return { ok: false, problem: problem("task-not-found", "Task not found") };
   return { ok: true, value: { ...rest, result: task } };
+}
+
+async function calldata(context: RequestContext, answer: Answer<TaskView>): Promise<HandlerResult> {
+  const { circuit, proof, public_inputs } = answer.result;
+  const found = await circuitNamed(context, circuit);
+  if (!found.ok && found.problem.code !== "circuit-retired") return found.problem;
+  // The key of a retired circuit is gone, but the proofs of snarkjs name protocol and curve too.
+  const { protocol, curve } = ((found.ok ? found.value.verifying_key : proof) ?? {}) as Fields;
+  const body =
+    curveNamed(curve)?.name === "bn128"
+      ? protocolNamed(protocol)?.calldata(proof as Fields, public_inputs)
+      : undefined;
+  if (body === undefined) {
+    const detail = `file=calldata needs a verifying key on BN254, and the circuit ${circuit} has none: use file=proof`;
+    return problem("invalid-request", detail);
+  }
+  const headers = {
+    "content-type": "text/plain; charset=utf-8",
+    "content-disposition": 'attachment; filename="calldata.txt"',
+  };
+  return { status: 200, body, headers: { ...headers, ...readHeaders(answer) } };
 }
 
 async function changeTask(
@@ -107,7 +132,7 @@ export const taskRoutes: readonly Route[] = [
     tag: "Tasks",
     summary: "Get the proof of a task, in the format of snarkjs",
     description:
-      "With `file=proof`, `file=public` and `file=verification_key` you get the three files for `snarkjs groth16 verify verification_key.json public.json proof.json`.",
+      "With `file=proof`, `file=public` and `file=verification_key` you get the three files for `snarkjs groth16 verify verification_key.json public.json proof.json` (or `plonk`, `fflonk`). `file=calldata` is plain text: what `snarkjs zkey export soliditycalldata` prints, for circuits on BN254.",
     query: proofParameters,
     responses: {
       200: {
@@ -124,6 +149,7 @@ export const taskRoutes: readonly Route[] = [
       const { task_id, status, proof, public_inputs, circuit } = read.value.result;
       if (proof === undefined)
         return problem("proof-not-found", `task ${task_id} is ${status} and has no proof`);
+      if (file === "calldata") return calldata(context, read.value);
       const found = file === "verification_key" ? await circuitNamed(context, circuit) : undefined;
       const verification_key = found?.ok ? found.value.verifying_key : undefined;
       const content = { proof, public: public_inputs, verification_key }[file];

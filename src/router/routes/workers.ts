@@ -33,7 +33,7 @@ export const workerRoutes: readonly Route[] = [
     tag: "Provers",
     summary: "Register a worker",
     description:
-      "A process that registers with a new `boot_id` replaces the earlier process: the leases of the earlier process are released. A `worker_id` that was registered with another token is refused. The worker receives tasks only for circuits whose `vk_hash` is the coordinator's; the response lists these circuits.",
+      "A process that registers with a new `boot_id` replaces the earlier process: the leases of the earlier process are released. A `worker_id` that was registered with another token is refused. The worker receives tasks only for circuits whose `vk_hash` is the coordinator's, and whose proof system is among its `capabilities` (Groth16 on BN254 and the zkVMs need none); the response lists these circuits.",
     body: registration,
     responses: {
       201: { description: "The worker is new.", body: registered },
@@ -47,7 +47,7 @@ export const workerRoutes: readonly Route[] = [
       const read =
         names.length === 0
           ? undefined
-          : await context.cluster.read({ type: "circuit-keys", names }, "linearizable");
+          : await context.cluster.read({ type: "circuit-keys", names, capabilities }, "linearizable");
       if (read?.ok === false) return read.problem;
       const registeredKeys = read?.value.result ?? {};
       const shared = worker.circuits.filter(

@@ -1,8 +1,11 @@
 /** Registered circuits, as they may be shown to everyone. */
-import type { CircuitRecord } from "../records.ts";
+import { type CircuitRecord, signalCount } from "../records.ts";
 import type { State } from "../state/state.ts";
 import type { CircuitView, Page, Query } from "../views.ts";
 import { PageBuilder } from "./page-builder.ts";
+
+/** A page has no keys, but it reads them: those of so many signals have up to 4 MB. */
+const SIGNALS_READ_MAX = 16_384;
 
 export function circuitView({ circuits, tasks }: State, name: string): CircuitView | null {
   const circuit = circuits.get(name);
@@ -20,14 +23,32 @@ export function circuitsPage(
   { limit, cursor = "" }: Extract<Query, { readonly type: "circuits" }>,
 ): Page<CircuitView> {
   const page = new PageBuilder<CircuitView>(limit);
+  let signals = 0;
   for (const circuit of circuits.all()) {
     if (circuit.name <= cursor || circuit.digest === undefined) continue;
-    const { verifying_key: _, ...definition } = circuits.definition(circuit.name) ?? {};
-    if (!page.full && page.add(viewOf(circuit, definition))) continue;
+    const stored = circuits.definition(circuit.name) ?? {};
+    const { verifying_key: _, ...definition } = stored;
+    const full = page.full || signals >= SIGNALS_READ_MAX;
+    signals += signalCount(stored);
+    if (!full && page.add(viewOf(circuit, definition))) continue;
     const next_cursor = page.items.at(-1)?.name;
     return { items: page.items, ...(next_cursor === undefined ? {} : { next_cursor }) };
   }
   return { items: page.items };
+}
+
+/** Older routers name no capabilities, so they give no worker a circuit that needs one. */
+export function circuitKeys(
+  { circuits }: State,
+  { names, capabilities = [] }: Extract<Query, { readonly type: "circuit-keys" }>,
+): Readonly<Record<string, string>> {
+  const found = names
+    .flatMap((name) => circuits.get(name) ?? [])
+    .filter(
+      ({ capability }) =>
+        capability === undefined || capabilities === "all" || capabilities.includes(capability),
+    );
+  return Object.fromEntries(found.map(({ name, vk_hash }) => [name, vk_hash]));
 }
 
 function viewOf(

@@ -138,9 +138,9 @@ export const router: readonly Mutation[] = [
   {
     id: "leases-pile-up",
     fault: "the router remembers every lease that it ever handed out",
-    file: "src/router/cluster-client/known-leases.ts",
-    before: "if (this.#leases.size <= this.#max) return;",
-    after: "if (this.#leases.size <= 1_000 * this.#max) return;",
+    file: "src/router/compute/bounded-cache.ts",
+    before: "if (this.#bytes <= this.#bytes_max) return;",
+    after: "if (this.#bytes <= 1_000 * this.#bytes_max) return;",
     killer: test("test/router/known-leases.test.ts", "forgets the oldest leases first"),
   },
   {
