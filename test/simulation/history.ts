@@ -93,6 +93,10 @@ export class History {
     }
   }
 
+  committedIn(index: number): number {
+    return this.#committedIn[index - 1] ?? 0;
+  }
+
   decidedAt(operation: number): number | undefined {
     return this.#decided.get(operation);
   }

@@ -95,6 +95,8 @@ export class Logs {
       );
     }
     for (let index = first.index; index <= Math.min(end, this.#history.entries.length); index += 1) {
+      // A replica that has not reached the term of the commit was not part of its majority, and may still follow an older leader.
+      if (status.term < this.#history.committedIn(index) && index > host.machine.applied) continue;
       const decided = this.#history.entries[index - 1];
       if (decided !== undefined && host.disk.termAt(index) === decided.term) {
         throw new Violation(

@@ -39,6 +39,10 @@ describe("a group with faults, membership changes and requests", () => {
     expect(figures.quiescentGroups).toBeGreaterThan(SEEDS / 20);
   }, 240_000);
 
+  test("lets a deposed leader overwrite a copy that was not counted for the commit", () => {
+    expect(simulate(scenarioOf(1_007_522)).violation).toBeUndefined();
+  });
+
   test("trap 47: the same seed gives the same transcript", () => {
     const hashes = new Set<string>();
     for (let seed = 1; seed <= SEEDS_REPEATED; seed += 1) {
