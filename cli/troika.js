@@ -3,7 +3,7 @@ import { existsSync } from "node:fs";
 import module from "node:module";
 import { onNewEnoughNode } from "./select-node.js";
 
-const has = (path) => existsSync(new URL(path, import.meta.url));
+const has = (/** @type {string} */ path) => existsSync(new URL(path, import.meta.url));
 const inClone = has("./main.ts");
 const main = inClone ? "./main.ts" : "../dist/package/cli/main.js";
 

@@ -23,7 +23,9 @@ export function wranglerPath(): string | undefined {
 /** Without lines of comments; empty if there is no file. */
 function settingsIn(root: string): string {
   const path = join(root, CONFIGURATION);
-  return existsSync(path) ? readFileSync(path, "utf8").replaceAll(/^\s*#.*/gm, "") : "";
+  const text = existsSync(path) ? readFileSync(path, "utf8") : "";
+  if (text.includes("\0")) throw new Problem(`wrangler cannot read ${path}: save it as UTF-8.`);
+  return text.replaceAll(/^\s*#.*/gm, "");
 }
 
 /** A project may have a `wrangler.toml` of another Worker, which Troika must neither run nor deploy. */

@@ -142,7 +142,9 @@ test("git ignores the files with secrets that the guides write into a clone", as
   expect(files).toEqual(
     expect.arrayContaining(["backup.jsonl", "survivor.jsonl", "token", "variables.json"]),
   );
-  const options = { cwd: ROOT, input: files.join("\n"), encoding: "utf8" } as const;
+  execFileSync("git", ["init", "-q"], { cwd: directory });
+  writeFileSync(join(directory, ".gitignore"), readFileSync(join(ROOT, ".gitignore")));
+  const options = { cwd: directory, input: files.join("\n"), encoding: "utf8" } as const;
   const { stdout } = spawnSync("git", ["check-ignore", "--no-index", "--stdin"], options);
   expect(stdout.trimEnd().split("\n")).toEqual(files);
 });

@@ -1,118 +1,261 @@
 /**
- * The package `troika` as another project uses it: packed, installed into an empty folder, and run against a real cluster.
- * The programs are the examples of docs/usage.md. npm is offline, so a dependency that is not listed here fails the test.
+ * The package as a user gets it: installed with its dependencies from the registry, from the packed file and from a git URL.
+ * `released` has programs and configurations that were written for earlier releases.
  */
-import { execFile } from "node:child_process";
-import { copyFile, mkdtemp, readFile, rm, symlink, writeFile } from "node:fs/promises";
-import { tmpdir } from "node:os";
-import { delimiter, dirname, join } from "node:path";
-import { fileURLToPath } from "node:url";
-import { promisify } from "node:util";
-import { afterAll, beforeAll, expect, test } from "vitest";
-import { type Cluster, ready, startCluster } from "../cluster/harness.ts";
-import { sp1Fixture } from "../proofs/registered/fixtures.ts";
+import { execFileSync, spawnSync } from "node:child_process";
+import { existsSync, readFileSync } from "node:fs";
+import { join } from "node:path";
+import { pathToFileURL } from "node:url";
+import { afterAll, afterEach, beforeAll, describe, expect, onTestFinished, test, vi } from "vitest";
+import manifest from "../../package.json" with { type: "json" };
+import { INSTALLATION as ROOT } from "../../process/installation.ts";
+import { startCluster } from "../../testing/index.ts";
+import { areFree, freeClusterPort } from "../support/cluster-port.ts";
+import { freePort } from "../support/ports.ts";
+import {
+  composeMissing,
+  composeServices,
+  onLoopback,
+  podService,
+  startService,
+  VALIDATORS,
+} from "./containers.ts";
+import { type Folder, User } from "./user.ts";
 
-const ROOT = fileURLToPath(new URL("../../", import.meta.url));
-const DEPENDENCIES = ["@noble/curves", "@noble/hashes", "poseidon-lite", "zod"];
+vi.setConfig({ testTimeout: 400_000, hookTimeout: 400_000 });
 
-const execute = promisify(execFile);
-let cluster: Cluster;
-let project: string;
+const PACKED = `troika-${manifest.version}.tgz`;
+/** Without npx, which would receive the signals. */
+const TROIKA = "exec node_modules/.bin/troika";
+/** For wrangler and vitest, which need a newer Node than Troika does. */
+const NEW_NODE = 'exec "$(cat ~/.cache/troika-node/* 2>/dev/null || command -v node)"';
 
-function run(command: string, ...args: readonly string[]) {
-  const PATH = [dirname(process.execPath), process.env.PATH].join(delimiter);
-  const PROVERS_FILE = join(project, "provers.json");
-  const pool = { CONCURRENCY: "1", ARTIFACTS_DIR: join(project, "artifacts"), PROVERS_FILE };
-  const env = { ...process.env, PATH, TROIKA_URL: cluster.url, ...pool };
-  return execute(command, args, { cwd: project, env });
+const read = (path: string): string => readFileSync(join(ROOT, path), "utf8");
+const blocksOf = (page: string, language: string): readonly string[] =>
+  Array.from(
+    read(page).matchAll(new RegExp(`^\`{3}${language}\n(.*?)^\`{3}`, "gms")),
+    ([, code = ""]) => code,
+  );
+
+const user = new User();
+afterEach(() => user.endPrograms());
+afterAll(() => user.remove());
+
+async function expectDemo(folder: Folder): Promise<void> {
+  expect(await folder.run(`npx troika demo --port ${await freeClusterPort()}`)).toMatch(
+    /completed .* verified/,
+  );
 }
 
-function inCheckout(name: string): string {
-  return `file:${join(ROOT, "node_modules", name)}`;
+async function clusterVariables() {
+  const cluster = await startCluster();
+  onTestFinished(cluster.close);
+  return { TROIKA_URL: cluster.url, CONCURRENCY: "1" };
 }
 
-beforeAll(async () => {
-  project = await mkdtemp(join(tmpdir(), "troika-package-"));
-  cluster = await startCluster();
-  const { stdout } = await execute("npm", ["pack", "--silent", "--pack-destination", project], { cwd: ROOT });
-  const manifest = {
-    type: "module",
-    dependencies: { troika: `file:${stdout.trim()}` },
-    overrides: Object.fromEntries(DEPENDENCIES.map((name) => [name, inCheckout(name)])),
+describe("installed from the packed file", () => {
+  const project = user.folder("my project");
+  const copy = (folder: string, ...names: readonly string[]): void => {
+    for (const name of names) project.write(name, readFileSync(join(ROOT, folder, name)));
   };
-  await writeFile(join(project, "package.json"), JSON.stringify(manifest));
-  await run("npm", "install", "--offline", "--no-audit", "--no-fund");
-  // The project has installed a prover itself.
-  await symlink(join(ROOT, "node_modules/snarkjs"), join(project, "node_modules/snarkjs"));
-  const guide = await readFile(join(ROOT, "docs/usage.md"), "utf8");
-  const [submit = "", more = "", prove = ""] = Array.from(
-    guide.matchAll(/^```ts\n(.*?)^```/gms),
-    ([, code]) => code,
+
+  beforeAll(async () => {
+    execFileSync("npm", ["pack", "--silent", "--pack-destination", project.path], { cwd: ROOT });
+    await project.run(/^RUN (npm install .*?) &&/m.exec(read("deploy/Dockerfile"))?.[1] ?? "false");
+    await project.run("touch installed");
+  });
+
+  afterEach(async () => {
+    expect(await project.run("find node_modules/troika -newer installed")).toBe("");
+  });
+
+  test("the demo shows a verified proof, and the user's scripts keep their Node", async () => {
+    await expectDemo(project);
+    expect(await project.run("cat .troika/*/logs/pool*")).not.toMatch(/error/i);
+    expect(await project.run("npx -c 'command -v node'")).toBe(await project.run("command -v node"));
+    expect(await project.run("npx troika --version 2>&1")).toBe(`${manifest.version}\n`);
+    await expect(project.run(`${TROIKA} nonsense`)).rejects.toThrow("ended with 2");
+  });
+
+  test("programs written for the last release run on the system's Node", async () => {
+    const variables = await clusterVariables();
+    copy("test/package/released", "submit.mjs", "more.mjs", "prove.mjs");
+    copy("worker-sim/circuits/preimage", "preimage.wasm", "preimage.zkey");
+    const pool = project.start("exec node prove.mjs", variables);
+    await pool.prints(/ registered /);
+    expect(await project.run("node submit.mjs", variables)).toMatch(/protocol: 'groth16'/);
+    const status = await project.run(`${TROIKA} status`, variables);
+    expect(status.match(/^coordinator-\d .* healthy/gm)).toHaveLength(3);
+    expect(status).toMatch(/^pool-\w+ +active +0\/1 +preimage/m);
+    pool.child.kill("SIGTERM");
+    expect(await pool.ended).toMatch(/ completed .*\n(.*\n)*.* draining /);
+    expect(await project.run("node more.mjs", variables)).toMatch(
+      /^item 0 is pending\nitem 1 is refused: .+\n\{ Critical: \{ BatchSubmitted: \{ items: 2 \} \} \}\n$/,
+    );
+  });
+
+  test("a pool drains after one Ctrl-C, and ends when the process that the user started is killed", async () => {
+    const variables = await clusterVariables();
+    const [interrupted, killed] = [
+      project.start(`${TROIKA} pool`, variables),
+      project.start(`${TROIKA} pool`, variables),
+    ];
+    for (const pool of [interrupted, killed]) await pool.prints(/ registered /);
+    process.kill(-Number(interrupted.child.pid), "SIGINT");
+    expect(await interrupted.ended).toMatch(/ ended\n$/);
+    killed.child.kill("SIGKILL");
+    await expect(killed.ended).rejects.toThrow("SIGKILL");
+  });
+
+  test("after init, deploy bundles the Worker, and start proves an own circuit with threads and with a command", async () => {
+    await expect(project.run(`${TROIKA} deploy --dry-run`)).rejects.toThrow("`npx troika init` writes one");
+    await project.run("npx troika init");
+    expect(await project.run(`${TROIKA} deploy --dry-run`)).toMatch(/env\.REPLICA \(Replica\)/);
+    copy("test/circuits/made/bn128", "mul.wasm", "mul.sym", "mul.groth16.zkey");
+    project.write(
+      "prover.mjs",
+      `import { groth16 } from "snarkjs";
+      const { proof, publicSignals } = await groth16.fullProve({ p: 3, s: 5 }, ...process.argv.slice(2));
+      console.log(JSON.stringify({ proof, public_inputs: publicSignals }));
+      process.exit();`,
+    );
+    const run = ["node", ...["prover.mjs", "mul.wasm", "mul.groth16.zkey"].map((name) => `{folder}/${name}`)];
+    project.write("provers.json", JSON.stringify({ circuits: { command: { run } } }));
+    const port = await freeClusterPort();
+    const cluster = project.start(`exec npx troika start --port ${port}`, { PROVERS_FILE: "provers.json" });
+    await cluster.prints(/npx troika status/);
+    for (const [name, prover] of [
+      ["threads", /by [\w-]+, proof verified/],
+      ["command", /\.command, proof verified/],
+    ] as const) {
+      const added = await project.run(
+        `${TROIKA} circuits add ${name} --wasm mul.wasm --zkey mul.groth16.zkey`,
+      );
+      expect(added).toContain(`npx troika submit ${name}`);
+      expect(await project.run(`cd src && npx troika submit ${name} '{"p":"3","s":"5"}'`)).toMatch(prover);
+    }
+    cluster.child.kill("SIGKILL");
+    await cluster.prints(/all processes have ended/);
+    expect(await areFree(port)).toBe(true);
+  });
+
+  test("plain wrangler dev serves the API and the dashboard", async () => {
+    await project.run(`${TROIKA} init queue`);
+    const port = await freePort();
+    const dev = `../node_modules/.bin/wrangler dev --ip 127.0.0.1 --port ${port} --inspector-port 0`;
+    await project.start(`cd queue && ${NEW_NODE} ${dev}`).prints(/Ready on/);
+    const statusOf = async (path: string) => (await fetch(`http://127.0.0.1:${port}${path}`)).status;
+    await expect.poll(() => statusOf("/readyz")).toBe(200);
+    for (const path of ["/api/v1/tasks", "/dashboard/main.js"]) expect(await statusOf(path)).toBe(200);
+  });
+
+  test("a wrangler.toml of an earlier release works, or the error names the line", async () => {
+    const kept = user.folder("my project/kept");
+    kept.write("wrangler.toml", read("test/package/released/30744aa.toml"));
+    expect(await kept.run("npx troika init && npx troika deploy --dry-run")).toMatch(
+      /^kept .*env\.REPLICA /s,
+    );
+    kept.write("wrangler.toml", read("test/package/released/b79d78a.toml"));
+    await expect(kept.run("npx troika deploy --dry-run")).rejects.toThrow("remove its [build] section");
+  });
+
+  test("TypeScript accepts the examples of the manual, and refuses wrong arguments", () => {
+    const typed = user.folder("my project/typed");
+    const examples = [
+      ...["usage", "provers"]
+        .flatMap((page) => blocksOf(`docs/${page}.md`, "ts"))
+        .filter((code) => code.includes('from "troika/')),
+      ...["submit", "more", "prove"].map((name) => read(`test/package/released/${name}.mjs`)),
+      'import { createClient } from "troika/client";\n// @ts-expect-error\ncreateClient({ url: 1 });',
+      'import { startCluster } from "troika/testing";\n// @ts-expect-error\nstartCluster({ pool: 1 });',
+      'export { default, Replica } from "troika/worker";',
+    ];
+    for (const [at, code] of examples.entries()) typed.write(`${at}.mts`, code);
+    typed.write("modules.d.ts", 'declare module "snarkjs";\n');
+    const compilerOptions = {
+      strict: true,
+      noEmit: true,
+      module: "nodenext",
+      target: "es2024",
+      types: ["node"],
+      typeRoots: [join(ROOT, "node_modules/@types")],
+    };
+    typed.write("tsconfig.json", JSON.stringify({ compilerOptions }));
+    const { status, stdout } = spawnSync(join(ROOT, "node_modules/.bin/tsc"), {
+      cwd: typed.path,
+      encoding: "utf8",
+    });
+    expect({ status, stdout }).toEqual({ status: 0, stdout: "" });
+  });
+
+  describe("with the user's own tools", () => {
+    beforeAll(async () => {
+      await project.run(`npm install vitest@${manifest.devDependencies.vitest} ${VALIDATORS}`);
+    });
+
+    test("the manual's test with troika/testing passes", async () => {
+      project.write("queue.test.mts", blocksOf("docs/install.md", "ts")[0] ?? "");
+      expect(await project.run(`${NEW_NODE} node_modules/.bin/vitest run`)).toMatch(/Tests +1 passed/);
+    });
+
+    test("the files for containers are valid, and their commands run three hosts and two pools", async ({
+      skip,
+    }) => {
+      const missing = composeMissing();
+      if (missing !== undefined) skip(missing);
+      const ports = { 8443: await freePort(), 9443: await freePort(), 9464: await freePort() };
+      const steps = blocksOf("docs/hosts.md", "sh").find((code) => code.includes("PROVER_TOKEN")) ?? "false";
+      const local = onLoopback(steps, ports).replace("hosts init", `$& --public-port ${ports[8443]}`);
+      await project.run(`set -e\n${local.replaceAll(/^docker .*$/gm, "")}`);
+      const deploy = user.folder("my project/deploy");
+      expect([PACKED, ".dockerignore"].filter((name) => !existsSync(join(deploy.path, name)))).toEqual([]);
+      expect(await deploy.run("npx dockerfile-utils lint Dockerfile")).toBe("");
+
+      const { pool, ...hosts } = composeServices(deploy);
+      if (pool?.environment === undefined) throw new Error("compose.yaml has no pool");
+      const serving = Object.values(hosts).map((host) => startService(deploy, host, ports));
+      for (const host of serving) await host.prints(/serves clients/);
+      const { TROIKA_URL: url = "", TROIKA_TOKEN: token = "" } = pool.environment;
+      const pod = await podService(deploy, { url, token, "metadata.name": "troika-pool-1" });
+      const asOperator = {
+        TROIKA_URL: onLoopback(url, ports),
+        NODE_EXTRA_CA_CERTS: "hosts/authority/ca.pem",
+      };
+      for (const [nth, service] of [pool, { ...pool, ...pod }].entries()) {
+        const running = startService(deploy, service, ports);
+        await running.prints(/ registered /);
+        const submit = `TROIKA_TOKEN=$(cat token) npx troika submit preimage '{"preimage":["1","${nth}"]}'`;
+        expect(await deploy.run(submit, asOperator)).toMatch(/proof verified/);
+        if (service !== pool)
+          expect((await fetch(`http://127.0.0.1:${ports[9464]}/metrics`)).status).toBe(200);
+        running.child.kill("SIGTERM");
+        expect(await running.ended).toMatch(/ ended\n$/);
+      }
+    });
+  });
+});
+
+test("installed from a git URL, the demo shows a verified proof", async () => {
+  // A repository of these files, which need not be in one.
+  const gitDirectory = join(user.home, "sources.git");
+  const git = (...args: readonly string[]) =>
+    execFileSync("git", ["--git-dir", gitDirectory, "--work-tree", ROOT, ...args], { cwd: ROOT });
+  git("init", "--quiet");
+  git("add", "--all");
+  git(
+    "-c",
+    "user.name=test",
+    "-c",
+    "user.email=",
+    "commit",
+    "--quiet",
+    "--no-gpg-sign",
+    "--message",
+    "Sources",
   );
-  await writeFile(join(project, "submit.ts"), submit);
-  await writeFile(join(project, "more.ts"), more);
-  await writeFile(join(project, "prove.ts"), prove);
-  for (const file of ["preimage.wasm", "preimage.zkey"]) {
-    await copyFile(join(ROOT, "worker-sim/circuits/preimage", file), join(project, file));
-  }
-  await ready(cluster);
-}, 120_000);
-
-afterAll(async () => {
-  await cluster.stop();
-  await rm(project, { recursive: true, force: true });
-});
-
-test("a program submits a task, another proves it with its own function, and npx troika status shows both", async () => {
-  const pool = run("node", "prove.ts");
-  expect((await run("node", "submit.ts")).stdout).toMatch(/protocol: 'groth16'/);
-  const { stdout } = await run("npx", "troika", "status");
-  expect(stdout.match(/^coordinator-\d .* healthy/gm)).toHaveLength(3);
-  expect(stdout).toMatch(/^pool-\w+ +active +0\/1 +preimage/m);
-  pool.child.kill("SIGTERM");
-  expect((await pool).stdout).toMatch(/ completed .*\n(.*\n)*.* draining /);
-});
-
-test("a program submits a batch, cancels and retries a task, and reads events", async () => {
-  const { stdout } = await run("node", "more.ts");
-  expect(stdout).toMatch(
-    /^item 0 is pending\nitem 1 is refused: .+\n\{ Critical: \{ BatchSubmitted: \{ items: 2 \} \} \}\n$/,
-  );
-});
-
-test("npx troika pool proves, also with a command, when the package with the circuits is installed, and asks for it otherwise", async () => {
-  await expect(run("npx", "troika", "pool")).rejects.toThrow("The package troika-circuits is missing");
-  await symlink(join(ROOT, "worker-sim/circuits"), join(project, "node_modules/troika-circuits"));
-  await symlink(join(ROOT, "node_modules/piscina"), join(project, "node_modules/piscina"));
-  const { program_vkey, proof, public_values } = sp1Fixture("6.1");
-  await writeFile(join(project, "proof.json"), JSON.stringify({ proof, public_values }));
-  const circuits = { block: { run: ["cat", "{folder}/proof.json"] } };
-  await writeFile(join(project, "provers.json"), JSON.stringify({ circuits }));
-  await writeFile(join(project, "block.json"), JSON.stringify({ system: "sp1", program_vkey }));
-  await run("npx", "troika", "circuits", "add", "block", "@block.json");
-  // Without npx, which would receive the signal.
-  const pool = run("node", "node_modules/.bin/troika", "pool");
-  const { stdout } = await run("npx", "troika", "submit", "preimage", '{"preimage":["1","2"]}');
-  expect(stdout).toMatch(/completed +by pool-\w+, proof verified/);
-  const block = await run("npx", "troika", "submit", "block", '{"n":1}');
-  expect(block.stdout).toMatch(/completed +by pool-\w+\.block, proof verified/);
-  pool.child.kill("SIGTERM");
-  expect((await pool).stdout).toMatch(/ ended\n$/);
-});
-
-test("TypeScript finds the types of the package, and refuses wrong arguments", async () => {
-  const wrong =
-    'import { createClient } from "troika/client";\n// @ts-expect-error\ncreateClient({ url: 1 });\n';
-  await writeFile(join(project, "wrong.ts"), wrong);
-  await writeFile(join(project, "snarkjs.d.ts"), 'declare module "snarkjs";\n');
-  const compilerOptions = {
-    strict: true,
-    noEmit: true,
-    module: "nodenext",
-    target: "es2024",
-    types: ["node"],
-    typeRoots: [join(ROOT, "node_modules/@types")],
-  };
-  await writeFile(join(project, "tsconfig.json"), JSON.stringify({ compilerOptions }));
-  await run(join(ROOT, "node_modules/.bin/tsc")).catch(({ stdout }) => expect(stdout).toBe(""));
+  git("bundle", "create", "--quiet", join(user.home, "sources.bundle"), "--all");
+  const project = user.folder("from git");
+  await project.run("git clone --quiet --bare ../sources.bundle ../troika.git");
+  await project.run(`npm install 'git+${pathToFileURL(join(user.home, "troika.git"))}'`);
+  await expectDemo(project);
 });

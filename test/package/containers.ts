@@ -1,0 +1,71 @@
+/** The containers of `deploy/` as plain processes: a mount becomes its source, and a service's name a loopback address. */
+import { execFileSync, spawnSync } from "node:child_process";
+import type { Folder, Started, Variables } from "./user.ts";
+
+export interface Service {
+  readonly command: readonly string[];
+  readonly environment?: Variables;
+  readonly volumes: readonly { readonly source: string; readonly target: string }[];
+}
+
+interface Container {
+  readonly args: readonly string[];
+  readonly env: readonly {
+    readonly name: string;
+    readonly value?: string;
+    readonly valueFrom?: {
+      readonly secretKeyRef?: { key: string };
+      readonly fieldRef?: { fieldPath: string };
+    };
+  }[];
+}
+
+/** Installed into the user's project, because only this test needs them. */
+export const VALIDATORS = "dockerfile-utils@0.16.3 kubernetes-models@5.1.0 yaml@2.9.1";
+
+export function composeMissing(): string | undefined {
+  return (
+    spawnSync("docker-compose", ["version"]).error && "docker-compose is not on PATH: conda-forge has it."
+  );
+}
+
+/** As Compose has validated and resolved them, for which it needs no engine. */
+export function composeServices({ path }: Folder): Readonly<Record<string, Service>> {
+  const options = { cwd: path, encoding: "utf8" } as const;
+  return JSON.parse(execFileSync("docker-compose", ["config", "--format", "json"], options)).services;
+}
+
+/** Validates the Deployment against the schema of Kubernetes. `given` has the values of secrets and fields. */
+export async function podService(folder: Folder, given: Variables): Promise<Omit<Service, "volumes">> {
+  folder.write(
+    "validate.mjs",
+    `import { readFileSync } from "node:fs";
+    import { Deployment } from "kubernetes-models/apps/v1/Deployment";
+    import { parse } from "yaml";
+    const deployment = parse(readFileSync("kubernetes.yaml", "utf8"));
+    new Deployment(deployment).validate();
+    console.log(JSON.stringify(deployment.spec.template.spec.containers[0]));`,
+  );
+  const { args, env }: Container = JSON.parse(await folder.run("node validate.mjs"));
+  const values = env.map(({ name, value, valueFrom: from }) => [
+    name,
+    value ?? given[from?.secretKeyRef?.key ?? from?.fieldRef?.fieldPath ?? ""],
+  ]);
+  return { command: args, environment: Object.fromEntries(values) };
+}
+
+export function onLoopback(text: string, ports: Readonly<Record<string, number>>): string {
+  return text.replaceAll(/\/\/coordinator-(\d):(\d+)/g, (_, nth, port) => `//127.0.0.${nth}:${ports[port]}`);
+}
+
+export function startService(
+  folder: Folder,
+  { command, environment = {}, volumes }: Service,
+  ports: Readonly<Record<string, number>>,
+): Started {
+  const here = (text: string): string =>
+    volumes.find(({ target }) => target === text)?.source ?? String(ports[text] ?? onLoopback(text, ports));
+  const variables = Object.entries(environment).map(([name, value]) => [name, here(value)]);
+  const line = `exec ../node_modules/.bin/troika ${command.map((word) => `'${here(word)}'`).join(" ")}`;
+  return folder.start(line, { METRICS_HOST: "127.0.0.1", ...Object.fromEntries(variables) });
+}

@@ -1,0 +1,65 @@
+/** What the entries of the package import. */
+import { globSync } from "node:fs";
+import { build } from "esbuild";
+import { expect, test } from "vitest";
+import node from "../../cli/node/package.json" with { type: "json" };
+import { isNewEnough, PRIVATE_NODES } from "../../cli/select-node.js";
+import manifest from "../../package.json" with { type: "json" };
+import lock from "../../package-lock.json" with { type: "json" };
+
+const LIBRARIES = ["src/client/index.ts", "worker-sim/pool/library.ts"];
+const AFTER_NODE_20 =
+  /\b(Promise\.(withResolvers|try)|(Map|Object)\.groupBy|Array\.fromAsync|Iterator\.from|RegExp\.escape)\b|\.(keys|values|entries)\(\)\.(?!next)\w+/g;
+
+async function bundled(entryPoints: string[]) {
+  const { metafile, outputFiles } = await build({
+    entryPoints,
+    bundle: true,
+    splitting: true,
+    packages: "external",
+    external: ["*.wasm", "*/files.json"],
+    format: "esm",
+    outdir: "unwritten",
+    write: false,
+    metafile: true,
+  });
+  const paths = Object.values(metafile.inputs).flatMap(({ imports }) =>
+    imports.filter(({ external }) => external),
+  );
+  const packages = paths.flatMap(({ path }) => /^(?:@[\w-]+\/)?[\w-]+(?=\/|$)/.exec(path) ?? []);
+  return {
+    packages: [...new Set(packages)],
+    files: Object.keys(metafile.inputs),
+    code: outputFiles.map(({ text }) => text).join(""),
+  };
+}
+
+test("what the command line, the pool and troika/testing import is a dependency", async () => {
+  const entries = globSync("{cli,testing,worker-sim}/**/*.ts", {
+    exclude: ["worker-sim/circuits", "**/*.d.ts"],
+  });
+  const { packages } = await bundled(entries);
+  expect(packages).toContain("snarkjs");
+  expect(packages.filter((name) => !(name in manifest.dependencies))).toEqual([]);
+});
+
+test("the client, the pool library and the Worker import nothing under the GPL", async () => {
+  const { packages, files } = await bundled([...LIBRARIES, "src/host-worker.ts"]);
+  const gpl = Object.entries(lock.packages)
+    .filter(([, entry]) => "license" in entry && /GPL/.test(entry.license))
+    .map(([path]) => path.replace(/.*node_modules\//, ""));
+  expect(gpl).toContain("snarkjs");
+  expect(packages.filter((name) => gpl.includes(name))).toEqual([]);
+  expect(files.filter((file) => file.startsWith("worker-sim/circuits/"))).toEqual([]);
+});
+
+test("the client and the pool library use none of the common functions that Node 20 lacks", async () => {
+  expect((await bundled(LIBRARIES)).code.match(AFTER_NODE_20)).toBeNull();
+});
+
+test("a Node that lacks a needed function is replaced by the one that the tests run on", () => {
+  const versions = ["20.20.2", "22.18.0", "22.19.0", "23.11.0", "24.4.1", "24.5.0", "26.0.0", ""];
+  expect(versions.filter(isNewEnough)).toEqual(["22.19.0", "24.5.0", "26.0.0"]);
+  const ofClone = Object.entries(node.optionalDependencies).map((entry) => entry.join("@"));
+  expect(Object.values(PRIVATE_NODES)).toEqual(expect.arrayContaining(ofClone));
+});

@@ -1,0 +1,115 @@
+/** Somebody who installs Troika: not root, with the system's Node, and an empty home whose path has a space. */
+import { type ChildProcess, execFileSync, spawn } from "node:child_process";
+import { once } from "node:events";
+import { chownSync, mkdirSync, mkdtempSync, realpathSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { delimiter, join } from "node:path";
+import { setTimeout as sleep } from "node:timers/promises";
+import { endGroup } from "../../process/guard.ts";
+
+const NOBODY = 65_534;
+const IDS = process.getuid?.() === 0 ? { uid: NOBODY, gid: NOBODY } : undefined;
+/** What npm needs to reach its registry. */
+const INHERITED = /^(NODE_EXTRA_CA_CERTS|SSL_CERT_\w+|(https?|no)_proxy|npm_config_registry)$/i;
+const PATH = (process.env.PATH ?? "").split(delimiter).filter((folder) => !folder.includes("node_modules"));
+
+export type Variables = Readonly<Record<string, string>>;
+
+export interface Started {
+  readonly child: ChildProcess;
+  /** Both streams so far. */
+  output(): string;
+  /** Resolves with stdout when all processes have closed it. Rejects with the output unless the exit code is 0. */
+  readonly ended: Promise<string>;
+  prints(text: RegExp): Promise<void>;
+}
+
+export interface Folder {
+  readonly path: string;
+  write(name: string, content: string | Uint8Array): void;
+  /** Starts a line of the shell in a process group of its own, as a terminal does. */
+  start(line: string, variables?: Variables): Started;
+  run(line: string, variables?: Variables): Promise<string>;
+}
+
+export class User {
+  readonly home = realpathSync(mkdtempSync(join(tmpdir(), "troika user ")));
+  readonly #running = new Set<number>();
+  readonly #env = {
+    npm_config_registry: execFileSync("npm", ["config", "get", "registry"], { encoding: "utf8" }).trim(),
+    ...Object.fromEntries(Object.entries(process.env).filter(([name]) => INHERITED.test(name))),
+    HOME: this.home,
+    PATH: PATH.join(delimiter),
+    NO_COLOR: "1",
+    npm_config_audit: "false",
+    npm_config_update_notifier: "false",
+    npm_config_prefer_offline: "true",
+    WRANGLER_SEND_METRICS: "false",
+    WRANGLER_HIDE_BANNER: "true",
+    CLOUDFLARE_CF_FETCH_ENABLED: "false",
+  };
+
+  constructor() {
+    own(this.home);
+  }
+
+  folder(name: string): Folder {
+    const path = join(this.home, name);
+    mkdirSync(path, { recursive: true });
+    own(path);
+    const start: Folder["start"] = (line, variables = {}) => this.#start(path, line, variables);
+    return {
+      path,
+      start,
+      run: (line, variables) => start(line, variables).ended,
+      write(file, content) {
+        writeFileSync(join(path, file), content);
+        own(join(path, file));
+      },
+    };
+  }
+
+  #start(cwd: string, line: string, variables: Variables): Started {
+    const env = { ...this.#env, ...variables };
+    const child = spawn(line, {
+      shell: true,
+      cwd,
+      env,
+      detached: true,
+      stdio: ["ignore", "pipe", "pipe"],
+      ...IDS,
+    });
+    const { pid } = child;
+    if (pid === undefined) throw new Error(`${line} did not start`);
+    this.#running.add(pid);
+    let [stdout, output] = ["", ""];
+    child.stdout.setEncoding("utf8").on("data", (text) => (stdout += text));
+    for (const stream of [child.stdout, child.stderr]) stream.on("data", (text) => (output += text));
+    const ended = once(child, "close").then(([code, signal]) => {
+      this.#running.delete(pid);
+      if (code !== 0) throw new Error(`${line} ended with ${code ?? signal}:\n${output}`);
+      return stdout;
+    });
+    ended.catch(() => {});
+    const prints = async (text: RegExp): Promise<void> => {
+      for (const deadline = Date.now() + 120_000; !text.test(output); await sleep(50)) {
+        if (!this.#running.has(pid) || Date.now() > deadline)
+          throw new Error(`${line} printed no ${text}:\n${output}`);
+      }
+    };
+    return { child, output: () => output, ended, prints };
+  }
+
+  async endPrograms(): Promise<void> {
+    await Promise.all([...this.#running].map((group) => endGroup(group, 15_000)));
+  }
+
+  async remove(): Promise<void> {
+    await this.endPrograms();
+    rmSync(this.home, { recursive: true, force: true });
+  }
+}
+
+function own(path: string): void {
+  if (IDS !== undefined) chownSync(path, IDS.uid, IDS.gid);
+}
