@@ -2,8 +2,9 @@
 // engine: it looks for it in a global variable.
 
 import os from "node:os";
-import { type Curve, curves } from "snarkjs";
+import type { Curve } from "snarkjs";
 import type { CurveName } from "./binary-files.ts";
+import { curves } from "./snarkjs.ts";
 
 const engines = new Map<string, Curve>();
 

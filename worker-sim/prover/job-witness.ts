@@ -1,7 +1,6 @@
 /** The witness of a job, in a proving thread: calculated from its inputs or taken from its file, and compared with its statement. */
 import { constants } from "node:buffer";
 import { readFile, stat } from "node:fs/promises";
-import { wtns } from "snarkjs";
 import { parseJson } from "../../src/api/json-file.ts";
 import {
   InvalidField,
@@ -13,6 +12,7 @@ import { BadFile, readWitness, type Witness, witnessIn } from "./binary-files.ts
 import { builtInContent, builtInFiles } from "./built-in-files.ts";
 import { type Calculator, loadCalculator, NoWitness } from "./calculator.ts";
 import { ProverError } from "./prover-error.ts";
+import { wtns } from "./snarkjs.ts";
 import type { ThreadJob } from "./thread-job.ts";
 import { witnessInput } from "./witness.ts";
 

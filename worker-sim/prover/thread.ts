@@ -2,7 +2,6 @@
 
 import { copyFile, readFile, writeFile } from "node:fs/promises";
 import { constants, getPriority, setPriority } from "node:os";
-import { fflonk, groth16, plonk } from "snarkjs";
 import { compiled, installPoseidon } from "../../src/proofs/poseidon/poseidon.ts";
 import {
   BadFile,
@@ -16,6 +15,7 @@ import { builtInContent, builtInFiles } from "./built-in-files.ts";
 import { useEngine } from "./engines.ts";
 import { witnessOf } from "./job-witness.ts";
 import { ProverError } from "./prover-error.ts";
+import { fflonk, groth16, plonk } from "./snarkjs.ts";
 import type { ThreadAnswer, ThreadOrder, ThreadResult } from "./thread-job.ts";
 
 /** Proofs must not delay the heartbeats of a cluster on the same machine. */

@@ -23,8 +23,6 @@ function startGroup(size: number) {
     minThreads: size,
     maxThreads: size,
     concurrentTasksPerWorker: 1,
-    // web-worker, which snarkjs imports, takes every thread for one of its own and runs `mod` there: this one is empty.
-    workerData: { mod: "data:," },
   });
   return { pool, free: size };
 }
