@@ -8,6 +8,7 @@ import { parseJson } from "../../src/api/json-file.ts";
 import type { TaskAnswer } from "../../src/api/tasks.ts";
 import { RETRY_FOR_MS } from "../../src/client/channel.ts";
 import type { Client } from "../../src/client/index.ts";
+import { registeredSubmission } from "../circuits/submission.ts";
 import { stateRootOf } from "../directories.ts";
 import { type TargetFlags, withTarget, withTimeout } from "../flags.ts";
 import { printJson, short } from "./output.ts";
@@ -157,8 +158,7 @@ function patientClient(options: Target & { readonly timeout_ms: number }, stateR
 /** For a registered circuit, the file can hold the input alone, as circom's own tools take it. */
 async function submissionOf(client: Client, circuit: string, given: object): Promise<object> {
   const { source } = await orProblem("The circuit cannot be read", client.circuits.get(circuit));
-  const hasInput = "input" in given && typeof given.input === "object" && !Array.isArray(given.input);
-  return source === "built-in" || hasInput ? given : { input: given };
+  return source === "built-in" ? given : registeredSubmission(given);
 }
 
 export async function submit(stateRoot: string, options: SubmitOptions): Promise<void> {

@@ -1,22 +1,14 @@
 // Reads the input of a circuit as circom does. The router takes the public signals from it, and the pool all signals, so both
 // understand it alike. Errors name a signal and never show a value.
 
+import { InvalidField } from "./systems/system.ts";
+
+export { InvalidField };
+
 /** A whole number in a spelling that `BigInt` reads. */
 export type Literal = number | bigint | boolean | string;
 /** The values of each signal, with lists flattened. A field of a bus has its full name, such as `p[0].x`. */
 export type SignalValues = ReadonlyMap<string, readonly Literal[]>;
-
-export class InvalidField extends Error {
-  readonly field: string;
-  /** Continues the name of the field. */
-  readonly detail: string;
-
-  constructor(field: string, detail: string) {
-    super(`${field} ${detail}`);
-    this.field = field;
-    this.detail = detail;
-  }
-}
 
 const LEVELS_MAX = 32;
 const NAME_LENGTH_MAX = 256;
@@ -51,10 +43,14 @@ export function elementNames(
 
 /**
  * @param field the name of `input` in errors
- * @param roots if given, all other fields are left unread
+ * @param wanted whether a field of `input` is read
  * @throws {InvalidField}
  */
-export function readSignals(input: unknown, field: string, roots?: ReadonlySet<string>): SignalValues {
+export function readSignals(
+  input: unknown,
+  field: string,
+  wanted: (name: string) => boolean = () => true,
+): SignalValues {
   if (!isRecord(input)) throw new InvalidField(field, "is not an object");
   const signals = new Map<string, readonly Literal[]>();
   const invalid = (name: string, detail: string) => new InvalidField(`${field}.${name}`, detail);
@@ -64,7 +60,7 @@ export function readSignals(input: unknown, field: string, roots?: ReadonlySet<s
     if (name.length > NAME_LENGTH_MAX) {
       throw new InvalidField(field, `has a name of more than ${NAME_LENGTH_MAX} characters`);
     }
-    if (isRecord(value)) {
+    if (isRecord(value) && Object.keys(value).length > 0) {
       for (const [key, part] of Object.entries(value)) read(`${name}.${key}`, part);
     } else if (Array.isArray(value) && isRecord(firstOf(value))) {
       for (const [index, part] of value.entries()) read(`${name}[${index}]`, part);
@@ -81,7 +77,7 @@ export function readSignals(input: unknown, field: string, roots?: ReadonlySet<s
   }
 
   for (const [name, value] of Object.entries(input)) {
-    if (roots?.has(rootOf(name)) !== false) read(name, value);
+    if (wanted(name)) read(name, value);
   }
   refuseOverlap(signals, field);
   return signals;

@@ -1,30 +1,14 @@
 /** `circuits add`: what it finds out about a circuit itself, and its errors. The guide in docs/your-circuit.md shows the rest. */
-import { execFileSync } from "node:child_process";
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { fileURLToPath } from "node:url";
 import { afterAll, afterEach, beforeAll, expect, test, vi } from "vitest";
-import { publicSignals } from "../../cli/commands/circuit-signals.ts";
 import { circuits } from "../../cli/commands/circuits.ts";
 import { submit } from "../../cli/commands/submit.ts";
 import { takeLock } from "../../process/lock.ts";
 import { type Cluster, ready, startCluster } from "../cluster/harness.ts";
 import { type FileServer, startFileServer } from "../worker-sim/artifacts/file-server.ts";
 import { registerPreimage, verifying_key } from "../worker-sim/registered.ts";
-
-const SOURCE = `pragma circom 2.1.0;
-template Sums() {
-  signal input board[2][3];
-  signal input ctx;
-  signal input secret;
-  signal output sums[2];
-  signal output product;
-  for (var i = 0; i < 2; i++) sums[i] <== board[i][0] + board[i][1] + board[i][2];
-  product <== secret * ctx;
-}
-component main {public [ctx, board]} = Sums();
-`;
 
 const folder = mkdtempSync(join(tmpdir(), "troika-circuits-"));
 const path = (name: string) => join(folder, name);
@@ -63,25 +47,6 @@ async function add(
     print.mockRestore();
   }
 }
-
-test("names, lengths and origins of the public signals come from the files that circom writes", async () => {
-  writeFileSync(path("sums.circom"), SOURCE);
-  const compiler = fileURLToPath(new URL("../../node_modules/circom2/cli.js", import.meta.url));
-  execFileSync(process.execPath, [compiler, "sums.circom", "--wasm", "--sym"], { cwd: folder });
-  const wasm = readFileSync(path("sums_js/sums.wasm"));
-  const symbols = readFileSync(path("sums.sym"), "utf8");
-  expect(await publicSignals({ count: 10, wasm, symbols, context: "ctx" })).toEqual([
-    { name: "sums", count: 2 },
-    { name: "product", count: 1 },
-    { name: "board", count: 6, from: "input" },
-    { name: "ctx", count: 1, from: "context" },
-  ]);
-  const unnamed = await publicSignals({ count: 2, wasm, symbols: undefined, context: undefined });
-  expect(unnamed).toEqual([
-    { name: "signal_0", count: 1 },
-    { name: "signal_1", count: 1 },
-  ]);
-});
 
 test("a circuit is added once; a name cannot be used for other files, also if a URL has changed its content", async () => {
   const printed = await add("first");
@@ -156,7 +121,7 @@ test.each<[string, Parameters<typeof add>[1], RegExp]>([
     /key\.txt is not the witness calculator of a circuit/,
   ],
   ["a URL without a file", { zkey: "/a.zkey" }, /\/a\.zkey cannot be read: the server answered 404\.$/],
-  ["another file than a zkey", { zkey: "/preimage.wasm" }, /preimage\.wasm is not a Groth16 proving key/],
+  ["another file than a zkey", { zkey: "/preimage.wasm" }, /preimage\.wasm is not a proving key/],
   [
     "the key of another circuit",
     { key: path("range.json") },

@@ -55,6 +55,8 @@ export interface RegisteredStatement {
   readonly public_inputs: readonly (string | null)[];
   /** Only for a program of a zkVM, where the task says what it expects. */
   readonly public_values?: PublicValuesCondition;
+  /** For the answer to the submission, and not stored. */
+  readonly warnings?: readonly string[];
 }
 
 /** `detail` continues the name of the field, and never shows a value. */

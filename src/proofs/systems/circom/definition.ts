@@ -12,10 +12,10 @@ import type { Protocol } from "./protocol.ts";
 const KEY_BYTES_MAX = 1_000_000;
 
 const signal = z.strictObject({
-  // A field of a bus is a signal with a dot in its name.
+  // A field of a bus is a signal with its full name, such as p[0].x.
   name: z
     .string()
-    .regex(/^[A-Za-z_$][A-Za-z0-9_$.]{0,63}$/, { error: "must be the name of a circom signal" }),
+    .regex(/^[A-Za-z_$][A-Za-z0-9_$.[\]]{0,63}$/, { error: "must be the name of a circom signal" }),
   from: z
     .enum(["input", "context"])
     .optional()

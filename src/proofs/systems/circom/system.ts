@@ -5,7 +5,7 @@ import { Malformed } from "../../malformed.ts";
 import type { ProofSystem, ProverOutput } from "../system.ts";
 import { checkSignals, definitionOf, type KeyedDefinition, type KeyedSchema } from "./definition.ts";
 import { curveOf, keyVerifier, type Protocol, verifyingPart } from "./protocol.ts";
-import { circuitInput, circuitSignals, signalDifference } from "./statement.ts";
+import { circuitInput, circuitStatement, signalDifference } from "./statement.ts";
 
 const UNBOUND =
   "No public signal comes from the input: a prover may prove another input. Use a circuit with a public input, " +
@@ -49,7 +49,8 @@ export function circuitSystem<Name extends string>(
     },
     identity: ({ verifying_key, signals }) => ({ key: verifyingPart(protocol, verifying_key), signals }),
     capability: ({ verifying_key }) => capabilitiesOn(curveOf(protocol, verifying_key).name)[0],
-    statement: (definition, task) => ({ public_inputs: circuitSignals(definition, task) }),
+    statement: (definition, task) =>
+      circuitStatement(definition, curveOf(protocol, definition.verifying_key).Fr.ORDER, task),
     verifier({ verifying_key, signals }) {
       const verify = keyVerifier(protocol, verifying_key);
       return function* (statement, { proof: given, public_inputs = [] }) {

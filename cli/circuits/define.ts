@@ -1,0 +1,134 @@
+/** The definition of a circuit from the files that its project publishes. A name is taken forever, so all checks come first. */
+import { existsSync } from "node:fs";
+import { mkdtemp, readFile, rm } from "node:fs/promises";
+import { tmpdir } from "node:os";
+import { basename, dirname, join, resolve } from "node:path";
+import { isDeepStrictEqual } from "node:util";
+import { Problem } from "../../process/problem.ts";
+import type { CircuitDefinition } from "../../src/api/circuits.ts";
+import { checkDefinition, circuitDefinition } from "../../src/proofs/registered/index.ts";
+import { misfit, type ProvingKey, readProvingKey } from "../../worker-sim/prover/binary-files.ts";
+import { type Calculator, loadCalculator } from "../../worker-sim/prover/calculator.ts";
+import type { Target } from "../commands/target.ts";
+import { readJson } from "../read-json.ts";
+import { publish } from "./publish.ts";
+import { listedSignals, type Signal, symbolSignals, unnamedSignals } from "./signals.ts";
+import { isUrl, openSource, reading } from "./source.ts";
+
+/** The flags of `circuits add`. */
+export interface Addition extends Target {
+  readonly name: string;
+  readonly wasm: string;
+  readonly zkey: string;
+  readonly key?: string | undefined;
+  readonly sym?: string | undefined;
+  readonly public?: string | undefined;
+  readonly unchecked: boolean;
+  readonly context?: string | undefined;
+  readonly setup?: string | undefined;
+  readonly try?: string | undefined;
+}
+
+export async function define(
+  options: Addition,
+  stateRoot: string,
+): Promise<{ readonly definition: CircuitDefinition; readonly warnings: readonly string[] }> {
+  const { name, setup } = options;
+  const scratch = await mkdtemp(join(tmpdir(), "troika-circuit-"));
+  try {
+    const wasm = await openSource(options.wasm, scratch);
+    const calculator = await reading(wasm.given, async () => loadCalculator(await readFile(wasm.path)));
+    const zkey = await openSource(options.zkey, scratch);
+    const key = await reading(zkey.given, () => readProvingKey(zkey.path));
+    const reason = calculator && misfit(calculator, key);
+    if (reason !== undefined) throw new Problem(`${wasm.given} does not belong to ${zkey.given}: ${reason}.`);
+    const { protocol: system, nPublic } = key.verifying_key;
+    const signals = withContext(await publicSignals(options, nPublic, calculator), options);
+    const body = {
+      system,
+      verifying_key: verifyingKey(options, key),
+      signals,
+      ...(setup === undefined ? {} : { setup }),
+    };
+    const definition = checked(name, body);
+    const warnings: string[] = [];
+    if (system === "plonk" && nPublic === 0)
+      warnings.push("snarkjs cannot prove PLONK without a public signal, so a pool needs a command for it.");
+    if (options.try !== undefined) {
+      const { tryCircuit } = await import("./trial.ts");
+      const files = { wasm: wasm.path, zkey: zkey.path };
+      warnings.push(
+        ...(await tryCircuit({ name, definition, signals, files, order: key.order }, options.try)),
+      );
+    }
+    const artifacts = {
+      wasm: await publish(wasm, options, stateRoot),
+      zkey: await publish(zkey, options, stateRoot),
+    };
+    return { definition: { ...body, artifacts }, warnings };
+  } finally {
+    await rm(scratch, { recursive: true, force: true });
+  }
+}
+
+/** As the cluster will check it, but before a long proof or upload. */
+function checked(name: string, body: unknown): ReturnType<typeof circuitDefinition.parse> {
+  const refused = (reason: string) => new Problem(`Circuit ${name} cannot be registered: ${reason}.`);
+  const { data, error } = circuitDefinition.safeParse(body);
+  if (data === undefined) throw refused(`${error.issues[0]?.path.join(".")}: ${error.issues[0]?.message}`);
+  const check = checkDefinition(data);
+  if (!check.ok) throw refused(check.reason);
+  return data;
+}
+
+function verifyingKey(
+  { key: file, zkey }: Addition,
+  { verifying_key }: ProvingKey,
+): ProvingKey["verifying_key"] {
+  if (file === undefined) return verifying_key;
+  const given = readJson(file);
+  const command = "`snarkjs zkey export verificationkey`";
+  if (!Number.isInteger(given?.nPublic)) {
+    throw new Problem(`${file} is not a verifying key: create one with ${command}, or leave out --key.`);
+  }
+  // A curve has several names. The points decide.
+  const { curve, ...rest } = verifying_key;
+  if (Object.entries(rest).every(([field, value]) => isDeepStrictEqual(given[field], value)))
+    return { ...given, curve };
+  throw new Problem(`${file} is not the verifying key of ${zkey}: export it again with ${command}.`);
+}
+
+async function publicSignals(
+  options: Addition,
+  total: number,
+  calculator: Calculator | undefined,
+): Promise<readonly Signal[]> {
+  const { sym, unchecked, wasm, zkey, key } = options;
+  if (options.public !== undefined) return listedSignals(options.public, total, calculator);
+  if (unchecked || total === 0) return unnamedSignals(total);
+  if (calculator === undefined)
+    throw new Problem(`${wasm} is of circom 1: name its public inputs in --public, or add --unchecked.`);
+  // circom writes `age.sym` beside the folder `age_js` with `age.wasm`.
+  const name = `${basename(isUrl(wasm) ? new URL(wasm).pathname : wasm, ".wasm")}.sym`;
+  const neighbours = [wasm, isUrl(wasm) ? undefined : dirname(resolve(wasm)), key, zkey];
+  const file =
+    sym ??
+    neighbours
+      .flatMap((path) => (path === undefined || isUrl(path) ? [] : join(dirname(path), name)))
+      .find(existsSync);
+  if (file !== undefined) return symbolSignals(file, total, calculator);
+  throw new Problem(
+    `The names of the public signals are missing, so proofs could not be compared with the input of their task: give the file ${name}, which circom writes with \`--sym\`, in --sym. Or name the public inputs, like --public a,b[3]. If a prover may choose all public signals, add --unchecked.`,
+  );
+}
+
+function withContext(signals: readonly Signal[], { context, unchecked }: Addition): Signal[] {
+  const inputs = signals.flatMap(({ name, from }) => (from === "input" ? [name] : []));
+  if (context === undefined || inputs.includes(context)) {
+    return signals.map((signal) => (signal.name === context ? { ...signal, from: "context" } : signal));
+  }
+  const why = unchecked
+    ? "with --unchecked, the public signals have no names"
+    : `the public inputs are ${inputs.join(", ") || "none"}`;
+  throw new Problem(`--context is "${context}", which is not a public input of the circuit: ${why}.`);
+}

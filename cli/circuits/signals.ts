@@ -1,0 +1,134 @@
+// The public signals of a circuit: its outputs, and then its public inputs. Their names come from a `.sym` file or from
+// `--public`. The witness calculator confirms each input's place, because an input with a wrong name would be the prover's choice.
+
+import { Problem, UsageProblem } from "../../process/problem.ts";
+import type { Calculator } from "../../worker-sim/prover/calculator.ts";
+import { chunksOf, reading } from "./source.ts";
+
+export interface Signal {
+  readonly name: string;
+  readonly count: number;
+  readonly from?: "input" | "context";
+}
+
+/** `m` and `[2][3]` for `m[2][3]`. The index in `p[0].x` is part of the name. */
+const DECLARATION = /^(?:main\.)?([A-Za-z_$][\w$]*(?:(?:\[\d+\])*\.[\w$]+)*)((?:\[\d+\])*)$/;
+const LINE_LENGTH_MAX = 100_000;
+
+export const sizeOf = (signals: readonly Signal[]): number =>
+  signals.reduce((sum, { count }) => sum + count, 0);
+
+export function unnamedSignals(count: number): readonly Signal[] {
+  return Array.from({ length: count }, (_, at) => ({ name: `signal_${at}`, count: 1 }));
+}
+
+/** `calculator` is undefined for circom 1, where only `--try` finds a mistake. */
+export function listedSignals(
+  list: string,
+  total: number,
+  calculator: Calculator | undefined,
+): readonly Signal[] {
+  const locate = calculator?.locator(total);
+  const wrong = (reason: string) => new Problem(`--public is "${list}", but ${reason}.`);
+  const inputs = (list.match(/[^,\s]+/g) ?? []).map((text) => {
+    const [, name, sizes] = DECLARATION.exec(text) ?? [];
+    if (name === undefined)
+      throw new UsageProblem(`--public has "${text}", but it takes names like a,b[3],m[2][2].`);
+    const place = locate?.(name);
+    if (locate !== undefined && place?.index === undefined) {
+      throw wrong(`${name} is ${place === undefined ? "not an input" : "a private input"} of the circuit`);
+    }
+    const count =
+      sizes?.match(/\d+/g)?.reduce((product, size) => product * Number(size), 1) ?? place?.count ?? 1;
+    if (count !== (place?.count ?? count)) throw wrong(`the length of ${name} is ${place?.count}`);
+    return { name, count, index: place?.index };
+  });
+  if (inputs.length === 0)
+    throw wrong("it must name an input. If the circuit has no public inputs, use --unchecked");
+  if (new Set(inputs.map(({ name }) => name)).size < inputs.length) throw wrong("it has a name twice");
+  const ordered = inputs.toSorted((a, b) => (a.index ?? 0) - (b.index ?? 0));
+  if (ordered.some((input, i) => input !== inputs[i])) {
+    throw wrong(`the circuit declares them in the order ${ordered.map(({ name }) => name).join(", ")}`);
+  }
+  if (sizeOf(inputs) > total) throw wrong(`the circuit has only ${total} public signals`);
+  let end = total;
+  for (const { name, count, index = end - count } of inputs.toReversed()) {
+    if (index !== end - count) {
+      throw wrong(`either a public input after ${name} is missing, or it is a list: ${name}[${end - index}]`);
+    }
+    end = index;
+  }
+  return [
+    ...unnamedSignals(end),
+    ...inputs.map(({ name, count }) => ({ name, count, from: "input" as const })),
+  ];
+}
+
+async function* linesOf(file: string): AsyncGenerator<string> {
+  let rest = "";
+  for await (const chunk of chunksOf(file)) {
+    const lines = (rest + Buffer.from(chunk).toString("latin1")).split("\n");
+    rest = (lines.pop() ?? "").slice(0, LINE_LENGTH_MAX);
+    yield* lines;
+  }
+  yield rest;
+}
+
+/**
+ * Lines are `label,witness,component,name`, and the outputs and inputs of the main component come first. Only these are read,
+ * because a file can have hundreds of megabytes. Witness 0 is the constant 1, and the public signals follow it.
+ */
+async function readSymbols(file: string, total: number, input_size: number) {
+  const public_names = new Map<number, string>();
+  const others = new Map<string, number>();
+  let left = total + input_size;
+  for await (const line of linesOf(file)) {
+    const [, witness, , text = ""] = line.trim().split(",");
+    const name = DECLARATION.exec(text)?.[1];
+    if (name === undefined) continue;
+    const index = Number(witness) - 1;
+    if (index >= 0 && index < total && !public_names.has(index)) public_names.set(index, name);
+    else others.set(name, (others.get(name) ?? 0) + 1);
+    if (--left <= 0) break;
+  }
+  return { public_names, others };
+}
+
+export async function symbolSignals(
+  file: string,
+  total: number,
+  calculator: Calculator,
+): Promise<readonly Signal[]> {
+  const { input_size } = calculator;
+  const { public_names, others } = await reading(file, () => readSymbols(file, total, input_size));
+  const stale = (reason: string) =>
+    new Problem(
+      `${file} does not belong to the wasm: ${reason}. Compile both again, or name the public inputs in --public.`,
+    );
+  if (public_names.size < total)
+    throw stale(`it names ${public_names.size} public signals instead of ${total}`);
+  const locate = calculator.locator(total);
+  const signals: Signal[] = [];
+  for (let index = 0; index < total; ) {
+    const name = public_names.get(index) ?? "";
+    let count = 1;
+    while (public_names.get(index + count) === name) count++;
+    const place = locate(name);
+    if (place === undefined && signals.at(-1)?.from === "input") throw stale(`the wasm has no input ${name}`);
+    if (place !== undefined && (place.index !== index || count !== (place.count ?? count))) {
+      throw stale(`there the input ${name} has another place or length`);
+    }
+    signals.push({ name, count, ...(place && { from: "input" }) });
+    index += count;
+  }
+  // If the first public input was renamed, it looks like an output, and only the number of inputs shows it.
+  let named = sizeOf(signals.filter(({ from }) => from === "input"));
+  for (const [name, count] of others) {
+    if (locate(name) === undefined) break;
+    named += count;
+  }
+  // Someone may have written a file with only the public signals.
+  if (others.size > 0 && named !== input_size)
+    throw stale(`it names ${named} of the ${input_size} input values`);
+  return signals;
+}

@@ -1,0 +1,60 @@
+/** A file of a circuit, given as a path or a URL. */
+import { createHash, randomUUID } from "node:crypto";
+import { createReadStream, createWriteStream } from "node:fs";
+import { join } from "node:path";
+import { pipeline } from "node:stream/promises";
+import { Problem } from "../../process/problem.ts";
+import { reasonOf } from "../../src/client/errors.ts";
+import { BadFile } from "../../worker-sim/prover/binary-files.ts";
+import { megabytes, withProgress } from "../progress.ts";
+
+export interface Source {
+  /** As the user wrote it. */
+  readonly given: string;
+  /** On this machine. */
+  readonly path: string;
+  readonly sha256: string;
+  readonly bytes: number;
+}
+
+export const isUrl = (text: string): boolean => /^https?:\/\//.test(text);
+
+/** @throws {Problem} that names the file */
+export async function reading<Content>(given: string, read: () => Promise<Content>): Promise<Content> {
+  try {
+    return await read();
+  } catch (error) {
+    throw new Problem(
+      `${given} ${error instanceof BadFile ? error.message : `cannot be read: ${reasonOf(error)}`}.`,
+    );
+  }
+}
+
+export async function* chunksOf(given: string): AsyncGenerator<Uint8Array> {
+  if (!isUrl(given)) return yield* createReadStream(given);
+  const response = await fetch(given);
+  if (!response.ok || response.body === null) throw new Error(`the server answered ${response.status}`);
+  yield* response.body;
+}
+
+/** Hashes the file. A URL is downloaded into `scratch`. */
+export function openSource(given: string, scratch: string): Promise<Source> {
+  return reading(given, () =>
+    withProgress(`Reading ${given}`, async (report) => {
+      const hash = createHash("sha256");
+      let bytes = 0;
+      async function* hashed(): AsyncGenerator<Uint8Array> {
+        for await (const chunk of chunksOf(given)) {
+          hash.update(chunk);
+          bytes += chunk.length;
+          report(megabytes(bytes));
+          yield chunk;
+        }
+      }
+      const path = isUrl(given) ? join(scratch, randomUUID()) : given;
+      if (isUrl(given)) await pipeline(hashed, createWriteStream(path));
+      else for await (const _ of hashed());
+      return { given, path, sha256: hash.digest("hex"), bytes };
+    }),
+  );
+}
