@@ -10,7 +10,7 @@ const ROOT = fileURLToPath(new URL("..", import.meta.url));
 const LAYERS = [
   ["src/raft", "src/state-machine", "src/proofs", "src/telemetry"],
   ["src/config"],
-  ["src/api"],
+  ["src/api", "src/files"],
   ["src/protocol", "src/client", "process"],
   ["src/replica", "src/router", "src/dashboard", "worker-sim"],
   // The entry points of the Worker.

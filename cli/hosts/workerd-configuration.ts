@@ -61,6 +61,13 @@ export function workerdConfiguration(options: WorkerdOptions): string {
     services.push(`( name = "hosts", network = ( allow = [ "private", "public" ]${tls} ) )`);
     bindings.push(`( name = "HOST_NETWORK", service = "hosts" )`);
   }
+  if (variables.S3_URL) {
+    // Not the network of the hosts, which trusts only the cluster's authority.
+    services.push(
+      `( name = "s3", network = ( allow = [ "private", "public" ], tlsOptions = ( trustBrowserCas = true ) ) )`,
+    );
+    bindings.push(`( name = "S3_NETWORK", service = "s3" )`);
+  }
   const modules = [
     `( name = "worker.js", esModule = embed "worker.js" )`,
     ...wasm.map((name) => `( name = ${text(name)}, wasm = embed ${text(name)} )`),

@@ -43,7 +43,10 @@ const registeredCircuit = z.looseObject({
     )
     .optional(),
   artifacts: z
-    .record(z.string(), z.object({ url: z.string(), sha256: z.string(), bytes: z.number() }))
+    .record(
+      z.string(),
+      z.object({ url: z.string(), sha256: z.string(), bytes: z.number(), file_id: z.string().optional() }),
+    )
     .optional()
     .describe("Files that provers download, by name."),
   description: z.string().optional(),

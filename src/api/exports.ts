@@ -3,6 +3,7 @@
 import { z } from "zod";
 import { SIGNALS_MAX } from "../proofs/systems/catalog.ts";
 import type { ExportedRecords } from "../state-machine/export-format.ts";
+import { type FileRecord, PARTS_MAX } from "../state-machine/files/records.ts";
 import type {
   AttemptRecord,
   EventRecord,
@@ -14,6 +15,7 @@ import type {
 } from "../state-machine/records.ts";
 import { CIRCUITS_MAX, COUNTED, SCALES } from "../state-machine/state/work-history.ts";
 import { consistencyParameter } from "./fields.ts";
+import { offeredFiles } from "./files.ts";
 import { historySteps } from "./history.ts";
 import { requiredLabels, taskStatus } from "./tasks.ts";
 
@@ -66,6 +68,8 @@ const task = z.strictObject({
   status: taskStatus,
   input: z.unknown(),
   input_bytes: count.optional(),
+  files: offeredFiles.optional(),
+  verified: z.literal(false).optional(),
   blinding: text,
   content_hash: word,
   public_inputs: z.array(text.nullable()).max(SIGNALS_MAX),
@@ -108,8 +112,26 @@ const circuit = z.strictObject({
   capability: word.optional(),
   retired: z.literal(true).optional(),
   open_tasks: position.optional(),
+  files: z.array(z.uuid()).max(16).optional(),
   definition: z.record(text, z.unknown()).optional(),
 } satisfies FieldsOf<ExportedRecords["circuit"]>);
+
+const file = z.strictObject({
+  v,
+  file_id: z.uuid(),
+  sha256: word,
+  bytes: count,
+  part_bytes: position.multipleOf(1_024).max(2 ** 26),
+  owner,
+  state: z.enum(["uploading", "complete", "deleted"]),
+  parts: z.array(text.regex(/^[0-9a-f]{0,16}$/)).max(PARTS_MAX),
+  revision: count,
+  checked: z.strictObject({ bytes: count, words: z.array(z.int()).length(8) }).optional(),
+  holds: count,
+  references: z.array(z.tuple([text.max(64), position])),
+  due: instant,
+  closed_at: instant.optional(),
+} satisfies FieldsOf<FileRecord>);
 
 const worker = z.strictObject({
   v,
@@ -175,7 +197,7 @@ const history = z.strictObject({
 
 const pause = z.strictObject({ v, circuit: word } satisfies FieldsOf<ExportedRecords["pause"]>);
 
-const recordSchemas = { circuit, event, history, operation, pause, task, worker } satisfies Readonly<
+const recordSchemas = { circuit, event, file, history, operation, pause, task, worker } satisfies Readonly<
   Record<keyof ExportedRecords, z.ZodType>
 >;
 const recordLines = Object.entries(recordSchemas).map(([type, record]) =>

@@ -1,4 +1,5 @@
 /** Schemas for tasks. */
+
 import { z } from "zod";
 import type * as shown from "../state-machine/views.ts";
 import { taskStatuses } from "./constants.ts";
@@ -14,6 +15,7 @@ import {
   waitParameter,
   wordsParameter,
 } from "./fields.ts";
+import { shownFiles, submittedFiles } from "./files.ts";
 import type { ProblemBody } from "./problem.ts";
 
 export const taskStatus = z.enum(taskStatuses).meta({
@@ -76,6 +78,7 @@ export const submissionOptions = z.object({
     .describe(
       'Only a worker that has all these labels receives the task, for example `{"size":"large"}`. At most 8.',
     ),
+  files: submittedFiles.optional(),
   delay_ms: z
     .number()
     .int()
@@ -269,6 +272,13 @@ export const taskView = z.object({
     .literal("until-proved")
     .optional()
     .describe("The input is erased when the task is completed. Absent: it stays as long as the task."),
+  files: shownFiles.optional(),
+  verified: z
+    .literal(false)
+    .optional()
+    .describe(
+      "Only for the system `external`: Troika does not verify the proof, which is a file `{file_id, sha256, bytes}`.",
+    ),
   created_index: logIndex.optional().describe("Log index of the submission."),
   ended_index: logIndex.optional().describe("Log index of the entry that ended the task."),
   worker_outcome: z

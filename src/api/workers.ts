@@ -1,4 +1,5 @@
 /** Schemas for workers and leases. */
+
 import { z } from "zod";
 import { LEASE_PERIODS_UNTIL_DEAD } from "../state-machine/records.ts";
 import type * as shown from "../state-machine/views.ts";
@@ -13,6 +14,7 @@ import {
   wordsParameter,
   workerCursorParameter,
 } from "./fields.ts";
+import { offeredFiles } from "./files.ts";
 
 const LEASES_MAX = 1_000;
 
@@ -55,6 +57,7 @@ const leaseOffer = z
     attempt: z.number().int(),
     circuit: z.string(),
     input: z.record(z.string(), z.unknown()),
+    files: offeredFiles.optional().describe("Only for workers with the capability `files`."),
     public_inputs: z
       .array(z.string().nullable())
       .describe("The public inputs that the proof must have. An input is null if the prover determines it."),
@@ -132,7 +135,9 @@ export const completion = z.object({
   proof: z
     .unknown()
     .nonoptional()
-    .describe("In the format of snarkjs. For SP1 `{proof, public_values}`, for RISC Zero `{seal, journal}`."),
+    .describe(
+      "In the format of snarkjs. For SP1 `{proof, public_values}`, for RISC Zero `{seal, journal}`, for the system `external` `{file_id}`.",
+    ),
   public_inputs: z
     .unknown()
     .optional()

@@ -28,6 +28,8 @@ export interface Call {
   /** Includes the query. */
   readonly path: string;
   readonly body?: unknown;
+  /** A body that is not JSON. Sending it can take long, so `retry_for_ms` counts from the first failure. */
+  readonly bytes?: ArrayBuffer;
   readonly headers?: Readonly<Record<string, string>>;
   /** Additional time for the response, for example for a long poll. */
   readonly wait_ms?: number;
@@ -151,11 +153,13 @@ export function createChannel(options: ClientOptions): Channel {
   }
 
   return async (call) => {
-    const request = requestOf(call);
-    const deadline = Date.now() + (call.retry_for_ms ?? options.retry_for_ms ?? RETRY_FOR_MS);
+    const request = { ...requestOf(call), ...(call.bytes && { body: call.bytes }) };
+    const { retry_for_ms = options.retry_for_ms ?? RETRY_FOR_MS } = call;
+    let deadline = call.bytes === undefined ? Date.now() + retry_for_ms : undefined;
     for (let pause_ms = PAUSE_MS_FIRST; ; pause_ms = Math.min(pause_ms * 2, PAUSE_MS_MAX)) {
       const result = await round(call, request);
       if (!(result instanceof ClientError)) return result;
+      deadline ??= Date.now() + retry_for_ms;
       const next_ms =
         result.code === "overloaded" || result.code === "rate-limited"
           ? Math.max(pause_ms, result.retry_after_ms ?? 0)

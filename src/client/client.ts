@@ -1,4 +1,5 @@
 /** The interface of the client. Methods throw only `ClientError`, or the reason of the caller's abort signal. */
+
 import type { CircuitAnswer, CircuitDefinition, CircuitView } from "../api/circuits.ts";
 import type {
   Fault,
@@ -54,6 +55,7 @@ import type {
   Registration,
   WorkerView,
 } from "../api/workers.ts";
+import type { FileCalls } from "./files.ts";
 
 import type { WorkHints } from "./hints.ts";
 
@@ -248,6 +250,7 @@ export interface ClusterCalls {
 /** To use the routes of a single replica, create the client with an address that ends in `/replicas/coordinator-2`. */
 export interface Client {
   readonly tasks: TaskCalls;
+  readonly files: FileCalls;
   readonly workers: WorkerCalls;
   readonly events: EventCalls;
   readonly operations: OperationCalls;

@@ -1,9 +1,11 @@
 /** Implements the methods of the client: paths, queries and idempotency keys. */
+
 import { endedStatuses, KEY_CHECK_MS_MAX, MS_PER_SIGNAL, WAIT_S_MAX } from "../api/constants.ts";
 import type { TaskAnswer } from "../api/tasks.ts";
 import { type Call, createChannel } from "./channel.ts";
 import type { CallOptions, Client, ClientOptions, ReadOptions, WriteOptions } from "./client.ts";
 import { followEvents } from "./event-stream.ts";
+import { fileCalls } from "./files.ts";
 import { WorkHints } from "./hints.ts";
 import { operationCalls } from "./operations.ts";
 import { at, json, query } from "./paths.ts";
@@ -126,6 +128,7 @@ export function createClient(options: ClientOptions): Client {
         }),
       stream: (options) => followEvents(channel, options),
     },
+    files: fileCalls(channel, options.retry_for_ms),
     operations: operationCalls(channel, options),
     circuits: {
       list: ({ consistency, limit, cursor, ...options } = {}) =>

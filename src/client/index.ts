@@ -1,4 +1,6 @@
 /** A typed client of the HTTP API. It needs only `fetch`, and `WebSocket` for work notifications. */
+
+export type { StoredFile } from "../api/files.ts";
 export type {
   CallOptions,
   CircuitCalls,
@@ -21,4 +23,5 @@ export type {
 } from "./client.ts";
 export { createClient } from "./create.ts";
 export { ClientError } from "./errors.ts";
+export type { FileCalls, FileProgress, FileSource, TransferOptions } from "./files.ts";
 export type { WorkHints } from "./hints.ts";

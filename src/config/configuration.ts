@@ -4,6 +4,7 @@
  */
 
 import { log } from "../telemetry/log.ts";
+import { S3_VARIABLES, type StoreSettings, storeSettings } from "./file-store.ts";
 import { sharedKey } from "./shared-key.ts";
 import {
   DAY_MS,
@@ -67,6 +68,13 @@ export interface Configuration {
   readonly memory_mb: number;
   /** Size limit of a replica's database. */
   readonly storage_mb: number;
+  /** Absent: the routes for files refuse. */
+  readonly file_store?: StoreSettings;
+  readonly max_files: number;
+  readonly file_storage_mb: number;
+  /** Files with too many parts of this size get larger ones. */
+  readonly file_part_kib: number;
+  readonly file_hold_ms: number;
   readonly retention_ms: number;
   readonly operation_ttl_ms: number;
   /** Number of events to keep; absent: all. */
@@ -200,6 +208,10 @@ function withDefaults(given: Variables): Configuration {
     max_backlog_bytes: given.MAX_BACKLOG_BYTES,
     memory_mb: given.MEMORY_MB ?? 128,
     storage_mb: given.STORAGE_MB ?? 10_000,
+    max_files: given.MAX_FILES ?? 200_000,
+    file_storage_mb: given.FILE_STORAGE_MB ?? 1_000_000,
+    file_part_kib: given.FILE_PART_KIB ?? 8_192,
+    file_hold_ms: given.FILE_HOLD_MS ?? DAY_MS,
     retention_ms: given.RETENTION_MS ?? 7 * DAY_MS,
     operation_ttl_ms: given.OPERATION_TTL_MS ?? 7 * DAY_MS,
     ...(given.EVENT_RETENTION === undefined ? {} : { event_retention: given.EVENT_RETENTION }),
@@ -285,7 +297,13 @@ function contradiction(c: Configuration): Contradiction | undefined {
   return undefined;
 }
 
-const secret: ReadonlySet<string> = new Set(["TROIKA_TOKENS", "LAUNCHER_SECRET", "PEER_KEYS", "PEER_SECRET"]);
+const secret: ReadonlySet<string> = new Set([
+  "TROIKA_TOKENS",
+  "LAUNCHER_SECRET",
+  "PEER_KEYS",
+  "PEER_SECRET",
+  ...S3_VARIABLES,
+]);
 
 function sentence(variable: string, value: unknown, allowed: string): ConfigurationError {
   const shown = secret.has(variable) ? "not readable" : (JSON.stringify(value) ?? String(value));
@@ -322,7 +340,11 @@ export function parseConfiguration(env: Record<string, unknown>): Configuration 
     const allowed = variable === "TROIKA_TOKENS" ? tokensAllowed : String(issue?.message);
     throw sentence(variable, given[variable], allowed);
   }
-  const configuration = withDefaults(result.data);
+  const lacking = S3_VARIABLES.find((name) => given[name] === undefined);
+  if (given.S3_URL !== undefined && lacking !== undefined)
+    throw new ConfigurationError(`${lacking} is not set, but S3_URL needs it.`);
+  const file_store = storeSettings(result.data, env);
+  const configuration = { ...withDefaults(result.data), ...(file_store && { file_store }) };
   const wrong = contradiction(configuration);
   if (wrong !== undefined) {
     throw sentence(wrong.variable, given[wrong.variable] ?? wrong.effective, wrong.allowed);

@@ -167,6 +167,20 @@ const deployment = z
   .regex(/^[A-Za-z0-9-]{1,64}$/, deploymentAllowed)
   .optional();
 
+const bucketAllowed =
+  "the address of a bucket, like https://my-bucket.s3.eu-west-1.amazonaws.com or http://10.0.0.5:9000/my-bucket";
+const bucketUrl = z
+  .string({ error: bucketAllowed })
+  .regex(/^https?:\/\/[^\s/?#@]+(?:\/[\w.-]+)*\/?$/, bucketAllowed)
+  .transform((text) => text.replace(/\/$/, ""))
+  .optional();
+
+const wordAllowed = "a text without spaces";
+const word = z
+  .string({ error: wordAllowed })
+  .trim()
+  .regex(/^[\x21-\x7e]+$/, wordAllowed);
+
 export const variables = z.object({
   CLUSTER_ID: clusterId,
   REPLICAS: replicaCount,
@@ -189,6 +203,14 @@ export const variables = z.object({
   MAX_BACKLOG_BYTES: bytes,
   MEMORY_MB: wholeNumber(64, 16_384, "MB"),
   STORAGE_MB: wholeNumber(10, 10_000, "MB"),
+  S3_URL: bucketUrl,
+  S3_REGION: word.default("us-east-1"),
+  S3_ACCESS_KEY_ID: word.optional(),
+  S3_SECRET_ACCESS_KEY: word.optional(),
+  MAX_FILES: wholeNumber(1, 1_000_000, "files"),
+  FILE_STORAGE_MB: wholeNumber(1, 1_000_000_000, "MB"),
+  FILE_PART_KIB: wholeNumber(1, 65_536, "KiB"),
+  FILE_HOLD_MS: milliseconds(1_000, DAY_MS),
   RETENTION_MS: milliseconds(1_000, 10 * YEAR_MS),
   OPERATION_TTL_MS: milliseconds(1_000, 10 * YEAR_MS),
   EVENT_RETENTION: wholeNumber(1, 1_000_000_000, "events"),

@@ -169,6 +169,7 @@ function parameters(components: Components, route: Route): readonly Json[] {
 const ACCESS_TEXT = {
   open: "Needs no token.",
   any: "Needs a token of any role.",
+  writer: "Needs a token with the role submitter, prover or operator.",
   submitter: "Needs a token with the role submitter or operator.",
   prover: "Needs a token with the role prover or operator.",
   operator: "Needs a token with the role operator.",

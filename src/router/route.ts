@@ -14,11 +14,12 @@ import type { Cluster } from "./cluster-client/cluster-client.ts";
 import { type JsonBody, readJson } from "./middleware/request-body.ts";
 import type { Warnings } from "./warnings.ts";
 
-/** `open` needs no token, `any` accepts a token of any role. Operators may call every route. */
-export type Access = "open" | "any" | Exclude<Role, "viewer">;
+/** `open` needs no token, `any` accepts a token of any role, `writer` of any but `viewer`. Operators may call every route. */
+export type Access = "open" | "any" | "writer" | Exclude<Role, "viewer">;
 
 export const tags = {
   Tasks: "Submit proof tasks and follow them until they end.",
+  Files: "Large inputs, results and keys, in a store beside the log.",
   Provers: "The protocol between a prover and the coordinator: register, pull, heartbeat, complete.",
   Events: "The replicated, ordered event log.",
   Operations: "Idempotent operations. The client chooses the id.",

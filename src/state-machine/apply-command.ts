@@ -1,4 +1,5 @@
 /** Calls the function that applies a command, by the command's type. */
+
 import { pauseCircuit, putCircuit, retireCircuit } from "./apply/circuits.ts";
 import { appendEvent, forgetEvents } from "./apply/events.ts";
 import { importLine, refusalDuringImport } from "./apply/import.ts";
@@ -25,6 +26,7 @@ import {
 } from "./apply/tasks.ts";
 import { drainWorker, registerWorker, removeWorker, setWorkerState } from "./apply/workers.ts";
 import type { Command, EntryPlace } from "./commands.ts";
+import { checkFile, openFile, putFilePart, sweepFiles } from "./files/apply.ts";
 import type { Outcome } from "./outcomes.ts";
 import type { State } from "./state/state.ts";
 
@@ -96,6 +98,14 @@ export function applyCommand(
       return putCircuit(state, command);
     case "retire-circuit":
       return retireCircuit(state, command);
+    case "open-file":
+      return openFile(state, command);
+    case "put-file-part":
+      return putFilePart(state, command);
+    case "check-file":
+      return checkFile(state, command);
+    case "sweep-files":
+      return sweepFiles(state, command);
     case "describe-member":
       return register.describe(command);
     case "put-address":

@@ -5,6 +5,7 @@
  */
 
 import type { ExportLine } from "./export-format.ts";
+import type { FileCommandBody, NamedFiles } from "./files/records.ts";
 import type { WithCaller } from "./owners.ts";
 import type {
   CircuitDefinition,
@@ -202,6 +203,8 @@ export interface PutCircuit extends CommandBase {
   readonly circuit: Required<Pick<CircuitRecord, "name" | "vk_hash" | "digest">> &
     Pick<CircuitRecord, "max_runtime_ms" | "capability">;
   readonly definition: CircuitDefinition;
+  /** The artifacts, if some are in the store. */
+  readonly files?: NamedFiles;
 }
 /** It takes no new tasks from then on; open ones are finished. */
 export interface RetireCircuit extends CommandBase {
@@ -272,6 +275,7 @@ export type Command =
   | RetireCircuit
   | DescribeMember
   | PutAddress
+  | (CommandBase & FileCommandBody & { readonly client_key?: ClientKey })
   | ImportLine;
 
 type Body<C> = C extends Command ? Omit<C, "v" | "id"> : never;

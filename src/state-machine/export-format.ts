@@ -1,4 +1,5 @@
 /** The format of an export: JSON lines with the records as they are stored. */
+import type { FileRecord } from "./files/records.ts";
 import type {
   CircuitDefinition,
   CircuitRecord,
@@ -18,6 +19,8 @@ export interface ExportedRecords {
   /** With its definition, where that is kept. */
   circuit: CircuitRecord & { readonly definition?: CircuitDefinition };
   event: EventRecord;
+  /** Without its bytes. */
+  file: FileRecord;
   history: HistoryRecord;
   operation: OperationRecord;
   pause: { readonly v: 1; readonly circuit: string };

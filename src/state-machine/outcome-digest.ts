@@ -47,6 +47,8 @@ function mixOutcome(digest: number, outcome: Outcome): number {
       return mix(digest, outcome.lines);
     case "circuit-put":
       return mix(digest, Number(outcome.created));
+    case "file":
+      return mixText(mixText(digest, outcome.file_id), outcome.state);
     case "refused":
       return mixText(digest, outcome.code);
     case "done":

@@ -1,4 +1,5 @@
 /** The results of commands. Refusals have the codes of the HTTP API. */
+import type { FileOutcome, NamedFiles } from "./files/records.ts";
 import type { AttemptRecord, Instant, OperationRecord, TaskRecord, ValuesCondition } from "./records.ts";
 
 /** A lease with the data that its worker needs for the proof. */
@@ -9,6 +10,7 @@ export interface LeaseGrant {
   readonly attempt: number;
   readonly circuit: string;
   readonly input: unknown;
+  readonly files?: NamedFiles;
   readonly blinding: string;
   /** Null where the prover determines it. */
   readonly public_inputs: readonly (string | null)[];
@@ -35,6 +37,9 @@ type RefusalCode =
   | "circuit-exists"
   | "circuit-retired"
   | "circuit-limit"
+  | "file-not-found"
+  | "file-complete"
+  | "file-limit"
   | "group-not-empty"
   | "import-gap"
   | "import-invalid"
@@ -70,6 +75,7 @@ export type Outcome =
       readonly status: TaskRecord["status"];
     }
   | BatchOutcome
+  | FileOutcome
   | { readonly type: "tasks-changed"; readonly changed: number; readonly skipped: number }
   /** A client cancelled or retried the task; `status` is the new one. */
   | { readonly type: "task-changed"; readonly task_id: string; readonly status: TaskRecord["status"] }

@@ -3,6 +3,7 @@
  * which records are in memory and which only on disk.
  */
 
+import type { FilePointer, FileRecord } from "./files/records.ts";
 import type {
   AddressRecord,
   AnswerRecord,
@@ -54,6 +55,11 @@ export interface RecordTypes {
   circuits: CircuitRecord;
   /** By name of the circuit: keys are large, and not kept in memory. */
   circuit_definitions: CircuitDefinitionRecord;
+  files: FileRecord;
+  /** By hash, size and owner. */
+  file_contents: FilePointer;
+  /** By the instant at which a file is due, and its id. */
+  file_dues: FilePointer;
   /** By replica id. */
   members: MemberRecord;
   /** By replica id. Most replicas have none: they are where the configuration says. */
@@ -64,6 +70,8 @@ export interface RecordTypes {
   meta: MetaRecord;
 }
 export type Table = keyof RecordTypes;
+/** Tables that are read in the order of their keys, which are ASCII. */
+export type OrderedTable = "files" | "file_dues";
 
 export interface RecordKey {
   readonly table: Table;
@@ -121,6 +129,8 @@ export interface Records {
   /** `put` for a key that has no record. Saves the query for the old record. */
   add<T extends Table>(table: T, key: string, record: RecordTypes[T]): void;
   delete(table: Table, key: string): void;
+  /** The first `limit` keys after `after`; fewer only at the end. */
+  keys(table: OrderedTable, after: string, limit: number): readonly string[];
   /**
    * All records that the state machine reads at its start, in any order: `workers`, `circuits`, `members`, `commands`, and at least the
    * open `tasks`.

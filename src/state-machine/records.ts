@@ -1,5 +1,6 @@
 /** The records of the replicated state machine. Each is an immutable JSON value; a change replaces it. */
 
+import type { FileUsage, NamedFiles } from "./files/records.ts";
 import type { Owned } from "./owners.ts";
 import type { EndedStatus, TaskStatus } from "./task-status.ts";
 
@@ -55,6 +56,10 @@ export interface SubmittedTask {
   readonly input?: unknown;
   /** Size of `input` as canonical JSON; absent in logs that are older than this field. */
   readonly input_bytes?: number;
+  /** Large inputs. They are erased together with `input`. */
+  readonly files?: NamedFiles;
+  /** Troika does not verify the proof, which is a file. */
+  readonly verified?: false;
   /** Only the lease holder receives it. */
   readonly blinding: string;
   /** Hash of circuit and canonical input. In a record with an owner, a space and the owner follow. */
@@ -180,7 +185,7 @@ export interface FeedPosition {
 /** An event that the state machine itself produces. It does not contain payloads of operations. */
 export interface SystemEventEntry extends FeedPosition, Owned {
   readonly name: string;
-  readonly body: Readonly<Record<string, string | number>>;
+  readonly body: Readonly<Record<string, string | number | boolean>>;
   /** Absent in events that are older than version 5 of the rules. */
   readonly at?: Instant;
 }
@@ -245,6 +250,8 @@ export interface CircuitRecord {
   readonly max_runtime_ms?: number;
   /** What a worker must announce to get its tasks. */
   readonly capability?: string;
+  /** Ids of its artifacts in the store, until its last task has ended. */
+  readonly files?: readonly string[];
   /** Takes no new tasks. */
   readonly retired?: true;
   /** Of a retired circuit: provers serve it until they have ended. */
@@ -375,6 +382,8 @@ export interface MetaRecord {
   /** Size of all stored payloads. */
   readonly operation_bytes: number;
   readonly imported?: ImportRecord;
+  /** Absent if there never was a file. */
+  readonly files?: FileUsage;
   /** Circuits whose tasks are not handed out; absent: none. */
   readonly paused?: readonly string[];
   /** For circuits in which several tenants wait: the order of their turns. */

@@ -12,6 +12,8 @@ import { Operations } from "./apply/operations.ts";
 import { prefetchSubmissions } from "./apply/tasks.ts";
 import { applyCommand } from "./apply-command.ts";
 import type { Command, EntryPlace } from "./commands.ts";
+import { nameableBy, readableBy, uploadedBy } from "./files/access.ts";
+import type { FileRegister } from "./files/register.ts";
 import { refused } from "./outcomes.ts";
 import { type Caller, maySee } from "./owners.ts";
 import { circuitKeys, circuitsPage, circuitView } from "./queries/circuits.ts";
@@ -90,6 +92,7 @@ export interface StateMachine {
   readonly idempotencyKeyMs: number;
   readonly feed: FeedReader;
   readonly counts: Counts;
+  readonly files: Pick<FileRegister, "usage" | "nextDue" | "due">;
 
   /**
    * The reason to refuse a command because of the limits of the backlog; undefined if it may be proposed. Repeats are never
@@ -162,6 +165,7 @@ export function createStateMachine({ records }: { readonly records: Records }): 
       outcome: applyCommand(parts, withoutNewerFields(state.rules, command), place),
       replayed: false,
     };
+    state.files.deleteUnused();
     if (applied.outcome.type === "refused") state.commands_refused++;
     feed.appendSystemEvents(place.index, state.now);
     answers.remember(command, applied, place, first === undefined ? client_key : undefined);
@@ -215,7 +219,7 @@ export function createStateMachine({ records }: { readonly records: Records }): 
           const task = state.task(query.task_id);
           return task === undefined || !maySee(task, query.by)
             ? null
-            : { ...taskView(task), ...holdsIn(state)(task) };
+            : { ...taskView(task, query.by), ...holdsIn(state)(task) };
         }
         case "tasks":
           return tasksPage(state, query);
@@ -233,6 +237,13 @@ export function createStateMachine({ records }: { readonly records: Records }): 
           return this.worker(query.worker_id, query.by) ?? null;
         case "workers":
           return workersPage(state, query);
+        case "file":
+          return (
+            (query.use === "read" ? readableBy : uploadedBy)(state, query.file_id, query.by, query.prover) ??
+            null
+          );
+        case "nameable-files":
+          return query.file_ids.flatMap((file_id) => nameableBy(state, file_id, query.by) ?? []);
         case "circuit":
           return circuitView(state, query.name);
         case "circuits": {
@@ -284,6 +295,7 @@ export function createStateMachine({ records }: { readonly records: Records }): 
       return state.rules;
     },
     counts: new CountsOf(state),
+    files: state.files,
 
     backlogRefusal(command, limits) {
       const full = backlogRefusal(state, command, limits);

@@ -23,6 +23,7 @@
  * Version 8: tasks have needs, and tenants take turns (`scheduling/lanes.ts`); circuits pause, and keep their keys when they are
  * retired; inputs are erased (`state/erasures.ts`); the inputs in one answer are bounded (`apply/grant.ts`).
  * Version 8: a circuit can need a capability of its workers (`queries/circuits.ts`).
+ * Version 8: tasks and circuits can refer to files (`files/`).
  */
 import type { Command, CommandBody } from "./commands.ts";
 import type { ExportLine } from "./export-format.ts";
@@ -32,7 +33,13 @@ import { type CircuitDefinition, type CircuitRecord, signalCount, type TaskRecor
 export const RULES_VERSION = 8;
 
 /** Fields of a task that older rules would store and then disregard. */
-const TASK_FIELDS_OF_8: readonly (keyof TaskRecord)[] = ["requires", "takes_turns", "input_retention"];
+const TASK_FIELDS_OF_8: readonly (keyof TaskRecord)[] = [
+  "files",
+  "verified",
+  "requires",
+  "takes_turns",
+  "input_retention",
+];
 
 function taskVersion(task: Partial<TaskRecord>): number {
   return TASK_FIELDS_OF_8.some((field) => task[field] !== undefined) ? 8 : 1;
@@ -48,6 +55,7 @@ function isCircuitOf8(
 
 /** The oldest rules that import a line correctly or refuse it. */
 export function lineVersion(item: ExportLine): number {
+  if (item.type === "file") return 8;
   if (item.type === "circuit" && isCircuitOf8(item.record, item.record.definition)) return 8;
   if (item.type === "pause") return 8;
   if (item.type === "circuit" && item.record.definition && item.record.digest === undefined) return 8;
@@ -83,8 +91,13 @@ const SINCE: { readonly [Body in CommandBody as Body["type"]]: Since<Body> } = {
   "append-event": 1,
   "forget-events": 4,
   "put-operation": 1,
-  "put-circuit": ({ circuit, definition }) => (isCircuitOf8(circuit, definition) ? 8 : 4),
+  "put-circuit": ({ circuit, definition, files }) =>
+    files !== undefined || isCircuitOf8(circuit, definition) ? 8 : 4,
   "retire-circuit": 4,
+  "open-file": 8,
+  "put-file-part": 8,
+  "check-file": 8,
+  "sweep-files": 8,
   "describe-member": 1,
   "put-address": 6,
   "import-line": ({ item }) => lineVersion(item),

@@ -1,6 +1,7 @@
 /** Queries of the state machine and the types of their results. */
 
 import type { ClientKey, TaskAction } from "./commands.ts";
+import type { FileRecord, StoredReference } from "./files/records.ts";
 import type { BatchOutcome, Refused } from "./outcomes.ts";
 import type { WithCaller } from "./owners.ts";
 import type {
@@ -73,6 +74,15 @@ type Question =
   /** In order of their ids. */
   | (WorkerFilter & { readonly type: "workers"; readonly limit: number; readonly cursor?: string })
   | { readonly type: "worker"; readonly worker_id: string }
+  /** If the caller has uploaded it, or may read it. `prover`: the caller's token has this role. */
+  | {
+      readonly type: "file";
+      readonly file_id: string;
+      readonly use: "upload" | "read";
+      readonly prover: boolean;
+    }
+  /** Those of these that the caller's tasks and circuits may refer to. */
+  | { readonly type: "nameable-files"; readonly file_ids: readonly string[] }
   /** A registered one. */
   | { readonly type: "circuit"; readonly name: string }
   | { readonly type: "circuits"; readonly limit: number; readonly cursor?: string }
@@ -107,6 +117,8 @@ export interface QueryAnswers {
   readonly lease: LeaseStanding | null;
   readonly workers: Page<WorkerView>;
   readonly worker: WorkerView | null;
+  readonly file: FileRecord | null;
+  readonly "nameable-files": readonly StoredReference[];
   readonly circuit: CircuitView | null;
   /** `paused`: the names of all paused circuits, also of built-in ones; absent: none. */
   readonly circuits: Page<CircuitView> & { readonly paused?: readonly string[] };
@@ -144,7 +156,7 @@ type HiddenOfTask =
   | "attempts";
 
 /** A task in a list, without its large fields. */
-export type TaskSummary = Without<TaskRecord, HiddenOfTask | "proof" | "public_values"> &
+export type TaskSummary = Without<TaskRecord, HiddenOfTask | "files" | "proof" | "public_values"> &
   Holds &
   Progress & {
     /** With the filter `worker_id`: how the last attempt of this worker ended. Absent while it lasts. */
@@ -165,9 +177,14 @@ interface Progress {
 }
 
 /** A task without its secret fields. */
-export type TaskView = Without<TaskRecord, HiddenOfTask> &
+export type TaskView = Without<Omit<TaskRecord, "files">, HiddenOfTask> &
   Holds &
-  Progress & { readonly history: readonly AttemptView[] };
+  Progress & {
+    readonly history: readonly AttemptView[];
+    readonly files?: Readonly<Record<string, ShownFile>>;
+  };
+
+export type ShownFile = Partial<StoredReference> & { readonly bytes: number; readonly url?: never };
 
 export type AttemptView = Without<AttemptRecord, "lease_id" | "boot_id"> & {
   /** Number of the lease, from 1. */

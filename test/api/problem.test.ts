@@ -65,6 +65,7 @@ describe("a problem", () => {
       "replica-unreachable",
       "state-differs",
       "storage-lost",
+      "store-failed",
       "transfer-failed",
       "version-unknown",
     ]);

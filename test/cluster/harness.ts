@@ -4,6 +4,7 @@
  * output gate across machines, nor its eviction.
  */
 
+import type { Bucket } from "../../src/files/r2.ts";
 import type { ReplicaStub } from "../../src/protocol/rpc.ts";
 import { type RuntimeOptions, startRuntime } from "../../testing/runtime.ts";
 import { bundleWorker } from "../support/bundle.ts";
@@ -35,6 +36,8 @@ export interface Cluster {
     headers?: Record<string, string>,
   ): Promise<Reply<Body>>;
   fault(replica: string, action: string): Promise<void>;
+  /** The store of files, past the router. */
+  bucket(): Promise<Bucket>;
   /** Asks one replica past the router, as a router or a peer would. No client can. */
   call(replica: string, path: string, body: unknown): Promise<Record<string, unknown>>;
   /**
@@ -79,6 +82,7 @@ export async function startCluster(options: ClusterOptions = {}): Promise<Cluste
       const { status, text } = await cluster.post(`/api/v1/faults/${replica}`, { action });
       if (status !== 200) throw new Error(`fault ${action} on ${replica}: ${status} ${text}`);
     },
+    bucket: async () => (await runtime.miniflare.getR2Bucket("FILES")) as unknown as Bucket,
     call: async (replica, path, body) => {
       const namespace = await runtime.miniflare.getDurableObjectNamespace("REPLICA");
       const stub = namespace.get(namespace.idFromName(`${variables.CLUSTER_ID}/${replica}`));

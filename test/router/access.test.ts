@@ -14,6 +14,7 @@ const ALL_CALLERS: readonly Caller[] = CALLERS;
 const ANY_TOKEN: readonly Caller[] = ["submitter", "prover", "viewer", "operator"];
 const SUBMITTERS: readonly Caller[] = ["submitter", "operator"];
 const PROVERS: readonly Caller[] = ["prover", "operator"];
+const WRITERS: readonly Caller[] = ["submitter", "prover", "operator"];
 const OPERATORS: readonly Caller[] = ["operator"];
 
 const ALLOWED: Readonly<Record<string, readonly Caller[]>> = {
@@ -49,6 +50,12 @@ const ALLOWED: Readonly<Record<string, readonly Caller[]>> = {
   "GET /api/v1/overview": ANY_TOKEN,
   "GET /api/v1/history": ANY_TOKEN,
   "GET /api/v1/session": ANY_TOKEN,
+
+  "POST /api/v1/files": WRITERS,
+  "PUT /api/v1/files/:file_id/parts/:n": WRITERS,
+  "POST /api/v1/files/:file_id/complete": WRITERS,
+  // The state machine decides who may read which.
+  "GET /api/v1/files/:file_id": ANY_TOKEN,
 
   "POST /events": SUBMITTERS,
   "POST /api/v1/tasks/:circuit": SUBMITTERS,

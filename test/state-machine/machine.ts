@@ -37,6 +37,9 @@ export const TABLES: readonly Table[] = [
   "commands",
   "circuits",
   "circuit_definitions",
+  "files",
+  "file_contents",
+  "file_dues",
   "meta",
 ];
 export const START = Date.UTC(2026, 0, 1);

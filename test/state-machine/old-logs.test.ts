@@ -36,6 +36,9 @@ test("a log of version 3 replays to the records that it had then", () => {
   expect(digests(machine)).toEqual({
     circuit_definitions: empty,
     circuits: empty,
+    file_contents: empty,
+    file_dues: empty,
+    files: empty,
     commands: "547ea98d79bc95d7",
     content: "15e11f3d5daf8b57",
     ended: "1b8595c484381610",

@@ -7,6 +7,7 @@ const FOLDERS: Readonly<Record<string, Layer>> = {
   "test/cluster": "cluster",
   "test/cli": "cluster",
   "test/client": "cluster",
+  "test/files": "cluster",
   "test/upgrade": "cluster",
   "test/worker-sim": "cluster",
   "test/browser": "browser",

@@ -22,6 +22,9 @@ export function createMemoryRecords(): Records {
     commands: new Map(),
     circuits: new Map(),
     circuit_definitions: new Map(),
+    files: new Map(),
+    file_contents: new Map(),
+    file_dues: new Map(),
     members: new Map(),
     addresses: new Map(),
     locations: new Map(),
@@ -63,6 +66,11 @@ export function createMemoryRecords(): Records {
       if (sequence !== undefined) arrivals.splice(position(sequence), 1);
       tables[name].delete(key);
     },
+    keys: (name, after, limit) =>
+      [...tables[name].keys()]
+        .filter((key) => key > after)
+        .sort()
+        .slice(0, limit),
     live: (name) => table(name).entries(),
     *openTasks() {
       for (const task of tables.tasks.values()) if (!hasEnded(task.status)) yield task;

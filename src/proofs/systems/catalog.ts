@@ -7,9 +7,9 @@ export interface SystemFacts {
   readonly title: string;
   /**
    * A circuit has a verifying key and named signals, and takes numbers. A program runs in a zkVM, takes any input, and its
-   * output is part of its proof.
+   * output is part of its proof. An external result is a file that Troika does not verify.
    */
-  readonly kind: "circuit" | "program";
+  readonly kind: "circuit" | "program" | "external";
 }
 
 const catalog = {
@@ -18,12 +18,17 @@ const catalog = {
   fflonk: { title: "FFLONK", kind: "circuit" },
   sp1: { title: "SP1", kind: "program" },
   risc0: { title: "RISC Zero", kind: "program" },
+  external: { title: "External", kind: "external" },
 } as const satisfies Record<string, SystemFacts>;
 
 export type SystemName = keyof typeof catalog;
 export type CircuitSystemName = {
   [Name in SystemName]: (typeof catalog)[Name]["kind"] extends "circuit" ? Name : never;
 }[SystemName];
+
+export function isVerified(name: string | undefined): boolean {
+  return factsOf(name)?.kind !== "external";
+}
 
 /** Undefined for a system of a later version. */
 export function factsOf(name: SystemName): SystemFacts;

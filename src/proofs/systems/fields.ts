@@ -25,20 +25,53 @@ const artifact = z.strictObject({
 /** What a task for a program may name in place of a large input. */
 export const inputFile = artifact.extend({ bytes: z.int().positive().max(INPUT_BYTES_MAX) });
 
+const BY_URL = ["url", "sha256", "bytes"] as const;
+
+/** A file of the cluster's store needs only its id. Its other fields are empty until the router has filled them in. */
+const namedFile = artifact
+  .extend({
+    file_id: z.string().regex(/^[\w.-]{1,128}$/, { error: "must be the id of a file" }),
+    bytes: z.int().min(0),
+  })
+  .partial()
+  .superRefine((file, context) => {
+    for (const field of file.file_id === undefined ? BY_URL.filter((name) => !file[name]) : [])
+      context.addIssue({
+        code: "custom",
+        path: [field],
+        message: file[field] === 0 ? "must be at least 1" : "must be given, unless there is a file_id",
+      });
+  })
+  .transform(({ url = "", sha256 = "", bytes = 0, file_id }) => ({
+    url,
+    sha256,
+    bytes,
+    ...(file_id === undefined ? {} : { file_id }),
+  }));
+
+export const FILE_NAME = /^[a-z][a-z0-9_-]{0,31}$/;
+
+export const namedFiles = z
+  .record(z.string().regex(FILE_NAME), namedFile, {
+    error: ({ code }) =>
+      code === "invalid_key"
+        ? "must be a name of up to 32 lower-case letters, digits, - or _, beginning with a letter"
+        : undefined,
+  })
+  .refine((files) => Object.keys(files).length <= ARTIFACTS_MAX, {
+    error: `must have at most ${ARTIFACTS_MAX} files`,
+  });
+
 export const commonFields = {
-  artifacts: z
-    .record(z.string().regex(/^[a-z][a-z0-9_-]{0,31}$/), artifact)
-    .refine((files) => Object.keys(files).length <= ARTIFACTS_MAX, {
-      error: `must have at most ${ARTIFACTS_MAX} files`,
-    })
+  artifacts: namedFiles
     .default({})
-    .describe("Files that provers download, by name."),
+    .describe("Files that provers download, by name: each `{file_id}` or `{url, sha256, bytes}`."),
   description: z.string().max(TEXT_LENGTH_MAX).default(""),
   setup: z.string().max(TEXT_LENGTH_MAX).default("unknown").describe("How the keys were made, and by whom."),
   max_runtime_ms: z.int().positive().max(RUNTIME_MS_MAX).optional(),
 };
 
-function isDownloadable(text: string): boolean {
+export function isDownloadable(text: string): boolean {
   if (!URL.canParse(text)) return false;
   const { protocol, hostname, username, password } = new URL(text);
   if (username !== "" || password !== "") return false;

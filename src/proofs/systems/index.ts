@@ -3,6 +3,7 @@
 import { z } from "zod";
 import type { SystemName } from "./catalog.ts";
 import { circuitSystem } from "./circom/system.ts";
+import { external } from "./external/system.ts";
 import { protocols } from "./protocols.ts";
 import { risc0 } from "./risc0/system.ts";
 import { sp1 } from "./sp1/system.ts";
@@ -14,6 +15,7 @@ const systems = {
   fflonk: circuitSystem(protocols.fflonk),
   sp1,
   risc0,
+  external,
 } satisfies Record<SystemName, ProofSystem>;
 
 type Schema = (typeof systems)[SystemName]["definition"];

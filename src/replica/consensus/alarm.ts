@@ -11,6 +11,11 @@ export interface WakeAlarmOptions {
   readonly lease_ms: number;
 }
 
+function nextDueOf({ nextAdvance, files }: StateMachine): number | undefined {
+  const instants = [nextAdvance, files.nextDue].filter((instant) => instant !== undefined);
+  return instants.length === 0 ? undefined : Math.min(...instants);
+}
+
 export class WakeAlarm {
   readonly #options: WakeAlarmOptions;
   /** When the alarm is due, as far as this instance knows. */
@@ -25,13 +30,10 @@ export class WakeAlarm {
    *
    * @param hasUnapplied there are log entries that may be committed and grant a lease
    */
-  fired(
-    { counts, nextAdvance = Number.POSITIVE_INFINITY }: StateMachine,
-    now: number,
-    hasUnapplied: boolean,
-  ): boolean {
+  fired(stateMachine: StateMachine, now: number, hasUnapplied: boolean): boolean {
     this.#at = undefined;
-    return hasUnapplied || counts.capacity.used > 0 || nextAdvance <= now;
+    const due = nextDueOf(stateMachine) ?? Number.POSITIVE_INFINITY;
+    return hasUnapplied || stateMachine.counts.capacity.used > 0 || due <= now;
   }
 
   /** Comes at once, and then as before. */
@@ -50,9 +52,10 @@ export class WakeAlarm {
   }
 
   /** The group is idle from now on. */
-  setForTasks({ nextAdvance }: StateMachine): void {
-    if (nextAdvance === undefined && this.#at === undefined) return;
-    this.#at = nextAdvance;
-    this.#options.setAlarm(nextAdvance);
+  setForTasks(stateMachine: StateMachine): void {
+    const due = nextDueOf(stateMachine);
+    if (due === undefined && this.#at === undefined) return;
+    this.#at = due;
+    this.#options.setAlarm(due);
   }
 }

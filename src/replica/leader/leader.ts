@@ -5,7 +5,9 @@
  * Created when the first entry of the term is applied, closed when the term ends. All of it is in memory: after a change of
  * leader the timeouts of all workers and leases start again.
  */
+
 import type { Configuration } from "../../config/configuration.ts";
+import { fileStoreOf } from "../../files/index.ts";
 import type {
   Declined,
   HeartbeatResult,
@@ -33,6 +35,7 @@ import type { Checkpoints } from "../snapshot/checkpoints.ts";
 import type { Store } from "../storage/store.ts";
 import { Admission } from "./admission.ts";
 import type { FailingCommands } from "./failing-commands.ts";
+import { SWEPT_FILES_MAX, sweep } from "./file-sweep.ts";
 import { Pulls } from "./pulls.ts";
 import type { WorkNotifier } from "./work-notifications.ts";
 import { WorkerLiveness } from "./worker-liveness.ts";
@@ -82,6 +85,7 @@ export class Leader {
   /** There may be tasks to forget. */
   #forgetting = false;
   #madeRoomAt = Number.NEGATIVE_INFINITY;
+  #closed = false;
 
   constructor(options: LeaderOptions) {
     const { configuration, store, checkpoints, raft, applier, now, event } = options;
@@ -209,6 +213,7 @@ export class Leader {
     alarm.setForLeases(stateMachine, now());
     this.#expireWorkers();
     this.#runMaintenance(time, hasApplied);
+    this.#sweepFiles();
     this.#pulls.offerAll(time);
     notifier.notify(stateMachine, raft.entryTime);
   }
@@ -220,7 +225,7 @@ export class Leader {
       this.#inProgress.has("advance-tasks") || nextAdvance === undefined
         ? undefined
         : Math.max(nextAdvance, this.#pausedUntil.get("advance-tasks") ?? 0);
-    const due = [this.#liveness.nextDue, advance, this.#pulls.nextDue].filter(
+    const due = [this.#liveness.nextDue, advance, this.#nextSweep, this.#pulls.nextDue].filter(
       (instant) => instant !== undefined,
     );
     return due.length === 0 ? undefined : Math.min(...due);
@@ -255,6 +260,27 @@ export class Leader {
     if (hasApplied && eventCount > retain) this.#maintain({ type: "forget-events", retain }, now);
   }
 
+  get #nextSweep(): number | undefined {
+    const { nextDue } = this.#options.applier.stateMachine.files;
+    if (nextDue === undefined || this.#inProgress.has("sweep-files")) return undefined;
+    return Math.max(nextDue, this.#pausedUntil.get("sweep-files") ?? 0);
+  }
+
+  #sweepFiles(): void {
+    const { applier, raft, clock, configuration, event } = this.#options;
+    const began = raft.entryTime;
+    if ((this.#nextSweep ?? Number.POSITIVE_INFINITY) > began) return;
+    this.#inProgress.add("sweep-files");
+    const due = applier.stateMachine.files.due(began, SWEPT_FILES_MAX);
+    void sweep(fileStoreOf(configuration), due, began).then((swept) => {
+      if (this.#closed) return;
+      event(() => {
+        this.#inProgress.delete("sweep-files");
+        this.#maintain(swept, clock.read());
+      });
+    });
+  }
+
   /** The state is full. Every entry forgets what has expired, so one is appended. */
   #makeRoom(): void {
     const now = this.#options.clock.read();
@@ -277,6 +303,7 @@ export class Leader {
   }
 
   close(answer: Declined): void {
+    this.#closed = true;
     this.#pulls.close(answer);
   }
 

@@ -9,6 +9,7 @@ import type {
   Arrival,
   ArrivalPlace,
   OpenTask,
+  OrderedTable,
   RecordKey,
   Records,
   RecordTypes,
@@ -116,6 +117,22 @@ export class RecordStore implements Records {
     if (task !== undefined) this.#arrivals.removed(task.sequence);
     this.#live.delete(table, key);
     if (isStored(table)) this.#setUnwritten(table, key, null);
+  }
+
+  keys(table: OrderedTable, after: string, limit: number): readonly string[] {
+    const unwritten = this.#unwritten.get(table) ?? new Map<string, unknown>();
+    const keys: string[] = [];
+    for (
+      let last: string | undefined = after, wanted = limit;
+      last !== undefined && keys.length < limit;
+      wanted *= 2
+    ) {
+      const rows = this.tableSet.keysAfter(table, last, wanted);
+      for (const key of rows) if (!unwritten.has(key)) keys.push(key);
+      last = rows[wanted - 1];
+    }
+    for (const [key, record] of unwritten) if (record !== null && key > after) keys.push(key);
+    return keys.sort().slice(0, limit);
   }
 
   live<T extends Table>(table: T): Iterable<readonly [key: string, record: RecordTypes[T]]> {

@@ -95,6 +95,12 @@ export class RecordTable {
     );
   }
 
+  /** Only for a table whose row keys are texts. */
+  keysAfter(after: string, limit: number): readonly string[] {
+    const query = `SELECT place FROM ${this.#name} WHERE place > ? ORDER BY place LIMIT ?`;
+    return Array.from(this.#sql.exec<{ place: string }>(query, after, limit), ({ place }) => place);
+  }
+
   /** "" where there is none. */
   get lastRowKey(): string {
     const query = `SELECT CAST(max(place) AS TEXT) AS place FROM ${this.#name}`;

@@ -158,6 +158,10 @@ export class TableSet {
     return this.#of(table).record(key);
   }
 
+  keysAfter(table: StoredTable, after: string, limit: number): readonly string[] {
+    return this.#of(table).keysAfter(after, limit);
+  }
+
   /** "" where there is none. */
   lastRowKey(table: StoredTable): string {
     return this.#of(table).lastRowKey;

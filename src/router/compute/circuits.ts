@@ -13,6 +13,7 @@ import { type CanonicalInput, type Circuit, circuitsOf, type Steps } from "../..
 import { type Judged, judged } from "../../proofs/malformed.ts";
 import { circuitDefinition, statementOf } from "../../proofs/registered/index.ts";
 import { inOneStep } from "../../proofs/steps.ts";
+import { isVerified } from "../../proofs/systems/catalog.ts";
 import { shallowJson } from "../../proofs/systems/fields.ts";
 import { systemOf } from "../../proofs/systems/index.ts";
 import type { Accepted } from "../../proofs/systems/system.ts";
@@ -24,7 +25,7 @@ import { BoundedCache } from "./bounded-cache.ts";
 /** What a proof of a task must state, as the task stores it. */
 export type TaskStatement = Pick<
   SubmittedTask,
-  "public_inputs" | "merkle_root" | "context" | "expected_values"
+  "public_inputs" | "merkle_root" | "context" | "expected_values" | "verified"
 >;
 
 /** Built-in circuits add nothing to `valid`: their tasks have all signals. */
@@ -150,6 +151,7 @@ function registeredCircuit({ name, vk_hash, definition: stored = {} }: CircuitVi
   return {
     name,
     registered: true,
+    ...(!isVerified(definition.system) && { trivial: true }),
     signal_count: signalCount(stored),
     circuit_type: definition.system,
     vk_hash,
@@ -171,6 +173,7 @@ function registeredCircuit({ name, vk_hash, definition: stored = {} }: CircuitVi
         return {
           public_inputs,
           ...(hasContext ? { context } : {}),
+          ...(!isVerified(definition.system) && { verified: false as const }),
           ...(expected_values === undefined ? {} : { expected_values }),
         };
       }),

@@ -54,6 +54,11 @@ export function taskRequest(
   }
   const error = deadlineError(options.value);
   if (error !== undefined) return { ok: false, problem: invalid([error]) };
+  if (options.value.files !== undefined && !circuit.registered)
+    return {
+      ok: false,
+      problem: invalid([{ pointer: "/files", detail: "files are only for registered circuits" }]),
+    };
   const value = { circuit, input: input.value, options: options.value, pointer };
   return { ok: true, value };
 }

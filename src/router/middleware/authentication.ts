@@ -90,6 +90,7 @@ export function callerOf({ token, role }: Identity, { tenants }: Configuration):
 
 /** Operators may call every route, because they could create tokens with the other roles anyway. */
 export function mayCall(access: Access, role: Role | undefined): boolean {
+  if (access === "writer") return role !== "viewer";
   return (
     role === undefined || access === "open" || access === "any" || access === role || role === "operator"
   );
@@ -100,7 +101,8 @@ export function roleProblem(
   { token, role }: Identity,
 ): Problem | undefined {
   if (mayCall(access, role)) return undefined;
-  const needed = access === "operator" ? "operator" : `${access} or operator`;
+  const needed =
+    access === "operator" ? "operator" : `${access === "writer" ? "submitter, prover" : access} or operator`;
   const detail = `${method} ${path} needs a token with the role ${needed}; the token ${token} has the role ${role}`;
   return problem("role-not-allowed", detail);
 }

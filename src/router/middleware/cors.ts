@@ -7,12 +7,13 @@ import { isLoopback } from "../../api/loopback.ts";
 import { type Problem, problem } from "../../api/problem.ts";
 import type { Configuration } from "../../config/configuration.ts";
 
-const EXPOSED = "x-request-id, x-cache, location, retry-after, idempotency-replayed, x-raft-applied-index";
+const EXPOSED =
+  "x-request-id, x-cache, location, retry-after, idempotency-replayed, x-raft-applied-index, etag, content-range";
 
 const PREFLIGHT: Readonly<Record<string, string>> = {
   "access-control-allow-methods": "GET, HEAD, POST, PUT, DELETE, OPTIONS",
   "access-control-allow-headers":
-    "authorization, content-type, idempotency-key, prefer, x-request-id, last-event-id",
+    "authorization, content-type, idempotency-key, prefer, x-request-id, last-event-id, range",
   "access-control-max-age": "86400",
 };
 

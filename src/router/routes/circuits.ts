@@ -17,11 +17,14 @@ import { withoutUndefined } from "../../api/render.ts";
 import { invalid, pathPart, validate } from "../../api/validation.ts";
 import { type Circuit, circuitsOf } from "../../proofs/index.ts";
 import { checkInSteps, circuitDefinition, immutablePart, vkHash } from "../../proofs/registered/index.ts";
+import { isVerified } from "../../proofs/systems/catalog.ts";
 import { systemNamed, systemOf } from "../../proofs/systems/index.ts";
+import { storedIds } from "../../state-machine/files/records.ts";
 import type { CircuitView } from "../../state-machine/views.ts";
 import { circuitNamed } from "../compute/circuits.ts";
 import { proofChecks, statements, tooBusy } from "../compute/concurrency-limiter.ts";
 import { sha256Hex } from "../compute/digest.ts";
+import { definitionWithFiles } from "../compute/named-files.ts";
 import { verify } from "../compute/verify-proof.ts";
 import { BODY_BYTES_MAX } from "../middleware/request-body.ts";
 import { json, NO_CONTENT } from "../reply.ts";
@@ -107,11 +110,21 @@ export const circuitRoutes: readonly Route[] = [
       201: { description: "The circuit is new.", body: circuitAnswer },
       200: { description: "The circuit was already registered.", body: circuitAnswer },
     },
-    problems: ["circuit-exists", "circuit-limit", "key-refused", ...WRITE_PROBLEMS],
-    handle: async (context, { params, body: definition }) => {
+    problems: [
+      "circuit-exists",
+      "circuit-limit",
+      "key-refused",
+      "file-not-found",
+      "no-file-store",
+      ...WRITE_PROBLEMS,
+    ],
+    handle: async (context, { params, body }) => {
       const valid = validate(identifier, params.circuit, pathPart("circuit"));
       if (!valid.ok) return valid.problem;
       const name = valid.value;
+      const whole = await definitionWithFiles(context, body);
+      if (!whole.ok) return whole.problem;
+      const definition = whole.value;
       if (circuitsOf({ bench: true }).has(name) || RESERVED_NAMES.has(name))
         return problem(
           "circuit-exists",
@@ -130,7 +143,12 @@ export const circuitRoutes: readonly Route[] = [
         ...withoutUndefined({ max_runtime_ms, capability: systemOf(definition).capability(definition) }),
       };
       const stored = { ...definition, binds, warnings };
-      const put = await propose(context, { type: "put-circuit", circuit, definition: stored }, "circuit-put");
+      const files = storedIds(definition.artifacts).length > 0 && { files: definition.artifacts };
+      const put = await propose(
+        context,
+        { type: "put-circuit", circuit, definition: stored, ...files },
+        "circuit-put",
+      );
       if (!put.ok) return put.problem;
       const view = renderRegistered({ name, vk_hash: circuit.vk_hash, definition: stored });
       return json(context, put.value.created ? 201 : 200, view);
@@ -172,6 +190,8 @@ export const circuitRoutes: readonly Route[] = [
       if (!circuit.ok) return circuit.problem;
       if (public_inputs === undefined && circuit.value.signal_count > 0)
         return invalid([{ pointer: "/public_inputs", detail: "public_inputs is missing: it must be given" }]);
+      if (!isVerified(circuit.value.circuit_type))
+        return problem("invalid-request", `Troika cannot verify proofs of ${name}: its system is external`);
       const signals = { given: public_inputs, expected: { public_inputs: public_inputs ?? [] } };
       const limits = { limiter: proofChecks, cluster: context.cluster };
       const verified = await verify(circuit.value, proof, signals, limits);

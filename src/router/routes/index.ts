@@ -1,10 +1,12 @@
 /** All routes, in the order of the documentation. */
+
 import type { Route } from "../route.ts";
 import { bulkRoutes } from "./bulk.ts";
 import { circuitRoutes } from "./circuits.ts";
 import { clusterRoutes } from "./cluster.ts";
 import { eventRoutes } from "./events.ts";
 import { exportRoutes } from "./exports.ts";
+import { fileRoutes } from "./files.ts";
 import { historyRoutes } from "./history.ts";
 import { leaseRoutes } from "./leases.ts";
 import { memberRoutes } from "./members.ts";
@@ -18,6 +20,7 @@ export const routes: readonly Route[] = [
   ...submissionRoutes,
   ...taskRoutes,
   ...bulkRoutes,
+  ...fileRoutes,
   ...workerRoutes,
   ...leaseRoutes,
   ...eventRoutes,

@@ -15,6 +15,7 @@ import {
   leaseEnded,
   release,
 } from "../../api/workers.ts";
+import { isVerified } from "../../proofs/systems/catalog.ts";
 import { type LeaseStanding, newNonce } from "../../protocol/rpc.ts";
 import type { CommandBody, CompleteLease } from "../../state-machine/commands.ts";
 import type { Cluster } from "../cluster-client/cluster-client.ts";
@@ -102,6 +103,11 @@ async function verifyFor(
   if (verified.type === "too-busy") return { type: "problem", problem: tooBusy("proof verifications") };
   const verdict = verified.value;
   if (!verdict.valid) return { type: "invalid", reason: verdict.reason };
+  if (!isVerified(circuit.circuit_type))
+    return {
+      type: "valid",
+      accepted: { proof: verdict.proof, proof_digest: await sha256Hex(canonicalJson(verdict.proof)) },
+    };
   // An invalid proof can have any size and depth, so only valid proofs are converted to canonical JSON.
   const proof_digest = await sha256Hex(canonicalJson(proof));
   const { valid: _, ...output } = verdict;
@@ -143,6 +149,7 @@ export const leaseRoutes: readonly Route[] = [
       "lease-superseded",
       "proof-mismatch",
       "proof-invalid",
+      "file-not-found",
       ...WRITE_PROBLEMS,
       "not-available",
     ],

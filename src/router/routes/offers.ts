@@ -22,7 +22,7 @@ function renderOffer(grant: LeaseGrant, lease_ms: number): LeaseOffer {
     input: { ...(input as Record<string, unknown>), ...secrets },
     public_inputs: [...public_inputs],
     expires_at: renderTime(expires_at),
-    ...withoutUndefined({ context: grant.context, max_runtime_ms }),
+    ...withoutUndefined({ files: grant.files, context: grant.context, max_runtime_ms }),
   };
 }
 

@@ -1,4 +1,5 @@
 /** Submission of tasks, one at a time or in batches. */
+
 import { z } from "zod";
 import { type Problem, type ProblemBody, problem, problemBody, type Result } from "../../api/problem.ts";
 import { withoutUndefined } from "../../api/render.ts";
@@ -19,6 +20,7 @@ import type { BatchOutcome } from "../../state-machine/outcomes.ts";
 import { FORWARD_MS } from "../cluster-client/cluster-client.ts";
 import { circuitNamed, circuitsNamed, statementBytes, type TaskCircuit } from "../compute/circuits.ts";
 import { statements, tooBusy } from "../compute/concurrency-limiter.ts";
+import { contentsOf, taskWithFiles, withDefaultInput } from "../compute/named-files.ts";
 import {
   computeStatement,
   type NewTask,
@@ -63,7 +65,7 @@ function parseItem(
   if (characters > ITEM_BYTES_MAX) {
     return { ok: false, problem: problem("too-large", "the item is larger than the limit of 1 MiB") };
   }
-  const item = validate(batchItem, value);
+  const item = validate(batchItem, withDefaultInput(value));
   if (!item.ok) return item;
   const { circuit: name, input, expect, ...options } = item.value;
   const circuit = circuits.get(name);
@@ -163,6 +165,11 @@ async function submitEntry(
   if (!earlier.ok) return earlier;
   const { items: submittedItems = [], refused: refusedItems = [] } = earlier.value ?? {};
   const known = new Set([...submittedItems, ...refusedItems].map(({ index }) => index));
+  const contents = await contentsOf(
+    context,
+    Array.from(tasks.values(), ({ options }) => options.files),
+  );
+  if (!contents.ok) return contents;
   const computed = await statements.run(
     computeStatements(new Map([...tasks].filter(([index]) => !known.has(index))), characters),
     Date.now() + STATEMENTS_MS_MAX,
@@ -170,8 +177,12 @@ async function submitEntry(
   if (computed.type === "too-busy") return { ok: false, problem: tooBusy("statement computations") };
   const failed = new Map<number, Problem>();
   const items: { readonly index: number; readonly task: NewTask }[] = [];
-  for (const [index, task] of computed.value) {
-    if (task.ok) items.push({ index, task: await newTask(task.value, context.configuration.max_attempts) });
+  for (const [index, request] of computed.value) {
+    const { max_attempts } = context.configuration;
+    const task = request.ok
+      ? await taskWithFiles(await newTask(request.value, max_attempts), contents.value)
+      : request;
+    if (task.ok) items.push({ index, task: task.value });
     else failed.set(index, task.problem);
   }
   if (earlier.value !== undefined) return { ok: true, value: entryResult(earlier.value, true, failed) };
@@ -213,7 +224,7 @@ export const submissionRoutes: readonly Route[] = [
     tag: "Tasks",
     summary: "Submit a task for a circuit",
     description:
-      "If a task with the same content already exists, its id is returned with status 200 and `cached`. This applies to tasks of the same token that have not failed, expired or been cancelled. The content is the circuit and the canonical input. Other fields of the repeated request are ignored.",
+      "If a task with the same content already exists, its id is returned with status 200 and `cached`. This applies to tasks of the same token that have not failed, expired or been cancelled. The content is the circuit, the canonical input, and the names and hashes of the files. Other fields of the repeated request are ignored.",
     documentedBody: oneOf([
       ...[...circuits.values()].map(({ name, input }) =>
         z.intersection(input, submissionOptions).meta({ title: name }),
@@ -229,7 +240,14 @@ export const submissionRoutes: readonly Route[] = [
         headers: ["Location", "X-Cache", "Idempotency-Replayed"],
       },
     },
-    problems: ["circuit-unknown", "circuit-retired", "idempotency-key-reused", ...WRITE_PROBLEMS],
+    problems: [
+      "circuit-unknown",
+      "circuit-retired",
+      "file-not-found",
+      "no-file-store",
+      "idempotency-key-reused",
+      ...WRITE_PROBLEMS,
+    ],
     handle: async (context, { params }) => {
       const circuit = await circuitNamed(context, params.circuit);
       if (!circuit.ok) return circuit.problem;
@@ -238,7 +256,7 @@ export const submissionRoutes: readonly Route[] = [
       const { value, bytes } = body.value;
       const misspelt = context.warnings.checkFields(value, [circuit.value.input, submissionOptions]);
       if (misspelt !== undefined) return misspelt;
-      const input = validate(circuit.value.input, value);
+      const input = validate(circuit.value.input, withDefaultInput(value));
       const request = taskRequest(circuit.value, input, validate(submissionOptions, value));
       if (!request.ok) return request.problem;
       const key = await clientKey(context, `POST /api/v1/tasks/${circuit.value.name}`, bytes);
@@ -246,7 +264,11 @@ export const submissionRoutes: readonly Route[] = [
       const computed = await runSmallAtOnce(computeStatement(request.value), context.cluster.deadline);
       if (computed.type === "too-busy") return tooBusy("statement computations for large inputs");
       if (!computed.value.ok) return computed.value.problem;
-      const task = await newTask(computed.value.value, context.configuration.max_attempts);
+      const named = await newTask(computed.value.value, context.configuration.max_attempts);
+      const contents = await contentsOf(context, [named.files]);
+      const whole = contents.ok ? await taskWithFiles(named, contents.value) : contents;
+      if (!whole.ok) return whole.problem;
+      const task = whole.value;
       const command = { type: "submit-task", task, ...withoutUndefined({ client_key: key.value }) } as const;
       const submitted = await propose(context, command, "submitted");
       if (!submitted.ok) return submitted.problem;
@@ -280,7 +302,7 @@ export const submissionRoutes: readonly Route[] = [
         headers: ["Idempotency-Replayed"],
       },
     },
-    problems: ["idempotency-key-reused", ...WRITE_PROBLEMS],
+    problems: ["no-file-store", "idempotency-key-reused", ...WRITE_PROBLEMS],
     handle: async (context, { body: { items }, received }) => {
       const key = await clientKey(context, "POST /api/v1/tasks/batch", received.bytes);
       if (!key.ok) return key.problem;

@@ -1,6 +1,10 @@
 /** Circuits are registered and retired. Whether a key can be trusted was checked before the command was proposed. */
+
 import type { PauseCircuit, PutCircuit, RetireCircuit, SubmitTask } from "../commands.ts";
 import type { ExportedRecords } from "../export-format.ts";
+import { namingRefusal } from "../files/access.ts";
+import { storedIds } from "../files/records.ts";
+import { CIRCUITS } from "../files/register.ts";
 import type { Outcome, Refused } from "../outcomes.ts";
 import { refused } from "../outcomes.ts";
 import type { State } from "../state/state.ts";
@@ -10,7 +14,8 @@ export const CIRCUITS_MAX = 1_000;
 /** With those that are retired: of each, memory holds some 500 bytes forever. */
 export const CIRCUIT_NAMES_MAX = 10_000;
 
-export function putCircuit({ circuits }: State, { circuit, definition }: PutCircuit): Outcome {
+export function putCircuit(state: State, { circuit, definition, files, by }: PutCircuit): Outcome {
+  const { circuits } = state;
   const { name, digest } = circuit;
   const before = circuits.get(name);
   if (before?.retired) {
@@ -25,7 +30,12 @@ export function putCircuit({ circuits }: State, { circuit, definition }: PutCirc
     const full = refusalIfFull(circuits.all());
     if (full !== undefined) return refused("circuit-limit", full);
   }
-  circuits.put({ v: 1, ...circuit }, definition);
+  const refusal = namingRefusal(state, files, by);
+  if (refusal !== undefined) return refusal;
+  const file_ids = storedIds(files);
+  state.files.endHold(file_ids);
+  state.files.refer(CIRCUITS, before?.files, file_ids);
+  circuits.put({ v: 1, ...circuit, ...(files && { files: file_ids }) }, definition);
   return { type: "circuit-put", created: before === undefined };
 }
 
@@ -70,7 +80,7 @@ export function circuitRefusal(
 
 /** One of another group. Says what is wrong with it: then nothing has changed. */
 export function restoreCircuit(
-  { circuits, rules }: State,
+  { circuits, files, rules }: State,
   record: ExportedRecords["circuit"],
 ): string | undefined {
   const { definition, ...circuit } = record;
@@ -82,5 +92,6 @@ export function restoreCircuit(
   if (here === undefined) circuits.put(circuit, definition);
   else if (here.vk_hash !== vk_hash || here.digest !== digest)
     return `circuit ${name} is registered here with another definition`;
+  else files.refer(CIRCUITS, circuit.files, []);
   return undefined;
 }

@@ -126,6 +126,7 @@ const REPEATS_HARMLESSLY: ReadonlySet<Command["type"]> = new Set([
   "advance-tasks",
   "forget-tasks",
   "forget-events",
+  "sweep-files",
   "purge-copies",
 ]);
 

@@ -6,6 +6,8 @@
 
 import type { Command, EntryPlace, ImportLine } from "../commands.ts";
 import type { ExportLine } from "../export-format.ts";
+import { restoreFile } from "../files/apply.ts";
+import { referencesOf } from "../files/register.ts";
 import type { Outcome, Refused } from "../outcomes.ts";
 import { refused } from "../outcomes.ts";
 import type { EventRecord, HistoryRecord, ImportRecord, TaskRecord, WorkerRecord } from "../records.ts";
@@ -26,6 +28,7 @@ const CREATING: ReadonlySet<Command["type"]> = new Set([
   "put-operation",
   "put-circuit",
   "retire-circuit",
+  "open-file",
 ]);
 
 /** Refuses commands that create records while an import is running. */
@@ -115,6 +118,8 @@ function importRecord(
     case "circuit":
       // During a deployment, replicas with older code refuse the line.
       return state.rules < 4 ? unknownType(item) : restoreCircuit(state, item.record);
+    case "file":
+      return state.rules < 8 ? unknownType(item) : restoreFile(state, item.record);
     case "history":
       return state.rules < 5 ? unknownType(item) : importHistory(state, item.record);
     case "pause":
@@ -167,6 +172,8 @@ function importTask(state: State, record: TaskRecord): string | undefined {
     return `task ${task_id} is ${status}, but has no completed_at`;
   if (state.rules >= 8 && record.input === null && status !== "completed")
     return `task ${task_id} is ${status}, but has no input`;
+  const lacking = referencesOf(record).find((file_id) => state.files.get(String(file_id)) === undefined);
+  if (lacking !== undefined) return `task ${task_id} refers to file ${lacking}, which was not imported`;
   // Leases of the other group end here. A proof for one of them is still accepted.
   const given = state.rules >= 5 ? withoutIndexes(record) : record;
   const task = currentAttempt(given) ? endAttempt(given, { outcome: "released" }, state) : given;

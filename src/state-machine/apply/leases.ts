@@ -2,6 +2,7 @@
  * Commands about leases. The order of the checks is part of the HTTP contract: unknown lease, another worker's lease, ended task,
  * lease that is not current.
  */
+
 import type {
   CompleteLease,
   ExpireLease,
@@ -11,6 +12,7 @@ import type {
   ReleaseLease,
   StartLeases,
 } from "../commands.ts";
+import { resultNamed } from "../files/access.ts";
 import type { LeaseGrant, Outcome, Refused } from "../outcomes.ts";
 import { bootSuperseded, refused, workerUnknown } from "../outcomes.ts";
 import type { AttemptOutcome } from "../records.ts";
@@ -53,7 +55,10 @@ export function completeLease(state: State, command: CompleteLease): Outcome {
     return { ...accepted, duplicate: true, accepted_late, leases: next() };
   }
   if (hasEnded(task.status)) return superseded(lease);
-  state.putTask(complete(task, command.lease_id, command, state));
+  const result = task.verified === false ? resultNamed(state, command.proof, command.by) : undefined;
+  if (result !== undefined && "type" in result) return result;
+  if (result !== undefined) state.files.endHold([result.file_id]);
+  state.putTask(complete(task, command.lease_id, result ? { ...command, proof: result } : command, state));
   clearFailures(state, command.worker_id);
   if (state.rules >= 7) {
     state.workers.countEnded(command.worker_id, "leases_completed");

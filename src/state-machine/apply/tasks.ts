@@ -1,6 +1,7 @@
 /**
  * Tasks from outside their leases: submitted, one per task id and per content; due, expired, cancelled, retried.
  */
+
 import type {
   AdvanceTasks,
   CancelTask,
@@ -14,6 +15,8 @@ import type {
   SubmitTask,
   TaskAction,
 } from "../commands.ts";
+import { namingRefusal } from "../files/access.ts";
+import { storedIds } from "../files/records.ts";
 import type { BatchOutcome, Outcome, Refused } from "../outcomes.ts";
 import { notOwner, refused } from "../outcomes.ts";
 import { type Caller, mayChange, maySee, ownedBy } from "../owners.ts";
@@ -54,12 +57,16 @@ export function submitTask(
   const same = state.task(task.task_id);
   if (same !== undefined)
     return { type: "submitted", task_id: same.task_id, cached: false, status: same.status };
+  const unnameable = namingRefusal(state, task.files, by);
+  if (unnameable !== undefined) return unnameable;
   const first = duplicateOf(state, task, by);
   if (first !== undefined) {
+    if (task.files !== undefined) renewFiles(state, first.task_id, task.files);
     return { type: "submitted", task_id: first.task_id, cached: true, status: first.status };
   }
   const refusal = circuitRefusal(state, task);
   if (refusal !== undefined) return refusal;
+  if (task.files !== undefined) state.files.endHold(storedIds(task.files));
   const { delay_ms = 0 } = task;
   const max_runtime_ms =
     task.registered && (task.max_runtime_ms ?? state.circuits.get(task.circuit)?.max_runtime_ms);
@@ -83,6 +90,16 @@ export function submitTask(
     attempts: [],
   });
   return { type: "submitted", task_id: task.task_id, cached: false, status };
+}
+
+/** A duplicate has files with the same hashes. An open task takes them, because its URLs may have expired. */
+function renewFiles(state: State, task_id: string, files: NonNullable<TaskRecord["files"]>): void {
+  state.files.endHold(storedIds(files));
+  const task = state.task(task_id);
+  if (task === undefined || hasEnded(task.status)) return;
+  // A prover may be reading those that are in the store.
+  const stored = Object.entries(task.files ?? {}).filter(([, file]) => "file_id" in file);
+  state.putTask({ ...task, files: { ...files, ...Object.fromEntries(stored) } }, task);
 }
 
 /** Avoids the object rest where possible, because it is several times slower than a spread. */

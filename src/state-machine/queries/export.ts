@@ -24,7 +24,7 @@ export interface Export {
 }
 
 type Exported = "tasks" | "events" | "operations";
-const TABLES = ["tasks", "inputs", "events", "operations", "circuit_definitions"] as const;
+const TABLES = ["tasks", "inputs", "events", "operations", "circuit_definitions", "files"] as const;
 /** Keys that are read at a time. */
 const PLACES = 256;
 
@@ -107,6 +107,7 @@ function linesOf(
 
   /** In the order in which an import needs them. */
   const records: { readonly [Type in RecordType]: Iterable<ExportedRecords[Type]> } = {
+    file: filesOf(state, snapshot),
     circuit: wholeCircuits(),
     pause: [...state.tasks.queue.paused].sort().map((circuit) => ({ v: 1, circuit })),
     history,
@@ -142,6 +143,21 @@ function inputOf(snapshot: ReadSnapshot, { task_id }: TaskRecord): Pick<TaskReco
   const kept = snapshot.get("inputs", task_id);
   if (kept === undefined) throw new Error(`task ${task_id} has lost its input`);
   return { input: kept.input };
+}
+
+/** In order of their ids, found like the records of {@link inOrder}. */
+function* filesOf(state: State, snapshot: ReadSnapshot): Generator<ExportedRecords["file"]> {
+  for (let after: string | undefined = ""; after !== undefined; ) {
+    const current: readonly string[] = state.keys("files", after, PLACES);
+    const last = current[PLACES - 1];
+    const found = new Set(current);
+    for (const [key] of snapshot.changed("files")) if (key > after && key <= (last ?? key)) found.add(key);
+    for (const key of [...found].sort()) {
+      const record = snapshot.get("files", key);
+      if (record !== undefined) yield record;
+    }
+    after = last;
+  }
 }
 
 /**

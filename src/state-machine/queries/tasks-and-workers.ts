@@ -1,4 +1,5 @@
 /** Tasks and workers without the fields that the caller may not see. */
+import { shownFiles } from "../files/access.ts";
 import { type Caller, mayChange, maySee } from "../owners.ts";
 import type { AttemptRecord, TaskRecord, WorkerRecord } from "../records.ts";
 import type { State } from "../state/state.ts";
@@ -31,6 +32,7 @@ export function withoutHidden(task: TaskRecord) {
     registered: _,
     takes_turns: _t,
     input: _i,
+    files: _f,
     blinding: _b,
     content_hash: _h,
     context: _c,
@@ -42,9 +44,9 @@ export function withoutHidden(task: TaskRecord) {
   return rest;
 }
 
-export function taskView(task: TaskRecord): TaskView {
+export function taskView(task: TaskRecord, by?: Caller): TaskView {
   const { attempts, ...rest } = withoutHidden(task);
-  return { ...rest, history: attempts.map(attemptView) };
+  return { ...rest, ...shownFiles(task, by), history: attempts.map(attemptView) };
 }
 
 function attemptView(record: AttemptRecord): AttemptView {

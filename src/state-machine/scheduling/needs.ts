@@ -16,7 +16,7 @@ function sortedTraits({ labels, capabilities = [] }: Traited): readonly string[]
 export function needsOf(task: OpenTask): string {
   if (!isWhole(task)) return task.needs ?? "";
   const { requires } = task;
-  const capabilities = "files" in task || "verified" in task ? ["files"] : [];
+  const capabilities = task.files !== undefined || task.verified === false ? ["files"] : [];
   if (requires === undefined && capabilities.length === 0) return "";
   return sortedTraits({ labels: requires ?? {}, capabilities }).join("");
 }

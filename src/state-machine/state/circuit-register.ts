@@ -2,12 +2,14 @@
  * Circuits that operators have registered. A name keeps its meaning forever, so tasks, caches and replays of the log need no
  * version of a circuit. Its index entry is in memory; the definition, with its key, is only in its table.
  */
+import { CIRCUITS, type FileRegister } from "../files/register.ts";
 import type { RecordTypes, Table } from "../record-store.ts";
 import type { CircuitDefinition, CircuitRecord } from "../records.ts";
 
 type CircuitTable = Extract<Table, "circuits" | "circuit_definitions">;
 
 interface CircuitRecords {
+  readonly files: FileRegister;
   readonly rules: number;
   setPaused(circuit: string, paused: boolean): void;
   get<T extends CircuitTable>(table: T, key: string): RecordTypes[T] | undefined;
@@ -54,6 +56,7 @@ export class CircuitRegister {
       this.#records.put("circuits", name, { ...circuit, retired: true, open_tasks });
       return;
     }
+    this.#records.files.refer(CIRCUITS, circuit.files, []);
     this.#records.put("circuits", name, { v, name, vk_hash, retired: true });
     this.#records.setPaused(name, false);
     if (this.#records.rules < 8) this.#records.delete("circuit_definitions", name);

@@ -4,6 +4,7 @@
  */
 
 import type { EntryPlace } from "../commands.ts";
+import { FileRegister } from "../files/register.ts";
 import { digestWith } from "../outcome-digest.ts";
 import type { Outcome } from "../outcomes.ts";
 import type { Owned } from "../owners.ts";
@@ -11,6 +12,7 @@ import type {
   Arrival,
   ArrivalPlace,
   OpenTask,
+  OrderedTable,
   RecordKey,
   Records,
   RecordTypes,
@@ -43,6 +45,7 @@ export class State {
   readonly workers: Workers;
   readonly tasks: TaskIndex;
   readonly circuits: CircuitRegister;
+  readonly files: FileRegister;
   readonly history: WorkHistory;
   readonly erasures: Erasures;
   /** The counters as read at start. The current values are in the other fields; `takeChanges` stores them. */
@@ -76,6 +79,7 @@ export class State {
     const meta = records.get("meta", META) ?? FRESH;
     if (meta.v !== 1) throw new Error(`meta record has version ${meta.v}: this code reads version 1`);
     this.stored = meta;
+    this.files = new FileRegister(this, meta.files);
     this.#now = meta.applied_time;
     this.history = new WorkHistory(this, this.#now);
     this.event_count = meta.event_count;
@@ -148,6 +152,10 @@ export class State {
     return this.#records.get(table, key);
   }
 
+  keys(table: OrderedTable, after: string, limit: number): readonly string[] {
+    return this.#records.keys(table, after, limit);
+  }
+
   prefetch(table: Table, keys: readonly string[]): void {
     this.#records.prefetch(table, keys);
   }
@@ -192,6 +200,7 @@ export class State {
     const { task_id, content_hash } = task;
     if (this.get("content", content_hash)?.task_id === task_id) this.delete("content", content_hash);
     this.#dropInputs(task);
+    this.files.taskChanged(task, undefined);
     this.delete("tasks", task_id);
   }
 
@@ -200,7 +209,8 @@ export class State {
     if (task.input === null) return task;
     if (task.input === undefined) this.delete("inputs", task.task_id);
     this.erasures.note(this);
-    return { ...task, input: null, blinding: "" };
+    const { files: _, ...rest } = task;
+    return { ...rest, input: null, blinding: "" };
   }
 
   #withoutLargeInput(task: TaskRecord): TaskRecord {
@@ -215,6 +225,7 @@ export class State {
     if (this.#sharesTime) this.#updateShares(before, task);
     if (this.#rules >= 5) this.history.taskChanged(before, task, this.#now);
     this.tasks.changed(before, task, this.#now);
+    this.files.taskChanged(before, task);
     if (task.registered && hasEnded(task.status) && before !== undefined && !hasEnded(before.status))
       this.circuits.taskEnded(task.circuit);
     const event = taskEvent(before, task);
@@ -380,6 +391,7 @@ export class State {
       ended: this.ended.position,
       ...(this.#sharesTime ? { shares: this.#shares.stored } : {}),
       ...(this.#rules === 1 ? {} : { rules: this.#rules }),
+      ...(this.files.usage && { files: this.files.usage }),
       ...(this.imported === undefined ? {} : { imported: this.imported }),
     };
     // Some commands change only counters.

@@ -4,7 +4,7 @@ import type { TaskRecord, WorkerRecord } from "../records.ts";
 export interface SystemEvent {
   /** `task.completed`, `worker.dead`, … */
   readonly name: string;
-  readonly body: Readonly<Record<string, string | number>>;
+  readonly body: Readonly<Record<string, string | number | boolean>>;
 }
 
 /** `task.created` for a new task, then `task.<status>` for every new status. */
@@ -19,6 +19,7 @@ export function taskEvent(before: TaskRecord | undefined, task: TaskRecord): Sys
       status,
       ...(grants === 0 ? {} : { attempt: grants }),
       ...(worker_id === undefined ? {} : { worker_id }),
+      ...(task.verified === false && { verified: false }),
     },
   };
 }

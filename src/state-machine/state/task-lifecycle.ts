@@ -107,6 +107,7 @@ export function leaseGrant({ task, attempt }: LeaseView, input: unknown): LeaseG
     attempt: grantNumber(attempt.lease_id),
     circuit: task.circuit,
     input,
+    ...(task.files && { files: task.files }),
     blinding: task.blinding,
     public_inputs: task.public_inputs,
     ...(task.context === undefined ? {} : { context: task.context }),

@@ -1,0 +1,75 @@
+/** Schemas for files. */
+import { z } from "zod";
+import { namedFiles } from "../proofs/systems/fields.ts";
+import type { NamedFiles } from "../state-machine/files/records.ts";
+
+export const FILE_BYTES_MAX = 64_000_000_000;
+/** The URLs of a task's files are part of its record, which is in memory while it is leased. */
+const URL_CHARACTERS_MAX = 8_192;
+
+export const fileId = z.uuid();
+
+export const fileAnnouncement = z.object({
+  sha256: z
+    .string()
+    .regex(/^[0-9a-fA-F]{64}$/, { error: "must have 64 hexadecimal digits" })
+    .toLowerCase(),
+  bytes: z.int().min(0),
+});
+
+export const fileUpload = z.object({
+  file_id: fileId,
+  part_bytes: z.int().describe("Size of each part but the last."),
+  missing: z.array(z.int()).describe("Numbers of the parts that must still be sent, from 0."),
+  complete: z.boolean().describe("The hash is already checked."),
+  request_id: z.string(),
+});
+export type FileUpload = z.output<typeof fileUpload>;
+
+export const partStored = z.object({ file_id: fileId, part: z.int(), request_id: z.string() });
+
+const content = { sha256: z.string(), bytes: z.int().min(0) };
+export const storedFile = z.object({ file_id: fileId, ...content });
+export type StoredFile = z.output<typeof storedFile>;
+
+export const fileCheck = storedFile.extend({
+  complete: z.boolean(),
+  checked_bytes: z.int(),
+  request_id: z.string(),
+});
+export type FileCheck = z.output<typeof fileCheck>;
+
+/** Of a submission. The router adds hash and size to those that have only an id. */
+export const submittedFiles = namedFiles
+  .refine(
+    (files) => Object.values(files).reduce((sum, { url }) => sum + url.length, 0) <= URL_CHARACTERS_MAX,
+    {
+      error: `must have at most ${URL_CHARACTERS_MAX} characters of URLs`,
+    },
+  )
+  .refine((files) => Object.values(files).every(({ bytes }) => bytes <= FILE_BYTES_MAX), {
+    error: `must have at most ${FILE_BYTES_MAX} bytes each`,
+  })
+  .transform((files): NamedFiles | undefined => {
+    const named = Object.entries(files).map(([name, { file_id, url, ...rest }]) => [
+      name,
+      file_id === undefined ? { url, ...rest } : { file_id, ...rest },
+    ]);
+    return named.length === 0 ? undefined : Object.fromEntries(named);
+  })
+  .describe(
+    "Only for registered circuits: up to 16 files by name, each `{file_id}` or `{url, sha256, bytes}`. With files, `input` may be left out.",
+  );
+
+/** Of a lease. */
+export const offeredFiles = z.record(
+  z.string(),
+  z.union([storedFile, z.object({ url: z.string(), ...content })]),
+);
+
+/** Of a task. */
+export const shownFiles = z
+  .record(z.string(), storedFile.partial({ file_id: true, sha256: true }))
+  .describe(
+    "The input files, until they are erased. Never with URLs, and only for the owner and operators with ids and hashes.",
+  );

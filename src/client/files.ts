@@ -1,0 +1,263 @@
+/** Uploads and downloads that continue where they broke off, with a few parts in memory at a time. */
+import type { FileCheck, FileUpload, StoredFile } from "../api/files.ts";
+import { type Channel, pause } from "./channel.ts";
+import { ClientError, reasonOf } from "./errors.ts";
+import { at, json } from "./paths.ts";
+
+export interface FileProgress {
+  readonly phase: "hashing" | "uploading" | "checking" | "downloading";
+  /** Bytes of this phase so far, including those of an earlier try. */
+  readonly done: number;
+  readonly total: number;
+}
+
+export interface TransferOptions {
+  readonly signal?: AbortSignal | undefined;
+  /** How long a transfer may fail without progress. The default is the client's, if it has one, or two minutes. */
+  readonly retry_for_ms?: number | undefined;
+  readonly onProgress?: ((progress: FileProgress) => void) | undefined;
+}
+
+/** Bytes that can be read in pieces, such as a `Blob` or a `File`. */
+export interface FileSource {
+  readonly size: number;
+  slice(start: number, end: number): { arrayBuffer(): Promise<ArrayBuffer> };
+}
+
+export interface FileCalls {
+  /**
+   * Sends the parts that the cluster lacks. A text is the path of a file, in Node. The cluster holds the file until a task names
+   * it, so call this once for each task: if the cluster has the bytes, it is one request. `sha256` saves computing the hash.
+   */
+  upload(
+    source: string | Uint8Array | FileSource,
+    options?: TransferOptions & { readonly sha256?: string },
+  ): Promise<StoredFile>;
+  /** Saves a file, in Node. `path` appears only once the hash is right. After a failure, the same call continues. */
+  download(file_id: string, path: string, options?: TransferOptions): Promise<StoredFile>;
+  /** The bytes from `offset` on, across broken connections. Does not check the hash. */
+  read(
+    file_id: string,
+    options?: TransferOptions & { readonly offset?: number },
+  ): AsyncGenerator<Uint8Array, StoredFile>;
+}
+
+const RETRY_FOR_MS = 120_000;
+const PARTS_AT_ONCE = 4;
+/** As long as the router waits for a part. A step of the check takes less. */
+const REQUEST_MS = 15 * 60_000;
+const SILENCE_MS = 40_000;
+const HASHED_BYTES = 4 * 2 ** 20;
+
+interface Hash {
+  update(bytes: Uint8Array): unknown;
+  digest(encoding: "hex"): string;
+}
+
+interface OpenFile {
+  stat(): Promise<{ readonly size: number; isFile(): boolean }>;
+  read(
+    into: Uint8Array,
+    offset: number,
+    length: number,
+    position: number,
+  ): Promise<{ readonly bytesRead: number }>;
+  appendFile(bytes: Uint8Array): Promise<void>;
+  sync(): Promise<void>;
+  close(): Promise<void>;
+}
+
+/** What is used of Node. It is not imported, so that the client can be bundled for browsers and Workers. */
+interface NodeModules {
+  readonly crypto: { createHash(name: "sha256"): Hash };
+  readonly "fs/promises": {
+    open(path: string, flags: string, mode?: number): Promise<OpenFile>;
+    rename(from: string, to: string): Promise<void>;
+    rm(path: string): Promise<void>;
+  };
+}
+
+function ofNode<Name extends keyof NodeModules>(name: Name): NodeModules[Name] | undefined {
+  const { process } = globalThis as { readonly process?: { getBuiltinModule?(name: string): unknown } };
+  return process?.getBuiltinModule?.(name) as NodeModules[Name] | undefined;
+}
+
+function needsNode(): never {
+  throw new Error("a path needs Node 20.16 or newer; elsewhere, upload a Blob and download with files.read");
+}
+
+async function sourceOf(file: OpenFile, path: string): Promise<FileSource> {
+  const stat = await file.stat();
+  if (!stat.isFile()) throw new Error(`${path} is not a regular file`);
+  const read = async (start: number, end: number): Promise<ArrayBuffer> => {
+    const bytes = new Uint8Array(Math.min(end, stat.size) - start);
+    for (let done = 0; done < bytes.length; ) {
+      const { bytesRead } = await file.read(bytes, done, bytes.length - done, start + done);
+      if (bytesRead === 0) throw new Error(`${path} has become shorter while it was read`);
+      done += bytesRead;
+    }
+    return bytes.buffer;
+  };
+  return { size: stat.size, slice: (start, end) => ({ arrayBuffer: () => read(start, end) }) };
+}
+
+async function feed(hash: Hash, source: FileSource, { signal, onProgress }: TransferOptions): Promise<Hash> {
+  for (let done = 0; done < source.size; done += HASHED_BYTES) {
+    signal?.throwIfAborted();
+    onProgress?.({ phase: "hashing", done, total: source.size });
+    hash.update(new Uint8Array(await source.slice(done, done + HASHED_BYTES).arrayBuffer()));
+  }
+  return hash;
+}
+
+/** Browsers can hash only what is in memory as a whole. */
+async function sha256Of(source: FileSource, options: TransferOptions): Promise<string> {
+  const hash = ofNode("crypto")?.createHash("sha256");
+  if (hash !== undefined) return (await feed(hash, source, options)).digest("hex");
+  const digest = await crypto.subtle.digest("SHA-256", await source.slice(0, source.size).arrayBuffer());
+  return Array.from(new Uint8Array(digest), (byte) => byte.toString(16).padStart(2, "0")).join("");
+}
+
+export function fileCalls(channel: Channel, default_retry_ms = RETRY_FOR_MS): FileCalls {
+  async function sendParts(
+    source: FileSource,
+    { file_id, part_bytes, missing }: FileUpload,
+    options: TransferOptions,
+  ): Promise<void> {
+    const { retry_for_ms = default_retry_ms, onProgress } = options;
+    const total = source.size;
+    let done = missing.reduce((rest, part) => rest - Math.min(part_bytes, total - part * part_bytes), total);
+    onProgress?.({ phase: "uploading", done, total });
+    const failed = new AbortController();
+    const signal = AbortSignal.any([failed.signal, options.signal ?? failed.signal]);
+    const left = missing.values();
+    const send = async (): Promise<void> => {
+      for (const part of left) {
+        const bytes = await source.slice(part * part_bytes, (part + 1) * part_bytes).arrayBuffer();
+        const path = at`/api/v1/files/${file_id}/parts/${String(part)}`;
+        await channel({ method: "PUT", path, bytes, wait_ms: REQUEST_MS, signal, retry_for_ms });
+        done += bytes.byteLength;
+        onProgress?.({ phase: "uploading", done, total });
+      }
+    };
+    await Promise.all(
+      Array.from({ length: PARTS_AT_ONCE }, () => send().catch((error) => failed.abort(error))),
+    );
+    // Another process has uploaded the same bytes.
+    if ((signal.reason as ClientError | undefined)?.code !== "file-complete") signal.throwIfAborted();
+  }
+
+  const upload: FileCalls["upload"] = async (source, options = {}) => {
+    if (source instanceof Uint8Array) return upload(new Blob([source as Uint8Array<ArrayBuffer>]), options);
+    if (typeof source === "string") {
+      const file = await (ofNode("fs/promises") ?? needsNode()).open(source, "r");
+      try {
+        return await upload(await sourceOf(file, source), options);
+      } finally {
+        await file.close();
+      }
+    }
+    const { signal, retry_for_ms = default_retry_ms, onProgress } = options;
+    const content = { sha256: options.sha256 ?? (await sha256Of(source, options)), bytes: source.size };
+    const post = { method: "POST", signal, retry_for_ms } as const;
+    const headers = { "idempotency-key": crypto.randomUUID() };
+    const opened = await json<FileUpload>(
+      await channel({ ...post, path: "/api/v1/files", body: content, headers }),
+    );
+    const { file_id } = opened;
+    await sendParts(source, opened, options);
+    for (let check = { complete: opened.complete, checked_bytes: 0 }; !check.complete; ) {
+      onProgress?.({ phase: "checking", done: check.checked_bytes, total: content.bytes });
+      const path = at`/api/v1/files/${file_id}/complete`;
+      check = await json<FileCheck>(await channel({ ...post, path, wait_ms: REQUEST_MS }));
+    }
+    return { file_id, ...content };
+  };
+
+  const read: FileCalls["read"] = async function* (file_id, options = {}) {
+    const { signal, retry_for_ms = default_retry_ms, onProgress } = options;
+    const get = {
+      method: "GET",
+      path: at`/api/v1/files/${file_id}`,
+      streamed: true,
+      signal,
+      retry_for_ms,
+    } as const;
+    let done = options.offset ?? 0;
+    for (let failing_since: number | undefined; ; ) {
+      // Begins one byte early, because there is no empty range.
+      const asked = Math.max(done - 1, 0);
+      const { status, headers, body } = await channel({
+        ...get,
+        headers: asked > 0 ? { range: `bytes=${asked}-` } : {},
+      });
+      let position = status === 206 ? asked : 0;
+      const total = position + Number(headers.get("content-length") ?? Number.NaN);
+      const reader = (body as ReadableStream<Uint8Array> | null)?.getReader();
+      const cancel = () => reader?.cancel().catch(() => undefined);
+      let cause: unknown;
+      try {
+        while (reader !== undefined) {
+          const silent = setTimeout(() => {
+            cause = new Error(`no byte came for ${SILENCE_MS} ms`);
+            void cancel();
+          }, SILENCE_MS);
+          const next = await reader.read().catch((error: unknown) => {
+            cause = error;
+          });
+          clearTimeout(silent);
+          if (next?.value === undefined) break;
+          const fresh = next.value.subarray(done - position);
+          position += next.value.length;
+          if (fresh.length === 0) continue;
+          done = position;
+          failing_since = undefined;
+          yield fresh;
+          onProgress?.({ phase: "downloading", done, total });
+        }
+      } finally {
+        await cancel();
+      }
+      signal?.throwIfAborted();
+      const [sha256 = ""] = /[0-9a-f]{64}/.exec(headers.get("etag") ?? "") ?? [];
+      if (cause === undefined && !(position < total)) return { file_id, sha256, bytes: position };
+      failing_since ??= Date.now();
+      const failing_ms = Date.now() - failing_since;
+      if (failing_ms >= retry_for_ms) {
+        const message = `the download of file ${file_id} broke off after ${done} bytes: ${reasonOf(cause ?? "it ended early")}`;
+        throw new ClientError({ code: "unreachable", status: 0, message, retryable: true, cause });
+      }
+      await pause(Math.min(50 + failing_ms, 2_000), signal);
+    }
+  };
+
+  const download: FileCalls["download"] = async (file_id, path, options = {}) => {
+    const { open, rename, rm } = ofNode("fs/promises") ?? needsNode();
+    const partial = `${path}.${encodeURIComponent(file_id)}.part`;
+    const file = await open(partial, "a+", 0o600);
+    try {
+      const begun = await sourceOf(file, partial);
+      const hash = await feed((ofNode("crypto") ?? needsNode()).createHash("sha256"), begun, options);
+      const chunks = read(file_id, { ...options, offset: begun.size });
+      let next = await chunks.next();
+      for (; !next.done; next = await chunks.next()) {
+        hash.update(next.value);
+        await file.appendFile(next.value).catch((error: unknown) => chunks.throw(error));
+      }
+      if (hash.digest("hex") !== next.value.sha256) {
+        const message = `the downloaded bytes of file ${file_id} do not have its SHA-256, and were deleted`;
+        throw new ClientError({ code: "hash-mismatch", status: 0, message, retryable: false });
+      }
+      await file.sync();
+      await rename(partial, path);
+      return next.value;
+    } catch (error) {
+      if (error instanceof ClientError && !error.retryable) await rm(partial);
+      throw error;
+    } finally {
+      await file.close();
+    }
+  };
+
+  return { upload, download, read };
+}

@@ -1,0 +1,96 @@
+/**
+ * A file in the store is one object for each part. Every upload of a part gets a key of its own, with a random tag, and counts only
+ * once the log has that tag. So an upload that ends late cannot replace bytes that were checked.
+ */
+import { type FileRecord, PART_MS_MAX, partLength } from "../state-machine/files/records.ts";
+import { type ByteRange, type Bytes, type FileStore, KEYS_MAX } from "./store.ts";
+
+/** Of workerd: a stream whose length the runtime knows. It breaks if it gets more or fewer bytes. */
+declare const FixedLengthStream: new (bytes: number) => TransformStream<Uint8Array, Uint8Array>;
+
+export type StoredFile = Pick<FileRecord, "file_id" | "bytes" | "part_bytes" | "parts">;
+
+/** The record has a part that the store does not have. */
+export class PartLost extends Error {}
+
+/** The body of a part broke off, had another length, or took too long. */
+export class PartBroken extends Error {}
+
+export function partKey(file_id: string, part: number, tag: string): string {
+  return `files/${file_id}/${part}.${tag}`;
+}
+
+/** Stores exactly `bytes` bytes, or nothing. */
+export async function putPart(store: FileStore, key: string, body: Bytes, bytes: number): Promise<void> {
+  const { readable, writable } = new FixedLengthStream(bytes);
+  const stop = new AbortController();
+  const timer = setTimeout(() => stop.abort(), PART_MS_MAX);
+  const sent = body.pipeTo(writable, { signal: stop.signal, preventCancel: true }).catch((cause: unknown) => {
+    throw new PartBroken("the part did not arrive whole", { cause });
+  });
+  try {
+    await Promise.all([sent, store.put(key, readable)]);
+  } finally {
+    clearTimeout(timer);
+    stop.abort();
+  }
+}
+
+/** The pieces of a range, one for each part. The next is requested while the caller reads one. */
+export async function* piecesOf(
+  store: FileStore,
+  file: StoredFile,
+  range: ByteRange,
+): AsyncGenerator<Bytes, undefined> {
+  const end = range.offset + range.length;
+  const open = async (part: number): Promise<Bytes | undefined> => {
+    const begin = part * file.part_bytes;
+    const size = partLength(file, part);
+    const offset = Math.max(range.offset - begin, 0);
+    const length = Math.min(end - begin, size) - offset;
+    if (length <= 0) return undefined;
+    const key = partKey(file.file_id, part, file.parts[part] ?? "");
+    const piece = await store.get(key, length === size ? undefined : { offset, length });
+    if (piece === undefined) throw new PartLost(`the store has no object ${key}`);
+    return piece;
+  };
+  let part = Math.floor(range.offset / file.part_bytes);
+  let next = open(part);
+  try {
+    for (let piece = await next; piece !== undefined; piece = await next) {
+      next = open(++part);
+      // It is awaited only after the caller has read this piece.
+      next.catch(() => undefined);
+      yield piece;
+    }
+  } finally {
+    await next.then((unread) => unread?.cancel()).catch(() => undefined);
+  }
+}
+
+/** The runtime copies the bytes: none passes through JavaScript. */
+export async function pipeAll(pieces: AsyncIterable<Bytes>, sink: WritableStream<Uint8Array>): Promise<void> {
+  for await (const piece of pieces) await piece.pipeTo(sink, { preventClose: true });
+  await sink.close();
+}
+
+/** Rejects if the first piece cannot be read. A later failure breaks the stream, and a client continues from there. */
+export async function readRange(store: FileStore, file: StoredFile, range: ByteRange): Promise<Bytes> {
+  const pieces = piecesOf(store, file, range);
+  const { value: first } = await pieces.next();
+  const { readable, writable } = new FixedLengthStream(range.length);
+  const pipe = async (): Promise<void> => {
+    await first?.pipeTo(writable, { preventClose: true });
+    await pipeAll(pieces, writable);
+  };
+  pipe().catch((error: unknown) => Promise.allSettled([writable.abort(error), pieces.return(undefined)]));
+  return readable;
+}
+
+/** Deletes objects of a file, also those that no record names: at most {@link KEYS_MAX}. Whether none is left. */
+export async function deleteParts(store: FileStore, file_id: string): Promise<boolean> {
+  const prefix = `files/${file_id}/`;
+  const keys = await store.list(prefix);
+  await store.delete(keys);
+  return keys.length === 0 || (keys.length < KEYS_MAX && (await store.list(prefix)).length === 0);
+}

@@ -1,0 +1,76 @@
+/** A bucket of any service with the API of S3. */
+import { AwsV4Signer } from "aws4fetch";
+import type { S3Settings } from "../config/file-store.ts";
+import type { Bytes, FileStore } from "./store.ts";
+
+/** Until the answer to a request without a body begins. */
+const ANSWER_MS = 30_000;
+/** Services disagree on the checksum that deleting several objects in one request needs. */
+const DELETES_AT_ONCE = 2;
+
+interface S3Request {
+  readonly method: "GET" | "PUT" | "DELETE";
+  readonly headers?: Record<string, string>;
+  readonly body?: Bytes;
+}
+
+function elements(xml: string, name: string): readonly string[] {
+  return Array.from(xml.matchAll(new RegExp(`<${name}>([^<]*)</${name}>`, "g")), ([, text = ""]) => text);
+}
+
+export function s3Store({ url, region, accessKeyId, secretAccessKey, network }: S3Settings): FileStore {
+  const signing = {
+    accessKeyId,
+    secretAccessKey,
+    region,
+    service: "s3",
+    cache: new Map<string, ArrayBuffer>(),
+  };
+
+  /** Undefined if there is no such object. */
+  async function send(path: string, { body, ...request }: S3Request): Promise<Response | undefined> {
+    const { method, headers } = await new AwsV4Signer({ ...signing, ...request, url: url + path }).sign();
+    const late = new AbortController();
+    const timer = setTimeout(
+      () => body ?? late.abort(new Error(`no answer within ${ANSWER_MS} ms`)),
+      ANSWER_MS,
+    );
+    const init = { method, headers, body: body ?? null, redirect: "manual", signal: late.signal } as const;
+    const response = await (network ?? globalThis).fetch(url + path, init).finally(() => clearTimeout(timer));
+    if (response.ok) return response;
+    // The rest of an error can quote the access key.
+    const [code = ""] = elements(await response.text(), "Code");
+    if (code === "NoSuchKey" && method !== "PUT") return undefined;
+    throw new Error(`S3 answered ${method} with ${response.status} ${code.slice(0, 64)}`);
+  }
+
+  return {
+    async put(key, body) {
+      const headers = { "content-type": "application/octet-stream" };
+      await (await send(`/${key}`, { method: "PUT", headers, body }))?.arrayBuffer();
+    },
+    async get(key, range) {
+      const wanted = range && { range: `bytes=${range.offset}-${range.offset + range.length - 1}` };
+      const response = await send(`/${key}`, { method: "GET", headers: { ...wanted } });
+      return (response?.body ?? undefined) as Bytes | undefined;
+    },
+    async list(prefix) {
+      const query = new URLSearchParams({ "list-type": "2", prefix });
+      for (;;) {
+        const xml = (await (await send(`?${query}`, { method: "GET" }))?.text()) ?? "";
+        if (!xml.includes("<ListBucketResult")) throw new Error("S3_URL is not the address of a bucket");
+        const keys = elements(xml, "Key");
+        const [next] = elements(xml, "NextContinuationToken");
+        if (keys.length > 0 || !next) return keys;
+        query.set("continuation-token", next);
+      }
+    },
+    async delete(keys) {
+      const left = keys.values();
+      const deleting = Array.from({ length: DELETES_AT_ONCE }, async () => {
+        for (const key of left) await (await send(`/${key}`, { method: "DELETE" }))?.arrayBuffer();
+      });
+      await Promise.all(deleting);
+    },
+  };
+}

@@ -1,0 +1,27 @@
+/**
+ * Where the bytes of files are. Each key is written once, so a store needs no conditional writes and no multipart uploads.
+ * `test/files/store-suite.ts` has the cases that every store must pass.
+ */
+
+export type Bytes = ReadableStream<Uint8Array>;
+
+export interface ByteRange {
+  readonly offset: number;
+  /** At least 1. */
+  readonly length: number;
+}
+
+/** Keys consist of letters, digits, `-`, `.` and `/`. All methods reject if the store fails. */
+export interface FileStore {
+  /** The runtime must know the length of `body`. If the stream breaks, nothing is stored. */
+  put(key: string, body: Bytes): Promise<void>;
+  /** Undefined if there is no such object. */
+  get(key: string, range?: ByteRange): Promise<Bytes | undefined>;
+  /** Up to {@link KEYS_MAX} keys; none only if there are none. */
+  list(prefix: string): Promise<readonly string[]>;
+  /** The objects need not exist. */
+  delete(keys: readonly string[]): Promise<void>;
+}
+
+/** What R2 and S3 take or return in one call. */
+export const KEYS_MAX = 1_000;

@@ -1,0 +1,37 @@
+// Results that Troika stores and does not verify: receipts of STARKs, proofs of Noir, witnesses. The proof is a file.
+
+import { z } from "zod";
+import { Malformed } from "../../malformed.ts";
+import { inOneStep } from "../../steps.ts";
+import { commonFields, inputObject } from "../fields.ts";
+import { InvalidField, type ProofSystem } from "../system.ts";
+
+const definition = z.strictObject({ system: z.literal("external"), ...commonFields });
+/** The state machine checks that the prover has uploaded it. */
+const result = z.object({ file_id: z.string().max(128) });
+
+const NOT_VERIFIED =
+  "Troika does not verify these results: every token with the role prover can complete a task with any bytes.";
+
+export const external: ProofSystem<typeof definition> = {
+  definition,
+  input: inputObject,
+  output: z.never({ error: "is a file, not an object" }),
+  capabilities: [],
+  check: () => inOneStep(() => ({ binds: [], warnings: [NOT_VERIFIED] })),
+  identity: ({ system }) => ({ key: { system } }),
+  capability: () => "files",
+  statement(_, { expect }) {
+    if (expect !== undefined)
+      throw new InvalidField("expect", "cannot be checked: Troika does not verify this circuit");
+    return { public_inputs: [] };
+  },
+  verifier:
+    () =>
+    (_, { proof }) =>
+      inOneStep(() => {
+        const { data } = result.safeParse(proof);
+        if (data === undefined) throw new Malformed("the proof must be {file_id} of an uploaded file");
+        return { public_inputs: [], proof: data };
+      }),
+};

@@ -1,0 +1,40 @@
+/**
+ * Deletes the objects of deleted files. The log has the decision before the store is asked, and keeps the record until the store has
+ * answered. So any later leader continues, and a former one that is still at it does no harm.
+ */
+import { NO_STORE } from "../../files/index.ts";
+import { deleteParts } from "../../files/parts.ts";
+import type { FileStore } from "../../files/store.ts";
+import type { FileCommandBody, FileRecord } from "../../state-machine/files/records.ts";
+import { log } from "../../telemetry/log.ts";
+
+export const SWEPT_FILES_MAX = 20;
+
+/** Never rejects. One file at a time, so that calls to peers keep their share of an object's six connections. */
+export async function sweep(
+  store: FileStore | undefined,
+  due: readonly FileRecord[],
+  began: number,
+): Promise<FileCommandBody> {
+  const emptied = new Set<string>();
+  for (const { file_id, state } of due) {
+    if (state !== "deleted") continue;
+    try {
+      if (store === undefined) throw new Error(NO_STORE);
+      if (await deleteParts(store, file_id)) emptied.add(file_id);
+    } catch (error) {
+      log({
+        level: "warn",
+        replica: "leader",
+        message: "file not deleted yet",
+        file_id,
+        error: String(error),
+      });
+    }
+  }
+  return {
+    type: "sweep-files",
+    began,
+    files: due.map(({ file_id }) => ({ file_id, emptied: emptied.has(file_id) })),
+  };
+}

@@ -1,0 +1,290 @@
+/** Uploads and downloads. The router passes bytes on as they come, and never holds a part in memory. */
+import { z } from "zod";
+import {
+  FILE_BYTES_MAX,
+  fileAnnouncement,
+  fileCheck,
+  fileId,
+  fileUpload,
+  partStored,
+} from "../../api/files.ts";
+import { type Problem, problem, type Result } from "../../api/problem.ts";
+import { withoutUndefined } from "../../api/render.ts";
+import { checkStep } from "../../files/check.ts";
+import { fileStoreOf, NO_STORE } from "../../files/index.ts";
+import { PartBroken, PartLost, partKey, putPart, readRange } from "../../files/parts.ts";
+import type { ByteRange, Bytes, FileStore } from "../../files/store.ts";
+import { newNonce } from "../../protocol/rpc.ts";
+import type { ClientKey } from "../../state-machine/commands.ts";
+import { fileNotFound } from "../../state-machine/files/access.ts";
+import {
+  type FileContent,
+  type FileRecord,
+  PARTS_MAX,
+  partLength,
+} from "../../state-machine/files/records.ts";
+import { log } from "../../telemetry/log.ts";
+import { FORWARD_MS } from "../cluster-client/cluster-client.ts";
+import { json } from "../reply.ts";
+import { createRoute, READ_PROBLEMS, type RequestContext, type Route, WRITE_PROBLEMS } from "../route.ts";
+import { clientKey, propose, refusal } from "./requests.ts";
+
+const BYTES_TYPE = "application/octet-stream";
+const rawBytes = z.string().meta({ contentMediaType: BYTES_TYPE });
+const STORE_PROBLEMS = ["no-file-store", "file-not-found", "store-failed"] as const;
+/** Results must still fit when inputs have reached a limit, because only finished tasks release their inputs. */
+const PROVERS_SHARE = 1.25;
+
+interface Found {
+  readonly store: FileStore;
+  readonly file: FileRecord;
+}
+
+async function findFile(
+  context: RequestContext,
+  file_id: string,
+  use: "upload" | "read",
+): Promise<Result<Found>> {
+  const store = fileStoreOf(context.configuration);
+  if (store === undefined) return { ok: false, problem: problem("no-file-store", NO_STORE) };
+  const unknown = { ok: false, problem: refusal(fileNotFound(file_id)) } as const;
+  if (!fileId.safeParse(file_id).success) return unknown;
+  const query = { type: "file", file_id, use, prover: context.role === "prover" } as const;
+  const read = await context.cluster.read(query, "linearizable");
+  if (!read.ok) return read;
+  // A replica with older code answers with nothing.
+  const file = read.value.result;
+  return file ? { ok: true, value: { store, file } } : unknown;
+}
+
+/** The time that the store takes does not count against the time for finding a leader. */
+async function stored<Value>(context: RequestContext, work: Promise<Value>): Promise<Result<Value>> {
+  try {
+    return { ok: true, value: await work };
+  } catch (error) {
+    const { message } = error as Error;
+    if (error instanceof PartBroken) return { ok: false, problem: problem("invalid-request", message) };
+    const { request_id } = context;
+    log({ level: "error", replica: "router", request_id, message: "file store failed", error: message });
+    if (error instanceof PartLost)
+      return {
+        ok: false,
+        problem: problem("file-lost", `${message}: restore it from a backup, or upload the file again`),
+      };
+    return { ok: false, problem: problem("store-failed", `the file store failed: ${message}`) };
+  } finally {
+    context.cluster.extend(Date.now() + FORWARD_MS - context.cluster.deadline);
+  }
+}
+
+async function openFile(
+  context: RequestContext,
+  content: FileContent,
+  more: { readonly client_key?: ClientKey; readonly instead_of?: string },
+): Promise<Result<Found>> {
+  const { file_part_kib, file_hold_ms, max_files, file_storage_mb } = context.configuration;
+  const part_bytes = 1_024 * Math.max(file_part_kib, Math.ceil(content.bytes / PARTS_MAX / 1_024));
+  const share = context.role === "prover" ? PROVERS_SHARE : 1;
+  const limits = { files: max_files * share, bytes: file_storage_mb * 1_000_000 * share };
+  const file = { file_id: crypto.randomUUID(), ...content, part_bytes };
+  const opened = await propose(
+    context,
+    { type: "open-file", file, hold_ms: file_hold_ms, limits, ...more },
+    "file",
+  );
+  return opened.ok ? findFile(context, opened.value.file_id, "upload") : opened;
+}
+
+/** After an import without the bucket's backup, a record must not keep its owner from uploading the bytes again. */
+async function isLost({
+  store,
+  file: {
+    file_id,
+    state,
+    parts: [tag],
+  },
+}: Found): Promise<boolean> {
+  if (state !== "complete" || tag === undefined) return false;
+  const first = await store.get(partKey(file_id, 0, tag), { offset: 0, length: 1 });
+  await first?.cancel();
+  return first === undefined;
+}
+
+function missingOf({ parts }: FileRecord): readonly number[] {
+  return parts.flatMap((tag, part) => (tag === "" ? part : []));
+}
+
+/** Undefined: the whole file. RFC 9110, section 14.2, allows ignoring several ranges and those that make no sense. */
+function rangeOf({ headers }: Request, bytes: number, etag: string): ByteRange | Problem | undefined {
+  const [, from = "", to = ""] = /^bytes=(\d*)-(\d*)$/i.exec(headers.get("range") ?? "") ?? [];
+  if (from + to === "" || (headers.get("if-range") ?? etag) !== etag) return undefined;
+  const bounded = from !== "" && to !== "";
+  if (bounded && Number(to) < Number(from)) return undefined;
+  const offset = from === "" ? Math.max(bytes - Number(to), 0) : Number(from);
+  if (offset < bytes) return { offset, length: (bounded ? Math.min(Number(to) + 1, bytes) : bytes) - offset };
+  return problem("range-not-satisfiable", `the file has ${bytes} bytes`, {
+    headers: { "content-range": `bytes */${bytes}` },
+  });
+}
+
+export const fileRoutes: readonly Route[] = [
+  createRoute({
+    method: "POST",
+    path: "/api/v1/files",
+    access: "writer",
+    operationId: "openFile",
+    tag: "Files",
+    summary: "Begin or resume an upload",
+    description:
+      "The same token and content get the same file. Each request holds the file until a task, a completion or a circuit names it, for a day at most. Send the missing parts, then complete the file.",
+    body: fileAnnouncement,
+    acceptsIdempotencyKey: true,
+    responses: { 200: { description: "The file, and the parts that it lacks.", body: fileUpload } },
+    problems: [...STORE_PROBLEMS, "file-limit", "idempotency-key-reused", ...WRITE_PROBLEMS],
+    handle: async (context, { body, received }) => {
+      if (context.configuration.file_store === undefined) return problem("no-file-store", NO_STORE);
+      if (body.bytes > FILE_BYTES_MAX)
+        return problem("too-large", `a file can have at most ${FILE_BYTES_MAX} bytes`);
+      const key = await clientKey(context, "POST /api/v1/files", received.bytes);
+      if (!key.ok) return key.problem;
+      const known = await openFile(context, body, withoutUndefined({ client_key: key.value }));
+      if (!known.ok) return known.problem;
+      const lost = await stored(context, isLost(known.value));
+      if (!lost.ok) return lost.problem;
+      const opened = lost.value
+        ? await openFile(context, body, { instead_of: known.value.file.file_id })
+        : known;
+      if (!opened.ok) return opened.problem;
+      const { file } = opened.value;
+      const { file_id, part_bytes, state } = file;
+      return json(context, 200, {
+        file_id,
+        part_bytes,
+        missing: missingOf(file),
+        complete: state === "complete",
+      });
+    },
+  }),
+  createRoute({
+    method: "PUT",
+    path: "/api/v1/files/:file_id/parts/:n",
+    access: "writer",
+    operationId: "putFilePart",
+    tag: "Files",
+    summary: "Upload one part of a file",
+    description:
+      "Part `n`, counted from 0, has the `part_bytes` bytes from `n * part_bytes`; the last part has the rest. Parts can be sent in any order, several at once, and again until the file is complete. A part may take 15 minutes.",
+    documentedBody: rawBytes,
+    bodyType: BYTES_TYPE,
+    responses: { 200: { description: "The part is stored.", body: partStored } },
+    problems: [...STORE_PROBLEMS, "file-complete", ...WRITE_PROBLEMS],
+    handle: async (context, { params: { file_id, n } }) => {
+      const found = await findFile(context, file_id, "upload");
+      if (!found.ok) return found.problem;
+      const { store, file } = found.value;
+      const part = Number(n);
+      if (!/^\d+$/.test(n) || part >= file.parts.length)
+        return problem("invalid-request", `the file has ${file.parts.length} parts, numbered from 0`);
+      if (file.state === "complete")
+        return problem("file-complete", `file ${file_id} is complete and never changes`);
+      const { body, headers } = context.request;
+      const bytes = partLength(file, part);
+      const announced = headers.get("content-length");
+      if (body === null || Number(announced ?? bytes) !== bytes)
+        return problem("invalid-request", `part ${part} must have ${bytes} bytes, not ${announced ?? 0}`);
+      const tag = newNonce();
+      const put = await stored(context, putPart(store, partKey(file_id, part, tag), body as Bytes, bytes));
+      if (!put.ok) return put.problem;
+      const noted = await propose(context, { type: "put-file-part", file_id, part, tag }, "file");
+      // After any other problem the log may have the tag. What remains goes with the file.
+      const isRefused = !noted.ok && ["file-complete", "file-not-found"].includes(noted.problem.code);
+      const unused = noted.ok ? noted.value.replaced : isRefused && tag;
+      if (unused) await stored(context, store.delete([partKey(file_id, part, unused)]));
+      return noted.ok ? json(context, 200, { file_id, part }) : noted.problem;
+    },
+  }),
+  createRoute({
+    method: "POST",
+    path: "/api/v1/files/:file_id/complete",
+    access: "writer",
+    operationId: "completeFile",
+    tag: "Files",
+    summary: "Check the hash of an uploaded file",
+    description:
+      "One request reads up to 2 GiB from the store, and can take minutes. After `hash-mismatch` all parts are missing, and can be uploaded anew.",
+    responses: {
+      200: { description: "The file is complete. Its bytes never change.", body: fileCheck },
+      202: { description: "The check is not finished: repeat the request.", body: fileCheck },
+    },
+    problems: [...STORE_PROBLEMS, "file-incomplete", "hash-mismatch", ...WRITE_PROBLEMS],
+    handle: async (context, { params: { file_id } }) => {
+      const found = await findFile(context, file_id, "upload");
+      if (!found.ok) return found.problem;
+      const { store, file } = found.value;
+      const { sha256, bytes, revision, parts } = file;
+      const answer = (complete: boolean, checked_bytes: number) =>
+        json(context, complete ? 200 : 202, { file_id, sha256, bytes, complete, checked_bytes });
+      if (file.state === "complete") return answer(true, bytes);
+      const missing = missingOf(file);
+      if (missing.length > 0)
+        return problem("file-incomplete", `${missing.length} of ${parts.length} parts are missing`, {
+          extra: { missing },
+        });
+      const step = await stored(context, checkStep(store, file));
+      if (!step.ok) return step.problem;
+      const result = step.value;
+      const noted = await propose(context, { type: "check-file", file_id, revision, result }, "file");
+      if (!noted.ok) return noted.problem;
+      if (noted.value.state === "complete") return answer(true, bytes);
+      if (noted.value.outdated) return answer(false, file.checked?.bytes ?? 0);
+      if (typeof result === "object") return answer(false, result.bytes);
+      await stored(context, store.delete(parts.map((tag, part) => partKey(file_id, part, tag))));
+      return problem(
+        "hash-mismatch",
+        `the stored parts do not have the SHA-256 ${sha256}: upload all of them again`,
+      );
+    },
+  }),
+  createRoute({
+    method: "GET",
+    path: "/api/v1/files/:file_id",
+    access: "any",
+    operationId: "getFile",
+    tag: "Files",
+    summary: "Download a file",
+    description:
+      "For its owner, operators, and a prover that holds a lease for it. A result belongs to the owner of its task. All provers may read the files of circuits. The header `Range` can ask for one range. The `ETag` is the SHA-256.",
+    responses: {
+      200: { description: "The file.", body: rawBytes, type: BYTES_TYPE, headers: ["ETag"] },
+      206: { description: "The range.", body: rawBytes, type: BYTES_TYPE, headers: ["ETag"] },
+    },
+    problems: [...STORE_PROBLEMS, "file-lost", "range-not-satisfiable", ...READ_PROBLEMS],
+    handle: async (context, { params: { file_id } }) => {
+      const found = await findFile(context, file_id, "read");
+      if (!found.ok) return found.problem;
+      const { store, file } = found.value;
+      const etag = `"${file.sha256}"`;
+      const range = rangeOf(context.request, file.bytes, etag);
+      if (range !== undefined && "code" in range) return range;
+      const { offset, length } = range ?? { offset: 0, length: file.bytes };
+      const isEmpty = length === 0 || context.request.method === "HEAD";
+      const body = isEmpty ? undefined : await stored(context, readRange(store, file, { offset, length }));
+      if (body?.ok === false) return body.problem;
+      return new Response(body?.value ?? null, {
+        status: range === undefined ? 200 : 206,
+        headers: {
+          // The dashboard has the same origin, and a token.
+          "content-type": BYTES_TYPE,
+          "content-disposition": `attachment; filename="${file_id}"`,
+          "x-content-type-options": "nosniff",
+          "content-security-policy": "sandbox",
+          "cache-control": "no-store, no-transform",
+          "accept-ranges": "bytes",
+          "content-length": String(length),
+          etag,
+          ...(range && { "content-range": `bytes ${offset}-${offset + length - 1}/${file.bytes}` }),
+        },
+      });
+    },
+  }),
+];

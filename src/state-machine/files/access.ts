@@ -1,0 +1,101 @@
+/** Who may use a file. `TENANTS` makes no difference, and a file that a caller may not use is like one that does not exist. */
+import { type Refused, refused } from "../outcomes.ts";
+import type { Caller } from "../owners.ts";
+import type { TaskRecord } from "../records.ts";
+import type { State } from "../state/state.ts";
+import type { ShownFile, TaskView } from "../views.ts";
+import {
+  type FileRecord,
+  type FileReference,
+  type NamedFiles,
+  type StoredReference,
+  storedIds,
+} from "./records.ts";
+import { CIRCUITS, resultOf } from "./register.ts";
+
+export function fileNotFound(file_id: string): Refused {
+  const detail = `there is no file ${file_id} that this token may use: it may be incomplete, or deleted because nothing referred to it`;
+  return refused("file-not-found", detail);
+}
+
+/** A result belongs to the owner of its task, and no longer to the prover that uploaded it. */
+function owns({ owner, references }: FileRecord, by: Caller | undefined): boolean {
+  if (by === undefined) return true;
+  const ofTasks = references.filter(([referrer]) => referrer !== CIRCUITS);
+  return ofTasks.length === 0 ? owner === by.owner : ofTasks.some(([referrer]) => referrer === by.owner);
+}
+
+function holdsLeaseFor(state: State, file_id: string, { owner }: Caller): boolean {
+  for (const worker of state.workers.all()) {
+    if (worker.owner !== owner) continue;
+    if (state.leasesOf(worker.worker_id).some(({ task }) => storedIds(task.files).includes(file_id)))
+      return true;
+  }
+  return false;
+}
+
+export function uploadedBy(state: State, file_id: string, by: Caller | undefined): FileRecord | undefined {
+  const file = state.files.get(file_id);
+  return by === undefined || file?.owner === by.owner ? file : undefined;
+}
+
+/** @param prover the caller's token has this role */
+export function readableBy(
+  state: State,
+  file_id: string,
+  by: Caller | undefined,
+  prover: boolean,
+): FileRecord | undefined {
+  const file = state.files.get(file_id);
+  if (file?.state !== "complete") return undefined;
+  if (by === undefined || by.operator || owns(file, by)) return file;
+  const ofCircuit = file.references.some(([referrer]) => referrer === CIRCUITS);
+  return prover && (ofCircuit || holdsLeaseFor(state, file_id, by)) ? file : undefined;
+}
+
+/** A file that the caller's tasks and circuits may refer to. */
+export function nameableBy(
+  state: State,
+  file_id: string,
+  by: Caller | undefined,
+): StoredReference | undefined {
+  const file = state.files.get(file_id);
+  if (file?.state !== "complete" || !owns(file, by)) return undefined;
+  return { file_id, sha256: file.sha256, bytes: file.bytes };
+}
+
+/** Why a task or circuit cannot have these files; undefined if it can. */
+export function namingRefusal(
+  state: State,
+  files: NamedFiles | undefined,
+  by: Caller | undefined,
+): Refused | undefined {
+  if (files === undefined) return undefined;
+  for (const named of Object.values(files)) {
+    if (!("file_id" in named)) continue;
+    const file = nameableBy(state, named.file_id, by);
+    if (file?.sha256 !== named.sha256 || file.bytes !== named.bytes) return fileNotFound(named.file_id);
+  }
+  return undefined;
+}
+
+/** The file that a completion names, with its hash and size. */
+export function resultNamed(state: State, proof: unknown, by: Caller | undefined): StoredReference | Refused {
+  const file_id = String((proof as Partial<StoredReference> | null)?.file_id);
+  const file = uploadedBy(state, file_id, by);
+  return file?.state === "complete"
+    ? { file_id, sha256: file.sha256, bytes: file.bytes }
+    : fileNotFound(file_id);
+}
+
+/** URLs can contain credentials, and with the hash of a secret one can test guesses. */
+export function shownFiles(task: TaskRecord, by: Caller | undefined): Pick<TaskView, "files" | "proof"> {
+  const isOwn = by === undefined || by.operator || task.owner === by.owner;
+  const shown = (file: FileReference): ShownFile => {
+    if (!isOwn) return { bytes: file.bytes };
+    return "file_id" in file ? file : { sha256: file.sha256, bytes: file.bytes };
+  };
+  const files = task.files && Object.entries(task.files).map(([name, file]) => [name, shown(file)]);
+  const result = resultOf(task);
+  return { ...(files && { files: Object.fromEntries(files) }), ...(result && { proof: shown(result) }) };
+}

@@ -1,0 +1,101 @@
+/** Files are announced, get their parts, are checked, and at last are swept from the store. */
+import type { Command } from "../commands.ts";
+import { type Outcome, refused } from "../outcomes.ts";
+import { ownedBy } from "../owners.ts";
+import type { State } from "../state/state.ts";
+import { fileNotFound, uploadedBy } from "./access.ts";
+import { type FileOutcome, type FileRecord, PART_MS_MAX } from "./records.ts";
+
+type Of<Type extends Command["type"]> = Extract<Command, { readonly type: Type }>;
+
+/** So long after a file was closed, no upload of a part is under way, even if clocks differ and the store is slow. */
+export const SETTLED_AFTER_MS = 2 * PART_MS_MAX;
+export const SWEEP_AGAIN_MS = 60_000;
+
+function outcomeOf({ file_id, state }: FileRecord): FileOutcome {
+  return { type: "file", file_id, state };
+}
+
+function put(state: State, file: FileRecord): FileOutcome {
+  state.files.put(file);
+  return outcomeOf(file);
+}
+
+function revised({ checked: _, ...file }: FileRecord, change: Partial<FileRecord>): FileRecord {
+  return { ...file, ...change, revision: file.revision + 1 };
+}
+
+export function openFile(state: State, { file, hold_ms, limits, instead_of, by }: Of<"open-file">): Outcome {
+  const due = state.now + hold_ms;
+  const known = state.files.withContent({ ...file, ...ownedBy(by) });
+  if (known !== undefined && known.file_id !== instead_of)
+    return put(state, { ...known, holds: state.files.holds(known) + 1, due });
+  // A very late repeat of this command must not revive its file.
+  if (state.get("files", file.file_id) !== undefined) return fileNotFound(file.file_id);
+  const { files = 0, bytes = 0 } = state.files.usage ?? {};
+  const remedy = "delete tasks that have ended, or raise";
+  if (files >= limits.files) return refused("file-limit", `there are too many files: ${remedy} MAX_FILES`);
+  if (bytes + file.bytes > limits.bytes)
+    return refused(
+      "file-limit",
+      `there is no room for ${file.bytes} more bytes of files: ${remedy} FILE_STORAGE_MB`,
+    );
+  const parts = Array<string>(Math.ceil(file.bytes / file.part_bytes)).fill("");
+  return put(state, {
+    v: 1,
+    ...file,
+    ...ownedBy(by),
+    state: "uploading",
+    parts,
+    revision: 0,
+    holds: 1,
+    references: [],
+    due,
+  });
+}
+
+export function putFilePart(state: State, { file_id, part, tag, by }: Of<"put-file-part">): Outcome {
+  const file = uploadedBy(state, file_id, by);
+  const replaced = file?.parts[part];
+  if (file === undefined || replaced === undefined) return fileNotFound(file_id);
+  // The router deletes the object of a part that is refused or replaced, so a repeat must be neither.
+  if (replaced === tag) return outcomeOf(file);
+  if (file.state === "complete")
+    return refused("file-complete", `file ${file_id} is complete and never changes`);
+  const outcome = put(state, revised(file, { parts: file.parts.with(part, tag) }));
+  return replaced === "" ? outcome : { ...outcome, replaced };
+}
+
+export function checkFile(state: State, { file_id, revision, result, by }: Of<"check-file">): Outcome {
+  const file = uploadedBy(state, file_id, by);
+  if (file === undefined) return fileNotFound(file_id);
+  if (file.revision !== revision || file.state === "complete" || file.parts.includes(""))
+    return { ...outcomeOf(file), outdated: true };
+  if (result === "matches") return put(state, revised(file, { state: "complete", closed_at: state.now }));
+  return put(
+    state,
+    revised(file, result === "differs" ? { parts: file.parts.map(() => "") } : { checked: result }),
+  );
+}
+
+export function sweepFiles(state: State, { began, files }: Of<"sweep-files">): Outcome {
+  for (const { file_id, emptied } of files) {
+    const file = state.get("files", file_id);
+    if (file === undefined || file.due > Math.min(began, state.now)) continue;
+    const settled = (file.closed_at ?? state.now) + SETTLED_AFTER_MS;
+    if (file.state !== "deleted") state.files.endHold([file_id]);
+    else if (emptied && began >= settled) state.files.forget(file);
+    else state.files.put({ ...file, due: emptied ? settled : state.now + SWEEP_AGAIN_MS });
+  }
+  return { type: "done" };
+}
+
+/** One of another group, with its references. Says what is wrong with it: then nothing has changed. */
+export function restoreFile(state: State, file: FileRecord): string | undefined {
+  const { file_id, bytes, part_bytes, parts } = file;
+  if (state.get("files", file_id) !== undefined) return `file ${file_id} was already imported`;
+  if (file.state !== "deleted" && parts.length !== Math.ceil(bytes / part_bytes))
+    return `the parts of file ${file_id} do not match its size`;
+  state.files.put(file);
+  return undefined;
+}

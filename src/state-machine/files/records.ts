@@ -1,0 +1,110 @@
+/** Records and commands of files. The bytes are in a store outside the log (`src/files`). Times are those of log entries. */
+import type { Owned } from "../owners.ts";
+
+/** The router breaks off the upload of a part after this time. */
+export const PART_MS_MAX = 15 * 60_000;
+/** A record has a tag for each part, so larger files have larger parts. */
+export const PARTS_MAX = 2_000;
+
+export interface FileContent {
+  readonly sha256: string;
+  readonly bytes: number;
+}
+
+export interface StoredReference extends FileContent {
+  readonly file_id: string;
+}
+
+/** A file in the cluster's store, or one that provers download from elsewhere. */
+export type FileReference = StoredReference | (FileContent & { readonly url: string });
+
+export type NamedFiles = Readonly<Record<string, FileReference>>;
+
+/** The state of SHA-256 after the first `bytes` of a file. */
+export interface CheckProgress {
+  readonly bytes: number;
+  readonly words: readonly number[];
+}
+
+export type CheckResult = CheckProgress | "matches" | "differs";
+
+/** `owner` has uploaded it. */
+export interface FileRecord extends StoredReference, Owned {
+  readonly v: 1;
+  /** The record of a deleted file stays until the store certainly has no object of it. */
+  readonly state: "uploading" | "complete" | "deleted";
+  readonly part_bytes: number;
+  /** For each part, the tag in the key of its object; "" while it is missing. */
+  readonly parts: readonly string[];
+  /** Rises with every change of `parts` or `checked`. A check counts only for the revision that it has read. */
+  readonly revision: number;
+  readonly checked?: CheckProgress;
+  /** Times that the file was announced and not named since. All holds end at `due`. */
+  readonly holds: number;
+  /** By the owner of the tasks that refer to it. The same bytes can be the result of tasks of several owners. */
+  readonly references: readonly (readonly [referrer: string, count: number])[];
+  /** When its holds end or, once it is deleted, when the leader removes its objects. */
+  readonly due: number;
+  /** Since when no upload of a part can begin. */
+  readonly closed_at?: number;
+}
+
+/** An entry of an index of files. */
+export interface FilePointer {
+  readonly v: 1;
+  readonly file_id: string;
+}
+
+export interface FileUsage {
+  readonly files: number;
+  readonly bytes: number;
+}
+
+export type FileCommandBody =
+  /** Holds the caller's file with this content, which gets `file_id` if it is new. */
+  | {
+      readonly type: "open-file";
+      readonly file: StoredReference & Pick<FileRecord, "part_bytes">;
+      readonly hold_ms: number;
+      readonly limits: FileUsage;
+      /** A file with this content whose bytes the store has lost. */
+      readonly instead_of?: string;
+    }
+  /** The object with this tag is in the store. */
+  | { readonly type: "put-file-part"; readonly file_id: string; readonly part: number; readonly tag: string }
+  | {
+      readonly type: "check-file";
+      readonly file_id: string;
+      readonly revision: number;
+      readonly result: CheckResult;
+    }
+  /** Proposed by the leader for files that were due at `began`. `emptied`: it has deleted all objects of the file since. */
+  | {
+      readonly type: "sweep-files";
+      readonly began: number;
+      readonly files: readonly { readonly file_id: string; readonly emptied: boolean }[];
+    };
+
+export interface FileOutcome {
+  readonly type: "file";
+  readonly file_id: string;
+  readonly state: FileRecord["state"];
+  /** Of `check-file`: the file has changed since it was read, so the result was ignored. */
+  readonly outdated?: true;
+  /** Of `put-file-part`: the tag that the part had before. */
+  readonly replaced?: string;
+}
+
+export function partLength(
+  { bytes, part_bytes }: Pick<FileRecord, "bytes" | "part_bytes">,
+  part: number,
+): number {
+  return Math.min(part_bytes, bytes - part * part_bytes);
+}
+
+/** The ids of those that are in the cluster's store, each once. */
+export function storedIds(files: Readonly<Record<string, object>> = {}): readonly string[] {
+  return [
+    ...new Set(Object.values(files).flatMap((file) => ("file_id" in file ? String(file.file_id) : []))),
+  ];
+}

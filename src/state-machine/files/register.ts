@@ -1,0 +1,157 @@
+/**
+ * The records of files, their two indexes, and the one rule of their life: a file that has neither a hold nor a reference at the end
+ * of a log entry is deleted. None of the records is kept in memory.
+ */
+import type { RecordTypes, Table } from "../record-store.ts";
+import type { Instant, TaskRecord } from "../records.ts";
+import { type FileRecord, type FileUsage, type StoredReference, storedIds } from "./records.ts";
+
+/** Referrers that are no names of tokens. */
+export const CIRCUITS = "(circuits)";
+const NOBODY = "";
+
+interface FileTables {
+  readonly now: Instant;
+  get<T extends Table>(table: T, key: string): RecordTypes[T] | undefined;
+  put<T extends Table>(table: T, key: string, record: RecordTypes[T]): void;
+  delete(table: Table, key: string): void;
+  keys(table: "file_dues", after: string, limit: number): readonly string[];
+}
+
+type Content = Pick<FileRecord, "sha256" | "bytes" | "owner">;
+
+function contentKey({ sha256, bytes, owner = NOBODY }: Content): string {
+  return `${sha256} ${bytes} ${owner}`;
+}
+
+/** In order of time. Nothing falls due for a file with references. */
+function dueKey(file: FileRecord | undefined): string | undefined {
+  if (file === undefined || file.references.length > 0) return undefined;
+  return `${String(file.due).padStart(16, "0")} ${file.file_id}`;
+}
+
+/** The proof of a task that Troika does not verify is a file. */
+export function resultOf(task: TaskRecord | undefined): StoredReference | undefined {
+  return task?.verified === false ? ((task.proof ?? undefined) as StoredReference | undefined) : undefined;
+}
+
+export function referencesOf(task: TaskRecord | undefined): readonly string[] {
+  const result = resultOf(task);
+  return [...storedIds(task?.files), ...(result === undefined ? [] : [result.file_id])];
+}
+
+export class FileRegister {
+  readonly #tables: FileTables;
+  /** Files that the current entry may have left unused. */
+  readonly #released = new Set<string>();
+  #usage: FileUsage | undefined;
+  /** The leader asks after every event. */
+  #first: { readonly due: Instant | undefined } | undefined;
+
+  constructor(tables: FileTables, usage: FileUsage | undefined) {
+    this.#tables = tables;
+    this.#usage = usage;
+  }
+
+  /** Without deleted files; undefined if there never was a file. */
+  get usage(): FileUsage | undefined {
+    return this.#usage;
+  }
+
+  /** Undefined also for a deleted file. */
+  get(file_id: string): FileRecord | undefined {
+    const file = this.#tables.get("files", file_id);
+    return file?.state === "deleted" ? undefined : file;
+  }
+
+  withContent(content: Content): FileRecord | undefined {
+    const pointer = this.#tables.get("file_contents", contentKey(content));
+    return pointer && this.get(pointer.file_id);
+  }
+
+  holds(file: FileRecord): number {
+    return file.due > this.#tables.now ? file.holds : 0;
+  }
+
+  put(file: FileRecord): void {
+    const { file_id } = file;
+    const before = this.#tables.get("files", file_id);
+    this.#tables.put("files", file_id, file);
+    this.#moveDue(file_id, dueKey(before), dueKey(file));
+    const more =
+      Number(file.state !== "deleted") - Number(before !== undefined && before.state !== "deleted");
+    const { files = 0, bytes = 0 } = this.#usage ?? {};
+    this.#usage = { files: files + more, bytes: bytes + more * file.bytes };
+    const content = contentKey(file);
+    if (more > 0) this.#tables.put("file_contents", content, { v: 1, file_id });
+    if (more < 0 && this.#tables.get("file_contents", content)?.file_id === file_id)
+      this.#tables.delete("file_contents", content);
+  }
+
+  /** Removes the record of a deleted file. */
+  forget(file: FileRecord): void {
+    this.#tables.delete("files", file.file_id);
+    this.#moveDue(file.file_id, dueKey(file), undefined);
+  }
+
+  #moveDue(file_id: string, from: string | undefined, to: string | undefined): void {
+    if (from === to) return;
+    this.#first = undefined;
+    if (from !== undefined) this.#tables.delete("file_dues", from);
+    if (to !== undefined) this.#tables.put("file_dues", to, { v: 1, file_id });
+  }
+
+  /** Ends one hold of each file. */
+  endHold(file_ids: readonly string[]): void {
+    for (const file of file_ids.flatMap((file_id) => this.get(file_id) ?? [])) {
+      if (file.holds > 0) this.put({ ...file, holds: Math.max(this.holds(file) - 1, 0) });
+      this.#released.add(file.file_id);
+    }
+  }
+
+  /** Must be called for every change of a task, also when it is deleted. */
+  taskChanged(before: TaskRecord | undefined, task: TaskRecord | undefined): void {
+    if (this.#usage === undefined) return;
+    this.refer((task ?? before)?.owner ?? NOBODY, referencesOf(before), referencesOf(task));
+  }
+
+  /** A task or circuit that referred to the files `before` refers to those `after`. */
+  refer(referrer: string, before: readonly string[] = [], after: readonly string[] = []): void {
+    for (const file_id of new Set([...before, ...after])) {
+      const more = Number(after.includes(file_id)) - Number(before.includes(file_id));
+      const file = more === 0 ? undefined : this.get(file_id);
+      if (file === undefined) continue;
+      const counts = new Map(file.references);
+      counts.set(referrer, (counts.get(referrer) ?? 0) + more);
+      this.put({ ...file, references: [...counts].filter(([, count]) => count > 0) });
+      this.#released.add(file_id);
+    }
+  }
+
+  /** At the end of each entry, so that one item of a batch cannot take a file from the next. */
+  deleteUnused(): void {
+    if (this.#released.size === 0) return;
+    const { now } = this.#tables;
+    for (const file_id of this.#released) {
+      const file = this.get(file_id);
+      if (file === undefined || file.references.length > 0 || this.holds(file) > 0) continue;
+      const { checked: _, closed_at = now, ...rest } = file;
+      this.put({ ...rest, state: "deleted", parts: [], due: now, closed_at });
+    }
+    this.#released.clear();
+  }
+
+  get nextDue(): Instant | undefined {
+    if (this.#usage === undefined) return undefined;
+    this.#first ??= { due: this.due(Number.POSITIVE_INFINITY, 1)[0]?.due };
+    return this.#first.due;
+  }
+
+  /** The first files whose time has come at `now`. */
+  due(now: Instant, limit: number): readonly FileRecord[] {
+    return this.#tables.keys("file_dues", "", limit).flatMap((key) => {
+      const [due, file_id = ""] = key.split(" ");
+      return Number(due) > now ? [] : (this.#tables.get("files", file_id) ?? []);
+    });
+  }
+}

@@ -1,0 +1,55 @@
+/** The store of own hosts: plain workerd, configured as they are, and a real S3 server that checks signatures. */
+import { afterAll, beforeAll, beforeEach, expect, onTestFinished, test } from "vitest";
+import { createClient } from "../../src/client/index.ts";
+import { eventually } from "../cluster/harness.ts";
+import { hasS3, type S3Server, startS3 } from "../support/s3.ts";
+import { startWorkerd, type Workerd } from "../support/workerd.ts";
+import { callStore, STORE_WORKER, storeSuite } from "./store-suite.ts";
+import { bytesOf, hashOfStored } from "./support.ts";
+
+let s3: S3Server;
+let worker: Workerd;
+beforeAll(async () => {
+  if (!hasS3()) return;
+  s3 = await startS3();
+  worker = await startWorkerd(s3.variables, [], STORE_WORKER);
+});
+beforeEach(({ skip }) => skip(s3 === undefined, "SeaweedFS is not installed"));
+afterAll(() => Promise.all([worker?.close(), s3?.stop()]));
+
+storeSuite(() => worker.url);
+
+test("a wrong key or bucket is a failure of the store, and no missing object", async () => {
+  const failure = async (method: string, variables: object) =>
+    (await callStore(worker.url, method, { key: "a", variables })).text();
+  expect(await failure("get", { S3_SECRET_ACCESS_KEY: "wrong" })).toContain("403 SignatureDoesNotMatch");
+  expect(await failure("get", { S3_URL: `${s3.variables.S3_URL}-typo` })).toContain("404 NoSuchBucket");
+  expect(await failure("list", { S3_URL: new URL(s3.variables.S3_URL).origin })).toContain(
+    "not the address of a bucket",
+  );
+});
+
+test("a cluster stores a file, serves it, and its leader deletes it", async () => {
+  const cluster = await startWorkerd({ ...s3.variables, FILE_PART_KIB: "64" });
+  onTestFinished(() => cluster.close());
+  const client = createClient({ url: cluster.url });
+  const file = await client.files.upload(bytesOf("s3", 200_000));
+  expect(await hashOfStored(client, file.file_id)).toBe(file.sha256);
+  const listed = async () => (await s3.fetch("?list-type=2&prefix=files/")).text();
+  expect(await listed()).toContain(`${file.file_id}/3.`);
+  await client.circuits.put("keyed", { system: "external", artifacts: { key: file } });
+  await client.circuits.retire("keyed");
+  await eventually("its objects are deleted", async () => !(await listed()).includes(file.file_id));
+});
+
+test("with a wrong key, the client of an upload learns that the store has failed", async () => {
+  const cluster = await startWorkerd({ ...s3.variables, S3_SECRET_ACCESS_KEY: "wrong" });
+  onTestFinished(() => cluster.close());
+  const client = createClient({ url: cluster.url });
+  await client.circuits.list();
+  await expect(client.files.upload(bytesOf("s3", 8_000_000), { retry_for_ms: 0 })).rejects.toMatchObject({
+    code: "store-failed",
+    retryable: true,
+    message: expect.stringContaining("SignatureDoesNotMatch"),
+  });
+});

@@ -1,0 +1,26 @@
+/** The store that the variables name, over HTTP, so that its cases run against the real runtime's streams and `fetch`. */
+import { parseConfiguration } from "../../src/config/configuration.ts";
+import { fileStoreOf, NO_STORE } from "../../src/files/index.ts";
+import { putPart } from "../../src/files/parts.ts";
+import type { Bytes } from "../../src/files/store.ts";
+
+/** The runtime's configuration names this class. */
+export class Replica {}
+
+async function answer(request: Request, env: Record<string, unknown>): Promise<Response> {
+  const { pathname, searchParams } = new URL(request.url);
+  const { key, bytes, range, variables } = JSON.parse(searchParams.get("with") ?? "{}");
+  const store = fileStoreOf(parseConfiguration({ ...env, ...variables }));
+  if (store === undefined) throw new Error(NO_STORE);
+  if (pathname === "/list") return Response.json(await store.list(key));
+  if (pathname === "/put") await putPart(store, key, request.body as Bytes, bytes);
+  if (pathname === "/delete") await store.delete((await request.json()) as string[]);
+  if (pathname !== "/get") return new Response();
+  const body = await store.get(key, range);
+  return new Response(body ?? null, { status: body === undefined ? 404 : 200 });
+}
+
+export default {
+  fetch: (request: Request, env: Record<string, unknown>): Promise<Response> =>
+    answer(request, env).catch((error: unknown) => new Response(String(error), { status: 500 })),
+};

@@ -1,0 +1,45 @@
+/** Seeded bytes, tokens, and a prover that does what a test says. */
+import { createHash } from "node:crypto";
+import type { LeaseOffer } from "../../src/api/workers.ts";
+import type { Client } from "../../src/client/index.ts";
+
+export function bytesOf(seed: string, size: number): Uint8Array {
+  return new Uint8Array(createHash("shake128", { outputLength: size }).update(seed).digest());
+}
+
+export function sha256Of(bytes: Uint8Array | string): string {
+  return createHash("sha256").update(bytes).digest("hex");
+}
+
+export async function hashOfStored(client: Client, file_id: string): Promise<string> {
+  const hash = createHash("sha256");
+  for await (const chunk of client.files.read(file_id)) hash.update(chunk);
+  return hash.digest("hex");
+}
+
+/** Each token is its own name. */
+const ROLES = {
+  ann: "submitter",
+  bob: "submitter",
+  gpu: "prover",
+  cpu: "prover",
+  eye: "viewer",
+  root: "operator",
+};
+export type Token = keyof typeof ROLES;
+export const TOKENS = Object.keys(ROLES) as readonly Token[];
+export const TROIKA_TOKENS = JSON.stringify(
+  Object.entries(ROLES).map(([name, role]) => ({ name, role, sha256: sha256Of(name) })),
+);
+
+/** Registers a worker with the name of the circuit, and pulls. */
+export async function leaseOf(
+  client: Client,
+  circuit: string,
+  capabilities = ["files"],
+): Promise<LeaseOffer | undefined> {
+  const { vk_hash } = await client.circuits.get(circuit);
+  const worker = { worker_id: circuit, boot_id: "boot", max_concurrent_tasks: 50, capabilities };
+  await client.workers.register({ ...worker, circuits: [{ name: circuit, vk_hash }] });
+  return (await client.workers.pull(circuit, { boot_id: "boot", max: 1, wait: 0 }))[0];
+}

@@ -1,0 +1,72 @@
+/** A real S3 server on loopback: SeaweedFS, with one bucket that needs signed requests. `WEED` names its program. */
+import { spawn, spawnSync } from "node:child_process";
+import { once } from "node:events";
+import { mkdtemp, rm, writeFile } from "node:fs/promises";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { AwsClient } from "aws4fetch";
+import { eventually } from "../cluster/harness.ts";
+import { directoryEndsWithUs, endsWithUs } from "./children.ts";
+import { freePort } from "./ports.ts";
+
+const WEED = process.env.WEED ?? "weed";
+
+export function hasS3(): boolean {
+  return spawnSync(WEED, ["version"]).error === undefined;
+}
+
+export interface S3Server {
+  readonly variables: Readonly<Record<"S3_URL" | "S3_ACCESS_KEY_ID" | "S3_SECRET_ACCESS_KEY", string>>;
+  /** A signed request; `path` follows the address of the bucket. */
+  fetch(path: string, init?: RequestInit): Promise<Response>;
+  stop(): Promise<void>;
+}
+
+export async function startS3(): Promise<S3Server> {
+  const directory = directoryEndsWithUs(await mkdtemp(join(tmpdir(), "troika-s3-")));
+  const [accessKey, secretKey] = ["troika-test", crypto.randomUUID()];
+  const identities = [
+    { name: "test", credentials: [{ accessKey, secretKey }], actions: ["Admin", "Read", "Write", "List"] },
+  ];
+  await writeFile(join(directory, "s3.json"), JSON.stringify({ identities }));
+  const port = await freePort(1, 2, 3, 4, 5, 6, 7);
+  const flags = [
+    ...["-ip=127.0.0.1", "-ip.bind=127.0.0.1", "-master.telemetry=false", "-dir=."],
+    ...[
+      "-s3",
+      "-s3.config=s3.json",
+      "-s3.port.iceberg=0",
+      "-s3.localSocket=s3.sock",
+      "-filer.localSocket=filer.sock",
+    ],
+    ...["-master.raftHashicorp", "-master.electionTimeout=1s", "-volume.max=32"],
+    ...["s3", "master", "volume", "filer"].flatMap((part, nth) => [
+      `-${part}.port=${port + 2 * nth}`,
+      `-${part}.port.grpc=${port + 2 * nth + 1}`,
+    ]),
+  ];
+  const child = endsWithUs(
+    spawn(WEED, ["-logtostderr", "server", ...flags], { cwd: directory, stdio: "ignore" }),
+  );
+  await once(child, "spawn");
+  const ended = once(child, "exit");
+  const url = `http://127.0.0.1:${port}/troika`;
+  const client = new AwsClient({
+    accessKeyId: accessKey,
+    secretAccessKey: secretKey,
+    service: "s3",
+    retries: 0,
+  });
+  const server: S3Server = {
+    variables: { S3_URL: url, S3_ACCESS_KEY_ID: accessKey, S3_SECRET_ACCESS_KEY: secretKey },
+    fetch: (path, init) => client.fetch(url + path, init),
+    async stop() {
+      child.kill("SIGKILL");
+      await ended;
+      await rm(directory, { recursive: true, force: true });
+    },
+  };
+  await eventually("S3 has a bucket", async () => (await server.fetch("", { method: "PUT" })).ok, 90_000);
+  await eventually("S3 stores", async () => (await server.fetch("/ready", { method: "PUT", body: "." })).ok);
+  return server;
+}
