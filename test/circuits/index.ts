@@ -57,3 +57,8 @@ export interface Recorded {
 export function recorded(name: CircuitName, scheme: Scheme = GROTH16): Recorded {
   return JSON.parse(readFileSync(circuitFiles(name, scheme).recorded, "utf8"));
 }
+
+/** Inputs and outputs as users and provers write them. */
+export function caseFile(name: string): string {
+  return fileURLToPath(new URL(`cases/${name}`, import.meta.url));
+}

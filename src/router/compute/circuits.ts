@@ -43,7 +43,9 @@ export interface TaskCircuit
   readonly trivial?: true;
   /** What makes two submissions the same task, if this is not all of the input. */
   content?(input: CanonicalInput): CanonicalInput;
-  statement(task: Parameters<Circuit["statement"]>[0]): Steps<TaskStatement>;
+  statement(
+    task: Parameters<Circuit["statement"]>[0],
+  ): Steps<TaskStatement & { readonly warnings?: readonly string[] }>;
   verify(
     proof: unknown,
     public_inputs: unknown,
@@ -169,8 +171,9 @@ function registeredCircuit({ name, vk_hash, definition: stored = {} }: CircuitVi
         const context = taskContext(name, vk_hash, task_id);
         const result = statement(input, context);
         if (!result.ok) throw new Error(`${name}: ${result.field} ${result.detail}`);
-        const { public_inputs, public_values: expected_values } = result.statement;
+        const { public_inputs, public_values: expected_values, warnings = [] } = result.statement;
         return {
+          warnings,
           public_inputs,
           ...(hasContext ? { context } : {}),
           ...(!isVerified(definition.system) && { verified: false as const }),

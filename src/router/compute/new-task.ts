@@ -26,6 +26,7 @@ export interface TaskWithStatement extends TaskRequest {
   readonly task_id: string;
   readonly blinding: string;
   readonly statement: TaskStatement;
+  readonly warnings: readonly string[];
 }
 
 function deadlineError({ deadline, delay_ms = 0 }: Options): FieldError | undefined {
@@ -86,8 +87,8 @@ export function* computeStatement(task: TaskRequest): Steps<Result<TaskWithState
   }
   const task_id = newTaskId();
   const blinding = newBlinding();
-  const statement = yield* circuit.statement({ task_id, input, blinding });
-  return { ok: true, value: { ...task, task_id, blinding, statement } };
+  const { warnings = [], ...statement } = yield* circuit.statement({ task_id, input, blinding });
+  return { ok: true, value: { ...task, task_id, blinding, statement, warnings } };
 }
 
 export async function newTask(request: TaskWithStatement, defaultMaxAttempts: number): Promise<NewTask> {

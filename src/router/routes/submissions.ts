@@ -178,6 +178,8 @@ async function submitEntry(
   const failed = new Map<number, Problem>();
   const items: { readonly index: number; readonly task: NewTask }[] = [];
   for (const [index, request] of computed.value) {
+    for (const warning of request.ok ? request.value.warnings : [])
+      context.warnings.add(`${warning} (item ${index})`);
     const { max_attempts } = context.configuration;
     const task = request.ok
       ? await taskWithFiles(await newTask(request.value, max_attempts), contents.value)
@@ -264,6 +266,7 @@ export const submissionRoutes: readonly Route[] = [
       const computed = await runSmallAtOnce(computeStatement(request.value), context.cluster.deadline);
       if (computed.type === "too-busy") return tooBusy("statement computations for large inputs");
       if (!computed.value.ok) return computed.value.problem;
+      for (const warning of computed.value.value.warnings) context.warnings.add(warning);
       const named = await newTask(computed.value.value, context.configuration.max_attempts);
       const contents = await contentsOf(context, [named.files]);
       const whole = contents.ok ? await taskWithFiles(named, contents.value) : contents;

@@ -1,0 +1,96 @@
+/** What is read from a circuit's files without proving: keys, witnesses, and the names of the public signals. */
+import { mkdtempSync, readFileSync, rmSync, truncateSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { wtns } from "snarkjs";
+import { afterAll, describe, expect, test } from "vitest";
+import { listedSignals, symbolSignals } from "../../cli/circuits/signals.ts";
+import { readSignals } from "../../src/proofs/signal-input.ts";
+import { BadFile, readProvingKey } from "../../worker-sim/prover/binary-files.ts";
+import { type Calculator, loadCalculator } from "../../worker-sim/prover/calculator.ts";
+import { CIRCUITS, circuitFiles, recorded, SCHEMES } from "./index.ts";
+
+const folder = mkdtempSync(join(tmpdir(), "troika-files-"));
+afterAll(() => rmSync(folder, { recursive: true }));
+
+function written(content: string | Buffer): string {
+  writeFileSync(join(folder, "file"), content);
+  return join(folder, "file");
+}
+
+/** @param early hides the export that early versions of circom 2 lack */
+async function calculatorOf(path: string, early = false): Promise<Calculator> {
+  const code = readFileSync(path);
+  if (early) code.write("_", code.indexOf("getInputSignalSize"));
+  return (await loadCalculator(code)) ?? expect.unreachable();
+}
+
+test.each(SCHEMES)("key and witness of $protocol on $curve are those of snarkjs", async (scheme) => {
+  const { zkey, wasm } = circuitFiles("shapes", scheme);
+  const { vk_alphabeta_12: _, ...verifying_key } = recorded("shapes", scheme).verifying_key;
+  const { order, witness_size, calculate } = await calculatorOf(wasm);
+  expect(await readProvingKey(zkey)).toEqual({ verifying_key, order, witness_size });
+  const file = { type: "mem" as const, data: new Uint8Array() };
+  await wtns.calculate(CIRCUITS.shapes.input, wasm, file);
+  expect(calculate(readSignals(CIRCUITS.shapes.input, "input"))).toEqual(file.data);
+});
+
+test("a zkey that is cut anywhere is refused, and a pointer of Git LFS is named", async () => {
+  const zkey = readFileSync(circuitFiles("mul").zkey);
+  for (const length of [0, 4, 12, 20, 28, 100, 1_000, zkey.length - 1]) {
+    await expect(readProvingKey(written(zkey.subarray(0, length)))).rejects.toThrow(BadFile);
+  }
+  await expect(readProvingKey(written("version https://git-lfs"))).rejects.toThrow("git lfs pull");
+});
+
+describe.each([false, true])("with a calculator of early circom 2: %s", async (early) => {
+  const { wasm, sym } = circuitFiles("grid");
+  const calculator = await calculatorOf(wasm, early);
+  const symbols = readFileSync(sym, "utf8");
+  const inputs = [
+    { name: "m", count: 4, from: "input" },
+    { name: "unused", count: 1, from: "input" },
+  ];
+
+  test("names come from the beginning of a .sym file that no string could hold", async () => {
+    const file = written(`\uFEFF${symbols}${"9,-1,1,main.part.x\n".repeat(9)}`.replaceAll("\n", "\r\n"));
+    truncateSync(file, 700_000_000);
+    expect(await symbolSignals(file, 6, calculator)).toEqual([{ name: "o", count: 1 }, ...inputs]);
+  });
+
+  test.each([
+    ["main.m[", "main.old[", "names 3 of the 7 input values"],
+    ["main.unused", "main.s", "the input s has another place"],
+    ["main.m[1][1]", "main.unused", "has another place or length"],
+  ])("a .sym file in which %s is %s is refused", async (now, before, message) => {
+    await expect(symbolSignals(written(symbols.replaceAll(now, before)), 6, calculator)).rejects.toThrow(
+      message,
+    );
+  });
+
+  test.each(["m[4],unused", "m[2][2], unused"])("--public %s binds the last signals", (list) => {
+    expect(listedSignals(list, 6, calculator)).toEqual([{ name: "signal_0", count: 1 }, ...inputs]);
+  });
+
+  test.each([
+    ["unused,m[4]", /in the order m, unused/],
+    ["m[4]", /a public input after m is missing/],
+    ["m[3],unused", /length of m is 4|m\[4\]/],
+    ["m[4],s", /s is a private input/],
+    ["o", /o is not an input/],
+    ["unused,unused", /a name twice/],
+    ["m[n]", /takes names like/],
+  ])("--public %s is refused", (list, message) => {
+    expect(() => listedSignals(list, 6, calculator)).toThrow(message);
+  });
+
+  test("an unknown signal is named", () => {
+    const { gone, ...rest } = CIRCUITS.grid.input;
+    for (const input of [
+      { ...rest, typo: 1 },
+      { ...rest, gone, typo: 1 },
+    ]) {
+      expect(() => calculator.calculate(readSignals(input, "input"))).toThrow("input.typo is not an input");
+    }
+  });
+});

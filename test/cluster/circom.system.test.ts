@@ -1,0 +1,263 @@
+/** Circuits from their files to a verified proof: `circuits add`, the client, a cluster and a pool, with snarkjs as the oracle. */
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { fflonk, groth16, plonk } from "snarkjs";
+import { afterAll, beforeAll, describe, expect, test } from "vitest";
+import { type Client, createClient } from "../../src/client/index.ts";
+import { FIELD_ORDER } from "../../src/proofs/field.ts";
+import { readPoolConfiguration } from "../../worker-sim/pool/configuration.ts";
+import { PoolMetrics } from "../../worker-sim/pool/metrics.ts";
+import { createPoolGroup, type PoolGroup } from "../../worker-sim/pool/pool-group.ts";
+import {
+  CIRCUITS,
+  type CircuitName,
+  caseFile,
+  circuitFiles,
+  recorded,
+  type Scheme,
+} from "../circuits/index.ts";
+import { SHAPES, spelledInput } from "../circuits/spellings.ts";
+import { troika } from "../cli/in-process.ts";
+import { seeded } from "../proofs/random.ts";
+import { type FileServer, startFileServer } from "../worker-sim/artifacts/file-server.ts";
+import { startSnarkjs } from "../worker-sim/snarkjs.ts";
+import { type Cluster, ready, startCluster } from "./harness.ts";
+
+/** For each circuit and scheme. */
+const SEEDS = Number(process.env.SEEDS ?? 2);
+const PROTOCOLS = { groth16, plonk, fflonk };
+
+const folder = mkdtempSync(join(tmpdir(), "troika-circom-"));
+const log: string[] = [];
+let cluster: Cluster;
+let client: Client;
+let server: FileServer;
+let pool: PoolGroup;
+let running: Promise<void>;
+
+function written(content: string | Buffer): string {
+  const path = join(folder, crypto.randomUUID());
+  writeFileSync(path, content);
+  return path;
+}
+
+function served(path: string): string {
+  const name = `/${server.files.size}`;
+  server.files.set(name, readFileSync(path));
+  return server.url + name;
+}
+
+async function add(
+  name: string,
+  { wasm, zkey }: Record<"wasm" | "zkey", string>,
+  ...flags: string[]
+): Promise<string> {
+  const files = ["--wasm", served(wasm), "--zkey", served(zkey)];
+  return (await troika("circuits", "add", name, "--url", cluster.url, ...files, ...flags)).output;
+}
+
+async function prove(circuit: string, input: object, more: object = {}) {
+  const { task_id } = await client.tasks.submit(circuit, { input, ...more });
+  return client.tasks.wait(task_id);
+}
+
+const caseInput = (name: string): object => JSON.parse(readFileSync(caseFile(name), "utf8"));
+const nameOf = (circuit: string, { protocol, curve }: Scheme): string =>
+  `${circuit}-${protocol}-${curve}`.replace("-groth16-bn128", "");
+const withSchemes = <Name extends CircuitName>(names: Readonly<Record<Name, unknown>>) =>
+  (Object.keys(names) as Name[]).flatMap((circuit) =>
+    CIRCUITS[circuit].schemes.map((scheme) => ({ circuit, scheme, name: nameOf(circuit, scheme) })),
+  );
+
+beforeAll(async () => {
+  server = await startFileServer();
+  cluster = await startCluster();
+  await ready(cluster);
+  client = createClient({ url: cluster.url });
+  for (const { circuit, scheme, name } of withSchemes(CIRCUITS)) {
+    const files = circuitFiles(circuit, scheme);
+    await add(name, files, "--sym", files.sym);
+  }
+  pool = await createPoolGroup({
+    configuration: readPoolConfiguration({
+      TROIKA_URL: cluster.url,
+      CONCURRENCY: "1",
+      ARTIFACTS_DIR: join(folder, "cache"),
+    }),
+    client,
+    metrics: new PoolMetrics(),
+    log: (message, fields) => log.push(`${message} ${JSON.stringify(fields)}`),
+    env: {},
+    read_every_ms: 200,
+  });
+  running = pool.run();
+  await startSnarkjs("bn128");
+  await startSnarkjs("bls12381");
+});
+afterAll(async () => {
+  pool.drain();
+  await running;
+  await cluster.stop();
+  await server.close();
+  rmSync(folder, { recursive: true });
+});
+
+test.each(withSchemes(SHAPES).map((row, index) => ({ ...row, index })))(
+  "$name completes with the signals of snarkjs for random spellings, and snarkjs verifies the proof",
+  async ({ circuit, scheme, name, index }) => {
+    const { wasm, zkey } = circuitFiles(circuit, scheme);
+    const { fullProve, verify } = PROTOCOLS[scheme.protocol];
+    for (let seed = index * SEEDS; seed < (index + 1) * SEEDS; seed++) {
+      const { input, flat } = spelledInput(SHAPES[circuit], seeded(seed));
+      const { publicSignals } = await fullProve(flat, wasm, zkey);
+      const task = await prove(name, input);
+      expect(task, `seed ${seed}`).toMatchObject({ status: "completed", public_inputs: publicSignals });
+      expect(await verify(recorded(circuit, scheme).verifying_key, publicSignals, task.proof)).toBe(true);
+    }
+  },
+);
+
+describe("an input means what it means to circom", () => {
+  const minus3 = FIELD_ORDER - 3n;
+  test.each<[string, object, readonly (number | bigint)[]]>([
+    ["mul", caseInput("mul-negative.json"), [minus3, minus3]],
+    ["mul", caseInput("mul-boolean.json"), [1, 1]],
+    ["mul", { p: "007", s: 1 }, [7, 7]],
+    ["mul", { p: "0X1F", s: 1 }, [31, 31]],
+    ["mul", { p: 2n, s: 77n }, [154, 2]],
+    ...withSchemes({ nopub: true }).map(({ name }): [string, object, []] => [
+      name,
+      caseInput("nopub-input.json"),
+      [],
+    ]),
+    ["bits", { tag: 2, s: 0 }, [...Array.from({ length: 256 }, (_, i) => 2 * i), 2]],
+    ["bus", caseInput("bus-nested.json"), [5, 1, 2]],
+    ["bus", caseInput("bus-flat.json"), [5, 1, 2]],
+    ["bus", { "p.y": 2, "p.x": 1, s: 3 }, [5, 1, 2]],
+    [
+      "busarr",
+      {
+        p: [
+          { x: 1, y: 2 },
+          { y: 4, x: 3 },
+        ],
+        s: 5,
+      },
+      [14, 1, 2, 3, 4],
+    ],
+    ["busarr", { p: [Buffer.from([1, 2]), BigUint64Array.of(3n, 4n)], s: 5 }, [14, 1, 2, 3, 4]],
+    ["busarr", { "p[0].x": 1, "p[0].y": 2, "p[1].x": 3, "p[1].y": 4, s: 5 }, [14, 1, 2, 3, 4]],
+  ])("%s with %o", async (circuit, input, signals) => {
+    expect(await prove(circuit, input)).toMatchObject({
+      status: "completed",
+      public_inputs: signals.map(String),
+    });
+  });
+
+  test("a public input above the field is reduced with a warning, in a batch too", async () => {
+    const input = { p: 2n ** 256n - 1n, s: 1 };
+    const warnings = [expect.stringMatching(/^input\.p .* reduced/)];
+    const answer = await client.tasks.submit("mul", { input });
+    expect(answer).toMatchObject({ warnings });
+    expect(await client.tasks.batch([{ circuit: "mul", input }])).toMatchObject({ warnings });
+    const p = "6350874878119819312338956282401532410528162663560392320966563075034087161850";
+    expect(await client.tasks.wait(answer.task_id)).toMatchObject({
+      status: "completed",
+      public_inputs: [p, p],
+    });
+    expect(await client.tasks.submit("mul", { input: { p: -1, s: input.p } })).not.toHaveProperty("warnings");
+  });
+
+  test("files and bodies may have a byte order mark, or be UTF-16", async () => {
+    const file = caseFile("grid-input-bom.json");
+    const text = readFileSync(file, "utf8");
+    for (const path of [file, written(Buffer.from(text, "utf16le"))]) {
+      const { output } = await troika("submit", "grid", `@${path}`, "--json", "--url", cluster.url);
+      const task = await client.tasks.wait(JSON.parse(output).task_id);
+      expect(task.public_inputs).toEqual(["12000", "1", "2", "3", "4", "5"]);
+    }
+    const body = Buffer.from(`\uFEFF{"input":${text.slice(1)}}`, "utf16le").swap16();
+    const response = await fetch(`${cluster.url}/api/v1/tasks/grid`, { method: "POST", body });
+    expect(await response.json()).toMatchObject({ status: "cached" });
+  });
+});
+
+describe("an error names the signal and no private value", () => {
+  test.each([
+    [JSON.stringify(caseInput("mul-secret-hex.json")), "input.s is not a whole number"],
+    ['{"p":1,"s":1234567890011223344}', "input.s must have only whole numbers"],
+    ['{"p":1,"s":x00112233}', "not valid JSON"],
+  ])("%s is refused", async (input, message) => {
+    const response = await fetch(`${cluster.url}/api/v1/tasks/mul`, {
+      method: "POST",
+      body: `{"input":${input}}`,
+    });
+    const text = await response.text();
+    expect([response.status, text]).toEqual([400, expect.stringContaining(message)]);
+    expect(text).not.toContain("0011223");
+  });
+
+  const secret = "987654321987";
+  test.each([
+    [{ p: 1, s: 13 }, {}, /Assert Failed.*template T_0 line: 2/],
+    [{ p: 1, s: [secret, 1] }, {}, /input\.s does not have 1 number, but 2/],
+    [{ p: 1, t: secret }, {}, /input\.t is not an input/],
+    [{ p: 1 }, {}, /input does not have 2 numbers, but 1/],
+    [{ p: 1, s: secret }, { expect: { o: 5 } }, /public signal o has another value/],
+  ])("%j %j fails in its first attempt", async (input, more, message) => {
+    const task = await prove("mul", input, more);
+    expect(task).toMatchObject({ status: "failed", attempt: 1, error: expect.stringMatching(message) });
+    expect(JSON.stringify([task, log])).not.toContain(secret);
+  });
+});
+
+describe("circuits add", () => {
+  const [mul, grid] = [circuitFiles("mul"), circuitFiles("grid")];
+  const zkey = readFileSync(mul.zkey);
+  const { wasm: bls } = circuitFiles("mul", { protocol: "groth16", curve: "bls12381" });
+
+  test.each([
+    ["a stale .sym", grid, ["--sym", caseFile("grid-old.sym")], "the wasm has no input oldName"],
+    [
+      "a wasm of another size",
+      { ...mul, wasm: circuitFiles("mul3").wasm },
+      [],
+      "it has 5 signals, and the key has 4",
+    ],
+    ["a wasm for another curve", { ...mul, wasm: bls }, [], "not for the curve bn128"],
+    ["half of a zkey", { ...mul, zkey: written(zkey.subarray(0, zkey.length / 2)) }, [], "is cut off"],
+    [
+      "the key of another setup",
+      mul,
+      ["--public", "p", "--key", caseFile("mul.vkey.json")],
+      "is not the verifying key",
+    ],
+    ["a wrong order", grid, ["--public", "unused,m[4]"], "in the order m, unused"],
+    [
+      "a wasm with other constraints",
+      { ...mul, wasm: circuitFiles("mul2").wasm },
+      ["--public", "p", "--try", caseFile("mul-boolean.json")],
+      "are of different circuits",
+    ],
+  ])("refuses %s, and the name stays free", async (_, files, flags, message) => {
+    await expect(add("free", files, ...flags)).rejects.toThrow(message);
+    expect((await cluster.json("/api/v1/circuits/free")).status).toBe(404);
+  });
+
+  test("--public binds the last signals, and --try warns of an input that is not listed", async () => {
+    const printed = await add(
+      "listed",
+      grid,
+      "--public",
+      "unused",
+      "--context",
+      "unused",
+      "--try",
+      caseFile("grid-input-bom.json"),
+    );
+    expect(printed).toContain("signal_4 (from the prover), unused (from the context)");
+    expect(printed).toContain("5 public signals remain the prover's choice");
+    expect(printed.match(/equals the input \w+/g)).toEqual(["equals the input m"]);
+  });
+});

@@ -1,0 +1,51 @@
+/** What the reader of inputs refuses. test/cluster/circom.system.test.ts compares what it accepts with snarkjs. */
+import { expect, test } from "vitest";
+import { circuitDefinition, statementOf } from "../../src/proofs/registered/index.ts";
+import { readSignals } from "../../src/proofs/signal-input.ts";
+import { recorded } from "../circuits/index.ts";
+
+test.each([null, {}, "", " ", "1.5", 1.5, "1e3", "1,000", "-0x1", "ff", "true", 2 ** 53, "1".repeat(5_000)])(
+  "value %# is no number, and the error has its place",
+  (value) => {
+    expect(() => readSignals({ p: [{ x: [1, value] }] }, "input")).toThrow(
+      /^input\.p\[0\]\.x has a value at index 1 /,
+    );
+  },
+);
+
+test("objects that are nested without end are refused", () => {
+  const deep = JSON.parse(`${'{"a":'.repeat(50_000)}1${"}".repeat(50_000)}`);
+  expect(() => readSignals(deep, "input")).toThrow("has a name of more than 256 characters");
+});
+
+const statement = (signals: readonly object[], input: object, pinned?: object) =>
+  statementOf(
+    circuitDefinition.parse({ system: "groth16", verifying_key: recorded("bus").verifying_key, signals }),
+    { input, context: "0", expect: pinned },
+  );
+const FIELDS = [{ name: "o" }, { name: "p.x", from: "input" }, { name: "p.y", from: "input" }];
+const WHOLE = [{ name: "o" }, { name: "p", from: "input", count: 2 }];
+
+test.each([
+  [{ p: { x: 1, y: 2 }, "p.x": 3 }, FIELDS, "input.p.x", "given twice"],
+  [{ p: [1, 2], "p.x": 3 }, FIELDS, "input.p.x", "given twice"],
+  [{ p: [1, 2, 3] }, FIELDS, "input.p", "does not have 2 numbers"],
+  [{ p: { x: 1 } }, FIELDS, "input.p.y", "is missing"],
+  [{ p: { y: 2, x: 1 } }, WHOLE, "input.p", "give a number or a flat list"],
+])("the bus %j is not guessed", (input, signals, field, detail) => {
+  expect(statement(signals, input)).toEqual({ ok: false, field, detail: expect.stringContaining(detail) });
+});
+
+test("`expect` takes a bus in each spelling", () => {
+  for (const pinned of [{ o: [1, 2] }, { o: { y: 2, x: 1 } }, { "o.x": true, "o.y": "02" }]) {
+    expect(statement([{ name: "o.x" }, { name: "o.y" }, { name: "z" }], {}, pinned)).toMatchObject({
+      statement: { public_inputs: ["1", "2", null] },
+    });
+  }
+});
+
+test("a circuit without circom's files takes private inputs of any form", () => {
+  expect(statement(WHOLE, { p: [1, 2], email: "text" })).toMatchObject({
+    statement: { public_inputs: [null, "1", "2"] },
+  });
+});

@@ -1,0 +1,67 @@
+/** Logs and padding around a result lose no proof. */
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { afterAll, expect, test } from "vitest";
+import { circuitDefinition, registeredVerifier } from "../../../src/proofs/registered/index.ts";
+import { startResident } from "../../../worker-sim/commands/resident-program.ts";
+import { type Result, readResult } from "../../../worker-sim/commands/result.ts";
+import { runCommand } from "../../../worker-sim/commands/run-command.ts";
+import { caseFile } from "../../circuits/index.ts";
+
+const directory = mkdtempSync(join(tmpdir(), "troika-result-"));
+afterAll(() => rmSync(directory, { recursive: true }));
+
+const none = { proof: join(directory, "none"), public: join(directory, "none") };
+const logged = readFileSync(caseFile("stdout-with-log.txt"), "utf8");
+const line = logged.slice(logged.indexOf("{")).trim();
+const verifying_key = JSON.parse(readFileSync(caseFile("mul.vkey.json"), "utf8"));
+const verify = registeredVerifier(
+  circuitDefinition.parse({ system: "groth16", verifying_key, signals: [{ name: "all", count: 2 }] }),
+);
+const isValid = (result: Result): boolean => verify({ public_inputs: [null, null] }, result).valid;
+const shell = (script: string) => ({
+  run: ["sh", "-c", script, line] as const,
+  directory,
+  env: process.env,
+  grace_ms: 100,
+  disk_bytes_max: 1e6,
+  signal: new AbortController().signal,
+});
+
+test.each([
+  ["a log line", logged],
+  ["logs in JSON", `{"level":"info","proof":"begun"}\n${line}\n{"level":"info"}\n`],
+  ["open braces and quotes", `Report {\n{\nsay "hi\nresult: ${line} took 3s }`],
+  [
+    "indentation and CRLF",
+    `begin\n${JSON.stringify(JSON.parse(line), null, 1)}\nend`.replaceAll("\n", "\r\n"),
+  ],
+  ["colours and padding", `\x1b[32mDBG\x1b[0m${line}\0\0`],
+])("stdout with %s has a valid proof", async (_, stdout) => {
+  expect(isValid(await readResult("groth16", none, stdout))).toBe(true);
+});
+
+test("the files of rapidsnark are read: padded with NUL, and with null for no signals", async () => {
+  const paths = { proof: caseFile("nul-padded-proof.json"), public: caseFile("nul-padded-public.json") };
+  expect(isValid(await readResult("groth16", paths, ""))).toBe(true);
+  const empty = join(directory, "public.json");
+  writeFileSync(empty, "null\0");
+  expect((await readResult("groth16", { ...paths, public: empty }, "")).public_inputs).toEqual([]);
+});
+
+const LONG_LOG = "yes working | head -c 20000000";
+test.each([`${LONG_LOG}; echo "$0"`, `echo "$0"; ${LONG_LOG}`])("%s has a valid proof", async (script) => {
+  const { stdout } = await runCommand(shell(script));
+  expect(stdout.length).toBeLessThan(13_000_000);
+  expect(isValid(await readResult("groth16", none, stdout))).toBe(true);
+});
+
+test("a log line in JSON is not the answer of a resident program", async () => {
+  const options = shell(`while read job; do echo '{"level":"warn","error":"slow"}'; echo "$0"; done`);
+  const program = startResident(options, undefined);
+  const { stdout } = await program
+    .prove({ ...options, line: "job", onProgress: undefined })
+    .finally(program.end);
+  expect(isValid(await readResult("groth16", none, stdout))).toBe(true);
+});

@@ -1,0 +1,139 @@
+/** The proving threads: the files of a task, their number, and rapidsnark in their place. */
+import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { fileURLToPath } from "node:url";
+import { afterAll, describe, expect, test } from "vitest";
+import { atOnce, circuits } from "../../src/proofs/index.ts";
+import { readPoolConfiguration } from "../../worker-sim/pool/configuration.ts";
+import { createProver } from "../../worker-sim/prover/index.ts";
+import { proveNatively } from "../../worker-sim/prover/rapidsnark.ts";
+import { startThreads } from "../../worker-sim/prover/threads.ts";
+import { CIRCUITS, circuitFiles, SCHEMES } from "../circuits/index.ts";
+import { until } from "./commands/processes.ts";
+
+const folder = mkdtempSync(join(tmpdir(), "troika-threads-"));
+const CORES = 3;
+const threads = startThreads(2, CORES);
+afterAll(async () => {
+  await threads.close();
+  rmSync(folder, { recursive: true });
+});
+
+function written(content: string | Buffer): string {
+  const path = join(folder, crypto.randomUUID());
+  writeFileSync(path, content, { mode: 0o755 });
+  return path;
+}
+
+function builtIn(name: string, given: object) {
+  const circuit = circuits.get(name) ?? expect.unreachable();
+  const input = circuit.input.parse(given);
+  const { public_inputs } = atOnce(circuit.statement({ task_id: "task", input, blinding: "1" }));
+  const job = {
+    circuit: name,
+    task_id: "task",
+    input: { ...input, blinding: "1", context: public_inputs.at(-1) },
+  };
+  return { job, verify: (proof: unknown) => circuit.verify(proof, public_inputs, public_inputs) };
+}
+
+const expected = [
+  { name: "o", value: null },
+  { name: "p", value: "2" },
+];
+const mul = { circuit: "mul", task_id: "task", input: { p: 2 }, files: circuitFiles("mul"), expected };
+const invalid = (message: string) => ({ code: "invalid-input", message: expect.stringContaining(message) });
+
+test("the file `input` adds private signals, and may repeat those of the task", async () => {
+  const run = (content: string | Buffer) => threads.run({ ...mul, task_files: { input: written(content) } });
+  expect(await run('{"s":3}')).toMatchObject({ public_inputs: ["6", "2"] });
+  expect(await run(Buffer.from('{"p":"0x2","s":4}', "utf16le"))).toMatchObject({ public_inputs: ["8", "2"] });
+  await expect(run('{"p":3,"s":4}')).rejects.toMatchObject(invalid("files.input.p differs from input.p"));
+  await expect(run('{"s":12345678901234567890}')).rejects.toMatchObject(
+    invalid("files.input.s is above 2^53"),
+  );
+  await expect(run("s=3")).rejects.toMatchObject(invalid("files.input is not JSON"));
+});
+
+test("the file `witness` replaces the calculation, if it fits task and key", async () => {
+  const witness = join(folder, "witness.wtns");
+  const run = async (name: "mul" | "mul3", input: object) => {
+    await threads.run({ ...mul, files: circuitFiles(name), input, expected: [], witness_file: witness });
+    return threads.run({ ...mul, task_files: { witness } });
+  };
+  expect(await run("mul", { p: 2, s: 5 })).toMatchObject({ public_inputs: ["10", "2"] });
+  await expect(run("mul", { p: 3, s: 5 })).rejects.toMatchObject(invalid("signal p has another value"));
+  await expect(run("mul3", { p: 2, s: 5 })).rejects.toMatchObject(invalid("it has 5 signals"));
+  const task_files = { witness: written(readFileSync(witness).subarray(0, -1)) };
+  await expect(threads.run({ ...mul, task_files })).rejects.toMatchObject(
+    invalid("files.witness is cut off"),
+  );
+});
+
+test.runIf(process.platform === "linux")(
+  "all slots together start one thread per core, which a cancellation ends",
+  async () => {
+    const count = () => readdirSync("/proc/self/task").length;
+    const { job, verify } = builtIn("merkle", { leaves: ["01"] });
+    const before = count();
+    for (const result of await Promise.all([threads.run(job), threads.run(job)])) {
+      expect(verify(result.type === "proved" && result.proof)).toEqual({ valid: true });
+    }
+    expect(count()).toBe(before + CORES);
+    const abort = new AbortController();
+    setImmediate(() => abort.abort());
+    await expect(threads.run(job, abort.signal)).rejects.toMatchObject({ name: "AbortError" });
+    await until("the helpers have ended", () => count() === before);
+  },
+);
+
+describe("RAPIDSNARK", () => {
+  const scratch = join(folder, "scratch");
+  const SNARKJS = fileURLToPath(new URL("../../node_modules/snarkjs/build/cli.cjs", import.meta.url));
+  function program(script: string) {
+    const env = { ...process.env, NODE: process.execPath, SNARKJS };
+    return { program: written(`#!/bin/sh\n${script}\n`), scratch, env };
+  }
+  const job = { ...mul, input: CIRCUITS.mul.input };
+  const { signal } = new AbortController();
+
+  test("proves a built-in circuit, and leaves no witness", async () => {
+    const rapidsnark = program('touch "$0.ran"; exec "$NODE" "$SNARKJS" groth16 prove "$@"');
+    const prover = createProver({ threads: 1, rapidsnark });
+    const { job, verify } = builtIn("preimage", { preimage: ["1", "2"] });
+    expect(verify((await prover.prove(job).finally(prover.close)).proof)).toEqual({ valid: true });
+    expect([existsSync(`${rapidsnark.program}.ran`), readdirSync(scratch)]).toEqual([true, []]);
+  });
+
+  test("gets only Groth16 on BN254, and its failure is reported", async () => {
+    const failing = program("echo no memory >&2; exit 3");
+    await expect(proveNatively(failing, threads.run, job, signal)).rejects.toMatchObject({
+      code: "exit-3",
+      retryable: true,
+      message: "RAPIDSNARK failed. no memory",
+    });
+    for (const scheme of SCHEMES.slice(1)) {
+      expect(
+        await proveNatively(failing, threads.run, { ...job, files: circuitFiles("mul", scheme) }, signal),
+      ).toBeUndefined();
+    }
+  });
+
+  test("is ended with its task", async () => {
+    const slow = program('touch "$0.ran"; sleep 600');
+    const abort = new AbortController();
+    const proving = proveNatively(slow, threads.run, job, abort.signal);
+    await until("it runs", () => existsSync(`${slow.program}.ran`));
+    abort.abort();
+    await expect(proving).rejects.toMatchObject({ name: "AbortError" });
+    expect(readdirSync(scratch)).toEqual([]);
+  });
+
+  test("must be a program when the pool starts", () => {
+    expect(readPoolConfiguration({ RAPIDSNARK: process.execPath }).rapidsnark).toBe(process.execPath);
+    for (const RAPIDSNARK of [folder, join(folder, "none")]) {
+      expect(() => readPoolConfiguration({ RAPIDSNARK })).toThrow("must be the path of a program");
+    }
+  });
+});
