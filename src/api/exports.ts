@@ -51,6 +51,8 @@ const attempt = z.strictObject({
   ended_at: instant.optional(),
   outcome: word.optional(),
   earlier_outcome: word.optional(),
+  cause: z.enum(["machine", "transient"]).optional(),
+  outdated: z.literal(true).optional(),
   error: text.optional(),
   granted_index: position.optional(),
   ended_index: position.optional(),

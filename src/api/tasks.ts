@@ -311,6 +311,10 @@ export const attemptView = z.object({
   started_at: time.optional(),
   ended_at: time.optional(),
   outcome: z.string().optional().describe("Absent while the attempt is running."),
+  cause: z
+    .string()
+    .optional()
+    .describe("`machine` or `transient`, if a failure spent no attempt for this reason."),
   error: z.string().optional(),
   granted_index: logIndex
     .optional()
@@ -321,7 +325,7 @@ export const attemptView = z.object({
     .optional()
     .describe("How long the accepted proof took, as the worker reported it with `duration_ms`."),
   verified_ms: z.int().optional().describe("How long the verification of the accepted proof took."),
-} satisfies SchemasOf<shown.AttemptView, "earlier_outcome">);
+} satisfies SchemasOf<shown.AttemptView, "earlier_outcome" | "outdated">);
 export type AttemptView = z.output<typeof attemptView>;
 
 export const taskList = listOf(taskView.meta({ id: "Task" })).meta({ id: "TaskList" });

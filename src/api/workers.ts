@@ -1,7 +1,7 @@
 /** Schemas for workers and leases. */
 
 import { z } from "zod";
-import { LEASE_PERIODS_UNTIL_DEAD } from "../state-machine/records.ts";
+import { FAILURE_CAUSES, LEASE_PERIODS_UNTIL_DEAD } from "../state-machine/records.ts";
 import type * as shown from "../state-machine/views.ts";
 import {
   consistencyParameter,
@@ -171,6 +171,14 @@ export const failure = z.object({
   error_code: identifier,
   message: z.string().max(2_000).default(""),
   retryable: z.boolean().default(true),
+  // Clients may have sent a field of this name before it had a meaning.
+  cause: z
+    .enum(FAILURE_CAUSES)
+    .optional()
+    .catch(undefined)
+    .describe(
+      "Whose fault it was; `task` if absent. `machine` spends no attempt while there is a worker that has not failed the task. `transient` spends none the first five times.",
+    ),
 });
 export type FailureRequest = z.input<typeof failure>;
 

@@ -10,6 +10,7 @@ import type { WithCaller } from "./owners.ts";
 import type {
   CircuitDefinition,
   CircuitRecord,
+  FailureCause,
   Instant,
   OperationRecord,
   SubmittedTask,
@@ -109,7 +110,7 @@ export interface GrantLeases extends CommandBase {
   readonly max: number;
   readonly nonce: Nonce;
 }
-/** Leases listed by a heartbeat for the first time. */
+/** Leases listed by a heartbeat for the first time, or for the first time since they were lost. */
 export interface StartLeases extends CommandBase {
   readonly type: "start-leases";
   readonly lease_ids: readonly string[];
@@ -148,6 +149,8 @@ export interface FailLease extends CommandBase {
   readonly error_code: string;
   readonly message: string;
   readonly retryable: boolean;
+  /** Absent: the task's. */
+  readonly cause?: FailureCause | undefined;
 }
 export interface ReleaseLease extends CommandBase {
   readonly type: "release-lease";

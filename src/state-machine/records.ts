@@ -22,6 +22,10 @@ export type AttemptOutcome =
   | "cancelled"
   | "expired";
 
+/** Whose fault a failure was, as its worker sees it. */
+export const FAILURE_CAUSES = ["task", "machine", "transient"] as const;
+export type FailureCause = (typeof FAILURE_CAUSES)[number];
+
 /** One lease of a task. `lease_id` is unique and secret: it is the fencing token, and only the worker knows it. */
 export interface AttemptRecord {
   readonly lease_id: string;
@@ -34,6 +38,10 @@ export interface AttemptRecord {
   readonly outcome?: AttemptOutcome;
   /** The outcome before a late but valid proof completed the task. */
   readonly earlier_outcome?: AttemptOutcome;
+  /** Why this failure spent no attempt; absent if it did. */
+  readonly cause?: Exclude<FailureCause, "task">;
+  /** The task got a new URL after this lease was granted. */
+  readonly outdated?: true;
   readonly error?: string;
   /** Log index of the grant; absent in attempts that are older than version 5 of the rules, as are the next three fields. */
   readonly granted_index?: number;

@@ -24,6 +24,8 @@
  * retired; inputs are erased (`state/erasures.ts`); the inputs in one answer are bounded (`apply/grant.ts`).
  * Version 8: a circuit can need a capability of its workers (`queries/circuits.ts`).
  * Version 8: tasks and circuits can refer to files (`files/`).
+ * Version 8: a returning worker resumes its attempt (`apply/leases.ts`); faults of machines spend no attempt (`apply/excuses.ts`);
+ * errors keep their end (`shortened.ts`); duplicates renew URLs (`apply/renewed-urls.ts`); a pool drains as one (`apply/workers.ts`).
  */
 import type { Command, CommandBody } from "./commands.ts";
 import type { ExportLine } from "./export-format.ts";
@@ -42,6 +44,7 @@ const TASK_FIELDS_OF_8: readonly (keyof TaskRecord)[] = [
 ];
 
 function taskVersion(task: Partial<TaskRecord>): number {
+  if (task.attempts?.some(({ cause, outdated }) => cause ?? outdated)) return 8;
   return TASK_FIELDS_OF_8.some((field) => task[field] !== undefined) ? 8 : 1;
 }
 

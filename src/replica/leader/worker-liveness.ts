@@ -13,7 +13,7 @@ import {
   type WorkerState,
 } from "../../state-machine/records.ts";
 import { Heap } from "../../state-machine/scheduling/heap.ts";
-import { leaseName } from "../../state-machine/state/task-lifecycle.ts";
+import { isResumable, leaseName } from "../../state-machine/state/task-lifecycle.ts";
 import type { StateMachine } from "../../state-machine/state-machine.ts";
 import { hasEnded } from "../../state-machine/task-status.ts";
 import type { HeartbeatResult, LeaseView, WorkerView } from "../../state-machine/views.ts";
@@ -102,9 +102,9 @@ export class WorkerLiveness {
       if (listed.has(lease_id)) continue;
       listed.add(lease_id);
       const lease = stateMachine.lease(lease_id);
-      const directive = directiveFor(watched, lease);
+      const directive = directiveFor(watched, lease, stateMachine.rules);
       answers.push({ lease_id, directive, ...(directive === "continue" ? { expires_at } : {}) });
-      if (directive === "continue" && lease?.task.status === "assigned") starting.push(lease_id);
+      if (directive === "continue" && lease?.task.status !== "in_progress") starting.push(lease_id);
       if (directive === "continue" && done !== undefined) progress.set(lease_id, done);
     }
     watched.progress = progress;
@@ -332,8 +332,10 @@ function lastHeartbeatFor({ heartbeat_at }: WatchedWorker, { attempt }: LeaseVie
 function directiveFor(
   { worker_id, boot_id }: WatchedWorker,
   lease: LeaseView | undefined,
+  rules: number,
 ): "continue" | "cancel" | "lost" {
   if (lease === undefined || lease.attempt.worker_id !== worker_id) return "lost";
   if (lease.current && lease.attempt.boot_id === boot_id) return "continue";
+  if (rules >= 8 && isResumable(lease) && lease.attempt.boot_id === boot_id) return "continue";
   return hasEnded(lease.task.status) ? "cancel" : "lost";
 }

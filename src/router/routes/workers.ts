@@ -183,7 +183,7 @@ export const workerRoutes: readonly Route[] = [
     tag: "Provers",
     summary: "Extend leases",
     description:
-      "List every lease that the worker works on. Stop the work on a lease with the directive `cancel` or `lost`. After 404 `worker-unknown`, register again.",
+      "List every lease that the worker works on. Stop the work on a lease with the directive `cancel` or `lost`. After 404 `worker-unknown`, register again and go on listing the leases: they are resumed unless another worker has their tasks.",
     body: heartbeat,
     responses: { 200: { description: "A directive for each lease.", body: heartbeatAnswer } },
     problems: ["worker-unknown", "boot-superseded", ...WRITE_PROBLEMS],
@@ -201,6 +201,7 @@ export const workerRoutes: readonly Route[] = [
     operationId: "drainWorker",
     tag: "Provers",
     summary: "Stop assigning tasks to a worker",
+    description: "The id of a pool also drains the workers of its commands.",
     responses: { 200: { description: "The worker finishes the tasks that it has.", body: draining } },
     problems: ["worker-unknown", "not-owner", ...WRITE_PROBLEMS],
     handle: async (context, { params: { worker_id } }) => {

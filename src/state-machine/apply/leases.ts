@@ -17,9 +17,18 @@ import type { LeaseGrant, Outcome, Refused } from "../outcomes.ts";
 import { bootSuperseded, refused, workerUnknown } from "../outcomes.ts";
 import type { AttemptOutcome } from "../records.ts";
 import type { State } from "../state/state.ts";
-import { complete, countsAsFailedAssignment, endAttempt, start } from "../state/task-lifecycle.ts";
+import {
+  type AttemptEnd,
+  complete,
+  countsAsFailedAssignment,
+  endAttempt,
+  isResumable,
+  resume,
+  start,
+} from "../state/task-lifecycle.ts";
 import { hasEnded } from "../task-status.ts";
 import type { LeaseView } from "../views.ts";
+import { excuseFor } from "./excuses.ts";
 import { grant } from "./grant.ts";
 import { clearFailures, recordFailure } from "./worker-pauses.ts";
 
@@ -34,8 +43,17 @@ export function startLeases(state: State, { lease_ids }: StartLeases): Outcome {
   for (const lease_id of lease_ids) {
     const lease = state.lease(lease_id);
     if (lease?.current && lease.task.status === "assigned") state.putTask(start(lease.task, state.now));
+    else if (state.rules >= 8 && lease !== undefined && isResumable(lease)) resumeLease(state, lease);
   }
   return { type: "done" };
+}
+
+function resumeLease(state: State, lease: LeaseView): void {
+  const { worker_id, boot_id } = lease.attempt;
+  const worker = state.workers.get(worker_id);
+  if (worker?.boot_id !== boot_id || worker.state === "dead" || state.capacity.free(worker) === 0) return;
+  state.putTask(resume(lease, state.now));
+  state.workers.countEnded(worker_id, "leases_failed", -1);
 }
 
 export function completeLease(state: State, command: CompleteLease): Outcome {
@@ -81,7 +99,10 @@ export function failLease(state: State, command: FailLease): Outcome {
   if ("type" in lease) return lease;
   if (!lease.current) return endedAs(lease, "failed");
   const { error_code, message, retryable } = command;
-  return endLease(state, lease, { outcome: "failed", error: `${error_code}: ${message}`, final: !retryable });
+  const reported = retryable ? command.cause : "task";
+  const cause = excuseFor(state, lease, lease.attempt.outdated ? "transient" : reported);
+  const end = { outcome: "failed", error: `${error_code}: ${message}` } as const;
+  return endLease(state, lease, cause === undefined ? { ...end, final: !retryable } : { ...end, cause });
 }
 
 export function releaseLease(state: State, command: ReleaseLease): Outcome {
@@ -120,11 +141,7 @@ function grantTo(state: State, worker_id: string, max: number, nonce: string): r
   return grant(state, revived, max, nonce);
 }
 
-function endLease(
-  state: State,
-  { task, attempt: { worker_id } }: LeaseView,
-  end: { readonly outcome: AttemptOutcome; readonly error?: string; readonly final?: boolean },
-): Outcome {
+function endLease(state: State, { task, attempt: { worker_id } }: LeaseView, end: AttemptEnd): Outcome {
   const next = endAttempt(task, end, state);
   state.putTask(next);
   if (countsAsFailedAssignment(end.outcome)) {

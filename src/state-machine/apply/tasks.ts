@@ -26,6 +26,7 @@ import type { State } from "../state/state.ts";
 import { cancel, endDelay, expire, retry } from "../state/task-lifecycle.ts";
 import { hasEnded, isWaiting } from "../task-status.ts";
 import { circuitRefusal } from "./circuits.ts";
+import { renewUrls } from "./renewed-urls.ts";
 
 /** Tasks that one command may change. */
 const CHANGED_MAX = 500;
@@ -61,7 +62,8 @@ export function submitTask(
   if (unnameable !== undefined) return unnameable;
   const first = duplicateOf(state, task, by);
   if (first !== undefined) {
-    if (task.files !== undefined) renewFiles(state, first.task_id, task.files);
+    if (state.rules >= 8 && !hasEnded(first.status) && mayChange(first, by)) renewUrls(state, first, task);
+    if (task.files !== undefined) state.files.endHold(storedIds(task.files));
     return { type: "submitted", task_id: first.task_id, cached: true, status: first.status };
   }
   const refusal = circuitRefusal(state, task);
@@ -90,16 +92,6 @@ export function submitTask(
     attempts: [],
   });
   return { type: "submitted", task_id: task.task_id, cached: false, status };
-}
-
-/** A duplicate has files with the same hashes. An open task takes them, because its URLs may have expired. */
-function renewFiles(state: State, task_id: string, files: NonNullable<TaskRecord["files"]>): void {
-  state.files.endHold(storedIds(files));
-  const task = state.task(task_id);
-  if (task === undefined || hasEnded(task.status)) return;
-  // A prover may be reading those that are in the store.
-  const stored = Object.entries(task.files ?? {}).filter(([, file]) => "file_id" in file);
-  state.putTask({ ...task, files: { ...files, ...Object.fromEntries(stored) } }, task);
 }
 
 /** Avoids the object rest where possible, because it is several times slower than a spread. */

@@ -20,6 +20,7 @@ export function recordFailure(state: State, before: TaskRecord, attempt: Attempt
   const { failures = 0, paused_until = 0 } = worker;
   // A task that failed before may itself be the cause. Leases from before the last pause were already counted.
   if (before.attempts_spent > 0 || attempt.granted_at < paused_until) return;
+  if (before.attempts.some(({ cause }) => cause !== undefined)) return;
   const next = { ...worker, failures: failures + 1 };
   const pauses = next.failures / FAILURES_MAX;
   if (!Number.isInteger(pauses)) state.workers.put(next);

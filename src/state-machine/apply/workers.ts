@@ -29,7 +29,7 @@ export function registerWorker(state: State, { worker, by }: RegisterWorker): Ou
     ...worker,
     ...ownedBy(by, before),
     state: "active",
-    draining: same_process && before.draining,
+    draining: same_process ? before.draining : poolDrains(state, worker),
     ...leaseCounts(state.workers.get(worker_id)),
     ...(same_process && before.failures !== undefined ? { failures: before.failures } : {}),
     ...(same_process && before.paused_until !== undefined ? { paused_until: before.paused_until } : {}),
@@ -77,11 +77,32 @@ function leaseCounts({
 }
 
 export function drainWorker(state: State, { worker_id, by }: DrainWorker): Outcome {
-  const worker = state.workers.get(worker_id);
-  if (worker === undefined || !maySee(worker, by)) return workerUnknown(worker_id);
-  if (!mayChange(worker, by)) return notOwner(`worker ${worker_id}`);
-  if (!worker.draining) state.workers.put({ ...worker, draining: true });
+  const named = workersOfPool(state, worker_id).filter((worker) => maySee(worker, by));
+  if (named.length === 0) return workerUnknown(worker_id);
+  const own = named.filter((worker) => mayChange(worker, by));
+  if (own.length === 0) return notOwner(`worker ${worker_id}`);
+  for (const worker of own) if (!worker.draining) state.workers.put({ ...worker, draining: true });
   return { type: "done" };
+}
+
+/**
+ * The worker with this id, and those of its commands: `<id>.<circuit>`. Ids can have dots of their own, so the name alone is not
+ * enough. Older pools lack the label `pool_id`.
+ */
+function workersOfPool(state: State, pool_id: string): readonly WorkerRecord[] {
+  const belongs = ({ worker_id, labels, circuits }: WorkerRecord): boolean =>
+    worker_id === pool_id ||
+    (state.rules >= 8 &&
+      worker_id.startsWith(`${pool_id}.`) &&
+      (labels.pool_id === pool_id || circuits.includes(worker_id.slice(pool_id.length + 1))));
+  return [...state.workers.all()].filter(belongs).sort((a, b) => (a.worker_id < b.worker_id ? -1 : 1));
+}
+
+/** A pool registers a worker when the files of its circuit have arrived, which can be after the pool was drained. */
+function poolDrains(state: State, { labels: { pool_id }, boot_id }: RegisterWorker["worker"]): boolean {
+  if (state.rules < 8 || pool_id === undefined) return false;
+  const others = workersOfPool(state, pool_id).filter((other) => other.boot_id === boot_id);
+  return others.length > 0 && others.every(({ draining }) => draining);
 }
 
 export function removeWorker(state: State, { worker_id, by }: RemoveWorker): Outcome {

@@ -5,12 +5,12 @@
  */
 import type { Instant, TaskRecord, WorkerRecord } from "../records.ts";
 import type { State } from "../state/state.ts";
-import { spends } from "../state/task-lifecycle.ts";
+import { failedOn } from "../state/task-lifecycle.ts";
 import type { Failures, Waiting } from "./task-queue.ts";
 
 /** After this time, the worker that failed a task can receive it again, although others have free slots. */
 export const RETRY_ELSEWHERE_MS = 10_000;
-/** The same for the second half of the attempts, if others are busy. */
+/** The same for the second half of the attempts and after a machine's fault, if others are busy. */
 export const WAIT_FOR_BUSY_MS = 3_600_000;
 /** Records of a circuit that one grant reads. */
 const READ_MAX = 64;
@@ -124,12 +124,13 @@ function hasPassed(deadline: Instant | undefined, now: Instant): boolean {
 
 function failuresOf({ attempts, attempts_spent, max_attempts, not_before, deadline }: TaskRecord): Failures {
   const waiting_since = Math.max(not_before ?? 0, attempts.at(-1)?.ended_at ?? 0);
+  const needs_another = attempts.some(({ cause }) => cause === "machine");
   // A client that retries a task removes `not_before`: it wants an attempt now.
-  const waits = not_before !== undefined && 2 * attempts_spent >= max_attempts;
+  const waits = not_before !== undefined && (needs_another || 2 * attempts_spent >= max_attempts);
   // Of the time until a deadline, half is left for the workers that have failed the task.
   const left = deadline === undefined ? WAIT_FOR_BUSY_MS : Math.max(0, deadline - waiting_since) / 2;
   return {
-    failed: new Set(attempts.filter(spends).map(({ worker_id }) => worker_id)),
+    failed: failedOn({ attempts }),
     waiting_since,
     busy_until: waits ? waiting_since + Math.min(WAIT_FOR_BUSY_MS, left) : 0,
   };

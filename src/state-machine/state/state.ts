@@ -187,6 +187,12 @@ export class State {
     this.#taskChanged(undefined, task);
   }
 
+  /** As {@link putTask}, for a record with another `input`. */
+  replaceInput(task: TaskRecord, before: TaskRecord): void {
+    if (before.input === undefined) this.delete("inputs", task.task_id);
+    this.putTask(this.#withoutLargeInput(task), before);
+  }
+
   /** The input, from the task's record or from its own. */
   inputOf({ task_id, input }: TaskRecord): unknown {
     if (input !== undefined) return input;

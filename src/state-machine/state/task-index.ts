@@ -70,6 +70,8 @@ export class TaskIndex {
       this.#ended({ task_id: after.task_id, at: at ?? now, status: after.status });
     }
     const change = Number(!hasEnded(after.status)) - Number(was_open);
+    const grown = was_open && change === 0 ? (after.input_bytes ?? 0) - (before.input_bytes ?? 0) : 0;
+    if (grown !== 0) this.#backlog = { ...this.#backlog, bytes: this.#backlog.bytes + grown };
     if (change === 0) return;
     if (change > 0) this.contents.hold(after.content_hash, after.task_id);
     else this.contents.release(after.content_hash, after.task_id);

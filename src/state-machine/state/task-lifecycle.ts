@@ -3,6 +3,7 @@
 import type { CompleteLease } from "../commands.ts";
 import type { LeaseGrant } from "../outcomes.ts";
 import type { AttemptOutcome, AttemptRecord, Instant, TaskRecord } from "../records.ts";
+import { shortened } from "../shortened.ts";
 import { isLeased } from "../task-status.ts";
 import type { LeaseView } from "../views.ts";
 
@@ -35,9 +36,15 @@ export function taskEnd({ now, index, rules }: Moment): Pick<TaskRecord, "comple
 const SPENDING: ReadonlySet<AttemptOutcome> = new Set(["failed", "proof-invalid", "timed-out"]);
 const LOSING: ReadonlySet<AttemptOutcome> = new Set(["worker-lost", "missing"]);
 
-/** Whether the attempt failed because of the worker or the task, and therefore counts against `max_attempts`. */
+/** Whether the attempt failed because of the worker or the task, which counts against `max_attempts` unless it has a `cause`. */
 export function spends(attempt: AttemptRecord): boolean {
   return attempt.outcome !== undefined && SPENDING.has(attempt.outcome);
+}
+
+/** The workers that would probably fail the task again. */
+export function failedOn({ attempts }: Pick<TaskRecord, "attempts">): Set<string> {
+  const failures = attempts.filter((attempt) => spends(attempt) && attempt.cause !== "transient");
+  return new Set(failures.map(({ worker_id }) => worker_id));
 }
 
 /** Whether the worker was busy with the attempt until its end. */
@@ -154,24 +161,56 @@ export function start(task: TaskRecord, now: Instant): TaskRecord {
   };
 }
 
+/** Whether the lease ended only because its worker was silent, and no other worker has the task. */
+export function isResumable({ task, attempt: { outcome } }: LeaseView): boolean {
+  return task.status === "pending" && outcome !== undefined && LOSING.has(outcome);
+}
+
+/** Makes a lost attempt the current one again. It no longer counts as a loss. */
+export function resume({ task, attempt }: LeaseView, now: Instant): TaskRecord {
+  const { outcome: _o, ended_at: _a, ended_index: _i, error: _e, ...open } = attempt;
+  return {
+    ...withoutError(task),
+    status: "in_progress",
+    started_at: open.granted_at,
+    worker_id: open.worker_id,
+    losses: task.losses - 1,
+    attempts: [...task.attempts.filter((other) => other !== attempt), { started_at: now, ...open }],
+  };
+}
+
+export interface AttemptEnd {
+  readonly outcome: AttemptOutcome;
+  readonly error?: string;
+  readonly final?: boolean;
+  /** Excuses a failure. */
+  readonly cause?: AttemptRecord["cause"];
+}
+
 /**
  * Ends the current attempt without a proof. By its outcome it spends an attempt, counts as a loss, or costs nothing;
  * `final` ends the task at once.
  */
-export function endAttempt(
-  task: TaskRecord,
-  end: { readonly outcome: AttemptOutcome; readonly error?: string; readonly final?: boolean },
-  moment: Moment,
-): TaskRecord {
+export function endAttempt(task: TaskRecord, end: AttemptEnd, moment: Moment): TaskRecord {
   const current = currentAttempt(task);
   if (current === undefined)
     throw new Error(`task ${task.task_id} is ${task.status}: no attempt to end as ${end.outcome}`);
-  const error = end.error?.slice(0, ERROR_CHARACTERS_MAX);
+  const error =
+    moment.rules >= 8
+      ? end.error && shortened(end.error, ERROR_CHARACTERS_MAX)
+      : end.error?.slice(0, ERROR_CHARACTERS_MAX);
+  const { cause } = end;
   const attempts = [
     ...task.attempts.slice(0, -1),
-    { ...current, ...attemptEnd(moment), outcome: end.outcome, ...(error === undefined ? {} : { error }) },
+    {
+      ...current,
+      ...attemptEnd(moment),
+      outcome: end.outcome,
+      ...(error === undefined ? {} : { error }),
+      ...(cause && { cause }),
+    },
   ];
-  const attempts_spent = task.attempts_spent + (SPENDING.has(end.outcome) ? 1 : 0);
+  const attempts_spent = task.attempts_spent + (SPENDING.has(end.outcome) && !cause ? 1 : 0);
   const losses = task.losses + (LOSING.has(end.outcome) ? 1 : 0);
   const next = { ...task, attempts, attempts_spent, losses, ...(error === undefined ? {} : { error }) };
   if (end.final || attempts_spent >= task.max_attempts)
@@ -181,6 +220,11 @@ export function endAttempt(
     return { ...next, status: "failed", ...taskEnd(moment), error: lost };
   }
   const { started_at: _started, worker_id: _worker, ...waiting } = next;
+  if (cause !== undefined) {
+    // Only repetitions on one worker prolong the pause, so that a task passes many small machines quickly.
+    const repeats = attempts.filter((one) => one.cause && one.worker_id === current.worker_id).length;
+    return { ...waiting, status: "pending", not_before: moment.now + backoff(task.task_id, repeats) };
+  }
   if (attempts_spent === task.attempts_spent) return { ...waiting, status: "pending" };
   return { ...waiting, status: "pending", not_before: moment.now + backoff(task.task_id, attempts_spent) };
 }

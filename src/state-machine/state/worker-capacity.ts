@@ -98,6 +98,13 @@ export class WorkerCapacity {
     return busy > 0;
   }
 
+  /** Whether another worker than these takes tasks of this circuit, now or later. */
+  hasProver(circuit: string, except: ReadonlySet<string>, needs: string): boolean {
+    for (const [worker_id, { worker, served }] of this.#usage_by_worker)
+      if (worker && served.includes(circuit) && !except.has(worker_id) && meets(worker, needs)) return true;
+    return false;
+  }
+
   /** Number of workers that failed too many tasks in a row and have had no accepted proof since. */
   get failing(): number {
     return this.#failing.size;

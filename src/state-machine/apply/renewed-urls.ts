@@ -1,0 +1,31 @@
+/** Signed URLs expire, and are not part of a task's content. A duplicate with other URLs gives them to the open task. */
+import type { SubmittedTask, TaskRecord } from "../records.ts";
+import type { State } from "../state/state.ts";
+import { currentAttempt } from "../state/task-lifecycle.ts";
+
+function urlOf(file: unknown): string | undefined {
+  const { url } = Object(file) as { readonly url?: unknown };
+  return typeof url === "string" ? url : undefined;
+}
+
+export function renewUrls(
+  state: State,
+  open: TaskRecord,
+  { input, input_bytes = 0, files }: SubmittedTask,
+): void {
+  const of_input = urlOf(input) !== undefined && urlOf(input) !== urlOf(state.inputOf(open));
+  // Stored files stay: the holder of a lease may be reading them.
+  const of_files = Object.entries(files ?? {}).filter(([name, file]) => {
+    const before = open.files?.[name];
+    return before !== undefined && !("file_id" in before) && before.url !== urlOf(file);
+  });
+  if (!of_input && of_files.length === 0) return;
+  const current = currentAttempt(open);
+  const task: TaskRecord = {
+    ...open,
+    attempts: open.attempts.map((one) => (one === current ? { ...one, outdated: true } : one)),
+    ...(open.files && { files: { ...open.files, ...Object.fromEntries(of_files) } }),
+  };
+  if (of_input) state.replaceInput({ ...task, input, input_bytes }, open);
+  else state.putTask(task, open);
+}

@@ -1,0 +1,14 @@
+const GAP = " … ";
+
+/** At most `length` characters. The beginning says what failed, and a program's last lines say why, so the middle goes. */
+export function shortened(text: string, length: number): string {
+  if (text.length <= length) return text;
+  const head = Math.floor(length / 5);
+  const tail = length - head - GAP.length;
+  // A cut can be inside a character.
+  return (
+    text.slice(0, head).replace(/[\ud800-\udbff]$/, "") +
+    GAP +
+    text.slice(-tail).replace(/^[\udc00-\udfff]/, "")
+  );
+}
