@@ -4,22 +4,22 @@
  * therefore be safe to repeat, by its own id or by an idempotency key.
  */
 import { isLoopback } from "../api/loopback.ts";
+import { backoff } from "./backoff.ts";
 import { checkHeaders, encodeBody, notSent } from "./encode.ts";
-import { ClientError, errorFrom, isUntrusted, unreachable } from "./errors.ts";
+import { askedPause, ClientError, errorFrom, isUntrusted, unreachable } from "./errors.ts";
 
 export interface ClientOptions {
   /** One or more addresses of the router or of replicas, separated by commas. */
   readonly url?: string;
   readonly urls?: readonly string[];
-  readonly token?: string;
+  /** A function is asked for each call, so that the token can be replaced. */
+  readonly token?: string | (() => string);
   readonly fetch?: typeof fetch;
   /** How long a failed call is repeated before it throws. The default is 15 s. */
   readonly retry_for_ms?: number;
 }
 
 export const RETRY_FOR_MS = 15_000;
-export const PAUSE_MS_FIRST = 100;
-export const PAUSE_MS_MAX = 2_000;
 /** Longer than the timeout of the router, so that its response arrives. */
 const ANSWER_MS = 10_000;
 
@@ -50,6 +50,12 @@ export function addresses(options: ClientOptions): readonly string[] {
     .filter((url) => url !== "");
   if (list.length === 0) throw new Error("createClient needs at least one address in url or urls");
   return list;
+}
+
+export function authorization({ token }: ClientOptions): Readonly<Record<string, string>> {
+  return token === undefined
+    ? {}
+    : { authorization: `Bearer ${typeof token === "function" ? token() : token}` };
 }
 
 export function pause(ms: number, signal: AbortSignal | undefined): Promise<void> {
@@ -105,7 +111,7 @@ export function createChannel(options: ClientOptions): Channel {
     }
     const headers = {
       ...(body === undefined ? {} : { "content-type": "application/json" }),
-      ...(options.token === undefined ? {} : { authorization: `Bearer ${options.token}` }),
+      ...authorization(options),
       ...more,
     };
     checkHeaders(headers);
@@ -143,8 +149,10 @@ export function createChannel(options: ClientOptions): Channel {
         return result;
       }
       // The other addresses belong to the same service and have the same rate limit.
-      if (!result.retryable || result.code === "rate-limited") return result;
-      if (failure === undefined || failure.code === "unreachable") failure = result;
+      if (result.code === "rate-limited") return result;
+      // A proxy speaks only for its own address.
+      if (!result.retryable && result.code !== "unexpected-answer") return result;
+      if (!failure?.retryable || (failure.code === "unreachable" && result.retryable)) failure = result;
     }
     return (
       failure ??
@@ -156,17 +164,13 @@ export function createChannel(options: ClientOptions): Channel {
     const request = { ...requestOf(call), ...(call.bytes && { body: call.bytes }) };
     const { retry_for_ms = options.retry_for_ms ?? RETRY_FOR_MS } = call;
     let deadline = call.bytes === undefined ? Date.now() + retry_for_ms : undefined;
-    for (let pause_ms = PAUSE_MS_FIRST; ; pause_ms = Math.min(pause_ms * 2, PAUSE_MS_MAX)) {
+    for (let failures = 0; ; failures++) {
       const result = await round(call, request);
       if (!(result instanceof ClientError)) return result;
       deadline ??= Date.now() + retry_for_ms;
-      const next_ms =
-        result.code === "overloaded" || result.code === "rate-limited"
-          ? Math.max(pause_ms, result.retry_after_ms ?? 0)
-          : pause_ms;
-      const jittered_ms = next_ms * (0.75 + Math.random() / 2);
-      if (!result.retryable || isUntrusted(result.cause) || Date.now() + jittered_ms > deadline) throw result;
-      await pause(jittered_ms, call.signal);
+      const pause_ms = backoff(failures, { retry_after_ms: askedPause(result) });
+      if (!result.retryable || isUntrusted(result.cause) || Date.now() + pause_ms > deadline) throw result;
+      await pause(pause_ms, call.signal);
     }
   };
 }

@@ -1,5 +1,6 @@
 /** The errors of the client. */
 import { type FieldError, isProblemCode, type ProblemCode } from "../api/problem.ts";
+import { isTransientStatus, retryAfterMs } from "./backoff.ts";
 
 export class ClientError extends Error {
   override readonly name = "ClientError";
@@ -71,22 +72,27 @@ export function unreachable(url: string, cause: unknown): ClientError {
   return new ClientError({ code: "unreachable", status: 0, message, retryable: true, cause });
 }
 
-function retryAfter(response: Response): number | undefined {
-  const seconds = Number(response.headers.get("retry-after") ?? Number.NaN);
-  return Number.isFinite(seconds) ? seconds * 1_000 : undefined;
+/** Whether Troika itself has said no. An answer of a proxy in front of it says nothing about the request. */
+export function isRefusal({ code, retryable, status }: ClientError): boolean {
+  return code !== "unexpected-answer" && !retryable && status < 500;
+}
+
+/** The pause that a server asked for. An election takes less than the second that `Retry-After` can express. */
+export function askedPause({ code, retry_after_ms }: ClientError): number | undefined {
+  return ["overloaded", "rate-limited", "unexpected-answer"].includes(code) ? retry_after_ms : undefined;
 }
 
 /** Reads the problem from a response outside 2xx. */
 export async function errorFrom(response: Response): Promise<ClientError> {
   const text = await response.text();
   const body = parsed(text);
-  const retry_after_ms = retryAfter(response);
+  const retry_after_ms = retryAfterMs(response.headers.get("retry-after"));
   if (body === undefined || !isProblemCode(body.code)) {
     return new ClientError({
       code: "unexpected-answer",
       status: response.status,
       message: `${response.url} answered ${response.status}: ${text.slice(0, 200)}`,
-      retryable: response.status >= 500,
+      retryable: isTransientStatus(response.status),
       retry_after_ms,
     });
   }

@@ -1,5 +1,6 @@
 /** A stream of events that reconnects by itself and continues after the last received event, at any replica. */
-import { type Channel, PAUSE_MS_FIRST, PAUSE_MS_MAX, pause } from "./channel.ts";
+import { backoff } from "./backoff.ts";
+import { type Channel, pause } from "./channel.ts";
 import type { EventsOptions, StreamedEvent } from "./client.ts";
 import { bodyOf, query } from "./paths.ts";
 import { type ServerSentEvent, serverSentEvents } from "./server-sent-events.ts";
@@ -13,17 +14,17 @@ export async function* followEvents(
 ): AsyncGenerator<StreamedEvent, never> {
   const { consistency, include, signal, retry_for_ms } = options;
   let { after } = options;
-  for (let pause_ms = PAUSE_MS_FIRST; ; pause_ms = Math.min(2 * pause_ms, PAUSE_MS_MAX)) {
+  for (let failures = 0; ; failures++) {
     const path = `/events${query({ after, include, consistency })}`;
     const headers = { accept: "text/event-stream" };
     const response = await channel({ method: "GET", path, headers, streamed: true, signal, retry_for_ms });
     for await (const { id, event, data } of untilCut(bodyOf(response), signal)) {
       after = id ?? after;
       if (data === undefined || event === "end") continue;
-      pause_ms = PAUSE_MS_FIRST;
+      failures = 0;
       yield { ...(id === undefined ? {} : { id }), event: JSON.parse(data), text: data };
     }
-    await pause(pause_ms, signal);
+    await pause(backoff(failures), signal);
   }
 }
 

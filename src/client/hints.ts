@@ -3,15 +3,16 @@
  * example because of a proxy, the socket never opens and the worker polls instead.
  */
 
-import { addresses, type ClientOptions, pause } from "./channel.ts";
+import { backoff } from "./backoff.ts";
+import { addresses, authorization, type ClientOptions, pause } from "./channel.ts";
 import { deferred } from "./deferred.ts";
 import { at, query } from "./paths.ts";
 
 /** The server sends this before it closes the socket, because the runtime reports the end of a connection late. */
 const OVER = JSON.stringify({ type: "over" });
-const PING_MS = 30_000;
-const PAUSE_MS_FIRST = 500;
-const PAUSE_MS_MAX = 30_000;
+/** The runtime answers pings without waking the replica. */
+const PING_MS = 10_000;
+const PAUSES = { first_ms: 500, max_ms: 30_000 };
 
 /** The used part of a WebSocket. Only Node supports headers; other runtimes ignore them. */
 interface Socket {
@@ -37,6 +38,8 @@ export class WorkHints {
   #nextMessage = deferred<void>();
   /** Messages so far, and changes of the connection. */
   messages = 0;
+  /** How often the socket has opened. */
+  connections = 0;
 
   constructor(options: ClientOptions, { worker_id, boot_id }: Worker, signal: AbortSignal) {
     this.#options = options;
@@ -81,23 +84,21 @@ export class WorkHints {
     for (let turn = 0; !this.#signal.aborted; turn++) {
       const url = urls[turn % urls.length] ?? "";
       failures = (await this.#listen(url)) ? 0 : failures + 1;
-      const pause_ms = Math.min(PAUSE_MS_FIRST * 2 ** failures, PAUSE_MS_MAX);
-      // With jitter, so that all workers of a lost leader do not reconnect at the same time.
-      if (failures > 0) await pause(pause_ms * (0.75 + Math.random() / 2), this.#signal).catch(() => {});
+      if (failures > 0) await pause(backoff(failures, PAUSES), this.#signal).catch(() => {});
     }
   }
 
   /** Resolves when the socket is closed, with true if it was open before. */
   #listen(url: string): Promise<boolean> {
-    const { token } = this.#options;
-    const headers = token === undefined ? {} : { authorization: `Bearer ${token}` };
+    const headers = authorization(this.#options);
     return new Promise((resolve) => {
       const socket = new Socket(url.replace(/^http/, "ws") + this.#path, { headers });
       let opened = false;
       let ended = false;
       let answered = true;
       const pinging = setInterval(() => {
-        if (!opened || !answered) return socket.close();
+        // `close` alone would wait for an answer that never comes.
+        if (!opened || !answered) return stop();
         answered = false;
         socket.send("ping");
       }, PING_MS);
@@ -117,6 +118,7 @@ export class WorkHints {
       this.#signal.addEventListener("abort", stop, { once: true });
       socket.addEventListener("open", () => {
         opened = true;
+        this.connections++;
         this.#open = true;
         this.#tell();
       });
@@ -126,7 +128,7 @@ export class WorkHints {
         else this.#tell();
       });
       socket.addEventListener("close", end);
-      socket.addEventListener("error", () => {});
+      socket.addEventListener("error", end);
     });
   }
 }

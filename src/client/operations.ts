@@ -1,7 +1,8 @@
 /** Submits operations, reads them, and runs handlers for committed operations in log order. */
 import type { OperationAnswer, OperationView } from "../api/operations.ts";
 import type { List } from "../api/tasks.ts";
-import { type Channel, PAUSE_MS_FIRST, pause, RETRY_FOR_MS } from "./channel.ts";
+import { backoff } from "./backoff.ts";
+import { type Channel, pause, RETRY_FOR_MS } from "./channel.ts";
 import type {
   CallOptions,
   ClientOptions,
@@ -42,7 +43,7 @@ export function operationCalls(channel: Channel, client: ClientOptions): Operati
       const answer = await json<OperationAnswer>(response);
       // A change of leader can discard an operation that is not committed. Repeating the PUT then submits it again.
       if (answer.committed || wait !== undefined || Date.now() >= deadline) return answer;
-      await pause(PAUSE_MS_FIRST, signal);
+      await pause(backoff(0), signal);
     }
   }
 
