@@ -4,9 +4,9 @@
  * ends, also by SIGKILL. Only guarded.ts starts it.
  */
 import { spawn } from "node:child_process";
-import { readdirSync, readFileSync } from "node:fs";
 import { setPriority } from "node:os";
 import { setTimeout as sleep } from "node:timers/promises";
+import { processIds, statOf } from "./proc.ts";
 
 export interface GuardOrder {
   readonly command: string;
@@ -40,19 +40,11 @@ export function groupLives(group: number): boolean {
   return process.platform !== "linux" || groupRuns(group);
 }
 
-/** Ignores zombies, because in a container without an init process they stay forever. */
 function groupRuns(group: number): boolean {
-  for (const entry of readdirSync("/proc")) {
-    if (!/^\d+$/.test(entry)) continue;
-    try {
-      const stat = readFileSync(`/proc/${entry}/stat`, "utf8");
-      const [state, , pgrp] = stat.slice(stat.lastIndexOf(")") + 2).split(" ");
-      if (Number(pgrp) === group && state !== "Z" && state !== "X") return true;
-    } catch {
-      // The process has ended meanwhile.
-    }
-  }
-  return false;
+  return processIds().some((pid) => {
+    const stat = statOf(pid);
+    return stat?.group === group && !stat.zombie;
+  });
 }
 
 export function signalGroup(group: number, signal: NodeJS.Signals): void {

@@ -6,6 +6,7 @@ import { linkSync, mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } 
 import { join } from "node:path";
 import { z } from "zod";
 import { Problem } from "./problem.ts";
+import { lives, statOf } from "./proc.ts";
 
 const lockSchema = z.object({
   v: z.literal(1),
@@ -29,36 +30,6 @@ export interface Lock {
 
 function lockFile(directory: string): string {
   return join(directory, "lock.json");
-}
-
-interface ProcessStat {
-  readonly state: string;
-  /** Clock ticks since boot. */
-  readonly started: string;
-}
-
-/** Undefined on systems other than Linux, and if there is no such process. See proc_pid_stat(5). */
-export function statOf(pid: number): ProcessStat | undefined {
-  try {
-    const stat = readFileSync(`/proc/${pid}/stat`, "utf8");
-    // From field 3, because the command name before it may contain spaces and brackets.
-    const fields = stat.slice(stat.lastIndexOf(")") + 2).split(" ");
-    return { state: fields[0] ?? "", started: fields[19] ?? "" };
-  } catch {
-    return undefined;
-  }
-}
-
-export function lives(pid: number, started: string | undefined): boolean {
-  try {
-    process.kill(pid, 0);
-  } catch (error) {
-    if ((error as NodeJS.ErrnoException).code !== "EPERM") return false;
-  }
-  const stat = statOf(pid);
-  // A killed process stays as a zombie until its parent reads its exit status. In some containers that never happens.
-  if (stat?.state === "Z" || stat?.state === "X") return false;
-  return started === undefined || stat?.started === started;
 }
 
 function readLock(file: string): z.output<typeof lockSchema> | undefined {

@@ -1,7 +1,8 @@
 /** What a pool holds: never more than its slots, and nothing twice. */
+import { setImmediate } from "node:timers/promises";
 import { expect, test } from "vitest";
 import type { LeaseOffer } from "../../src/api/workers.ts";
-import { Jobs } from "../../worker-sim/pool/jobs.ts";
+import { type Job, Jobs } from "../../worker-sim/pool/jobs.ts";
 
 function lease(lease_id: string): LeaseOffer {
   const input = { leaves: ["00"], leaf_index: 0 };
@@ -45,10 +46,27 @@ test("the memory of ended leases is bounded and forgets the oldest first", () =>
 
 test("a wait for a change ends when a lease is added or removed", async () => {
   const jobs = new Jobs(1);
+  const hasEnded = (wait: Promise<void>) => Promise.race([wait.then(() => true), setImmediate(false)]);
   const came = jobs.changed();
+  expect(await hasEnded(came)).toBe(false);
   const job = jobs.add(lease("a"));
-  await came;
+  expect(await hasEnded(came)).toBe(true);
   const went = jobs.changed();
+  expect(await hasEnded(went)).toBe(false);
   if (job !== undefined) jobs.remove(job);
-  await went;
+  expect(await hasEnded(went)).toBe(true);
+});
+
+test("a proof goes on under a new lease of its task, unless it has failed, was stopped or has had its time", () => {
+  const next = { ...lease("a"), lease_id: "a.2", attempt: 2 };
+  const after = (change: (job: Job) => unknown, first = lease("a")) => {
+    const jobs = new Jobs(1);
+    const job = jobs.add(first);
+    if (job !== undefined) change(job);
+    return jobs.continueUnder(next) && jobs.get("a.2") === job && jobs.knows("a");
+  };
+  expect(after(() => {})).toBe(true);
+  expect(after((job) => Object.assign(job, { state: "reporting" }))).toBe(false);
+  expect(after((job) => job.abort.abort())).toBe(false);
+  expect(after(() => {}, { ...lease("a"), max_runtime_ms: 0 })).toBe(false);
 });

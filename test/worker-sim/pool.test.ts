@@ -4,6 +4,7 @@
  * a process, with its signals and exit codes, is shown with the launcher.
  */
 import { randomUUID } from "node:crypto";
+import { setImmediate } from "node:timers/promises";
 import { afterAll, afterEach, beforeAll, describe, expect, test } from "vitest";
 import { createClient } from "../../src/client/index.ts";
 import type { PoolLog } from "../../worker-sim/pool/log.ts";
@@ -347,9 +348,15 @@ describe("draining", () => {
   });
 
   test("ends at once if the pool never reached a coordinator", async () => {
-    const nowhere: typeof fetch = () => Promise.reject(new TypeError("fetch failed"));
+    const asked = Promise.withResolvers<void>();
+    const nowhere: typeof fetch = () => {
+      asked.resolve();
+      return new Promise(() => {});
+    };
     const { pool, ended } = startPool({ fetch: nowhere });
+    await asked.promise;
     pool.drain();
-    await ended;
+    // Before any timer or answer could come.
+    expect(await Promise.race([ended.then(() => "ended"), setImmediate("waits")])).toBe("ended");
   });
 });

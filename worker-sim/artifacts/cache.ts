@@ -1,37 +1,48 @@
 /**
- * Files of registered circuits and large inputs, downloaded once and kept under the name of their SHA-256. All pools on a machine can
+ * Files of registered circuits, downloaded once and kept under the name of their SHA-256. All pools on a machine can
  * share the directory. There are no locks: a download has one owner because a rename has one winner, and a pool that
  * uses a file has a hard link to it, so no other pool can take it away.
  *
  *     files/<sha256>           complete and verified; removed when room is needed, the least recently used first
  *     parts/<sha256>.<pool>    a download; one that has not changed for a while was abandoned, and is resumed
  *     held/<pool>/<sha256>     hard links to the files that a pool uses
+ *     held/<pool>/proof-*      the directory of one attempt, with its secret inputs
  */
-import { createHash, randomUUID } from "node:crypto";
-import { chmod, link, mkdir, open, rename, rm, stat, utimes, writeFile } from "node:fs/promises";
+import { randomUUID } from "node:crypto";
+import { chmod, link, mkdtemp, rename, rm, utimes, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
-import { cut, download } from "./download.ts";
+import { hasExited, THIS_PROCESS } from "../../process/proc.ts";
+import { type Artifact, fetchFile, hashOf } from "./fetch-file.ts";
 import type { DownloadRules } from "./hosts.ts";
-import { ArtifactProblem } from "./problem.ts";
-import { entries, isStale, makeRoom, removeStale, statOf, TOUCH_MS } from "./room.ts";
+import {
+  type Entry,
+  entries,
+  isStale,
+  makeRoom,
+  privateDirectory,
+  removeStale,
+  statOf,
+  TOUCH_MS,
+} from "./room.ts";
 
-export interface Artifact {
-  readonly url: string;
-  readonly sha256: string;
-  readonly bytes: number;
-}
+export type { Artifact };
 
 export interface ArtifactCache {
   /** For temporary files of this pool. It is removed with the pool, also after a crash. */
   readonly scratch: string;
   /**
    * The path of the file, which stays until it is released. Downloads the file where it is missing or was changed; calls
-   * for the same file share one download. Rejects with {@link ArtifactProblem}.
+   * for the same file share one download. Rejects with `ArtifactProblem`.
    */
   take(artifact: Artifact): Promise<string>;
   release(sha256: string): Promise<void>;
-  /** Puts a file that only one proof needs at `path`, on the same disk. Rejects with an `AbortError` after `signal`. */
+  /**
+   * Gives `use` an empty private directory, and removes it afterwards. If the result names a file as its `output`, this file is
+   * first moved to {@link scratch}.
+   */
+  attempt<Result extends object>(use: (directory: string) => Promise<Result>): Promise<Result>;
+  /** Downloads an input to `path`, and keeps no copy. Rejects with an `AbortError` after `signal`. */
   place(artifact: Artifact, path: string, signal: AbortSignal): Promise<void>;
   /** Ends downloads, which can be resumed, and releases all files. */
   close(): Promise<void>;
@@ -44,18 +55,15 @@ export interface ArtifactCacheOptions {
   readonly rules: DownloadRules;
 }
 
-const READ_BYTES = 1 << 20;
-/** How much is written between two looks at the limit. */
-const ROOM_EVERY_BYTES = 32 << 20;
 const WAIT_MS = 300;
-/** Connections in a row that bring nothing. */
-const FRUITLESS_MAX = 3;
+/** An attempt waits so long for a server that fails. Files of circuits are tried again by those who ask for them. */
+const INPUT_PATIENCE_MS = 300_000;
 /** The cache gives a verified file this time of change, so that any later write shows. */
 const UNCHANGED = new Date(0);
 
 export async function openArtifactCache(options: ArtifactCacheOptions): Promise<ArtifactCache> {
   const { directory, bytes_max, rules } = options;
-  const owner = randomUUID();
+  const owner = `${THIS_PROCESS}.${randomUUID()}`;
   const held = join(directory, "held", owner);
   const over = new AbortController();
   /** Hashed by this process, and not changed since. */
@@ -71,20 +79,22 @@ export async function openArtifactCache(options: ArtifactCacheOptions): Promise<
     void removeStale(directory).catch(() => {});
   }, TOUCH_MS);
   touching.unref();
+  // A pool that was killed has left its inputs.
+  await removeStale(directory).catch(() => {});
 
-  async function hashOf(path: string, onto = createHash("sha256")) {
-    const file = await open(path);
-    try {
-      const buffer = Buffer.allocUnsafe(READ_BYTES);
-      for (;;) {
-        over.signal.throwIfAborted();
-        const { bytesRead } = await file.read(buffer, 0, READ_BYTES, null);
-        if (bytesRead === 0) return onto;
-        onto.update(buffer.subarray(0, bytesRead));
-      }
-    } finally {
-      await file.close();
-    }
+  /** Only when they are needed: a pool for the built-in circuits runs on a read-only disk. */
+  async function makeDirectories(): Promise<void> {
+    for (const needed of [files, parts, join(directory, "held"), held]) await privateDirectory(needed);
+  }
+
+  function fetchInto(
+    artifact: Artifact,
+    path: string,
+    signal: AbortSignal,
+    patience_ms: number,
+  ): Promise<void> {
+    const room = (bytes: number) => makeRoom(directory, bytes_max, bytes, artifact.url);
+    return fetchFile(artifact, path, { rules, signal, patience_ms, makeRoom: room });
   }
 
   /** Whether the file that this pool holds has the right content. It is read again when anything about it changed. */
@@ -95,7 +105,7 @@ export async function openArtifactCache(options: ArtifactCacheOptions): Promise<
     if (found.size !== bytes) return false;
     if (!verified.has(sha256) || found.mtimeMs !== UNCHANGED.getTime()) {
       verified.delete(sha256);
-      if ((await hashOf(path)).digest("hex") !== sha256) return false;
+      if ((await hashOf(path, over.signal)).digest("hex") !== sha256) return false;
       verified.add(sha256);
     }
     await utimes(path, new Date(), UNCHANGED);
@@ -113,9 +123,10 @@ export async function openArtifactCache(options: ArtifactCacheOptions): Promise<
     const others = async () =>
       (await entries(parts)).filter(({ name, path }) => name.startsWith(`${sha256}.`) && path !== own);
     const found = await others();
-    if (!found.every(isStale)) return undefined;
+    const isLeft = (part: Entry) => isStale(part) || hasExited(part.name.slice(sha256.length + 1));
+    if (!found.every(isLeft)) return undefined;
     const [longest, ...spare] = found.sort((a, b) => b.size - a.size);
-    if (longest === undefined) await writeFile(own, "", { flag: "a" });
+    if (longest === undefined) await writeFile(own, "", { flag: "a", mode: 0o600 });
     else if (!(await touch(longest.path)) || !(await rename(longest.path, own).then(() => true, isMissing))) {
       return undefined;
     }
@@ -134,60 +145,11 @@ export async function openArtifactCache(options: ArtifactCacheOptions): Promise<
     await utimes(part, UNCHANGED, UNCHANGED).catch(isMissing);
   }
 
-  /** Appends to `part` until the connection ends. Returns the hash when the file is complete. */
-  async function receive({ url, bytes }: Artifact, part: string): Promise<string | undefined> {
-    let size = (await stat(part)).size;
-    if (size > bytes) size = 0;
-    if (size < bytes) await makeRoom(directory, bytes_max, bytes - size, url);
-    const answer = size < bytes ? await download(url, size, { rules, signal: over.signal }) : undefined;
-    const file = await open(part, "r+");
-    try {
-      size = answer?.start ?? size;
-      await file.truncate(size);
-      const hash = await hashOf(part);
-      let looked_at = size;
-      for await (const chunk of answer?.chunks ?? []) {
-        if (size + chunk.length > bytes) {
-          throw anotherFile(url, `it has more than ${bytes} bytes`);
-        }
-        await file.write(chunk, 0, chunk.length, size);
-        hash.update(chunk);
-        size += chunk.length;
-        if (size - looked_at < ROOM_EVERY_BYTES) continue;
-        looked_at = size;
-        await makeRoom(directory, bytes_max, bytes - size, url);
-      }
-      if (size < bytes) throw cut(url, new Error(`${size} of ${bytes} bytes came`));
-      return hash.digest("hex");
-    } finally {
-      await file.close();
-    }
-  }
-
-  async function fetchInto(artifact: Artifact, part: string): Promise<void> {
-    const { url, sha256 } = artifact;
-    for (let fruitless = 0; ; ) {
-      const before = (await stat(part)).size;
-      try {
-        const hash = await receive(artifact, part);
-        if (hash === sha256) return;
-        await rm(part, { force: true });
-        throw anotherFile(url, `its SHA-256 is not ${sha256}`);
-      } catch (error) {
-        over.signal.throwIfAborted();
-        if (!(error instanceof ArtifactProblem)) throw ofDisk(url, error);
-        fruitless = ((await statOf(part))?.size ?? 0) > before ? 0 : fruitless + 1;
-        if (!error.transient || fruitless >= FRUITLESS_MAX) throw error;
-        await sleep(WAIT_MS * 2 ** fruitless, undefined, { signal: over.signal });
-      }
-    }
-  }
-
   async function obtain(artifact: Artifact): Promise<string> {
     const { sha256 } = artifact;
     const path = join(held, sha256);
     const file = join(files, sha256);
-    for (const needed of [files, parts, held]) await mkdir(needed, { recursive: true });
+    await makeDirectories();
     for (;;) {
       over.signal.throwIfAborted();
       if (await isIntact(artifact)) return path;
@@ -203,10 +165,10 @@ export async function openArtifactCache(options: ArtifactCacheOptions): Promise<
       }
       own_parts.add(part);
       try {
-        await fetchInto(artifact, part);
+        await fetchInto(artifact, part, over.signal, 0);
         await link(part, path);
         await rename(part, file);
-        await chmod(path, 0o444);
+        await chmod(path, 0o400);
         await utimes(path, new Date(), UNCHANGED);
         verified.add(sha256);
         return path;
@@ -228,31 +190,33 @@ export async function openArtifactCache(options: ArtifactCacheOptions): Promise<
     async release(sha256) {
       await rm(join(held, sha256), { force: true });
     },
-    async place(artifact, path, signal) {
-      // With a cache of its own, its download can end alone, and no other proof can release its file.
-      const own = await openArtifactCache(options);
-      const end = () => void own.close();
-      signal.addEventListener("abort", end, { once: true });
+    async attempt(use) {
+      await makeDirectories();
+      const place = await mkdtemp(join(held, "proof-"));
       try {
-        signal.throwIfAborted();
-        await link(await own.take(artifact), path);
+        const result = await use(place);
+        if (!("output" in result) || typeof result.output !== "string") return result;
+        const output = join(held, `output-${randomUUID()}`);
+        await rename(result.output, output);
+        return { ...result, output };
       } finally {
-        signal.removeEventListener("abort", end);
-        await own.close();
+        // A container can leave files that this user cannot remove. That must not cost the proof.
+        await rm(place, { recursive: true, force: true, maxRetries: 3 }).catch(process.emitWarning);
       }
+    },
+    async place(artifact, path, signal) {
+      await makeDirectories();
+      await writeFile(path, "", { mode: 0o600 });
+      await fetchInto(artifact, path, AbortSignal.any([signal, over.signal]), INPUT_PATIENCE_MS);
     },
     async close() {
       over.abort();
       clearInterval(touching);
       await Promise.allSettled(taking.values());
-      await rm(held, { recursive: true, force: true });
+      // The next pool removes what is left.
+      await rm(held, { recursive: true, force: true }).catch(() => {});
     },
   };
-}
-
-function anotherFile(url: string, difference: string): ArtifactProblem {
-  const sentence = `the file has changed, or was described wrongly: ${difference}. Put the right file there.`;
-  return new ArtifactProblem(url, sentence, { gone: true });
 }
 
 function touch(path: string): Promise<boolean> {
@@ -263,11 +227,4 @@ function touch(path: string): Promise<boolean> {
 function isMissing(error: NodeJS.ErrnoException): false {
   if (error.code === "ENOENT") return false;
   throw error;
-}
-
-function ofDisk(url: string, cause: unknown): ArtifactProblem {
-  const { code, message } = cause as NodeJS.ErrnoException;
-  const full = code === "ENOSPC" || code === "EDQUOT";
-  const what = full ? "the disk is full" : `the file cannot be written (${message})`;
-  return new ArtifactProblem(url, `${what}. Correct this, or set ARTIFACTS_DIR to another disk.`, { cause });
 }

@@ -2,18 +2,29 @@
 import type { IncomingMessage } from "node:http";
 import * as http from "node:http";
 import * as https from "node:https";
+import { AwsV4Signer } from "aws4fetch";
+import { isTransientStatus, retryAfterMs } from "../../src/client/backoff.ts";
 import { type DownloadRules, type Route, routeTo } from "./hosts.ts";
 import { ArtifactProblem } from "./problem.ts";
+import { tunnelTo } from "./proxy.ts";
 
 const REDIRECTS_MAX = 5;
 /** Without a byte for so long, a connection counts as cut. */
 const IDLE_MS = 20_000;
+/** Another pool may have better credentials. S3 answers 400 to an expired session token. */
+const CREDENTIALS_REFUSED: readonly number[] = [400, 401, 403, 407];
+/** Codes of Node that waiting does not cure: an unknown name, or a certificate that this machine does not accept. */
+const LASTING = /ENOTFOUND|CERT|UNABLE_TO_VERIFY/;
 
 export interface Download {
   /** Throws an {@link ArtifactProblem} when the connection breaks. */
   readonly chunks: AsyncIterable<Buffer>;
   /** The first byte that `chunks` have: 0 where the server does not resume. */
   readonly start: number;
+  /** Of the whole file, if the server states it. */
+  readonly length?: number | undefined;
+  /** How the server has compressed the file, although it was asked not to. */
+  readonly encoding?: string | undefined;
 }
 
 export interface DownloadOptions {
@@ -30,18 +41,20 @@ export async function download(
   const first = new URL(registered);
   let url = first;
   for (let redirects = 0; redirects <= REDIRECTS_MAX; redirects++) {
-    const response = await get(url, from, routeTo(url, first, rules), signal);
+    const response = await get(url, from, routeTo(url, first, rules), signal).catch((error: unknown) => {
+      throw signal.aborted || error instanceof ArtifactProblem ? error : cut(url.href, error);
+    });
     const { statusCode: status = 0, headers } = response;
-    if (status === 200) return { chunks: chunksOf(response, url), start: 0 };
-    if (status === 206 && headers["content-range"]?.startsWith(`bytes ${from}-`)) {
-      return { chunks: chunksOf(response, url), start: from };
-    }
+    const { "content-encoding": encoding, "content-length": length, location = "" } = headers;
+    const body = { chunks: chunksOf(response, url), ...(encoding !== "identity" && { encoding }) };
+    if (status === 200) return { ...body, start: 0, ...(length && { length: Number(length) }) };
+    if (status === 206 && headers["content-range"]?.startsWith(`bytes ${from}-`))
+      return { ...body, start: from };
     response.destroy();
     // The file there is shorter than what is here: it is another one.
     if (status === 416 && from > 0) return download(registered, 0, { rules, signal });
-    const next = status >= 300 && status < 400 ? URL.parse(headers.location ?? "", url.href) : null;
-    if (next === null) throw unexpected(url, status);
-    url = next;
+    if (status < 300 || status >= 400 || !URL.canParse(location, url.href)) throw unexpected(url, response);
+    url = new URL(location, url);
   }
   throw new ArtifactProblem(registered, `more than ${REDIRECTS_MAX} redirects. Register the final URL.`);
 }
@@ -54,45 +67,76 @@ async function* chunksOf(body: IncomingMessage, { href }: URL): AsyncGenerator<B
   }
 }
 
-function get(url: URL, from: number, route: Route, signal: AbortSignal): Promise<IncomingMessage> {
+async function get(url: URL, from: number, route: Route, signal: AbortSignal): Promise<IncomingMessage> {
   const { get } = url.protocol === "https:" ? https : http;
   const range = from > 0 ? { range: `bytes=${from}-` } : {};
-  const headers = { "accept-encoding": "identity", "user-agent": "troika-pool", ...range, ...route.headers };
+  const headers = {
+    host: url.host,
+    "accept-encoding": "identity",
+    "user-agent": "troika-pool",
+    ...range,
+    ...(await credentials(url, route)),
+  };
+  const { proxy, lookup } = route;
+  const tunnel = proxy && (await tunnelTo(url, { proxy, lookup, signal, timeout: IDLE_MS }));
+  // Never the global agent: with NODE_USE_ENV_PROXY it would pass `lookup` by.
+  const connection = tunnel
+    ? { createConnection: () => tunnel }
+    : { agent: false, ...(lookup && { lookup }) };
   return new Promise((resolve, reject) => {
-    const request = get(url, {
-      headers,
-      signal,
-      timeout: IDLE_MS,
-      ...(route.lookup === undefined ? {} : { lookup: route.lookup }),
-    });
-    request.on("timeout", () => request.destroy(new Error(`no data for ${IDLE_MS / 1_000} s`)));
+    const request = get(url, { headers, signal, timeout: IDLE_MS, ...connection });
+    request.setTimeout(IDLE_MS, () => request.destroy(new Error(`no data for ${IDLE_MS / 1_000} s`)));
     request.on("response", resolve);
-    request.on("error", (error) => {
-      if (signal.aborted || error instanceof ArtifactProblem) reject(error);
-      else reject(cut(url.href, error));
-    });
+    request.on("error", reject);
   });
 }
 
+async function credentials(url: URL, { headers, s3 }: Route): Promise<Readonly<Record<string, string>>> {
+  // S3 refuses a request with two signatures.
+  if (s3 === undefined || /[?&](?:X-Amz-)?Signature=/i.test(url.search)) return headers;
+  const signed = await new AwsV4Signer({
+    url: url.href,
+    headers,
+    service: "s3",
+    accessKeyId: s3.access_key_id,
+    secretAccessKey: s3.secret_access_key,
+    ...(s3.session_token && { sessionToken: s3.session_token }),
+    ...(s3.region && { region: s3.region }),
+  }).sign();
+  return Object.fromEntries(signed.headers);
+}
+
 export function cut(url: string, cause: unknown): ArtifactProblem {
-  const reason = cause instanceof Error ? cause.message : String(cause);
-  return new ArtifactProblem(url, `the connection failed (${reason}). The pool tries again and resumes.`, {
-    transient: true,
+  const { code = "", message } = Object(cause) as NodeJS.ErrnoException;
+  const failed = `the connection failed (${message || code || cause})`;
+  if (LASTING.test(code)) {
+    return new ArtifactProblem(
+      url,
+      `${failed}. Correct the URL, or this machine's DNS or NODE_EXTRA_CA_CERTS.`,
+      { cause },
+    );
+  }
+  return new ArtifactProblem(url, `${failed}. The pool tries again and resumes.`, {
+    fault: "transient",
     cause,
   });
 }
 
-function unexpected(url: URL, status: number): ArtifactProblem {
+function unexpected(url: URL, { statusCode: status = 0, headers }: IncomingMessage): ArtifactProblem {
   const answered = `the server answered ${status}`;
-  if (status === 401 || status === 403) {
+  if (CREDENTIALS_REFUSED.includes(status)) {
     return new ArtifactProblem(
       url.href,
       `${answered}. Add the credentials of "${url.host}" to "hosts" in the PROVERS_FILE of this pool, or renew the URL if it was signed for a limited time.`,
       { gone: true },
     );
   }
-  if (status === 408 || status === 429 || status >= 500) {
-    return new ArtifactProblem(url.href, `${answered}. The pool tries again.`, { transient: true });
+  if (isTransientStatus(status)) {
+    const retry_after_ms = retryAfterMs(headers["retry-after"]);
+    return new ArtifactProblem(url.href, `${answered}. The pool tries again.`, {
+      fault: "transient",
+      retry_after_ms,
+    });
   }
-  return new ArtifactProblem(url.href, `${answered}. Correct the URL.`, { gone: true });
+  return new ArtifactProblem(url.href, `${answered}. Correct the URL.`, { fault: "task" });
 }

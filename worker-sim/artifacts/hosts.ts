@@ -7,10 +7,21 @@ import { lookup } from "node:dns";
 import { BlockList, isIP, type LookupFunction } from "node:net";
 import { isLoopback } from "../../src/api/loopback.ts";
 import { ArtifactProblem } from "./problem.ts";
+import { bareHost, type ProxySettings, proxyFor } from "./proxy.ts";
+
+export interface S3Credentials {
+  readonly access_key_id: string;
+  readonly secret_access_key: string;
+  readonly session_token?: string | undefined;
+  /** Needed if the name of the host does not show it. */
+  readonly region?: string | undefined;
+}
 
 export interface HostRule {
   /** Sent to this host alone, for example the credentials of a private bucket. */
   readonly headers?: Readonly<Record<string, string>>;
+  /** Requests to this host are signed with them. */
+  readonly s3?: S3Credentials | undefined;
 }
 
 /** Hosts that the operator allows, also with a private address: by name, with the port where the URL has one. */
@@ -20,6 +31,7 @@ export interface DownloadRules {
   readonly hosts: AllowedHosts;
   /** Whether a URL may name this machine. Only for a coordinator that has no users elsewhere, as in development. */
   readonly loopback: boolean;
+  readonly proxy?: ProxySettings | undefined;
 }
 
 const reserved = new BlockList();
@@ -55,7 +67,8 @@ export function isPublicAddress(address: string): boolean {
 }
 
 /** How a request to a URL is made: undefined `lookup` is the system's own. */
-export interface Route {
+export interface Route extends HostRule {
+  readonly proxy?: URL | undefined;
   readonly headers: Readonly<Record<string, string>>;
   readonly lookup?: LookupFunction;
 }
@@ -64,17 +77,20 @@ export interface Route {
  * @param registered the URL as it was registered; `url` differs from it after a redirect.
  * @throws {ArtifactProblem} when the pool must not ask this URL.
  */
-export function routeTo(url: URL, registered: URL, { hosts, loopback }: DownloadRules): Route {
+export function routeTo(url: URL, registered: URL, { hosts, loopback, proxy }: DownloadRules): Route {
   const rule = Object.hasOwn(hosts, url.host) ? hosts[url.host] : undefined;
   // A public URL that redirects to this machine is an attack.
   const local = isLoopback(url.hostname) && isLoopback(registered.hostname);
   if (url.protocol !== "https:" && !(url.protocol === "http:" && local)) {
     throw new ArtifactProblem(url.href, "only https is allowed. Use an https URL.");
   }
-  if (rule !== undefined || (local && loopback)) return { headers: rule?.headers ?? {} };
-  const literal = url.hostname.replace(/^\[|\]$/g, "");
+  const direct = { headers: {}, ...rule };
+  if (local && loopback) return direct;
+  const route = { ...direct, proxy: proxyFor(url, proxy) };
+  if (rule !== undefined) return route;
+  const literal = bareHost(url);
   if (isIP(literal) !== 0 && !isPublicAddress(literal)) throw refused(url, literal);
-  return { headers: {}, lookup: publicLookup(url) };
+  return { ...route, lookup: publicLookup(url) };
 }
 
 function refused(url: URL, address: string): ArtifactProblem {

@@ -1,24 +1,33 @@
+import type { FailureCause } from "../../src/state-machine/records.ts";
+
+export interface ProblemOptions {
+  /** `machine` if absent. */
+  readonly fault?: FailureCause;
+  readonly gone?: boolean;
+  readonly retry_after_ms?: number | undefined;
+  readonly cause?: unknown;
+}
+
 /** Why an artefact is not there. The message names the URL, what happened and what to do. */
 export class ArtifactProblem extends Error {
   override readonly name = "ArtifactProblem";
-  /** Whether the same request may succeed soon: the connection was cut, or the server is overloaded. */
-  readonly transient: boolean;
-  /** Whether the URL no longer leads to the file: the server refuses it, or has another one. */
+  /** `task`: no pool can get the file. `machine`: another one may. `transient`: the same request may succeed soon. */
+  readonly fault: FailureCause;
+  /** Whether the server refuses the URL, or has another file. */
   readonly gone: boolean;
+  readonly retry_after_ms: number | undefined;
 
-  constructor(
-    url: string,
-    sentence: string,
-    options: { readonly transient?: boolean; readonly gone?: boolean; cause?: unknown } = {},
-  ) {
+  constructor(url: string, sentence: string, options: ProblemOptions = {}) {
     super(`${withoutSecrets(url)}: ${sentence}`, { cause: options.cause });
-    this.transient = options.transient ?? false;
-    this.gone = options.gone ?? false;
+    this.fault = options.fault ?? "machine";
+    this.gone = options.gone ?? this.fault === "task";
+    this.retry_after_ms = options.retry_after_ms;
   }
 }
 
 /** A presigned URL has its signature in the query, and a log must not show it. */
 function withoutSecrets(text: string): string {
-  const url = URL.parse(text);
-  return url === null ? text : `${url.origin}${url.pathname}`;
+  if (!URL.canParse(text)) return text;
+  const { origin, pathname } = new URL(text);
+  return origin + pathname;
 }

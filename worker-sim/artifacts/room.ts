@@ -1,7 +1,8 @@
 /** Room for downloads below the limit of an artefact cache: the least recently used files go first, never one in use. */
 import type { Stats } from "node:fs";
-import { readdir, rm, stat } from "node:fs/promises";
+import { chmod, mkdir, readdir, rm, stat } from "node:fs/promises";
 import { join } from "node:path";
+import { hasExited } from "../../process/proc.ts";
 import { ArtifactProblem } from "./problem.ts";
 
 /** How often a pool shows that it still uses its files and downloads. */
@@ -28,6 +29,15 @@ export async function statOf(path: string): Promise<Stats | undefined> {
   }
 }
 
+/** Only this user can look into it, also if it was there before. */
+export async function privateDirectory(path: string): Promise<void> {
+  await mkdir(path, { recursive: true, mode: 0o700 });
+  await chmod(path, 0o700).catch((error: NodeJS.ErrnoException) => {
+    // A mounted volume can belong to another user, or have no modes.
+    if (error.code !== "EPERM" && error.code !== "ENOTSUP") throw error;
+  });
+}
+
 export async function entries(directory: string): Promise<Entry[]> {
   const found: Entry[] = [];
   for (const name of await readdir(directory)) {
@@ -49,7 +59,8 @@ export function isStale({ mtimeMs }: Pick<Entry, "mtimeMs">): boolean {
 /** What pools have left that ended without a chance to tidy up. */
 export async function removeStale(directory: string): Promise<void> {
   for (const holder of await entries(join(directory, "held"))) {
-    if (isStale(holder)) await rm(holder.path, { recursive: true, force: true });
+    if (hasExited(holder.name) ?? isStale(holder))
+      await rm(holder.path, { recursive: true, force: true }).catch(() => {});
   }
 }
 

@@ -3,9 +3,9 @@
  *
  *     exit code 0           proved
  *     exit code 65          the input has no proof: final (EX_DATAERR)
- *     another one, a signal `exit-N`, `killed-SIGKILL`: the task is tried again
+ *     another one, a signal `exit-N`, `killed-SIGKILL`: the task is tried again; `ProverError` says at whose cost
  */
-import { mkdir, mkdtemp, rm, writeFile } from "node:fs/promises";
+import { mkdtemp, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import type { ArtifactCache } from "../artifacts/cache.ts";
 import {
@@ -111,7 +111,7 @@ export function createCommandProver(options: CommandProverOptions): CommandProve
       public: join(place, "public.json"),
       directory: place,
     };
-    if (input_file === undefined) await writeFile(paths.input, JSON.stringify(input));
+    if (input_file === undefined) await writeFile(paths.input, JSON.stringify(input), { mode: 0o600 });
     else await fetchInput(cache, input_file, paths.input, signal);
     const { wasm, zkey = "" } = files;
     if (wasm !== undefined && [...command.run, command.job].some((part) => part?.includes("{witness}"))) {
@@ -174,15 +174,9 @@ export function createCommandProver(options: CommandProverOptions): CommandProve
     },
     async prove(job, { signal: asked, onProgress } = {}) {
       const signal = asked === undefined ? over.signal : AbortSignal.any([asked, over.signal]);
-      const proving = slots.with(job.circuit, signal, async (slot) => {
-        await mkdir(cache.scratch, { recursive: true });
-        const place = await mkdtemp(join(cache.scratch, "proof-"));
-        try {
-          return await proveIn(slot, place, job, signal, onProgress);
-        } finally {
-          await rm(place, { recursive: true, force: true, maxRetries: 3 });
-        }
-      });
+      const proving = slots.with(job.circuit, signal, (slot) =>
+        cache.attempt((place) => proveIn(slot, place, job, signal, onProgress)),
+      );
       running.add(proving);
       return proving.finally(() => running.delete(proving));
     },

@@ -53,10 +53,20 @@ const command = z
   });
 export type Command = z.output<typeof command>;
 
+const s3 = z.strictObject({
+  access_key_id: z.string().min(1),
+  secret_access_key: z.string().min(1),
+  session_token: z.string().min(1).optional(),
+  region: z.string().min(1).optional(),
+});
+
 const file = z.strictObject({
   circuits: z.record(identifier, command).default({}),
   hosts: z
-    .record(z.string(), z.strictObject({ headers: z.record(z.string(), z.string()).default({}) }))
+    .record(
+      z.string(),
+      z.strictObject({ headers: z.record(z.string(), z.string()).default({}), s3: s3.optional() }),
+    )
     .default({}),
 });
 

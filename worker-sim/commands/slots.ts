@@ -3,7 +3,7 @@
  * program that stays between two proofs. This program keeps the GPU.
  */
 import { rm } from "node:fs/promises";
-import { lockGpu } from "./gpu-lock.ts";
+import { lockGpu } from "./machine-locks.ts";
 import type { ResidentProgram } from "./resident-program.ts";
 
 export interface Slot {

@@ -2,48 +2,26 @@
  * Processes that a command left although its process group has ended, found by a variable in their environment. Linux
  * only: other systems do not show it.
  */
-import { readdirSync, readFileSync, readlinkSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
-import { lives, statOf } from "../../process/lock.ts";
+import { hasExited, listOf, processIds, THIS_PROCESS } from "../../process/proc.ts";
 
 export const MARK = "TROIKA_RUN";
 const ROUNDS_MAX = 50;
 const ROUND_MS = 20;
 
-/** Process ids have a meaning in their namespace only: pools in several containers can have the same one. */
-function namespace(): string {
-  try {
-    return readlinkSync("/proc/self/ns/pid").replaceAll(/\D/g, "");
-  } catch {
-    return "0";
-  }
-}
-
-/** Names this process, also after its id was given to another one. */
-const POOL = `${namespace()}.${process.pid}.${statOf(process.pid)?.started ?? ""}`;
-
 /** A value of {@link MARK} that no other run has. */
 export function markOf(run: string): string {
-  return `${POOL}/${run}`;
+  return `${THIS_PROCESS}/${run}`;
 }
 
 function ofDeadPool(mark: string): boolean {
-  const [space, pid, started] = mark.split("/")[0]?.split(".") ?? [];
-  return space === namespace() && !lives(Number(pid), started || undefined);
+  return hasExited(mark.split("/")[0] ?? "") === true;
 }
 
 function marked(isWanted: (mark: string) => boolean): readonly number[] {
-  if (process.platform !== "linux") return [];
-  return readdirSync("/proc").flatMap((entry) => {
-    if (!/^\d+$/.test(entry) || Number(entry) === process.pid) return [];
-    try {
-      const variables = readFileSync(`/proc/${entry}/environ`, "latin1").split("\0");
-      const mark = variables.find((variable) => variable.startsWith(`${MARK}=`))?.slice(MARK.length + 1);
-      return mark !== undefined && isWanted(mark) ? [Number(entry)] : [];
-    } catch {
-      // It has ended, or belongs to another user.
-      return [];
-    }
+  return processIds().filter((pid) => {
+    const variable = listOf(pid, "environ").find((variable) => variable.startsWith(`${MARK}=`));
+    return pid !== process.pid && variable !== undefined && isWanted(variable.slice(MARK.length + 1));
   });
 }
 

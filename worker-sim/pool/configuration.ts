@@ -7,11 +7,15 @@ import { addresses } from "../../process/addresses.ts";
 import { UsageProblem } from "../../process/problem.ts";
 import { identifier } from "../../src/api/fields.ts";
 import { type ProversFile, readProversFile } from "../commands/provers-file.ts";
+import type { MachineLimits } from "./machine.ts";
+import { tokenFile } from "./token-file.ts";
 
-export interface PoolConfiguration {
+export interface PoolConfiguration extends MachineLimits {
   /** Addresses of routers or replicas. If one fails, the next one is used. */
   readonly urls: readonly string[];
-  readonly token?: string;
+  readonly token?: string | (() => string);
+  /** What tasks can require. */
+  readonly labels?: Readonly<Record<string, string>>;
   readonly worker_id: string;
   /** Proofs at the same time. */
   readonly threads: number;
@@ -28,6 +32,7 @@ export interface PoolConfiguration {
   /** Where the files of registered circuits are kept. */
   readonly artifacts_dir?: string;
   readonly artifacts_gb?: number;
+  readonly spool_dir?: string;
   /** How long the pool waits for its proofs when it is stopped; one lease period if absent. */
   readonly drain_ms?: number;
   /** Port of `/metrics`; 0 chooses a free port. If absent, there are no metrics. */
@@ -38,7 +43,10 @@ export interface PoolConfiguration {
 
 const DEFAULT_URL = "http://localhost:8080";
 const THREADS_MAX = 256;
-const DRAIN_MS_MAX = 3_600_000;
+/** As long as a proof may run. */
+const DRAIN_MS_MAX = 7 * 24 * 3_600_000;
+/** A worker has 32, and the pool adds four. */
+const LABELS_MAX = 28;
 const PORT_MAX = 65_535;
 const ARTIFACTS_GB_MAX = 1_000_000;
 
@@ -72,6 +80,28 @@ function program(name: string, path: string): string {
   throw new UsageProblem(`${name} is "${path}", but it must be the path of a program that can be run.`);
 }
 
+function labelsIn(text: string): Readonly<Record<string, string>> {
+  const wrong = (reason: string) => new UsageProblem(`LABELS is "${text}", but ${reason}.`);
+  const labels = new Map<string, string>();
+  for (const pair of text.split(",").filter((part) => part.trim() !== "")) {
+    const [, name, value] = /^([^\s="']{1,64})\s*=\s*([^=]{1,256})$/.exec(pair.trim()) ?? [];
+    if (name === undefined || value === undefined) {
+      throw wrong(
+        "it must look like size=large,gpu=a100, with names of up to 64 and values of up to 256 characters",
+      );
+    }
+    if (labels.has(name)) throw wrong(`${name} is in it twice`);
+    labels.set(name, value);
+  }
+  if (labels.size > LABELS_MAX) throw wrong(`it may have at most ${LABELS_MAX} labels`);
+  return Object.fromEntries(labels);
+}
+
+function gigabytes(name: string, text: string): number {
+  if (/^\d*\.?\d+$/.test(text) && Number(text) > 0) return Number(text);
+  throw new UsageProblem(`${name} is "${text}", but it must be a number above 0, such as 7.5.`);
+}
+
 /** @throws {UsageProblem} with the variable, its value and the allowed values */
 export function readPoolConfiguration(env: NodeJS.ProcessEnv): PoolConfiguration {
   const variable = env.TROIKA_URL ? "TROIKA_URL" : "MASTER_URL";
@@ -87,6 +117,8 @@ export function readPoolConfiguration(env: NodeJS.ProcessEnv): PoolConfiguration
   const circuits = circuitNames(env.CIRCUITS);
   const provers = env.PROVERS_FILE ? readProversFile(env.PROVERS_FILE) : undefined;
   const artifacts_gb = wholeNumber("ARTIFACTS_GB", env.ARTIFACTS_GB, 1, ARTIFACTS_GB_MAX);
+  const max_proofs = wholeNumber("MAX_PROOFS", env.MAX_PROOFS, 1, THREADS_MAX);
+  const token = env.TROIKA_TOKEN_FILE ? tokenFile(env.TROIKA_TOKEN_FILE) : env.TROIKA_TOKEN;
   const metrics_port = wholeNumber("METRICS_PORT", env.METRICS_PORT, 0, PORT_MAX);
   return {
     urls,
@@ -94,7 +126,11 @@ export function readPoolConfiguration(env: NodeJS.ProcessEnv): PoolConfiguration
     threads: wholeNumber("CONCURRENCY", env.CONCURRENCY, 1, THREADS_MAX) ?? availableParallelism(),
     ...(proof_cores === undefined ? {} : { proof_cores }),
     ...(env.RAPIDSNARK ? { rapidsnark: program("RAPIDSNARK", env.RAPIDSNARK) } : {}),
-    ...(env.TROIKA_TOKEN ? { token: env.TROIKA_TOKEN } : {}),
+    ...(token ? { token } : {}),
+    ...(env.LABELS ? { labels: labelsIn(env.LABELS) } : {}),
+    ...(max_proofs === undefined ? {} : { max_proofs }),
+    ...(env.MEMORY_GB ? { memory_gb: gigabytes("MEMORY_GB", env.MEMORY_GB) } : {}),
+    ...(env.SPOOL_DIR ? { spool_dir: env.SPOOL_DIR } : {}),
     ...(prefetch === undefined ? {} : { prefetch }),
     ...(drain_ms === undefined ? {} : { drain_ms }),
     ...(circuits === undefined ? {} : { circuits }),

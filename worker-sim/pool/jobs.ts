@@ -3,10 +3,13 @@
  * delivered. A lease that was finished is remembered for a while: a late answer may contain it again.
  */
 import type { LeaseOffer } from "../../src/api/workers.ts";
+import { deferred } from "../../src/client/deferred.ts";
 
 export interface Job {
-  readonly lease: LeaseOffer;
-  state: "waiting" | "proving" | "delivering";
+  lease: LeaseOffer;
+  /** When the time limit of its first lease ends, by `performance.now()`. */
+  readonly due: number;
+  state: "waiting" | "proving" | "delivering" | "reporting";
   /** When the proof began, by `performance.now()`. */
   proving_since?: number;
   /** Share of the proof that is done, if the prover reports it. */
@@ -21,7 +24,7 @@ export class Jobs {
   readonly slots: number;
   readonly #jobs = new Map<string, Job>();
   readonly #finished = new Set<string>();
-  #changed = Promise.withResolvers<void>();
+  #changed = deferred<void>();
 
   constructor(slots: number) {
     this.slots = slots;
@@ -54,10 +57,24 @@ export class Jobs {
   /** Undefined when there is no free slot. */
   add(lease: LeaseOffer): Job | undefined {
     if (this.free <= 0) return undefined;
-    const job: Job = { lease, state: "waiting", abort: new AbortController() };
+    const due = performance.now() + (lease.max_runtime_ms ?? Infinity);
+    const job: Job = { lease, due, state: "waiting", abort: new AbortController() };
     this.#jobs.set(lease.lease_id, job);
     this.wake();
     return job;
+  }
+
+  /** Work goes on under a new lease of the same task. False if there is none that can. */
+  continueUnder(lease: LeaseOffer): boolean {
+    const job = this.all.find(
+      ({ lease: { task_id }, abort, state }) =>
+        task_id === lease.task_id && !abort.signal.aborted && state !== "reporting",
+    );
+    if (job === undefined || lease.attempt < job.lease.attempt || performance.now() >= job.due) return false;
+    this.remove(job);
+    job.lease = lease;
+    this.#jobs.set(lease.lease_id, job);
+    return true;
   }
 
   remove(job: Job): void {
@@ -76,6 +93,6 @@ export class Jobs {
 
   wake(): void {
     this.#changed.resolve();
-    this.#changed = Promise.withResolvers();
+    this.#changed = deferred();
   }
 }

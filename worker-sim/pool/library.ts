@@ -3,11 +3,18 @@
  * cancellations and delivers the proofs.
  */
 import { randomBytes, randomUUID } from "node:crypto";
+import { addresses } from "../../src/client/channel.ts";
+import { isRefusal } from "../../src/client/errors.ts";
 import { type Client, ClientError, type ClientOptions, createClient } from "../../src/client/index.ts";
 import type { ProofJob, Proved } from "../prover/index.ts";
 import { ProverError } from "../prover/prover-error.ts";
+import { deliverSpool } from "./delivery.ts";
 import { createPoolLog, type PoolLog } from "./log.ts";
+import { Machine } from "./machine.ts";
 import { createPool } from "./pool.ts";
+import { pause } from "./session.ts";
+import { openStorage, type Storage } from "./storage.ts";
+import { tokenFile } from "./token-file.ts";
 
 export type { PoolLog } from "./log.ts";
 export { PoolRefused } from "./session.ts";
@@ -44,6 +51,16 @@ export class InputError extends Error {
   override readonly name = "InputError";
 }
 
+/** This machine cannot prove the task, but another one may. The task waits for it, and spends no attempt. */
+export class MachineError extends Error {
+  override readonly name = "MachineError";
+}
+
+/** The same may succeed later. The task spends no attempt the first five times. */
+export class TransientError extends Error {
+  override readonly name = "TransientError";
+}
+
 export interface PoolOptions extends ClientOptions {
   /** The function for each circuit, by its name. */
   readonly circuits: Readonly<Record<string, Prove>>;
@@ -51,7 +68,15 @@ export interface PoolOptions extends ClientOptions {
   readonly slots?: number;
   /** Random by default. A second pool with the same name replaces the first. */
   readonly worker_id?: string;
-  /** Shown with the worker. */
+  /** A file with the token, which is read for each request. Without `token`, the default is `TROIKA_TOKEN_FILE`. */
+  readonly token_file?: string;
+  /** For the pool's files; `ARTIFACTS_DIR` or `~/.cache/troika` by default. */
+  readonly artifacts_dir?: string;
+  /** For proofs that are not delivered yet; `SPOOL_DIR` or `spool` in `artifacts_dir` by default. */
+  readonly spool_dir?: string;
+  /** Proofs at the same time, together with the other pools of this machine that set it. */
+  readonly max_proofs?: number;
+  /** Shown with the worker. Tasks can require them. */
   readonly labels?: Readonly<Record<string, string>>;
   /** Ends the pool. Proofs that have begun are finished first. */
   readonly signal?: AbortSignal;
@@ -62,11 +87,35 @@ export interface PoolOptions extends ClientOptions {
 }
 
 /** Runs until `signal` is aborted. Rejects if a circuit does not exist, or if the coordinator refuses the pool. */
-export async function runPool(options: PoolOptions): Promise<void> {
-  const { circuits, slots = 1, labels = {}, signal, drain_ms } = options;
+export async function runPool(given: PoolOptions): Promise<void> {
+  const file = given.token_file ?? (given.token === undefined ? process.env.TROIKA_TOKEN_FILE : undefined);
+  const options = file ? { ...given, token: tokenFile(file) } : given;
   const worker_id = options.worker_id ?? `pool-${randomBytes(4).toString("hex")}`;
   const log = options.log ?? createPoolLog(worker_id);
   const client = createClient(options);
+  const storage = await openStorage({ ...options, urls: addresses(options) }, process.env, log);
+  const over = new AbortController();
+  const recovered = deliverSpool({ client, log, signal: over.signal }, storage.spool);
+  try {
+    await work(options, { ...storage, client, worker_id, log, recovered });
+  } finally {
+    over.abort();
+    await storage.cache.close();
+  }
+}
+
+interface Parts extends Storage {
+  readonly client: Client;
+  readonly worker_id: string;
+  readonly log: PoolLog;
+  readonly recovered: Promise<void>;
+}
+
+async function work(
+  options: PoolOptions,
+  { client, worker_id, log, spool, recovered }: Parts,
+): Promise<void> {
+  const { circuits, slots = 1, labels = {}, signal = new AbortController().signal, drain_ms } = options;
   const announced: { readonly name: string; readonly vk_hash: string }[] = [];
   for (const name of Object.keys(circuits)) {
     const vk_hash = await keyOf(name, client, log, signal);
@@ -85,16 +134,19 @@ export async function runPool(options: PoolOptions): Promise<void> {
     boot_id: randomUUID(),
     threads: slots,
     prefetch: 0,
+    spool,
+    recovered,
+    machine: new Machine(options),
     labels,
     ...(drain_ms === undefined ? {} : { drain_ms }),
     log,
   });
-  if (signal?.aborted) return;
-  signal?.addEventListener("abort", pool.drain, { once: true });
+  if (signal.aborted) return;
+  signal.addEventListener("abort", pool.drain, { once: true });
   try {
     await pool.run();
   } finally {
-    signal?.removeEventListener("abort", pool.drain);
+    signal.removeEventListener("abort", pool.drain);
   }
 }
 
@@ -117,6 +169,7 @@ async function proved(
       progress,
     };
     const { proof, public_inputs = expected } = await prove(request);
+    signal.throwIfAborted();
     const values = public_inputs.filter((value) => value !== null);
     if (values.length !== public_inputs.length) {
       throw new Error("the prover determines some public inputs, so it must return public_inputs");
@@ -124,7 +177,9 @@ async function proved(
     return { proof, public_inputs: values, duration_ms: Math.round(performance.now() - began_ms) };
   } catch (cause) {
     const code = cause instanceof InputError ? "invalid-input" : "no-proof";
-    throw new ProverError(code, cause instanceof Error ? cause.message : String(cause), { cause });
+    const fault =
+      cause instanceof MachineError ? "machine" : cause instanceof TransientError ? "transient" : undefined;
+    throw new ProverError(code, cause instanceof Error ? cause.message : String(cause), { cause, fault });
   }
 }
 
@@ -133,15 +188,16 @@ async function keyOf(
   circuit: string,
   client: Client,
   log: PoolLog,
-  signal: AbortSignal | undefined,
+  signal: AbortSignal,
 ): Promise<string | undefined> {
-  for (;;) {
+  for (let failures = 0; ; failures++) {
     try {
-      return (await client.circuits.get(circuit, signal === undefined ? {} : { signal })).vk_hash;
+      return (await client.circuits.get(circuit, { signal })).vk_hash;
     } catch (error) {
-      if (signal?.aborted) return undefined;
-      if (!(error instanceof ClientError) || !error.retryable) throw error;
+      if (signal.aborted) return undefined;
+      if (!(error instanceof ClientError) || isRefusal(error)) throw error;
       log("the coordinator does not answer", { code: error.code, error: error.message }, "warn");
+      await pause(failures, signal, error);
     }
   }
 }

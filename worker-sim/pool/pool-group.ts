@@ -4,22 +4,20 @@
  */
 
 import { randomUUID } from "node:crypto";
-import { homedir, hostname } from "node:os";
-import { join } from "node:path";
-import { isLoopback } from "../../src/api/loopback.ts";
+import { hostname } from "node:os";
 import type { Client } from "../../src/client/index.ts";
 import { factsOf } from "../../src/proofs/systems/catalog.ts";
-import { openArtifactCache } from "../artifacts/cache.ts";
 import { createCommandProver } from "../commands/command-prover.ts";
 import { killStraysOfDeadPools } from "../commands/strays.ts";
 import { createProver, type OpenProver, type RegisteredCircuit, servedCircuits } from "../prover/index.ts";
 import type { PoolConfiguration } from "./configuration.ts";
+import { deliverSpool } from "./delivery.ts";
 import type { PoolLog } from "./log.ts";
+import { Machine, MEMORY_PER_KEY_BYTE } from "./machine.ts";
 import type { PoolMetrics } from "./metrics.ts";
 import { createPool, type Pool } from "./pool.ts";
 import { followCircuits, type Lane } from "./registered-circuits.ts";
-
-const ARTIFACTS_GB_DEFAULT = 20;
+import { openStorage } from "./storage.ts";
 
 export interface PoolGroupOptions {
   readonly configuration: PoolConfiguration;
@@ -36,29 +34,26 @@ export type PoolGroup = Pick<Pool, "held" | "slots" | "run" | "drain">;
 
 export async function createPoolGroup(options: PoolGroupOptions): Promise<PoolGroup> {
   const { configuration, client, metrics, log, env, read_every_ms } = options;
-  const { urls, token, worker_id, threads, circuits, provers, drain_ms, prefetch } = configuration;
+  const { worker_id, threads, circuits, provers, drain_ms, prefetch } = configuration;
   const { groups = [], hosts = {} } = provers ?? {};
   if (groups.length > 0) {
     const ended = await killStraysOfDeadPools();
     if (ended > 0) log("ended processes that an earlier pool had left", { processes: ended }, "warn");
   }
-  const cache = await openArtifactCache({
-    directory: configuration.artifacts_dir ?? join(env.XDG_CACHE_HOME || join(homedir(), ".cache"), "troika"),
-    bytes_max: (configuration.artifacts_gb ?? ARTIFACTS_GB_DEFAULT) * 1e9,
-    rules: {
-      hosts,
-      // A coordinator without tokens answers only this machine. One with tokens has users elsewhere, who choose URLs too.
-      loopback: token === undefined && urls.every((url) => isLoopback(new URL(url).hostname)),
-    },
-  });
+  const { cache, spool } = await openStorage({ ...configuration, hosts }, env, log);
+  const over = new AbortController();
+  const key_bytes = new Map<string, number>();
   const common = {
+    spool,
+    recovered: deliverSpool({ client, log, signal: over.signal }, spool),
+    machine: new Machine(configuration),
     client,
     boot_id: randomUUID(),
     metrics,
     log,
     ...(drain_ms === undefined ? {} : { drain_ms }),
   };
-  const labels = { host: hostname(), pid: String(process.pid) };
+  const labels = { host: hostname(), pid: String(process.pid), ...configuration.labels, pool_id: worker_id };
 
   const built_in = servedCircuits.filter((name) => circuits === undefined || circuits.includes(name));
   const { rapidsnark: program, proof_cores: cores } = configuration;
@@ -72,7 +67,8 @@ export async function createPoolGroup(options: PoolGroupOptions): Promise<PoolGr
       prover,
       worker_id,
       threads,
-      labels: { ...labels, threads: String(threads) },
+      labels: { threads: String(threads), ...labels },
+      memoryOf: (circuit) => MEMORY_PER_KEY_BYTE * (key_bytes.get(circuit) ?? 0),
       ...(prefetch === undefined ? {} : { prefetch }),
     }),
   };
@@ -88,7 +84,7 @@ export async function createPoolGroup(options: PoolGroupOptions): Promise<PoolGr
       worker_id: `${worker_id}.${group.name}`,
       threads: slots,
       prefetch: 0,
-      labels: { ...labels, slots: String(slots) },
+      labels: { slots: String(slots), ...labels },
     });
     for (const name of Object.keys(group.commands)) commands.set(name, { prover, pool });
     lanes.push({ prover, pool });
@@ -96,6 +92,7 @@ export async function createPoolGroup(options: PoolGroupOptions): Promise<PoolGr
 
   function laneOf({ name, system, artifacts }: RegisteredCircuit): Lane | undefined {
     if (circuits !== undefined && !circuits.includes(name)) return undefined;
+    key_bytes.set(name, artifacts.zkey?.bytes ?? 0);
     const inThreads = factsOf(system)?.kind === "circuit" && "wasm" in artifacts && "zkey" in artifacts;
     return commands.get(name) ?? (inThreads ? first : undefined);
   }
@@ -109,7 +106,6 @@ export async function createPoolGroup(options: PoolGroupOptions): Promise<PoolGr
       for (const { pool } of lanes) pool.drain();
     },
     async run() {
-      const over = new AbortController();
       const following = followCircuits({
         client,
         cache,
@@ -136,6 +132,10 @@ export async function createPoolGroup(options: PoolGroupOptions): Promise<PoolGr
   };
 }
 
-function withoutToken({ TROIKA_TOKEN: _, ...env }: NodeJS.ProcessEnv): NodeJS.ProcessEnv {
+function withoutToken({
+  TROIKA_TOKEN: _,
+  TROIKA_TOKEN_FILE: _file,
+  ...env
+}: NodeJS.ProcessEnv): NodeJS.ProcessEnv {
   return env;
 }

@@ -7,20 +7,23 @@
  * although another pool may be idle.
  */
 import { setTimeout as sleep } from "node:timers/promises";
+import { deferred } from "../../src/client/deferred.ts";
 import { type Client, ClientError, type WorkHints } from "../../src/client/index.ts";
 import type { Prover } from "../prover/index.ts";
 import type { Delivery } from "./delivery.ts";
 import { createJobRunner } from "./job-runner.ts";
 import { Jobs } from "./jobs.ts";
 import type { PoolLog } from "./log.ts";
+import { Machine } from "./machine.ts";
 import { PoolMetrics } from "./metrics.ts";
 import { Progress } from "./progress.ts";
-import { createBackoff, createSession, pause, superseded } from "./session.ts";
+import { createSession, pause, superseded } from "./session.ts";
+import type { Spool } from "./spool.ts";
 
 const PREFETCH_DEFAULT = 1;
 const PULL_WAIT_S = 20;
-/** After an answer with only leases that the pool already has. */
-const REPEATED_PAUSE_MS = 250;
+/** Pulls wait so long for the results of earlier pools, whose tasks would otherwise be proved again. */
+const RECOVERY_MS = 60_000;
 /** For the last requests: proofs that were finished in time, releases, removal. */
 const CLOSING_MS = 5_000;
 
@@ -36,6 +39,13 @@ export interface PoolOptions {
   readonly labels: Readonly<Record<string, string>>;
   /** How long the pool waits for its proofs after `drain`; one lease period if absent. */
   readonly drain_ms?: number;
+  readonly capabilities?: readonly string[];
+  readonly spool?: Spool;
+  /** Resolves when the results of earlier pools are delivered. */
+  readonly recovered?: Promise<void>;
+  readonly machine?: Machine;
+  /** Bytes that one proof takes; unknown if absent. */
+  readonly memoryOf?: (circuit: string) => number;
   readonly metrics?: PoolMetrics;
   readonly log: PoolLog;
 }
@@ -64,18 +74,23 @@ function aborted(signal: AbortSignal): Promise<void> {
 }
 
 export function createPool(options: PoolOptions): Pool {
-  const { client, prover, worker_id, boot_id, threads, log } = options;
-  const jobs = new Jobs(threads + (options.prefetch ?? PREFETCH_DEFAULT));
-  const drainAsked = Promise.withResolvers<void>();
-  const hasCircuits = Promise.withResolvers<void>();
+  const { client, prover, worker_id, boot_id, log, capabilities = [], machine = new Machine() } = options;
+  const threads = Math.min(options.threads, machine.max_proofs ?? Infinity);
+  // A prefetched task would always be ahead of those of the machine's other workers.
+  const jobs = new Jobs(threads + (machine.max_proofs ? 0 : (options.prefetch ?? PREFETCH_DEFAULT)));
+  const drainAsked = deferred<void>();
+  const hasCircuits = deferred<void>();
   if (prover.circuits.length > 0) hasCircuits.resolve();
-  const broken = Promise.withResolvers<never>();
+  const broken = deferred<never>();
   broken.promise.catch(() => {});
   /** Ends everything. */
   const ended = new AbortController();
   let draining = false;
   let lease_ms: number | undefined;
   let hints: WorkHints | undefined;
+  let begun = false;
+  /** An older router has dropped the capabilities, while the socket had this number. A deployment closes the socket. */
+  let dropped_at: number | undefined;
   /** Ends the pull under way; the next begins at once. */
   let pulling = new AbortController();
 
@@ -86,6 +101,10 @@ export function createPool(options: PoolOptions): Pool {
     jobs,
     prover,
     threads,
+    spool: options.spool,
+    machine,
+    memoryOf: options.memoryOf ?? (() => 0),
+    isEnding: () => draining,
     progress,
     metrics: options.metrics ?? new PoolMetrics(),
     onError: broken.reject,
@@ -98,6 +117,7 @@ export function createPool(options: PoolOptions): Pool {
       boot_id,
       max_concurrent_tasks: jobs.slots,
       labels: { ...options.labels },
+      capabilities: [...capabilities],
     },
     circuits: () => prover.circuits.map(({ name, vk_hash }) => ({ name, vk_hash })),
     signal: ended.signal,
@@ -110,24 +130,34 @@ export function createPool(options: PoolOptions): Pool {
       }),
     onRegistered(registered) {
       lease_ms = registered.lease_ms;
+      dropped_at = registered.capabilities ? undefined : hints?.connections || 1;
       runner.take(registered.leases);
     },
-    onHeartbeat({ leases, missing }) {
-      for (const { lease_id, directive } of leases) {
-        if (directive !== "continue") runner.follow(lease_id, directive);
-      }
-      // The lease was granted, but the answer was lost. A pull for all free slots returns it again.
-      if (missing.some((lease_id) => !jobs.knows(lease_id))) pulling.abort();
+    onHeartbeat(answer) {
+      runner.follow(answer);
+      if (draining || answer.missing.every((lease_id) => jobs.knows(lease_id))) return;
+      // The lease was granted, but the answer was lost. A pull for all free slots returns it again, and so does a registration.
+      if (runner.wanted() === jobs.free) pulling.abort();
+      else session.register().catch(broken.reject);
     },
-    mayRegister: () => !draining,
+    mayRegister: () => !draining || jobs.size > 0,
     // For a pool without leases, an open socket counts as a heartbeat.
     skipsHeartbeat: () => hints?.open === true && jobs.size === 0,
   });
 
   async function pullLoop(): Promise<void> {
-    const backoff = createBackoff();
+    await Promise.race([options.recovered, sleep(RECOVERY_MS, undefined, { ref: false })]);
+    let failures = 0;
     while (!draining) {
-      if (jobs.free === 0) {
+      if (dropped_at !== undefined && dropped_at < (hints?.connections ?? 0)) await session.register();
+      // After an outage, a pull could get the very task that is being proved.
+      if (!(await session.confirmLeases())) {
+        await pause(failures++, ended.signal);
+        continue;
+      }
+      if (draining) return;
+      const max = runner.wanted();
+      if (max === 0) {
         await jobs.changed();
         continue;
       }
@@ -136,10 +166,10 @@ export function createPool(options: PoolOptions): Pool {
       const listening = hints?.open === true;
       hints?.heard();
       try {
-        const request = { boot_id, max: jobs.free, wait: listening ? 0 : PULL_WAIT_S };
+        const request = { boot_id, max, wait: listening ? 0 : PULL_WAIT_S };
         const leases = await client.workers.pull(worker_id, request, { signal, retry_for_ms: 0 });
-        backoff.reset();
-        if (runner.take(leases) === 0 && leases.length > 0) await pause(REPEATED_PAUSE_MS, signal);
+        failures = 0;
+        if (runner.take(leases) === 0 && leases.length > 0) await pause(1, signal);
         // The leader announces new tasks.
         if (leases.length === 0 && listening) await Promise.race([hints?.news(), aborted(signal)]);
       } catch (error) {
@@ -149,7 +179,7 @@ export function createPool(options: PoolOptions): Pool {
         if (error.code === "worker-unknown") await session.register();
         else {
           log("pull failed", { code: error.code, error: error.message }, "warn");
-          await pause(backoff.next(), signal);
+          await pause(failures++, signal, error);
         }
       }
     }
@@ -166,7 +196,7 @@ export function createPool(options: PoolOptions): Pool {
     runner.close();
     await Promise.race([runner.finished(), deadline]);
     runner.abandon();
-    await Promise.race([runner.finished(), sleep(CLOSING_MS)]);
+    await Promise.race([runner.finished(), sleep(CLOSING_MS, undefined, { signal: ended.signal })]);
     if (jobs.size > 0) log("left without an answer", { held: jobs.size }, "warn");
     const signal = AbortSignal.timeout(CLOSING_MS);
     await client.workers.remove(worker_id, { retry_for_ms: 0, signal }).catch((error: unknown) => {
@@ -177,6 +207,7 @@ export function createPool(options: PoolOptions): Pool {
   async function work(): Promise<void> {
     await Promise.race([hasCircuits.promise, drainAsked.promise]);
     if (draining) return;
+    begun = true;
     await Promise.race([session.register(), drainAsked.promise]);
     if (lease_ms === undefined) return;
     hints = client.workers.hints(worker_id, boot_id, ended.signal);
@@ -197,7 +228,7 @@ export function createPool(options: PoolOptions): Pool {
       if (draining) return;
       hasCircuits.resolve();
       // Before the first registration `work` makes it.
-      if (lease_ms !== undefined) await session.announce();
+      if (begun) await session.announce();
     },
     drain() {
       draining = true;

@@ -3,6 +3,8 @@
  * can prove it.
  */
 import { setTimeout as sleep } from "node:timers/promises";
+import { backoff } from "../../src/client/backoff.ts";
+import { askedPause } from "../../src/client/errors.ts";
 import type { Client } from "../../src/client/index.ts";
 import { ClientError } from "../../src/client/index.ts";
 import type { ArtifactCache } from "../artifacts/cache.ts";
@@ -77,10 +79,14 @@ export async function followCircuits(options: FollowOptions): Promise<void> {
     } catch (error) {
       if (signal.aborted) return;
       const message = error instanceof Error ? error.message : String(error);
-      const pause_ms = Math.min(read_every_ms * 2 ** entry.failures++, RETRY_MS_MAX);
+      const pause_ms = backoff(entry.failures++, { first_ms: read_every_ms, max_ms: RETRY_MS_MAX });
       entry.state = "failed";
       entry.retry_at = Date.now() + pause_ms;
-      log("circuit not ready", { circuit: name, error: message, retry_in_s: pause_ms / 1_000 }, "warn");
+      log(
+        "circuit not ready",
+        { circuit: name, error: message, retry_in_s: Math.ceil(pause_ms / 1_000) },
+        "warn",
+      );
     } finally {
       // Files that arrived after the circuit was retired would stay until the pool ends.
       if (known.get(name) !== entry) await releaseFiles(circuit);
@@ -142,14 +148,23 @@ export async function followCircuits(options: FollowOptions): Promise<void> {
     }
   }
 
+  let failures = 0;
   while (!signal.aborted) {
     const seen = messages();
     try {
       await look();
+      failures = 0;
     } catch (error) {
       if (signal.aborted) return;
       if (!(error instanceof ClientError)) throw error;
       log("circuits not read", { code: error.code, error: error.message }, "warn");
+      const pause_ms = backoff(failures++, {
+        first_ms: 500,
+        max_ms: read_every_ms,
+        retry_after_ms: askedPause(error),
+      });
+      await sleep(pause_ms, undefined, { signal }).catch(() => {});
+      continue;
     }
     await sleep(read_every_ms, undefined, { signal }).catch(() => {});
     await changed(seen);

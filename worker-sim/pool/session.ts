@@ -2,12 +2,14 @@
 
 import { setTimeout as sleep } from "node:timers/promises";
 import type { HeartbeatAnswer, HeartbeatRequest, Registered, Registration } from "../../src/api/workers.ts";
+import { backoff } from "../../src/client/backoff.ts";
+import { askedPause, isRefusal } from "../../src/client/errors.ts";
 import { type Client, ClientError } from "../../src/client/index.ts";
 import { systemCapabilities } from "../../src/proofs/systems/index.ts";
 import type { PoolLog } from "./log.ts";
 
-const PAUSE_MS_FIRST = 100;
-const PAUSE_MS_MAX = 2_000;
+/** A cluster that starts together with its pool needs a few seconds. */
+const SILENT_FAILURES = 5;
 const HEARTBEAT_RETRY_MS = 500;
 
 /** The coordinator refuses this pool. The message is one sentence. */
@@ -21,24 +23,10 @@ export function superseded(worker_id: string): PoolRefused {
   );
 }
 
-/** With jitter, so that pools which lost the same leader do not all return at the same time. Ends early when the signal is aborted. */
-export async function pause(ms: number, signal: AbortSignal): Promise<void> {
-  await sleep(ms * (0.75 + Math.random() / 2), undefined, { signal }).catch(() => {});
-}
-
-/** Pauses that double up to a limit. */
-export function createBackoff(): { next(): number; reset(): void } {
-  let ms = PAUSE_MS_FIRST;
-  return {
-    next() {
-      const now_ms = ms;
-      ms = Math.min(2 * ms, PAUSE_MS_MAX);
-      return now_ms;
-    },
-    reset() {
-      ms = PAUSE_MS_FIRST;
-    },
-  };
+/** After a failed request. Ends early when the signal is aborted. */
+export async function pause(failures: number, signal: AbortSignal, error?: ClientError): Promise<void> {
+  const pause_ms = backoff(failures, { retry_after_ms: error && askedPause(error) });
+  await sleep(pause_ms, undefined, { signal }).catch(() => {});
 }
 
 export interface Session {
@@ -46,6 +34,8 @@ export interface Session {
   register(): Promise<Registered | undefined>;
   /** Registers with the current circuits, after a registration that is under way. */
   announce(): Promise<void>;
+  /** Sends a heartbeat if leases may have expired, which resumes them. False if it got no answer. */
+  confirmLeases(): Promise<boolean>;
   /** Sends heartbeats until `signal` is aborted. */
   sendHeartbeats(): Promise<void>;
 }
@@ -60,7 +50,7 @@ export interface SessionOptions {
   readonly heldLeases: () => HeartbeatRequest["leases"];
   readonly onRegistered: (registered: Registered) => void;
   readonly onHeartbeat: (answer: HeartbeatAnswer) => void;
-  /** False while the pool drains: then it does not register again. */
+  /** False while the pool drains and holds nothing: then it does not register again. */
   readonly mayRegister: () => boolean;
   /** Whether no heartbeat is needed now. */
   readonly skipsHeartbeat: () => boolean;
@@ -71,11 +61,12 @@ export function createSession(options: SessionOptions): Session {
   const { client, log, registration, signal } = options;
   const { worker_id, boot_id } = registration;
   let heartbeat_interval_ms = 0;
+  let lease_ms = 0;
+  let confirmed_at = 0;
   let registering: Promise<Registered | undefined> | undefined;
 
   async function registerOnce(): Promise<Registered | undefined> {
-    const backoff = createBackoff();
-    while (!signal.aborted) {
+    for (let failures = 0; !signal.aborted; failures++) {
       try {
         const registered = await client.workers.register(
           {
@@ -85,7 +76,8 @@ export function createSession(options: SessionOptions): Session {
           },
           { signal, retry_for_ms: 0 },
         );
-        const { lease_ms, circuits } = registered;
+        const { circuits } = registered;
+        lease_ms = registered.lease_ms;
         heartbeat_interval_ms = registered.heartbeat_interval_ms;
         log("registered", {
           slots: registration.max_concurrent_tasks,
@@ -104,14 +96,15 @@ export function createSession(options: SessionOptions): Session {
       } catch (error) {
         if (signal.aborted) return undefined;
         if (!(error instanceof ClientError)) throw error;
-        if (!error.retryable && error.status < 500) {
+        // Proofs under way are finished first, and a token that was good can be replaced.
+        const waits = options.heldLeases().length > 0 || (lease_ms > 0 && error.status === 401);
+        if (isRefusal(error) && !waits) {
           throw new PoolRefused(`The coordinator refuses this pool: ${error.message}.`.replace(/\.\.$/, "."));
         }
-        const pause_ms = backoff.next();
-        if (pause_ms === PAUSE_MS_MAX) {
+        if (failures >= SILENT_FAILURES || !error.retryable || askedPause(error)) {
           log("registration has no answer yet", { code: error.code, error: error.message }, "warn");
         }
-        await pause(pause_ms, signal);
+        await pause(failures, signal, error);
       }
     }
     return undefined;
@@ -130,6 +123,7 @@ export function createSession(options: SessionOptions): Session {
       options.onHeartbeat(
         await client.workers.heartbeat(worker_id, { boot_id, leases }, { signal, retry_for_ms: 0 }),
       );
+      confirmed_at = Date.now();
       return true;
     } catch (error) {
       if (signal.aborted) return true;
@@ -146,6 +140,10 @@ export function createSession(options: SessionOptions): Session {
     async announce() {
       await registering;
       await register();
+    },
+    async confirmLeases() {
+      if (options.heldLeases().length === 0) confirmed_at = Date.now();
+      return Date.now() < confirmed_at + lease_ms || sendHeartbeat();
     },
     async sendHeartbeats() {
       while (!signal.aborted) {

@@ -64,8 +64,9 @@ export async function fetchInput(
     await cache.place(file, path, signal);
   } catch (cause) {
     if (!(cause instanceof ArtifactProblem)) throw cause;
-    if (!cause.gone) throw new ProverError("files-missing", cause.message, { cause });
-    throw new ProverError("input-gone", `${cause.message} Then submit the task again.`, { cause });
+    const { fault } = cause;
+    if (!cause.gone) throw new ProverError("files-missing", cause.message, { cause, fault });
+    throw new ProverError("input-gone", `${cause.message} Then submit the task again.`, { cause, fault });
   }
 }
 
@@ -80,6 +81,7 @@ export async function filesOf(
     return paths;
   } catch (cause) {
     if (!(cause instanceof ArtifactProblem)) throw cause;
-    throw new ProverError("files-missing", cause.message, { cause });
+    const fault = cause.fault === "transient" ? "transient" : "machine";
+    throw new ProverError("files-missing", cause.message, { cause, fault });
   }
 }

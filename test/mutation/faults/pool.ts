@@ -75,9 +75,9 @@ export const pool: readonly Mutation[] = [
   {
     id: "artifact-not-checked",
     fault: "a pool proves with a file of a circuit that is not the registered one",
-    file: "worker-sim/artifacts/cache.ts",
-    before: "if (hash === sha256) return;",
-    after: "if (hash !== undefined) return;",
+    file: "worker-sim/artifacts/fetch-file.ts",
+    before: 'if (hash.digest("hex") !== sha256)',
+    after: 'if (hash.digest("hex") === "")',
     killer: test(
       "test/worker-sim/artifacts/cache.test.ts",
       "a file that changed on its server is refused, with the same length or another",
@@ -110,7 +110,7 @@ export const pool: readonly Mutation[] = [
     fault: "a registered URL reaches services on the machine of a pool whose coordinator runs elsewhere",
     file: "worker-sim/artifacts/hosts.ts",
     before: "(local && loopback)",
-    after: "local",
+    after: "(local)",
     killer: test(
       "test/worker-sim/artifacts/hosts.test.ts",
       "a registered URL cannot reach services on the pool's machine if the coordinator runs elsewhere",
@@ -119,7 +119,7 @@ export const pool: readonly Mutation[] = [
   {
     id: "reads-for-users-elsewhere",
     fault: "clients of a cluster can let a pool on one of its hosts read from services there",
-    file: "worker-sim/pool/pool-group.ts",
+    file: "worker-sim/pool/storage.ts",
     before: "loopback: token === undefined && ",
     after: "loopback: ",
     killer: test(
@@ -152,7 +152,7 @@ export const pool: readonly Mutation[] = [
   {
     id: "gpu-shared-by-pools",
     fault: "two pools of one machine use a GPU at the same time",
-    file: "worker-sim/commands/gpu-lock.ts",
+    file: "worker-sim/commands/machine-locks.ts",
     before: "resolve(undefined)",
     after: "resolve(() => {})",
     killer: test(

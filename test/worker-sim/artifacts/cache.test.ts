@@ -3,6 +3,7 @@ import { createHash, randomBytes } from "node:crypto";
 import { chmodSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { gzipSync } from "node:zlib";
 import { afterEach, beforeEach, expect, test } from "vitest";
 import { type Artifact, type ArtifactCache, openArtifactCache } from "../../../worker-sim/artifacts/cache.ts";
 import { type FileServer, startFileServer } from "./file-server.ts";
@@ -119,39 +120,39 @@ test("two pools together keep the cache below its size limit", async () => {
   }
 });
 
-test("a file for a single proof is released after it, while another proof still uses the same file", async () => {
-  const [file, next] = [serve("/input", 2 * MB), serve("/next", 2 * MB)];
-  const cache = await cacheOf(3 * MB);
-  const { signal } = new AbortController();
-  const paths = ["one", "two"].map((name) => join(directory, name));
-  await Promise.all(paths.map((path) => cache.place(file, path, signal)));
-  expect(server.requests).toHaveLength(1);
-  const [one = "", two = ""] = paths;
-  rmSync(one);
-  await expect(cache.take(next)).rejects.toThrow("no room");
-  expect(readFileSync(two).equals(file.content)).toBe(true);
-  rmSync(two);
-  await cache.take(next);
-  expect(stored()).toEqual([next.sha256]);
-});
-
-test("a download for a proof that is cancelled ends, and the next one resumes it", async () => {
+test("an input is private, and nothing of it is left after the attempt, also of a download that was cancelled", async () => {
   const file = serve("/input", 2 * MB);
   const cache = await cacheOf();
   const abort = new AbortController();
-  let answered = false;
+  const attempt = () =>
+    cache.attempt(async (place) => {
+      const path = join(place, "input");
+      await cache.place(file, path, abort.signal);
+      expect(readFileSync(path).equals(file.content)).toBe(true);
+      return [cache.scratch, place, path].map((one) => statSync(one).mode & 0o777);
+    });
+  server.cuts.push(MB);
+  expect(await attempt()).toEqual([0o700, 0o700, 0o600]);
   server.answer = (_, response) => {
-    if (answered) return false;
-    answered = true;
-    response.writeHead(200, { "content-length": file.bytes });
-    response.write(file.content.subarray(0, MB), () => setTimeout(() => abort.abort(), 50));
+    response.write(file.content.subarray(0, MB), () => abort.abort());
     return true;
   };
-  const path = join(directory, "input");
-  await expect(cache.place(file, path, abort.signal)).rejects.toMatchObject({ name: "AbortError" });
-  await cache.place(file, path, new AbortController().signal);
-  expect(readFileSync(path).equals(file.content)).toBe(true);
-  expect(server.requests.at(-1)?.headers.range).toMatch(/^bytes=[1-9]/);
+  await expect(attempt()).rejects.toMatchObject({ name: "AbortError" });
+  expect(
+    readdirSync(directory, { recursive: true, withFileTypes: true }).filter((one) => one.isFile()),
+  ).toEqual([]);
+});
+
+test("a file that is stored compressed is not taken for a broken connection", async () => {
+  const file = serve("/a.zkey", MB);
+  server.answer = (_, response) => {
+    response.writeHead(200, { "content-encoding": "gzip" }).end(gzipSync(Buffer.alloc(MB)));
+    return true;
+  };
+  await expect((await cacheOf()).take(file)).rejects.toThrow(
+    /Content-Encoding: gzip, .* Store it uncompressed/,
+  );
+  expect(server.requests).toHaveLength(1);
 });
 
 test.each([

@@ -84,7 +84,7 @@ test("each redirect is checked, and credentials are sent only to their own host"
   server.answer = (path, response) => {
     const location = {
       "/to-a": `http://localhost:${port}/a`,
-      "/to-lan": "https://192.168.1.1/a",
+      "/to-lan": `https://[::ffff:127.0.0.1]:${port}/a`,
       "/loop": "/loop",
     }[path];
     if (location !== undefined) response.writeHead(302, { location }).end();

@@ -212,9 +212,9 @@ describe("the input of a program, given by its URL", () => {
   test.each([
     ["has expired", "/gone", "input-gone", "answered 404. Correct the URL. Then submit the task again."],
     ["has another file", "/input", "input-gone", "the file has changed"],
-    ["is in the pool's network", "https://10.0.0.7/a", "files-missing", 'add "10.0.0.7" to "hosts"'],
+    ["is in the pool's network", "https://[::ffff:127.0.0.1]:PORT/a", "files-missing", 'to "hosts"'],
   ])("cannot be used if the URL %s", async (_, url, code, message) => {
-    const proving = prove("exit 1", url, "0".repeat(64));
+    const proving = prove("exit 1", url.replace("PORT", new URL(server.url).port), "0".repeat(64));
     await expect(proving).rejects.toMatchObject({ code, retryable: code === "files-missing" });
     await expect(proving).rejects.toThrow(message);
     expect(proofDirectories()).toEqual([]);

@@ -1,5 +1,5 @@
 /**
- * One command at a time on a GPU, also if several pools of this machine use it, for example while a new pool replaces an old
+ * Locks for what the pools of this machine share, such as a GPU, for example while a new pool replaces an old
  * one. The lock is an abstract socket, which the kernel removes together with its process. Only Linux has them, and
  * containers do not share them.
  */
@@ -13,19 +13,25 @@ const wanted = new Set<string>();
 
 /** Waits until the GPU is free. Returns the function that releases it. */
 export async function lockGpu(device: string, signal: AbortSignal): Promise<() => void> {
+  const release = await lockOneOf([`gpu-${device}`], signal);
+  // A pool that was killed has released its lock, but its command may need another second to end.
+  await killStraysOfDeadPools();
+  return release;
+}
+
+/** Waits until one of these locks is free. Returns the function that releases it. */
+export async function lockOneOf(names: readonly string[], signal: AbortSignal): Promise<() => void> {
   if (process.platform !== "linux") return () => {};
-  const path = `\0troika-gpu-${device}`;
-  // Otherwise a pool that always has another proof would keep the GPU.
-  if (wanted.delete(path)) await sleep(2 * POLL_MS, undefined, { signal });
+  const paths = names.map((name) => `\0troika-${name}`);
+  // Otherwise a pool that always has another proof would keep the lock.
+  if (paths.filter((path) => wanted.delete(path)).length > 0) await sleep(2 * POLL_MS, undefined, { signal });
   for (;;) {
     signal.throwIfAborted();
-    const release = await listen(path);
-    if (release !== undefined) {
-      // A pool that was killed has released its lock, but its command may need another second to end.
-      await killStraysOfDeadPools();
-      return release;
+    for (const path of paths) {
+      const release = await listen(path);
+      if (release !== undefined) return release;
     }
-    askFor(path);
+    for (const path of paths) askFor(path);
     await sleep(POLL_MS, undefined, { signal });
   }
 }

@@ -1,0 +1,111 @@
+/** Downloads one file to its end: resumes after cuts and errors of the server, and checks size and hash. */
+import { createHash, type Hash } from "node:crypto";
+import { createReadStream } from "node:fs";
+import { open, rm, stat } from "node:fs/promises";
+import { setTimeout as sleep } from "node:timers/promises";
+import { backoff } from "../../src/client/backoff.ts";
+import { cut, type DownloadOptions, download } from "./download.ts";
+import { ArtifactProblem } from "./problem.ts";
+
+export interface Artifact {
+  readonly url: string;
+  readonly sha256: string;
+  readonly bytes: number;
+}
+
+export interface FetchOptions extends DownloadOptions {
+  /** Throws unless there is room for so many more bytes. */
+  readonly makeRoom: (bytes: number) => Promise<void>;
+  /** How long to go on without a new byte. There are at least three tries. */
+  readonly patience_ms: number;
+}
+
+const READ_BYTES = 1 << 20;
+/** How much is written between two looks at the limit. */
+const ROOM_EVERY_BYTES = 32 << 20;
+const TRIES_MIN = 3;
+const PAUSES = { first_ms: 150, max_ms: 10_000 };
+const ASKED_PAUSE_MS_MAX = 60_000;
+
+/**
+ * Completes the file at `path`, which must exist. A file with the wrong content is removed.
+ * @throws {ArtifactProblem}
+ */
+export async function fetchFile(artifact: Artifact, path: string, options: FetchOptions): Promise<void> {
+  const { signal, patience_ms } = options;
+  let best = { size: (await stat(path)).size, at: Date.now(), tries: 0 };
+  for (;;) {
+    const over = new AbortController();
+    try {
+      return await receive(artifact, path, {
+        ...options,
+        signal: AbortSignal.any([signal, over.signal]),
+      }).finally(() => over.abort());
+    } catch (error) {
+      signal.throwIfAborted();
+      if (!(error instanceof ArtifactProblem)) throw ofDisk(artifact.url, error);
+      if (error.fault === "task") await rm(path, { force: true });
+      if (error.fault !== "transient") throw error;
+      const { size } = await stat(path);
+      best = size > best.size ? { size, at: Date.now(), tries: 0 } : { ...best, tries: best.tries + 1 };
+      if (best.tries >= TRIES_MIN && Date.now() >= best.at + patience_ms) throw error;
+      const retry_after_ms = Math.min(error.retry_after_ms ?? 0, ASKED_PAUSE_MS_MAX);
+      await sleep(backoff(best.tries, { ...PAUSES, retry_after_ms }), undefined, { signal });
+    }
+  }
+}
+
+export async function hashOf(path: string, signal: AbortSignal): Promise<Hash> {
+  const hash = createHash("sha256");
+  for await (const chunk of createReadStream(path, { highWaterMark: READ_BYTES, signal })) hash.update(chunk);
+  return hash;
+}
+
+/** Appends to the file until the connection ends. */
+async function receive({ url, sha256, bytes }: Artifact, path: string, options: FetchOptions): Promise<void> {
+  let { size } = await stat(path);
+  if (size > bytes) size = 0;
+  if (size < bytes) await options.makeRoom(bytes - size);
+  const answer = size < bytes ? await download(url, size, options) : undefined;
+  const differs = (how: string) => anotherFile(url, how, answer?.encoding);
+  const file = await open(path, "a");
+  try {
+    size = answer?.start ?? size;
+    await file.truncate(size);
+    // To read gigabytes now would let the connection time out.
+    const whole = size === 0 ? createHash("sha256") : undefined;
+    let looked_at = size;
+    for await (const chunk of answer?.chunks ?? []) {
+      if (size + chunk.length > bytes) throw differs(`it has more than ${bytes} bytes`);
+      await file.appendFile(chunk);
+      whole?.update(chunk);
+      size += chunk.length;
+      if (size - looked_at < ROOM_EVERY_BYTES) continue;
+      looked_at = size;
+      await options.makeRoom(bytes - size);
+    }
+    if (size < bytes) {
+      const short = `${size} of ${bytes} bytes came`;
+      throw answer?.length === size || answer?.encoding ? differs(short) : cut(url, new Error(short));
+    }
+    const hash = whole ?? (await hashOf(path, options.signal));
+    if (hash.digest("hex") !== sha256) throw differs(`its SHA-256 is not ${sha256}`);
+  } finally {
+    await file.close();
+  }
+}
+
+function anotherFile(url: string, difference: string, encoding: string | undefined): ArtifactProblem {
+  const sentence =
+    encoding === undefined
+      ? `the file has changed, or was described wrongly: ${difference}. Put the right file there.`
+      : `the server sends the file with Content-Encoding: ${encoding}, so ${difference}. Store it uncompressed.`;
+  return new ArtifactProblem(url, sentence, { fault: "task" });
+}
+
+function ofDisk(url: string, cause: unknown): ArtifactProblem {
+  const { code, message } = cause as NodeJS.ErrnoException;
+  const full = code === "ENOSPC" || code === "EDQUOT";
+  const what = full ? "the disk is full" : `the file cannot be written (${message})`;
+  return new ArtifactProblem(url, `${what}. Correct this, or set ARTIFACTS_DIR to another disk.`, { cause });
+}

@@ -1,0 +1,109 @@
+/** Downloads through the proxy that `HTTPS_PROXY` names. */
+import * as http from "node:http";
+import * as https from "node:https";
+import { BlockList, isIP, type LookupFunction, type Socket } from "node:net";
+import { unescape as decoded } from "node:querystring";
+import { connect } from "node:tls";
+import { UsageProblem } from "../../process/problem.ts";
+import { isTransientStatus } from "../../src/client/backoff.ts";
+import { ArtifactProblem } from "./problem.ts";
+
+export interface ProxySettings {
+  readonly url: URL;
+  /** The entries of `NO_PROXY`. */
+  readonly except: readonly string[];
+}
+
+/** @throws {UsageProblem} */
+export function readProxy(env: NodeJS.ProcessEnv): ProxySettings | undefined {
+  const given = env.https_proxy || env.HTTPS_PROXY;
+  if (!given) return undefined;
+  const text = given.includes("://") ? given : `http://${given}`;
+  // The value is not shown, because it can have a password.
+  if (!URL.canParse(text)) throw new UsageProblem("HTTPS_PROXY must be a URL, such as http://proxy:3128.");
+  const except = (env.no_proxy || env.NO_PROXY || "").toLowerCase().match(/[^\s,]+/g) ?? [];
+  // Other programs on the machine may use a SOCKS proxy.
+  return /^https?:/i.test(text) ? { url: new URL(text), except } : undefined;
+}
+
+/** Without the brackets of an IPv6 address. */
+export function bareHost({ hostname }: URL): string {
+  return hostname.replace(/^\[|\]$/g, "");
+}
+
+export function proxyFor(url: URL, proxy: ProxySettings | undefined): URL | undefined {
+  return url.protocol === "https:" && !proxy?.except.some((entry) => matches(url, entry))
+    ? proxy?.url
+    : undefined;
+}
+
+/** `*`, a network, or a host with its subdomains and perhaps a port. */
+function matches(url: URL, entry: string): boolean {
+  const host = bareHost(url);
+  const [, network = "", bits] = /^(.+)\/(\d+)$/.exec(entry) ?? [];
+  if (isIP(network) !== 0) {
+    const family = isIP(network) === 6 ? "ipv6" : "ipv4";
+    const list = new BlockList();
+    list.addSubnet(network, Math.min(Number(bits), family === "ipv6" ? 128 : 32), family);
+    return list.check(host, family);
+  }
+  const suffix = entry.replace(/^\*?\.?/, ".");
+  return (
+    entry === "*" ||
+    [host, url.hostname, `${url.hostname}:${url.port || 443}`].some((name) => `.${name}`.endsWith(suffix))
+  );
+}
+
+export interface TunnelOptions {
+  readonly proxy: URL;
+  /** If given, the proxy is told the address that this has checked: for the name, it could get another answer. */
+  readonly lookup?: LookupFunction | undefined;
+  readonly signal: AbortSignal;
+  readonly timeout: number;
+}
+
+/** A TLS connection to the host of `url`. */
+export async function tunnelTo(url: URL, { proxy, lookup, signal, timeout }: TunnelOptions): Promise<Socket> {
+  const host = bareHost(url);
+  const address = lookup === undefined ? host : await addressOf(host, lookup);
+  const path = `${isIP(address) === 6 ? `[${address}]` : address}:${url.port || 443}`;
+  const login = Buffer.from(decoded(`${proxy.username}:${proxy.password}`)).toString("base64");
+  const headers = { host: path, ...(proxy.username && { "proxy-authorization": `Basic ${login}` }) };
+  const options = {
+    method: "CONNECT",
+    path,
+    headers,
+    signal,
+    timeout,
+    agent: false,
+    servername: serverName(proxy),
+  };
+  return new Promise((resolve, reject) => {
+    const request = (proxy.protocol === "https:" ? https : http).request(proxy.origin, options);
+    request.on("timeout", () => request.destroy(new Error("the proxy does not answer")));
+    request.on("error", reject);
+    request.on("connect", ({ statusCode: status = 0 }, socket) => {
+      socket.setTimeout(0);
+      if (status === 200) return resolve(connect({ socket, host, servername: serverName(url) }));
+      socket.destroy();
+      const sentence = `the proxy answered ${status}. Check HTTPS_PROXY. If the proxy allows only names, add "${url.host}" to "hosts" in the PROVERS_FILE of this pool.`;
+      reject(
+        new ArtifactProblem(url.href, sentence, {
+          fault: isTransientStatus(status) ? "transient" : "machine",
+        }),
+      );
+    });
+    request.end();
+  });
+}
+
+function serverName(url: URL): string {
+  return isIP(bareHost(url)) === 0 ? url.hostname : "";
+}
+
+function addressOf(host: string, lookup: LookupFunction): Promise<string> {
+  return new Promise((resolve, reject) => {
+    // Many proxies have no IPv6.
+    lookup(host, { verbatim: false }, (error, address) => (error ? reject(error) : resolve(String(address))));
+  });
+}

@@ -1,0 +1,51 @@
+/** What a pool keeps on disk, whether it is the command `pool` or a program with `troika/pool`. */
+import { homedir } from "node:os";
+import { join, resolve } from "node:path";
+import { isLoopback } from "../../src/api/loopback.ts";
+import type { ClientOptions } from "../../src/client/index.ts";
+import { type ArtifactCache, openArtifactCache } from "../artifacts/cache.ts";
+import type { AllowedHosts } from "../artifacts/hosts.ts";
+import { readProxy } from "../artifacts/proxy.ts";
+import type { PoolLog } from "./log.ts";
+import { openSpool, type Spool } from "./spool.ts";
+
+const ARTIFACTS_GB_DEFAULT = 20;
+
+export interface StorageOptions extends Pick<ClientOptions, "token"> {
+  readonly urls: readonly string[];
+  readonly artifacts_dir?: string | undefined;
+  readonly artifacts_gb?: number | undefined;
+  readonly spool_dir?: string | undefined;
+  readonly hosts?: AllowedHosts;
+}
+
+export interface Storage {
+  readonly cache: ArtifactCache;
+  readonly spool: Spool;
+}
+
+export async function openStorage(
+  options: StorageOptions,
+  env: NodeJS.ProcessEnv,
+  log: PoolLog,
+): Promise<Storage> {
+  const { urls, token, artifacts_dir, artifacts_gb = ARTIFACTS_GB_DEFAULT, spool_dir, hosts = {} } = options;
+  // Absolute, because commands run in other directories.
+  const directory = resolve(
+    artifacts_dir || env.ARTIFACTS_DIR || join(env.XDG_CACHE_HOME || join(homedir(), ".cache"), "troika"),
+  );
+  const cache = await openArtifactCache({
+    directory,
+    bytes_max: artifacts_gb * 1e9,
+    rules: {
+      hosts,
+      // A coordinator without tokens answers only this machine. One with tokens has users elsewhere, who choose URLs too.
+      loopback: token === undefined && urls.every((url) => isLoopback(new URL(url).hostname)),
+      proxy: readProxy(env),
+    },
+  });
+  return {
+    cache,
+    spool: openSpool(resolve(spool_dir || env.SPOOL_DIR || join(directory, "spool")), urls, log),
+  };
+}

@@ -1,0 +1,36 @@
+/** A token that can be replaced while the pool runs. */
+import { readFileSync, statSync } from "node:fs";
+import { UsageProblem } from "../../process/problem.ts";
+import { decodeText } from "../../src/api/json-file.ts";
+
+function read(path: string): string {
+  const token = decodeText(readFileSync(path)).trim();
+  if (!/^[!-~]{1,4096}$/.test(token)) throw new Error("it must contain one token and nothing else");
+  return token;
+}
+
+/**
+ * Reads the file for each request. While it is missing or empty, as in the middle of a replacement, the last token is used.
+ * @throws {UsageProblem} if there is no token at first
+ */
+export function tokenFile(path: string): () => string {
+  let token: string;
+  try {
+    token = read(path);
+  } catch (error) {
+    const { code, message } = error as NodeJS.ErrnoException;
+    // The value is not shown: it may be the token itself.
+    throw new UsageProblem(
+      `TROIKA_TOKEN_FILE names a file, but ${code ? `it cannot be read (${code})` : message}.`,
+    );
+  }
+  return () => {
+    try {
+      // A second read of a pipe would block.
+      if (statSync(path).isFile()) token = read(path);
+    } catch {
+      // The next request looks again.
+    }
+    return token;
+  };
+}
