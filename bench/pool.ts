@@ -6,13 +6,19 @@ import { fileURLToPath } from "node:url";
 import { endsWithUs } from "../test/support/children.ts";
 
 export interface Pool {
+  readonly pid: number;
   /** Lets it finish what it has begun. */
   close(): Promise<void>;
 }
 
 /** @param threads that prove at once */
-export function startPool(url: string, worker_id: string, threads = 1): Pool {
-  const program = fileURLToPath(new URL("../cli/main.ts", import.meta.url));
+export function startPool(
+  url: string,
+  worker_id: string,
+  threads = 1,
+  checkout = new URL("..", import.meta.url),
+): Pool {
+  const program = fileURLToPath(new URL("cli/main.ts", checkout));
   const pool = endsWithUs(
     spawn(process.execPath, [program, "pool"], {
       env: { ...process.env, TROIKA_URL: url, CONCURRENCY: String(threads), WORKER_ID: worker_id },
@@ -20,6 +26,7 @@ export function startPool(url: string, worker_id: string, threads = 1): Pool {
     }),
   );
   return {
+    pid: pool.pid ?? 0,
     async close() {
       if (pool.exitCode !== null || pool.signalCode !== null) return;
       const gone = once(pool, "exit");

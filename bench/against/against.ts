@@ -30,7 +30,10 @@ export async function compareWith(
   note(
     "ratio: median speed of new / old (below 1: new is slower); [95 % interval: t on the pairs' log ratios]",
   );
-  const starts = { new: () => startTroika(), old: () => startTroika({}, [], entry) };
+  const starts = {
+    new: () => startTroika(),
+    old: async () => Object.assign(await startTroika({}, [], entry), { checkout: new URL("..", entry) }),
+  };
   const results: Verdict["result"][] = [];
   for (const row of rows) {
     for (const comparison of await measureInPairs(row, starts, pairs)) {

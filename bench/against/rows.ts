@@ -27,6 +27,11 @@ export interface Subject {
   close(): Promise<void>;
 }
 
+export interface Started extends Workerd {
+  /** The sources of its version, unless they are those of this checkout. */
+  readonly checkout?: URL;
+}
+
 export interface Row {
   readonly name: string;
   /** How often each version is measured in a pair. */
@@ -38,7 +43,7 @@ export interface Row {
    */
   readonly lasting?: true;
   /** @param measurements how often it will be measured, warm-ups aside */
-  open(start: () => Promise<Workerd>, measurements: number): Promise<Subject>;
+  open(start: () => Promise<Started>, measurements: number): Promise<Subject>;
 }
 
 /** Short, so that the load of other programs changes little between two versions' turns. */

@@ -68,7 +68,7 @@ test("a circuit is announced once its files are there, by the same process, and 
   await start({});
   await until("the pool is registered", () => announced("pool-1").length === 1);
   server.cuts.push(0, 0, 0);
-  const other = { ...registerPreimage(server, "other-v1"), system: "plonk" };
+  const other = { ...registerPreimage(server, "other-v1"), system: "halo2" };
   coordinator.circuits.push(other, registerPreimage(server, "age-v1"));
   await until("a failed download is logged", () => log.some((line) => line.startsWith("circuit not ready")));
   expect(announced("pool-1").flat()).not.toContain("age-v1");
