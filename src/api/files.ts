@@ -42,12 +42,12 @@ export type FileCheck = z.output<typeof fileCheck>;
 /** Of a submission. The router adds hash and size to those that have only an id. */
 export const submittedFiles = namedFiles
   .refine(
-    (files) => Object.values(files).reduce((sum, { url }) => sum + url.length, 0) <= URL_CHARACTERS_MAX,
+    (files) => Object.values(files).reduce((sum, { url = "" }) => sum + url.length, 0) <= URL_CHARACTERS_MAX,
     {
       error: `must have at most ${URL_CHARACTERS_MAX} characters of URLs`,
     },
   )
-  .refine((files) => Object.values(files).every(({ bytes }) => bytes <= FILE_BYTES_MAX), {
+  .refine((files) => Object.values(files).every(({ bytes = 0 }) => bytes <= FILE_BYTES_MAX), {
     error: `must have at most ${FILE_BYTES_MAX} bytes each`,
   })
   .transform((files): NamedFiles | undefined => {

@@ -184,9 +184,9 @@ export function fileCalls(channel: Channel, default_retry_ms = RETRY_FOR_MS): Fi
       retry_for_ms,
     } as const;
     let done = options.offset ?? 0;
-    for (let failing_since: number | undefined; ; ) {
-      // Begins one byte early, because there is no empty range.
-      const asked = Math.max(done - 1, 0);
+    let failing_since: number | undefined;
+    // Begins one byte early, because `offset` can be the end and there is no empty range.
+    for (let asked = Math.max(done - 1, 0); ; asked = done) {
       const { status, headers, body } = await channel({
         ...get,
         headers: asked > 0 ? { range: `bytes=${asked}-` } : {},
@@ -220,7 +220,8 @@ export function fileCalls(channel: Channel, default_retry_ms = RETRY_FOR_MS): Fi
       }
       signal?.throwIfAborted();
       const [sha256 = ""] = /[0-9a-f]{64}/.exec(headers.get("etag") ?? "") ?? [];
-      if (cause === undefined && !(position < total)) return { file_id, sha256, bytes: position };
+      if (Number.isNaN(total) ? cause === undefined : position === total)
+        return { file_id, sha256, bytes: position };
       failing_since ??= Date.now();
       const failing_ms = Date.now() - failing_since;
       if (failing_ms >= retry_for_ms) {

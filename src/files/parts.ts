@@ -13,27 +13,52 @@ export type StoredFile = Pick<FileRecord, "file_id" | "bytes" | "part_bytes" | "
 /** The record has a part that the store does not have. */
 export class PartLost extends Error {}
 
-/** The body of a part broke off, had another length, or took too long. */
-export class PartBroken extends Error {}
+export class WrongLength extends Error {}
 
 export function partKey(file_id: string, part: number, tag: string): string {
   return `files/${file_id}/${part}.${tag}`;
 }
 
-/** Stores exactly `bytes` bytes, or nothing. */
-export async function putPart(store: FileStore, key: string, body: Bytes, bytes: number): Promise<void> {
+/** Stores exactly `bytes` bytes within `ms`, or nothing. */
+export async function putPart(
+  store: FileStore,
+  key: string,
+  body: Bytes,
+  bytes: number,
+  ms = PART_MS_MAX,
+): Promise<void> {
   const { readable, writable } = new FixedLengthStream(bytes);
   const stop = new AbortController();
-  const timer = setTimeout(() => stop.abort(), PART_MS_MAX);
-  const sent = body.pipeTo(writable, { signal: stop.signal, preventCancel: true }).catch((cause: unknown) => {
-    throw new PartBroken("the part did not arrive whole", { cause });
+  const timer = setTimeout(() => stop.abort(new Error(`the part took more than ${ms} ms`)), ms);
+  const [stored] = await Promise.allSettled([
+    store.put(key, readable).finally(() => stop.abort()),
+    body.pipeTo(writable, { signal: stop.signal, preventCancel: true }),
+  ]);
+  clearTimeout(timer);
+  if (stored.status === "rejected") throw stored.reason;
+}
+
+/** For a body without `Content-Length`. Its bytes are counted, because a wrong number looks like a failure of the store. */
+export async function putCountedPart(
+  store: FileStore,
+  key: string,
+  body: Bytes,
+  bytes: number,
+): Promise<void> {
+  let left = bytes;
+  let ended = false;
+  const counting = new TransformStream<Uint8Array, Uint8Array>({
+    transform(chunk, stream) {
+      left -= chunk.length;
+      stream.enqueue(chunk);
+    },
+    flush() {
+      ended = true;
+    },
   });
-  try {
-    await Promise.all([sent, store.put(key, readable)]);
-  } finally {
-    clearTimeout(timer);
-    stop.abort();
-  }
+  await putPart(store, key, body.pipeThrough(counting), bytes).finally(() => {
+    if (left < 0 || (ended && left > 0)) throw new WrongLength(`the part must have ${bytes} bytes`);
+  });
 }
 
 /** The pieces of a range, one for each part. The next is requested while the caller reads one. */

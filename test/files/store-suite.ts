@@ -8,10 +8,11 @@ export function callStore(
   url: string,
   method: string,
   given: object,
-  body: Uint8Array | string = "",
+  body: Uint8Array | ReadableStream | string = "",
 ): Promise<Response> {
   return fetch(`${url}/${method}?with=${encodeURIComponent(JSON.stringify(given))}`, {
     method: "POST",
+    duplex: "half",
     body,
   });
 }
@@ -54,8 +55,15 @@ export function storeSuite(url: () => string): void {
   });
 
   test.for([999, 1_001])("a body of %i bytes in place of 1000 stores nothing", async (size) => {
-    expect(await put(`broken/${size}`, bytesOf("broken", size), 1_000)).toContain("did not arrive whole");
+    expect(await put(`broken/${size}`, bytesOf("broken", size), 1_000)).toContain("Error");
     expect(await list("broken/")).toEqual([]);
+  });
+
+  test("a body that stalls is broken off, and stores nothing", async () => {
+    const body = new ReadableStream({ start: (stream) => stream.enqueue(bytesOf("slow", 5)) });
+    const answer = await callStore(url(), "put", { key: "slow/0", bytes: 10, ms: 200 }, body);
+    expect(answer.status).toBe(500);
+    expect(await list("slow/")).toEqual([]);
   });
 
   test("lists have the keys with the prefix, and deleted objects are gone at once", async () => {

@@ -9,11 +9,11 @@ export class Replica {}
 
 async function answer(request: Request, env: Record<string, unknown>): Promise<Response> {
   const { pathname, searchParams } = new URL(request.url);
-  const { key, bytes, range, variables } = JSON.parse(searchParams.get("with") ?? "{}");
+  const { key, bytes, ms, range, variables } = JSON.parse(searchParams.get("with") ?? "{}");
   const store = fileStoreOf(parseConfiguration({ ...env, ...variables }));
   if (store === undefined) throw new Error(NO_STORE);
   if (pathname === "/list") return Response.json(await store.list(key));
-  if (pathname === "/put") await putPart(store, key, request.body as Bytes, bytes);
+  if (pathname === "/put") await putPart(store, key, request.body as Bytes, bytes, ms);
   if (pathname === "/delete") await store.delete((await request.json()) as string[]);
   if (pathname !== "/get") return new Response();
   const body = await store.get(key, range);

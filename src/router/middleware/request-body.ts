@@ -48,7 +48,7 @@ async function discard(
 
 /** Discards a body that the handler did not read. */
 export async function discardBody(request: Request, bytesMax?: number): Promise<void> {
-  if (request.bodyUsed || request.body === null) return;
+  if (request.body === null || request.body.locked) return;
   await discard((request.body as ReadableStream<Uint8Array>).getReader(), bytesMax);
 }
 

@@ -12,7 +12,7 @@ import { type Problem, problem, type Result } from "../../api/problem.ts";
 import { withoutUndefined } from "../../api/render.ts";
 import { checkStep } from "../../files/check.ts";
 import { fileStoreOf, NO_STORE } from "../../files/index.ts";
-import { PartBroken, PartLost, partKey, putPart, readRange } from "../../files/parts.ts";
+import { PartLost, partKey, putCountedPart, putPart, readRange, WrongLength } from "../../files/parts.ts";
 import type { ByteRange, Bytes, FileStore } from "../../files/store.ts";
 import { newNonce } from "../../protocol/rpc.ts";
 import type { ClientKey } from "../../state-machine/commands.ts";
@@ -63,9 +63,10 @@ async function stored<Value>(context: RequestContext, work: Promise<Value>): Pro
     return { ok: true, value: await work };
   } catch (error) {
     const { message } = error as Error;
-    if (error instanceof PartBroken) return { ok: false, problem: problem("invalid-request", message) };
+    if (error instanceof WrongLength) return { ok: false, problem: problem("invalid-request", message) };
     const { request_id } = context;
-    log({ level: "error", replica: "router", request_id, message: "file store failed", error: message });
+    if (!context.request.signal.aborted)
+      log({ level: "error", replica: "router", request_id, message: "file store failed", error: message });
     if (error instanceof PartLost)
       return {
         ok: false,
@@ -193,7 +194,8 @@ export const fileRoutes: readonly Route[] = [
       if (body === null || Number(announced ?? bytes) !== bytes)
         return problem("invalid-request", `part ${part} must have ${bytes} bytes, not ${announced ?? 0}`);
       const tag = newNonce();
-      const put = await stored(context, putPart(store, partKey(file_id, part, tag), body as Bytes, bytes));
+      const send = announced === null ? putCountedPart : putPart;
+      const put = await stored(context, send(store, partKey(file_id, part, tag), body as Bytes, bytes));
       if (!put.ok) return put.problem;
       const noted = await propose(context, { type: "put-file-part", file_id, part, tag }, "file");
       // After any other problem the log may have the tag. What remains goes with the file.

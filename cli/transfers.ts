@@ -1,0 +1,52 @@
+/** Files on the command line: `name=PATH`, and uploads and downloads that show their progress. */
+import { statSync } from "node:fs";
+import { homedir } from "node:os";
+import { InvalidArgumentError } from "commander";
+import { Problem } from "../process/problem.ts";
+import { type Client, ClientError, type StoredFile, type TransferOptions } from "../src/client/index.ts";
+import { FILE_NAME } from "../src/proofs/systems/fields.ts";
+import { orProblem } from "./commands/target.ts";
+import { megabytes, withProgress } from "./progress.ts";
+
+export type NamedPaths = Readonly<Record<string, string>>;
+
+/** For a flag that can be repeated. A wrong path is refused before any other file is uploaded. */
+export function namedPath(text: string, before: NamedPaths = {}): NamedPaths {
+  const [, name = "", given = ""] = /^([^=]*)=(.+)$/s.exec(text) ?? [];
+  if (!FILE_NAME.test(name))
+    throw new InvalidArgumentError(
+      "It must be name=PATH, with a name of lower-case letters, digits, - or _.",
+    );
+  if (Object.hasOwn(before, name)) throw new InvalidArgumentError(`The name ${name} is given twice.`);
+  // Most shells leave a tilde after "=" as it is.
+  const path = given.replace(/^~(?=\/)/, homedir);
+  if (statSync(path, { throwIfNoEntry: false })?.isFile() !== true)
+    throw new InvalidArgumentError("There is no regular file with this path.");
+  return { ...before, [name]: path };
+}
+
+/** @throws {ClientError} or a {@link Problem} of this machine */
+export async function transfer(
+  path: string,
+  work: (options: TransferOptions) => Promise<StoredFile>,
+): Promise<StoredFile> {
+  try {
+    return await withProgress(path, (report) =>
+      work({
+        onProgress: ({ phase, done, total }) => report(`${phase}, ${megabytes(done)} of ${megabytes(total)}`),
+      }),
+    );
+  } catch (error) {
+    throw error instanceof ClientError ? error : new Problem(`${path}: ${(error as Error).message}.`);
+  }
+}
+
+export async function uploadAll(client: Client, paths: NamedPaths): Promise<Record<string, StoredFile>> {
+  const files: Record<string, StoredFile> = {};
+  for (const [name, path] of Object.entries(paths))
+    files[name] = await orProblem(
+      `${path} cannot be uploaded`,
+      transfer(path, (options) => client.files.upload(path, options)),
+    );
+  return files;
+}

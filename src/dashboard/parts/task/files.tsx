@@ -1,0 +1,36 @@
+import type { TaskView } from "../../../api/tasks.ts";
+import { bytes } from "../../model/format.ts";
+import { Copy, Id, Panel } from "../basics.tsx";
+
+type Shown = NonNullable<TaskView["files"]>[string];
+
+/** Ids and hashes come only for the task's owner and for operators. */
+export function Files({ task }: { readonly task: TaskView }) {
+  const files = Object.entries(task.files ?? {});
+  if (task.verified === false && task.proof !== undefined) files.push(["Result", task.proof as Shown]);
+  if (files.length === 0) return null;
+  return (
+    <Panel title="Files">
+      <dl class="statement">
+        {files.map(([name, file]) => (
+          <div key={name}>
+            <dt>{name}</dt>
+            <dd>{bytes(file.bytes)}</dd>
+            <dd class="muted">
+              {(["file_id", "sha256"] as const).map((field) => {
+                const value = file[field];
+                return (
+                  value && (
+                    <span key={field}>
+                      {field} <Id of={value} /> <Copy text={value} what={`${field} of ${name}`} />{" "}
+                    </span>
+                  )
+                );
+              })}
+            </dd>
+          </div>
+        ))}
+      </dl>
+    </Panel>
+  );
+}
