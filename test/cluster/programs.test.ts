@@ -1,14 +1,20 @@
-/** Tasks for SP1 and RISC Zero programs, from registration to an output that the client expected, with real proofs. */
+/** Tasks for SP1 and RISC Zero programs, from registration to an output that the client expected, under throw-away keys. */
 import { afterAll, beforeAll, expect, test } from "vitest";
 import type { LeaseOffer } from "../../src/api/workers.ts";
 import { risc0Versions } from "../../src/proofs/systems/risc0/system.ts";
 import { sp1Versions } from "../../src/proofs/systems/sp1/system.ts";
-import { flipped, refusedSp1Proofs, risc0Fixture, sp1Fixture } from "../proofs/registered/fixtures.ts";
+import {
+  flipped,
+  refusedSp1Proofs,
+  risc0Fixture,
+  sp1Fixture,
+  ZKVM_WORKER,
+} from "../proofs/registered/fixtures.ts";
 import { type Cluster, ready, startCluster } from "./harness.ts";
 
 let cluster: Cluster;
 beforeAll(async () => {
-  cluster = await startCluster();
+  cluster = await startCluster({}, ZKVM_WORKER);
   await ready(cluster);
 });
 afterAll(() => cluster.stop());

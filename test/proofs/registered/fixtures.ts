@@ -1,8 +1,15 @@
-// Proofs that others made, from the folder `data`; its README names where they come from.
+// Proofs under throw-away keys. `npm run conformance` runs those of real provers, under the real keys.
 
-import { readFileSync } from "node:fs";
+import { bn254 } from "@noble/curves/bn254.js";
+import { sha256 } from "@noble/hashes/sha2.js";
+import { bytesToHex, hexToBytes, utf8ToBytes } from "@noble/hashes/utils.js";
+import { bytesToField } from "../../../src/proofs/field.ts";
 import { type CircuitDefinition, circuitDefinition } from "../../../src/proofs/registered/index.ts";
+import { risc0Versions, structDigest } from "../../../src/proofs/systems/risc0/system.ts";
+import { sp1Versions } from "../../../src/proofs/systems/sp1/system.ts";
 import type { SnarkjsProof } from "../fixture.ts";
+import { g1Of, g1Text, g2Text, outsideG2 } from "../points.ts";
+import { trapdoor } from "../trapdoor.ts";
 
 export interface Sp1Fixture {
   readonly program_vkey: string;
@@ -24,14 +31,85 @@ export interface SnarkjsFixture {
   readonly proof: SnarkjsProof;
 }
 
-export const sp1Fixture = (version: string): Sp1Fixture => read(`sp1-${version}`);
-export const risc0Fixture = (version: string): Risc0Fixture => read(`risc0-${version}`);
-export const snarkjsFixture = (name: "one-signal" | "sudoku" | "forgeable-key"): SnarkjsFixture =>
-  read(`snarkjs-${name}`);
+/** The entry of a Worker that accepts these proofs of SP1 and RISC Zero. */
+export const ZKVM_WORKER = new URL("../../support/zkvm-worker.ts", import.meta.url);
 
-/** Changes of the proof in `sp1-6.1`, and the beginning of the reason with which each is refused. */
-export const refusedSp1Proofs = (): readonly { readonly proof: string; readonly reason: string }[] =>
-  read("sp1-6.1-refused");
+const PROGRAM = `0x00${"5a".repeat(31)}`;
+const OUTPUT = utf8ToBytes("the output of a guest");
+const words = (numbers: readonly (string | bigint)[]): string =>
+  numbers.map((n) => BigInt(n).toString(16).padStart(64, "0")).join("");
+const g2Words = (point: readonly string[][]): string =>
+  words(point.slice(0, 2).flatMap((c) => c.toReversed()));
+
+function wrapped(signals: readonly string[]): string {
+  const { pi_a, pi_b, pi_c } = trapdoor(signals.length).prove(signals);
+  return words(pi_a.slice(0, 2)) + g2Words(pi_b) + words(pi_c.slice(0, 2));
+}
+
+export function sp1Fixture(version: string, hash: (bytes: Uint8Array) => Uint8Array = sha256): Sp1Fixture {
+  const { selector, vk_root } = sp1Versions.find((entry) => entry.version === version) ?? {};
+  const head = vk_root === undefined ? [] : [0n, BigInt(`0x${vk_root}`), 7n];
+  const public_inputs = [BigInt(PROGRAM), bytesToField(hash(OUTPUT)) % 2n ** 253n, ...head].map(String);
+  return {
+    program_vkey: PROGRAM,
+    public_inputs,
+    public_values: `0x${bytesToHex(OUTPUT)}`,
+    proof: `0x${selector}${words(head)}${wrapped(public_inputs)}`,
+  };
+}
+
+export function risc0Fixture(version: string): Risc0Fixture {
+  const {
+    selector,
+    control_root = "",
+    control_id,
+  } = risc0Versions.find((entry) => entry.version === version) ?? {};
+  const zero = new Uint8Array(32);
+  const halted = structDigest("risc0.SystemState", [zero], new Uint8Array(4));
+  const output = structDigest("risc0.Output", [sha256(OUTPUT), zero]);
+  const claim = structDigest(
+    "risc0.ReceiptClaim",
+    [zero, hexToBytes(PROGRAM.slice(2)), halted, output],
+    new Uint8Array(8),
+  );
+  const numbers = [hexToBytes(control_root), claim].map((digest) => bytesToField(digest.toReversed()));
+  const public_inputs = [...numbers.flatMap((n) => [n % 2n ** 128n, n >> 128n]), control_id].map(String);
+  return {
+    image_id: PROGRAM,
+    public_inputs,
+    journal: `0x${bytesToHex(OUTPUT)}`,
+    seal: `0x${selector}${wrapped(public_inputs)}`,
+  };
+}
+
+export function snarkjsFixture(name: "one-signal" | "sudoku" | "forgeable-key"): SnarkjsFixture {
+  const public_inputs = name === "sudoku" ? Array.from({ length: 81 }, (_, i) => String(i % 10)) : ["33"];
+  const { key, prove } = trapdoor(public_inputs.length);
+  const proof = prove(public_inputs);
+  if (name !== "forgeable-key") return { verifying_key: { ...key }, public_inputs, proof };
+  // Made of the key alone, without its secrets.
+  const one = g2Text(bn254.G2.Point.BASE);
+  const statement = key.IC.map((point) => g1Of(point)).reduce((sum, point) => sum.add(point.multiply(33n)));
+  const forged = { ...proof, pi_a: key.vk_alpha_1, pi_b: key.vk_beta_2, pi_c: g1Text(statement.negate()) };
+  return { verifying_key: { ...key, vk_gamma_2: one, vk_delta_2: one }, public_inputs, proof: forged };
+}
+
+/** Changes of the proof of SP1 6.1, and a part of the reason with which each is refused. */
+export function refusedSp1Proofs(): readonly { readonly proof: string; readonly reason: string }[] {
+  const { proof } = sp1Fixture("6.1");
+  const start = (word: number): number => 10 + 64 * word;
+  const put = (word: number, digits: string): string =>
+    proof.slice(0, start(word)) + digits + proof.slice(start(word) + digits.length);
+  const x = BigInt(`0x${proof.slice(start(3), start(4))}`);
+  return [
+    { proof: `0x0e78f4db${proof.slice(10)}`, reason: "the proof is of SP1 6.0" },
+    { proof: put(2, words([7n + bn254.fields.Fr.ORDER])), reason: "public signal 4 is not a canonical" },
+    { proof: put(3, words([x + bn254.fields.Fp.ORDER])), reason: "pi_a[0] is not a canonical" },
+    { proof: put(3, words([0n, 0n])), reason: "pi_a is the point at infinity" },
+    { proof: put(5, g2Words(g2Text(outsideG2(bn254)))), reason: "not in its subgroup" },
+    { proof: put(9, proof.slice(start(3), start(5))), reason: "the pairing equation does not hold" },
+  ];
+}
 
 /** As a request would bring it: through JSON and the schema. */
 export function define(definition: unknown): CircuitDefinition {
@@ -43,8 +121,4 @@ export function flipped(hex: string, byte: number): string {
   const at = byte < 0 ? hex.length + 2 * byte : 2 + 2 * byte;
   const changed = Number.parseInt(hex.slice(at, at + 2), 16) ^ 1;
   return hex.slice(0, at) + changed.toString(16).padStart(2, "0") + hex.slice(at + 2);
-}
-
-function read<Fixture>(name: string): Fixture {
-  return JSON.parse(readFileSync(new URL(`./data/${name}.json`, import.meta.url), "utf8"));
 }

@@ -1,15 +1,19 @@
 // Proofs of SP1 and RISC Zero: those of every version are accepted, and one changed byte anywhere is refused.
 
+import { blake3 } from "@noble/hashes/blake3.js";
 import { sha256 } from "@noble/hashes/sha2.js";
 import { bytesToHex, hexToBytes } from "@noble/hashes/utils.js";
 import { describe, expect, test } from "vitest";
 import type { Verdict } from "../../../src/proofs/circuit.ts";
 import { checkDefinition, registeredVerifier, statementOf } from "../../../src/proofs/registered/index.ts";
-import key from "../../../src/proofs/systems/risc0/keys/2.2.json" with { type: "json" };
-import { BN254_CONTROL_ID, risc0Versions, structDigest } from "../../../src/proofs/systems/risc0/system.ts";
+import { risc0Versions, structDigest } from "../../../src/proofs/systems/risc0/system.ts";
 import { sp1Versions } from "../../../src/proofs/systems/sp1/system.ts";
 import type { RegisteredStatement } from "../../../src/proofs/systems/system.ts";
+import { unsafeReplaceWrapKeys } from "../../../src/proofs/systems/zkvm/wrap.ts";
+import { trapdoor } from "../trapdoor.ts";
 import { define, flipped, refusedSp1Proofs, risc0Fixture, sp1Fixture } from "./fixtures.ts";
+
+unsafeReplaceWrapKeys((signals) => trapdoor(signals).key);
 
 const UNPINNED: RegisteredStatement = { public_inputs: [] };
 const NO_PAIRING = "the pairing equation does not hold";
@@ -84,6 +88,15 @@ describe("SP1 6", () => {
     }
   });
 
+  test("a program may hash its values with BLAKE3, and `expect` still names their SHA-256", () => {
+    const { proof, public_inputs } = sp1Fixture("6.1", blake3);
+    const expected = statement(define({ system: "sp1", program_vkey }), { equals: public_values });
+    expect(verify(expected, { proof: { proof, public_values } })).toMatchObject({
+      valid: true,
+      public_inputs,
+    });
+  });
+
   test("the empty proof of the mock prover is refused", () => {
     expect(reasonOf(verify(UNPINNED, { proof: { proof: "0x", public_values } }))).toContain(
       "SP1_PROVER=mock",
@@ -143,19 +156,19 @@ test("each selector of RISC Zero follows from the verifying key and the control 
     );
   const g1 = ([x, y]: readonly string[]) => words(x, y);
   const g2 = ([x, y]: readonly (readonly string[])[]) => words(x?.[1], x?.[0], y?.[1], y?.[0]);
-  const points = key.IC.map(g1).reduceRight<Uint8Array>(
-    (rest, point) => structDigest("risc0_groth16.VerifyingKey.IC", [point, rest]),
-    new Uint8Array(32),
-  );
-  const keyDigest = structDigest("risc0_groth16.VerifyingKey", [
-    g1(key.vk_alpha_1),
-    g2(key.vk_beta_2),
-    g2(key.vk_gamma_2),
-    g2(key.vk_delta_2),
-    points,
-  ]);
-  const controlId = hexToBytes(BN254_CONTROL_ID.toString(16).padStart(64, "0")).reverse();
-  for (const { control_root, selector } of risc0Versions) {
+  for (const { key, control_id, control_root, selector } of risc0Versions) {
+    const points = key.IC.map(g1).reduceRight<Uint8Array>(
+      (rest, point) => structDigest("risc0_groth16.VerifyingKey.IC", [point, rest]),
+      new Uint8Array(32),
+    );
+    const keyDigest = structDigest("risc0_groth16.VerifyingKey", [
+      g1(key.vk_alpha_1),
+      g2(key.vk_beta_2),
+      g2(key.vk_gamma_2),
+      g2(key.vk_delta_2),
+      points,
+    ]);
+    const controlId = hexToBytes(control_id.toString(16).padStart(64, "0")).reverse();
     const parts = [hexToBytes(control_root), controlId, keyDigest];
     const parameters = structDigest("risc0.Groth16ReceiptVerifierParameters", parts);
     expect(bytesToHex(parameters.subarray(0, 4))).toBe(selector);

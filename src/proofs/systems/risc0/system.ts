@@ -1,5 +1,5 @@
 // RISC Zero's Groth16 receipts, as contracts take them: selector ‖ eight words of the proof. One verifying key, made in
-// a ceremony, serves all programs and versions; the public signals name the recursion programs (control root and id) and
+// a ceremony, serves all programs of a version; the public signals name the recursion programs (control root and id) and
 // the claim: this image ran to its end with exit code 0 and wrote this journal.
 
 import { sha256 } from "@noble/hashes/sha2.js";
@@ -8,9 +8,7 @@ import { z } from "zod";
 import { bytesToField } from "../../field.ts";
 import { Malformed } from "../../malformed.ts";
 import type { Steps } from "../../steps.ts";
-import { keyVerifier } from "../circom/protocol.ts";
 import { commonFields } from "../fields.ts";
-import { groth16 } from "../groth16/protocol.ts";
 import type { Accepted } from "../system.ts";
 import {
   PUBLIC_VALUES_BYTES_MAX,
@@ -26,40 +24,56 @@ import {
   selectVersion,
   type WrapVersion,
 } from "../zkvm/wrap.ts";
-import key from "./keys/2.2.json" with { type: "json" };
+import key22 from "./keys/2.2.json" with { type: "json" };
+import key31 from "./keys/3.1.json" with { type: "json" };
 
 interface Risc0Version extends WrapVersion {
   readonly control_root: string;
+  readonly control_id: bigint;
 }
 
-/** Key and constants are those of risc0/risc0-ethereum (Apache-2.0), `contracts/src/groth16`. */
+const BEFORE_3_1 = {
+  key: key22,
+  control_id: 0x04446e66d300eb7fb45c9726bb53c793dda407a62e9601618bb43c5c14657ac0n,
+  advisory:
+    'The circuit accepts proofs under the key of RISC Zero 2.2 and 3.0, and 3.1 fixes reported soundness defects: to exclude them, register a new name with `"versions":["3.1"]`.',
+};
+
+/** Keys and constants are those of risc0/risc0-ethereum (Apache-2.0), `contracts/src/groth16`. A selector is a hash of the rest. */
 export const risc0Versions: readonly Risc0Version[] = [
   {
     version: "2.2",
     selector: "bb001d44",
+    ...BEFORE_3_1,
     control_root: "ce52bf56033842021af3cf6db8a50d1b7535c125a34f1a22c6fdcf002c5a1529",
   },
   {
     version: "3.0",
     selector: "73c457ba",
+    ...BEFORE_3_1,
     control_root: "a54dc85ac99f851c92d7c96d7318af41dbe7c0194edfcc37eb4d422a998c1f56",
+  },
+  {
+    version: "3.1",
+    selector: "e71e6620",
+    key: key31,
+    control_id: 0x0ac2eaf9d5ae64ffb75c4747fde32456e9ee6db3b32350cb2a0614ba91d081den,
+    control_root: "e6feef13db7aed4a731c7b0852de1f5c89b137726073f625d05333184d3a551d",
   },
   {
     version: "5.0-rc",
     selector: "c27d1bc0",
+    ...BEFORE_3_1,
     control_root: "b1f64013f70bbb386a8b3a3d63552c5cb5ea4a549ec7fb1ecc2a031dbf488167",
     caution: "it is a release candidate",
   },
 ];
 
-export const BN254_CONTROL_ID = 0x04446e66d300eb7fb45c9726bb53c793dda407a62e9601618bb43c5c14657ac0n;
 /** Of receipts that RISC0_DEV_MODE makes. */
 const FAKE_SELECTOR = "0xffffffff";
 /** Digest of the state of a program that halted. */
 const HALTED = hexToBytes("a3acc27117418996340b84e5a90f3ef4c49d22c79e44aad822ec9c313e1eb8e2");
 const ZERO = new Uint8Array(32);
-
-const verify = keyVerifier(groth16, key);
 
 export const risc0 = programSystem({
   title: "RISC Zero",
@@ -92,10 +106,10 @@ function* verifyRisc0(
   const signals = [
     ...halves(hexToBytes(version.control_root)),
     ...halves(claimDigest(hexToBytes(program.image_id.slice(2)), digest)),
-    BN254_CONTROL_ID,
+    version.control_id,
   ];
   return {
-    public_inputs: yield* requireProof(verify, body, signals),
+    public_inputs: yield* requireProof(version, body, signals),
     public_values: `0x${bytesToHex(values)}`,
     proof: { seal: `0x${bytesToHex(proof)}` },
   };

@@ -4,15 +4,14 @@
 //
 // One verifying key serves all programs: the program is the first public signal.
 
+import { blake3 } from "@noble/hashes/blake3.js";
 import { sha256 } from "@noble/hashes/sha2.js";
 import { bytesToHex } from "@noble/hashes/utils.js";
 import { z } from "zod";
 import { bytesToField, FIELD_ORDER } from "../../field.ts";
 import { Malformed } from "../../malformed.ts";
 import type { Steps } from "../../steps.ts";
-import { type KeyVerifier, keyVerifier } from "../circom/protocol.ts";
 import { commonFields } from "../fields.ts";
-import { groth16 } from "../groth16/protocol.ts";
 import type { Accepted } from "../system.ts";
 import {
   PUBLIC_VALUES_BYTES_MAX,
@@ -38,7 +37,6 @@ import key61 from "./keys/6.1.json" with { type: "json" };
 interface Sp1Version extends WrapVersion {
   /** Names the recursion programs that SP1 itself uses. Without this check, those of a forger would count. */
   readonly vk_root?: string;
-  readonly verify: KeyVerifier;
 }
 
 /** Keys and constants are those of succinctlabs/sp1-contracts (MIT), `contracts/src`, one folder for each entry. */
@@ -47,21 +45,21 @@ export const sp1Versions: readonly Sp1Version[] = [
     version: "4.0",
     selector: "11b6a09d",
     caution: "it has a soundness defect, GHSA-6248-228x-mmvh, fixed in 5.0.0",
-    verify: keyVerifier(groth16, key40),
+    key: key40,
   },
-  { version: "5.0", selector: "a4594c59", verify: keyVerifier(groth16, key50) },
+  { version: "5.0", selector: "a4594c59", key: key50 },
   {
     version: "6.0",
     selector: "0e78f4db",
     vk_root: "008cd56e10c2fe24795cff1e1d1f40d3a324528d315674da45d26afb376e8670",
     caution: "it has a soundness defect, GHSA-63x8-x938-vx33, fixed in 6.1.0",
-    verify: keyVerifier(groth16, key60),
+    key: key60,
   },
   {
     version: "6.1",
     selector: "4388a21c",
     vk_root: "002f850ee998974d6cc00e50cd0814b098c05bfade466d28573240d057f25352",
-    verify: keyVerifier(groth16, key61),
+    key: key61,
   },
 ];
 
@@ -117,8 +115,21 @@ function* verifySp1(
     signals.push(0n, BigInt(`0x${vkRoot}`), BigInt(`0x${nonce}`));
   }
   requireCondition(condition, values, digest, "public_values");
+  let public_inputs: readonly string[];
+  try {
+    public_inputs = yield* requireProof(version, body.subarray(head), signals);
+  } catch (error) {
+    if (!(error instanceof Malformed)) throw error;
+    // A program that is built with SP1's feature `blake3` hashes its values so, and its proof does not say it.
+    yield;
+    public_inputs = yield* requireProof(
+      version,
+      body.subarray(head),
+      signals.with(1, bytesToField(blake3(values)) & DIGEST_MASK),
+    );
+  }
   return {
-    public_inputs: yield* requireProof(version.verify, body.subarray(head), signals),
+    public_inputs,
     public_values: `0x${bytesToHex(values)}`,
     proof: { proof: `0x${bytesToHex(proof)}` },
   };

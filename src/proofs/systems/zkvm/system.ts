@@ -15,7 +15,7 @@ import {
   type TaskRequest,
 } from "../system.ts";
 import { conditionOf, expectedPublicValues, type PublicValuesCondition } from "./public-values.ts";
-import type { WrapVersion } from "./wrap.ts";
+import { defaultVersions, type WrapVersion } from "./wrap.ts";
 
 /** 32 bytes as "0x" and 64 digits, as programs and images are named. */
 export const programId = z
@@ -28,7 +28,9 @@ export const acceptedVersions = z
   .min(1)
   .max(16)
   .optional()
-  .describe("Versions whose proofs are accepted. By default all released versions without a known defect.");
+  .describe(
+    "Versions whose proofs are accepted. By default all except those with a caution in docs/proofs.md.",
+  );
 
 interface Program {
   readonly system: string;
@@ -64,6 +66,14 @@ export function programSystem<Schema extends z.ZodType<Program>>(zkvm: Zkvm<Sche
         zkvm.check?.(definition);
         return checkVersions(zkvm.title, zkvm.versions, definition.versions);
       }),
+    advisories({ versions }) {
+      const accepted = Array.isArray(versions) ? versions : defaultVersions(zkvm.versions);
+      return [
+        ...new Set(
+          zkvm.versions.flatMap(({ version, advisory }) => (accepted.includes(version) && advisory) || []),
+        ),
+      ];
+    },
     identity: (definition) => ({
       key: {
         system: definition.system,

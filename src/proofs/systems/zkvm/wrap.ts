@@ -5,7 +5,9 @@ import { bytesToHex, hexToBytes } from "@noble/hashes/utils.js";
 import { bytesToField } from "../../field.ts";
 import { Malformed } from "../../malformed.ts";
 import type { Steps } from "../../steps.ts";
-import type { KeyVerifier } from "../circom/protocol.ts";
+import { type KeyVerifier, keyVerifier } from "../circom/protocol.ts";
+import type { VerifyingKey } from "../groth16/key.ts";
+import { groth16 } from "../groth16/protocol.ts";
 
 /** A version of a zkVM whose proofs have a format or a key of their own. */
 export interface WrapVersion {
@@ -15,12 +17,28 @@ export interface WrapVersion {
   readonly selector: string;
   /** Why proofs of this version count only for circuits that list it. */
   readonly caution?: string;
+  /** Why users should leave a version that is still accepted by default. */
+  readonly advisory?: string;
+  readonly key: VerifyingKey;
 }
 
 const SELECTOR_BYTES = 4;
 export const WORD_BYTES = 32;
 /** A.x A.y B.x1 B.x0 B.y1 B.y0 C.x C.y */
 export const PROOF_BYTES = 8 * WORD_BYTES;
+
+const verifiers = new Map<VerifyingKey, KeyVerifier>();
+let replacement: ((signals: number) => VerifyingKey) | undefined;
+
+/** For the entry points of tests, which make proofs under throw-away keys. No setting and no request leads here. */
+export function unsafeReplaceWrapKeys(keyFor: (signals: number) => VerifyingKey): void {
+  replacement = keyFor;
+  verifiers.clear();
+}
+
+export function defaultVersions(versions: readonly WrapVersion[]): readonly string[] {
+  return versions.filter(({ caution }) => caution === undefined).map(({ version }) => version);
+}
 
 /** The entry of the table that a proof belongs to, and the bytes after the selector. */
 export function selectVersion<Version extends WrapVersion>(
@@ -35,7 +53,7 @@ export function selectVersion<Version extends WrapVersion>(
     const known = versions.map((entry) => `0x${entry.selector} (${entry.version})`).join(", ");
     throw new Malformed(`unknown selector 0x${selector}: the known versions of ${system} have ${known}`);
   }
-  const usable = accepted ?? versions.filter(({ caution }) => caution === undefined).map((v) => v.version);
+  const usable = accepted ?? defaultVersions(versions);
   if (!usable.includes(version.version)) {
     const why = version.caution === undefined ? "" : ` (${version.caution})`;
     throw new Malformed(
@@ -59,7 +77,7 @@ export function wordAt(words: Uint8Array, index: number): Uint8Array {
 
 /** Verifies the eight words, and returns the signals as decimals. */
 export function* requireProof(
-  verify: KeyVerifier,
+  { key }: WrapVersion,
   words: Uint8Array,
   signals: readonly bigint[],
 ): Steps<readonly string[]> {
@@ -74,6 +92,8 @@ export function* requireProof(
     pi_c: [word(6), word(7), "1"],
   };
   const public_inputs = signals.map(String);
+  const verify = verifiers.get(key) ?? keyVerifier(groth16, replacement?.(key.nPublic) ?? key);
+  verifiers.set(key, verify);
   const verdict = yield* verify(proof, public_inputs);
   if (!verdict.valid) throw new Malformed(verdict.reason);
   return public_inputs;

@@ -1,0 +1,111 @@
+/** Each protocol and curve through the HTTP API: who gets its tasks, what a contract gets, and the largest circuit. */
+import * as snarkjs from "snarkjs";
+import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
+import type { CircuitDefinition } from "../../src/api/circuits.ts";
+import { type Client, createClient } from "../../src/client/index.ts";
+import { FIELD_ORDER } from "../../src/proofs/field.ts";
+import { SIGNALS_MAX } from "../../src/proofs/systems/catalog.ts";
+import { systemCapabilities } from "../../src/proofs/systems/index.ts";
+import { recorded, SCHEMES } from "../circuits/index.ts";
+import { trapdoor } from "../proofs/trapdoor.ts";
+import { startSnarkjs } from "../worker-sim/snarkjs.ts";
+import { type Cluster, ready, startCluster } from "./harness.ts";
+
+let cluster: Cluster;
+let client: Client;
+beforeAll(async () => {
+  cluster = await startCluster();
+  client = createClient({ url: cluster.url });
+  await Promise.all([ready(cluster), startSnarkjs()]);
+});
+afterAll(() => cluster.stop());
+
+async function announce(name: string, capabilities: readonly string[]): Promise<readonly string[]> {
+  const { vk_hash } = await client.circuits.get(name);
+  const worker = { worker_id: name, boot_id: "boot", max_concurrent_tasks: 1, circuits: [{ name, vk_hash }] };
+  return (await client.workers.register({ ...worker, capabilities: [...capabilities] })).circuits;
+}
+
+async function complete(name: string, made: { proof: unknown; public_inputs?: unknown }): Promise<string> {
+  await announce(name, systemCapabilities);
+  const [lease] = await client.workers.pull(name, { boot_id: "boot", wait: 10 });
+  return (await client.workers.complete(lease?.lease_id ?? "", { worker_id: name, ...made })).task_id;
+}
+
+test.each(SCHEMES)(
+  "$protocol on $curve goes only to workers that can prove it, and has the calldata of snarkjs",
+  async (scheme) => {
+    const { verifying_key, proof, public_inputs } = recorded("mul", scheme);
+    const name = `${scheme.protocol}-${scheme.curve}`;
+    await client.circuits.put(name, {
+      system: scheme.protocol,
+      verifying_key,
+      signals: [{ name: "o" }, { name: "p", from: "input" }],
+    });
+    for (const others of [[], systemCapabilities.filter((capability) => capability !== name)]) {
+      expect(await announce(name, others)).toEqual(name === "groth16-bn128" ? [name] : []);
+    }
+    await client.tasks.batch([{ circuit: name, input: { p: 2, s: 3 } }]);
+    const calldata = client.tasks.proof(await complete(name, { proof, public_inputs }), { file: "calldata" });
+    if (scheme.curve !== "bn128")
+      return await expect(calldata).rejects.toThrow("needs a verifying key on BN254");
+    const exporter = Reflect.get(Reflect.get(snarkjs, scheme.protocol), "exportSolidityCallData");
+    expect(await calldata).toBe(
+      await (scheme.protocol === "fflonk" ? exporter(public_inputs, proof) : exporter(proof, public_inputs)),
+    );
+  },
+);
+
+test("a circuit without signals completes, although older pools leave the empty list out", async () => {
+  const { verifying_key, proof } = recorded("nopub");
+  await client.circuits.put("none", { system: "groth16", verifying_key, signals: [] });
+  await client.tasks.submit("none", { input: {} });
+  expect(await client.tasks.get(await complete("none", { proof }))).toMatchObject({
+    status: "completed",
+    public_inputs: [],
+  });
+});
+
+test("a circuit that accepts RISC Zero before 3.1 shows a warning, which is not stored", async () => {
+  const definition = { system: "risc0", image_id: `0x${"ab".repeat(32)}` } as const;
+  const warned = (answer: unknown) => JSON.stringify(answer).includes("3.1 fixes");
+  expect(warned(await client.circuits.put("new", { ...definition, versions: ["3.1"] }))).toBe(false);
+  expect(warned(await client.circuits.put("old", definition))).toBe(true);
+  expect([await client.circuits.get("old"), await client.circuits.list()].map(warned)).toEqual([true, true]);
+  expect(warned(await (await cluster.fetch("/api/v1/cluster/export")).text())).toBe(false);
+});
+
+test("4,096 signals are registered, submitted in a batch, verified, exported and imported", async () => {
+  const { key, prove } = trapdoor(SIGNALS_MAX);
+  const public_inputs = Array<string>(SIGNALS_MAX).fill(String(FIELD_ORDER - 1n));
+  const signals = public_inputs.map((equals, i) => ({ name: `s${i}`, equals }));
+  await client.circuits.put("large", {
+    system: "groth16",
+    verifying_key: { ...key },
+    signals,
+  } satisfies CircuitDefinition);
+  // Their inputs are tiny, and their statements do not fit into one row.
+  const { items } = await client.tasks.batch(
+    Array.from({ length: 7 }, (_, n) => ({ circuit: "large", input: { n } })),
+  );
+  expect(items.filter((item) => "task_id" in item)).toHaveLength(7);
+  const proof = prove(public_inputs);
+  const task_id = await complete("large", { proof, public_inputs });
+
+  const other = await startCluster({ variables: { REPLICAS: "1" } });
+  onTestFinished(() => other.stop());
+  await ready(other);
+  const body = await (await cluster.fetch("/api/v1/cluster/export")).text();
+  const imported = await other.post("/api/v1/cluster/import", body, {
+    "content-type": "application/x-ndjson",
+  });
+  expect(imported.status, imported.text).toBe(200);
+  expect((await other.json(`/api/v1/tasks/${task_id}`)).body).toMatchObject({
+    status: "completed",
+    proof,
+    public_inputs,
+  });
+  expect(
+    (await other.post("/api/v1/proofs/verify", { circuit: "large", proof, public_inputs })).body,
+  ).toMatchObject({ valid: true });
+}, 120_000);

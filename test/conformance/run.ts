@@ -1,0 +1,68 @@
+/** `npm run conformance -- DIR`: takes each public vector in DIR from registration to a completed task, on the deployed Worker. */
+import { resolve } from "node:path";
+import type { CircuitDefinition } from "../../src/api/circuits.ts";
+import { type Client, ClientError, createClient } from "../../src/client/index.ts";
+import { systemCapabilities } from "../../src/proofs/systems/index.ts";
+import { ready, startCluster } from "../cluster/harness.ts";
+import { type Outcome, type Vector, vectorsIn } from "./vectors.ts";
+
+async function run(
+  client: Client,
+  name: string,
+  { definition, output }: Vector,
+): Promise<readonly [Outcome | "error", string]> {
+  try {
+    const { vk_hash } = await client.circuits.put(name, definition as CircuitDefinition);
+    if (output === undefined) return ["registered", ""];
+    const worker = { worker_id: name, boot_id: name, max_concurrent_tasks: 1 };
+    await client.workers.register({
+      ...worker,
+      circuits: [{ name, vk_hash }],
+      capabilities: [...systemCapabilities],
+    });
+    await client.tasks.submit(name, { input: {}, max_attempts: 1 });
+    const [lease] = await client.workers.pull(name, { boot_id: name, wait: 10 });
+    if (lease === undefined) return ["error", "no lease"];
+    const { proof, public_inputs } = output;
+    await client.workers.complete(lease.lease_id, {
+      worker_id: name,
+      proof,
+      ...(public_inputs.length > 0 && { public_inputs }),
+    });
+    return ["verified", ""];
+  } catch (error) {
+    if (!(error instanceof ClientError)) throw error;
+    const refusals: Readonly<Record<string, Outcome>> = {
+      "key-refused": "key refused",
+      "proof-invalid": "proof refused",
+    };
+    return [refusals[error.code] ?? "error", error.message];
+  }
+}
+
+const [folder] = process.argv.slice(2);
+const { vectors = [], unused = [] } =
+  folder === undefined ? {} : vectorsIn(resolve(process.env.INIT_CWD ?? ".", folder));
+if (vectors.length === 0) {
+  console.error(
+    "Usage: npm run conformance -- DIR, where DIR has keys and proofs as docs/proofs.md describes.",
+  );
+  process.exit(2);
+}
+const cluster = await startCluster();
+try {
+  await ready(cluster);
+  const client = createClient({ url: cluster.url });
+  let wrong = 0;
+  for (const [i, vector] of vectors.entries()) {
+    const [outcome, reason] = await run(client, `vector-${i}`, vector);
+    if (outcome !== vector.expected) wrong++;
+    const judgement = outcome === vector.expected ? "ok" : `WRONG, expected ${vector.expected}:`;
+    console.log(`${judgement} ${outcome.padEnd(13)} ${vector.name}${reason && ` (${reason})`}`);
+  }
+  for (const file of unused) console.log(`-- not a vector of a supported system: ${file}`);
+  console.log(`${vectors.length - wrong} of ${vectors.length} vectors gave the expected result.`);
+  process.exitCode = wrong === 0 ? 0 : 1;
+} finally {
+  await cluster.stop();
+}
