@@ -1,18 +1,24 @@
-import { globSync } from "node:fs";
+import { globSync, readFileSync } from "node:fs";
 import { fileURLToPath } from "node:url";
 import { defineConfig } from "vitest/config";
-import { LAYERS, layerOf } from "./test/support/layers.ts";
+import { layerOf } from "./test/support/layers.ts";
 import { Skips } from "./test/support/skips.ts";
 
 // What Node has compiled once, every process of the tests and every one that they start takes from there.
 process.env.NODE_COMPILE_CACHE ??= fileURLToPath(new URL("node_modules/.cache/node", import.meta.url));
 
-/** Their tests leave nothing in modules that another file could notice, so all files share what was imported. */
-const PURE = /^test\/(raft|state-machine|proofs|api|dashboard|simulation)\//;
+/** Their tests leave nothing in modules that another file could notice, unless they replace a module. */
+const SHARING = /^test\/(raft|state-machine|proofs|api|dashboard|simulation|replica|cluster)\//;
+const REPLACES_A_MODULE = /\bvi\.(mock|doMock)\(|\bsharedThread\b/;
 
-const files = globSync("{test,bench}/**/*.test.ts", { cwd: import.meta.dirname });
-const projectOf = (file: string): string =>
-  layerOf(file) === "unit" && PURE.test(file) ? "unit-pure" : layerOf(file);
+/** The files of a project `…-shared` share their processes, which saves most of a second for each. */
+function projectOf(file: string): string {
+  const shares =
+    SHARING.test(file) && !REPLACES_A_MODULE.test(readFileSync(new URL(file, import.meta.url), "utf8"));
+  return layerOf(file) + (shares ? "-shared" : "");
+}
+
+const projects = Map.groupBy(globSync("{test,bench}/**/*.test.ts", { cwd: import.meta.dirname }), projectOf);
 
 /** A file for the results as JSON. */
 const { TEST_REPORT } = process.env;
@@ -31,13 +37,9 @@ export default defineConfig({
     maxConcurrency: 3,
     reporters: ["default", new Skips(), ...(TEST_REPORT ? ["json"] : [])],
     ...(TEST_REPORT && { outputFile: TEST_REPORT }),
-    projects: [...LAYERS, "unit-pure"].map((name) => ({
+    projects: Array.from(projects, ([name, include]) => ({
       extends: true,
-      test: {
-        name,
-        include: files.filter((file) => projectOf(file) === name),
-        isolate: name !== "unit-pure",
-      },
+      test: { name, include, isolate: !name.endsWith("-shared") },
     })),
   },
 });

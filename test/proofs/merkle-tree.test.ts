@@ -1,5 +1,6 @@
 // Compares trees and tags with published test vectors and with a tree that is built without optimizations.
 
+import { readFileSync } from "node:fs";
 import { poseidon1 } from "poseidon-lite/poseidon1";
 import { poseidon2 } from "poseidon-lite/poseidon2";
 import { poseidon5 } from "poseidon-lite/poseidon5";
@@ -7,12 +8,24 @@ import { describe, expect, test } from "vitest";
 import { FIELD_ORDER, newBlinding } from "../../src/proofs/field.ts";
 import { atOnce, circuits } from "../../src/proofs/index.ts";
 import { DEPTH, leafTag, leafValue, merklePath } from "../../src/proofs/merkle/tree.ts";
+import { compiled, installPoseidon } from "../../src/proofs/poseidon/poseidon.ts";
+
+// As in the Worker. The expected values are those of poseidon-lite.
+installPoseidon(compiled(readFileSync(new URL("../../src/proofs/poseidon/poseidon.wasm", import.meta.url))));
 
 const merkle = circuits.get("merkle");
 if (merkle === undefined) throw new Error("no merkle circuit");
 
 const leavesOf = (count: number) =>
   Array.from({ length: count }, (_, i) => `0x${(i + 1).toString(16).padStart(4, "0")}`);
+
+const parents = new Map<string, bigint>();
+
+function parentOf(children: bigint[]): bigint {
+  const parent = parents.get(`${children}`) ?? poseidon2(children);
+  parents.set(`${children}`, parent);
+  return parent;
+}
 
 /** All 1,024 places, all 1,023 inner nodes. */
 function fullTreeRoot(leaves: readonly string[]): bigint {
@@ -21,7 +34,7 @@ function fullTreeRoot(leaves: readonly string[]): bigint {
     return leaf === undefined ? 0n : poseidon1([leafValue(leaf)]);
   });
   while (nodes.length > 1) {
-    nodes = Array.from({ length: nodes.length / 2 }, (_, i) => poseidon2(nodes.slice(2 * i, 2 * i + 2)));
+    nodes = Array.from({ length: nodes.length / 2 }, (_, i) => parentOf(nodes.slice(2 * i, 2 * i + 2)));
   }
   const [root] = nodes;
   if (root === undefined) throw new Error("no root");

@@ -1,10 +1,11 @@
 /** A test is in the layer that its name states, as in `guides.system.test.ts`, and otherwise in that of its folder. */
-export const LAYERS = ["unit", "cluster", "browser", "system"] as const;
+const LAYERS = ["unit", "cluster", "browser", "system"] as const;
 export type Layer = (typeof LAYERS)[number];
 
 /** All other folders are of the layer `unit`. */
 const FOLDERS: Readonly<Record<string, Layer>> = {
   "test/cluster": "cluster",
+  "test/replica": "cluster",
   "test/cli": "cluster",
   "test/client": "cluster",
   "test/files": "cluster",
