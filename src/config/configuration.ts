@@ -3,7 +3,7 @@
  * refuses contradictions. Every error names the variable, its value and the allowed values.
  */
 
-import { log } from "../telemetry/log.ts";
+import { type LogFormat, log } from "../telemetry/log.ts";
 import { S3_VARIABLES, type StoreSettings, storeSettings } from "./file-store.ts";
 import { sharedKey } from "./shared-key.ts";
 import {
@@ -26,7 +26,7 @@ export interface TokenEntry {
   readonly sha256: string;
 }
 
-type Profile = "latency" | "balanced" | "throughput" | "geo";
+type Profile = Variables["PROFILE"];
 
 /** What a process knows that reaches replicas on other hosts. */
 export interface Hosts {
@@ -83,6 +83,7 @@ export interface Configuration {
   readonly rate_limit_burst?: number;
   /** Requests that the router logs: all, or those with a status of 400 and above. */
   readonly request_log: "all" | "failed";
+  readonly log_format: LogFormat;
   /** Enables the routes for fault injection. */
   readonly faults: boolean;
   /** Enables the circuit `noop`. */
@@ -157,6 +158,14 @@ const knobsOf: Readonly<Record<Profile, Knobs>> = {
     checkpoint_entries: 1_000,
     max_log_entries: 20_000,
   },
+  // Each heartbeat is a billed request. It stays below the election timeout of `balanced`, so that the two can run side by side.
+  cloudflare: {
+    ...balanced,
+    heartbeat_ms: 250,
+    leader_stickiness_ms: 1_000,
+    election_ms: [1_000, 1_300],
+    partition_detection_ms: 5_000,
+  },
   // Between continents, the round trip of a heartbeat takes 100 to 200 ms.
   geo: {
     ...balanced,
@@ -183,14 +192,17 @@ function keysFrom({ PEER_KEYS, PEER_SECRET }: Variables): Hosts["keyOf"] {
 }
 
 function withDefaults(given: Variables): Configuration {
-  const knobs = knobsOf[given.PROFILE];
+  // A local cluster reads the same wrangler.toml as the deployment, but has no bill and shows its log at a terminal.
+  const isLocal = given.LOCAL_PORT_BASE !== undefined;
+  const profile = isLocal && given.PROFILE === "cloudflare" ? "balanced" : given.PROFILE;
+  const knobs = knobsOf[profile];
   const checkpoint = given.CHECKPOINT_ENTRIES ?? knobs.checkpoint_entries;
   return {
     version: VERSION,
     cluster_id: given.CLUSTER_ID,
     replicas: given.REPLICAS,
     location_hints: given.LOCATION_HINTS,
-    profile: given.PROFILE,
+    profile,
     heartbeat_ms: given.HEARTBEAT_MS ?? knobs.heartbeat_ms,
     leader_stickiness_ms: given.LEADER_STICKINESS_MS ?? knobs.leader_stickiness_ms,
     election_ms: given.ELECTION_MS ?? knobs.election_ms,
@@ -222,6 +234,7 @@ function withDefaults(given: Variables): Configuration {
       subrequests: given.INVOCATION_SUBREQUESTS ?? 2_000,
     },
     request_log: given.REQUEST_LOG,
+    log_format: isLocal ? "text" : given.LOG_FORMAT,
     faults: given.FAULTS,
     bench: given.BENCH,
     tenants: given.TENANTS,

@@ -4,6 +4,7 @@
  *
  * The outcome of a call that failed is unknown.
  */
+
 import type { Health, Status } from "../api/cluster.ts";
 import type { ClusterView } from "../api/members.ts";
 import type { AnsweringReplica, Overview } from "../api/overview.ts";
@@ -12,6 +13,7 @@ import type { ExportLine } from "../state-machine/export-format.ts";
 import type { Outcome, Refused } from "../state-machine/outcomes.ts";
 import type { WithCaller } from "../state-machine/owners.ts";
 import type { HeartbeatResult, Query, QueryAnswers } from "../state-machine/views.ts";
+import type { Series } from "../telemetry/totals.ts";
 
 /** The name that users see, such as `coordinator-1`. The Raft identity is `name.incarnation`. */
 export type ReplicaName = string;
@@ -187,6 +189,8 @@ export interface Observations {
   readonly leadership: Leadership;
   readonly cluster: ClusterView;
   readonly overview: ReplicaReport;
+  /** The counts that routers have left with this replica. */
+  readonly requests: readonly Series[];
 }
 
 /** What a replica says of itself and of the cluster for `GET /api/v1/overview`. */
@@ -215,6 +219,8 @@ export type ClusterReport = Pick<
 
 export interface Observe {
   readonly what: keyof Observations;
+  /** With `requests`: counts to add first. */
+  readonly add?: readonly Series[];
 }
 
 /** A change of the members or of the leader. */

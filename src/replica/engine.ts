@@ -36,6 +36,7 @@ import { Peers, type PeersOptions } from "./peers/peers.ts";
 import { ReadyLoop } from "./ready-loop.ts";
 import { Checkpoints } from "./snapshot/checkpoints.ts";
 import { SnapshotReceiver } from "./snapshot/snapshot-receiver.ts";
+import { StoredMetrics } from "./status/stored-metrics.ts";
 import type { Store } from "./storage/store.ts";
 
 export interface EngineOptions
@@ -58,6 +59,8 @@ export interface EngineOptions
   readonly log: (text: string) => void;
   readonly observe: (observation: Observation) => void;
   readonly notifier: WorkNotifier;
+  /** Calls of this instance that the platform refused as nested too deeply. */
+  readonly depthErrors: () => number;
   /** Replaces the platform's alarm by one at this instant, or deletes it if undefined. */
   readonly setAlarm: (at: number | undefined) => void;
   /** This replica accepts nothing new from clients until then. */
@@ -83,6 +86,7 @@ export class Engine {
   readonly eventStreams: EventStreams;
   readonly taskWaits: TaskWaits;
   readonly pendingOperations: PendingOperations;
+  readonly metrics: StoredMetrics;
   readonly #options: EngineOptions;
   readonly #clock: RaftClock;
   readonly #alarm: WakeAlarm;
@@ -121,6 +125,7 @@ export class Engine {
     this.members = this.#createMembers();
     this.membership = this.#createMembership();
     this.agreement = this.#createAgreement();
+    this.metrics = this.#createMetrics();
     this.#readyLoop = this.#createReadyLoop();
 
     const slots = new ClientSlots();
@@ -200,6 +205,7 @@ export class Engine {
     // The platform holds a follower's answers back until then.
     if (wrote && status.role === "leader") proposals.flush();
     if (quiescence.quiesced) {
+      this.metrics.save();
       this.invocationTimer.stop();
       return;
     }
@@ -478,7 +484,42 @@ export class Engine {
         const { type } = await this.membership.change({ change: "transfer", to: nameOf(successor) });
         return type === "transferred";
       },
+      counted: () => void this.metrics.save(),
       stopped: () => this.eventStreams.endStreams(),
+    });
+  }
+
+  #createMetrics(): StoredMetrics {
+    const { store, depthErrors } = this.#options;
+    const { raft, applier, proposals, leadership } = this;
+    const depthErrorsBefore = depthErrors();
+    return new StoredMetrics({
+      store,
+      applied: () => applier.index,
+      counted: () => [
+        ["pulls", {}, [leadership.pulls]],
+        ["elections", {}, [leadership.won]],
+        ["differences", {}, [this.agreement.differences]],
+        ["partitions", {}, [this.members.failureDetector.detected]],
+        ["depth-errors", {}, [depthErrors() - depthErrorsBefore]],
+        ["batches", {}, [proposals.batches]],
+        ["commands", {}, [proposals.commands]],
+        ["append", {}, proposals.appendLatency.values],
+        ["commit", {}, proposals.commitLatency.values],
+        ["queue-wait", {}, applier.times.queueWait.values],
+        ...Array.from(
+          applier.times.proving,
+          ([circuit, { values }]) => ["proving", { circuit }, values] as const,
+        ),
+      ],
+      lags: () => {
+        const { status } = raft;
+        if (status.role !== "leader") return undefined;
+        return Array.from(status.progress, ([peer, { matched }]) => [
+          nameOf(peer),
+          status.lastLog.index - matched,
+        ]);
+      },
     });
   }
 

@@ -8,7 +8,7 @@ import { type Configuration, parseConfiguration } from "../config/configuration.
 import type { PeerBody } from "../protocol/codec.ts";
 import type { HostNetwork } from "../protocol/remote-replica.ts";
 import type { Answer, Declined, Fault, Observe, ReplicaName } from "../protocol/rpc.ts";
-import { describeError, log } from "../telemetry/log.ts";
+import { describeError, log, setLogFormat } from "../telemetry/log.ts";
 import { Engine, type EngineOptions } from "./engine.ts";
 import { Observations } from "./events/local-events.ts";
 import { type Listener, WorkNotifier } from "./leader/work-notifications.ts";
@@ -23,6 +23,7 @@ import { answerPeer } from "./peers/peer-handlers.ts";
 import { registerObject } from "./peers/shared-thread.ts";
 import { type PeerTransport, respond } from "./peers/transport.ts";
 import { answerCall, type CallContext, observe, refusalOfListener } from "./rpc-handlers.ts";
+import { addRequests } from "./status/stored-metrics.ts";
 import { FailureRecord } from "./storage/failure-record.ts";
 import { type FaultState, NO_FAULT, Store } from "./storage/store.ts";
 
@@ -75,6 +76,7 @@ export class Replica extends DurableObject<Env> {
     super(context, env);
     registerObject(context.id.name ?? "");
     this.#configuration = parseConfiguration(env as unknown as Record<string, unknown>);
+    setLogFormat(this.#configuration.log_format);
     this.#arrivals = new ArrivalOrder(this.#configuration.heartbeat_ms);
     this.#peers = peerTransport(
       env,
@@ -129,11 +131,8 @@ export class Replica extends DurableObject<Env> {
     const identity = this.#getIdentity();
     if (path === "/fault") return this.#applyFault(JSON.parse(text), request_id);
     if (this.#fault.stopped) return STOPPED;
+    if (path === "/observe") return this.#observe(JSON.parse(text), identity);
     const engine = this.#onRequest();
-    if (path === "/observe") {
-      engine?.quiescence.retryIfInterrupted();
-      return this.#observe(JSON.parse(text), identity, engine);
-    }
     if (!engine) return this.#failures.declined ?? identity.declined;
     if (path === "/membership") {
       await engine.quiescence.wake();
@@ -285,6 +284,7 @@ export class Replica extends DurableObject<Env> {
       log: (text) => this.#log(text),
       drain: (until) => this.#memberCommands.drain(until),
       removed: () => this.#leave(),
+      depthErrors: () => this.#depth.errors,
       notifier: this.#notifier,
       setAlarm: (at) =>
         void (at === undefined
@@ -365,7 +365,11 @@ export class Replica extends DurableObject<Env> {
     this.#memberCommands = new MemberCommands();
   }
 
-  #observe({ what }: Observe, identity: Identity, engine: Engine | undefined): object {
+  #observe({ what, add = [] }: Observe, identity: Identity): object {
+    if (what === "requests")
+      return { type: "answer", applied_index: 0, result: addRequests(this.#store, add) };
+    const engine = this.#onRequest();
+    engine?.quiescence.retryIfInterrupted();
     const { reason } = this.#failures;
     return observe(what, {
       name: this.#name,

@@ -199,7 +199,7 @@ function answerOf<Result>(engine: Engine, result: Result): Answer<Result> {
   return { type: "answer", applied_index: engine.appliedIndex, result };
 }
 
-type Observed = Exclude<keyof Observations, "overview">;
+type Observed = Exclude<keyof Observations, "overview" | "requests">;
 
 const OBSERVERS: { readonly [What in Observed]: (view: ReplicaView) => Observations[What] } = {
   health: healthOf,
@@ -210,7 +210,7 @@ const OBSERVERS: { readonly [What in Observed]: (view: ReplicaView) => Observati
 };
 
 export function observe(
-  what: keyof Observations,
+  what: Observed | "overview",
   view: ReplicaView,
 ): Answer<Observations[keyof Observations]> | Declined {
   const { engine, declined } = view;

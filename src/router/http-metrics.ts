@@ -1,58 +1,100 @@
-/** Metrics of this router isolate: requests and proof verifications. */
+/**
+ * Metrics of the routers: requests and proof verifications. A deployment has many isolates, which come and go, so each hands its
+ * counts to a replica. The sum over the replicas is that of all routers.
+ */
 import { Histogram } from "../telemetry/histogram.ts";
 import { family, histograms, type Labels } from "../telemetry/prometheus.ts";
+import { type Series, Totals } from "../telemetry/totals.ts";
 
-const requests = new Map<string, { readonly labels: Labels; count: number }>();
-const durations = new Map<string, { readonly labels: Labels; readonly times: Histogram }>();
-const verifications = new Map<string, { readonly labels: Labels; readonly times: Histogram }>();
+/** Well within the 30 s for which the platform lets a request go on after its response. */
+const REPORT_AFTER_MS = 10_000;
 
-function timesOf(
-  all: Map<string, { readonly labels: Labels; readonly times: Histogram }>,
-  labels: Labels,
-): Histogram {
+/** Gives counts to a replica. Returns all that this one has, or undefined if it did not take them. */
+type Deliver = (added: readonly Series[]) => Promise<readonly Series[] | undefined>;
+
+/** Since the last {@link collect}. To count a request must be cheap. */
+const fresh = new Map<
+  string,
+  { readonly name: string; readonly labels: Labels; readonly times: Histogram }
+>();
+const ofIsolate = new Totals();
+let unreported = new Totals();
+let reportAt = 0;
+
+function count(name: string, labels: Labels, duration_ms: number): void {
   const key = JSON.stringify(labels);
-  const known = all.get(key) ?? { labels, times: new Histogram() };
-  all.set(key, known);
-  return known.times;
+  const known = fresh.get(key) ?? { name, labels, times: new Histogram() };
+  fresh.set(key, known);
+  known.times.observe(duration_ms);
 }
 
 /** `route` is the pattern of the path; `-` for paths without a route. */
 export function countRequest(given: string, route: string, status: number, duration_ms: number): void {
   // A client can send any word as the method. This keeps the number of labels small.
   const method = route === "-" ? "-" : given;
-  const labels = { method, route, status: String(status) };
-  const key = JSON.stringify(labels);
-  const known = requests.get(key) ?? { labels, count: 0 };
-  known.count += 1;
-  requests.set(key, known);
-  timesOf(durations, { method, route }).observe(duration_ms);
+  count("durations", { method, route, status: String(status) }, duration_ms);
 }
 
 export function countVerification(circuit: string, valid: boolean, duration_ms: number): void {
-  timesOf(verifications, { circuit, valid: String(valid) }).observe(duration_ms);
+  count("verifications", { circuit, valid: String(valid) }, duration_ms);
 }
 
-function samples(all: ReadonlyMap<string, { readonly labels: Labels; readonly times: Histogram }>) {
-  return Array.from(all.values(), ({ labels, times }) => [labels, times] as const);
+/** Scrapes are not reported, or each would make an idle group write a row. */
+function isScrape(route = ""): boolean {
+  return route.endsWith("/metrics");
 }
 
-export function httpMetrics(): string {
+function collect(): void {
+  for (const { name, labels, times } of fresh.values()) {
+    const { status, ...others } = labels;
+    const series: Series[] = [[name, others, times.values]];
+    if (status !== undefined) series.push(["requests", labels, [times.count]]);
+    ofIsolate.addAll(series);
+    if (!isScrape(labels.route)) unreported.addAll(series);
+  }
+  fresh.clear();
+}
+
+async function report(deliver: Deliver): ReturnType<Deliver> {
+  collect();
+  const { series } = unreported;
+  unreported = new Totals();
+  const totals = await deliver(series);
+  if (totals === undefined) unreported.addAll(series);
+  return totals;
+}
+
+/** After a request to `route`. Returns what it must stay alive for, unless an earlier request will report its count. */
+export function reportSoon(route: string, deliver: Deliver): Promise<unknown> | undefined {
+  if (Date.now() < reportAt || isScrape(route)) return undefined;
+  reportAt = Date.now() + REPORT_AFTER_MS;
+  return new Promise((resolve) => setTimeout(resolve, REPORT_AFTER_MS)).then(() =>
+    report(async (added) => (added.length === 0 ? [] : deliver(added))),
+  );
+}
+
+/** One replica's share of the counts of all routers. */
+export async function reportedMetrics(deliver: Deliver): Promise<string> {
+  return textOf(new Totals(await report(deliver)));
+}
+
+export function isolateMetrics(): string {
+  collect();
+  return textOf(ofIsolate);
+}
+
+function textOf(totals: Totals): string {
   return [
-    family(
-      "http_requests_total",
-      "counter",
-      "HTTP requests answered by this router isolate.",
-      Array.from(requests.values(), ({ labels, count }) => [count, labels] as const),
-    ),
+    family("http_requests_total", "counter", "Answered HTTP requests.", totals.counts("requests")),
     histograms(
       "http_request_duration_seconds",
       "Time from the request to the response, including long polls.",
-      samples(durations),
+      totals.histograms("durations"),
     ),
     histograms(
       "troika_verification_seconds",
-      "Time to verify a proof, including the wait for other verifications.",
-      samples(verifications),
+      "Time to verify a proof, including the wait for other verifications. On Cloudflare it is too short: the clock stands still during a computation.",
+      totals.histograms("verifications"),
     ),
   ].join("");
 }

@@ -6,10 +6,10 @@ import { Router } from "itty-router";
 import { type Problem, problem, problemReply } from "../api/problem.ts";
 import { type Configuration, ConfigurationError, parseConfiguration } from "../config/configuration.ts";
 import type { ReplicaName } from "../protocol/rpc.ts";
-import { describeError, log } from "../telemetry/log.ts";
+import { describeError, log, setLogFormat } from "../telemetry/log.ts";
 import { Cluster } from "./cluster-client/cluster-client.ts";
 import type { Transport } from "./cluster-client/transport.ts";
-import { countRequest } from "./http-metrics.ts";
+import { countRequest, reportSoon } from "./http-metrics.ts";
 import { type Authenticated, authenticate, callerOf, roleProblem } from "./middleware/authentication.ts";
 import { corsHeaders, originProblem } from "./middleware/cors.ts";
 import { clientNetwork, rateProblem } from "./middleware/rate-limit.ts";
@@ -198,6 +198,28 @@ function validConfiguration({ env }: RouterOptions): Configuration | undefined {
   }
 }
 
+function reportCounts(
+  name: string,
+  request_id: string,
+  configuration: Configuration,
+  options: RouterOptions,
+): void {
+  if (options.waitUntil === undefined) return;
+  const reported = reportSoon(name, (added) => {
+    const transport = options.transport(configuration);
+    const cluster = new Cluster({
+      configuration,
+      transport,
+      request_id,
+      own: undefined,
+      reads: true,
+      caller: undefined,
+    });
+    return cluster.addRequests(added);
+  });
+  if (reported !== undefined) options.waitUntil(reported);
+}
+
 /** Answers one request. Never rejects. */
 export async function route(request: Request, options: RouterOptions): Promise<Response> {
   const started = Date.now();
@@ -205,6 +227,7 @@ export async function route(request: Request, options: RouterOptions): Promise<R
   const url = new URL(request.url);
   const instance = url.pathname;
   const configuration = validConfiguration(options);
+  setLogFormat(configuration?.log_format ?? "text");
   const cors = configuration === undefined ? {} : corsHeaders(request, configuration);
   if (request.method === "OPTIONS") {
     return new Response(null, {
@@ -226,6 +249,7 @@ export async function route(request: Request, options: RouterOptions): Promise<R
   const { status } = sent;
   const ms = Date.now() - started;
   countRequest(request.method, name, status, ms);
+  if (configuration !== undefined) reportCounts(name, request_id, configuration, options);
   if (status >= 400 || configuration?.request_log !== "failed") {
     const origin = { replica: "router", request_id, token: token === "-" ? undefined : token };
     log({ ...origin, method: request.method, path: loggedPath(instance), status, ms });

@@ -9,9 +9,19 @@ export class Histogram {
   #count = 0;
   #sum_ms = 0;
 
-  constructor(bounds_ms: readonly number[] = REQUEST_BOUNDS_MS) {
+  constructor(
+    bounds_ms: readonly number[] = REQUEST_BOUNDS_MS,
+    [count = 0, sum_ms = 0, ...counts]: readonly number[] = [],
+  ) {
     this.#bounds_ms = bounds_ms;
-    this.#counts = bounds_ms.map(() => 0);
+    this.#counts = bounds_ms.map((_, at) => counts[at] ?? 0);
+    this.#count = count;
+    this.#sum_ms = sum_ms;
+  }
+
+  /** As the constructor takes them. Those of two histograms can be added. */
+  get values(): readonly number[] {
+    return [this.#count, this.#sum_ms, ...this.#counts];
   }
 
   observe(ms: number): void {

@@ -1,5 +1,5 @@
 /**
- * Writes one line for each event, with `key=value` pairs. Must not be called with inputs, blindings, proofs or tokens.
+ * Writes one line for each event, with `key=value` pairs, or an object. Must not be called with inputs, blindings, proofs or tokens.
  */
 
 export interface LogEvent {
@@ -30,8 +30,18 @@ export function logLine(event: LogEvent, now: number): string {
   return parts.join(" ");
 }
 
+export type LogFormat = "text" | "json";
+let format: LogFormat = "text";
+
+/** For the whole isolate. Workers Logs indexes only the fields of objects, and takes the level from the method of `console`. */
+export function setLogFormat(chosen: LogFormat): void {
+  format = chosen;
+}
+
 export function log(event: LogEvent): void {
-  console.log(logLine(event, Date.now()));
+  const { level = "info" } = event;
+  if (format === "json") console[level]({ ...event, level });
+  else console.log(logLine(event, Date.now()));
 }
 
 /** An error as text, with its stack. */

@@ -41,6 +41,15 @@ describe("configuration", () => {
     expect(parseConfiguration({})).not.toHaveProperty("event_retention");
   });
 
+  it("gives a local cluster fast elections and a readable log, although it reads the deployment's variables", () => {
+    const deployed = { PROFILE: "cloudflare", LOG_FORMAT: "json" };
+    expect(parseConfiguration(deployed)).toMatchObject({ heartbeat_ms: 250, log_format: "json" });
+    expect(parseConfiguration({ ...deployed, LOCAL_PORT_BASE: "8090" })).toMatchObject({
+      heartbeat_ms: 75,
+      log_format: "text",
+    });
+  });
+
   it("still reads the old name of a variable, and the new name counts where both are set", () => {
     expect(parseConfiguration({ LOYALTY_MS: "250" }).leader_stickiness_ms).toBe(250);
     const both = { LOYALTY_MS: "250", LEADER_STICKINESS_MS: "200" };
@@ -63,7 +72,7 @@ describe("configuration", () => {
   });
 
   it("accepts every profile as it stands", () => {
-    for (const PROFILE of ["latency", "balanced", "throughput", "geo"]) {
+    for (const PROFILE of ["latency", "balanced", "throughput", "geo", "cloudflare"]) {
       expect(parseConfiguration({ PROFILE }).profile).toBe(PROFILE);
     }
   });
@@ -106,7 +115,10 @@ describe("configuration", () => {
   it.each([
     [{ REPLICAS: "4" }, 'REPLICAS is "4", but it must be 1, 3, 5 or 7.'],
     [{ FAULTS: "yes" }, 'FAULTS is "yes", but it must be one of on, off.'],
-    [{ PROFILE: "fast" }, 'PROFILE is "fast", but it must be one of latency, balanced, throughput, geo.'],
+    [
+      { PROFILE: "fast" },
+      'PROFILE is "fast", but it must be one of latency, balanced, throughput, geo, cloudflare.',
+    ],
     [
       { HEARTBEAT_MS: "75ms" },
       'HEARTBEAT_MS is "75ms", but it must be a whole number of milliseconds from 5 to 60000.',

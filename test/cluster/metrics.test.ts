@@ -78,7 +78,7 @@ let prover: Prover;
 let leaders: ReadonlyMap<string, Family>;
 
 beforeAll(async () => {
-  cluster = await startCluster();
+  cluster = await startCluster({ variables: { SLEEP_AFTER_MS: "1000" } });
   prover = createProver({ threads: 1 });
   await ready(cluster);
   await allHealthy(cluster);
@@ -210,7 +210,7 @@ describe("GET /metrics and GET /replicas/{id}/metrics", () => {
     }
     expect(text).toMatch(/^http_requests_total\{method="POST",route="\/api\/v1\/workers",status="201"\} 1$/m);
     const own = await (await cluster.fetch(`/replicas/${leader}/metrics`)).text();
-    expect(own).not.toContain("http_requests_total");
+    expect(own).toContain("# TYPE http_requests_total counter");
   });
 
   it("contain commit latency as cumulative buckets", async () => {
@@ -241,12 +241,37 @@ describe("GET /metrics and GET /replicas/{id}/metrics", () => {
 });
 
 describe("alert rules and dashboard", () => {
-  it("use only metrics that the system exports", async () => {
-    const exported = new Set(
-      [...leaders].flatMap(([name, { type }]) =>
-        type === "histogram" ? [name, `${name}_bucket`, `${name}_sum`, `${name}_count`] : [name],
+  const scrape = () =>
+    Promise.all(
+      cluster.names.map(async (name) =>
+        families(await (await cluster.fetch(`/replicas/${name}/metrics`)).text()),
       ),
     );
+
+  it("have data from a scrape of each replica, also of work between the last scrape and hibernation", async () => {
+    const sum = (replicas: readonly ReadonlyMap<string, Family>[], family: string, part = "_count"): number =>
+      replicas
+        .flatMap((replica) => [...(replica.get(family)?.samples ?? [])])
+        .reduce((all, [sample, value]) => all + (sample.includes(part) ? value : 0), 0);
+    const before = await scrape();
+    const logged = cluster.logs.length;
+    await cluster.fetch("/api/v1/workers/measured", { method: "DELETE" });
+    await expect
+      .poll(() => cluster.logs.slice(logged).filter((line) => line.includes("raft: idle")).length)
+      .toBeGreaterThanOrEqual(3);
+    await cluster.evict();
+    const after = await scrape();
+    expect(sum(after, "raft_commit_latency_seconds")).toBeGreaterThan(
+      sum(before, "raft_commit_latency_seconds"),
+    );
+    expect(sum(after, "raft_elections_won_total", "node")).toBeGreaterThan(0);
+    expect(sum(after, "http_requests_total", "DELETE")).toBe(1);
+    expect(sum(after, "troika_proving_seconds")).toBe(3);
+    expect(sum(after, "troika_verification_seconds")).toBe(sum([leaders], "troika_verification_seconds"));
+    const samples = after.flatMap((replica) =>
+      [...replica.values()].flatMap((family) => [...family.samples.keys()]),
+    );
+    const exported = new Set(samples.map((sample) => sample.replace(/\{.*/, "")));
     const alerts = await alertExpressions();
     const panels = await dashboardExpressions();
     expect([alerts.length >= 10, panels.length >= 20]).toEqual([true, true]);

@@ -28,10 +28,10 @@ test("the documented defaults are correct", () => {
 
 test("the documented defaults of each profile are correct", () => {
   const rows = Array.from(
-    page.matchAll(/^\| `([A-Z_]+)` \| ([\d-]+) \| ([\d-]+) \| ([\d-]+) \| ([\d-]+) \|$/gm),
+    page.matchAll(/^\| `([A-Z_]+)` \| ([\d-]+) \| ([\d-]+) \| ([\d-]+) \| ([\d-]+) \| ([\d-]+) \|$/gm),
   );
   expect(rows.length).toBe(9);
-  const profiles = ["latency", "balanced", "throughput", "geo"];
+  const profiles = ["latency", "balanced", "throughput", "geo", "cloudflare"];
   for (const [, variable = "", ...cells] of rows)
     expect([variable, ...profiles.map((profile) => defaultOf(variable, profile))]).toEqual([
       variable,

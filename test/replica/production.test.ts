@@ -1,4 +1,4 @@
-/** Groups under the rules that only Cloudflare has, in virtual time. test/cluster/production.ts does the same on workerd. */
+/** Groups under the rules that only Cloudflare has, in virtual time. bench/production.ts does the same on workerd. */
 import { afterEach, describe, expect, test } from "vitest";
 import type { ProposeAnswer } from "../../src/replica/consensus/proposal-queue.ts";
 import { DEPTH_RULES } from "../support/production-rules.ts";
@@ -37,11 +37,12 @@ async function keepsLeader(ms: number): Promise<void> {
 
 describe("a slow group", () => {
   test.each([
+    ...[20, 70, 150].flatMap((trip) => [30, 200, 500].map((write) => ["cloudflare", trip, write] as const)),
     ["balanced", 20, 200],
     ["balanced", 150, 150],
     ["balanced", 150, 500],
     ["balanced", 500, 30],
-  ])(
+  ] as const)(
     "with the profile %s, round trips of %d ms and writes of %d ms wakes within 15 s and keeps its leader",
     async (PROFILE, round_trip_ms, flush_ms) => {
       await found({ round_trip_ms, flush_ms, variables: { PROFILE } });

@@ -7,6 +7,7 @@ import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
 import { encode } from "../../src/protocol/json-text.ts";
 import { startAttempt } from "../../src/router/cluster-client/call.ts";
 import { FORWARD_MS } from "../../src/router/cluster-client/cluster-client.ts";
+import { overloadedError } from "../support/production-rules.ts";
 import {
   applied,
   broken,
@@ -469,5 +470,29 @@ describe("a read", () => {
     fake.behave("coordinator-2", () => ({ type: "answer", applied_index: 1, result: null }));
     await fake.forward({ writes: false });
     expect(fake.group.hint.leader).not.toBe("coordinator-2");
+  });
+});
+
+describe("a replica that the platform reports as overloaded", () => {
+  const reset = Object.assign(new Error("exceeded its memory limit and was reset"), { overloaded: true });
+
+  it.each([
+    [overloadedError(), { type: "unavailable", code: "overloaded" }],
+    [reset, { type: "outcome-unknown", overloaded: true }],
+  ])("gets one call and no probe if it leads, and the client is told at once (%s)", async (error, result) => {
+    const fake = fakeGroup("coordinator-1");
+    fake.behave("coordinator-1", () => Promise.reject(error));
+    fake.behave("coordinator-2", () => notLeader("coordinator-1"));
+    expect(await fake.forward()).toMatchObject({ result, ms: 0 });
+    expect(fake.calls.map(({ replica }) => replica)).toEqual(["coordinator-1", "coordinator-2"]);
+    expect(fake.observations).toEqual([]);
+  });
+
+  it("does not keep a write from another leader", async () => {
+    const fake = fakeGroup("coordinator-1");
+    fake.behave("coordinator-1", () => Promise.reject(overloadedError()));
+    fake.behave("coordinator-2", () => notLeader("coordinator-3"));
+    fake.behave("coordinator-3", () => applied(1));
+    expect(await fake.forward()).toMatchObject({ result: { type: "answer" }, ms: 0 });
   });
 });

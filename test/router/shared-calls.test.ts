@@ -4,6 +4,7 @@ import { encode } from "../../src/protocol/json-text.ts";
 import type { Propose } from "../../src/protocol/rpc.ts";
 import { SharedCalls } from "../../src/router/cluster-client/shared-calls.ts";
 import type { Transport } from "../../src/router/cluster-client/transport.ts";
+import { overloadedError } from "../support/production-rules.ts";
 import { applied } from "./fake-group.ts";
 
 beforeEach(() => void vi.useFakeTimers({ toFake: ["setTimeout", "clearTimeout", "Date"] }));
@@ -15,7 +16,7 @@ interface Call {
   /** Answers with the number in each id as the index. */
   answer(): void;
   answerWith(answer: object): void;
-  fail(): void;
+  fail(error?: Error): void;
 }
 
 const turn = () => new Promise((resolve) => setImmediate(resolve));
@@ -38,7 +39,7 @@ function leader() {
         ids,
         answer: () => resolve(JSON.stringify(all)),
         answerWith: (answer) => resolve(JSON.stringify(answer)),
-        fail: () => reject(new Error("the stub is broken")),
+        fail: (error = new Error("the stub is broken")) => reject(error),
       });
       return promise;
     },
@@ -191,6 +192,17 @@ describe("a call", () => {
     await turn();
     expect(calls[1]?.ids).toEqual(["2"]);
     expect(await gone).toMatchObject({ code: "overloaded" });
+  });
+
+  it("is shared again after the platform has reported overload", async () => {
+    const { calls, propose } = leader();
+    for (const id of [1, 2, 3]) propose(id).catch(() => {});
+    calls[0]?.answer();
+    await turn();
+    for (const id of [4, 5, 6]) void propose(id);
+    calls[1]?.fail(overloadedError());
+    await turn();
+    expect(calls.slice(2).map(({ ids }) => ids)).toEqual([["4", "5", "6"]]);
   });
 
   it("fails for all in it. For ten seconds each travels alone: the replica may be of the release before", async () => {

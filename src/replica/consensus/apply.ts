@@ -45,7 +45,7 @@ function isOfMemoryOrStack(error: Error): boolean {
 }
 
 export class Applier {
-  readonly times = new WorkTimes();
+  readonly times: WorkTimes;
   readonly digests = new RecentDigests();
   readonly #store: Store;
   readonly #founded: Membership;
@@ -60,6 +60,7 @@ export class Applier {
    * @param founded the members before the first entry
    */
   constructor(store: Store, founded: Membership) {
+    this.times = new WorkTimes(store.state("metrics")?.index ?? 0);
     this.#store = store;
     this.#founded = founded;
     this.restart();

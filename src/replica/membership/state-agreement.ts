@@ -34,6 +34,8 @@ export interface StateAgreementOptions {
   readonly transferLeadership: (successor: string) => Promise<boolean>;
   /** This replica refuses requests from now on. */
   readonly stopped: () => void;
+  /** {@link StateAgreement.differences} has grown. */
+  readonly counted: () => void;
   /** This instance must end. */
   readonly fail: (error: Error) => void;
 }
@@ -107,6 +109,7 @@ export class StateAgreement {
     if (names === this.#reported) return;
     this.#reported = names;
     this.differences++;
+    this.#options.counted();
     const from = verdict.type === "others" ? "the majority's" : "this leader's, and no majority agrees";
     log(`state: that of ${names} differs from ${from}; noticed at log entry ${applier.index}`);
   }
@@ -128,6 +131,7 @@ export class StateAgreement {
     const { store, log, stopped } = this.#options;
     if (store.differsAt !== undefined) return;
     this.differences++;
+    this.#options.counted();
     store.markDiffering(index);
     log(
       `state: differs from the majority's, noticed at log entry ${index}: this replica answers nothing until it is replaced`,

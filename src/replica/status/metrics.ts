@@ -4,7 +4,9 @@ import { nameOf } from "../../protocol/replica-id.ts";
 import { type Status, votersOf } from "../../raft/index.ts";
 import type { StateMachine } from "../../state-machine/index.ts";
 import { LEASE_PERIODS_UNTIL_DEAD } from "../../state-machine/records.ts";
+import { DURATION_BOUNDS_MS } from "../../state-machine/state/work-history.ts";
 import { family, histogram, histograms, type Plain } from "../../telemetry/prometheus.ts";
+import { Totals } from "../../telemetry/totals.ts";
 import { usageOf } from "../leader/admission.ts";
 import { recordLimits } from "../limits.ts";
 import { partitionState, type ReplicaView } from "./health.ts";
@@ -24,7 +26,7 @@ export function metricsOf(view: ReplicaView): string {
   const configuration = status?.configuration;
   const voters = configuration ? votersOf(configuration) : [];
   const members = engine?.members.ids.length ?? 0;
-  const last = status?.lastLog.index ?? 0;
+  const totals = engine?.metrics.save() ?? new Totals(store.state("metrics")?.series);
   const before = counts?.tasks_assigned_before ?? 0;
   const assigned = [
     ...Object.entries(counts?.tasks_assigned ?? {}),
@@ -85,7 +87,7 @@ export function metricsOf(view: ReplicaView): string {
       "counter",
       "coordinator_scheduler_poll_cycles",
       "Answered pull requests, also those without a task.",
-      engine?.leadership.pulls,
+      totals.count("pulls"),
     ),
     own(
       "counter",
@@ -109,8 +111,8 @@ export function metricsOf(view: ReplicaView): string {
     own(
       "counter",
       "troika_state_differences_total",
-      "Detected differences between the states of replicas, since this instance started.",
-      engine?.agreement.differences,
+      "Detected differences between the states of replicas.",
+      totals.count("differences"),
     ),
     own(
       "gauge",
@@ -127,8 +129,8 @@ export function metricsOf(view: ReplicaView): string {
     own(
       "counter",
       "consensus_partitions_detected",
-      "Detected partitions, since this instance started: there was no message from a peer, or no leader, for the detection period.",
-      engine?.members.failureDetector.detected,
+      "Detected partitions: there was no message from a peer, or no leader, for the detection period.",
+      totals.count("partitions"),
     ),
     own(
       "gauge",
@@ -196,22 +198,29 @@ export function metricsOf(view: ReplicaView): string {
       "raft_append_latency_seconds",
       "Time to write a batch of commands durably to the log.",
       node,
-      engine?.proposals.appendLatency,
+      totals.histogram("append"),
     ),
     histogram(
       "raft_commit_latency_seconds",
       "Time from appending a command to applying it, on the leader.",
       node,
-      engine?.proposals.commitLatency,
+      totals.histogram("commit"),
+    ),
+    own(
+      "gauge",
+      "raft_leader_timeout_seconds",
+      "How long leader and followers wait for each other: LEADER_STICKINESS_MS, or more while writes or calls are slow.",
+      (engine?.patience.ms ?? 0) / 1_000,
+    ),
+    own(
+      "counter",
+      "troika_call_depth_errors_total",
+      "Calls to other replicas that the platform refused as nested too deeply.",
+      totals.count("depth-errors"),
     ),
     own("gauge", "raft_commit_index", "Highest index known to be committed.", status?.commit),
     own("gauge", "raft_applied_index", "Highest index applied.", engine?.appliedIndex),
-    own(
-      "counter",
-      "raft_elections_won_total",
-      "Elections won since this instance started.",
-      engine?.leadership.won,
-    ),
+    own("counter", "raft_elections_won_total", "Elections won.", totals.count("elections")),
     own(
       "gauge",
       "raft_clock_ahead_seconds",
@@ -222,15 +231,10 @@ export function metricsOf(view: ReplicaView): string {
       "raft_peer_lag",
       "gauge",
       "Log entries that the follower has not stored yet. Only on the leader.",
-      status?.role === "leader"
-        ? Array.from(status.progress, ([peer, { matched }]) => [
-            last - matched,
-            { ...node, peer: nameOf(peer) },
-          ])
-        : [],
+      engine?.role === "leader" ? engine.metrics.lags.map(([peer, lag]) => [lag, { ...node, peer }]) : [],
     ),
-    own("counter", "raft_batches_total", "Batches appended as leader.", engine?.proposals.batches),
-    own("counter", "raft_batched_commands_total", "Commands in those batches.", engine?.proposals.commands),
+    own("counter", "raft_batches_total", "Batches appended as leader.", totals.count("batches")),
+    own("counter", "raft_batched_commands_total", "Commands in those batches.", totals.count("commands")),
     family(
       "troika_tasks",
       "gauge",
@@ -241,12 +245,12 @@ export function metricsOf(view: ReplicaView): string {
       "troika_queue_wait_seconds",
       "Time from when a task could be assigned until its first assignment.",
       {},
-      engine?.applier.times.queueWait,
+      totals.histogram("queue-wait", DURATION_BOUNDS_MS),
     ),
     histograms(
       "troika_proving_seconds",
       "Time from the assignment of a task to its accepted proof.",
-      Array.from(engine?.applier.times.proving ?? [], ([circuit, times]) => [{ circuit }, times] as const),
+      totals.histograms("proving", DURATION_BOUNDS_MS),
     ),
     own(
       "gauge",
@@ -272,8 +276,8 @@ export function metricsOf(view: ReplicaView): string {
     own(
       "counter",
       "storage_rows_written_total",
-      "Rows written since this instance started.",
-      store.rowsWritten,
+      "Rows written, without those that hold metrics.",
+      totals.count("rows"),
     ),
     own("gauge", "storage_database_bytes", "Size of the database.", store.databaseBytes),
     own(

@@ -1,6 +1,6 @@
 /**
  * How long tasks wait and how long proofs take, measured by the times of the applied entries, so that it is the same on every
- * replica. A restart begins at zero.
+ * replica.
  */
 
 import type { Applied } from "../../protocol/rpc.ts";
@@ -15,8 +15,15 @@ export class WorkTimes {
   /** From the grant to the accepted proof, by circuit. */
   readonly proving = new Map<string, Histogram>();
 
-  observe(stateMachine: StateMachine, { outcome, replayed }: Applied, time: Instant): void {
-    if (replayed) return;
+  readonly #counted: number;
+
+  /** @param counted the stored metrics include the entries up to here, which may be applied again after a restart */
+  constructor(counted: number) {
+    this.#counted = counted;
+  }
+
+  observe(stateMachine: StateMachine, { index, outcome, replayed }: Applied, time: Instant): void {
+    if (replayed || index <= this.#counted) return;
     if (outcome.type === "granted" || outcome.type === "registered" || outcome.type === "completed") {
       for (const { task_id, attempt, granted_at } of outcome.leases) {
         // The outcome also lists leases that were granted before.

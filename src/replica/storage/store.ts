@@ -16,6 +16,7 @@ import type {
 } from "../../raft/index.ts";
 import type { Command } from "../../state-machine/commands.ts";
 import type { RecordKey } from "../../state-machine/record-store.ts";
+import type { Series } from "../../telemetry/totals.ts";
 import type { Founding } from "../membership/bootstrap.ts";
 import { LogStore } from "./log-store.ts";
 import type { Storing } from "./record-store.ts";
@@ -78,6 +79,14 @@ interface StateValues {
   differs: { readonly v: number; readonly index: LogIndex };
   failure: Failure & { readonly v: number };
   log_start: LogPosition & { readonly v: number };
+  /** See status/stored-metrics.ts. They include the entries up to `index`. */
+  metrics: {
+    readonly v: number;
+    readonly series: readonly Series[];
+    readonly lags: readonly (readonly [peer: string, entries: number])[];
+    readonly index: LogIndex;
+  };
+  requests: { readonly v: number; readonly series: readonly Series[] };
   idle: StoredIdlePosition & { readonly v: number };
 }
 
@@ -142,6 +151,18 @@ export class Store {
     const row = this.#sql.exec<{ body: string }>("SELECT body FROM state WHERE key = ?", key).toArray()[0];
     if (!row) return undefined;
     return JSON.parse(row.body) as StateValues[Key];
+  }
+
+  /** False if that fails: metrics are needed most when the database is full. The row is not counted, which would change them again. */
+  setMetrics<Key extends "metrics" | "requests">(key: Key, value: Omit<StateValues[Key], "v">): boolean {
+    const { rowsWritten } = this;
+    try {
+      this.setState(key, value);
+    } catch {
+      return false;
+    }
+    this.rowsWritten = rowsWritten;
+    return true;
   }
 
   setState<Key extends keyof StateValues>(key: Key, value: Omit<StateValues[Key], "v">): void {

@@ -2,6 +2,7 @@
 
 import { decode, type JsonText } from "../../protocol/json-text.ts";
 import type { Declined, ReplicaCalls, ReplicaName, ReplicaStreams } from "../../protocol/rpc.ts";
+import { isOverloaded } from "../../protocol/stubs.ts";
 import type { Refused } from "../../state-machine/outcomes.ts";
 import type { Transport } from "./transport.ts";
 
@@ -14,6 +15,8 @@ export type AttemptResult<Value> =
 interface Broken {
   readonly type: "broken";
   readonly detail: string;
+  /** The platform asks for fewer calls. `shed`: it dropped this one from the object's queue, so it had no effect. */
+  readonly overloaded?: "shed" | "failed";
 }
 
 /** In an answer whose body is streamed to the client unchanged. */
@@ -77,7 +80,14 @@ function resultOf<Value>(answer: Value | Declined): AttemptResult<Value> {
 }
 
 function brokenBy(replica: ReplicaName, error: unknown): Broken {
-  return { type: "broken", detail: `${replica}: ${error instanceof Error ? error.message : String(error)}` };
+  const detail = `${replica}: ${error instanceof Error ? error.message : String(error)}`;
+  if (!isOverloaded(error)) return { type: "broken", detail };
+  // The flag is also set if an object is reset for its memory or its storage, perhaps after it has written.
+  return {
+    type: "broken",
+    detail,
+    overloaded: /Durable Object is overloaded/.test(detail) ? "shed" : "failed",
+  };
 }
 
 async function within<Value>(

@@ -34,6 +34,7 @@ import type { Command } from "../../state-machine/commands.ts";
 import type { Refused } from "../../state-machine/outcomes.ts";
 import type { Caller, WithCaller } from "../../state-machine/owners.ts";
 import { log } from "../../telemetry/log.ts";
+import type { Series } from "../../telemetry/totals.ts";
 import {
   type AttemptOptions,
   type AttemptResult,
@@ -46,7 +47,7 @@ import { ClusterCache } from "./cluster-cache.ts";
 import { type Group, knowLeader, probeLeader } from "./find-leader.ts";
 import { type ForwardCall, type Forwarded, Forwarding, type TimeLeft } from "./leader-request.ts";
 import type { ObservationCache } from "./observation-cache.ts";
-import { problemOf } from "./problems.ts";
+import { overloaded, problemOf } from "./problems.ts";
 import { observeOnce, resultOf, setFault } from "./replica-request.ts";
 import type { ProposalCaller } from "./shared-calls.ts";
 import type { Transport } from "./transport.ts";
@@ -220,6 +221,8 @@ export class Cluster {
       const asked = await openSocket(group.transport, leader, path, deadline);
       if (asked.type === "open") return { ok: true, value: asked.response };
       if (asked.type === "refused") return { ok: true, value: asked };
+      if (asked.type === "broken" && asked.overloaded !== undefined)
+        return this.#resultOf(overloaded(leader));
       if (asked.type === "not-leader" && asked.leader !== undefined && asked.leader !== leader) {
         leader = asked.leader;
         continue;
@@ -312,6 +315,24 @@ export class Cluster {
     const observe = async () =>
       resultOf(replica, await this.#observeOnce(replica, what, { timeout_ms: OBSERVE_MS }));
     return this.#observations?.get(`${what} of ${replica}`, observe) ?? observe();
+  }
+
+  /**
+   * Leaves counts of this router with a replica. Followers are tried first, because a write would hold the leader's messages back.
+   * Returns all counts that this replica has; undefined if none took them.
+   *
+   * @param only no other replica is tried
+   */
+  async addRequests(add: readonly Series[], only?: ReplicaName): Promise<readonly Series[] | undefined> {
+    const { transport, hint } = this.#group;
+    const leaderLast = this.names.toSorted((a, b) => Number(a === hint.leader) - Number(b === hint.leader));
+    const request = encode({ what: "requests", add } as const);
+    for (const name of only === undefined ? leaderLast : [only]) {
+      const options = { request_id: this.#request_id, timeout_ms: FORWARD_MS };
+      const answer = await startAttempt(transport, name, "/observe", request, options).result;
+      if (answer.type === "answer") return answer.value.result as Observations["requests"];
+    }
+    return undefined;
   }
 
   #observeOnce<What extends keyof Observations>(

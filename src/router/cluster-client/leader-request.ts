@@ -1,14 +1,15 @@
 /**
  * Brings one request to the replica that can answer it. A follower names the leader, which is called next. If a call fails or the
  * replica is stopped, the next replica is called. If an answer is overdue, all replicas are asked which of them leads, and a new
- * leader gets the same command as well. Repeated commands have the same id, so they are applied once.
+ * leader gets the same command as well. Repeated commands have the same id, so they are applied once. A replica that the
+ * platform reports as overloaded is not called again: the next one is asked, and if the way leads back, the client is told to wait.
  */
 import { NODE_ID } from "../../api/members.ts";
 import type { Declined, Leadership, ReplicaName } from "../../protocol/rpc.ts";
 import type { Attempt, AttemptResult } from "./call.ts";
 import { type Group, knowLeader, probeLeader } from "./find-leader.ts";
 import type { Observed } from "./observation-cache.ts";
-import type { Unanswered } from "./problems.ts";
+import { overloaded, type Unanswered } from "./problems.ts";
 
 const OVERDUE_SLACK_MS = 100;
 const PROBE_MS_MIN = 250;
@@ -86,6 +87,7 @@ export class Forwarding<Value> {
   #probedAt = 0;
   #refusal: Extract<Declined, { readonly type: "unavailable" }> | undefined;
   #broken = "";
+  readonly #overloaded: ReplicaName[] = [];
 
   constructor(group: Group, call: ForwardCall<Value>) {
     this.#group = group;
@@ -115,6 +117,7 @@ export class Forwarding<Value> {
           this.#hops = 0;
           this.#launch(this.#candidate());
         }
+        if (this.#overloaded.includes(this.#last) && this.#inFlight.size === 0) return this.#backOff();
         if (now >= this.#probeAt && this.#probing === undefined) this.#probe();
       }
     } finally {
@@ -126,7 +129,7 @@ export class Forwarding<Value> {
     this.#launchAt = Number.POSITIVE_INFINITY;
     this.#last = replica;
     this.#lastTerm = this.#group.hint.term;
-    if (this.#inFlight.has(replica)) return;
+    if (this.#inFlight.has(replica) || this.#overloaded.includes(replica)) return;
     const { wait_ms = 0 } = this.#call;
     const now = Date.now();
     const attempt = this.#call.attempt(replica, {
@@ -184,6 +187,13 @@ export class Forwarding<Value> {
         this.#place = result.place ?? this.#place;
         break;
       case "broken":
+        if (result.overloaded !== undefined) {
+          this.#maybeHappened ||= this.#call.writes && result.overloaded === "failed";
+          this.#overloaded.push(replica);
+          if (hint.leader === replica) hint.leader = undefined;
+          this.#launch(this.#candidate());
+          return undefined;
+        }
         this.#broken = result.detail;
         if (this.#call.writes) this.#maybeHappened = true;
         break;
@@ -279,6 +289,13 @@ export class Forwarding<Value> {
 
   get #nothingHappened(): boolean {
     return !this.#call.writes || (!this.#maybeHappened && this.#inFlight.size === 0);
+  }
+
+  #backOff(): Unanswered {
+    const unanswered = this.#exhausted();
+    return unanswered.type === "outcome-unknown"
+      ? { ...unanswered, overloaded: true }
+      : overloaded(this.#last);
   }
 
   #exhausted(): Unanswered {

@@ -8,7 +8,12 @@ export type Unanswered =
   | Extract<Declined, { readonly type: "unavailable" }>
   /** Only `first` was called, and it gave no answer. Nothing was written. */
   | { readonly type: "unreachable"; readonly replica: ReplicaName; readonly detail: string }
-  | Extract<Declined, { readonly type: "outcome-unknown" }>;
+  | (Extract<Declined, { readonly type: "outcome-unknown" }> & { readonly overloaded?: true });
+
+export function overloaded(replica: ReplicaName): Extract<Declined, { readonly type: "unavailable" }> {
+  const detail = `the platform reports that ${replica} is overloaded; nothing was accepted`;
+  return { type: "unavailable", code: "overloaded", detail, retry_after_ms: 1_000 };
+}
 
 export function stoppedProblem(replica: ReplicaName): Problem {
   return problem(
@@ -29,7 +34,11 @@ export function problemOf(forwarded: Unanswered, { reads }: { readonly reads: bo
     case "unreachable":
       return unreachableProblem(forwarded.replica, forwarded.detail);
     case "outcome-unknown":
-      return problem("commit-outcome-unknown", forwarded.detail);
+      return problem(
+        "commit-outcome-unknown",
+        forwarded.detail,
+        forwarded.overloaded ? { headers: { "retry-after": "1" } } : {},
+      );
     case "unavailable": {
       const { code, detail, retry_after_ms } = forwarded;
       if (code === "overloaded" || code === "too-large") return problem(code, detail, { retry_after_ms });

@@ -6,6 +6,7 @@
 
 import { decode, type JsonText } from "../../protocol/json-text.ts";
 import type { Appended, Applied, Declined, Propose, ReplicaName } from "../../protocol/rpc.ts";
+import { isOverloaded } from "../../protocol/stubs.ts";
 import type { CallOptions, Transport } from "./transport.ts";
 
 const WAIT_MS_MAX = 5;
@@ -136,7 +137,7 @@ async function exchange(
   try {
     return await send(transport, link.replica, requests, options);
   } catch (error) {
-    if (requests.length > 1) link.aloneUntil = Date.now() + ALONE_MS;
+    if (requests.length > 1 && !isOverloaded(error)) link.aloneUntil = Date.now() + ALONE_MS;
     throw error;
   } finally {
     if (link.call === started) {

@@ -6,7 +6,7 @@ import { type Problem, problem, type Reply, type Result } from "../../api/proble
 import { validate } from "../../api/validation.ts";
 import type { Observations } from "../../protocol/rpc.ts";
 import type { Cluster } from "../cluster-client/cluster-client.ts";
-import { httpMetrics } from "../http-metrics.ts";
+import { isolateMetrics, reportedMetrics } from "../http-metrics.ts";
 import { readJson } from "../middleware/request-body.ts";
 import { readOverview } from "../overview.ts";
 import { json, jsonWithoutId } from "../reply.ts";
@@ -119,7 +119,7 @@ export const clusterRoutes: readonly Route[] = [
     tag: "Cluster",
     summary: "Get the state of all replicas, of the queue and of the workers",
     description:
-      "Always answers within about half a second, also if replicas do not answer. It does not wake an idle cluster. Under `/replicas/{id}` you get the view of that replica alone.",
+      "Always answers within about two seconds, also if replicas do not answer. It does not wake an idle cluster. Under `/replicas/{id}` you get the view of that replica alone.",
     responses: { 200: { description: "What the replicas have answered.", body: overview } },
     worksWhileStopped: true,
     handle: async (context) => json(context, 200, await readOverview(context)),
@@ -204,7 +204,7 @@ export const clusterRoutes: readonly Route[] = [
     tag: "Cluster",
     summary: "Get Prometheus metrics",
     description:
-      "The router returns the metrics of the leader, and the `http_*` metrics of the isolate that answers.",
+      "The router returns the metrics of the leader, and the `http_*` metrics of the isolate that answers. Scrape `/replicas/{id}/metrics` of each replica instead: there the `http_*` metrics add up to those of all isolates.",
     responses: {
       200: {
         description: "Prometheus text format 0.0.4.",
@@ -222,7 +222,11 @@ export const clusterRoutes: readonly Route[] = [
       const view = await observe(context, "metrics");
       if (!view.ok) return view.problem;
       const text = view.value.endsWith("\n") ? view.value : `${view.value}\n`;
-      const routerMetrics = context.replica === undefined ? httpMetrics() : "";
+      const { cluster, replica } = context;
+      const routerMetrics =
+        replica === undefined
+          ? isolateMetrics()
+          : await reportedMetrics((added) => cluster.addRequests(added, replica));
       return new Response(text + routerMetrics, {
         headers: { "content-type": "text/plain; version=0.0.4; charset=utf-8" },
       });

@@ -199,7 +199,7 @@ export const router: readonly Mutation[] = [
     id: "shared-call-repeated",
     fault: "proposals go on sharing calls to a replica of the release before, which cannot answer them",
     file: "src/router/cluster-client/shared-calls.ts",
-    before: "if (requests.length > 1) link.aloneUntil = Date.now() + ALONE_MS;",
+    before: "if (requests.length > 1 && !isOverloaded(error)) link.aloneUntil = Date.now() + ALONE_MS;",
     after: "",
     killer: test(
       "test/router/shared-calls.test.ts",

@@ -1,0 +1,146 @@
+/**
+ * Groups on plain workerd under Cloudflare's rules (test/support/production-worker.ts). They mostly wait, so they run side by side.
+ *
+ *     node bench/production.ts [--only waking,snapshot,failover] [--profile cloudflare] [--seconds 60]
+ *
+ * `waking`: for nine pairs of round trip and write time, the first write after hibernation, and elections under the load that
+ * follows. `snapshot`: a new member downloads 30 MB without client traffic, by each rule of call depth. `failover`: the next write
+ * after the leader falls silent or is reset. Exit code 1 if waking takes over 15 s, a leader is lost, or a call is too deep.
+ */
+import { setTimeout as pause } from "node:timers/promises";
+import { parseArgs } from "node:util";
+import { Group, REPLICAS } from "../test/support/group.ts";
+import { type Conditions, DEPTH_RULES, type Observed } from "../test/support/production-rules.ts";
+import { startWorkerd } from "../test/support/workerd.ts";
+
+const ENTRY = new URL("../test/support/production-worker.ts", import.meta.url);
+const WAKING_MS_MAX = 15_000;
+/** Five seconds until the group is idle, ten until the router has reported its counts, ten until hibernation, and a margin. */
+const HIBERNATED_MS = 32_000;
+const FAILOVERS = 9;
+
+const { values: flags } = parseArgs({
+  options: {
+    only: { type: "string", default: "waking,snapshot,failover" },
+    profile: { type: "string", default: "cloudflare" },
+    seconds: { type: "string", default: "60" },
+  },
+});
+
+interface Subject {
+  readonly group: Group;
+  /** Repeats a write until it is acknowledged, and returns how many milliseconds that took. */
+  write(text?: string): Promise<number>;
+  observed(): Promise<Observed>;
+  /** How many lines of the log contain this. */
+  logged(text: string): number;
+}
+
+async function measure(
+  conditions: Partial<Conditions>,
+  variables: Readonly<Record<string, string>>,
+  run: (subject: Subject) => Promise<{ readonly ok: boolean } & Record<string, unknown>>,
+): Promise<object> {
+  const all = { PROFILE: flags.profile, PRODUCTION: JSON.stringify(conditions), ...variables };
+  const { url, logs, close } = await startWorkerd(all, [], ENTRY);
+  const write = async (text = ""): Promise<number> => {
+    const began = Date.now();
+    const headers = { "idempotency-key": crypto.randomUUID() };
+    const body = JSON.stringify({ event: { Critical: { Noted: { text } } } });
+    for (; ; await pause(200)) {
+      const response = await fetch(`${url}/events`, { method: "POST", headers, body });
+      const answer = await response.text();
+      if (response.ok) return Date.now() - began;
+      if (response.status < 503 || Date.now() - began > 60_000) throw new Error(answer);
+    }
+  };
+  try {
+    await write();
+    const found = await run({
+      group: new Group(url),
+      write,
+      observed: async () => (await fetch(`${url}/production`)).json() as Promise<Observed>,
+      logged: (text) => logs.filter((line) => line.includes(text)).length,
+    });
+    if (!found.ok) process.exitCode = 1;
+    return { ...conditions, ...found };
+  } finally {
+    await close();
+  }
+}
+
+function waking(round_trip_ms: number, write_ms: number): Promise<object> {
+  return measure({ round_trip_ms, write_ms }, {}, async ({ write, observed, logged }) => {
+    await pause(HIBERNATED_MS);
+    const { instances } = await observed();
+    const first_write_ms = await write();
+    const before = logged("entering candidate");
+    const times: number[] = [];
+    const until = Date.now() + 1_000 * Number(flags.seconds);
+    const client = async (pause_ms: number): Promise<void> => {
+      for (; Date.now() < until; await pause(pause_ms)) times.push(await write());
+    };
+    await Promise.all([300, 700].map(client));
+    const elections = logged("entering candidate") - before;
+    const woken = (await observed()).instances - instances;
+    const ok = woken === REPLICAS.length && first_write_ms < WAKING_MS_MAX && elections === 0;
+    return { woken, first_write_ms, writes: times.length, median_ms: median(times), elections, ok };
+  });
+}
+
+function snapshot(depth_rule: Conditions["depth_rule"]): Promise<object> {
+  const variables = { CHECKPOINT_ENTRIES: "10", LOG_TAIL_ENTRIES: "0" };
+  return measure(
+    { round_trip_ms: 70, write_ms: 30, depth_rule },
+    variables,
+    async ({ group, write, observed, logged }) => {
+      for (let nth = 0; nth < 54; nth++)
+        await Promise.all(Array.from({ length: 10 }, () => write("x".repeat(60_000))));
+      const before = logged("entering candidate");
+      const began = Date.now();
+      const body = JSON.stringify({ node_id: "coordinator-4" });
+      const added = await fetch(`${group.url}/api/v1/cluster/members`, { method: "POST", body });
+      if (!added.ok) throw new Error(await added.text());
+      while (logged("snapshot: taken in") === 0 && Date.now() - began < 180_000) await pause(100);
+      const snapshot_ms = Date.now() - began;
+      const { deepest, depth_errors } = await observed();
+      const elections = logged("entering candidate") - before;
+      const metrics = await (await fetch(`${group.url}/replicas/coordinator-4/metrics`)).text();
+      const megabytes = Math.round(Number(/^storage_database_bytes\S* (\d+)/m.exec(metrics)?.[1]) / 1e6);
+      const ok = logged("snapshot: taken in") > 0 && megabytes >= 30 && depth_errors + elections === 0;
+      return { megabytes, snapshot_ms, deepest, depth_errors, elections, ok };
+    },
+  );
+}
+
+function failover(action: "isolate" | "reset"): Promise<object> {
+  return measure({ round_trip_ms: 20, write_ms: 30 }, {}, async ({ group, write }) => {
+    const times: number[] = [];
+    for (let nth = 0; nth < FAILOVERS; nth++) {
+      await group.ready();
+      await write();
+      const leader = await group.leader();
+      await group.fault(leader, { action });
+      times.push(await write());
+      await group.fault(leader, { action: "heal" });
+    }
+    return { action, median_ms: median(times), longest_ms: Math.max(...times), ok: true };
+  });
+}
+
+function median(values: readonly number[]): number | undefined {
+  return values.toSorted((a, b) => a - b)[values.length >> 1];
+}
+
+const PARTS: Readonly<Record<string, () => readonly Promise<object>[]>> = {
+  waking: () => [20, 70, 150].flatMap((trip) => [30, 200, 500].map((write) => waking(trip, write))),
+  snapshot: () => DEPTH_RULES.map(snapshot),
+  failover: () => [failover("isolate"), failover("reset")],
+};
+
+for (const name of flags.only.split(",")) {
+  const part = PARTS[name];
+  if (part === undefined) throw new Error(`--only takes ${Object.keys(PARTS).join(", ")}, not ${name}`);
+  console.log(`${name}, PROFILE=${flags.profile}`);
+  console.table(await Promise.all(part()));
+}

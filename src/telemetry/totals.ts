@@ -1,0 +1,56 @@
+/** Counters and histograms as plain data, which can be added up, sent and stored. */
+import { Histogram } from "./histogram.ts";
+import type { Labels } from "./prometheus.ts";
+
+/** A counter has one value, a histogram has {@link Histogram.values}. */
+export type Series = readonly [name: string, labels: Labels, values: readonly number[]];
+
+/** At most 400 bytes each, so that all fit into one row. Those that have not grown for the longest time make room. */
+const SERIES_MAX = 1_000;
+
+export class Totals {
+  readonly #series = new Map<string, Series>();
+
+  constructor(series: readonly Series[] = []) {
+    this.addAll(series);
+  }
+
+  get series(): readonly Series[] {
+    return [...this.#series.values()];
+  }
+
+  addAll(series: readonly Series[]): this {
+    for (const [name, labels, values] of series) {
+      const key = name + JSON.stringify(labels);
+      const known = this.#series.get(key)?.[2];
+      this.#series.delete(key);
+      // A release with other buckets begins at zero.
+      const sums =
+        known?.length === values.length ? values.map((value, at) => value + (known[at] ?? 0)) : values;
+      this.#series.set(key, [name, labels, sums]);
+      if (this.#series.size > SERIES_MAX) this.#series.delete(this.#series.keys().next().value ?? "");
+    }
+    return this;
+  }
+
+  /** Of the series without labels. */
+  count(name: string): number {
+    return this.#series.get(`${name}{}`)?.[2][0] ?? 0;
+  }
+
+  histogram(name: string, bounds_ms?: readonly number[]): Histogram {
+    return new Histogram(bounds_ms, this.#series.get(`${name}{}`)?.[2]);
+  }
+
+  counts(name: string): readonly (readonly [number, Labels])[] {
+    return this.#named(name).map(([, labels, [count = 0]]) => [count, labels]);
+  }
+
+  histograms(name: string, bounds_ms?: readonly number[]): readonly (readonly [Labels, Histogram])[] {
+    return this.#named(name).map(([, labels, values]) => [labels, new Histogram(bounds_ms, values)]);
+  }
+
+  #named(name: string): readonly Series[] {
+    return this.series.filter(([own]) => own === name);
+  }
+}
