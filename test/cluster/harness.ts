@@ -9,6 +9,9 @@ import type { ReplicaStub } from "../../src/protocol/rpc.ts";
 import { type RuntimeOptions, startRuntime } from "../../testing/runtime.ts";
 import { bundleWorker } from "../support/bundle.ts";
 
+/** Used if the variables or the environment have `PRODUCTION`: JSON with conditions of test/support/production-rules.ts. */
+const PRODUCTION_WORKER = new URL("../support/production-worker.ts", import.meta.url);
+
 export type ClusterOptions = RuntimeOptions;
 
 export interface Reply<Body> {
@@ -61,7 +64,12 @@ async function reply<Body>(response: {
 }
 
 export async function startCluster(options: ClusterOptions = {}): Promise<Cluster> {
-  const runtime = await startRuntime(await bundleWorker(), options);
+  const PRODUCTION = options.variables?.PRODUCTION ?? process.env.PRODUCTION;
+  const prefix = PRODUCTION ? "production/" : "";
+  const runtime = await startRuntime(await bundleWorker(PRODUCTION ? PRODUCTION_WORKER : undefined), {
+    ...options,
+    variables: { ...(PRODUCTION && { PRODUCTION, PROFILE: "cloudflare" }), ...options.variables },
+  });
   const { directory, names, logs, variables, restart, stop } = runtime;
   const cluster: Cluster = {
     get url() {
@@ -85,7 +93,7 @@ export async function startCluster(options: ClusterOptions = {}): Promise<Cluste
     bucket: async () => (await runtime.miniflare.getR2Bucket("FILES")) as unknown as Bucket,
     call: async (replica, path, body) => {
       const namespace = await runtime.miniflare.getDurableObjectNamespace("REPLICA");
-      const stub = namespace.get(namespace.idFromName(`${variables.CLUSTER_ID}/${replica}`));
+      const stub = namespace.get(namespace.idFromName(`${prefix}${variables.CLUSTER_ID}/${replica}`));
       const { ask } = stub as unknown as ReplicaStub;
       const text = await ask.call(stub, path, JSON.stringify(body));
       if (text === undefined) throw new Error(`${replica} does not hear its peers`);
@@ -93,7 +101,7 @@ export async function startCluster(options: ClusterOptions = {}): Promise<Cluste
     },
     evict: async (...replicas) => {
       for (const replica of replicas.length > 0 ? replicas : cluster.names) {
-        const name = `${variables.CLUSTER_ID}/${replica}`;
+        const name = `${prefix}${variables.CLUSTER_ID}/${replica}`;
         await runtime.miniflare.unsafeEvictDurableObject("troika", "Replica", {
           name,
           webSockets: "hibernate",
