@@ -1,0 +1,192 @@
+/**
+ * Machines that run `troika pool` as a process, a bucket, and a program of their own in a real cluster. Their provers are shell
+ * scripts that print a recorded SP1 proof, which the cluster verifies. `POOL_CHECKOUT` names another version for the pools.
+ */
+import { type ChildProcess, spawn } from "node:child_process";
+import { createHash, randomUUID } from "node:crypto";
+import { once } from "node:events";
+import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { fileURLToPath } from "node:url";
+import type { TestContext } from "vitest";
+import type { TaskAnswer } from "../../src/api/tasks.ts";
+import { type Client, type ClientOptions, createClient } from "../../src/client/index.ts";
+import { eventually } from "../cluster/harness.ts";
+import { sp1Fixture } from "../proofs/registered/fixtures.ts";
+import { type FileServer, startFileServer } from "../worker-sim/artifacts/file-server.ts";
+import { type Link, startLink } from "./link.ts";
+
+export const CHECKOUT = process.env.POOL_CHECKOUT ?? fileURLToPath(new URL("../..", import.meta.url));
+const WAIT_MS = 45_000;
+const { program_vkey, proof, public_values } = sp1Fixture("6.1");
+
+export const PROVE = 'echo "$PROOF"';
+/** Proves until the test calls `finish`. */
+export const PROVE_SLOWLY = `echo $$ >> "$HOME/starts"; until [ -e "$HOME/finish" ]; do sleep 0.1; done; ${PROVE}`;
+
+export const until = <Value>(what: string, condition: () => Value | Promise<Value>) =>
+  eventually(what, async () => condition(), WAIT_MS);
+
+export interface MachineOptions {
+  readonly env?: NodeJS.ProcessEnv;
+  /** More fields of the command. */
+  readonly command?: object;
+  /** Sent to the bucket. */
+  readonly headers?: Readonly<Record<string, string>>;
+  /** In place of the fleet's program. */
+  readonly circuits?: readonly string[];
+}
+
+export class Machine {
+  readonly home = mkdtempSync(join(tmpdir(), "troika fleet "));
+  readonly link: Link;
+  readonly env: NodeJS.ProcessEnv;
+  /** Of all its pools so far. */
+  log = "";
+  #pool: ChildProcess | undefined;
+
+  constructor(link: Link, provers: object, env: NodeJS.ProcessEnv) {
+    this.link = link;
+    const { PATH, NODE_COMPILE_CACHE } = process.env;
+    const PROVERS_FILE = join(this.home, "provers.json");
+    writeFileSync(PROVERS_FILE, JSON.stringify(provers));
+    const PROOF = JSON.stringify({ proof, public_values });
+    this.env = {
+      PATH,
+      NODE_COMPILE_CACHE,
+      HOME: this.home,
+      TROIKA_URL: link.url,
+      CONCURRENCY: "1",
+      PROVERS_FILE,
+      PROOF,
+      ...env,
+    };
+  }
+
+  start(args: readonly string[] = [join(CHECKOUT, "cli/troika.js"), "pool"]): this {
+    this.#pool = spawn(process.execPath, args, { env: this.env, cwd: this.home });
+    for (const stream of [this.#pool.stdout, this.#pool.stderr]) {
+      stream?.on("data", (chunk) => {
+        this.log += chunk;
+      });
+    }
+    return this;
+  }
+
+  get runs(): boolean {
+    return this.#pool?.exitCode === null && this.#pool.signalCode === null;
+  }
+
+  async stop(signal: NodeJS.Signals): Promise<void> {
+    if (this.runs && this.#pool?.kill(signal)) await once(this.#pool, "exit");
+  }
+
+  async logs(text: string, times = 1): Promise<void> {
+    await until(`the pool logs "${text}"`, () => this.log.split(text).length > times);
+  }
+
+  /** The process ids of the slow proofs that have begun. */
+  get starts(): readonly number[] {
+    const path = join(this.home, "starts");
+    return existsSync(path) ? (readFileSync(path, "utf8").match(/\d+/g) ?? []).map(Number) : [];
+  }
+
+  async proves(): Promise<void> {
+    await until("a proof has begun", () => this.starts.length > 0);
+  }
+
+  finish(): void {
+    writeFileSync(join(this.home, "finish"), "");
+  }
+
+  /** Proofs are slow again, and none has begun. */
+  reset(): void {
+    for (const name of ["finish", "starts"]) rmSync(join(this.home, name), { force: true });
+  }
+
+  filesWith(text: string): readonly string[] {
+    return readdirSync(this.home, { recursive: true, withFileTypes: true })
+      .filter((entry) => entry.isFile())
+      .map(({ parentPath, name }) => join(parentPath, name))
+      .filter((path) => readFileSync(path).includes(text));
+  }
+
+  /** The tasks whose proofs are in the spool. */
+  get spooled(): readonly string[] {
+    const results = this.filesWith(proof).filter((path) => path.endsWith(".json"));
+    return results.map((path) => JSON.parse(readFileSync(path, "utf8")).task_id);
+  }
+}
+
+export interface Fleet {
+  readonly circuit: string;
+  readonly client: Client;
+  readonly bucket: FileServer;
+  /** Registers one more program. */
+  program(): Promise<string>;
+  /** Its pool is not started yet. */
+  machine(script: string, options?: MachineOptions): Promise<Machine>;
+  /** Puts an input into the bucket. */
+  file(content?: string): { readonly url: string; readonly sha256: string; readonly bytes: number };
+  submit(body?: object, circuit?: string): Promise<string>;
+  ended(task_id: string): Promise<TaskAnswer>;
+  outcomes(task_id: string): Promise<readonly (string | undefined)[]>;
+}
+
+export async function startFleet(
+  cluster: ClientOptions & { readonly url: string },
+  context: TestContext,
+): Promise<Fleet> {
+  const client = createClient(cluster);
+  const bucket = await startFileServer();
+  const machines: Machine[] = [];
+  context.onTestFailed(() => console.log(machines.map(({ log }) => log.slice(-3_000)).join("\n")));
+  context.onTestFinished(async () => {
+    for (const machine of machines) {
+      await machine.stop("SIGKILL");
+      machine.link.close();
+      rmSync(machine.home, { recursive: true, force: true, maxRetries: 3 });
+    }
+    await bucket.close();
+  });
+  async function program(): Promise<string> {
+    const name = `block-${randomUUID().slice(0, 8)}`;
+    await client.circuits.put(name, { system: "sp1", program_vkey, versions: ["6.1"] });
+    return name;
+  }
+  const circuit = await program();
+  return {
+    circuit,
+    client,
+    bucket,
+    program,
+    async machine(script, { env, command, headers = {}, circuits = [circuit] } = {}) {
+      const provers = {
+        circuits: Object.fromEntries(
+          circuits.map((name) => [name, { run: ["/bin/sh", "-c", script], ...command }]),
+        ),
+        hosts: { [new URL(bucket.url).host]: { headers } },
+      };
+      const machine = new Machine(await startLink(cluster.url), provers, {
+        CIRCUITS: circuits.join(),
+        ...env,
+      });
+      machines.push(machine);
+      return machine;
+    },
+    file(content = randomUUID()) {
+      const path = `/${randomUUID()}`;
+      bucket.files.set(path, Buffer.from(content));
+      return {
+        url: bucket.url + path,
+        sha256: createHash("sha256").update(content).digest("hex"),
+        bytes: content.length,
+      };
+    },
+    submit: async (body, name = circuit) =>
+      (await client.tasks.submit(name, { input: { block: randomUUID() }, ...body })).task_id,
+    ended: (task_id) => client.tasks.wait(task_id, { timeout_ms: WAIT_MS }),
+    outcomes: async (task_id) => (await client.tasks.attempts(task_id)).items.map(({ outcome }) => outcome),
+  };
+}

@@ -1,0 +1,306 @@
+/** Ordinary incidents, one at a time, with pools as processes and a real cluster. */
+import { createHash } from "node:crypto";
+import { mkdtempSync, rmSync, statSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { dirname, join } from "node:path";
+import { pathToFileURL } from "node:url";
+import { afterAll, beforeAll, describe, expect, test } from "vitest";
+import { type Cluster, ready, startCluster } from "../cluster/harness.ts";
+import { registerPreimage, verifying_key } from "../worker-sim/registered.ts";
+import { CHECKOUT, type Machine, PROVE, PROVE_SLOWLY, startFleet, until } from "./fleet.ts";
+import { startLink } from "./link.ts";
+
+const LEASE_MS = "2000";
+const UNHARMED = { status: "completed", attempts_spent: 0 };
+
+let cluster: Cluster;
+let at: { readonly url: string };
+beforeAll(async () => {
+  cluster = await startCluster({ variables: { LEASE_MS } });
+  at = { url: cluster.url };
+  await ready(cluster);
+});
+afterAll(() => cluster.stop());
+
+/** Leaves a proof that the cluster has not seen. */
+async function killAfterProof(machine: Machine): Promise<void> {
+  await machine.proves();
+  machine.link.cut();
+  machine.finish();
+  await machine.logs(" proved ");
+  await machine.stop("SIGKILL");
+  machine.link.mend();
+}
+
+describe.concurrent("work that is done is kept", () => {
+  test("a pool whose socket dies silently connects again and pulls", async (context) => {
+    const fleet = await startFleet(at, context);
+    const machine = (await fleet.machine(PROVE)).start();
+    await until("the socket is open", () => machine.link.sockets > 0);
+    // This ends the long pull from before the socket was open. The delay lets the last pulls pass.
+    await fleet.ended(await fleet.submit());
+    machine.link.silence();
+    expect(await fleet.ended(await fleet.submit({ delay_ms: 2_000 }))).toMatchObject(UNHARMED);
+  });
+
+  test("a pool that was offline resumes its attempt", async (context) => {
+    const fleet = await startFleet(at, context);
+    const task_id = await fleet.submit();
+    const machine = (await fleet.machine(PROVE_SLOWLY)).start();
+    const becomes = (status: string) =>
+      until(status, async () => (await fleet.client.tasks.get(task_id)).status === status);
+    await machine.proves();
+    machine.link.cut();
+    await becomes("pending");
+    machine.link.mend();
+    await becomes("in_progress");
+    machine.finish();
+    expect(await fleet.ended(task_id)).toMatchObject({ ...UNHARMED, losses: 0 });
+    expect(await fleet.outcomes(task_id)).toEqual(["completed"]);
+    expect(machine.starts).toHaveLength(1);
+  });
+
+  test("a proof survives kill -9, a new worker id and a new address", async (context) => {
+    const fleet = await startFleet(at, context);
+    const task_id = await fleet.submit();
+    const machine = (await fleet.machine(PROVE_SLOWLY)).start();
+    await killAfterProof(machine);
+    machine.env.TROIKA_URL = cluster.url;
+    machine.start();
+    expect(await fleet.ended(task_id)).toMatchObject(UNHARMED);
+    expect(machine.starts).toHaveLength(1);
+    await until("the spool is empty", () => machine.spooled.length === 0);
+  });
+
+  test("a proof of a program with troika/pool survives kill -9", async (context) => {
+    const fleet = await startFleet(at, context);
+    const task_id = await fleet.submit();
+    const program = `
+      const { runPool } = await import(${JSON.stringify(pathToFileURL(join(CHECKOUT, "worker-sim/pool/library.ts")))});
+      const prove = async () => ({ proof: JSON.parse((await util.promisify(child_process.exec)(process.env.SCRIPT)).stdout), public_inputs: [] });
+      await runPool({ url: process.env.TROIKA_URL, worker_id: "library", circuits: { [process.env.CIRCUITS]: prove } });`;
+    const machine = (await fleet.machine("", { env: { SCRIPT: PROVE_SLOWLY } })).start(["-e", program]);
+    await killAfterProof(machine);
+    machine.start(["-e", program]);
+    await fleet.ended(task_id);
+    expect(await fleet.outcomes(task_id)).toEqual(["completed"]);
+  });
+
+  test("a token is replaced during a proof", async (context) => {
+    const directory = mkdtempSync(join(tmpdir(), "troika-tokens-"));
+    const token = (letter: string) => letter.repeat(40);
+    const entry = (role: string, letter: string) => ({
+      name: role,
+      role,
+      sha256: createHash("sha256").update(token(letter)).digest("hex"),
+    });
+    const accepting = (letter: string) =>
+      startCluster({
+        directory,
+        variables: {
+          LEASE_MS,
+          TROIKA_TOKENS: JSON.stringify([entry("operator", "o"), entry("prover", letter)]),
+        },
+      });
+    let guarded = await accepting("a");
+    const front = await startLink(guarded.url);
+    context.onTestFinished(async () => {
+      front.close();
+      await guarded.stop();
+      rmSync(directory, { recursive: true });
+    });
+    const fleet = await startFleet({ url: front.url, token: token("o") }, context);
+    const TROIKA_TOKEN_FILE = join(directory, "token");
+    writeFileSync(TROIKA_TOKEN_FILE, `${token("a")}\n`);
+    const task_id = await fleet.submit();
+    const machine = (
+      await fleet.machine(PROVE_SLOWLY, { env: { TROIKA_TOKEN: token("a"), TROIKA_TOKEN_FILE } })
+    ).start();
+    await machine.proves();
+    await guarded.stop();
+    guarded = await accepting("b");
+    front.target = guarded.url;
+    machine.finish();
+    await machine.logs("a completion has no answer yet");
+    writeFileSync(TROIKA_TOKEN_FILE, `\uFEFF${token("b")}\r\n`, "utf16le");
+    expect(await fleet.ended(task_id)).toMatchObject(UNHARMED);
+    expect(machine.starts).toHaveLength(1);
+  });
+
+  test("pages of a proxy do not end a pool that registers", async (context) => {
+    const fleet = await startFleet(at, context);
+    const machine = await fleet.machine(PROVE, { env: { CIRCUITS: `range,${fleet.circuit}` } });
+    machine.start();
+    for (const status of [403, 404, 429, 200]) {
+      machine.link.cut(status);
+      await until(
+        `it has seen ${status}`,
+        () => !machine.runs || RegExp(`registration.* answered ${status}`).test(machine.log),
+      );
+    }
+    expect(machine.runs).toBe(true);
+    machine.link.mend();
+    expect(await fleet.ended(await fleet.submit())).toMatchObject(UNHARMED);
+  });
+});
+
+describe.concurrent("a task does not pay for a machine's fault", () => {
+  test("stale credentials of one pool fail no task while the other is busy", async (context) => {
+    const fleet = await startFleet(at, context);
+    fleet.bucket.answer = (_, response) =>
+      response.req.headers.authorization === "stale" && Boolean(response.writeHead(403).end());
+    await fleet.submit();
+    const good = (await fleet.machine(PROVE_SLOWLY)).start();
+    await good.proves();
+    const tasks = await Promise.all(
+      Array.from({ length: 12 }, () => fleet.submit({ input: fleet.file(), max_attempts: 1 })),
+    );
+    await (await fleet.machine(PROVE, { headers: { authorization: "stale" } }))
+      .start()
+      .logs("answered 403", 10);
+    good.finish();
+    for (const task_id of tasks) expect(await fleet.ended(task_id)).toMatchObject(UNHARMED);
+  });
+
+  test("a download outlasts errors of the bucket within its lease", async (context) => {
+    const fleet = await startFleet(at, context);
+    fleet.bucket.answer = (_, response) =>
+      fleet.bucket.requests.length <= 4 && Boolean(response.writeHead(503).end());
+    const task_id = await fleet.submit({ input: fleet.file(), max_attempts: 1 });
+    (await fleet.machine(PROVE)).start();
+    await fleet.ended(task_id);
+    expect(await fleet.outcomes(task_id)).toEqual(["completed"]);
+  });
+
+  test("a task that runs out of memory on small machines waits for the large one", async (context) => {
+    const fleet = await startFleet(at, context);
+    await fleet.submit();
+    const large = (await fleet.machine(PROVE_SLOWLY)).start();
+    await large.proves();
+    const task_id = await fleet.submit({ max_attempts: 2 });
+    for (const script of ["kill -KILL $$", "echo CUDA error: out of memory >&2; exit 101"]) {
+      await (await fleet.machine(script)).start().logs(" failed task_id");
+    }
+    large.finish();
+    expect(await fleet.ended(task_id)).toMatchObject(UNHARMED);
+    expect(await fleet.outcomes(task_id)).toEqual(["failed", "failed", "completed"]);
+  });
+
+  test("SIGTERM for pool and prover together releases the task", async (context) => {
+    const fleet = await startFleet(at, context);
+    const task_id = await fleet.submit({ max_attempts: 1 });
+    const machine = (await fleet.machine(PROVE_SLOWLY, { env: { DRAIN_MS: "600000" } })).start();
+    await machine.proves();
+    for (const pid of machine.starts) process.kill(pid, "SIGTERM");
+    await machine.stop("SIGTERM");
+    expect(await fleet.outcomes(task_id)).toEqual(["released"]);
+  });
+
+  test("a duplicate gives the open task its renewed URL", async (context) => {
+    const fleet = await startFleet(at, context);
+    const input = fleet.file();
+    const task_id = await fleet.submit({ input: { ...input, url: `${input.url}?expired` } });
+    expect(await fleet.submit({ input })).toBe(task_id);
+    (await fleet.machine(PROVE)).start();
+    expect(await fleet.ended(task_id)).toMatchObject(UNHARMED);
+  });
+
+  test("a task that kills the only machine ends, with the last line of a long stderr", async (context) => {
+    const fleet = await startFleet(at, context);
+    const task_id = await fleet.submit({ max_attempts: 1 });
+    (await fleet.machine("seq 5000 >&2; echo the cause >&2; kill -KILL $$")).start();
+    expect(await fleet.ended(task_id)).toMatchObject({
+      status: "failed",
+      error: expect.stringMatching(/^killed-SIGKILL: .*the cause$/s),
+    });
+  });
+
+  test("a pool runs only as many proofs as fit its memory", async (context) => {
+    const fleet = await startFleet(at, context);
+    const { artifacts, signals } = registerPreimage(fleet.bucket, "large");
+    const definition = JSON.stringify({ system: "groth16", verifying_key, signals, artifacts });
+    expect((await cluster.json("/api/v1/circuits/large", { method: "PUT", body: definition })).status).toBe(
+      201,
+    );
+    const tasks = await Promise.all(
+      ["1", "2"].map((value) => fleet.submit({ input: { preimage: [value, "2"] } }, "large")),
+    );
+    const MEMORY_GB = String((5 * (artifacts.zkey?.bytes ?? 0)) / 1e9);
+    const machine = (
+      await fleet.machine("", { env: { CIRCUITS: "large", CONCURRENCY: "2", PREFETCH: "0", MEMORY_GB } })
+    ).start();
+    for (const task_id of tasks) expect(await fleet.ended(task_id)).toMatchObject(UNHARMED);
+    // A pool with room for both asks for both in one pull.
+    const attempts = await Promise.all(
+      tasks.map(async (task_id) => (await fleet.client.tasks.attempts(task_id)).items[0]),
+    );
+    const [first, second] = attempts
+      .map((one) => ({ at: Date.parse(one?.granted_at ?? ""), ms: one?.proved_ms ?? 0 }))
+      .sort((a, b) => a.at - b.at);
+    expect(second?.at, machine.log).toBeGreaterThanOrEqual((first?.at ?? 0) + (first?.ms ?? 0));
+  });
+});
+
+describe.concurrent("operators", () => {
+  test("find a secret in no file or log after its attempt, also after kill -9", async (context) => {
+    const fleet = await startFleet(at, context);
+    const secret = "marked-secret-4711";
+    const task_id = await fleet.submit({ input: fleet.file(secret) });
+    const machine = (
+      await fleet.machine(`if [ -e input.json ]; then cat input.json >&2; exit 65; fi; ${PROVE_SLOWLY}`)
+    ).start();
+    await machine.proves();
+    const modes = machine
+      .filesWith(secret)
+      .flatMap((path) => [path, dirname(path)])
+      .map((path) => statSync(path).mode & 0o777);
+    expect(modes).toEqual([0o600, 0o700]);
+    await machine.stop("SIGKILL");
+    machine.start().finish();
+    expect(await fleet.ended(task_id)).toMatchObject(UNHARMED);
+    expect((await fleet.ended(await fleet.submit({ input: { secret } }))).error).toBe(
+      'invalid-input: {"secret":"[input]"}',
+    );
+    await machine.stop("SIGKILL");
+    expect(machine.filesWith(secret)).toEqual([]);
+    expect(machine.log).not.toContain(secret);
+  });
+
+  test("drain the commands of a pool by its id", async (context) => {
+    const fleet = await startFleet(at, context);
+    const task_id = await fleet.submit();
+    const machine = (await fleet.machine(PROVE_SLOWLY, { env: { WORKER_ID: "gpu.1" } })).start();
+    await machine.proves();
+    const next = await fleet.submit();
+    await fleet.client.workers.drain("gpu.1");
+    machine.finish();
+    expect(await fleet.ended(task_id)).toMatchObject(UNHARMED);
+    expect(await fleet.outcomes(next)).toEqual([]);
+  });
+
+  test("label a machine, and limit the proofs of all its commands and pools", async (context) => {
+    const fleet = await startFleet(at, context);
+    const circuits = [fleet.circuit, await fleet.program(), await fleet.program()];
+    const env = {
+      MAX_PROOFS: "1",
+      LABELS: "size=large, gpu=RTX 4090",
+      TAKEN: join(cluster.directory, "taken"),
+    };
+    const alone = `mkdir "$TAKEN" || exit 65; ${PROVE_SLOWLY}; rmdir "$TAKEN"`;
+    // Only Linux has locks between pools.
+    const shares = process.platform === "linux" ? [circuits.slice(0, 2), circuits.slice(2)] : [circuits];
+    const pools = await Promise.all(
+      shares.map((circuits) => fleet.machine(alone, { env, circuits, command: { slots: 2 } })),
+    );
+    const tasks = await Promise.all(
+      [...circuits, ...circuits].map((name) => fleet.submit({ requires: { gpu: "RTX 4090" } }, name)),
+    );
+    for (const pool of pools) pool.start();
+    if (pools.length > 1)
+      await until("a task finds no room", () =>
+        pools.some(({ log }) => / (released|failed) task_id/.test(log)),
+      );
+    for (const pool of pools) pool.finish();
+    for (const task_id of tasks) expect(await fleet.ended(task_id)).toMatchObject(UNHARMED);
+  });
+});
