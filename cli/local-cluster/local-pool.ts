@@ -48,6 +48,7 @@ export function startPool({
         TROIKA_URL: routerUrl(layout),
         // The user's token is for another cluster: this one has none.
         TROIKA_TOKEN: "",
+        TROIKA_TOKEN_FILE: "",
         CONCURRENCY: String(threads),
         DRAIN_MS: String(DRAIN_MS),
         METRICS_PORT: String(layout.routerPort + METRICS_PORT_OFFSET),

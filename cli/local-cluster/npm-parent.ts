@@ -2,26 +2,12 @@
  * Detects that the npm process which started this script has ended. npm runs scripts in a shell, which does not forward signals.
  * So without this check, the script would continue after npm was ended.
  */
-import { readFileSync } from "node:fs";
+import { listOf, statOf } from "../../process/proc.ts";
 
 const RUNNERS = /npm|npx|yarn|pnpm|bun/;
 
-function parentOf(pid: number): number | undefined {
-  try {
-    const stat = readFileSync(`/proc/${pid}/stat`, "utf8");
-    return Number(stat.slice(stat.lastIndexOf(")") + 2).split(" ")[1]);
-  } catch {
-    return undefined;
-  }
-}
-
-function commandOf(pid: number): readonly string[] {
-  try {
-    return readFileSync(`/proc/${pid}/cmdline`, "utf8").split("\0");
-  } catch {
-    return [];
-  }
-}
+const parentOf = (pid: number): number | undefined => statOf(pid)?.parent;
+const commandOf = (pid: number): readonly string[] => listOf(pid, "cmdline");
 
 /** The parent processes up to npm. On systems other than Linux, only the parent. */
 function ancestry(): readonly (number | undefined)[] {

@@ -133,7 +133,7 @@ async function leased(
 /** With as many files as are allowed, under the longest URLs. */
 async function registeredCircuit(client: Client): Promise<string> {
   const circuit = name("circuit", unique++);
-  const file = { url: "https://example.com/".padEnd(2_048, "u"), sha256: "a".repeat(64), bytes: 1 };
+  const file = { url: "https://example.com/".padEnd(4_096, "u"), sha256: "a".repeat(64), bytes: 1 };
   await client.send("PUT", `/api/v1/circuits/${circuit}`, {
     system: "sp1",
     program_vkey: `0x00${"b".repeat(62)}`,

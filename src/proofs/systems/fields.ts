@@ -3,7 +3,8 @@
 import { z } from "zod";
 import type { CanonicalInput, Json } from "../circuit.ts";
 
-const URL_LENGTH_MAX = 2_048;
+/** A presigned URL with a session token can have more than 2,048. */
+const URL_LENGTH_MAX = 4_096;
 const ARTIFACTS_MAX = 16;
 export const INPUT_BYTES_MAX = 1_000_000_000;
 const TEXT_LENGTH_MAX = 1_000;

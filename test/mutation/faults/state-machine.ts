@@ -49,7 +49,7 @@ export const stateMachine: readonly Mutation[] = [
     id: "drain-forgotten",
     fault: "a worker that is being drained gets tasks again after it has registered again",
     file: "src/state-machine/apply/workers.ts",
-    before: "draining: same_process && before.draining,",
+    before: "draining: same_process ? before.draining : poolDrains(state, worker),",
     after: "draining: false,",
     killer: test(
       "test/state-machine/workers.test.ts",

@@ -213,8 +213,8 @@ export const tasks: readonly Mutation[] = [
     id: "long-error",
     fault: "an error of any length is kept with the task",
     file: "src/state-machine/state/task-lifecycle.ts",
-    before: "const error = end.error?.slice(0, ERROR_CHARACTERS_MAX);",
-    after: "const error = end.error;",
+    before: "shortened(end.error, ERROR_CHARACTERS_MAX)",
+    after: "end.error",
     killer: test("test/state-machine/leases.test.ts", "keeps no more of an error than a thousand characters"),
   },
 ];
