@@ -1,29 +1,42 @@
 /** Puts a file of a circuit where provers can download it. */
+
 import { copyFileSync, mkdirSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { addresses } from "../../process/addresses.ts";
 import { Problem } from "../../process/problem.ts";
+import { ClientError } from "../../src/client/index.ts";
 import { requireRunning, runningAt } from "../commands/running.ts";
-import { type Target, urlOf } from "../commands/target.ts";
+import { clientFor, explained, type Target, urlOf } from "../commands/target.ts";
 import { localFilesDirectory, localFileUrl } from "../local-cluster/local-files.ts";
+import { transfer } from "../transfers.ts";
 import { isUrl, type Source } from "./source.ts";
 
-/** A local cluster serves a file of this machine itself. */
+/** The second is the answer of a cluster with older code. */
+const NO_STORE: readonly string[] = ["no-file-store", "not-found"];
+
 export async function publish(
   { given, path, sha256, bytes }: Source,
   target: Target,
   stateRoot: string,
-): Promise<{ url: string; sha256: string; bytes: number }> {
+): Promise<{ url?: string; file_id?: string; sha256: string; bytes: number }> {
   if (isUrl(given)) return { url: given, sha256, bytes };
   const address = urlOf(target);
   const local =
     address === undefined
       ? requireRunning(stateRoot, target.replicas)
       : runningAt(stateRoot, addresses("The address", address));
-  if (local === undefined) {
-    throw new Problem(
-      `${given} is a file on this machine, and provers of the cluster at ${address} cannot download it: upload it, for example to a bucket, and give its URL.`,
-    );
+  // Older pools download without their token, so a local cluster with tokens serves a copy to everyone on this machine.
+  if (local === undefined || !process.env.TROIKA_TOKEN) {
+    const { files } = clientFor(target, stateRoot);
+    try {
+      const file = await transfer(given, (options) => files.upload(path, { ...options, sha256 }));
+      return { ...file, ...(local && { url: `${local.router_url}/api/v1/files/${file.file_id}` }) };
+    } catch (error) {
+      if (!(error instanceof ClientError)) throw error;
+      const failure = `${given} cannot be uploaded: ${explained(error)}.`;
+      if (!NO_STORE.includes(error.code)) throw new Problem(failure);
+      if (local === undefined) throw new Problem(`${failure} Or put the file on a server, and give its URL.`);
+    }
   }
   const directory = localFilesDirectory(dirname(local.log_directory));
   mkdirSync(directory, { recursive: true });

@@ -1,6 +1,11 @@
+/** A circuit can also have a signal with the name `files`. */
+function namesFiles({ files }: { readonly files?: unknown }): boolean {
+  return Object.values(files ?? {}).some((file) => file?.file_id !== undefined || file?.url !== undefined);
+}
+
 /** A file for a registered circuit is a whole submission, or only its `input`, like the `input.json` of snarkjs. */
 export function registeredSubmission(given: object): { readonly input: object; readonly expect?: unknown } {
-  const input = "input" in given ? given.input : undefined;
+  const input = "input" in given ? given.input : namesFiles(given) ? {} : undefined;
   return typeof input === "object" && input !== null && !Array.isArray(input)
     ? { ...given, input }
     : { input: given };

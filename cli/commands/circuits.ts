@@ -1,18 +1,22 @@
 /** `circuits`: lists, registers and retires circuits. */
+
 import { createInterface } from "node:readline/promises";
 import { type Command, Option } from "commander";
 import { worded } from "../../process/installation.ts";
 import { Problem, UsageProblem } from "../../process/problem.ts";
-import type { CircuitView, RegisteredCircuit } from "../../src/api/circuits.ts";
+import type { CircuitDefinition, CircuitView, RegisteredCircuit } from "../../src/api/circuits.ts";
 import type { Addition } from "../circuits/define.ts";
 import { stateRootOf } from "../directories.ts";
 import { required, type TargetFlags, withTarget } from "../flags.ts";
 import { readJson } from "../read-json.ts";
+import { type NamedPaths, namedPath, uploadAll } from "../transfers.ts";
 import { print, printJson, table } from "./output.ts";
 import { clientFor, orProblem, type Target } from "./target.ts";
 
 interface Common extends Target {
   readonly json: boolean;
+  /** More files for a circuit that is registered. */
+  readonly artifact?: NamedPaths;
 }
 export type CircuitsOptions = Common &
   (
@@ -104,9 +108,16 @@ export async function circuits(stateRoot: string, options: CircuitsOptions): Pro
         options.action === "add"
           ? await define(options, stateRoot)
           : { definition: readJson(options.file), warnings: [] };
+      const artifacts = options.artifact && {
+        ...(definition as CircuitDefinition | null)?.artifacts,
+        ...(await uploadAll(client, options.artifact)),
+      };
       const circuit = await orProblem(
         `Circuit ${name} cannot be registered`,
-        client.circuits.put(name, definition),
+        client.circuits.put(
+          name,
+          artifacts ? { ...(definition as CircuitDefinition), artifacts } : definition,
+        ),
       );
       if (circuit.source !== "registered") return;
       const registered = { ...circuit, warnings: [...(circuit.warnings ?? []), ...warnings] };
@@ -156,6 +167,11 @@ export function circuitsCommand(command: Command): void {
     )
     .option("--unchecked", "without names: a prover may choose all public signals")
     .option("--context <signal>", "the public input that ties a proof to its task")
+    .option(
+      "--artifact <name=path>",
+      "upload a file for commands, such as a program; can be repeated",
+      namedPath,
+    )
     .option("--setup <text>", "who generated the keys, and how")
     .option("--try <file>", "first prove this input on this machine")
     .action(add);

@@ -18,7 +18,7 @@ const IGNORED = [
   "node_modules/",
   ".troika/",
   ".wrangler/",
-  ".*.wrangler.json",
+  ".*.wrangler.*",
   ".dev.vars*",
   "/token",
   "/tokens.json",

@@ -2,15 +2,18 @@
 
 import { readFileSync } from "node:fs";
 import type { Command } from "commander";
+import { worded } from "../../process/installation.ts";
 import { Problem, UsageProblem } from "../../process/problem.ts";
 import { endedStatuses } from "../../src/api/constants.ts";
 import { parseJson } from "../../src/api/json-file.ts";
 import type { TaskAnswer } from "../../src/api/tasks.ts";
 import { RETRY_FOR_MS } from "../../src/client/channel.ts";
-import type { Client } from "../../src/client/index.ts";
+import type { Client, StoredFile } from "../../src/client/index.ts";
 import { registeredSubmission } from "../circuits/submission.ts";
 import { stateRootOf } from "../directories.ts";
-import { type TargetFlags, withTarget, withTimeout } from "../flags.ts";
+import { required, type TargetFlags, withTarget, withTimeout } from "../flags.ts";
+import { megabytes } from "../progress.ts";
+import { type NamedPaths, namedPath, uploadAll } from "../transfers.ts";
 import { printJson, short } from "./output.ts";
 import { clientFor, orProblem, type Target } from "./target.ts";
 
@@ -25,6 +28,7 @@ export interface SubmitOptions extends Target {
   readonly circuit: string;
   /** JSON, `@file` or `-` for standard input. */
   readonly input: string;
+  readonly file?: NamedPaths;
   readonly wait: boolean;
   readonly json: boolean;
   readonly timeout_ms: number;
@@ -83,7 +87,7 @@ function describe(task: TaskAnswer): string {
       return `${task.worker_id ?? "a worker"}, attempt ${task.attempt ?? 1} of ${task.max_attempts}${done}`;
     }
     case "completed":
-      return `by ${task.worker_id ?? "a worker"}, proof verified`;
+      return `by ${task.worker_id ?? "a worker"}, ${task.verified === false ? "not verified" : "proof verified"}`;
     default:
       return task.error ?? "";
   }
@@ -141,12 +145,19 @@ async function adviceFor(client: Client, name: string): Promise<string> {
 
 function summary(task: TaskAnswer): string {
   const inputs = (task.public_inputs ?? []).map((input) => short(String(input))).join(", ");
-  const rows: readonly (readonly [string, string])[] = [
-    ["circuit", task.circuit],
-    ...(task.merkle_root === undefined ? [] : [["merkle_root", task.merkle_root] as const]),
-    ["public_inputs", `[${inputs}]`],
-    ["proof", `GET /api/v1/tasks/${task.task_id}/proof`],
-  ];
+  const rows: readonly (readonly [string, string])[] =
+    task.verified === false
+      ? [
+          ["circuit", task.circuit],
+          ["result", megabytes((task.proof as StoredFile).bytes)],
+          ["save it", worded(`npm run troika -- proof ${task.task_id} --out result.bin`)],
+        ]
+      : [
+          ["circuit", task.circuit],
+          ...(task.merkle_root === undefined ? [] : [["merkle_root", task.merkle_root] as const]),
+          ["public_inputs", `[${inputs}]`],
+          ["proof", `GET /api/v1/tasks/${task.task_id}/proof`],
+        ];
   return rows.map(([name, value]) => `        ${name.padEnd(14)}${value}`).join("\n");
 }
 
@@ -156,16 +167,30 @@ function patientClient(options: Target & { readonly timeout_ms: number }, stateR
 }
 
 /** For a registered circuit, the file can hold the input alone, as circom's own tools take it. */
-async function submissionOf(client: Client, circuit: string, given: object): Promise<object> {
+async function submissionOf(
+  client: Client,
+  circuit: string,
+  given: object,
+  upload: (() => Promise<object>) | undefined,
+): Promise<object> {
   const { source } = await orProblem("The circuit cannot be read", client.circuits.get(circuit));
-  return source === "built-in" ? given : registeredSubmission(given);
+  if (upload === undefined) return source === "built-in" ? given : registeredSubmission(given);
+  if (source === "built-in")
+    throw new UsageProblem(`--file is only for registered circuits, and ${circuit} is built in.`);
+  const submission: { readonly input: object; readonly files?: object } = registeredSubmission(given);
+  return { ...submission, files: { ...submission.files, ...(await upload()) } };
 }
 
 export async function submit(stateRoot: string, options: SubmitOptions): Promise<void> {
-  const { circuit, json, wait } = options;
+  const { circuit, file, json, wait } = options;
   const given = readInput(options.input);
   const client = patientClient(options, stateRoot);
-  const body = await submissionOf(client, circuit, given);
+  const body = await submissionOf(
+    client,
+    circuit,
+    given,
+    file && (() => uploadAll(clientFor(options, stateRoot), file)),
+  );
   const submission = await orProblem("The task was not accepted", client.tasks.submit(circuit, body));
   if (!wait) {
     if (json) printJson(submission);
@@ -185,10 +210,21 @@ export function submitCommand(command: Command): void {
   withTimeout(withTarget(command))
     .description("submit a task and wait for its proof")
     .argument("<circuit>", "name of the circuit")
-    .argument("<input>", "JSON, @file, or - for standard input")
+    .argument("[input]", "JSON, @file, or - for standard input; can be left out with --file")
+    .option("--file <name=path>", "upload a file for the task; can be repeated", namedPath)
     .option("--no-wait", "do not wait for the proof")
-    .action((circuit: string, input: string, flags: WaitFlags & { readonly wait: boolean }) =>
-      submit(stateRootOf(flags), { ...flags, circuit, input, timeout_ms: flags.timeout * 1_000 }),
+    .action(
+      (
+        circuit: string,
+        input: string | undefined,
+        flags: WaitFlags & { readonly file?: NamedPaths; readonly wait: boolean },
+      ) =>
+        submit(stateRootOf(flags), {
+          ...flags,
+          circuit,
+          input: required(input ?? (flags.file && "{}"), "input"),
+          timeout_ms: flags.timeout * 1_000,
+        }),
     );
 }
 

@@ -1,5 +1,5 @@
 /** How wrangler is called, and the `wrangler.toml` that it gets. */
-import { existsSync, readFileSync, writeFileSync } from "node:fs";
+import { existsSync, readFileSync, renameSync, writeFileSync } from "node:fs";
 import { createRequire } from "node:module";
 import { delimiter, dirname, join } from "node:path";
 import { INSTALLATION, PACKAGED } from "../../process/installation.ts";
@@ -70,9 +70,24 @@ export async function prepareProject(root: string): Promise<string> {
 
 /** The configuration for a local cluster: that of the project, or the default one, which is written into `scratch`. */
 export async function localConfiguration(root: string, scratch: string): Promise<string> {
-  if (!PACKAGED || isConfigured(root)) return prepareProject(root);
+  if (!PACKAGED || isConfigured(root)) return withBucket(await prepareProject(root));
   await writeWorker(scratch);
   const path = join(scratch, CONFIGURATION);
   writeFileSync(path, projectConfiguration().replace(`"${ENTRY}"`, '"worker.js"'));
-  return path;
+  return withBucket(path);
+}
+
+/**
+ * A local cluster always has a file store, but a bucket in `wrangler.toml` would keep accounts without R2 from deploying. So it gets
+ * a copy with one, beside the original because of relative paths and `.dev.vars`.
+ */
+function withBucket(path: string): string {
+  const root = dirname(path);
+  if (/binding["']?\s*=\s*["']FILES["']|r2_buckets\s*=/.test(settingsIn(root))) return path;
+  const copy = join(root, ".local.wrangler.toml");
+  const text = `${readFileSync(path, "utf8")}\n[[r2_buckets]]\nbinding = "FILES"\nbucket_name = "troika-files"\n`;
+  // Another local cluster may be reading it.
+  writeFileSync(`${copy}.${process.pid}`, text);
+  renameSync(`${copy}.${process.pid}`, copy);
+  return copy;
 }

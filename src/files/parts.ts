@@ -79,13 +79,15 @@ export async function* piecesOf(
     if (piece === undefined) throw new PartLost(`the store has no object ${key}`);
     return piece;
   };
-  let part = Math.floor(range.offset / file.part_bytes);
+  const first = Math.floor(range.offset / file.part_bytes);
+  let part = first;
   let next = open(part);
   try {
     for (let piece = await next; piece !== undefined; piece = await next) {
       next = open(++part);
-      // It is awaited only after the caller has read this piece.
-      next.catch(() => undefined);
+      // A stream that breaks loses its last bytes. A client that continues just before a lost part must get the reason.
+      if (part === first + 1) await next;
+      else next.catch(() => undefined);
       yield piece;
     }
   } finally {

@@ -95,7 +95,7 @@ test("submit says of a circuit without files that a pool needs a command for it:
   expect(print.mock.calls.join("\n")).toContain("it has no files, so a pool needs a command for it in its");
 });
 
-test("the local cluster serves files of this machine, also if its address is given", async () => {
+test("a file of this machine is uploaded, and the local cluster serves it to older pools by its URL", async () => {
   const content = server.files.get("/preimage.wasm") ?? Buffer.alloc(0);
   writeFileSync(path("local.wasm"), content);
   const router_url = `http://localhost:${new URL(cluster.url).port}`;
@@ -103,12 +103,12 @@ test("the local cluster serves files of this machine, also if its address is giv
   // As TROIKA_URL in docs/hosts.md has several.
   const urls = `https://127.0.0.1:2,${cluster.url}`;
   await add("local", { wasm: path("local.wasm"), url: urls }).finally(() => lock.release());
-  const { body } = await cluster.json<{ artifacts: { wasm: { url: string; sha256: string } } }>(
+  const { body } = await cluster.json<{ artifacts: { wasm: { url: string; file_id: string } } }>(
     "/api/v1/circuits/local",
   );
-  const { url, sha256 } = body.artifacts.wasm;
-  expect(url).toBe(`${router_url}/local-files/${sha256}`);
-  expect(readFileSync(path(`3/files/${sha256}`)).equals(content)).toBe(true);
+  const { url, file_id } = body.artifacts.wasm;
+  expect(url).toBe(`${router_url}/api/v1/files/${file_id}`);
+  expect(content.equals(await (await fetch(url)).bytes())).toBe(true);
 });
 
 test.each<[string, Parameters<typeof add>[1], RegExp]>([
@@ -132,16 +132,10 @@ test.each<[string, Parameters<typeof add>[1], RegExp]>([
     { context: "context" },
     /^--context is "context", which is not a public input of the circuit: with --unchecked, the public signals have no names/,
   ],
-  [
-    "a local file for another cluster",
-    { wasm: path("a.wasm") },
-    /a\.wasm is a file on this machine, and provers of/,
-  ],
 ])("%s is refused with a sentence that says what to do", async (_, files, message) => {
   const range = new URL("../../src/proofs/range/verifying-key.json", import.meta.url);
   writeFileSync(path("range.json"), readFileSync(range));
   writeFileSync(path("key.txt"), "{}");
-  writeFileSync(path("a.wasm"), server.files.get("/preimage.wasm") ?? "");
   const zkey = files?.zkey === undefined ? {} : { zkey: `${server.url}${files.zkey}` };
   await expect(add("second", { ...files, ...zkey })).rejects.toThrow(message);
 });

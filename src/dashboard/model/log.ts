@@ -44,10 +44,15 @@ const sentences: Readonly<Record<string, (body: Body) => readonly Word[]>> = {
     " began to prove ",
     { task: `${task_id}` },
   ],
-  "task.completed": ({ task_id, worker_id }) =>
+  "task.completed": ({ task_id, worker_id, verified }) =>
     worker_id === undefined
       ? [{ task: `${task_id}` }, " was completed"]
-      : [{ prover: `${worker_id}` }, " completed ", { task: `${task_id}` }],
+      : [
+          { prover: `${worker_id}` },
+          " completed ",
+          { task: `${task_id}` },
+          ...(verified === false ? [", not verified"] : []),
+        ],
   "task.failed": ({ task_id }) => [{ task: `${task_id}` }, " failed"],
   "task.cancelled": ({ task_id }) => [{ task: `${task_id}` }, " was cancelled"],
   "task.expired": ({ task_id }) => [{ task: `${task_id}` }, " missed its deadline"],

@@ -1,4 +1,5 @@
 /** One task: what happened to it, what it proves, and the proof. */
+
 import { useEffect } from "preact/hooks";
 import { endedStatuses } from "../../api/constants.ts";
 import type { AttemptView, TaskView as Task } from "../../api/tasks.ts";
@@ -11,6 +12,7 @@ import { Age, Copy, Failure, Loading, Panel } from "../parts/basics.tsx";
 import { Icon } from "../parts/icon.tsx";
 import { Status } from "../parts/status.tsx";
 import { TaskActions } from "../parts/task/actions.tsx";
+import { Files } from "../parts/task/files.tsx";
 import { ProofCheck } from "../parts/task/proof-check.tsx";
 import { Statement } from "../parts/task/statement.tsx";
 import { TaskTimeline } from "../parts/task/timeline.tsx";
@@ -69,6 +71,7 @@ function Header({ task, changed }: { readonly task: Task; readonly changed: () =
         </h1>
         <p>
           <Status of={status} />
+          {task.verified === false && <strong>not verified</strong>}
           {took_ms !== undefined && <span>after {duration(took_ms)}</span>}
           <a href={href("tasks", undefined, { circuit })}>{circuit}</a>
           {priority !== 0 && <span>priority {priority}</span>}
@@ -107,8 +110,17 @@ function Loaded({ found: { task, attempts }, changed }: { found: Found; changed:
       <Panel title="Timeline">
         <TaskTimeline task={task} attempts={attempts} />
       </Panel>
-      <Statement task={task} circuit={circuit} />
-      {task.proof !== undefined && circuit !== undefined && <ProofCheck task={task} circuit={circuit} />}
+      <Files task={task} />
+      {task.verified === false ? (
+        <p class="note muted">
+          Troika stores the result of this task as its prover delivers it, and does not verify it.
+        </p>
+      ) : (
+        <>
+          <Statement task={task} circuit={circuit} />
+          {task.proof !== undefined && circuit !== undefined && <ProofCheck task={task} circuit={circuit} />}
+        </>
+      )}
     </>
   );
 }

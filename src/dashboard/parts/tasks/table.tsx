@@ -47,6 +47,7 @@ function Row({
       </td>
       <td>
         <Status of={status} />
+        {task.verified === false && status === "completed" && <span class="muted"> not verified</span>}
       </td>
       <td>
         <Id of={task_id} href={href("tasks", task_id)} />
