@@ -1,6 +1,7 @@
 /** The list of commands. Each is defined beside its handler, and only the one that is called is loaded. */
 import { Command, CommanderError, Option } from "commander";
 import { UsageProblem } from "../process/problem.ts";
+import { nearMiss } from "../src/config/near-miss.ts";
 import { VERSION } from "../src/config/version.ts";
 
 type Definition = (command: Command) => void;
@@ -18,12 +19,16 @@ const COMMANDS: Readonly<Record<string, Readonly<Record<string, () => Promise<De
     submit: async () => (await import("./commands/submit.ts")).submitCommand,
     watch: async () => (await import("./commands/submit.ts")).watchCommand,
     tasks: async () => (await import("./commands/tasks.ts")).tasksCommand,
+    proof: async () => (await import("./commands/proof.ts")).proofCommand,
+    cancel: async () => (await import("./commands/interventions.ts")).cancelCommand,
+    retry: async () => (await import("./commands/interventions.ts")).retryCommand,
     circuits: async () => (await import("./commands/circuits.ts")).circuitsCommand,
     events: async () => (await import("./commands/events.ts")).eventsCommand,
   },
   "Workers:": {
     pool: async () => (await import("./commands/pool.ts")).poolCommand,
     workers: async () => (await import("./commands/workers.ts")).workersCommand,
+    drain: async () => (await import("./commands/workers.ts")).drainCommand,
   },
   "Deployment and operation:": {
     init: async () => (await import("./commands/init.ts")).initCommand,
@@ -34,6 +39,8 @@ const COMMANDS: Readonly<Record<string, Readonly<Record<string, () => Promise<De
     smoke: async () => (await import("./commands/smoke.ts")).smokeCommand,
     status: async () => (await import("./commands/status.ts")).statusCommand,
     cluster: async () => (await import("./commands/cluster.ts")).clusterCommand,
+    export: async () => (await import("./commands/backup.ts")).exportCommand,
+    import: async () => (await import("./commands/backup.ts")).importCommand,
   },
 };
 
@@ -102,6 +109,11 @@ export async function run(program: Command, argv: readonly string[]): Promise<vo
     if (!(error instanceof CommanderError)) throw error;
     if (error.exitCode === 0) return;
     if (error.code === "commander.help") throw new UsageProblem("A command is missing.");
+    const called = program.commands.find((command) => command.name() === argv[0]);
+    const [verb = ""] = called?.args ?? [];
+    const meant = nearMiss(verb, called?.commands.map((command) => command.name()) ?? []) ?? verb;
+    // Commander takes a wrong verb for an argument, if the command also works without a verb.
+    if (meant !== verb) throw new UsageProblem(`Unknown command '${verb}'. Did you mean ${meant}?`);
     const sentence = error.message
       .replace(/^error: (.)/, (_, first: string) => first.toUpperCase())
       .replace(/\n\((.*)\)$/, ". $1");

@@ -1,11 +1,12 @@
 /** `cluster`: shows the health of the cluster and of each replica. */
 import type { Command } from "commander";
+import { Problem } from "../../process/problem.ts";
 import type { Health } from "../../src/api/cluster.ts";
 import type { ClusterView } from "../../src/api/members.ts";
 import { type Client, ClientError } from "../../src/client/index.ts";
 import { stateRootOf } from "../directories.ts";
 import { type TargetFlags, withTarget } from "../flags.ts";
-import { printJson, table } from "./output.ts";
+import { print, printJson, table } from "./output.ts";
 import { roleOf } from "./replica-role.ts";
 import { clientFor, orProblem } from "./target.ts";
 
@@ -59,7 +60,11 @@ function toleranceLine({ voters, quorum, failure_tolerance, failures_tolerated_n
   return `${voters} voters, quorum ${quorum}, tolerates ${tolerated === 0 ? "no" : tolerated} ${tolerated === 1 ? "failure" : "failures"}${tolerated < (failure_tolerance ?? 0) ? " now" : ""}`;
 }
 
-async function showCluster({ json, ...target }: TargetFlags): Promise<void> {
+async function showCluster({
+  json,
+  check,
+  ...target
+}: TargetFlags & { readonly check: boolean }): Promise<void> {
   const client = clientFor(target, stateRootOf(target), 0);
   const what = "The cluster cannot be shown";
   const [health, group] = await orProblem(what, Promise.all([client.health(), client.cluster.get()]));
@@ -67,19 +72,22 @@ async function showCluster({ json, ...target }: TargetFlags): Promise<void> {
     what,
     Promise.all(group.members.map(({ node_id }) => viewOf(client, node_id))),
   );
-  if (json) {
-    printJson({ health, group, replicas });
-    return;
-  }
+  if (json) printJson({ health, group, replicas });
+  else printCluster(health, group, replicas);
+  const summary = summaryOf(health, group, replicas);
+  if (check && summary !== "healthy") throw new Problem(`The cluster is ${summary}.`);
+}
+
+function printCluster(health: Health, group: ClusterView, replicas: readonly View[]): void {
   const { workers, capacity } = health;
-  console.log(summaryOf(health, group, replicas));
+  print(summaryOf(health, group, replicas));
   if (workers !== undefined && capacity !== undefined) {
     console.log(
       `${workers.active} of ${workers.total} workers active, ${capacity.used} of ${capacity.total} slots in use`,
     );
   }
   if (group.voters !== undefined) console.log(toleranceLine(group));
-  for (const warning of group.warnings) console.log(`warning: ${warning}`);
+  for (const warning of group.warnings) print(`warning: ${warning}`);
   console.log();
   console.log(
     table([["REPLICA", "ROLE", "TERM", "HEALTH", "REGION", "MATCH"], ...groupRows(group, replicas)]),
@@ -87,5 +95,8 @@ async function showCluster({ json, ...target }: TargetFlags): Promise<void> {
 }
 
 export function clusterCommand(command: Command): void {
-  withTarget(command).description("show the health of the cluster and of each replica").action(showCluster);
+  withTarget(command)
+    .description("show the health of the cluster and of each replica")
+    .option("--check", "end with exit code 1 unless all are healthy")
+    .action(showCluster);
 }

@@ -1,4 +1,6 @@
 /** Output of the commands: tables for people, JSON for programs. */
+
+import { fchmodSync, fstatSync } from "node:fs";
 import type { WorkerView } from "../../src/api/workers.ts";
 import { printable } from "../../src/telemetry/printable.ts";
 
@@ -44,4 +46,10 @@ export function workerTable(workers: readonly WorkerView[]): string {
 
 export function short(text: string, length = 22): string {
   return text.length <= length ? text : `${text.slice(0, length)}…`;
+}
+
+/** With `… > FILE`, only the user of this process may read the file. */
+export function protectOutput(): void {
+  const { fd = 1 } = process.stdout;
+  if (fstatSync(fd).isFile()) fchmodSync(fd, 0o600);
 }

@@ -58,11 +58,12 @@ export function clientFor(
   });
 }
 
-/** Turns an error of the client into the error message of a command. */
+/** Turns an error of the client or of the file system into the error message of a command. */
 export async function orProblem<Result>(what: string, call: Promise<Result>): Promise<Result> {
   try {
     return await call;
   } catch (error) {
+    if (error instanceof Error && "syscall" in error) throw new Problem(`${what}: ${error.message}.`);
     if (!(error instanceof ClientError)) throw error;
     const id = error.request_id === undefined ? "" : `, request ${error.request_id}`;
     throw new Problem(`${what}: ${explained(error)} (${error.code}${id}).`);

@@ -254,3 +254,4 @@ export const importAnswer = z.object({
   done: z.boolean().describe("The import is complete."),
   request_id: z.string(),
 });
+export type Imported = z.output<typeof importAnswer>;

@@ -12,6 +12,7 @@ import type {
   Verified,
 } from "../api/cluster.ts";
 import type { Appended, CriticalEvent, EphemeralEvent, EventList } from "../api/events.ts";
+import type { Imported } from "../api/exports.ts";
 import type { History } from "../api/history.ts";
 import type {
   CheckpointsTaken,
@@ -245,6 +246,10 @@ export interface ClusterCalls {
   transferLeadership(to?: string, options?: CallOptions): Promise<LeaderTransferred>;
   /** Every replica writes a checkpoint. */
   checkpoint(options?: CallOptions): Promise<CheckpointsTaken>;
+  /** The lines of an export, without line ends. They have secret inputs. Throws if the export is cut off. */
+  export(options?: ReadOptions): AsyncGenerator<string, void>;
+  /** Imports the lines of an export, or its whole text, into an empty cluster. After a failure, the same call continues it. */
+  import(lines: string | Iterable<string> | AsyncIterable<string>, options?: CallOptions): Promise<Imported>;
 }
 
 /** To use the routes of a single replica, create the client with an address that ends in `/replicas/coordinator-2`. */

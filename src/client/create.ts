@@ -2,6 +2,7 @@
 
 import { endedStatuses, KEY_CHECK_MS_MAX, MS_PER_SIGNAL, WAIT_S_MAX } from "../api/constants.ts";
 import type { TaskAnswer } from "../api/tasks.ts";
+import { backupCalls } from "./backup.ts";
 import { type Call, createChannel } from "./channel.ts";
 import type { CallOptions, Client, ClientOptions, ReadOptions, WriteOptions } from "./client.ts";
 import { followEvents } from "./event-stream.ts";
@@ -149,6 +150,7 @@ export function createClient(options: ClientOptions): Client {
         json(await post("/api/v1/proofs/verify", check, options, timeFor(check))),
     },
     cluster: {
+      ...backupCalls(channel),
       get: (options) => get("/api/v1/cluster", options),
       add: async (member, options) => json(await post("/api/v1/cluster/members", member, options)),
       promote: async (node_id, options) =>

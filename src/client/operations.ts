@@ -13,10 +13,11 @@ import type {
 } from "./client.ts";
 import { ClientError } from "./errors.ts";
 import { followEvents } from "./event-stream.ts";
-import { at, bodyOf, json, query } from "./paths.ts";
+import { at, bodyOf, json, linesOf, query } from "./paths.ts";
 
 const OPERATIONS = "/api/v1/operations";
 const PAGE = 500;
+const IMPORT_POLL_MS = 250;
 
 export function operationCalls(channel: Channel, client: ClientOptions): OperationCalls {
   function read(path: string, { signal, retry_for_ms }: CallOptions): Promise<Response> {
@@ -76,7 +77,10 @@ export function operationCalls(channel: Channel, client: ClientOptions): Operati
       } catch (error) {
         if (!(error instanceof ClientError) || error.code !== "events-compacted") throw error;
         // Operations are stored for longer than events about them.
+        const before = after;
         after = yield* listed(after, options);
+        // An import is under way.
+        if (after === before) await pause(IMPORT_POLL_MS, options.signal);
       }
     }
   }
@@ -106,10 +110,5 @@ async function* exported(
 ): AsyncGenerator<OperationView, void> {
   const path = `${OPERATIONS}/export${query({ consistency })}`;
   const response = await channel({ method: "GET", path, streamed: true, signal, retry_for_ms });
-  let rest = "";
-  for await (const text of bodyOf(response).pipeThrough(new TextDecoderStream())) {
-    const lines = (rest + text).split("\n");
-    rest = lines.pop() ?? "";
-    for (const line of lines) yield JSON.parse(line) as OperationView;
-  }
+  for await (const line of linesOf(bodyOf(response))) yield JSON.parse(line) as OperationView;
 }

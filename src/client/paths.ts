@@ -26,6 +26,16 @@ export function bodyOf(response: Response): NonNullable<Response["body"]> {
   return response.body;
 }
 
+/** The complete lines of a body. */
+export async function* linesOf(body: NonNullable<Response["body"]>): AsyncGenerator<string, void> {
+  let rest = "";
+  for await (const text of body.pipeThrough(new TextDecoderStream())) {
+    const lines = (rest + text).split("\n");
+    rest = lines.pop() ?? "";
+    yield* lines;
+  }
+}
+
 function unexpected({ url, status }: Response, what: string, cause?: unknown): ClientError {
   const message = `${url} answered ${status} with ${what}`;
   return new ClientError({ code: "unexpected-answer", status, message, retryable: true, cause });

@@ -93,6 +93,8 @@ export interface Propose {
 export interface Appended {
   readonly type: "appended";
   readonly index: number;
+  /** After an import: what the log index of an operation has more than `index`. */
+  readonly offset?: number;
   readonly term: number;
   /** Held by a majority, as far as the leader knows. */
   readonly replicated?: boolean;
@@ -287,6 +289,8 @@ export interface Fault {
 export interface Applied {
   readonly type: "applied";
   readonly index: number;
+  /** After an import: what the log index of an operation has more than `index`. */
+  readonly offset?: number;
   readonly term: number;
   readonly outcome: Outcome;
   /** The first answer, given again because the client repeated its idempotency key. */
@@ -326,7 +330,7 @@ export type Declined =
       readonly type: "outcome-unknown";
       readonly detail: string;
       /** The log entry, if it is known. */
-      readonly place?: { readonly index: number; readonly term: number };
+      readonly place?: Pick<Appended, "index" | "term" | "offset">;
     }
   /** An operator stopped this replica. Only requests that were under way may have had an effect. */
   | { readonly type: "stopped" };

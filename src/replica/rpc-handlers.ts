@@ -122,7 +122,16 @@ export async function refusalOfListener(
   return listenerRefusal(listener, context.engine.stateMachine);
 }
 
-function withReplicated(engine: Engine, answer: ProposeAnswer): ProposeAnswer {
+function withOffset(answer: ProposeAnswer, offset: number): ProposeAnswer {
+  if (offset === 0) return answer;
+  if (answer.type === "applied" || answer.type === "appended") return { ...answer, offset };
+  return answer.type === "outcome-unknown" && answer.place
+    ? { ...answer, place: { ...answer.place, offset } }
+    : answer;
+}
+
+function withReplicated(engine: Engine, proposed: ProposeAnswer): ProposeAnswer {
+  const answer = withOffset(proposed, engine.stateMachine.feed.offset);
   if (answer.type !== "appended") return answer;
   return { ...answer, replicated: engine.pendingOperations.replicated(answer.index) };
 }

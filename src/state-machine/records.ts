@@ -331,6 +331,11 @@ export interface ImportRecord {
   readonly time: Instant;
   /** `given-up`: a client created records after a long pause, so the import cannot continue. */
   readonly state: "begun" | "done" | "given-up";
+  /**
+   * Added to log indexes where clients use them as cursors: in new operations and in the ids of events. So these follow all cursors
+   * of the other group. Absent before rules 8, which gave imported operations new indexes.
+   */
+  readonly offset?: number;
 }
 
 /** The stored range of a ring log: from bucket `oldest` to the entry before ordinal `next`. */

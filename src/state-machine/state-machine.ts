@@ -227,6 +227,7 @@ export function createStateMachine({ records }: { readonly records: Records }): 
           return changeablePage(state, query);
         case "batch": {
           const outcome = answers.findByKey(query.client_key)?.outcome;
+          if (outcome?.type === "submitted") return outcome;
           return outcome?.type === "batch-submitted" || outcome?.type === "refused" ? outcome : null;
         }
         case "lease": {

@@ -26,6 +26,7 @@
  * Version 8: tasks and circuits can refer to files (`files/`).
  * Version 8: a returning worker resumes its attempt (`apply/leases.ts`); faults of machines spend no attempt (`apply/excuses.ts`);
  * errors keep their end (`shortened.ts`); duplicates renew URLs (`apply/renewed-urls.ts`); a pool drains as one (`apply/workers.ts`).
+ * Version 8: imported operations keep their log indexes, and later ones follow them (`apply/import.ts`).
  */
 import type { Command, CommandBody } from "./commands.ts";
 import type { ExportLine } from "./export-format.ts";

@@ -2,7 +2,7 @@
 
 import type { ClientKey, TaskAction } from "./commands.ts";
 import type { FileRecord, StoredReference } from "./files/records.ts";
-import type { BatchOutcome, Refused } from "./outcomes.ts";
+import type { BatchOutcome, Outcome, Refused } from "./outcomes.ts";
 import type { WithCaller } from "./owners.ts";
 import type {
   AttemptOutcome,
@@ -69,7 +69,7 @@ type Question =
       readonly cursor?: string;
     })
   | { readonly type: "lease"; readonly lease_id: string }
-  /** The outcome of a batch with this idempotency key. Checked before the statements of a repeat are computed. */
+  /** The outcome of a batch or a single submission with this idempotency key. Checked before the statements of a repeat are computed. */
   | { readonly type: "batch"; readonly client_key: ClientKey }
   /** In order of their ids. */
   | (WorkerFilter & { readonly type: "workers"; readonly limit: number; readonly cursor?: string })
@@ -113,7 +113,7 @@ export interface QueryAnswers {
   readonly task: TaskView | null;
   readonly tasks: Page<TaskSummary>;
   readonly changeable: ChangeablePage;
-  readonly batch: BatchOutcome | Refused | null;
+  readonly batch: BatchOutcome | Extract<Outcome, { readonly type: "submitted" }> | Refused | null;
   readonly lease: LeaseStanding | null;
   readonly workers: Page<WorkerView>;
   readonly worker: WorkerView | null;
@@ -274,7 +274,10 @@ export type OperationView = Pick<
   readonly time?: number;
   readonly expires_at?: number;
 };
-export type OperationsPage = Page<OperationView>;
+export interface OperationsPage extends Page<OperationView> {
+  /** Only after an import: the cursor that stands for the applied index. */
+  readonly complete_to?: number;
+}
 
 /** Number and total payload size of the stored operations, and their limits. */
 export interface OperationSpace {

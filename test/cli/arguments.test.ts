@@ -60,6 +60,7 @@ test("--version prints the version, and every command has --help", async () => {
 test.each([
   [[], "A command is missing."],
   [["strat"], "Unknown command 'strat'. Did you mean start?"],
+  [["circuits", "remvoe", "age"], "Unknown command 'remvoe'. Did you mean remove?"],
   [["start", "--frsh"], "Unknown option '--frsh'. Did you mean --fresh?"],
   [["start", "coordinator-2", "--fresh"], "--fresh is for a whole cluster, not for coordinator-2."],
   [["start", "--replicas", "2"], '--replicas is "2", but it must be 1, 3, 5 or 7.'],

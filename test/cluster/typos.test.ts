@@ -17,7 +17,7 @@ beforeAll(async () => {
 });
 afterAll(() => cluster.stop());
 
-test.each([
+test.each<readonly [object, string]>([
   ...["dryRun", "dry-run", "DRY_RUN", "dry", "dry_rnu"].map(
     (name) => [{ [name]: true }, "mean dry_run?"] as const,
   ),

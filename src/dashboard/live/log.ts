@@ -9,7 +9,11 @@ const PAGE = 500;
 
 async function lastIndex(): Promise<number> {
   const { applied_index = 0 } = overview.peek() ?? (await client.peek().overview());
-  return applied_index;
+  // After an import, positions are above the log index.
+  const { last } = await client
+    .peek()
+    .events.list({ after: "latest", include: "system", consistency: "stale" });
+  return Math.max(applied_index, last?.includes(".") ? Number.parseInt(last, 10) : 0);
 }
 
 /** @param system includes the events about the system */

@@ -28,6 +28,10 @@ export class PendingOperations {
     this.#options = options;
   }
 
+  get applied(): number {
+    return this.#options.applied();
+  }
+
   /** Whether a majority holds the entry, as far as this replica knows; only a leader knows it before it is committed. */
   replicated(index: number): boolean {
     const { id, raft, store } = this.#options;
@@ -40,18 +44,18 @@ export class PendingOperations {
   }
 
   /** The latest attempt under this id, as far as the caller may know of it. */
-  operation(operation_id: string, by: Caller | undefined): OperationView | undefined {
+  operation(operation_id: string, by: Caller | undefined, offset = 0): OperationView | undefined {
     let latest: OperationView | undefined;
-    for (const operation of this.operations(0, by))
+    for (const operation of this.operations(0, by, offset))
       if (operation.operation_id === operation_id) latest = operation;
     return latest;
   }
 
-  /** Operations after log index `after`, in the order of the log. */
-  *operations(after: number, by: Caller | undefined): Iterable<OperationView> {
+  /** Operations after log index `after`, in the order of the log. `offset` is that of the feed. */
+  *operations(after: number, by: Caller | undefined, offset = 0): Iterable<OperationView> {
     const { store, applied } = this.#options;
     const end = store.log.lastIndex + 1;
-    for (let next = Math.max(after, applied()) + 1; next < end; ) {
+    for (let next = Math.max(after - offset, applied()) + 1; next < end; ) {
       const entries = store.log.read(next, end, PIECE_BYTES);
       for (const entry of entries) {
         next = entry.index + 1;
@@ -59,7 +63,7 @@ export class PendingOperations {
         if (!maySee(ownedBy(entry.command.by), by)) continue;
         const { digest: _d, payload_bytes: _b, ...operation } = entry.command.operation;
         const state = this.replicated(entry.index) ? "REPLICATED" : "PENDING";
-        yield { ...operation, state, log_index: entry.index, term: entry.term };
+        yield { ...operation, state, log_index: offset + entry.index, term: entry.term };
       }
       if (entries.length === 0) return;
     }
@@ -72,13 +76,18 @@ export function answerWithPending(
   tail: PendingOperations,
   query: Query,
 ): QueryAnswers[Query["type"]] {
+  const { feed } = stateMachine;
   switch (query.type) {
     case "operation": {
       const known = stateMachine.query(query) as QueryAnswers["operation"];
-      return known?.state === "COMMITTED" ? known : (tail.operation(query.operation_id, query.by) ?? known);
+      return known?.state === "COMMITTED"
+        ? known
+        : (tail.operation(query.operation_id, query.by, feed.offset) ?? known);
     }
-    case "operations":
-      return operationsWithPending(stateMachine, tail, query);
+    case "operations": {
+      const page = operationsWithPending(stateMachine, tail, query);
+      return feed.offset === 0 ? page : { ...page, complete_to: feed.completeTo(tail.applied) };
+    }
     default:
       return stateMachine.query(query);
   }
@@ -95,7 +104,7 @@ function operationsWithPending(
   if (page.next_cursor !== undefined || state === "COMMITTED" || state === "FAILED") return page;
   const items = [...page.items];
   let bytes = 0;
-  for (const operation of tail.operations(after, by)) {
+  for (const operation of tail.operations(after, by, stateMachine.feed.offset)) {
     if (state !== undefined && operation.state !== state) continue;
     bytes += operation.payload?.length ?? 0;
     const last = items.at(-1);

@@ -123,11 +123,12 @@ export function streamOperations(
   by?: Caller,
 ): Response {
   let after = 0;
-  return streamed("application/x-ndjson", appliedIndex, () => {
+  const last = stateMachine().feed.completeTo(appliedIndex);
+  return streamed("application/x-ndjson", last, () => {
     const query = { type: "operations", after, limit: PIECE_OPERATIONS, ...(by && { by }) } as const;
     const { items, next_cursor } = stateMachine().query(query) as QueryAnswers["operations"];
     after = Number(next_cursor ?? after);
-    const due = items.filter(({ log_index }) => log_index <= appliedIndex);
+    const due = items.filter(({ log_index }) => log_index <= last);
     const text = due.map((operation) => `${renderOperation(operation)}\n`).join("");
     return { text, done: next_cursor === undefined || due.length < items.length };
   });

@@ -84,10 +84,11 @@ FAILED applies to one attempt, and a PUT with the same id starts a new one. An o
       const wait_ms = requestedWaitMs(context, query.wait);
       const proposed = await context.cluster.proposeWithin(command(context, put.value), wait_ms);
       if (!proposed.ok) return proposed.problem;
+      const own_index = proposed.value.index + (proposed.value.offset ?? 0);
       if (proposed.value.type === "appended") {
-        const { index: log_index, term, replicated } = proposed.value;
+        const { term, replicated } = proposed.value;
         const state = replicated === true ? "REPLICATED" : "PENDING";
-        return json(context, 202, renderStanding({ operation_id, state, log_index, term }));
+        return json(context, 202, renderStanding({ operation_id, state, log_index: own_index, term }));
       }
       const outcome = outcomeOf(proposed.value.outcome, "operation-applied");
       if (!outcome.ok) return outcome.problem;
@@ -97,7 +98,7 @@ FAILED applies to one attempt, and a PUT with the same id starts a new one. An o
         const detail = `operation ${operation_id} failed: ${error}`;
         return problem("operation-failed", detail, { extra: standing });
       }
-      return json(context, 200, standing, replayHeader(log_index !== proposed.value.index));
+      return json(context, 200, standing, replayHeader(log_index !== own_index));
     },
   }),
   createRoute({
@@ -147,10 +148,11 @@ FAILED applies to one attempt, and a PUT with the same id starts a new one. An o
       const page = { type: "operations", after, limit, ...withoutUndefined({ state }) } as const;
       const read = await context.cluster.read(page, consistency);
       if (!read.ok) return read.problem;
-      const { items, next_cursor } = read.value.result;
+      const { items, next_cursor, complete_to = read.value.applied_index } = read.value.result;
       const cursor = next_cursor === undefined ? "" : `,"next_cursor":${JSON.stringify(next_cursor)}`;
       const text = `{"items":[${items.map(renderOperation).join(",")}]${cursor}}`;
-      return jsonText(context, text, readHeaders(read.value));
+      // Clients follow the events from the index in this header.
+      return jsonText(context, text, readHeaders({ ...read.value, applied_index: complete_to }));
     },
   }),
   createRoute({

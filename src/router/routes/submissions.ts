@@ -1,7 +1,14 @@
 /** Submission of tasks, one at a time or in batches. */
 
 import { z } from "zod";
-import { type Problem, type ProblemBody, problem, problemBody, type Result } from "../../api/problem.ts";
+import {
+  type Problem,
+  type ProblemBody,
+  problem,
+  problemBody,
+  type Reply,
+  type Result,
+} from "../../api/problem.ts";
 import { withoutUndefined } from "../../api/render.ts";
 import {
   type BatchSubmitted,
@@ -16,7 +23,7 @@ import {
 import { validate } from "../../api/validation.ts";
 import { circuits, type Steps } from "../../proofs/index.ts";
 import type { ClientKey } from "../../state-machine/commands.ts";
-import type { BatchOutcome } from "../../state-machine/outcomes.ts";
+import type { BatchOutcome, Outcome } from "../../state-machine/outcomes.ts";
 import { FORWARD_MS } from "../cluster-client/cluster-client.ts";
 import { circuitNamed, circuitsNamed, statementBytes, type TaskCircuit } from "../compute/circuits.ts";
 import { statements, tooBusy } from "../compute/concurrency-limiter.ts";
@@ -30,7 +37,7 @@ import {
   type TaskWithStatement,
   taskRequest,
 } from "../compute/new-task.ts";
-import { BODY_BYTES_MAX, ITEM_BYTES_MAX, readJson } from "../middleware/request-body.ts";
+import { BODY_BYTES_MAX, ITEM_BYTES_MAX, type JsonBody, readJson } from "../middleware/request-body.ts";
 import { json } from "../reply.ts";
 import { createRoute, type RequestContext, type Route, WRITE_PROBLEMS } from "../route.ts";
 import type { Warnings } from "../warnings.ts";
@@ -141,7 +148,7 @@ async function earlierOutcome(
   if (!read.ok) return read;
   const { result } = read.value;
   if (result?.type === "refused") return { ok: false, problem: refusal(result) };
-  return { ok: true, value: result ?? undefined };
+  return { ok: true, value: result?.type === "batch-submitted" ? result : undefined };
 }
 
 interface EntryResult {
@@ -212,6 +219,53 @@ function itemProblem({ request_id }: RequestContext, index: number, failure: Pro
   return problemBody(failure, { instance: `/api/v1/tasks/batch#/items/${index}`, request_id });
 }
 
+async function taskOf(
+  context: RequestContext,
+  circuit: TaskCircuit,
+  { value }: JsonBody,
+): Promise<Result<NewTask>> {
+  const misspelt = context.warnings.checkFields(value, [circuit.input, submissionOptions]);
+  if (misspelt !== undefined) return { ok: false, problem: misspelt };
+  const input = validate(circuit.input, withDefaultInput(value));
+  const request = taskRequest(circuit, input, validate(submissionOptions, value));
+  if (!request.ok) return request;
+  const computed = await runSmallAtOnce(computeStatement(request.value), context.cluster.deadline);
+  if (computed.type === "too-busy")
+    return { ok: false, problem: tooBusy("statement computations for large inputs") };
+  if (!computed.value.ok) return computed.value;
+  for (const warning of computed.value.value.warnings) context.warnings.add(warning);
+  const named = await newTask(computed.value.value, context.configuration.max_attempts);
+  const contents = await contentsOf(context, [named.files]);
+  return contents.ok ? taskWithFiles(named, contents.value) : contents;
+}
+
+function submittedReply(
+  context: RequestContext,
+  { task_id, status, cached }: Extract<Outcome, { readonly type: "submitted" }>,
+  replayed: boolean,
+): Reply {
+  const headers = { location: `/api/v1/tasks/${task_id}`, ...replayHeader(replayed) };
+  if (cached) {
+    const message = "a task with the same content already exists";
+    const hit = { success: true, task_id, status: "cached", message };
+    return json(context, 200, hit, { ...headers, "x-cache": "HIT" });
+  }
+  return json(context, 202, { success: true, task_id, status, message: "task accepted" }, headers);
+}
+
+/** A request that was accepted can be invalid when it is repeated: its deadline has passed, or its circuit is retired. */
+async function firstAnswerOr(
+  failure: Problem,
+  context: RequestContext,
+  client_key: ClientKey | undefined,
+): Promise<Reply | Problem> {
+  if (client_key === undefined || failure.code === "overloaded") return failure;
+  const read = await context.cluster.read({ type: "batch", client_key }, "linearizable");
+  if (!read.ok) return read.problem;
+  const { result } = read.value;
+  return result?.type === "submitted" ? submittedReply(context, result, true) : failure;
+}
+
 function oneOf(schemas: readonly z.ZodType[]): z.ZodType {
   const [only] = schemas;
   return schemas.length === 1 && only !== undefined ? only : z.union(schemas);
@@ -252,37 +306,22 @@ export const submissionRoutes: readonly Route[] = [
     ],
     handle: async (context, { params }) => {
       const circuit = await circuitNamed(context, params.circuit);
-      if (!circuit.ok) return circuit.problem;
+      if (!circuit.ok && circuit.problem.code !== "circuit-retired") return circuit.problem;
       const body = await readJson(context.request, ITEM_BYTES_MAX);
       if (!body.ok) return body.problem;
-      const { value, bytes } = body.value;
-      const misspelt = context.warnings.checkFields(value, [circuit.value.input, submissionOptions]);
-      if (misspelt !== undefined) return misspelt;
-      const input = validate(circuit.value.input, withDefaultInput(value));
-      const request = taskRequest(circuit.value, input, validate(submissionOptions, value));
-      if (!request.ok) return request.problem;
-      const key = await clientKey(context, `POST /api/v1/tasks/${circuit.value.name}`, bytes);
+      const key = await clientKey(context, `POST /api/v1/tasks/${params.circuit}`, body.value.bytes);
       if (!key.ok) return key.problem;
-      const computed = await runSmallAtOnce(computeStatement(request.value), context.cluster.deadline);
-      if (computed.type === "too-busy") return tooBusy("statement computations for large inputs");
-      if (!computed.value.ok) return computed.value.problem;
-      for (const warning of computed.value.value.warnings) context.warnings.add(warning);
-      const named = await newTask(computed.value.value, context.configuration.max_attempts);
-      const contents = await contentsOf(context, [named.files]);
-      const whole = contents.ok ? await taskWithFiles(named, contents.value) : contents;
-      if (!whole.ok) return whole.problem;
-      const task = whole.value;
-      const command = { type: "submit-task", task, ...withoutUndefined({ client_key: key.value }) } as const;
+      const task = circuit.ok ? await taskOf(context, circuit.value, body.value) : circuit;
+      if (!task.ok) return firstAnswerOr(task.problem, context, key.value);
+      const command = {
+        type: "submit-task",
+        task: task.value,
+        ...withoutUndefined({ client_key: key.value }),
+      } as const;
       const submitted = await propose(context, command, "submitted");
-      if (!submitted.ok) return submitted.problem;
-      const { task_id, status, cached, replayed } = submitted.value;
-      const headers = { location: `/api/v1/tasks/${task_id}`, ...replayHeader(replayed) };
-      if (cached) {
-        const message = "a task with the same content already exists";
-        const hit = { success: true, task_id, status: "cached", message };
-        return json(context, 200, hit, { ...headers, "x-cache": "HIT" });
-      }
-      return json(context, 202, { success: true, task_id, status, message: "task accepted" }, headers);
+      return submitted.ok
+        ? submittedReply(context, submitted.value, submitted.value.replayed)
+        : submitted.problem;
     },
   }),
   createRoute({

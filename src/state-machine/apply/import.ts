@@ -20,6 +20,12 @@ import type { Operations } from "./operations.ts";
 /** After a pause of this length, clients can create records again. */
 export const IMPORT_PAUSE_MS = 600_000;
 
+/**
+ * More log entries than a group can write. An offset that grows so with time is also above the cursors that the other group gave out
+ * after its export, of which the export knows nothing.
+ */
+const OFFSET_PER_MS = 100;
+
 /** Commands that create records. An import needs an empty group. */
 const CREATING: ReadonlySet<Command["type"]> = new Set([
   "submit-task",
@@ -97,7 +103,14 @@ function startImport(
   }
   state.event_count = item.events_forgotten;
   state.events_forgotten = { seq: item.events_forgotten, log_index: item.events_forgotten === 0 ? 0 : index };
-  state.imported = { export_id, lines: 1, time: state.now, state: "begun" };
+  const offset = OFFSET_PER_MS * Math.ceil(Math.max(state.now, item.applied_time)) + item.applied_index;
+  state.imported = {
+    export_id,
+    lines: 1,
+    time: state.now,
+    state: "begun",
+    ...(state.rules >= 8 && { offset }),
+  };
   return progressOf(state.imported);
 }
 

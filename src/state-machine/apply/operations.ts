@@ -57,7 +57,9 @@ export class Operations {
     this.#order.expire((record) => this.#forget(record));
   }
 
-  put({ operation, ttl_ms, not_after, by }: PutOperation, { index, term }: EntryPlace): Outcome {
+  put({ operation, ttl_ms, not_after, by }: PutOperation, entry: EntryPlace): Outcome {
+    const { term } = entry;
+    const index = entry.index + (this.#state.imported?.offset ?? 0);
     const { operation_id, payload, ...rest } = operation;
     const known = this.record(operation_id);
     if (known?.state === "COMMITTED") {
@@ -96,7 +98,7 @@ export class Operations {
     return record === undefined || !maySee(record, by) ? null : operationView(record);
   }
 
-  /** Imports an operation, with a new log index and term. Returns the reason if it is invalid. */
+  /** Imports an operation. Returns the reason if it is invalid. */
   restore(record: OperationRecord, { index, term }: EntryPlace): string | undefined {
     const { operation_id } = record;
     if (this.#state.get("operations", operation_id) !== undefined)
@@ -104,7 +106,10 @@ export class Operations {
     if (this.#order.count >= OPERATIONS_MAX) return `${OPERATIONS_MAX} operations are kept already`;
     if ((record.payload === undefined) !== (record.state === "FAILED"))
       return `operation ${operation_id} is ${record.state} ${record.payload === undefined ? "without" : "with"} a payload`;
-    this.#remember({ ...record, log_index: index, term });
+    const offset = this.#state.imported?.offset;
+    if (offset !== undefined && (record.log_index <= this.lastIndex || record.log_index > offset))
+      return `operation ${operation_id} has log index ${record.log_index}, which is out of order`;
+    this.#remember(offset === undefined ? { ...record, log_index: index, term } : record);
     return undefined;
   }
 

@@ -19,6 +19,8 @@ export interface FeedCursor {
   readonly ordinal?: number;
   /** Items up to this position were already read from another replica, which may be ahead of this one. */
   readonly read_up_to?: FeedPosition;
+  /** {@link Feed.offset} when the reader gave that position. */
+  readonly offset?: number;
   /** The reader. */
   readonly by?: Caller;
 }
@@ -44,7 +46,10 @@ export interface FeedPiece {
   readonly more: boolean;
 }
 
-export type FeedReader = Pick<Feed, "open" | "read" | "latest" | "length" | "oldest">;
+export type FeedReader = Pick<
+  Feed,
+  "open" | "read" | "latest" | "length" | "oldest" | "offset" | "completeTo"
+>;
 
 export class Feed {
   readonly #state: State;
@@ -81,6 +86,16 @@ export class Feed {
     });
   }
 
+  /** What cursors have more than the log index: see `ImportRecord`. */
+  get offset(): number {
+    return this.#state.imported?.offset ?? 0;
+  }
+
+  /** The cursor up to which no further operation can appear, when the entry `applied` is the last one. */
+  completeTo(applied: number): number {
+    return this.#state.imported?.state === "begun" ? this.#operations.lastIndex : this.offset + applied;
+  }
+
   /** Number of events so far. Readers compare it to notice new ones. */
   get length(): number {
     return this.#state.event_count + this.#system_events.kept[1];
@@ -106,10 +121,11 @@ export class Feed {
     if (after === undefined) return at(events.seq, oldest);
     const [first = 0, nth] = after.split(".").map(Number);
     if (nth !== undefined) {
-      if (first < events.log_index) return undefined;
-      const read_up_to = { index: first, nth };
-      const seq = this.#seqUpTo(first);
-      return reports ? this.#withReports({ seq, read_up_to }, read_up_to) : { seq, read_up_to };
+      const { offset } = this;
+      const read_up_to = { index: first - offset, nth };
+      if (read_up_to.index < events.log_index) return undefined;
+      const cursor = { seq: this.#seqUpTo(read_up_to.index), read_up_to, offset };
+      return reports ? this.#withReports(cursor, read_up_to) : cursor;
     }
     if (first < events.seq) return undefined;
     if (!reports || first > event_count) return at(first, next);
@@ -124,7 +140,7 @@ export class Feed {
     const report = reports && next > from ? this.#system_events.entry(next - 1) : undefined;
     if (report === undefined) return String(event_count);
     const index = event_count === 0 ? 0 : this.#event(event_count).log_index;
-    return idOf(isBefore({ index, nth: 0 }, report) ? report : { index, nth: 0 });
+    return this.#idOf(isBefore({ index, nth: 0 }, report) ? report : { index, nth: 0 });
   }
 
   /**
@@ -139,7 +155,8 @@ export class Feed {
     up_to = Number.POSITIVE_INFINITY,
   ): FeedPiece | undefined {
     let { seq, ordinal } = cursor;
-    const { read_up_to, by } = cursor;
+    const { read_up_to, by, offset = this.offset } = cursor;
+    if (offset !== this.offset) return undefined;
     const [oldest] = this.#system_events.kept;
     if (seq < this.#state.events_forgotten.seq || (ordinal !== undefined && ordinal < oldest))
       return undefined;
@@ -160,7 +177,7 @@ export class Feed {
       else if (ordinal !== undefined) ordinal++;
       characters += text.length;
       if (!maySee(next, by) || (read_up_to !== undefined && !isBefore(read_up_to, position))) continue;
-      const id = ordinal === undefined ? String(seq) : idOf(position);
+      const id = ordinal === undefined ? String(seq) : this.#idOf(position);
       items.push({ id, index: position.index, time: isEvent ? next.time : next.at, text });
     }
     return { items, cursor: { ...cursor, seq, ...(ordinal === undefined ? {} : { ordinal }) }, more };
@@ -181,10 +198,16 @@ export class Feed {
     const { events_forgotten: events } = this.#state;
     const forgotten = this.#forgotten;
     const reports =
-      forgotten === undefined
-        ? "all system events"
-        : `system events after ${forgotten.index}.${forgotten.nth}`;
-    return `only events after seq ${events.seq} (log index ${events.log_index}) and ${reports} are kept`;
+      forgotten === undefined ? "all system events" : `system events after ${this.#idOf(forgotten)}`;
+    const imported =
+      this.offset === 0
+        ? ""
+        : `; ids below ${this.offset} are from before the import, so continue with after=<seq of your last Critical event>`;
+    return `only events after seq ${events.seq} (log index ${events.log_index}) and ${reports} are kept${imported}`;
+  }
+
+  #idOf({ index, nth }: FeedPosition): string {
+    return `${this.offset + index}.${nth}`;
   }
 
   #withReports(cursor: FeedCursor, position: FeedPosition): FeedCursor | undefined {
@@ -220,10 +243,6 @@ export class Feed {
     if (operation?.payload === undefined || operation.log_index !== log_index) return text;
     return `${text.slice(0, -3)},"payload":${operation.payload}}}}`;
   }
-}
-
-function idOf({ index, nth }: FeedPosition): string {
-  return `${index}.${nth}`;
 }
 
 function isBefore(a: FeedPosition, b: FeedPosition): boolean {

@@ -1,0 +1,97 @@
+/** Changes one task, or all that match a filter. */
+import { type Command, Option } from "commander";
+import { UsageProblem } from "../../process/problem.ts";
+import { taskStatuses } from "../../src/api/constants.ts";
+import type { BulkDone, BulkRequest, TaskStatus } from "../../src/api/tasks.ts";
+import type { Client } from "../../src/client/index.ts";
+import { type TargetFlags, wholeNumber, withTarget } from "../flags.ts";
+import { withProgress } from "../progress.ts";
+import { print, printJson } from "./output.ts";
+import { clientFor, orProblem } from "./target.ts";
+
+type Action = "cancel" | "retry";
+
+interface ChangeFlags extends TargetFlags {
+  readonly status?: TaskStatus;
+  readonly circuit?: string;
+  readonly worker?: string;
+  readonly tag?: string;
+  readonly createdBefore?: string;
+  readonly createdAfter?: string;
+  readonly expectedCount?: number;
+  readonly dryRun: boolean;
+}
+
+const DONE: Readonly<Record<Action, string>> = { cancel: "cancelled", retry: "queued again" };
+
+/** One request changes a limited number. This ends after as many as matched at first, because retried tasks can fail and match again. */
+async function changeAll(
+  client: Client,
+  request: BulkRequest,
+  report: (state: string) => void,
+): Promise<BulkDone> {
+  let total = await client.tasks.bulk(request);
+  while (!total.dry_run && total.remaining > 0 && total.changed < total.matched) {
+    report(`${total.changed} of ${total.matched}`);
+    const expected_count = request.expected_count === undefined ? undefined : total.remaining;
+    const { changed, remaining } = await client.tasks.bulk({ ...request, expected_count });
+    total = { ...total, changed: total.changed + changed, remaining };
+    if (changed === 0) break;
+  }
+  return total;
+}
+
+async function change(action: Action, task_id: string | undefined, flags: ChangeFlags): Promise<void> {
+  const { status, circuit, tag, json, dryRun: dry_run, expectedCount: expected_count } = flags;
+  const filter = {
+    status,
+    circuit,
+    tag,
+    worker_id: flags.worker,
+    created_before: flags.createdBefore,
+    created_after: flags.createdAfter,
+  };
+  const many = dry_run || [expected_count, ...Object.values(filter)].some((value) => value !== undefined);
+  if (many === (task_id !== undefined))
+    throw new UsageProblem("Give either the id of one task, or flags that select tasks, such as --circuit.");
+  const client = clientFor(flags);
+  if (task_id !== undefined) {
+    const changed = await orProblem(
+      `Task ${task_id} cannot be ${DONE[action]}`,
+      client.tasks[action](task_id),
+    );
+    return json ? printJson(changed) : print(`Task ${task_id} is ${DONE[action]}.`);
+  }
+  const request = { action, filter, dry_run, expected_count };
+  const done = await orProblem(
+    `The tasks cannot be ${DONE[action]}`,
+    withProgress("Changing tasks", (report) => changeAll(client, request, report)),
+  );
+  if (json) return printJson(done);
+  const outcome = dry_run ? "none changed in this dry run" : `${done.changed} ${DONE[action]}`;
+  print(`${done.matched} matched, ${outcome}, ${done.skipped} skipped.`);
+}
+
+function changeCommand(command: Command, action: Action, description: string): void {
+  withTarget(command)
+    .description(description)
+    .argument("[task]", "id of one task, instead of the flags that select tasks")
+    .addOption(new Option("--status <status>", "tasks with this status").choices(taskStatuses))
+    .option("--circuit <name>", "tasks of this circuit")
+    .option("--worker <id>", "tasks that this worker has or had")
+    .option("--tag <tag>", "tasks with this tag")
+    .option("--created-before <time>", "tasks submitted before a time like 2027-01-31T12:00:00Z")
+    .option("--created-after <time>", "tasks submitted after such a time")
+    .option("--dry-run", "count the tasks, and change none")
+    .option(
+      "--expected-count <n>",
+      "change none unless exactly so many match",
+      wholeNumber("expected-count", 0, Number.MAX_SAFE_INTEGER),
+    )
+    .action((task_id: string | undefined, flags: ChangeFlags) => change(action, task_id, flags));
+}
+
+export const cancelCommand = (command: Command): void =>
+  changeCommand(command, "cancel", "cancel open tasks");
+export const retryCommand = (command: Command): void =>
+  changeCommand(command, "retry", "queue failed, cancelled, expired or scheduled tasks again");

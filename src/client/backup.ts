@@ -1,0 +1,60 @@
+/** Exports the data of a cluster and imports it, line by line, so that its size does not matter. */
+import type { Imported } from "../api/exports.ts";
+import type { Channel } from "./channel.ts";
+import type { ClusterCalls } from "./client.ts";
+import { ClientError, reasonOf } from "./errors.ts";
+import { bodyOf, json, linesOf, query } from "./paths.ts";
+
+/** Limits of one request, which is repeated as a whole. */
+const PART_LINES = 1_024;
+const PART_CHARACTERS = 2_000_000;
+const PART_MS = 30_000;
+
+export function backupCalls(channel: Channel): Pick<ClusterCalls, "export" | "import"> {
+  return {
+    async *export({ consistency, signal, retry_for_ms } = {}) {
+      const path = `/api/v1/cluster/export${query({ consistency })}`;
+      const response = await channel({ method: "GET", path, streamed: true, signal, retry_for_ms });
+      let reason = "its last line is missing";
+      try {
+        for await (const line of linesOf(bodyOf(response))) {
+          yield line;
+          if (line.startsWith('{"type":"end"')) return;
+        }
+      } catch (error) {
+        signal?.throwIfAborted();
+        reason = reasonOf(error);
+      }
+      const message = `the export is incomplete: ${reason}`;
+      throw new ClientError({ code: "unexpected-answer", status: response.status, message, retryable: true });
+    },
+
+    async import(lines, { signal, retry_for_ms } = {}) {
+      let imported: Imported | undefined;
+      let read = 0;
+      let text = "";
+      const send = async (): Promise<Imported> => {
+        const from =
+          imported === undefined ? {} : { export_id: imported.export_id, from_line: imported.lines + 1 };
+        const path = `/api/v1/cluster/import${query(from)}`;
+        const bytes = await new Blob([text]).arrayBuffer();
+        const headers = { "content-type": "application/x-ndjson" };
+        return json(
+          await channel({ method: "POST", path, bytes, headers, wait_ms: PART_MS, signal, retry_for_ms }),
+        );
+      };
+      for await (const line of typeof lines === "string" ? lines.split("\n") : lines) {
+        const known = imported?.lines ?? 0;
+        if (line.trim() === "" || ++read <= known) continue;
+        text += `${line}\n`;
+        if (read - known < PART_LINES && text.length < PART_CHARACTERS) continue;
+        imported = await send();
+        text = "";
+      }
+      if (imported === undefined || text !== "") imported = await send();
+      if (imported.done) return imported;
+      const message = `the export is cut off after line ${imported.lines}; a complete copy continues the import`;
+      throw new ClientError({ code: "import-invalid", status: 202, message, retryable: false });
+    },
+  };
+}
