@@ -100,6 +100,13 @@ groups:
         annotations:
           summary: Half of the space for operations is used. When it is full, new operations fail
           runbook: "docs/operations.md, Space for operations"
+      - alert: TroikaBacklogBytes
+        expr: max(troika_backlog_bytes) > 0.8 * max(troika_backlog_bytes_max)
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "The inputs of open tasks have reached 80 % of MAX_BACKLOG_BYTES. At the limit, new tasks are refused"
+          runbook: "docs/usage.md, Backlog"
       - alert: TroikaMemory
         expr: max by (node) (coordinator_state_bytes) > 0.5 * max by (node) (coordinator_state_bytes_max > 0)
         for: 5m

@@ -80,7 +80,8 @@ export async function circuits(stateRoot: string, options: CircuitsOptions): Pro
       if (options.json) return printJson({ items });
       const rows = items.map((circuit) => [
         circuit.name,
-        circuit.source === "registered" && circuit.retired ? "retired" : circuit.source,
+        (circuit.source === "registered" && circuit.retired ? "retired" : circuit.source) +
+          (circuit.paused ? ", paused" : ""),
         circuit.vk_hash.slice(0, 16),
         circuit.description ?? "",
       ]);
@@ -147,6 +148,22 @@ function add(name: string, definition: string | undefined, flags: AddFlags): Pro
   });
 }
 
+function pauseCommand(parent: Command, verb: "pause" | "resume", description: string): void {
+  withTarget(parent.command(verb))
+    .description(description)
+    .argument("<name>", "name of the circuit")
+    .action(async (name: string, flags: TargetFlags) => {
+      const { paused } = await orProblem(
+        `Circuit ${name} cannot be ${verb}d`,
+        clientFor(flags).circuits[verb](name),
+      );
+      if (flags.json) return printJson({ name, paused });
+      console.log(
+        paused ? `${name} is paused: running tasks are finished, the others wait.` : `${name} is resumed.`,
+      );
+    });
+}
+
 export function circuitsCommand(command: Command): void {
   withTarget(command)
     .description("show the available circuits")
@@ -175,6 +192,8 @@ export function circuitsCommand(command: Command): void {
     .option("--setup <text>", "who generated the keys, and how")
     .option("--try <file>", "first prove this input on this machine")
     .action(add);
+  pauseCommand(command, "pause", "hand out no tasks of a circuit; new ones are still accepted");
+  pauseCommand(command, "resume", "hand out the tasks of a paused circuit again");
   withTarget(command.command("remove"))
     .description("accept no new tasks for a circuit; its name can never be used again")
     .argument("<name>", "name of the circuit")

@@ -24,11 +24,14 @@ const ANSWER_MS = 5_000;
 /** A pool needs up to ten seconds to see a new circuit. */
 const WORKER_MISSING_MS = 12_000;
 
+type Labels = Readonly<Record<string, string>>;
+
 export interface SubmitOptions extends Target {
   readonly circuit: string;
   /** JSON, `@file` or `-` for standard input. */
   readonly input: string;
   readonly file?: NamedPaths;
+  readonly requires?: Labels;
   readonly wait: boolean;
   readonly json: boolean;
   readonly timeout_ms: number;
@@ -78,6 +81,9 @@ function describe(task: TaskAnswer): string {
     case "scheduled":
       return `until ${task.not_before ?? "its start time"}`;
     case "pending":
+      if (task.paused) return `waiting until the circuit ${task.circuit} is resumed`;
+      if (task.unmatched)
+        return `no worker has what the task needs: ${JSON.stringify(task.requires ?? "files")}`;
       return task.error === undefined
         ? "waiting for a worker"
         : `waiting for the next attempt: ${task.error}`;
@@ -88,7 +94,9 @@ function describe(task: TaskAnswer): string {
     }
     case "completed":
       return `by ${task.worker_id ?? "a worker"}, ${task.verified === false ? "not verified" : "proof verified"}`;
-    default:
+    case "failed":
+    case "cancelled":
+    case "expired":
       return task.error ?? "";
   }
 }
@@ -105,7 +113,7 @@ async function follow(client: Client, options: WatchOptions): Promise<void> {
       `Task ${task_id} cannot be watched`,
       client.tasks.get(task_id, { wait: POLL_S }),
     );
-    const now = `${task.status} ${task.attempt ?? 0} ${task.progress ?? ""} ${task.error ?? ""}`;
+    const now = `${task.status} ${task.attempt ?? 0} ${describe(task)}`;
     if (now !== seen) say(task.status, describe(task));
     seen = now;
     if (endedStatuses.has(task.status)) {
@@ -191,7 +199,10 @@ export async function submit(stateRoot: string, options: SubmitOptions): Promise
     given,
     file && (() => uploadAll(clientFor(options, stateRoot), file)),
   );
-  const submission = await orProblem("The task was not accepted", client.tasks.submit(circuit, body));
+  const submission = await orProblem(
+    "The task was not accepted",
+    client.tasks.submit(circuit, options.requires ? { ...body, requires: options.requires } : body),
+  );
   if (!wait) {
     if (json) printJson(submission);
     else console.log(`${submission.task_id}  ${submission.status}`);
@@ -204,6 +215,15 @@ export async function submit(stateRoot: string, options: SubmitOptions): Promise
   await follow(client, { ...options, task_id: submission.task_id });
 }
 
+function addLabels(text: string, before: Labels = {}): Labels {
+  const labels = text.split(",").map((label) => {
+    const [, name, value] = /^([^=]+?)\s*=\s*(.*)$/.exec(label.trim()) ?? [];
+    if (name === undefined) throw new UsageProblem("--requires must be labels like size=large,gpu=yes.");
+    return [name, value];
+  });
+  return { ...before, ...Object.fromEntries(labels) };
+}
+
 type WaitFlags = TargetFlags & { readonly timeout: number };
 
 export function submitCommand(command: Command): void {
@@ -212,6 +232,7 @@ export function submitCommand(command: Command): void {
     .argument("<circuit>", "name of the circuit")
     .argument("[input]", "JSON, @file, or - for standard input; can be left out with --file")
     .option("--file <name=path>", "upload a file for the task; can be repeated", namedPath)
+    .option("--requires <labels>", "only for workers with these labels, like size=large,gpu=yes", addLabels)
     .option("--no-wait", "do not wait for the proof")
     .action(
       (

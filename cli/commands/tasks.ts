@@ -1,6 +1,9 @@
 /** `tasks`: shows the newest tasks, or one with its attempts. */
+
 import { type Command, Option } from "commander";
 import { taskStatuses } from "../../src/api/constants.ts";
+import type { List, TaskView } from "../../src/api/tasks.ts";
+import type { Client, TaskFilter } from "../../src/client/client.ts";
 import { type TargetFlags, wholeNumber, withTarget } from "../flags.ts";
 import { printJson, short, table } from "./output.ts";
 import { clientFor, orProblem } from "./target.ts";
@@ -14,11 +17,30 @@ interface TasksFlags extends TargetFlags {
   readonly status?: string;
   readonly circuit?: string;
   readonly worker?: string;
+  readonly id?: string;
+  readonly unmatched: boolean;
   readonly limit: number;
 }
 
+/** A page can be short or empty although older tasks match. */
+async function newest(
+  client: Client,
+  filter: TaskFilter & { readonly limit: number },
+): Promise<List<TaskView>> {
+  let page = await client.tasks.list(filter);
+  while (page.next_cursor !== undefined && page.items.length < filter.limit) {
+    const next = await client.tasks.list({
+      ...filter,
+      cursor: page.next_cursor,
+      limit: filter.limit - page.items.length,
+    });
+    page = { ...next, items: [...page.items, ...next.items] };
+  }
+  return page;
+}
+
 async function showTasks(task_id: string | undefined, flags: TasksFlags): Promise<void> {
-  const { json, status, circuit, worker, limit } = flags;
+  const { json, status, circuit, worker, id, unmatched, limit } = flags;
   const client = clientFor(flags);
   if (task_id !== undefined) {
     const [task, attempts] = await orProblem(
@@ -55,10 +77,12 @@ async function showTasks(task_id: string | undefined, flags: TasksFlags): Promis
   const filter = {
     limit,
     ...(status && { status }),
+    ...(id && { id }),
+    ...(unmatched && { unmatched }),
     ...(circuit && { circuit }),
     ...(worker && { worker_id: worker }),
   };
-  const page = await orProblem("The tasks cannot be listed", client.tasks.list(filter));
+  const page = await orProblem("The tasks cannot be listed", newest(client, filter));
   if (json) return printJson(page);
   const failed = page.items.some(({ error }) => error !== undefined);
   console.log(
@@ -66,7 +90,7 @@ async function showTasks(task_id: string | undefined, flags: TasksFlags): Promis
       ["TASK", "STATUS", "CIRCUIT", "WORKER", "CREATED", "COMPLETED", ...(failed ? ["ERROR"] : [])],
       ...page.items.map((task) => [
         task.task_id,
-        task.status,
+        task.status + (task.paused ? ", paused" : "") + (task.unmatched ? ", unmatched" : ""),
         task.circuit,
         task.worker_id ?? "",
         task.created_at,
@@ -86,6 +110,8 @@ export function tasksCommand(command: Command): void {
     .addOption(new Option("--status <status>", "only tasks with this status").choices(taskStatuses))
     .option("--circuit <name>", "only tasks of this circuit")
     .option("--worker <id>", "only tasks of this worker")
+    .option("--id <part>", "only tasks with this part of an id, or this short id")
+    .option("--unmatched", "only waiting tasks whose needs no worker meets")
     .option("--limit <n>", "how many at most", wholeNumber("limit", 1, LIMIT_MAX), LIMIT)
     .action(showTasks);
 }

@@ -2,11 +2,13 @@
  * Submits a sample task and prints each step: accepted, assigned, proved, verified, committed. If an earlier run has already
  * proved the sample, it shows that proof, and then submits another task with new content.
  */
+
 import { randomBytes } from "node:crypto";
 import { setTimeout as sleep } from "node:timers/promises";
 import { Problem } from "../../process/problem.ts";
 import type { TaskAnswer } from "../../src/api/tasks.ts";
 import { type Client, ClientError, createClient } from "../../src/client/index.ts";
+import { hasEnded } from "../../src/state-machine/task-status.ts";
 import { short } from "../commands/output.ts";
 import { type Layout, routerUrl } from "./layout.ts";
 import type { LocalPool } from "./local-pool.ts";
@@ -100,8 +102,7 @@ async function runTask(
         );
         return { task: completed(task), cached: false };
       }
-      if (task.status !== "pending" && task.status !== "assigned" && task.status !== "in_progress")
-        completed(task);
+      if (hasEnded(task.status)) completed(task);
       if (Date.now() - asked > PROOF_MS) {
         throw new Problem(
           `The sample task ${task_id} is still ${task.status} after ${PROOF_MS / 1000} s: see the log of the pool with \`npm run troika -- logs pool\`.`,

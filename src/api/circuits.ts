@@ -6,10 +6,12 @@ import { consistencyParameter, identifier, limitParameter, listOf } from "./fiel
 const name = z.string();
 const vk_hash = z.string().describe("SHA-256 of the verifying key. Workers send it when they register.");
 const setup = z.string().describe("How the proving and verifying keys were generated.");
+const paused = z.literal(true).optional().describe("Tasks are accepted, but not handed out.");
 
 const builtInCircuit = z.object({
   source: z.literal("built-in"),
   name,
+  paused,
   circuit_type: z.string(),
   description: z.string(),
   vk_hash,
@@ -30,6 +32,7 @@ const registeredCircuit = z.looseObject({
   source: z.literal("registered"),
   name,
   vk_hash,
+  paused,
   retired: z.literal(true).optional().describe("The circuit takes no new tasks. Open tasks are finished."),
   system: z.string().optional().describe("Absent if only the name of a retired circuit is left."),
   signals: z
@@ -74,6 +77,9 @@ export const circuitAnswer = z
   .discriminatedUnion("source", [builtInCircuit.extend(more), registeredCircuit.extend(more)])
   .meta({ id: "CircuitAnswer" });
 export type CircuitAnswer = z.output<typeof circuitAnswer>;
+
+export const circuitPaused = z.object({ name, paused: z.boolean(), request_id: z.string() });
+export type CircuitPaused = z.output<typeof circuitPaused>;
 
 /** Body of `PUT /api/v1/circuits/{name}`. */
 export type CircuitDefinition = z.input<typeof circuitDefinition>;

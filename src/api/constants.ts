@@ -1,21 +1,13 @@
 /** What clients need at run time. This file imports no schemas, so that a bundle of the client contains none. */
+import { statusesIn, TASK_STATUSES } from "../state-machine/task-status.ts";
 
 /** Maximum duration of a long poll. */
 export const WAIT_S_MAX = 25;
 
-export const taskStatuses = [
-  "scheduled",
-  "pending",
-  "assigned",
-  "in_progress",
-  "completed",
-  "failed",
-  "cancelled",
-  "expired",
-] as const;
+export const taskStatuses = TASK_STATUSES;
 
 /** Final statuses. Only a retry changes them. */
-export const endedStatuses: ReadonlySet<string> = new Set(["completed", "failed", "cancelled", "expired"]);
+export const endedStatuses: ReadonlySet<string> = new Set(statusesIn("ended"));
 
 /** More time for a request that verifies a proof: several times what a public signal costs on the slowest curve. */
 export const MS_PER_SIGNAL = 5;

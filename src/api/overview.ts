@@ -72,6 +72,13 @@ export type ReplicaOverview = z.output<typeof replicaOverview>;
 
 const circuitOverview = z.object({
   waiting: count.describe("Tasks that wait for a worker, including delayed ones."),
+  waiting_since: time.optional().describe("Since when the oldest of them waits, not counting delays."),
+  unmatched: count
+    .optional()
+    .describe(
+      "Those of them that need labels or capabilities which no worker of the circuit has. Absent: none.",
+    ),
+  paused: z.literal(true).optional().describe("Tasks are accepted, but not handed out."),
   leased: count.describe("Tasks that a worker has."),
   provers: count.describe("Workers that take tasks of this circuit: they are neither dead nor draining."),
   slots: count.describe("Task slots of these workers. A worker with several circuits counts for each."),
@@ -126,7 +133,7 @@ export const overview = z
     circuits: z
       .record(z.string(), circuitOverview)
       .optional()
-      .describe("The circuits that have open tasks or workers, by name."),
+      .describe("The circuits that have open tasks or workers, or are paused, by name."),
     circuits_omitted: count
       .optional()
       .describe("Number of such circuits that are not in `circuits`, because there are too many."),

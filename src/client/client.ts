@@ -1,6 +1,6 @@
 /** The interface of the client. Methods throw only `ClientError`, or the reason of the caller's abort signal. */
 
-import type { CircuitAnswer, CircuitDefinition, CircuitView } from "../api/circuits.ts";
+import type { CircuitAnswer, CircuitDefinition, CircuitPaused, CircuitView } from "../api/circuits.ts";
 import type {
   Fault,
   FaultAction,
@@ -83,6 +83,10 @@ export interface TaskFilter extends ReadOptions {
   readonly circuit?: string;
   readonly worker_id?: string;
   readonly tag?: string;
+  /** A part of the id, or a short id like `019b5f3a…c41d`. */
+  readonly id?: string;
+  /** Only waiting tasks whose needs no worker meets. */
+  readonly unmatched?: true;
   /** An RFC 3339 time. */
   readonly created_before?: string;
   readonly created_after?: string;
@@ -101,9 +105,11 @@ export interface TaskCalls {
   cancel(task_id: string, options?: CallOptions): Promise<TaskChanged>;
   /** Puts a failed, cancelled or expired task into the queue again. A scheduled task becomes due at once. */
   retry(task_id: string, options?: CallOptions): Promise<TaskChanged>;
+  /** Removes an ended task with its input and proof. If the answer is lost, the repeat throws `task-not-found`. */
+  delete(task_id: string, options?: CallOptions): Promise<void>;
   /** Submits up to 500 tasks for any circuits. Each item has its own result. */
   batch(items: readonly BatchItem[], options?: WriteOptions): Promise<BatchSubmitted>;
-  /** Cancels or retries all tasks that match a filter, up to 10,000. `remaining` is the number of further matches. */
+  /** Cancels, retries or deletes all tasks that match a filter, up to 10,000. `remaining` is the number of further matches. */
   bulk(request: BulkRequest, options?: CallOptions): Promise<BulkDone>;
   /** The proof in the format of snarkjs, or another file that snarkjs needs to verify it. */
   proof(
@@ -232,6 +238,9 @@ export interface CircuitCalls {
   put(circuit: string, definition: CircuitDefinition, options?: CallOptions): Promise<CircuitAnswer>;
   /** The circuit takes no new tasks, and its name cannot be used again. */
   retire(circuit: string, options?: CallOptions): Promise<void>;
+  /** Its tasks are accepted, but not handed out until `resume`. Both need a token with the role operator. */
+  pause(circuit: string, options?: CallOptions): Promise<CircuitPaused>;
+  resume(circuit: string, options?: CallOptions): Promise<CircuitPaused>;
   verify(check: ProofCheck, options?: CallOptions): Promise<Verified>;
 }
 

@@ -82,6 +82,9 @@ export function createClient(options: ClientOptions): Client {
         json(await post(at`/api/v1/tasks/${task_id}/cancel`, undefined, options)),
       retry: async (task_id, options) =>
         json(await post(at`/api/v1/tasks/${task_id}/retry`, undefined, options)),
+      async delete(task_id, { signal, retry_for_ms } = {}) {
+        await channel({ method: "DELETE", path: at`/api/v1/tasks/${task_id}`, signal, retry_for_ms });
+      },
       async wait(task_id, options = {}) {
         const deadline = Date.now() + (options.timeout_ms ?? WAIT_TIMEOUT_MS);
         for (;;) {
@@ -146,6 +149,10 @@ export function createClient(options: ClientOptions): Client {
         const path = at`/api/v1/circuits/${circuit}`;
         await channel({ method: "DELETE", path, signal, retry_for_ms });
       },
+      pause: async (circuit, options) =>
+        json(await post(at`/api/v1/circuits/${circuit}/pause`, undefined, options)),
+      resume: async (circuit, options) =>
+        json(await post(at`/api/v1/circuits/${circuit}/resume`, undefined, options)),
       verify: async (check, options) =>
         json(await post("/api/v1/proofs/verify", check, options, timeFor(check))),
     },

@@ -1,7 +1,7 @@
 /** Builds paths and queries, and reads response bodies. */
 import { ClientError } from "./errors.ts";
 
-export function query(parameters: Readonly<Record<string, string | number | undefined>>): string {
+export function query(parameters: Readonly<Record<string, string | number | boolean | undefined>>): string {
   const search = new URLSearchParams();
   for (const [name, value] of Object.entries(parameters)) {
     if (value !== undefined) search.set(name, String(value));

@@ -58,6 +58,8 @@ export interface Configuration {
   readonly checkpoint_entries: number;
   readonly max_log_entries: number;
   readonly log_tail_entries: number;
+  /** Log entries and outdated rows keep an erased input for at most this time. */
+  readonly log_tail_ms: number;
   readonly max_batch_entries: number;
   readonly snapshot_timeout_ms: number;
   readonly lease_ms: number;
@@ -76,6 +78,8 @@ export interface Configuration {
   readonly file_part_kib: number;
   readonly file_hold_ms: number;
   readonly retention_ms: number;
+  /** How long new tasks keep their input and blinding. */
+  readonly input_retention: Variables["INPUT_RETENTION"];
   readonly operation_ttl_ms: number;
   /** Number of events to keep; absent: all. */
   readonly event_retention?: number;
@@ -191,11 +195,15 @@ function keysFrom({ PEER_KEYS, PEER_SECRET }: Variables): Hosts["keyOf"] {
   };
 }
 
+/** A fifth of the storage. The leader lets 45 % fill up, so more than half of that is left for ended tasks. */
+const BACKLOG_BYTES_PER_MB = 200_000;
+
 function withDefaults(given: Variables): Configuration {
   // A local cluster reads the same wrangler.toml as the deployment, but has no bill and shows its log at a terminal.
   const isLocal = given.LOCAL_PORT_BASE !== undefined;
   const profile = isLocal && given.PROFILE === "cloudflare" ? "balanced" : given.PROFILE;
   const knobs = knobsOf[profile];
+  const storage_mb = given.STORAGE_MB ?? 10_000;
   const checkpoint = given.CHECKPOINT_ENTRIES ?? knobs.checkpoint_entries;
   return {
     version: VERSION,
@@ -212,19 +220,21 @@ function withDefaults(given: Variables): Configuration {
     checkpoint_entries: checkpoint,
     max_log_entries: given.MAX_LOG_ENTRIES ?? Math.max(knobs.max_log_entries, 2 * checkpoint),
     log_tail_entries: given.LOG_TAIL_ENTRIES ?? Math.min(knobs.log_tail_entries, 2 * checkpoint),
+    log_tail_ms: given.LOG_TAIL_MS ?? 360_000,
     max_batch_entries: given.MAX_BATCH_ENTRIES ?? 300,
     snapshot_timeout_ms: given.SNAPSHOT_TIMEOUT_MS ?? 10_000,
     lease_ms: given.LEASE_MS ?? 30_000,
     max_attempts: given.MAX_ATTEMPTS ?? 4,
     max_backlog: given.MAX_BACKLOG ?? 100_000,
-    max_backlog_bytes: given.MAX_BACKLOG_BYTES,
+    max_backlog_bytes: given.MAX_BACKLOG_BYTES ?? storage_mb * BACKLOG_BYTES_PER_MB,
     memory_mb: given.MEMORY_MB ?? 128,
-    storage_mb: given.STORAGE_MB ?? 10_000,
+    storage_mb,
     max_files: given.MAX_FILES ?? 200_000,
     file_storage_mb: given.FILE_STORAGE_MB ?? 1_000_000,
     file_part_kib: given.FILE_PART_KIB ?? 8_192,
     file_hold_ms: given.FILE_HOLD_MS ?? DAY_MS,
     retention_ms: given.RETENTION_MS ?? 7 * DAY_MS,
+    input_retention: given.INPUT_RETENTION,
     operation_ttl_ms: given.OPERATION_TTL_MS ?? 7 * DAY_MS,
     ...(given.EVENT_RETENTION === undefined ? {} : { event_retention: given.EVENT_RETENTION }),
     ...(given.RATE_LIMIT_PER_S === undefined ? {} : { rate_limit_per_s: given.RATE_LIMIT_PER_S }),

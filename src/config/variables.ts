@@ -69,7 +69,7 @@ const electionRange = z
   .refine(([min, max]) => min >= 10 && min < max, electionAllowed)
   .optional();
 
-const bytesAllowed = "a number of bytes from 1 MiB to 96 MiB, like 33554432 or 32 MiB";
+const bytesAllowed = "a number of bytes from 1 MiB to 4096 MiB, like 33554432 or 32 MiB";
 const byteUnits: Readonly<Record<string, number>> = { "": 1, KiB: 1_024, MiB: 1_048_576 };
 const bytes = z
   .string({ error: bytesAllowed })
@@ -78,8 +78,8 @@ const bytes = z
     const [, amount = "", unit = ""] = /^(\d+) ?(.*)$/.exec(text) ?? [];
     return Number(amount) * (byteUnits[unit] ?? 1);
   })
-  .refine((value) => value >= 1_048_576 && value <= 96 * 1_048_576, bytesAllowed)
-  .default(32 * 1_048_576);
+  .refine((value) => value >= 1_048_576 && value <= 4_096 * 1_048_576, bytesAllowed)
+  .optional();
 
 const portAllowed = "a port from 1 to 65500";
 const port = z
@@ -195,6 +195,7 @@ export const variables = z.object({
   CHECKPOINT_ENTRIES: wholeNumber(10, 1_000_000, "entries"),
   MAX_LOG_ENTRIES: wholeNumber(20, 2_000_000, "entries"),
   LOG_TAIL_ENTRIES: wholeNumber(0, 1_000, "entries"),
+  LOG_TAIL_MS: milliseconds(1_000, DAY_MS),
   MAX_BATCH_ENTRIES: wholeNumber(1, 10_000, "entries"),
   SNAPSHOT_TIMEOUT_MS: milliseconds(100, 600_000),
   LEASE_MS: milliseconds(300, DAY_MS),
@@ -212,6 +213,7 @@ export const variables = z.object({
   FILE_PART_KIB: wholeNumber(1, 65_536, "KiB"),
   FILE_HOLD_MS: milliseconds(1_000, DAY_MS),
   RETENTION_MS: milliseconds(1_000, 10 * YEAR_MS),
+  INPUT_RETENTION: oneOf(["until-deleted", "until-proved"]).default("until-deleted"),
   OPERATION_TTL_MS: milliseconds(1_000, 10 * YEAR_MS),
   EVENT_RETENTION: wholeNumber(1, 1_000_000_000, "events"),
   RATE_LIMIT_PER_S: wholeNumber(1, 1_000_000, "requests per second"),

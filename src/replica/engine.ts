@@ -98,13 +98,13 @@ export class Engine {
 
   constructor(options: EngineOptions) {
     const { id, configuration, founding, store, now, sync, log, observe, setAlarm } = options;
-    const { heartbeat_ms, leader_stickiness_ms, lease_ms } = configuration;
+    const { heartbeat_ms, leader_stickiness_ms, lease_ms, retention_ms, log_tail_ms } = configuration;
     this.id = id;
     this.#options = options;
     const founded: StableConfiguration = { type: "stable", voters: founding.members.map(idOf), learners: [] };
     const applier = new Applier(store, founded);
     this.applier = applier;
-    this.#alarm = new WakeAlarm({ setAlarm, lease_ms });
+    this.#alarm = new WakeAlarm({ setAlarm, lease_ms, retention_ms, log_tail_ms });
     const pass = (): void => this.event(() => {});
     const renew = (at: number): void => this.#alarm.setNow(at);
     this.invocationTimer = new InvocationTimer(configuration.invocation, now(), pass, renew);

@@ -60,6 +60,8 @@ export interface StateMachine {
   takeChanges(): readonly RecordKey[];
   /** Number of keys that `takeChanges` would return, without those of the counters and the history. */
   readonly changes: number;
+  /** Memory of the large records among them. A small entry can change many. */
+  readonly changedBytes: number;
 
   /** Answers a query with the fields that the caller may see. Null if the record does not exist. */
   query(query: Query): QueryAnswers[Query["type"]];
@@ -114,6 +116,8 @@ export interface StateMachine {
   readonly circuitChanges: number;
   /** Upper bound of the tasks of a circuit that could be assigned at `now`, to this worker or to any; 0 only if there is none. */
   dueTasks(circuit: string, now: Instant, worker?: WorkerRecord): number;
+  /** Names of the registered circuits that take tasks or have open ones. */
+  servedCircuits(): readonly string[];
   /** By circuit. Looks at every waiting task. */
   demand(now: Instant): ReadonlyMap<string, Demand>;
   /** An estimate of the queue's memory beyond what each task takes. */
@@ -209,6 +213,9 @@ export function createStateMachine({ records }: { readonly records: Records }): 
       feed.appendSystemEvents(index, time);
     },
     takeChanges: () => state.takeChanges({ ...answers.positions, ...operations.stored, ...feed.stored }),
+    get changedBytes() {
+      return state.changed_statement_bytes;
+    },
     get changes() {
       return state.changes;
     },
@@ -318,6 +325,8 @@ export function createStateMachine({ records }: { readonly records: Records }): 
       return state.circuits.changes;
     },
     dueTasks: (circuit, now, worker) => state.tasks.queue.due(circuit, now, worker),
+    servedCircuits: () =>
+      state.circuits.all().flatMap(({ name, digest }) => (digest === undefined ? [] : name)),
     demand: (now) => state.tasks.queue.demand(now),
     get queueBytes() {
       return state.tasks.queue.bytes;

@@ -22,6 +22,7 @@ const VARIABLES = {
   STORAGE_LIMIT_MB: "400",
   EVENT_RETENTION: "200",
   RETENTION_MS: "5000",
+  LOG_TAIL_MS: "5000",
   LEASE_MS: "3000",
 };
 const REPLICAS = ["coordinator-1", "coordinator-2", "coordinator-3"];
@@ -165,6 +166,19 @@ export const WORST_CASES: Readonly<Record<Command["type"], Send>> = {
   "change-tasks": async (client) => {
     await submittedMany(client);
     await client.post("/api/v1/tasks/bulk", { action: "cancel", filter: { circuit: "noop" } });
+  },
+  "delete-task": async (client) => {
+    const task_id = await submitted(client);
+    await client.post(`/api/v1/tasks/${task_id}/cancel`, {});
+    await client.send("DELETE", `/api/v1/tasks/${task_id}`);
+  },
+  "purge-copies": async (client) => {
+    await submittedMany(client);
+    for (const action of ["cancel", "delete"])
+      await client.post("/api/v1/tasks/bulk", { action, filter: { circuit: "noop" } });
+  },
+  "pause-circuit": async (client) => {
+    for (const verb of ["pause", "resume"]) await client.post(`/api/v1/circuits/noop/${verb}`, {});
   },
   "forget-tasks": async (client) => client.post(`/api/v1/tasks/${await submitted(client)}/cancel`, {}),
   "advance-tasks": (client) =>

@@ -252,6 +252,17 @@ export const cases: readonly Case[] = [
     series: operationSpace(255, 500_000),
   },
   {
+    alert: "TroikaBacklogBytes",
+    when: "the inputs take 81 MiB of 100",
+    series: { troika_backlog_bytes: [81 * MIB], troika_backlog_bytes_max: [100 * MIB] },
+    after_s: 300,
+  },
+  {
+    alert: "TroikaBacklogBytes",
+    when: "the inputs take 79 MiB of 100",
+    series: { troika_backlog_bytes: [79 * MIB], troika_backlog_bytes_max: [100 * MIB] },
+  },
+  {
     alert: "TroikaMemory",
     when: "the state takes 11 MiB of 20",
     series: {

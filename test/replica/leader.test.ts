@@ -376,7 +376,7 @@ describe("a task that ended longer ago than RETENTION_MS", () => {
   const RETENTION_MS = 10_000;
   const founded = () => Group.founded({ variables: { RETENTION_MS: String(RETENTION_MS) } });
 
-  test("is deleted with the next write, in bounded steps, and does not wake an idle group", async () => {
+  test("is deleted in bounded steps, also in an idle group", async () => {
     group = await founded();
     await Promise.all(Array.from({ length: 500 }, (_, at) => submit({ task_id: `t${at}` })));
     await submit({ task_id: "open" });
@@ -386,15 +386,9 @@ describe("a task that ended longer ago than RETENTION_MS", () => {
     await submit({ task_id: "early" });
     await group.time.pass(500);
     expect(await shown("t0")).toMatchObject({ status: "cancelled" });
-    expect(await entriesDuring(() => group.time.pass(3 * RETENTION_MS))).toBe(0);
-    expect(await shown("t0")).toMatchObject({ status: "cancelled" });
-    const entries = await entriesDuring(async () => {
-      await submit({ task_id: "late" });
-      await group.time.pass(1_000);
-    });
-    expect(entries).toBe(1 + 3);
+    expect(await entriesDuring(() => group.time.pass(3 * RETENTION_MS))).toBe(3);
     for (const name of NAMES)
       for (const task_id of ["t0", "t250", "t499"]) expect(await shown(task_id, name)).toBeNull();
-    for (const task_id of ["open", "early", "late"]) expect((await shown(task_id)).status).toBe("pending");
+    for (const task_id of ["open", "early"]) expect((await shown(task_id)).status).toBe("pending");
   });
 });

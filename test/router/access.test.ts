@@ -45,6 +45,8 @@ const ALLOWED: Readonly<Record<string, readonly Caller[]>> = {
   "GET /api/v1/circuits/:circuit": ANY_TOKEN,
   "PUT /api/v1/circuits/:circuit": OPERATORS,
   "DELETE /api/v1/circuits/:circuit": OPERATORS,
+  "POST /api/v1/circuits/:circuit/pause": OPERATORS,
+  "POST /api/v1/circuits/:circuit/resume": OPERATORS,
   "POST /api/v1/proofs/verify": ANY_TOKEN,
   "GET /api/v1/cluster": ANY_TOKEN,
   "GET /api/v1/overview": ANY_TOKEN,
@@ -63,6 +65,7 @@ const ALLOWED: Readonly<Record<string, readonly Caller[]>> = {
   "POST /api/v1/tasks/bulk": SUBMITTERS,
   "POST /api/v1/tasks/:task_id/cancel": SUBMITTERS,
   "POST /api/v1/tasks/:task_id/retry": SUBMITTERS,
+  "DELETE /api/v1/tasks/:task_id": SUBMITTERS,
   "PUT /api/v1/operations/:operation_id": SUBMITTERS,
 
   "POST /api/v1/workers": PROVERS,

@@ -43,7 +43,9 @@ describe("a name", () => {
       vk_hash: "hash of k",
       retired: true,
     });
-    expect(machine.records.get("circuit_definitions", "age")).toBeUndefined();
+    expect(machine.records.get("circuit_definitions", "age")?.definition).toEqual(
+      putCircuit("age").definition,
+    );
   });
 
   test("is refused beyond the limits, which retired circuits leave in part", () => {
@@ -112,7 +114,7 @@ describe("a task", () => {
     expect(machine.task("a")).toMatchObject({ public_inputs: ["5", "6"], public_values: "0x07" });
   });
 
-  test("that is open when its circuit is retired keeps the definition until it ends, and cannot be retried then", () => {
+  test("that is open when its circuit is retired keeps the key for its proof, and cannot be retried then", () => {
     const machine = machineWithCircuit();
     for (const task_id of ["a", "b"]) machine.submit({ task_id, ...REGISTERED, max_attempts: 1 });
     machine.apply({ type: "retire-circuit", name: "age" });
@@ -121,7 +123,8 @@ describe("a task", () => {
     machine.fail(first, "w");
     expect(shown(machine)).toHaveProperty("definition");
     machine.complete(second, "w");
-    expect(shown(machine)).toEqual({ name: "age", vk_hash: "hash of k", retired: true });
+    expect(shown(machine)).toMatchObject({ retired: true, definition: putCircuit("age").definition });
+    expect(machine.coordinator.query({ type: "circuits", limit: 9 })).toEqual({ items: [] });
     expect(codeOf(machine.apply({ type: "retry-task", task_id: "a" }).outcome)).toBe("circuit-retired");
   });
 });

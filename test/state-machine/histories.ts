@@ -3,7 +3,7 @@
  * `bodyOf` makes a command of it, looking at the machine that goes through the history first. What that machine was
  * given is a plain log, which others then apply.
  */
-import type { Caller, CommandBody } from "../../src/state-machine/index.ts";
+import type { Caller, CommandBody, TaskAction } from "../../src/state-machine/index.ts";
 import { INLINE_INPUT_BYTES_MAX } from "../../src/state-machine/state/state.ts";
 import fc from "../support/properties.ts";
 import { type Machine, putCircuit, putOperation, taskOf } from "./machine.ts";
@@ -18,7 +18,16 @@ const DELAYS_MS = [0, 1, 1_000, 10_000];
 const DEADLINES_MS = [1, 1_000, 15_000, 3_600_000];
 
 /** Steps without a caller are as without tokens. */
-const CALLERS: readonly Caller[] = [{ owner: "ann" }, { owner: "ben" }, { owner: "ops", operator: true }];
+const CALLERS: readonly Caller[] = [
+  { owner: "ann" },
+  { owner: "ben" },
+  { owner: "ops", operator: true },
+  { owner: "cy", separate: true },
+  { owner: "di", separate: true },
+];
+/** Of workers, and what tasks require. The last one has all. */
+export const LABELS = [{}, { size: "large" }, { gpu: "yes" }, { size: "large", gpu: "yes" }] as const;
+export const PAUSABLE = ["merkle", "range", "r0"] as const;
 
 const task = fc.nat(24);
 const worker = fc.nat(WORKERS.length - 1);
@@ -38,13 +47,17 @@ export type Step = { readonly pause: number; readonly by?: number } & (
       limit: boolean;
       range: boolean;
       registered?: number;
+      requires?: number;
+      erase?: boolean;
       delay?: number;
       deadline?: number;
       key?: number;
     }
   | { readonly do: "batch"; tasks: readonly number[]; key?: number }
-  | { readonly do: "cancel" | "retry"; task: number }
-  | { readonly do: "change"; tasks: readonly number[]; retry: boolean }
+  | { readonly do: "cancel" | "retry" | "delete"; task: number }
+  | { readonly do: "hold"; circuit: number; paused: boolean }
+  | { readonly do: "purge"; age: number }
+  | { readonly do: "change"; tasks: readonly number[]; action: TaskAction }
   | { readonly do: "forget"; age: number; limit: number }
   | { readonly do: "advance"; limit: number }
   | { readonly do: "register"; worker: number; boot: number; slots: number; circuits: number }
@@ -88,21 +101,32 @@ const submit = {
   limit: fc.boolean(),
   range: fc.boolean(),
   registered: circuit,
+  requires: fc.nat(LABELS.length - 1),
+  erase: fc.boolean(),
   delay: fc.nat(3),
   deadline: fc.nat(3),
   key: fc.nat(5),
 };
 const stranger = fc.boolean();
 const step = fc.oneof(
-  { weight: 8, arbitrary: make("submit", submit, ["registered", "delay", "deadline", "key"]) },
+  { weight: 8, arbitrary: make("submit", submit, ["registered", "requires", "delay", "deadline", "key"]) },
   {
     weight: 2,
     arbitrary: make("batch", { tasks: fc.array(task, { maxLength: 5 }), key: fc.nat(5) }, ["key"]),
   },
   // So large that its answer has a record of its own.
   { weight: 1, arbitrary: make("batch", { tasks: fc.array(task, { minLength: 17, maxLength: 20 }) }) },
-  { weight: 2, arbitrary: make("change", { tasks: fc.array(task, { maxLength: 5 }), retry: fc.boolean() }) },
+  {
+    weight: 2,
+    arbitrary: make("change", {
+      tasks: fc.array(task, { maxLength: 5 }),
+      action: fc.constantFrom("cancel", "retry", "delete"),
+    }),
+  },
   { weight: 1, arbitrary: make("forget", { age: fc.nat(3), limit: fc.nat(4) }) },
+  { weight: 1, arbitrary: make("delete", { task }) },
+  { weight: 1, arbitrary: make("hold", { circuit, paused: fc.boolean() }) },
+  { weight: 1, arbitrary: make("purge", { age: fc.nat(3) }) },
   { weight: 2, arbitrary: make("cancel", { task }) },
   { weight: 2, arbitrary: make("retry", { task }) },
   { weight: 2, arbitrary: make("advance", { limit: fc.nat(4) }) },
@@ -194,29 +218,48 @@ function bodyOf(machine: Machine, one: Exclude<Step, { readonly do: "repeat" }>)
           ...limit,
           ...time,
           ...large,
+          ...(one.requires === undefined ? {} : { requires: LABELS[one.requires] ?? {} }),
         }),
+        ...(one.erase && { input_retention: "until-proved" }),
         ...key,
       };
     }
     case "batch": {
       const items = one.tasks.map((at, index) => ({
         index,
-        task: taskOf({ task_id: `t${at}`, content_hash: `c${at % 20}` }),
+        task: taskOf({
+          task_id: `t${at}`,
+          content_hash: `c${at % 20}`,
+          ...(at < 12 && { requires: LABELS[at % LABELS.length] ?? {} }),
+        }),
       }));
       const key =
         one.key === undefined
           ? {}
           : { client_key: { scope: "b", key: `k${one.key}`, digest: one.tasks.join() } };
-      return { type: "submit-batch", items, ...key };
+      return {
+        type: "submit-batch",
+        items,
+        ...key,
+        ...(items.length % 2 === 0 && { input_retention: "until-proved" }),
+      };
     }
     case "change": {
       const task_ids = one.tasks.map((at) => `t${at}`);
-      return { type: "change-tasks", action: one.retry ? "retry" : "cancel", task_ids };
+      return { type: "change-tasks", action: one.action, task_ids };
     }
     case "forget": {
       const ended_before = machine.time - (DEADLINES_MS[one.age] ?? 0);
       return { type: "forget-tasks", ended_before, limit: one.limit };
     }
+    case "delete":
+      return { type: "delete-task", task_id: `t${one.task}` };
+    case "hold": {
+      const name = PAUSABLE[one.circuit] ?? "r0";
+      return { type: "pause-circuit", name, registered: name === "r0", paused: one.paused };
+    }
+    case "purge":
+      return { type: "purge-copies", erased_by: machine.time - (DEADLINES_MS[one.age] ?? 0) };
     case "cancel":
       return { type: "cancel-task", task_id: `t${one.task}` };
     case "retry":
@@ -225,7 +268,12 @@ function bodyOf(machine: Machine, one: Exclude<Step, { readonly do: "repeat" }>)
       return { type: "advance-tasks", limit: one.limit };
     case "register": {
       const circuits = CIRCUITS[one.circuits] ?? [];
-      const worker = { boot_id: `b${one.boot}`, max_concurrent_tasks: one.slots, circuits, labels: {} };
+      const worker = {
+        boot_id: `b${one.boot}`,
+        max_concurrent_tasks: one.slots,
+        circuits,
+        labels: LABELS[(one.worker + one.boot) % LABELS.length] ?? {},
+      };
       return { type: "register-worker", worker: { worker_id: workerAt(one.worker), ...worker } };
     }
     case "grant": {

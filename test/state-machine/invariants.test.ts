@@ -6,15 +6,22 @@ import { expect, test } from "vitest";
 import { WorkerLiveness } from "../../src/replica/leader/worker-liveness.ts";
 import { COMMAND_MS } from "../../src/state-machine/apply/idempotency.ts";
 import { FAILURES_MAX } from "../../src/state-machine/apply/worker-pauses.ts";
-import type { TaskRecord, WorkerRecord } from "../../src/state-machine/index.ts";
+import type { Applied, TaskRecord, WorkerRecord } from "../../src/state-machine/index.ts";
 import { RETRY_ELSEWHERE_MS, WAIT_FOR_BUSY_MS } from "../../src/state-machine/scheduling/candidates.ts";
 import { CREDIT_MS_MAX, PRIORITY_RUN_MS } from "../../src/state-machine/scheduling/fair-share.ts";
 import { PRIORITY_STEP_MS } from "../../src/state-machine/scheduling/task-queue.ts";
 import fc from "../support/properties.ts";
-import { histories, take } from "./histories.ts";
+import { histories, LABELS, PAUSABLE, take } from "./histories.ts";
 import { leaseIds, leaseName, Machine } from "./machine.ts";
 
-const LEADER_ONLY = ["start-leases", "expire-lease", "set-worker-state", "advance-tasks", "forget-tasks"];
+const LEADER_ONLY = [
+  "start-leases",
+  "expire-lease",
+  "set-worker-state",
+  "advance-tasks",
+  "forget-tasks",
+  "purge-copies",
+];
 const SPENDING = ["failed", "proof-invalid", "timed-out"];
 const LOSING = ["worker-lost", "missing"];
 const ENDED = ["completed", "failed", "cancelled", "expired"];
@@ -44,6 +51,8 @@ function checkTask(task: TaskRecord): void {
   expect(task.attempts.filter(({ outcome }) => outcome === "completed").length).toBe(
     task.status === "completed" ? 1 : 0,
   );
+  const erased = task.status === "completed" && task.input_retention !== undefined;
+  expect([task.input === null, task.blinding === ""]).toEqual([erased, erased]);
   expect(task.proof !== undefined).toBe(task.status === "completed");
   expect(task.completed_at !== undefined).toBe(ENDED.includes(task.status));
   if (task.status === "scheduled") expect(task.not_before).toBeGreaterThan(task.created_at);
@@ -75,6 +84,36 @@ function checkWorkers(machine: Machine): void {
   expect(capacity.total).toBe(capacity.used + capacity.available);
 }
 
+function canTake(
+  { circuits, labels }: Pick<WorkerRecord, "circuits" | "labels">,
+  { circuit, requires = {} }: TaskRecord,
+): boolean {
+  return (
+    circuits.includes(circuit) && Object.entries(requires).every(([name, value]) => labels[name] === value)
+  );
+}
+
+/** No input or content outlives its task, and unmatched tasks are counted. */
+function checkIndexes(machine: Machine): void {
+  const { coordinator, records } = machine;
+  const tasks = all(machine);
+  const apart = tasks.filter(({ input }) => input === undefined).map(({ task_id }) => task_id);
+  expect(Array.from(records.live("inputs"), ([task_id]) => task_id).sort()).toEqual(apart.sort());
+  for (const [, { task_id }] of records.live("content"))
+    expect(machine.task(task_id).status).toBe("completed");
+  const workers = [...coordinator.workerRecords()].filter(
+    ({ state, draining }) => state !== "dead" && !draining,
+  );
+  const unmatched = tasks
+    .filter(
+      (task) => !holds(task) && !ENDED.includes(task.status) && Object.keys(task.requires ?? {}).length > 0,
+    )
+    .filter((task) => !workers.some((worker) => canTake(worker, task)));
+  expect(coordinator.counts.circuits.reduce((sum, one) => sum + (one.unmatched ?? 0), 0)).toBe(
+    unmatched.length,
+  );
+}
+
 function rank({ created_at, priority }: TaskRecord): number {
   return created_at - priority * PRIORITY_STEP_MS;
 }
@@ -103,7 +142,7 @@ function expectedGrant(machine: Machine, worker: WorkerRecord, max: number, now:
           other.state === "active" &&
           coordinator.workerRecord(other.worker_id)?.paused_until === undefined &&
           !other.draining &&
-          other.circuits.includes(task.circuit) &&
+          canTake(other, task) &&
           (other.leases.length < other.max_concurrent_tasks
             ? now < since + RETRY_ELSEWHERE_MS
             : half && other.max_concurrent_tasks > 0 && now < since + wait_ms),
@@ -113,7 +152,7 @@ function expectedGrant(machine: Machine, worker: WorkerRecord, max: number, now:
   const eligible = all(machine)
     .filter(({ status }) => status === "pending" || status === "scheduled")
     .filter(({ not_before = 0, deadline = now + 1 }) => not_before <= now && now < deadline)
-    .filter((task) => worker.circuits.includes(task.circuit) && !keptForOthers(task))
+    .filter((task) => canTake(worker, task) && !keptForOthers(task))
     .sort((a, b) => rank(a) - rank(b) || a.sequence - b.sequence);
   return inTurn(machine, eligible)
     .slice(0, Math.max(0, Math.min(max, free)))
@@ -123,12 +162,16 @@ function expectedGrant(machine: Machine, worker: WorkerRecord, max: number, now:
 /** One after the other from the circuit that has been given least, as scheduling/fair-share.ts promises it. */
 function inTurn(machine: Machine, eligible: readonly TaskRecord[]): readonly TaskRecord[] {
   machine.coordinator.takeChanges();
-  const shares = machine.records.get("meta", "meta")?.shares ?? {};
+  const { shares = {}, paused = [], turns = [] } = machine.records.get("meta", "meta") ?? {};
+  const lines = new Map(turns);
+  const tenant = ({ takes_turns, owner = "" }: TaskRecord) => (takes_turns ? owner : "");
+  const turn = (task: TaskRecord) => lines.get(task.circuit)?.indexOf(tenant(task)) ?? 0;
   const run = (circuit: string) => shares[circuit]?.run_ms ?? 1_000;
-  const waiting = [...eligible];
+  const waiting = eligible.filter(({ circuit }) => !paused.includes(circuit));
   const served = new Map(waiting.map(({ circuit }) => [circuit, shares[circuit]?.served_ms ?? 0]));
   const chosen: TaskRecord[] = [];
   while (waiting.length > 0) {
+    waiting.sort((a, b) => turn(a) - turn(b) || rank(a) - rank(b) || a.sequence - b.sequence);
     const heads = waiting.filter(
       ({ circuit }, at) => waiting.findIndex((one) => one.circuit === circuit) === at,
     );
@@ -144,6 +187,10 @@ function inTurn(machine: Machine, eligible: readonly TaskRecord[]): readonly Tas
     const [first] = heads;
     if (first === undefined) break;
     chosen.push(first);
+    lines.set(first.circuit, [
+      ...(lines.get(first.circuit) ?? []).filter((one) => one !== tenant(first)),
+      tenant(first),
+    ]);
     waiting.splice(waiting.indexOf(first), 1);
     served.set(first.circuit, (served.get(first.circuit) ?? 0) + run(first.circuit));
   }
@@ -171,7 +218,8 @@ test("no worker ever exceeds its capacity, attempts add up, and ended tasks do n
         }
         for (const [task_id, { status }] of seen) {
           if (machine.coordinator.task(task_id) !== undefined) continue;
-          expect([applied, ENDED.includes(status)]).toEqual(["forget-tasks", true]);
+          expect(["forget-tasks", "delete-task", "change-tasks"]).toContain(applied);
+          expect(ENDED).toContain(status);
           seen.delete(task_id);
           submitted.delete(task_id);
         }
@@ -194,6 +242,7 @@ test("no worker ever exceeds its capacity, attempts add up, and ended tasks do n
           checkTask(task);
         }
         checkWorkers(machine);
+        checkIndexes(machine);
       }
       expect(new Set(all(machine).map(({ task_id }) => task_id))).toEqual(submitted);
     }),
@@ -257,7 +306,13 @@ test("when all workers disappear every lease ends, and one new worker can comple
       expect(coordinator.counts.capacity).toEqual({ total: 0, used: 0, available: 0 });
       expect(coordinator.counts.workers.dead).toBe(coordinator.counts.workers.total);
 
-      machine.register("good", { slots: 3, circuits: ["merkle", "range", "r0", "r1", "r2"] });
+      for (const name of PAUSABLE)
+        machine.apply({ type: "pause-circuit", name, registered: false, paused: false });
+      machine.register("good", {
+        slots: 3,
+        labels: LABELS[3],
+        circuits: ["merkle", "range", "r0", "r1", "r2"],
+      });
       let next = machine.grant("good", 3);
       const { tasks } = coordinator.counts;
       while (tasks.pending + tasks.scheduled > 0 || next.length > 0) {
@@ -280,11 +335,18 @@ test("when all workers disappear every lease ends, and one new worker can comple
   );
 });
 
+/** An input that has gone is not given again. */
+function withoutErased({ coordinator }: Machine, { outcome, replayed }: Applied): Applied {
+  if (!("leases" in outcome)) return { outcome, replayed };
+  const leases = outcome.leases.filter(({ lease_id }) => coordinator.lease(lease_id)?.task.blinding);
+  return { outcome: { ...outcome, leases }, replayed };
+}
+
 test("a command that is repeated with its id within a minute returns its first result and changes nothing", () => {
   fc.assert(
     fc.property(histories(100), (steps) => {
       const machine = new Machine();
-      const first = new Map<string, { readonly answer: unknown; readonly time: number }>();
+      const first = new Map<string, { readonly answer: Applied; readonly time: number }>();
       let now = 0;
       for (const step of steps) {
         const answer = take(machine, step);
@@ -295,7 +357,7 @@ test("a command that is repeated with its id within a minute returns its first r
         const leader_only = LEADER_ONLY.includes(command.type);
         if (known === undefined || now - known.time > COMMAND_MS)
           first.set(command.id, { answer, time: now });
-        else if (!leader_only) expect(answer).toEqual(known.answer);
+        else if (!leader_only) expect(answer).toEqual(withoutErased(machine, known.answer));
       }
     }),
     { numRuns: 100 },

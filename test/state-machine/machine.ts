@@ -75,10 +75,15 @@ export class Machine {
 
   register(
     worker_id: string,
-    options: { boot_id?: string; slots?: number; circuits?: readonly string[] } = {},
+    options: {
+      boot_id?: string;
+      slots?: number;
+      circuits?: readonly string[];
+      labels?: Record<string, string>;
+    } = {},
   ): Outcome {
-    const { boot_id = "boot-1", slots = 2, circuits = ["merkle"] } = options;
-    const worker = { worker_id, boot_id, max_concurrent_tasks: slots, circuits, labels: {} };
+    const { boot_id = "boot-1", slots = 2, circuits = ["merkle"], labels = {} } = options;
+    const worker = { worker_id, boot_id, max_concurrent_tasks: slots, circuits, labels };
     return this.apply({ type: "register-worker", worker }).outcome;
   }
 

@@ -123,7 +123,7 @@ describe("a list of tasks", () => {
     const { machine, read } = counted();
     machine.register("w", { slots: 500 });
     machine.submit({ task_id: "first", circuit: "range" });
-    end(machine, READ_BYTES_MAX / 2_048 + 1);
+    end(machine, READ_BYTES_MAX / 2_048 + 1, { public_inputs: [] });
     const page = read(() => list(machine, { circuit: "range", limit: 9 }));
     expect(page.tasks).toBe(READ_BYTES_MAX / 2_048);
     expect(page.result.items).toEqual([]);
@@ -133,12 +133,11 @@ describe("a list of tasks", () => {
     expect(rest.next_cursor).toBeUndefined();
   });
 
-  test("reads fewer tasks for a page if their inputs are large", () => {
+  test("reads fewer tasks for a page if their records are large", () => {
     const { machine, read } = counted();
     machine.register("w", { slots: 500 });
-    end(machine, 20, { input_bytes: 1024 * 1024 });
-    const page = read(() => list(machine, { limit: 500 }));
-    expect([page.tasks, page.result.items.length]).toEqual([2, 2]);
+    end(machine, 20, { public_inputs: Array(4_096).fill("1".repeat(64)) });
+    expect(read(() => list(machine, { circuit: "range", limit: 500 })).tasks).toBe(8);
     expect(walk(machine, { limit: 500 }).ids).toEqual(machine.tasks().map(({ task_id }) => task_id));
   });
 

@@ -33,7 +33,11 @@ async function startOlder(commit: string): Promise<Workerd> {
       "export const Replica = upgradable(Older);",
     ];
     await writeFile(entry, lines.join("\n"));
-    return await startWorkerd({ BENCH: "on", CHECKPOINT_ENTRIES: "50" }, [], pathToFileURL(entry));
+    return await startWorkerd(
+      { BENCH: "on", INPUT_RETENTION: "until-proved", CHECKPOINT_ENTRIES: "50" },
+      [],
+      pathToFileURL(entry),
+    );
   } finally {
     await rm(scratch, { recursive: true });
   }
@@ -62,7 +66,22 @@ test.each(["30744aa", "b79d78a"])(
         ...{ url, replicas: REPLICAS, name: "load" },
         ...{ writers: 2, readers: 1, pause_ms: 20 },
       });
+      const ofRules8 = () =>
+        Promise.all(
+          Object.entries({
+            "tasks/preimage": { preimage: ["1", "2"], requires: { size: "large" } },
+            "tasks/bulk": { action: "delete", filter: { tag: "none" } },
+            "circuits/range/pause": {},
+          }).map(async ([path, body]) => {
+            const response = await fetch(`${url}/api/v1/${path}`, {
+              method: "POST",
+              body: JSON.stringify(body),
+            });
+            return ((await response.json()) as { readonly code?: string }).code ?? response.status;
+          }),
+        );
       for (const name of REPLICAS) {
+        if (commit === "b79d78a") expect(await ofRules8()).toEqual(Array(3).fill("version-unknown"));
         await pause(BETWEEN_MS);
         await fetch(`${url}/upgrade/${name}`, { method: "POST" });
         await group.fault(name, { action: "reset" });
@@ -73,6 +92,7 @@ test.each(["30744aa", "b79d78a"])(
       expect(await checkRunning(url)).toContain("3 of 3 replicas were checked");
       const { broken, events, operations, tasks } = await load.stop();
       expect(broken).toEqual([]);
+      expect(await ofRules8()).toEqual([202, 200, 200]);
       expect(Math.min(events, operations, tasks)).toBeGreaterThan(0);
       expect(workerd.logs.filter((line) => /stopping this instance|state: .*differs/.test(line))).toEqual([]);
 

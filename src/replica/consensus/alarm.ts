@@ -1,19 +1,26 @@
 /**
- * The platform's alarm, which wakes an idle group when tasks fall due or leases expire. It also comes after all replicas have
+ * The platform's alarm, which wakes an idle group when tasks fall due, leases expire or data has to go.
+ * It also comes after all replicas have
  * restarted. Setting it writes a row, so it is not set for every lease. It also starts a new invocation for a leader that gets no
  * requests (`timer.ts`).
  */
+import type { Configuration } from "../../config/configuration.ts";
 import type { StateMachine } from "../../state-machine/index.ts";
 
-export interface WakeAlarmOptions {
-  /** Replaces the platform's alarm by one at this instant, or deletes it if undefined. */
-  readonly setAlarm: (at: number | undefined) => void;
-  readonly lease_ms: number;
+/** Old tasks wait for others, so that a group does not wake for each. */
+const FORGET_LATE_MS_MAX = 180_000;
+
+/** When the leader deletes old tasks although nothing else is written. */
+export function forgetAt(
+  { firstEnded = Number.POSITIVE_INFINITY }: StateMachine,
+  retention_ms: number,
+): number {
+  return firstEnded + retention_ms + Math.min(Math.ceil(retention_ms / 10), FORGET_LATE_MS_MAX);
 }
 
-function nextDueOf({ nextAdvance, files }: StateMachine): number | undefined {
-  const instants = [nextAdvance, files.nextDue].filter((instant) => instant !== undefined);
-  return instants.length === 0 ? undefined : Math.min(...instants);
+export interface WakeAlarmOptions extends Pick<Configuration, "lease_ms" | "retention_ms" | "log_tail_ms"> {
+  /** Replaces the platform's alarm by one at this instant, or deletes it if undefined. */
+  readonly setAlarm: (at: number | undefined) => void;
 }
 
 export class WakeAlarm {
@@ -32,8 +39,33 @@ export class WakeAlarm {
    */
   fired(stateMachine: StateMachine, now: number, hasUnapplied: boolean): boolean {
     this.#at = undefined;
-    const due = nextDueOf(stateMachine) ?? Number.POSITIVE_INFINITY;
-    return hasUnapplied || stateMachine.counts.capacity.used > 0 || due <= now;
+    const due = this.#nextDue(stateMachine) ?? Number.POSITIVE_INFINITY;
+    const wakes = hasUnapplied || stateMachine.counts.capacity.used > 0 || due <= now;
+    if (!wakes) this.setForTasks(stateMachine);
+    return wakes;
+  }
+
+  #nextDue(stateMachine: StateMachine): number | undefined {
+    const { retention_ms, log_tail_ms } = this.#options;
+    const never = Number.POSITIVE_INFINITY;
+    const { nextAdvance = never, erasures, files } = stateMachine;
+    const due = Math.min(
+      nextAdvance,
+      files.nextDue ?? never,
+      forgetAt(stateMachine, retention_ms),
+      (erasures.since ?? never) + log_tail_ms,
+    );
+    return due === never ? undefined : due;
+  }
+
+  /** Copies of erased inputs must go even if all replicas restart before the group is idle. */
+  setForPurge({ erasures: { since }, counts }: StateMachine, now: number): void {
+    // The alarm for leases wakes the group as well.
+    if (since === undefined || counts.capacity.used > 0) return;
+    const due = since + this.#options.log_tail_ms;
+    if (due <= now || (this.#at !== undefined && this.#at <= due)) return;
+    this.#at = due;
+    this.#options.setAlarm(due);
   }
 
   /** Comes at once, and then as before. */
@@ -46,15 +78,16 @@ export class WakeAlarm {
   setForLeases({ counts }: StateMachine, now: number): void {
     const { lease_ms, setAlarm } = this.#options;
     if (counts.capacity.used === 0) return;
-    if (this.#at !== undefined && (this.#at <= now || now < this.#at - 2 * lease_ms)) return;
+    const left_ms = (this.#at ?? Number.POSITIVE_INFINITY) - now;
+    if (left_ms <= 0 || (left_ms > 2 * lease_ms && left_ms <= 4 * lease_ms)) return;
     this.#at = now + 4 * lease_ms;
     setAlarm(this.#at);
   }
 
   /** The group is idle from now on. */
   setForTasks(stateMachine: StateMachine): void {
-    const due = nextDueOf(stateMachine);
-    if (due === undefined && this.#at === undefined) return;
+    const due = this.#nextDue(stateMachine);
+    if (due === this.#at) return;
     this.#at = due;
     this.#options.setAlarm(due);
   }

@@ -1,8 +1,10 @@
 /** Which commands are refused before they are appended: they have no effect. */
+
 import type { Configuration } from "../../config/configuration.ts";
 import type { Declined } from "../../protocol/rpc.ts";
 import type { Command } from "../../state-machine/commands.ts";
 import { isKnownCommand, type StateMachine } from "../../state-machine/index.ts";
+import type { Applier } from "../consensus/apply.ts";
 import { type RecordLimits, recordLimits } from "../limits.ts";
 import type { Checkpoints } from "../snapshot/checkpoints.ts";
 import { BYTES_PER_CHARACTER } from "../storage/record-cache.ts";
@@ -32,9 +34,9 @@ export function versioned(command: Command, known: number, applied: number): Com
 }
 
 /** Memory and storage that the state takes. */
-export function usageOf(store: Store, checkpoints: Checkpoints): RecordLimits {
+export function usageOf(store: Store, checkpoints: Checkpoints, { queueBytes }: StateMachine): RecordLimits {
   return {
-    memory_bytes: store.records.memoryBytes + checkpoints.pendingBytes * BYTES_PER_CHARACTER,
+    memory_bytes: store.records.memoryBytes + queueBytes + checkpoints.pendingBytes * BYTES_PER_CHARACTER,
     database_bytes: store.bytesAtCheckpoint,
   };
 }
@@ -44,9 +46,11 @@ export class Admission {
   readonly #configuration: Configuration;
   readonly #store: Store;
   readonly #checkpoints: Checkpoints;
+  readonly #applier: Applier;
   readonly #limits: RecordLimits;
 
-  constructor(configuration: Configuration, store: Store, checkpoints: Checkpoints) {
+  constructor(configuration: Configuration, store: Store, checkpoints: Checkpoints, applier: Applier) {
+    this.#applier = applier;
     this.#configuration = configuration;
     this.#store = store;
     this.#checkpoints = checkpoints;
@@ -55,7 +59,11 @@ export class Admission {
 
   /** Why no command may create anything; undefined if commands may. */
   get stateFull(): string | undefined {
-    const { memory_bytes, database_bytes } = usageOf(this.#store, this.#checkpoints);
+    const { memory_bytes, database_bytes } = usageOf(
+      this.#store,
+      this.#checkpoints,
+      this.#applier.stateMachine,
+    );
     const limits = this.#limits;
     if (memory_bytes >= limits.memory_bytes)
       return `open tasks and workers take ${memory_bytes} bytes of memory, and ${limits.memory_bytes} are allowed (MEMORY_MB)`;

@@ -24,7 +24,7 @@ import type { Refused } from "../../state-machine/outcomes.ts";
 import { RETRY_ELSEWHERE_MS } from "../../state-machine/scheduling/candidates.ts";
 import { BACKOFF_MAX_MS } from "../../state-machine/state/task-lifecycle.ts";
 import type { WorkerView } from "../../state-machine/views.ts";
-import type { WakeAlarm } from "../consensus/alarm.ts";
+import { forgetAt, type WakeAlarm } from "../consensus/alarm.ts";
 import type { Applier } from "../consensus/apply.ts";
 import type { LeadershipState } from "../consensus/leadership.ts";
 import type { ProposalQueue, ProposeAnswer } from "../consensus/proposal-queue.ts";
@@ -90,7 +90,7 @@ export class Leader {
   constructor(options: LeaderOptions) {
     const { configuration, store, checkpoints, raft, applier, now, event } = options;
     this.#options = options;
-    this.#admission = new Admission(configuration, store, checkpoints);
+    this.#admission = new Admission(configuration, store, checkpoints, applier);
     this.#stateMachine = applier.stateMachine;
     this.#liveness = new WorkerLiveness(applier.stateMachine, configuration.lease_ms, now());
     this.#pulls = new Pulls({
@@ -211,6 +211,7 @@ export class Leader {
     this.#tickedIndex = index;
     const time = clock.read();
     alarm.setForLeases(stateMachine, now());
+    alarm.setForPurge(stateMachine, now());
     this.#expireWorkers();
     this.#runMaintenance(time, hasApplied);
     this.#sweepFiles();
@@ -242,19 +243,22 @@ export class Leader {
     this.#proposeAll(this.#liveness.due(now));
   }
 
-  /** Old records are forgotten only while there are other entries: an idle group does not wake for it. */
+  /** Old tasks are forgotten along with other entries, or a little later by themselves. */
   #runMaintenance(now: number, hasApplied: boolean): void {
     const { applier, raft, configuration } = this.#options;
-    const { retention_ms, event_retention } = configuration;
-    const { nextAdvance, firstEnded, eventCount } = applier.stateMachine;
+    const { retention_ms, event_retention, log_tail_ms } = configuration;
+    const { nextAdvance, firstEnded, eventCount, erasures } = applier.stateMachine;
     const time = raft.entryTime;
     if (nextAdvance !== undefined && nextAdvance <= time)
       this.#maintain({ type: "advance-tasks", limit: SLICE_TASKS }, now);
     const ended_before = time - retention_ms;
-    if (hasApplied) this.#forgetting = true;
+    if (hasApplied || forgetAt(applier.stateMachine, retention_ms) <= time) this.#forgetting = true;
     if (firstEnded === undefined || firstEnded >= ended_before) this.#forgetting = false;
     else if (this.#forgetting)
       this.#maintain({ type: "forget-tasks", ended_before, limit: SLICE_TASKS }, now);
+    const erased_by = time - log_tail_ms;
+    if (erasures.since !== undefined && erasures.since <= erased_by)
+      this.#maintain({ type: "purge-copies", erased_by }, now);
     // A new event replaces the oldest one. More must go only after EVENT_RETENTION was lowered.
     const retain = event_retention ?? Number.POSITIVE_INFINITY;
     if (hasApplied && eventCount > retain) this.#maintain({ type: "forget-events", retain }, now);

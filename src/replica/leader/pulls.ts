@@ -5,8 +5,9 @@
 
 import { type Declined, newNonce, type Pull } from "../../protocol/rpc.ts";
 import type { Raft } from "../../raft/index.ts";
+import { GRANT_BYTES } from "../../state-machine/apply/grant.ts";
 import type { Command } from "../../state-machine/commands.ts";
-import { commandOf, type StateMachine } from "../../state-machine/index.ts";
+import { commandOf, type StateMachine, type WorkerRecord } from "../../state-machine/index.ts";
 import type { Applier } from "../consensus/apply.ts";
 import type { ProposeAnswer } from "../consensus/proposal-queue.ts";
 import { type WaitingPull, WaitingPulls } from "./waiting-pulls.ts";
@@ -33,6 +34,9 @@ export class Pulls {
   #changed = new Set<string>();
   /** Grants that are proposed and not yet applied. */
   #granting = 0;
+  /** Upper bound of the inputs that these will read, and the grants that wait for memory. */
+  #granting_bytes = 0;
+  readonly #deferred: (() => void)[] = [];
   /** Tasks of each circuit that these may take. */
   readonly #reserved = new Map<string, number>();
   #closed_with: Declined | undefined;
@@ -117,10 +121,12 @@ export class Pulls {
     const { worker_id, boot_id, max } = waiting.pull;
     const stateMachine = this.#stateMachine;
     const grantable = stateMachine.grantable(worker_id, boot_id, max, this.#options.raft.entryTime);
-    const circuits = stateMachine.workerRecord(worker_id)?.circuits ?? [];
+    const worker = stateMachine.workerRecord(worker_id);
+    const circuits = worker?.circuits ?? [];
     const nothing = grantable === "no-task" || grantable === "no-slot";
     // A pull that can wait does not compete for tasks that other pulls are about to get.
-    const wait = nothing || (grantable === "yes" && circuits.every((circuit) => this.#allReserved(circuit)));
+    const wait =
+      nothing || (grantable === "yes" && circuits.every((circuit) => this.#allReserved(circuit, worker)));
     if (wait && now < waiting.until) {
       this.#wait(waiting, grantable === "no-slot" ? [] : circuits);
       return false;
@@ -150,7 +156,8 @@ export class Pulls {
     this.#waiting.setCircuits(worker_id, []);
     this.#reserve(circuits, max);
     // Refusals go through the log as well: only the applied state knows that a worker is unknown.
-    const answer = await this.#options.propose(
+    const answer = await this.#proposeWithinMemory(
+      max,
       commandOf({ type: "grant-leases", worker_id, boot_id, max, nonce: newNonce() }, command_id),
     );
     this.#reserve(circuits, -max);
@@ -164,8 +171,24 @@ export class Pulls {
     if (this.#waiting.size > 0) this.#options.wake();
   }
 
-  #allReserved(circuit: string): boolean {
-    const due = this.#stateMachine.dueTasks(circuit, this.#options.raft.entryTime);
+  /** The grants of one batch have all their inputs in memory at once, so large ones take turns. */
+  async #proposeWithinMemory(tasks: number, grant: Command): Promise<ProposeAnswer> {
+    const isFull = (): boolean => this.#granting_bytes >= GRANT_BYTES;
+    const deferred = isFull();
+    while (isFull()) await new Promise<void>((resume) => this.#deferred.push(resume));
+    if (this.#closed_with !== undefined) return this.#closed_with;
+    const bytes = Math.min(GRANT_BYTES, tasks * this.#stateMachine.inputBytesMax);
+    this.#granting_bytes += bytes;
+    const proposed = this.#options.propose(grant);
+    if (deferred) this.#options.wake();
+    const answer = await proposed;
+    this.#granting_bytes -= bytes;
+    for (const resume of this.#deferred.splice(0)) resume();
+    return answer;
+  }
+
+  #allReserved(circuit: string, worker?: WorkerRecord): boolean {
+    const due = this.#stateMachine.dueTasks(circuit, this.#options.raft.entryTime, worker);
     return due <= (this.#reserved.get(circuit) ?? 0);
   }
 

@@ -3,6 +3,7 @@
  * transaction. They are frequent and therefore short. Log entries up to a checkpoint are deleted, except for the newest, which
  * followers may still need.
  */
+
 import type { Configuration } from "../../config/configuration.ts";
 import type { Raft } from "../../raft/index.ts";
 import type { Command } from "../../state-machine/commands.ts";
@@ -10,6 +11,7 @@ import type { Applier } from "../consensus/apply.ts";
 import type { Observation } from "../events/local-events.ts";
 import { LOG_TAIL_BYTES_MAX, PENDING_BYTES_MAX, POSTPONED_BYTES_MAX } from "../limits.ts";
 import type { Store } from "../storage/store.ts";
+import { Purge } from "./purge.ts";
 import { SnapshotSender } from "./snapshot-sender.ts";
 
 /** A snapshot being sent postpones checkpoints up to this limit: writing more records at once would take too long. */
@@ -37,12 +39,15 @@ export class Checkpoints {
 
   readonly sender: SnapshotSender;
   readonly #options: CheckpointsOptions;
+  readonly #purge: Purge;
   /** Deleted entries that were not reported yet. */
   #removed = 0;
 
   constructor(options: CheckpointsOptions) {
     this.#options = options;
     this.sender = new SnapshotSender(options.store, options.sent);
+    const checkpoint = (): boolean => !this.sender.pinned(options.now()) && this.take();
+    this.#purge = new Purge(options.store, options.applier, checkpoint);
   }
 
   /** The last entry in the newest checkpoint; 0 before the first. */
@@ -65,7 +70,8 @@ export class Checkpoints {
       changes < POSTPONED_CHANGES_MAX &&
       bytes < POSTPONED_BYTES_MAX;
     if (due && bearable && this.sender.pinned(now())) return false;
-    return (due && this.take()) || this.#compactLog();
+    const wrote = (due && this.take()) || this.#compactLog();
+    return this.#purge.step(this.#options.raft.status.quiesced) || wrote;
   }
 
   /** While an event applies many entries: writes a checkpoint if memory does not allow to wait for the end of the event. */
@@ -75,9 +81,10 @@ export class Checkpoints {
     return (bytes >= POSTPONED_BYTES_MAX || !this.sender.pinned(this.#options.now())) && this.take();
   }
 
-  /** Size of the entries that are applied and in no checkpoint. */
+  /** Size of the entries that are applied and in no checkpoint, and of large records that they changed. */
   get pendingBytes(): number {
-    return this.#options.store.log.bytesBetween(this.index, this.#options.applier.index);
+    const { store, applier } = this.#options;
+    return store.log.bytesBetween(this.index, applier.index) + applier.stateMachine.changedBytes;
   }
 
   /** Entries that cannot be deleted, also those that are not applied. */

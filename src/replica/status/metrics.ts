@@ -9,6 +9,7 @@ import { family, histogram, histograms, type Plain } from "../../telemetry/prome
 import { Totals } from "../../telemetry/totals.ts";
 import { usageOf } from "../leader/admission.ts";
 import { recordLimits } from "../limits.ts";
+import { backlogMetrics } from "./backlog.ts";
 import { partitionState, type ReplicaView } from "./health.ts";
 
 /** Label of workers that are no longer registered. No worker can have this name. */
@@ -21,7 +22,7 @@ export function metricsOf(view: ReplicaView): string {
   const status = engine?.raft.status;
   const counts = engine?.stateMachine.counts;
   const workers = counts?.workers;
-  const usage = engine && usageOf(store, engine.checkpoints);
+  const usage = engine && usageOf(store, engine.checkpoints, engine.stateMachine);
   const limits = recordLimits(view.configuration);
   const configuration = status?.configuration;
   const voters = configuration ? votersOf(configuration) : [];
@@ -265,6 +266,7 @@ export function metricsOf(view: ReplicaView): string {
       limits.memory_bytes,
     ),
     shared("counter", "troika_events_total", "Critical events so far.", engine?.stateMachine.eventCount),
+    engine ? backlogMetrics(engine.stateMachine, view.configuration, view.now) : "",
     retentionMetrics(engine?.stateMachine),
     own("gauge", "troika_event_streams", "Open event streams of this replica.", engine?.eventStreams.streams),
     own(

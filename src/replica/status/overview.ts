@@ -8,7 +8,7 @@ import type { Engine } from "../engine.ts";
 import { clusterOf, leadershipOf } from "./cluster-view.ts";
 import { partitionState, type ReplicaView, reasonOf } from "./health.ts";
 
-/** An entry needs at most 250 bytes. */
+/** An entry needs at most 320 bytes. */
 const CIRCUITS_MAX = 200;
 const FAILING_WORKERS_MAX = 10;
 
@@ -36,7 +36,7 @@ export function reportOf(view: ReplicaView, engine: Engine): ReplicaReport {
       quorum,
       failures_tolerated_now: failures_tolerated_now ?? undefined,
       warnings,
-      ...queueOf(engine),
+      ...queueOf(engine, view.now),
     },
   };
 }
@@ -73,14 +73,17 @@ function replicaOf(view: ReplicaView, engine: Engine): ReplicaReport["replica"] 
   };
 }
 
-function queueOf({ stateMachine }: Engine): Omit<ClusterReport, "warnings"> {
+function queueOf({ stateMachine }: Engine, now: number): Omit<ClusterReport, "warnings"> {
   const { counts } = stateMachine;
   const circuits = counts.circuits.toSorted((a, b) => work(b) - work(a) || (a.name < b.name ? -1 : 1));
+  const demand = stateMachine.demand(now);
   const omitted = circuits.length - CIRCUITS_MAX;
   return {
     tasks: { ...counts.tasks },
     backlog: counts.backlog,
-    circuits: Object.fromEntries(circuits.slice(0, CIRCUITS_MAX).map(withoutName)),
+    circuits: Object.fromEntries(
+      circuits.slice(0, CIRCUITS_MAX).map((one) => withoutName(one, demand.get(one.name)?.due_since)),
+    ),
     circuits_omitted: omitted > 0 ? omitted : undefined,
     workers: counts.workers,
     failing_workers: failingWorkers(stateMachine),
@@ -104,6 +107,6 @@ function work({ waiting, leased }: CircuitCounts): number {
   return waiting + leased;
 }
 
-function withoutName({ name, ...rest }: CircuitCounts): [string, CircuitOverview] {
-  return [name, rest];
+function withoutName({ name, ...rest }: CircuitCounts, since: number | undefined): [string, CircuitOverview] {
+  return [name, since === undefined ? rest : { ...rest, waiting_since: new Date(since).toISOString() }];
 }

@@ -185,6 +185,21 @@ export class LogStore implements LogReader<Command> {
     return { start, rowsWritten };
   }
 
+  /** The last entry of the row with this entry; `index` itself if the log does not have it. */
+  endOfRow(index: LogIndex): LogIndex {
+    return index < this.firstIndex ? index : (this.#rows[this.#rowHolding(index)]?.last ?? index);
+  }
+
+  /** Deletes the free rows that still have entries up to `through`. Returns their number. */
+  deleteFree(through: LogIndex): number {
+    const [from, index] = ["FROM log WHERE first <= ?", Math.min(through, this.#start.index)];
+    const rows = this.#sql.exec<{ place: number }>(`SELECT place ${from}`, index);
+    const places = new Set(Array.from(rows, ({ place }) => place));
+    if (places.size === 0) return 0;
+    this.#free = this.#free.filter((place) => !places.has(place));
+    return this.#sql.exec(`DELETE ${from}`, index).rowsWritten;
+  }
+
   /** Returns the rows deleted. */
   #freeRows(rows: readonly Row[]): number {
     let deleted = 0;

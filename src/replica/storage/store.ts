@@ -282,6 +282,18 @@ export class Store {
     return this.log.firstIndex - firstIndex;
   }
 
+  /** Leaves no row with entries up to `through`, which a checkpoint includes. */
+  purgeLog(through: LogIndex): void {
+    this.compactLog(through, Number.POSITIVE_INFINITY);
+    this.rowsWritten += this.log.deleteFree(through);
+  }
+
+  purgeSegments(numbers: readonly number[]): void {
+    this.#storage.transactionSync(() => {
+      for (const number of numbers) this.rowsWritten += this.records.segments.purge(number);
+    });
+  }
+
   /** Tables for a snapshot of another replica. They still hold what an earlier download has stored, also before a restart. */
   stageTables(): TableSet {
     this.#staged ??= this.#storage.transactionSync(() => new TableSet(this.#sql, this.#generation + 1));

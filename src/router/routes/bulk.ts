@@ -1,5 +1,5 @@
 /**
- * Cancels or retries all tasks that match a filter. The router first collects the ids of the matching tasks, then changes
+ * Cancels, retries or deletes all tasks that match a filter. The router first collects the ids of the matching tasks, then changes
  * them in several log entries. The state machine checks each task again.
  */
 import type { z } from "zod";
@@ -9,7 +9,7 @@ import { BULK_TASKS_MAX, bulkDone, bulkRequest } from "../../api/tasks.ts";
 import type { TaskFilter } from "../../protocol/rpc.ts";
 import { json } from "../reply.ts";
 import { createRoute, type RequestContext, type Route, WRITE_PROBLEMS } from "../route.ts";
-import { propose } from "./requests.ts";
+import { propose, requireRules } from "./requests.ts";
 
 const IDS_PER_READ = 5_000;
 const TASKS_PER_ENTRY = 500;
@@ -52,7 +52,7 @@ async function changeTasks(
 ): Promise<Result<{ readonly changed: number; readonly skipped: number }>> {
   let changed = 0;
   let skipped = 0;
-  for (let at = 0; at < task_ids.length; at += TASKS_PER_ENTRY) {
+  for (let at = 0; at < task_ids.length; at = changed + skipped) {
     const slice = task_ids.slice(at, at + TASKS_PER_ENTRY);
     const result = await propose(context, { type: "change-tasks", action, task_ids: slice }, "tasks-changed");
     if (!result.ok) return { ok: false, problem: interrupted(result.problem, changed) };
@@ -76,13 +76,15 @@ export const bulkRoutes: readonly Route[] = [
     access: "submitter",
     operationId: "changeTasks",
     tag: "Tasks",
-    summary: "Cancel or retry all tasks that match a filter",
-    description: `\`cancel\` applies to open tasks; \`retry\` applies to failed, cancelled, expired and scheduled tasks. One request changes at most ${BULK_TASKS_MAX.toLocaleString("en")} tasks. Repeat it until \`remaining\` is 0. Tasks of other tokens are skipped, unless the token has the role operator.`,
+    summary: "Cancel, retry or delete all tasks that match a filter",
+    description: `\`cancel\` applies to open tasks; \`retry\` applies to failed, cancelled, expired and scheduled tasks; \`delete\` applies to ended tasks. One request changes at most ${BULK_TASKS_MAX.toLocaleString("en")} tasks. Repeat it until \`remaining\` is 0. Tasks of other tokens are skipped, unless the token has the role operator.`,
     body: bulkRequest,
     responses: { 200: { description: "How many tasks matched and were changed.", body: bulkDone } },
     problems: ["count-mismatch", ...WRITE_PROBLEMS],
     handle: async (context, { body }) => {
       context.cluster.extend(BULK_MS);
+      const too_old = body.action === "delete" ? await requireRules(context, 8) : undefined;
+      if (too_old !== undefined) return too_old;
       const found = await findTasks(context, body);
       if (!found.ok) return found.problem;
       const { action, dry_run, expected_count } = body;

@@ -7,6 +7,7 @@ import {
   circuitList,
   circuitListParameters,
   circuitParameters,
+  circuitPaused,
   type RegisteredCircuit,
 } from "../../api/circuits.ts";
 import { proofCheck, verdict } from "../../api/cluster.ts";
@@ -50,6 +51,36 @@ function renderRegistered({ definition, ...circuit }: CircuitView): RegisteredCi
   return advisories.length === 0 ? view : { ...view, warnings: [...(view.warnings ?? []), ...advisories] };
 }
 
+function withPause<View extends { readonly name: string }>(
+  circuit: View,
+  paused: readonly string[] = [],
+): View {
+  return paused.includes(circuit.name) ? { ...circuit, paused: true } : circuit;
+}
+
+function pauseRoute(verb: "pause" | "resume", summary: string, description: string): Route {
+  const paused = verb === "pause";
+  return createRoute({
+    method: "POST",
+    path: `/api/v1/circuits/:circuit/${verb}`,
+    access: "operator",
+    operationId: `${verb}Circuit`,
+    tag: "Circuits",
+    summary,
+    description,
+    responses: { 200: { description: "Whether the circuit is paused now.", body: circuitPaused } },
+    problems: ["circuit-unknown", "circuit-retired", ...WRITE_PROBLEMS],
+    handle: async (context, { params }) => {
+      const valid = validate(identifier, params.circuit, pathPart("circuit"));
+      if (!valid.ok) return valid.problem;
+      const name = valid.value;
+      const registered = !circuitsOf(context.configuration).has(name);
+      const done = await propose(context, { type: "pause-circuit", name, registered, paused }, "done");
+      return done.ok ? json(context, 200, { name, paused }) : done.problem;
+    },
+  });
+}
+
 export const circuitRoutes: readonly Route[] = [
   createRoute({
     method: "GET",
@@ -67,9 +98,11 @@ export const circuitRoutes: readonly Route[] = [
       const page = { type: "circuits", limit, ...withoutUndefined({ cursor }) } as const;
       const read = await context.cluster.read(page, consistency);
       if (!read.ok) return read.problem;
-      const { items, next_cursor } = read.value.result;
+      const { items, next_cursor, paused } = read.value.result;
       const builtIn = cursor === undefined ? [...circuitsOf(context.configuration).values()] : [];
-      const all = [...builtIn.map(renderBuiltIn), ...items.map(renderRegistered)];
+      const all = [...builtIn.map(renderBuiltIn), ...items.map(renderRegistered)].map((circuit) =>
+        withPause(circuit, paused),
+      );
       return json(context, 200, withoutUndefined({ items: all, next_cursor }), readHeaders(read.value));
     },
   }),
@@ -85,8 +118,12 @@ export const circuitRoutes: readonly Route[] = [
     problems: ["circuit-unknown", ...READ_PROBLEMS],
     handle: async (context, { params: { circuit: name }, query }) => {
       const builtIn = circuitsOf(context.configuration).get(name);
-      if (builtIn !== undefined)
-        return json(context, 200, { ...renderBuiltIn(builtIn), verifying_key: builtIn.verifying_key });
+      if (builtIn !== undefined) {
+        // The key is part of the code, so the answer needs no leader, and wakes no idle cluster.
+        const list = await context.cluster.read({ type: "circuits", limit: 1 }, "stale");
+        const view = withPause(renderBuiltIn(builtIn), list.ok ? list.value.result.paused : undefined);
+        return json(context, 200, { ...view, verifying_key: builtIn.verifying_key });
+      }
       const read = await context.cluster.read({ type: "circuit", name }, query.consistency);
       if (!read.ok) return read.problem;
       const { result: circuit } = read.value;
@@ -162,7 +199,7 @@ export const circuitRoutes: readonly Route[] = [
     tag: "Circuits",
     summary: "Retire a registered circuit",
     description:
-      "It takes no new tasks. Open tasks are finished. The name cannot be used again. Repeating the request is harmless.",
+      "It takes no new tasks. Open tasks are finished, and the key stays available for its proofs. The name cannot be used again. Repeating the request is harmless.",
     responses: { 204: { description: "The circuit is retired." } },
     problems: ["circuit-unknown", ...WRITE_PROBLEMS],
     handle: async (context, { params }) => {
@@ -172,6 +209,12 @@ export const circuitRoutes: readonly Route[] = [
       return retired.ok ? NO_CONTENT : retired.problem;
     },
   }),
+  pauseRoute(
+    "pause",
+    "Stop handing out the tasks of a circuit",
+    "For built-in and registered circuits. New tasks are accepted, running ones are finished, and deadlines still pass. Repeating the request is harmless.",
+  ),
+  pauseRoute("resume", "Hand out the tasks of a paused circuit again", "Repeating the request is harmless."),
   createRoute({
     method: "POST",
     path: "/api/v1/proofs/verify",

@@ -41,6 +41,15 @@ export async function propose<Type extends Outcome["type"]>(
   return outcome.ok ? { ok: true, value: { ...outcome.value, replayed: applied.value.replayed } } : outcome;
 }
 
+/** Refuses a request that an older replica would misunderstand, by proposing a command of these rules that changes nothing. */
+export async function requireRules(context: RequestContext, v: number): Promise<Problem | undefined> {
+  const applied = await context.cluster.propose({
+    ...command(context, { type: "advance-tasks", limit: 0 }),
+    v,
+  });
+  return applied.ok ? undefined : applied.problem;
+}
+
 /** The idempotency key of the request, if it has one. Keys are separate for each token and route. */
 export async function clientKey(
   context: RequestContext,

@@ -22,7 +22,7 @@ import {
 } from "../../api/tasks.ts";
 import { validate } from "../../api/validation.ts";
 import { circuits, type Steps } from "../../proofs/index.ts";
-import type { ClientKey } from "../../state-machine/commands.ts";
+import type { ClientKey, SubmitTask } from "../../state-machine/commands.ts";
 import type { BatchOutcome, Outcome } from "../../state-machine/outcomes.ts";
 import { FORWARD_MS } from "../cluster-client/cluster-client.ts";
 import { circuitNamed, circuitsNamed, statementBytes, type TaskCircuit } from "../compute/circuits.ts";
@@ -55,6 +55,12 @@ const CHARACTERS_PER_STEP = 300;
 const QUICK_CHARACTERS_PER_STEP = 100_000;
 
 type BatchResult = BatchSubmitted["items"][number];
+
+function retentionOf({
+  configuration: { input_retention },
+}: RequestContext): Pick<SubmitTask, "input_retention"> {
+  return input_retention === "until-proved" ? { input_retention } : {};
+}
 
 function circuitOfItem(item: unknown): string {
   const { circuit } = (item ?? {}) as { readonly circuit?: unknown };
@@ -197,7 +203,12 @@ async function submitEntry(
   if (earlier.value !== undefined) return { ok: true, value: entryResult(earlier.value, true, failed) };
   if (items.length === 0) return { ok: true, value: { items: [], failed, replayed: false } };
   context.cluster.extend(Date.now() + FORWARD_MS - context.cluster.deadline);
-  const command = { type: "submit-batch", items, ...withoutUndefined({ client_key }) } as const;
+  const command = {
+    type: "submit-batch",
+    ...retentionOf(context),
+    items,
+    ...withoutUndefined({ client_key }),
+  } as const;
   const submitted = await propose(context, command, "batch-submitted");
   if (!submitted.ok) return submitted;
   return { ok: true, value: entryResult(submitted.value, submitted.value.replayed, failed) };
@@ -315,6 +326,7 @@ export const submissionRoutes: readonly Route[] = [
       if (!task.ok) return firstAnswerOr(task.problem, context, key.value);
       const command = {
         type: "submit-task",
+        ...retentionOf(context),
         task: task.value,
         ...withoutUndefined({ client_key: key.value }),
       } as const;

@@ -1,4 +1,4 @@
-/** Reading, cancelling and retrying single tasks. */
+/** Reading, cancelling, retrying and deleting single tasks. */
 
 import { z } from "zod";
 import { endedStatuses } from "../../api/constants.ts";
@@ -19,8 +19,9 @@ import { curveNamed } from "../../proofs/curves/index.ts";
 import type { Fields } from "../../proofs/systems/circom/protocol.ts";
 import { protocolNamed } from "../../proofs/systems/protocols.ts";
 import type { Answer, TaskView } from "../../protocol/rpc.ts";
+import { idMatcher } from "../../state-machine/queries/task-pages.ts";
 import { circuitNamed } from "../compute/circuits.ts";
-import { json, jsonWithoutId } from "../reply.ts";
+import { json, jsonWithoutId, NO_CONTENT } from "../reply.ts";
 import {
   createRoute,
   type HandlerResult,
@@ -179,7 +180,12 @@ export const taskRoutes: readonly Route[] = [
       const read = await context.cluster.read(page, consistency);
       if (!read.ok) return read.problem;
       const { items, next_cursor } = read.value.result;
-      const list = withoutUndefined({ items: items.map(renderTask), next_cursor });
+      // A replica with older code disregards these two conditions.
+      const hasId = idMatcher(filter.id);
+      const found = items.filter(
+        ({ task_id, unmatched }) => hasId(task_id) && (unmatched || !filter.unmatched),
+      );
+      const list = withoutUndefined({ items: found.map(renderTask), next_cursor });
       return json(context, 200, list, readHeaders(read.value));
     },
   }),
@@ -208,5 +214,21 @@ export const taskRoutes: readonly Route[] = [
     responses: { 200: { description: "The task is in the queue again.", body: taskChanged } },
     problems: ["task-not-found", "not-owner", "task-conflict", ...WRITE_PROBLEMS],
     handle: (context, { params }) => changeTask(context, "retry-task", params.task_id),
+  }),
+  createRoute({
+    method: "DELETE",
+    path: "/api/v1/tasks/:task_id",
+    access: "submitter",
+    operationId: "deleteTask",
+    tag: "Tasks",
+    summary: "Delete an ended task",
+    description:
+      "Its input and proof are deleted with it, and the same content can be proved anew. Cancel an open task first.",
+    responses: { 204: { description: "The task is deleted." } },
+    problems: ["task-not-found", "not-owner", "task-conflict", ...WRITE_PROBLEMS],
+    handle: async (context, { params: { task_id } }) => {
+      const deleted = await propose(context, { type: "delete-task", task_id }, "task-changed");
+      return deleted.ok ? NO_CONTENT : deleted.problem;
+    },
   }),
 ];

@@ -23,6 +23,7 @@ import { type Caller, mayChange, maySee, ownedBy } from "../owners.ts";
 import type { TaskRecord } from "../records.ts";
 import type { Deadlines } from "../scheduling/deadlines.ts";
 import type { State } from "../state/state.ts";
+import { CHANGED_STATEMENT_BYTES } from "../state/statement-bytes.ts";
 import { cancel, endDelay, expire, retry } from "../state/task-lifecycle.ts";
 import { hasEnded, isWaiting } from "../task-status.ts";
 import { circuitRefusal } from "./circuits.ts";
@@ -133,11 +134,16 @@ export function deleteTask(state: State, { task_id, by }: DeleteTask): Outcome {
   return outcomeOf(changeOne(state, "delete", task_id, by));
 }
 
+/** If the records are large, it ends early: the rest is neither `changed` nor `skipped`. */
 export function changeTasks(state: State, { action, task_ids, by }: ChangeTasks): Outcome {
-  const changed = task_ids.slice(0, CHANGED_MAX).filter((task_id) => {
+  const bytes_max = state.changed_statement_bytes + CHANGED_STATEMENT_BYTES;
+  let changed = 0;
+  for (const [nth, task_id] of task_ids.slice(0, CHANGED_MAX).entries()) {
+    if (state.changed_statement_bytes >= bytes_max)
+      return { type: "tasks-changed", changed, skipped: nth - changed };
     const done = changeOne(state, action, task_id, by);
-    return !("code" in done) && done.changed;
-  }).length;
+    if (!("code" in done) && done.changed) changed++;
+  }
   return { type: "tasks-changed", changed, skipped: task_ids.length - changed };
 }
 
@@ -210,7 +216,12 @@ export function forgetTasks(state: State, { ended_before, limit }: ForgetTasks):
 
 /** Applies deadlines and ends of delays that have passed, the earliest first. */
 export function advanceTasks(state: State, { limit }: AdvanceTasks): Outcome {
-  for (let left = Math.min(limit, CHANGED_MAX); left > 0; left--) {
+  const bytes_max = state.changed_statement_bytes + CHANGED_STATEMENT_BYTES;
+  for (
+    let left = Math.min(limit, CHANGED_MAX);
+    left > 0 && state.changed_statement_bytes < bytes_max;
+    left--
+  ) {
     const expired = firstDue(state, state.tasks.expiries);
     const due = expired ?? firstDue(state, state.tasks.scheduled);
     if (due === undefined) break;

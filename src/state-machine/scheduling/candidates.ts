@@ -3,8 +3,10 @@
  * workers have a first chance to retry it. Half of a task's attempts are kept for them even if they are busy: one broken worker
  * must not end a task that another one could prove.
  */
+
 import type { Instant, TaskRecord, WorkerRecord } from "../records.ts";
 import type { State } from "../state/state.ts";
+import { LEASED_STATEMENT_BYTES, statementBytes } from "../state/statement-bytes.ts";
 import { failedOn } from "../state/task-lifecycle.ts";
 import type { Failures, Waiting } from "./task-queue.ts";
 
@@ -40,7 +42,8 @@ export class Candidates {
   }
 
   all(): readonly Candidate[] {
-    return [...this.#by_circuit.values()];
+    const is_full = this.#state.tasks.leased_statement_bytes >= LEASED_STATEMENT_BYTES;
+    return [...this.#by_circuit.values()].filter(({ task }) => !is_full || statementBytes(task) === 0);
   }
 
   /** The candidate that the queue serves first, without fair sharing between circuits. */

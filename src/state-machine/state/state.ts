@@ -29,6 +29,7 @@ import { Erasures } from "./erasures.ts";
 import { FRESH, isSame, META, NO_RING } from "./meta.ts";
 import type { ReadSnapshot } from "./read-snapshot.ts";
 import { bucketsOf } from "./ring-log.ts";
+import { statementBytes } from "./statement-bytes.ts";
 import { type SystemEvent, taskEvent } from "./system-events.ts";
 import { TaskIndex } from "./task-index.ts";
 import { currentAttempt, findLease, taskOfLease, wasWork } from "./task-lifecycle.ts";
@@ -48,6 +49,8 @@ export class State {
   readonly files: FileRegister;
   readonly history: WorkHistory;
   readonly erasures: Erasures;
+  /** Of tasks changed since the last checkpoint. Only its growth during a command is the same on all replicas. */
+  changed_statement_bytes = 0;
   /** The counters as read at start. The current values are in the other fields; `takeChanges` stores them. */
   readonly stored: MetaRecord;
   /** Critical events so far: the `seq` of the last one. */
@@ -174,6 +177,7 @@ export class State {
 
   /** @param before the current record, if the caller already has it */
   putTask(given: TaskRecord, before = this.task(given.task_id)): void {
+    this.changed_statement_bytes += statementBytes(given);
     const erases = given.status === "completed" && given.input_retention === "until-proved";
     const task = erases ? this.#dropInputs(given) : given;
     this.put("tasks", task.task_id, task);
@@ -377,6 +381,7 @@ export class State {
     >,
   ): readonly RecordKey[] {
     this.history.store();
+    this.changed_statement_bytes = 0;
     const { completed, failed, cancelled, expired } = this.tasks.by_status;
     const meta: MetaRecord = {
       v: 1,

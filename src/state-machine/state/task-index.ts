@@ -11,6 +11,7 @@ import { WaitingQueue } from "../scheduling/task-queue.ts";
 import { hasEnded, isWaiting } from "../task-status.ts";
 import type { Backlog } from "../views.ts";
 import { OpenContents } from "./open-contents.ts";
+import { statementBytes } from "./statement-bytes.ts";
 import { currentAttempt } from "./task-lifecycle.ts";
 import type { WorkerCapacity } from "./worker-capacity.ts";
 
@@ -25,6 +26,7 @@ export class TaskIndex {
   readonly by_status: Record<TaskStatus, number>;
   /** Tasks with a lease, by circuit. */
   readonly leased = new Tally();
+  leased_statement_bytes = 0;
   readonly contents = new OpenContents();
   /** No open task has a larger input. It differs between replicas, so commands must not depend on it. */
   input_bytes_max = 0;
@@ -95,6 +97,8 @@ export class TaskIndex {
   #lease(before: TaskRecord | undefined, after: OpenTask): void {
     const held = before && currentAttempt(before);
     const holds = isWhole(after) ? currentAttempt(after) : undefined;
+    if (before && held) this.leased_statement_bytes -= statementBytes(before);
+    if (isWhole(after) && holds) this.leased_statement_bytes += statementBytes(after);
     this.leased.add(after.circuit, Number(holds !== undefined) - Number(held !== undefined));
     if (held?.lease_id !== holds?.lease_id)
       this.#replaceLease(held, holds, isWhole(after) ? after.max_runtime_ms : undefined);

@@ -1,5 +1,7 @@
 /** The filter of the task list: in the address, as tabs, and for the API. */
+
 import type { BulkRequest, List, TaskStatus, TaskView } from "../../../api/tasks.ts";
+import { type EndedStatus, statusesIn } from "../../../state-machine/task-status.ts";
 
 const names = ["status", "circuit", "tag", "worker_id", "created_after", "created_before"] as const;
 export type FilterName = (typeof names)[number];
@@ -24,14 +26,18 @@ interface Tab {
   readonly statuses: readonly TaskStatus[];
 }
 
+const ended: Readonly<Record<EndedStatus, string>> = {
+  completed: "Completed",
+  failed: "Failed",
+  cancelled: "Cancelled",
+  expired: "Expired",
+};
+
 export const tabs: readonly Tab[] = [
   { title: "All", statuses: [] },
-  { title: "Waiting", statuses: ["scheduled", "pending"] },
-  { title: "Proving", statuses: ["assigned", "in_progress"] },
-  { title: "Completed", statuses: ["completed"] },
-  { title: "Failed", statuses: ["failed"] },
-  { title: "Cancelled", statuses: ["cancelled"] },
-  { title: "Expired", statuses: ["expired"] },
+  { title: "Waiting", statuses: statusesIn("waiting") },
+  { title: "Proving", statuses: statusesIn("leased") },
+  ...statusesIn("ended").map((status) => ({ title: ended[status], statuses: [status] })),
 ];
 
 /** A filter for several statuses can belong to more than one tab. */

@@ -1,5 +1,7 @@
 /** Why a task has no prover yet. */
+
 import type { TaskView } from "../../../api/tasks.ts";
+import { isWaiting } from "../../../state-machine/task-status.ts";
 import { overview } from "../../live/overview.ts";
 import { count, moment, plural } from "../../model/format.ts";
 import { href } from "../../routes.ts";
@@ -12,7 +14,7 @@ export function Waiting({ task: { circuit, status, not_before } }: { readonly ta
       </p>
     );
   const demand = overview.value?.circuits?.[circuit];
-  if ((status !== "pending" && status !== "scheduled") || demand === undefined) return null;
+  if (!isWaiting(status) || demand === undefined) return null;
   const list = href("tasks", undefined, { circuit, status: "scheduled,pending" });
   if (demand.slots === 0)
     return (

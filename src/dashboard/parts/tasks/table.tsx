@@ -1,4 +1,5 @@
 import type { TaskView } from "../../../api/tasks.ts";
+import { isLeased, isWaiting } from "../../../state-machine/task-status.ts";
 import { overview } from "../../live/overview.ts";
 import { duration } from "../../model/format.ts";
 import { href } from "../../routes.ts";
@@ -7,7 +8,7 @@ import { Status } from "../status.tsx";
 
 /** Until the last attempt began, or until now. */
 function waited({ status, created_at, started_at, completed_at }: TaskView): string {
-  const waits = status === "pending" || status === "scheduled";
+  const waits = isWaiting(status);
   const end = waits ? overview.value?.now : (started_at ?? completed_at);
   return end === undefined ? "–" : duration(Math.max(0, Date.parse(end) - Date.parse(created_at)));
 }
@@ -19,7 +20,7 @@ function proved({ status, started_at, completed_at }: TaskView): string {
 
 /** Lost provers cost no attempt, so this is not the number of the last attempt. */
 function attempts({ status, attempts_spent, max_attempts }: TaskView): string {
-  const current = status === "assigned" || status === "in_progress" || status === "completed" ? 1 : 0;
+  const current = isLeased(status) || status === "completed" ? 1 : 0;
   return `${attempts_spent + current} of ${max_attempts}`;
 }
 

@@ -1,0 +1,17 @@
+/** A task with thousands of public signals has a record of up to 330 kB. Limits on the number of tasks do not bound these. */
+import type { TaskRecord } from "../records.ts";
+
+/** Only circuits of rules 8 have more, so older logs never meet the limits below. */
+const ORDINARY_SIGNALS_MAX = 256;
+const STRING_BYTES = 24;
+
+/** Of the tasks that one command changes. */
+export const CHANGED_STATEMENT_BYTES = 4_000_000;
+/** Of all leased tasks, whose records are in the memory of every replica. */
+export const LEASED_STATEMENT_BYTES = 8_000_000;
+
+/** Memory of a task's signals; 0 for an ordinary number. */
+export function statementBytes({ public_inputs }: Pick<TaskRecord, "public_inputs">): number {
+  if (public_inputs.length <= ORDINARY_SIGNALS_MAX) return 0;
+  return public_inputs.reduce((bytes, signal) => bytes + STRING_BYTES + (signal?.length ?? 0), 0);
+}
