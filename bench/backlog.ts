@@ -1,0 +1,143 @@
+/**
+ * A backlog of large inputs, with the default limits and a heap of 128 MB for the router and three replicas: filled, killed and
+ * started, copied to a new replica, and handed out. The same with a tenth of the tasks comes first, for comparison. Times are
+ * processor time of workerd. The storage needs four times the size of the inputs.
+ *
+ *     node bench/backlog.ts [--tasks 20000] [--bytes 60000]
+ */
+import { equal, ok } from "node:assert/strict";
+import { setTimeout as pause } from "node:timers/promises";
+import { parseArgs } from "node:util";
+import { Group, REPLICAS } from "../test/support/group.ts";
+import { freePort } from "../test/support/ports.ts";
+import { startWorkerd } from "../test/support/workerd.ts";
+import { processorMs, vitalsOf } from "./vitals.ts";
+
+const { values: flags } = parseArgs({
+  options: { tasks: { type: "string", default: "20000" }, bytes: { type: "string", default: "60000" } },
+});
+const LIMITED = new URL("../test/support/limited-worker.ts", import.meta.url);
+const DATA = "ab".repeat(Number(flags.bytes) / 2);
+const CIRCUIT = "large";
+const BATCH = 10;
+const WORKERS = 8;
+const SLOTS = 100;
+const SNAPSHOT_MS_MAX = 1_200_000;
+
+async function fill({ client }: Group, tasks: number): Promise<void> {
+  await client.circuits.put(CIRCUIT, { system: "sp1", program_vkey: `0x00${"b".repeat(62)}` });
+  for (let at = 0; at < tasks; at += BATCH) {
+    const batch = Array.from({ length: Math.min(BATCH, tasks - at) }, (_, nth) => ({
+      circuit: CIRCUIT,
+      input: { number: at + nth, data: DATA },
+    }));
+    for (let again = true; again; ) {
+      const problems = (await client.tasks.batch(batch)).items.flatMap((item) =>
+        "problem" in item ? item.problem : [],
+      );
+      for (const { retryable, code, detail } of problems) ok(retryable && code !== "overloaded", detail);
+      again = problems.length > 0;
+    }
+  }
+}
+
+/** The new replica leads afterwards, so that the tasks are handed out from its copy. */
+async function replaceFollower(group: Group): Promise<void> {
+  const { client } = group;
+  const leader = await group.leader();
+  const node_id = REPLICAS.find((name) => name !== leader) ?? "";
+  const applied = async (name: string): Promise<number> => Number((await client.status(name)).applied_index);
+  const index = await applied(leader);
+  await client.cluster.remove(node_id);
+  await client.cluster.add({ node_id });
+  for (
+    const end = Date.now() + SNAPSHOT_MS_MAX;
+    !((await applied(node_id).catch(() => 0)) > index);
+    await pause(250)
+  )
+    ok(Date.now() < end, `${node_id} does not catch up`);
+  await client.cluster.promote(node_id);
+  await client.cluster.transferLeadership(node_id);
+}
+
+/** Nobody can prove these tasks, so each is failed for good once its input has arrived. */
+async function handOut({ client }: Group, tasks: number): Promise<void> {
+  const { vk_hash } = await client.circuits.get(CIRCUIT);
+  const received = new Set<unknown>();
+  const work = async (worker_id: string): Promise<void> => {
+    for (let boot = 0; ; boot++) {
+      // A new process each time, because a worker that fails all its tasks is paused.
+      const boot_id = `boot-${boot}`;
+      await client.workers.register({
+        worker_id,
+        boot_id,
+        max_concurrent_tasks: SLOTS,
+        circuits: [{ name: CIRCUIT, vk_hash }],
+      });
+      const leases = await client.workers.pull(worker_id, { boot_id, max: SLOTS });
+      if (leases.length === 0) return;
+      for (const { input } of leases) if (input.data === DATA) received.add(input.number);
+      await Promise.all(
+        leases.map(({ lease_id }) =>
+          client.workers.fail(lease_id, { worker_id, error_code: "benchmark", retryable: false }),
+        ),
+      );
+    }
+  };
+  await Promise.all(Array.from({ length: WORKERS }, (_, nth) => work(`worker-${nth}`)));
+  equal(received.size, tasks);
+}
+
+async function measure(tasks: number): Promise<ReadonlyMap<string, number>> {
+  const port = await freePort();
+  const workerd = await startWorkerd({}, [`--inspector-addr=127.0.0.1:${port}`], LIMITED, [
+    "--max-heap-size=128",
+  ]);
+  const group = new Group(workerd.url);
+  const figures = new Map<string, number>();
+  const step = async (name: string, run: () => Promise<unknown>): Promise<void> => {
+    const { pid } = workerd;
+    const before = processorMs(pid);
+    await run();
+    const ms = processorMs(workerd.pid) - (workerd.pid === pid ? before : 0);
+    await group.client.cluster.checkpoint();
+    const heap_mb = ((await vitalsOf(workerd, port, true)).live_heap_bytes ?? Number.NaN) / 1e6;
+    figures.set(`${name}, ms per task`, ms / tasks).set(`${name}, live heap in MB`, heap_mb);
+    console.error(`${tasks} tasks, ${name}: ${ms} ms, ${heap_mb.toFixed(1)} MB`);
+  };
+  try {
+    await group.ready();
+    await step("submit", () => fill(group, tasks));
+    await step("restart", async () => {
+      await workerd.kill();
+      await workerd.start();
+      await group.client.tasks.list({ limit: 1 });
+      await group.ready();
+    });
+    await step("snapshot", () => replaceFollower(group));
+    ok(
+      workerd.logs.some((line) => line.includes("snapshot: taken in")),
+      "no snapshot was needed: use more tasks",
+    );
+    await step("hand out", () => handOut(group, tasks));
+    equal(
+      workerd.logs.find((line) => /stopping this instance|heap limit/.test(line)),
+      undefined,
+    );
+    return figures;
+  } catch (error) {
+    console.error(workerd.logs.slice(-20).join("\n"));
+    throw error;
+  } finally {
+    await workerd.close();
+  }
+}
+
+const many = Number(flags.tasks);
+const few = Math.round(many / 10);
+const [small, large] = [await measure(few), await measure(many)];
+console.log(`| | ${few} tasks | ${many} tasks | ratio |\n|---|---|---|---|`);
+for (const [name, value] of large) {
+  const base = small.get(name) ?? Number.NaN;
+  console.log(`| ${name} | ${[base, value, value / base].map((one) => one.toFixed(2)).join(" | ")} |`);
+}

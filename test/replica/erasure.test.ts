@@ -1,0 +1,116 @@
+/** Erased inputs leave every row of every replica within ten minutes, with the default settings and without a request. */
+import { afterEach, expect, test } from "vitest";
+import { taskOf } from "../state-machine/machine.ts";
+import { type Body, EVENT, Group, NAMES } from "./harness.ts";
+
+const TEN_MINUTES = 600_000;
+const WORKER = { worker_id: "w", boot_id: "b", max_concurrent_tasks: 9, circuits: ["merkle"], labels: {} };
+let group: Group;
+afterEach(() => group.release());
+
+/** The tables of any replica that have this text. */
+function tablesWith(text: string): readonly string[] {
+  const found = NAMES.flatMap((replica) => {
+    const { disk } = group.platform.instance(replica);
+    const tables = disk.exec("SELECT name FROM sqlite_master WHERE type = 'table'", []).rows as {
+      name: string;
+    }[];
+    return tables
+      .map(({ name }) => name)
+      .filter((name) => disk.exec(`SELECT 1 FROM ${name} WHERE instr(body, ?)`, [text]).rows.length > 0);
+  });
+  return [...new Set(found)].sort();
+}
+
+function submission(
+  task_id: string,
+  secret: string,
+  input_bytes = 10,
+): Extract<Body, { type: "submit-task" }> {
+  return { type: "submit-task", task: taskOf({ task_id, input: { secret }, blinding: secret, input_bytes }) };
+}
+
+async function checkpoint(): Promise<void> {
+  await group.time.pass(200);
+  for (const name of NAMES) await group.time.outcome(group.call(name, "/checkpoint", {}));
+}
+
+const grant = (max: number) =>
+  group.apply({ type: "grant-leases", worker_id: "w", boot_id: "b", max, nonce: "" });
+
+/** Leaves copies of waiting and leased tasks in rows that they share with an open one. */
+async function leaseSecrets(): Promise<void> {
+  await group.apply({ type: "register-worker", worker: WORKER });
+  for (const body of [
+    submission("small", "MARKED"),
+    submission("large", "MARKED", 60_000),
+    submission("open", "NEEDED"),
+  ])
+    await group.apply({ ...body, input_retention: "until-proved" });
+  await checkpoint();
+  await grant(2);
+  await checkpoint();
+  expect(tablesWith("MARKED")).toEqual(["inputs_0", "live_0", "log"]);
+}
+
+async function complete(): Promise<void> {
+  for (const lease_id of ["small.1", "large.1"])
+    await group.apply({ type: "complete-lease", lease_id, worker_id: "w", proof: {}, proof_digest: "d" });
+}
+
+test.each([
+  ["becomes idle", {}, 0],
+  ["is killed before it is idle", {}, 100],
+  ["is killed while it is idle", {}, 30_000],
+  ["has free rows in its log", { CHECKPOINT_ENTRIES: "10", LOG_TAIL_ENTRIES: "0" }, 0],
+])(
+  "inputs of completed tasks go from a group that %s, and open tasks keep theirs",
+  async (_, variables, killed_ms) => {
+    group = await Group.founded({ variables });
+    group.platform.alarmLate_ms = 60_000;
+    await leaseSecrets();
+    await complete();
+    await group.time.pass(killed_ms);
+    if (killed_ms > 0) group.platform.kill();
+    await group.time.pass(TEN_MINUTES - killed_ms);
+    expect(tablesWith("MARKED")).toEqual([]);
+    group.platform.kill();
+    await group.apply({ type: "register-worker", worker: WORKER });
+    expect((await grant(9)).outcome).toMatchObject({ leases: [{ input: { secret: "NEEDED" } }] });
+    expect(group.logs.filter((line) => /MARKED|snapshot|stopping/.test(line))).toEqual([]);
+  },
+);
+
+test("a replica that was away purges when it is back, and so is a repeated submission purged", async () => {
+  group = await Group.founded();
+  await leaseSecrets();
+  await complete();
+  await group.time.pass(200);
+  const [away] = group.followers;
+  await group.fault(away, "stop");
+  await group.time.pass(TEN_MINUTES);
+  expect(tablesWith("MARKED")).not.toEqual([]);
+  await group.fault(away, "start");
+  await group.apply(EVENT);
+  await group.time.pass(10_000);
+  expect(tablesWith("MARKED")).toEqual([]);
+  await group.apply({ ...submission("small", "MARKED"), input_retention: "until-proved" });
+  expect(tablesWith("MARKED")).toEqual(["log"]);
+  await group.time.pass(TEN_MINUTES);
+  expect(tablesWith("MARKED")).toEqual([]);
+});
+
+test("without INPUT_RETENTION an input goes when its task is deleted or too old, and then no alarm is left", async () => {
+  group = await Group.founded({ variables: { RETENTION_MS: String(2 * TEN_MINUTES) } });
+  for (const task_id of ["deleted", "old"]) {
+    await group.apply(submission(task_id, `MARKED ${task_id}`));
+    await checkpoint();
+    await group.apply({ type: "cancel-task", task_id });
+  }
+  await group.apply({ type: "delete-task", task_id: "deleted" });
+  await group.time.pass(TEN_MINUTES);
+  expect([tablesWith("MARKED deleted"), tablesWith("MARKED old")]).toEqual([[], ["tasks_0"]]);
+  await group.time.pass(2 * TEN_MINUTES);
+  expect(tablesWith("MARKED")).toEqual([]);
+  expect(NAMES.flatMap((name) => group.platform.instance(name).disk.alarm ?? [])).toEqual([]);
+});

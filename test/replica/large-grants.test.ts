@@ -1,0 +1,26 @@
+/** The leader does not read more inputs at once than its memory holds. */
+import { expect, onTestFinished, test } from "vitest";
+import { taskOf } from "../state-machine/machine.ts";
+import { Group } from "./harness.ts";
+
+const WORKER = { boot_id: "b", max_concurrent_tasks: 9, circuits: ["merkle"], labels: {} };
+
+test("many waiting workers all get large inputs, a few at a time", async () => {
+  const group = await Group.founded();
+  onTestFinished(() => group.release());
+  const ids = ["a", "b", "c", "d", "e", "f"];
+  for (const worker_id of ids)
+    await group.apply({ type: "register-worker", worker: { ...WORKER, worker_id } });
+  const pulls = Promise.all(
+    ids.map((worker_id) => group.pull({ worker_id, boot_id: "b", max: 4, wait_ms: 5_000 })),
+  );
+  const items = Array.from({ length: 24 }, (_, index) => ({
+    index,
+    task: taskOf({ task_id: `t${index}`, input_bytes: 1_000_000 }),
+  }));
+  const { index } = await group.apply({ type: "submit-batch", items });
+  for (const answer of await group.time.outcome(pulls))
+    expect(answer).toHaveProperty("outcome.leases.length", 4);
+  const { disk } = group.platform.instance(group.leader);
+  expect(disk.exec("SELECT 1 FROM log WHERE first > ?", [index]).rows).toHaveLength(ids.length);
+});

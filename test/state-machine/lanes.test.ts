@@ -1,0 +1,147 @@
+/** Needs, pauses, turns of tenants, and the bytes of a grant. `invariants.test.ts` compares every grant with a plain model. */
+import { expect, test } from "vitest";
+import { commandOf, type SubmitTask } from "../../src/state-machine/index.ts";
+import { Lanes } from "../../src/state-machine/scheduling/lanes.ts";
+import { needsOf } from "../../src/state-machine/scheduling/needs.ts";
+import { Machine, taskOf } from "./machine.ts";
+
+const LARGE = { size: "large" };
+
+function register(
+  machine: Machine,
+  worker_id: string,
+  labels: Record<string, string>,
+  capabilities: string[] = [],
+): void {
+  const worker = {
+    worker_id,
+    boot_id: "boot-1",
+    max_concurrent_tasks: 100,
+    circuits: ["merkle"],
+    labels,
+    capabilities,
+  };
+  machine.apply({ type: "register-worker", worker });
+}
+
+function submitAs(
+  machine: Machine,
+  owner: string,
+  task_id: string,
+  more: Partial<SubmitTask["task"]> = {},
+): void {
+  machine.apply({ type: "submit-task", task: taskOf({ task_id, ...more }), by: { owner, separate: true } });
+}
+
+test("a worker finds its task behind thousands that it does not match, without looking at their lanes", () => {
+  const machine = new Machine();
+  const labels = { gpu: "yes", job: "1999", size: "small" };
+  for (let at = 0; at < 2_000; at++)
+    machine.submit({ task_id: `t${at}`, requires: { job: String(at), gpu: "yes" } });
+  machine.submit({ task_id: "plain" });
+  register(machine, "w", labels);
+  expect(machine.coordinator.counts.circuits).toMatchObject([{ waiting: 2_001, unmatched: 1_999 }]);
+  expect(machine.grant("w", 9)).toEqual(["t1999.1", "plain.1"]);
+  const lanes = new Lanes(() => true);
+  for (const task of machine.tasks()) lanes.enter(needsOf(task), "");
+  expect(lanes.metBy({ labels })).toHaveLength(3);
+});
+
+test("labels match exactly, whatever characters they have, and are no capabilities", () => {
+  const machine = new Machine();
+  machine.submit({ task_id: "lines", requires: { a: '1"]\n["b","2' } });
+  machine.submit({ task_id: "inherited", requires: { constructor: "" } });
+  machine.submit({
+    task_id: "files",
+    files: { input: { url: "https://example.com/a", sha256: "a", bytes: 1 } },
+  });
+  register(machine, "old", { a: "1", b: "2", files: "" });
+  expect(machine.grant("old", 9)).toEqual([]);
+  register(machine, "new", { a: '1"]\n["b","2' }, ["files"]);
+  expect(machine.grant("new", 9)).toEqual(["lines.1", "files.1"]);
+});
+
+test("a failed task is not kept for workers that cannot take it", () => {
+  const machine = new Machine();
+  register(machine, "large", LARGE);
+  machine.register("idle");
+  machine.register("busy", { slots: 1 });
+  machine.submit({ task_id: "other" });
+  machine.grant("busy", 1);
+  machine.submit({ task_id: "t", requires: LARGE, max_attempts: 2 });
+  machine.grant("large", 1);
+  machine.fail("t.1", "large");
+  machine.time += 2_000;
+  expect(machine.grant("large", 1)).toEqual(["t.2"]);
+});
+
+test("a command with needs has version 8, and one without them the oldest", () => {
+  const items = [taskOf({ task_id: "a" }), taskOf({ task_id: "b", requires: LARGE })].map((task, index) => ({
+    index,
+    task,
+  }));
+  expect(
+    items.map(
+      ({ task }) => commandOf({ type: "submit-task", task, input_retention: "until-proved" }, "id").v,
+    ),
+  ).toEqual([1, 8]);
+  expect(commandOf({ type: "submit-batch", items }, "id").v).toBe(8);
+});
+
+test.each([
+  [8, 2],
+  [7, 251],
+])("by rules %i, a second tenant's only task is number %i of 251, whatever the priorities", (v, place) => {
+  const machine = new Machine();
+  machine.v = v;
+  for (let at = 0; at < 250; at++) submitAs(machine, "ann", `a${at}`, { priority: 100 });
+  submitAs(machine, "ben", "b");
+  machine.register("w", { slots: 251 });
+  expect(machine.grant("w", 251).indexOf("b.1") + 1).toBe(place);
+});
+
+test("a tenant that submits one task at a time starves nobody", () => {
+  const machine = new Machine();
+  machine.register("w", { slots: 9 });
+  for (let at = 0; at < 9; at++) submitAs(machine, "ann", `a${at}`);
+  for (let at = 0; at < 3; at++) {
+    submitAs(machine, "ben", `b${at}`);
+    expect([...machine.grant("w", 1), ...machine.grant("w", 1)]).toEqual([`a${at}.1`, `b${at}.1`]);
+  }
+});
+
+test.each([
+  [8, 4],
+  [7, 20],
+])("by rules %i, a grant or a registration has %i inputs of a megabyte", (v, leases) => {
+  const machine = new Machine();
+  machine.v = v;
+  machine.register("w", { slots: 100 });
+  for (let at = 0; at < 20; at++) machine.submit({ task_id: `t${at}`, input_bytes: 1_000_000 });
+  expect(machine.grant("w", 20)).toHaveLength(leases);
+  machine.grant("w", 20);
+  expect(machine.register("w", { slots: 100 })).toHaveProperty("leases.length", leases);
+});
+
+test("of tasks with thousands of signals, few are leased or changed at once, and other circuits go on", () => {
+  const machine = new Machine();
+  machine.register("w", { slots: 500, circuits: ["merkle", "range"] });
+  const task_ids = Array.from({ length: 100 }, (_, at) => `t${at}`);
+  const wide = {
+    public_inputs: Array(4_000).fill("1".repeat(76)),
+    input_bytes: 400_000,
+    deadline: machine.time + 1,
+  };
+  for (const task_id of task_ids) machine.submit({ task_id, ...wide });
+  expect([1, 2, 3].map(() => machine.grant("w", 100).length)).toEqual([10, 10, 0]);
+  machine.submit({ task_id: "small", circuit: "range" });
+  expect(machine.grant("w", 100)).toEqual(["small.1"]);
+  expect(machine.apply({ type: "change-tasks", action: "cancel", task_ids }).outcome).toMatchObject({
+    changed: 10,
+    skipped: 0,
+  });
+  expect(machine.grant("w", 100)).toHaveLength(10);
+  machine.time++;
+  machine.apply({ type: "advance-tasks", limit: 200 });
+  expect(machine.coordinator.counts.tasks.expired).toBe(10);
+});
