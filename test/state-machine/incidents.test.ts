@@ -1,0 +1,144 @@
+/** What an incident costs a task, by the rules of version 8 and by those before. */
+import { describe, expect, test } from "vitest";
+import { EXCUSED_GRANTS_MAX, TRANSIENT_MAX } from "../../src/state-machine/apply/excuses.ts";
+import type { FailureCause } from "../../src/state-machine/records.ts";
+import { WAIT_FOR_BUSY_MS } from "../../src/state-machine/scheduling/candidates.ts";
+import { Machine } from "./machine.ts";
+
+const AFTER_BACKOFF_MS = 100_000;
+
+/** False if the worker gets no task. */
+function failsOn(machine: Machine, worker_id: string, cause: FailureCause, message = ""): boolean {
+  const [lease_id] = machine.grant(worker_id, 1);
+  if (lease_id === undefined) return false;
+  machine.apply({ type: "fail-lease", lease_id, worker_id, error_code: "e", message, retryable: true, cause });
+  machine.time += AFTER_BACKOFF_MS;
+  return true;
+}
+
+describe("a lost lease", () => {
+  function lost(v = 8): Machine {
+    const machine = Object.assign(new Machine(), { v });
+    machine.submit({ task_id: "t", max_runtime_ms: 5_000 });
+    for (const worker_id of ["a", "b"]) machine.register(worker_id, { slots: 1 });
+    machine.grant("a", 1);
+    machine.apply({ type: "expire-lease", lease_id: "t.1", reason: "missing" });
+    return machine;
+  }
+  function resumes(machine: Machine): boolean {
+    machine.apply({ type: "start-leases", lease_ids: ["t.1"] });
+    return machine.leases("a").includes("t.1");
+  }
+
+  test("is resumed with its time limit, also after another worker has given the task back", () => {
+    const machine = lost();
+    machine.grant("b", 1);
+    expect(resumes(machine)).toBe(false);
+    machine.apply({ type: "release-lease", lease_id: "t.2", worker_id: "b" });
+    machine.time += 4_000;
+    expect(resumes(machine)).toBe(true);
+    expect(machine.task("t")).toMatchObject({ status: "in_progress", worker_id: "a", losses: 0 });
+    expect([...machine.coordinator.overdueLeases(machine.time + 1_001)]).toEqual(["t.1"]);
+    expect(machine.grant("b", 1)).toEqual([]);
+  });
+
+  test.each<[string, (machine: Machine) => unknown]>([
+    ["by another process", (machine) => machine.register("a", { boot_id: "boot-2" })],
+    ["after a cancellation", (machine) => machine.apply({ type: "cancel-task", task_id: "t" })],
+    ["without a free slot", (machine) => [machine.submit({ task_id: "u", priority: 9 }), machine.grant("a", 1)]],
+  ])("is not resumed %s", (_, meanwhile) => {
+    const machine = lost();
+    meanwhile(machine);
+    expect(resumes(machine)).toBe(false);
+  });
+
+  test("is not resumed by older rules", () => expect(resumes(lost(7))).toBe(false));
+});
+
+describe("a failure", () => {
+  function withBusyLarge(v = 8): Machine {
+    const machine = Object.assign(new Machine(), { v });
+    machine.submit({ task_id: "long" });
+    machine.register("large", { slots: 1 });
+    machine.grant("large", 1);
+    machine.register("small");
+    machine.submit({ task_id: "t", max_attempts: 1 });
+    return machine;
+  }
+
+  test("of 49 small machines costs nothing for hours, and counts when the last machine has failed too", () => {
+    const machine = withBusyLarge();
+    for (let index = 0; index < 48; index++) {
+      machine.register(`small-${index}`);
+      expect(failsOn(machine, `small-${index}`, "machine")).toBe(true);
+    }
+    for (let hour = 0; hour < 10; hour++) {
+      expect([failsOn(machine, "small", "machine"), failsOn(machine, "small", "machine")]).toEqual([true, false]);
+      machine.time += WAIT_FOR_BUSY_MS;
+    }
+    expect(machine.task("t")).toMatchObject({ status: "pending", attempts_spent: 0 });
+    machine.complete("long.1", "large");
+    failsOn(machine, "large", "machine");
+    expect(machine.task("t").status).toBe("failed");
+  });
+
+  test.each([
+    ["machine", EXCUSED_GRANTS_MAX],
+    ["transient", TRANSIENT_MAX],
+    ["task", 0],
+  ] as const)("with the cause %s is excused %i times at most", (cause, times) => {
+    const machine = withBusyLarge();
+    for (let round = 0; round <= times; round++) {
+      expect(failsOn(machine, "small", cause)).toBe(true);
+      machine.time += WAIT_FOR_BUSY_MS;
+    }
+    expect(machine.task("t").status).toBe("failed");
+  });
+
+  test("is not excused by older rules, and loses its end", () => {
+    const machine = withBusyLarge(7);
+    failsOn(machine, "small", "machine", `${"x".repeat(1_500)}cause`);
+    expect(machine.task("t")).toMatchObject({ status: "failed", error: "e: ".padEnd(1_000, "x") });
+  });
+
+  test("keeps its code and its end, in whole characters", () => {
+    const machine = withBusyLarge();
+    failsOn(machine, "small", "task", `${"💥".repeat(900)} cause`);
+    expect(machine.task("t").error).toMatch(/^e: 💥+ … 💥+ cause$/u);
+  });
+});
+
+test.each([
+  [100, 3_000],
+  [3_000, 100],
+  [3_000, 3_001],
+])("a URL of %i bytes is renewed by one of %i, and the lease with the old one cannot end the task", (before, after) => {
+  const machine = new Machine();
+  const withUrl = (bytes: number) => ({ content_hash: "same", input: { url: "u".repeat(bytes) }, input_bytes: bytes });
+  machine.submit({ task_id: "t", ...withUrl(before) });
+  machine.register("a");
+  machine.grant("a", 1);
+  expect(machine.submit({ task_id: "u", ...withUrl(after) })).toMatchObject({ task_id: "t", cached: true });
+  machine.fail("t.1", "a", false);
+  machine.time += AFTER_BACKOFF_MS;
+  machine.grant("a", 1);
+  expect(machine.register("a")).toMatchObject({ leases: [{ input: withUrl(after).input }] });
+  expect(machine.coordinator.counts.backlog.bytes).toBe(after);
+  machine.fail("t.2", "a", false);
+  expect(machine.task("t")).toMatchObject({ status: "failed", attempts_spent: 1 });
+});
+
+test("the id of a pool drains its workers, also one that registers later, and no pool with a similar id", () => {
+  const machine = new Machine();
+  const join = (worker_id: string, pool_id: string, boot_id = pool_id) =>
+    machine.apply({ type: "register-worker", worker: { worker_id, boot_id, max_concurrent_tasks: 1, circuits: [], labels: { pool_id } } });
+  join("gpu", "gpu");
+  join("gpu.2", "gpu.2");
+  join("gpu.2.age", "gpu.2");
+  machine.register("gpu.older", { circuits: ["older"] });
+  machine.apply({ type: "drain-worker", worker_id: "gpu" });
+  join("gpu.late", "gpu");
+  join("gpu.restarted", "gpu", "boot-2");
+  const draining = machine.coordinator.workers().filter(({ draining }) => draining);
+  expect(draining.map(({ worker_id }) => worker_id)).toEqual(["gpu", "gpu.late", "gpu.older"]);
+});

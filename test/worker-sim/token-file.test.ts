@@ -1,0 +1,23 @@
+/** A token in a file, as editors and secret stores leave it. */
+import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { expect, test } from "vitest";
+import { tokenFile } from "../../worker-sim/pool/token-file.ts";
+
+test("the file must have a token at the start; later the last good one stays", ({ onTestFinished }) => {
+  const directory = mkdtempSync(join(tmpdir(), "troika-token-"));
+  onTestFinished(() => rmSync(directory, { recursive: true }));
+  const path = join(directory, "token");
+  expect(() => tokenFile(path)).toThrow("it cannot be read (ENOENT)");
+  writeFileSync(path, "Bearer one");
+  expect(() => tokenFile(path)).toThrow("one token and nothing else");
+  writeFileSync(path, "\uFEFFone\r\n");
+  const token = tokenFile(path);
+  rmSync(path);
+  expect(token()).toBe("one");
+  writeFileSync(path, "");
+  expect(token()).toBe("one");
+  writeFileSync(path, "two");
+  expect(token()).toBe("two");
+});
