@@ -90,7 +90,15 @@ async function startPool(variables: Variables, logs: string[]): Promise<() => Pr
     command: process.execPath,
     args: [...LAUNCHER, "pool"],
     cwd: process.cwd(),
-    env: { ...process.env, CONCURRENCY: "1", DRAIN_MS: "0", METRICS_PORT: "", ...variables },
+    env: {
+      ...process.env,
+      CONCURRENCY: "1",
+      DRAIN_MS: "0",
+      METRICS_PORT: "",
+      TROIKA_TOKEN_FILE: "",
+      SPOOL_DIR: "",
+      ...variables,
+    },
     grace_ms: POOL_GRACE_MS,
   });
   let started = false;

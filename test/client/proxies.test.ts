@@ -7,8 +7,15 @@ import { answering, errorOf, scriptedServer } from "./scripted-server.ts";
 const list = answering(200, { items: [] });
 
 test.each([408, 429])("%i is retried, but not before its Retry-After", async (status) => {
-  const { url, seen } = await scriptedServer(answering(status), answering(status, {}, { "retry-after": "60" }), list);
-  expect(await errorOf(createClient({ url }).workers.list())).toMatchObject({ retryable: true, retry_after_ms: 60_000 });
+  const { url, seen } = await scriptedServer(
+    answering(status),
+    answering(status, {}, { "retry-after": "60" }),
+    list,
+  );
+  expect(await errorOf(createClient({ url }).workers.list())).toMatchObject({
+    retryable: true,
+    retry_after_ms: 60_000,
+  });
   expect(seen).toHaveLength(2);
 });
 

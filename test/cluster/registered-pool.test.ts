@@ -11,7 +11,7 @@ import { createClient } from "../../src/client/index.ts";
 import { readPoolConfiguration } from "../../worker-sim/pool/configuration.ts";
 import { PoolMetrics } from "../../worker-sim/pool/metrics.ts";
 import { createPoolGroup, type PoolGroup } from "../../worker-sim/pool/pool-group.ts";
-import { flipped, sp1Fixture } from "../proofs/registered/fixtures.ts";
+import { flipped, sp1Fixture, ZKVM_WORKER } from "../proofs/registered/fixtures.ts";
 import { type FileServer, startFileServer } from "../worker-sim/artifacts/file-server.ts";
 import { registerPreimage, verifying_key } from "../worker-sim/registered.ts";
 import { startSnarkjs } from "../worker-sim/snarkjs.ts";
@@ -36,7 +36,7 @@ let ended: Promise<void>;
 beforeAll(async () => {
   await startSnarkjs();
   server = await startFileServer();
-  cluster = await startCluster({ variables: { SLEEP_AFTER_MS: "300" } });
+  cluster = await startCluster({ variables: { SLEEP_AFTER_MS: "300" } }, ZKVM_WORKER);
   await ready(cluster);
   const file = join(directory, "provers.json");
   const { proof, public_values } = sp1;

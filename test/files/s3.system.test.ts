@@ -1,6 +1,8 @@
 /** The store of own hosts: plain workerd, configured as they are, and a real S3 server that checks signatures. */
+import { text } from "node:stream/consumers";
 import { afterAll, beforeAll, beforeEach, expect, onTestFinished, test } from "vitest";
 import { createClient } from "../../src/client/index.ts";
+import { download } from "../../worker-sim/artifacts/download.ts";
 import { eventually } from "../cluster/harness.ts";
 import { hasS3, type S3Server, startS3 } from "../support/s3.ts";
 import { startWorkerd, type Workerd } from "../support/workerd.ts";
@@ -27,6 +29,17 @@ test("a wrong key or bucket is a failure of the store, and no missing object", a
   expect(await failure("list", { S3_URL: new URL(s3.variables.S3_URL).origin })).toContain(
     "not the address of a bucket",
   );
+});
+
+test("a pool signs its downloads from a private bucket", async ({ signal }) => {
+  const { S3_URL, S3_ACCESS_KEY_ID: access_key_id, S3_SECRET_ACCESS_KEY } = s3.variables;
+  await s3.fetch("/keys/age%20v1.zkey", { method: "PUT", body: "a key" });
+  const get = (secret_access_key: string) => {
+    const hosts = { [new URL(S3_URL).host]: { s3: { access_key_id, secret_access_key } } };
+    return download(`${S3_URL}/keys/age v1.zkey`, 2, { rules: { hosts, loopback: false }, signal });
+  };
+  expect(await text((await get(S3_SECRET_ACCESS_KEY)).chunks)).toBe("key");
+  await expect(get("stale")).rejects.toMatchObject({ fault: "machine", gone: true });
 });
 
 test("a cluster stores a file, serves it, and its leader deletes it", async () => {

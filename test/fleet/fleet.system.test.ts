@@ -1,6 +1,7 @@
 /** All incidents together. `SEED` chooses their order and their victims; the timing of real processes is not repeatable. */
 import { expect, test } from "vitest";
 import { leaderOf, ready, startCluster } from "../cluster/harness.ts";
+import { ZKVM_WORKER } from "../proofs/registered/fixtures.ts";
 import { Random } from "../simulation/random.ts";
 import { type Machine, PROVE, startFleet, until } from "./fleet.ts";
 
@@ -19,7 +20,7 @@ test(`three pools prove 200 tasks through cut links, restarts, kills, bucket err
   timeout: 300_000,
 }, async (context) => {
   const random = new Random(SEED);
-  const cluster = await startCluster({ variables: { LEASE_MS: "1500" } });
+  const cluster = await startCluster({ variables: { LEASE_MS: "1500" } }, ZKVM_WORKER);
   context.onTestFinished(() => cluster.stop());
   await ready(cluster);
   const fleet = await startFleet({ url: cluster.url }, context);

@@ -1,6 +1,6 @@
 /**
  * Machines that run `troika pool` as a process, a bucket, and a program of their own in a real cluster. Their provers are shell
- * scripts that print a recorded SP1 proof, which the cluster verifies. `POOL_CHECKOUT` names another version for the pools.
+ * scripts that print a prepared SP1 proof, which the cluster verifies. `POOL_CHECKOUT` names another version for the pools.
  */
 import { type ChildProcess, spawn } from "node:child_process";
 import { createHash, randomUUID } from "node:crypto";

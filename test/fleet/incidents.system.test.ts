@@ -6,6 +6,7 @@ import { dirname, join } from "node:path";
 import { pathToFileURL } from "node:url";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { type Cluster, ready, startCluster } from "../cluster/harness.ts";
+import { ZKVM_WORKER } from "../proofs/registered/fixtures.ts";
 import { registerPreimage, verifying_key } from "../worker-sim/registered.ts";
 import { CHECKOUT, type Machine, PROVE, PROVE_SLOWLY, startFleet, until } from "./fleet.ts";
 import { startLink } from "./link.ts";
@@ -16,7 +17,7 @@ const UNHARMED = { status: "completed", attempts_spent: 0 };
 let cluster: Cluster;
 let at: { readonly url: string };
 beforeAll(async () => {
-  cluster = await startCluster({ variables: { LEASE_MS } });
+  cluster = await startCluster({ variables: { LEASE_MS } }, ZKVM_WORKER);
   at = { url: cluster.url };
   await ready(cluster);
 });
@@ -95,13 +96,16 @@ describe.concurrent("work that is done is kept", () => {
       sha256: createHash("sha256").update(token(letter)).digest("hex"),
     });
     const accepting = (letter: string) =>
-      startCluster({
-        directory,
-        variables: {
-          LEASE_MS,
-          TROIKA_TOKENS: JSON.stringify([entry("operator", "o"), entry("prover", letter)]),
+      startCluster(
+        {
+          directory,
+          variables: {
+            LEASE_MS,
+            TROIKA_TOKENS: JSON.stringify([entry("operator", "o"), entry("prover", letter)]),
+          },
         },
-      });
+        ZKVM_WORKER,
+      );
     let guarded = await accepting("a");
     const front = await startLink(guarded.url);
     context.onTestFinished(async () => {

@@ -11,7 +11,15 @@ const AFTER_BACKOFF_MS = 100_000;
 function failsOn(machine: Machine, worker_id: string, cause: FailureCause, message = ""): boolean {
   const [lease_id] = machine.grant(worker_id, 1);
   if (lease_id === undefined) return false;
-  machine.apply({ type: "fail-lease", lease_id, worker_id, error_code: "e", message, retryable: true, cause });
+  machine.apply({
+    type: "fail-lease",
+    lease_id,
+    worker_id,
+    error_code: "e",
+    message,
+    retryable: true,
+    cause,
+  });
   machine.time += AFTER_BACKOFF_MS;
   return true;
 }
@@ -45,7 +53,10 @@ describe("a lost lease", () => {
   test.each<[string, (machine: Machine) => unknown]>([
     ["by another process", (machine) => machine.register("a", { boot_id: "boot-2" })],
     ["after a cancellation", (machine) => machine.apply({ type: "cancel-task", task_id: "t" })],
-    ["without a free slot", (machine) => [machine.submit({ task_id: "u", priority: 9 }), machine.grant("a", 1)]],
+    [
+      "without a free slot",
+      (machine) => [machine.submit({ task_id: "u", priority: 9 }), machine.grant("a", 1)],
+    ],
   ])("is not resumed %s", (_, meanwhile) => {
     const machine = lost();
     meanwhile(machine);
@@ -73,7 +84,10 @@ describe("a failure", () => {
       expect(failsOn(machine, `small-${index}`, "machine")).toBe(true);
     }
     for (let hour = 0; hour < 10; hour++) {
-      expect([failsOn(machine, "small", "machine"), failsOn(machine, "small", "machine")]).toEqual([true, false]);
+      expect([failsOn(machine, "small", "machine"), failsOn(machine, "small", "machine")]).toEqual([
+        true,
+        false,
+      ]);
       machine.time += WAIT_FOR_BUSY_MS;
     }
     expect(machine.task("t")).toMatchObject({ status: "pending", attempts_spent: 0 });
@@ -112,26 +126,36 @@ test.each([
   [100, 3_000],
   [3_000, 100],
   [3_000, 3_001],
-])("a URL of %i bytes is renewed by one of %i, and the lease with the old one cannot end the task", (before, after) => {
-  const machine = new Machine();
-  const withUrl = (bytes: number) => ({ content_hash: "same", input: { url: "u".repeat(bytes) }, input_bytes: bytes });
-  machine.submit({ task_id: "t", ...withUrl(before) });
-  machine.register("a");
-  machine.grant("a", 1);
-  expect(machine.submit({ task_id: "u", ...withUrl(after) })).toMatchObject({ task_id: "t", cached: true });
-  machine.fail("t.1", "a", false);
-  machine.time += AFTER_BACKOFF_MS;
-  machine.grant("a", 1);
-  expect(machine.register("a")).toMatchObject({ leases: [{ input: withUrl(after).input }] });
-  expect(machine.coordinator.counts.backlog.bytes).toBe(after);
-  machine.fail("t.2", "a", false);
-  expect(machine.task("t")).toMatchObject({ status: "failed", attempts_spent: 1 });
-});
+])(
+  "a URL of %i bytes is renewed by one of %i, and the lease with the old one cannot end the task",
+  (before, after) => {
+    const machine = new Machine();
+    const withUrl = (bytes: number) => ({
+      content_hash: "same",
+      input: { url: "u".repeat(bytes) },
+      input_bytes: bytes,
+    });
+    machine.submit({ task_id: "t", ...withUrl(before) });
+    machine.register("a");
+    machine.grant("a", 1);
+    expect(machine.submit({ task_id: "u", ...withUrl(after) })).toMatchObject({ task_id: "t", cached: true });
+    machine.fail("t.1", "a", false);
+    machine.time += AFTER_BACKOFF_MS;
+    machine.grant("a", 1);
+    expect(machine.register("a")).toMatchObject({ leases: [{ input: withUrl(after).input }] });
+    expect(machine.coordinator.counts.backlog.bytes).toBe(after);
+    machine.fail("t.2", "a", false);
+    expect(machine.task("t")).toMatchObject({ status: "failed", attempts_spent: 1 });
+  },
+);
 
 test("the id of a pool drains its workers, also one that registers later, and no pool with a similar id", () => {
   const machine = new Machine();
   const join = (worker_id: string, pool_id: string, boot_id = pool_id) =>
-    machine.apply({ type: "register-worker", worker: { worker_id, boot_id, max_concurrent_tasks: 1, circuits: [], labels: { pool_id } } });
+    machine.apply({
+      type: "register-worker",
+      worker: { worker_id, boot_id, max_concurrent_tasks: 1, circuits: [], labels: { pool_id } },
+    });
   join("gpu", "gpu");
   join("gpu.2", "gpu.2");
   join("gpu.2.age", "gpu.2");

@@ -23,5 +23,8 @@ test("a large proof waits for memory, runs alone, and is not passed by small one
 });
 
 test("a proof that cannot fit is left to another machine", async () => {
-  await expect(new Machine({ memory_gb: 4 }).enter(9 * GB, signal)).rejects.toMatchObject({ code: "out-of-memory", fault: "machine" });
+  await expect(new Machine({ memory_gb: 4 }).enter(9 * GB, signal)).rejects.toMatchObject({
+    code: "out-of-memory",
+    fault: "machine",
+  });
 });

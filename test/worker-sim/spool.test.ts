@@ -8,7 +8,14 @@ import { deliverSpool } from "../../worker-sim/pool/delivery.ts";
 import { openSpool } from "../../worker-sim/pool/spool.ts";
 import { failing, scriptedServer } from "../client/scripted-server.ts";
 
-const RESULT = { worker_id: "w", task_id: "t", lease_id: "t.1", proof: { a: "marked" }, public_inputs: [], duration_ms: 1 };
+const RESULT = {
+  worker_id: "w",
+  task_id: "t",
+  lease_id: "t.1",
+  proof: { a: "marked" },
+  public_inputs: [],
+  duration_ms: 1,
+};
 const { signal } = new AbortController();
 let directory: string;
 let logged: string[];
@@ -31,7 +38,9 @@ test("a result leaves only with an answer of its own cluster, and no other sees 
   await start({ url: own.url, token: "two\nlines" });
   expect(readdirSync(directory)).toHaveLength(1);
   await start({ url: own.url });
-  expect(own.seen.map(({ body }) => JSON.parse(body))).toMatchObject([{ worker_id: "w", proof: RESULT.proof }]);
+  expect(own.seen.map(({ body }) => JSON.parse(body))).toMatchObject([
+    { worker_id: "w", proof: RESULT.proof },
+  ]);
   expect(readdirSync(directory)).toEqual([]);
 });
 
@@ -40,7 +49,9 @@ test("the file of a result is moved into the spool, is private, and leaves with 
   writeFileSync(output, "bytes");
   const spool = openSpool(directory, [], log);
   await spool.put({ ...RESULT, output });
-  expect(readdirSync(directory).map((name) => statSync(join(directory, name)).mode & 0o777)).toEqual([0o600, 0o600]);
+  expect(readdirSync(directory).map((name) => statSync(join(directory, name)).mode & 0o777)).toEqual([
+    0o600, 0o600,
+  ]);
   for await (const left of spool.left()) {
     expect(readFileSync(left.output ?? "", "utf8")).toBe("bytes");
     await spool.remove(left);

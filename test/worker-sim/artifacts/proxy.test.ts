@@ -13,11 +13,14 @@ import { proxyFor, readProxy, tunnelTo } from "../../../worker-sim/artifacts/pro
 const { signal } = new AbortController();
 const { key, certificate } = await makeCertificate(Date.now());
 const tunnels: (string | undefined)[] = [];
-const bucket = https.createServer({ key, cert: certificate }, ({ headers }, response) => response.end(`from ${headers.host}`));
+const bucket = https.createServer({ key, cert: certificate }, ({ headers }, response) =>
+  response.end(`from ${headers.host}`),
+);
 const proxy = http.createServer().on("connect", ({ url, headers }, near) => {
   tunnels.push(url);
   near.on("error", () => {});
-  if (headers["proxy-authorization"] !== `Basic ${btoa("ann:p@ss")}`) return void near.end("HTTP/1.1 407 No\r\n\r\n");
+  if (headers["proxy-authorization"] !== `Basic ${btoa("ann:p@ss")}`)
+    return void near.end("HTTP/1.1 407 No\r\n\r\n");
   near.write("HTTP/1.1 200 OK\r\n\r\n");
   near.pipe(connect(portOf(bucket), "127.0.0.1").on("error", () => {})).pipe(near);
 });
@@ -52,7 +55,12 @@ test("a name for a private address does not reach the proxy", async () => {
 
 test("the proxy gets the address that was checked, and TLS gets the name", async () => {
   const lookup: LookupFunction = (_name, _options, done) => done(null, "127.0.0.1", 4);
-  const socket = await tunnelTo(new URL(`https://${host}`), { proxy: new URL(HTTPS_PROXY), lookup, signal, timeout: 60_000 });
+  const socket = await tunnelTo(new URL(`https://${host}`), {
+    proxy: new URL(HTTPS_PROXY),
+    lookup,
+    signal,
+    timeout: 60_000,
+  });
   await once(socket, "secureConnect");
   expect([tunnels, (socket as TLSSocket).servername]).toEqual([[`127.0.0.1:${portOf(bucket)}`], "localhost"]);
   socket.destroy();
