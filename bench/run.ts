@@ -11,6 +11,7 @@
  * `--against` compares this checkout with another commit instead, and fails if this checkout is slower: see
  * against/against.ts. Every program that was started is ended.
  */
+
 import { parseArgs } from "node:util";
 import { compareWith } from "./against/against.ts";
 import { POOL_ROWS } from "./against/pool-rows.ts";
@@ -28,10 +29,12 @@ import { latency, single } from "./sections/single-writes.ts";
 import { startUp } from "./sections/start-up.ts";
 import { stored } from "./sections/stored.ts";
 import { life } from "./sections/task-lifecycle.ts";
+import { verified } from "./sections/verified.ts";
 import { waitingPulls } from "./sections/waiting.ts";
 
 const TABLES: Readonly<Record<string, readonly Section[]>> = {
   figures: [
+    verified,
     single,
     latency,
     batch,

@@ -12,6 +12,7 @@ import { stopLeaders } from "../sections/failover.ts";
 import { liveAndCountRows } from "../sections/rows.ts";
 import { restart, submitWaiting } from "../sections/start-up.ts";
 import { vkHash } from "../sections/task-lifecycle.ts";
+import { verifiedLoad, WORKERS } from "../verified.ts";
 import { processorMs } from "../vitals.ts";
 import { appendEvent, firstWrite, live, putOperation, submitBatch, submitNoop } from "../workloads.ts";
 
@@ -132,6 +133,38 @@ const life: Row = {
   },
 };
 
+const VERIFIED_TASKS = 200;
+
+function verified(name: string, title: string, bad_every?: number): Row {
+  return {
+    name,
+    times: 1,
+    warmups: 1,
+    lasting: true,
+    async open(start) {
+      const cluster = await start();
+      const http = httpTo(cluster.url, 2 * WORKERS);
+      const run = await verifiedLoad(http, bad_every);
+      const valid = VERIFIED_TASKS - (bad_every === undefined ? 0 : VERIFIED_TASKS / bad_every);
+      return {
+        async measure() {
+          const before = processorMs(cluster.pid);
+          const seconds = await run(VERIFIED_TASKS);
+          const ms = processorMs(cluster.pid) - before;
+          return [
+            { name: title, unit: "/s", better: "higher", amount: valid, per: seconds },
+            { name: `${title}: processor time`, unit: "ms", better: "lower", amount: ms, per: valid },
+          ];
+        },
+        async close() {
+          await http.close();
+          await cluster.close();
+        },
+      };
+    },
+  };
+}
+
 const failover: Row = {
   name: "failover",
   times: 3,
@@ -209,6 +242,8 @@ const wake: Row = {
 };
 
 export const ROWS: readonly Row[] = [
+  verified("verified", "verified tasks"),
+  verified("verified-bad", "verified tasks, one bad proof in ten", 10),
   load("single-1", "single submissions, 1 connection", 1, submitNoop),
   load("single-32", "single submissions, 32 connections", 32, submitNoop),
   load("single-128", "single submissions, 128 connections", 128, submitNoop),

@@ -2,9 +2,12 @@
  * The server of the queue in PostgreSQL, written as a good engineer would in a day: prepared statements, a pool of
  * connections, an index for each question, and no more than that. See queue.ts.
  */
+
 import { createServer, type IncomingMessage } from "node:http";
+import { availableParallelism } from "node:os";
 import { parseArgs } from "node:util";
 import { Pool } from "pg";
+import { Piscina } from "piscina";
 import { z } from "zod";
 
 const { values: flags } = parseArgs({
@@ -65,16 +68,18 @@ const COMPLETE = {
     WHERE id = $1 AND attempt = $2 AND status = 'leased'`,
 };
 
+const STATEMENT = { name: "statement", text: "SELECT circuit, input FROM tasks WHERE id = $1" };
+
 const EXPIRE = `UPDATE tasks SET status = 'waiting', leased_until = NULL
   WHERE status = 'leased' AND leased_until < now()`;
 
 const REGISTER = `INSERT INTO workers (id, slots) VALUES ($1, $2)
   ON CONFLICT (id) DO UPDATE SET slots = excluded.slots, registered_at = now()`;
 
-const submission = z.object({ data: z.string().max(100) });
+const submission = z.object({ data: z.string().max(100), signals: z.array(z.string()).optional() });
 const batch = z.object({
   items: z
-    .array(z.object({ circuit: z.literal("noop"), input: submission }))
+    .array(z.object({ circuit: z.string(), input: submission }))
     .min(1)
     .max(1_000),
 });
@@ -120,7 +125,30 @@ async function leaseOrWait(worker_id: string, { max, wait }: z.output<typeof pul
   }
 }
 
+const keys = new Map<string, unknown>();
+let verifiers: Piscina | undefined;
+
+function registerCircuit(name: string, body: unknown) {
+  keys.set(name, z.object({ verifying_key: z.unknown() }).parse(body).verifying_key);
+  const threads = availableParallelism();
+  verifiers ??= new Piscina({
+    filename: new URL("queue-verifier.ts", import.meta.url).href,
+    minThreads: threads,
+    maxThreads: threads,
+  });
+  return { vk_hash: name };
+}
+
+async function verify(lease_id: string, proof: unknown): Promise<void> {
+  if (verifiers === undefined) return;
+  const [task] = (await pool.query({ ...STATEMENT, values: lease_id.split(".", 1) })).rows;
+  const key = keys.get(task?.circuit);
+  if (key !== undefined && !(await verifiers.run([key, task.input.signals, proof])))
+    throw new Refused(422, "the proof is not valid");
+}
+
 async function complete(lease_id: string, { worker_id, proof, next }: z.output<typeof completion>) {
+  await verify(lease_id, proof);
   const { rowCount } = await pool.query({
     ...COMPLETE,
     values: [...lease_id.split("."), JSON.stringify({ proof })],
@@ -132,6 +160,8 @@ async function complete(lease_id: string, { worker_id, proof, next }: z.output<t
 async function answer(method: string, path: string, body: unknown): Promise<unknown> {
   const [resource = "", id = "", verb = ""] = path.replace("/api/v1/", "").split("/");
   switch (`${method} ${resource} ${verb}`) {
+    case "PUT circuits ":
+      return registerCircuit(id, body);
     case "POST tasks ":
       if (id === "batch") return { items: await submit(batch.parse(body).items) };
       return (await submit([{ circuit: id, input: submission.parse(body) }]))[0];

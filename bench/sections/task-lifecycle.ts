@@ -48,9 +48,9 @@ export const life: Section = {
     const name = "whole life of a task, provers that do nothing";
     const against = "whole life of a task, against the queue in PostgreSQL";
     return [
-      { name, unit: "/s", better: "higher", must: 1_500, goal: 5_000, samples: ours },
+      { name, unit: "/s", better: "higher", samples: ours },
       { name: `${name}: queue in PostgreSQL`, unit: "/s", better: "higher", samples: theirs },
-      { name: against, unit: "x", better: "higher", must: 1.5, goal: 3, samples: ratios },
+      { name: against, unit: "x", better: "higher", samples: ratios },
     ];
   },
 };

@@ -2,7 +2,7 @@
 import { readdirSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { build, type Format, type Plugin, stop } from "esbuild";
-import { dashboardFiles } from "../../src/dashboard/build.ts";
+import { dashboardFiles, mclWasm } from "../../src/dashboard/build.ts";
 
 /** In the root of the project: the entry for processes with one replica each. */
 export const HOST_WORKER = "src/host-worker.ts";
@@ -18,13 +18,17 @@ export function bundling(format: Format) {
   };
 }
 
-/** The checkout may be read-only, so the dashboard is not written there. */
+/** The checkout may be read-only, so the dashboard and mcl are not written there. */
 const dashboard: Plugin = {
   name: "dashboard",
   setup(building) {
-    building.onResolve({ filter: /\/\.dashboard\/files\.json$/ }, ({ path }) => ({
+    building.onResolve({ filter: /\/\.dashboard\/(files\.json|mcl\.wasm)$/ }, ({ path }) => ({
       path,
       namespace: "dashboard",
+    }));
+    building.onLoad({ filter: /\.wasm$/, namespace: "dashboard" }, async () => ({
+      contents: await mclWasm(),
+      loader: "copy",
     }));
     building.onLoad({ filter: /./, namespace: "dashboard" }, async () => ({
       contents: JSON.stringify(await dashboardFiles()),

@@ -2,7 +2,9 @@
  * Bundles the dashboard into one file of texts, which the Worker imports. `wrangler.toml` runs this before every bundle of the
  * Worker, and so does test/support/bundle.ts.
  */
+
 import { mkdir, readFile, rename, writeFile } from "node:fs/promises";
+import { createRequire } from "node:module";
 import { basename } from "node:path";
 import { fileURLToPath } from "node:url";
 import { build } from "esbuild";
@@ -10,7 +12,6 @@ import manifest from "../../package.json" with { type: "json" };
 
 const here = (name: string): string => fileURLToPath(new URL(name, import.meta.url));
 const DIRECTORY = here("../../.dashboard");
-const FILE = `${DIRECTORY}/files.json`;
 
 /** The files by the names under which the browser loads them. */
 export async function dashboardFiles(): Promise<Readonly<Record<string, string>>> {
@@ -35,19 +36,30 @@ export async function dashboardFiles(): Promise<Readonly<Record<string, string>>
   ]);
 }
 
+/** The package has its WebAssembly only as text in its loader. It is written here because existing configurations run only this script. */
+export async function mclWasm(): Promise<Buffer> {
+  const loader = createRequire(import.meta.url).resolve("mcl-wasm/dist/mcl_c.js");
+  const [, base64] = /wasmBase64 = '([^']+)'/.exec(await readFile(loader, "utf8")) ?? [];
+  if (base64 === undefined)
+    throw new Error(`${loader} has no WebAssembly: install the version of mcl-wasm that package.json names`);
+  return Buffer.from(base64, "base64");
+}
+
 export async function buildDashboard(): Promise<Readonly<Record<string, string>>> {
   const files = await dashboardFiles();
-  await write(JSON.stringify(files));
+  await write("files.json", Buffer.from(JSON.stringify(files)));
+  await write("mcl.wasm", await mclWasm());
   return files;
 }
 
 /** Another process may build or read the file at the same time, so it is replaced at once, and only if it has changed. */
-async function write(text: string): Promise<void> {
-  if ((await readFile(FILE, "utf8").catch(() => "")) === text) return;
+async function write(name: string, content: Buffer): Promise<void> {
+  const file = `${DIRECTORY}/${name}`;
+  if ((await readFile(file).catch(() => undefined))?.equals(content)) return;
   await mkdir(DIRECTORY, { recursive: true });
-  const scratch = `${FILE}.${process.pid}`;
-  await writeFile(scratch, text);
-  await rename(scratch, FILE);
+  const scratch = `${file}.${process.pid}`;
+  await writeFile(scratch, content);
+  await rename(scratch, file);
 }
 
 if (import.meta.main) await buildDashboard();

@@ -22,6 +22,8 @@ export interface Curve {
   /** The field of coordinates. */
   readonly Fp: IField<bigint>;
   readonly generators: { readonly g1: readonly [bigint, bigint]; readonly g2: readonly [Fp2, Fp2] };
+  /** Groth16 proofs whose batch takes well below the interval of heartbeats. Counted, because a deployed clock stands still. */
+  readonly proofsPerStep: number;
   /** Undefined off the curve. Coordinates are below the field's order, and not both 0. */
   g1(x: bigint, y: bigint): G1 | undefined;
   g2(x: Fp2, y: Fp2): G2 | undefined;

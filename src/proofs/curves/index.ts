@@ -10,3 +10,15 @@ export function curveNamed(name: unknown): Curve | undefined {
   const lower = typeof name === "string" ? name.toLowerCase() : "";
   return curves.find((curve) => curve.name === lower || curve.aliases.includes(lower));
 }
+
+const faster = new Map<Curve, () => Curve>();
+
+/** Keys that are checked or prepared from now on use this implementation. It is made for the first of them. */
+export function installCurve(curve: Curve, make: () => Curve): void {
+  let made: Curve | undefined;
+  faster.set(curve, () => (made ??= make()));
+}
+
+export function fastest(curve: Curve): Curve {
+  return faster.get(curve)?.() ?? curve;
+}

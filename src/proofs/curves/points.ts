@@ -6,16 +6,18 @@ import { parseDecimal } from "../field.ts";
 import { Malformed } from "../malformed.ts";
 import type { Curve, Fp2, G1, G2 } from "./curve.ts";
 
-const OUTSIDE = "is on the curve, but not in its subgroup of prime order";
+export function outsideSubgroup(name: string): Malformed {
+  return new Malformed(`${name} is on the curve, but not in its subgroup of prime order`);
+}
 
 /** `["x", "y", "1"]` */
 export function parseG1(curve: Curve, value: unknown, name: string): G1 {
   const point = parseOnCurve(curve, value, name);
-  if (!curve.inG1(point)) throw new Malformed(`${name} ${OUTSIDE}`);
+  if (!curve.inG1(point)) throw outsideSubgroup(name);
   return point;
 }
 
-/** Without the subgroup check, for points that have passed it before. */
+/** Without the subgroup check. */
 export function parseOnCurve(curve: Curve, value: unknown, name: string): G1 {
   const [x, y, z] = list(value, 3, name);
   // snarkjs writes infinity as (0, 1, 0), contracts write it as (0, 0).
@@ -28,6 +30,13 @@ export function parseOnCurve(curve: Curve, value: unknown, name: string): G1 {
 
 /** `[["x0", "x1"], ["y0", "y1"], ["1", "0"]]` */
 export function parseG2(curve: Curve, value: unknown, name: string): G2 {
+  const point = parseOnTwist(curve, value, name);
+  if (!curve.inG2(point)) throw outsideSubgroup(name);
+  return point;
+}
+
+/** Without the subgroup check. */
+export function parseOnTwist(curve: Curve, value: unknown, name: string): G2 {
   const [xs, ys, z] = list(value, 3, name);
   const [z0, z1] = list(z, 2, `${name}[2]`);
   const [x, y] = [coordinates(curve, xs, `${name}[0]`), coordinates(curve, ys, `${name}[1]`)];
@@ -37,7 +46,6 @@ export function parseG2(curve: Curve, value: unknown, name: string): G2 {
   if (z0 !== "1" || z1 !== "0") throw new Malformed(`${name}[2] is not ["1","0"]`);
   const point = curve.g2(x, y);
   if (point === undefined) throw new Malformed(`${name} is not on the curve`);
-  if (!curve.inG2(point)) throw new Malformed(`${name} ${OUTSIDE}`);
   return point;
 }
 

@@ -2,16 +2,13 @@
  * Limits how many long computations run at the same time, and yields to the event loop after each step. Otherwise a long
  * computation could block a replica on the same thread until the others elect a new leader.
  *
- * A waiting request polls for a free slot. It cannot wait for a promise of another request: the runtime drops that promise if
- * the other client disconnects. For the same reason, a slot without progress is free after some time.
+ * A request that frees a slot wakes the one that has waited longest. The runtime drops a request whose client disconnects, so
+ * nobody relies on that: a waiting request also polls, and a slot without progress is free after some time.
  */
 import { type Problem, problem } from "../../api/problem.ts";
 import type { Steps } from "../../proofs/index.ts";
 
-/** Requests that have waited longer poll more often, so that newer requests rarely overtake them. */
-const POLL_MS_MAX = 20;
-const POLL_MS_MIN = 4;
-const POLL_FACTOR = 0.8;
+const POLL_MS = 100;
 const ABANDONED_MS = 2_000;
 
 export type Computed<Result> =
@@ -31,6 +28,8 @@ interface Slot {
 export class ConcurrencyLimiter {
   readonly #max: number;
   #slots: readonly Slot[] = [];
+  /** The oldest first. */
+  readonly #waiting = new Set<{ wake?: () => void }>();
 
   constructor(max: number) {
     this.#max = max;
@@ -48,23 +47,38 @@ export class ConcurrencyLimiter {
       }
     } finally {
       this.#slots = this.#slots.filter((other) => other !== slot);
+      const [next] = this.#waiting;
+      if (next !== undefined) this.#waiting.delete(next);
+      next?.wake?.();
     }
   }
 
   async #enter(deadline: number): Promise<Slot | undefined> {
-    for (let poll_ms = POLL_MS_MAX; ; poll_ms = Math.max(poll_ms * POLL_FACTOR, POLL_MS_MIN)) {
-      const now = Date.now();
-      if (this.#slots.length >= this.#max) {
-        this.#slots = this.#slots.filter(({ moved_at }) => now - moved_at < ABANDONED_MS);
+    const waiter: { wake?: () => void } = {};
+    try {
+      for (;;) {
+        const now = Date.now();
+        if (this.#slots.length >= this.#max) {
+          this.#slots = this.#slots.filter(({ moved_at }) => now - moved_at < ABANDONED_MS);
+        }
+        if (this.#slots.length < this.#max) {
+          const slot = { moved_at: now };
+          this.#slots = [...this.#slots, slot];
+          return slot;
+        }
+        const pause_ms = POLL_MS * (0.5 + Math.random());
+        if (now + pause_ms >= deadline) return undefined;
+        this.#waiting.add(waiter);
+        // A timer can be cleared only by its own request.
+        clearTimeout(
+          await new Promise<ReturnType<typeof setTimeout>>((resolve) => {
+            const timer = setTimeout(() => resolve(timer), pause_ms);
+            waiter.wake = () => resolve(timer);
+          }),
+        );
       }
-      if (this.#slots.length < this.#max) {
-        const slot = { moved_at: now };
-        this.#slots = [...this.#slots, slot];
-        return slot;
-      }
-      const pause_ms = poll_ms * (0.5 + Math.random());
-      if (now + pause_ms >= deadline) return undefined;
-      await pause(pause_ms);
+    } finally {
+      this.#waiting.delete(waiter);
     }
   }
 }

@@ -1,7 +1,6 @@
 /** Verifies one proof, within the limits of this isolate, and counts it in the metrics. */
 
 import { MS_PER_SIGNAL } from "../../api/constants.ts";
-import { atOnce, type Steps } from "../../proofs/index.ts";
 import type { Cluster } from "../cluster-client/cluster-client.ts";
 import { countVerification } from "../http-metrics.ts";
 import type { ProofVerdict, TaskCircuit, TaskStatement } from "./circuits.ts";
@@ -18,13 +17,12 @@ export async function verify(
 ): Promise<Computed<ProofVerdict>> {
   cluster.extend(MS_PER_SIGNAL * circuit.signal_count);
   const began = Date.now();
-  function* check(): Steps<ProofVerdict> {
-    yield;
-    return yield* circuit.verify(proof, signals.given, signals.expected);
-  }
-  const computed: Computed<ProofVerdict> = circuit.trivial
-    ? { type: "result", value: atOnce(check()) }
-    : await limiter.run(check(), cluster.deadline);
+  const steps = circuit.verify(proof, signals.given, signals.expected);
+  // The first step only reads the proof. From then on, the batch of another request can take it along.
+  const first = steps.next();
+  const computed: Computed<ProofVerdict> = first.done
+    ? { type: "result", value: first.value }
+    : await limiter.run(steps, cluster.deadline);
   if (computed.type === "result") countVerification(circuit.name, computed.value.valid, Date.now() - began);
   return computed;
 }

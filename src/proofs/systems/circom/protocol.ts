@@ -2,7 +2,7 @@
 
 import type { Verdict } from "../../circuit.ts";
 import type { Curve } from "../../curves/curve.ts";
-import { curveNamed } from "../../curves/index.ts";
+import { curveNamed, fastest } from "../../curves/index.ts";
 import { parseElement } from "../../curves/points.ts";
 import { judged, Malformed } from "../../malformed.ts";
 import { type Steps, shared } from "../../steps.ts";
@@ -10,7 +10,7 @@ import { type Steps, shared } from "../../steps.ts";
 /** A key or a proof in the format of snarkjs, before it is checked. */
 export type Fields = Readonly<Record<string, unknown>>;
 
-/** Whether the pairing equation holds. */
+/** Whether the pairing equation holds. The first step only reads: the router takes it before the proof has its turn. */
 export type Equation = (proof: Fields, signals: readonly bigint[]) => Steps<boolean>;
 
 /** Its functions throw `Malformed`. */
@@ -46,7 +46,7 @@ export function curveOf(protocol: Protocol, key: Fields): Curve {
     throw new Malformed(`protocol is ${JSON.stringify(key.protocol)}, not "${protocol.name}"`);
   }
   const curve = curveNamed(key.curve);
-  if (curve !== undefined && protocol.curves.includes(curve.name)) return curve;
+  if (curve !== undefined && protocol.curves.includes(curve.name)) return fastest(curve);
   throw new Malformed(`curve is ${JSON.stringify(key.curve)}, not "${protocol.curves.join('" or "')}"`);
 }
 
@@ -75,8 +75,10 @@ export function keyVerifier(protocol: Protocol, key: object, implementation?: Cu
       throw new Malformed("the pairing equation does not hold");
     };
   });
+  let verify: ((proof: unknown, signals: unknown) => Steps<object>) | undefined;
   return function* (proof, signals) {
-    const verify = yield* prepared();
+    if (verify === undefined) yield;
+    verify ??= yield* prepared();
     return yield* judged(verify(proof, signals));
   };
 }

@@ -51,6 +51,7 @@ function equationOf(curve: Curve, key: Fields): Equation {
   const C0 = parseG1(curve, key.C0, "C0");
 
   return function* (proof, signals) {
+    yield;
     const texts = only(proof.polynomials, "polynomials", POINTS);
     const { C1, C2, W1, W2 } = parsePoints(curve, texts, POINTS);
     const evaluations = parseScalars(curve, only(proof.evaluations, "evaluations", EVALUATIONS), EVALUATIONS);

@@ -2,10 +2,9 @@
 //
 //   e(-A, B) · e(alpha, beta) · e(IC[0] + sum s[i]·IC[i+1], gamma) · e(C, delta) = 1      (Groth 2016, section 3.2)
 
-import { sumInSteps } from "../../curves/curve.ts";
-import { parseG1, parseG2 } from "../../curves/points.ts";
 import { affine, proofWords, quotedWord } from "../circom/calldata.ts";
 import type { Protocol } from "../circom/protocol.ts";
+import { batchedEquation } from "./batch.ts";
 import { gnark } from "./gnark.ts";
 import { checkKey, parseKey } from "./key.ts";
 
@@ -22,23 +21,6 @@ export const groth16: Protocol<"groth16"> = {
   },
   checkKey,
   *prepare(curve, fields) {
-    const { alpha, beta, gamma, delta, IC } = yield* parseKey(curve, fields);
-    return function* ({ pi_a, pi_b, pi_c }, signals) {
-      const [a, b, c] = [
-        parseG1(curve, pi_a, "pi_a"),
-        parseG2(curve, pi_b, "pi_b"),
-        parseG1(curve, pi_c, "pi_c"),
-      ];
-      const statement = yield* sumInSteps(
-        curve,
-        IC.map((point, i) => [point, signals[i - 1] ?? 1n]),
-      );
-      return curve.pairingsCancel([
-        [curve.negate(a), b],
-        [alpha, beta],
-        [statement, gamma],
-        [c, delta],
-      ]);
-    };
+    return batchedEquation(curve, yield* parseKey(curve, fields));
   },
 };

@@ -47,6 +47,7 @@ function equationOf(curve: Curve, key: Fields): Equation {
   const circuit = [...SELECTORS, ...WIRING].map((name) => key[name]);
 
   return function* (proof, signals) {
+    yield;
     const { A, B, C, Z, T1, T2, T3, Wxi, Wxiw } = parsePoints(curve, proof, POINTS);
     const evaluations = parseScalars(curve, proof, EVALUATIONS);
     const { eval_a: a, eval_b: b, eval_c: c, eval_s1: s1, eval_s2: s2, eval_zw: zw } = evaluations;

@@ -1,0 +1,104 @@
+/** The load of provers that need no time: each task is completed with another valid Groth16 proof, made in advance. */
+import { bn254 } from "@noble/curves/bn254.js";
+import { createClient } from "../src/client/index.ts";
+import key from "../src/proofs/merkle/verifying-key.json" with { type: "json" };
+import { merkleFixture } from "../test/proofs/fixture.ts";
+import { g1Of, g1Text, g2Of, g2Text } from "../test/proofs/points.ts";
+import { type Http, HttpError } from "../test/support/generator.ts";
+import { firstWrite, whenNotTooBusy } from "./workloads.ts";
+
+export const WORKERS = 32;
+const CIRCUIT = "verified";
+const BATCH = 100;
+
+const { proof, public_inputs } = merkleFixture();
+
+/** A·r and B/r, for r = 2^-n. Halving A and doubling B is the cheapest way to many. */
+function rerandomizer(): () => typeof proof {
+  const half = bn254.fields.Fr.inv(2n);
+  const a = g1Of(proof.pi_a).precompute(8);
+  let [r, b] = [1n, g2Of(proof.pi_b)];
+  return () => {
+    [r, b] = [bn254.fields.Fr.mul(r, half), b.double()];
+    return { ...proof, pi_a: g1Text(a.multiplyUnsafe(r)), pi_b: g2Text(b) };
+  };
+}
+
+interface Leases {
+  readonly leases: readonly { readonly lease_id: string }[];
+}
+
+/**
+ * Registers the key of the Merkle circuit. The result takes so many tasks to their end, and returns the seconds for it.
+ *
+ * @param bad_every every such proof has valid points and fails the equation; its task has no second attempt
+ */
+export async function verifiedLoad(
+  http: Http,
+  bad_every = Number.POSITIVE_INFINITY,
+): Promise<(tasks: number) => Promise<number>> {
+  const signals = [{ name: "signals", from: "input", count: public_inputs.length }];
+  const { vk_hash } = await http.put<{ readonly vk_hash: string }>(`/api/v1/circuits/${CIRCUIT}`, {
+    system: "groth16",
+    verifying_key: key,
+    signals,
+  });
+  const post = <Answer>(path: string, body: object) =>
+    whenNotTooBusy(() => http.post<Answer>(`/api/v1/${path}`, body));
+  const nextProof = rerandomizer();
+  const boot_id = "boot";
+  let submitted = 0;
+
+  return async (tasks) => {
+    const proofs = Array.from({ length: tasks }, nextProof);
+    const workers = Array.from({ length: WORKERS }, (_, n) => `prover-${n}`);
+    const circuits = [{ name: CIRCUIT, vk_hash }];
+    await Promise.all(
+      workers.map((worker_id) => post("workers", { worker_id, boot_id, max_concurrent_tasks: 1, circuits })),
+    );
+    const began = performance.now();
+    let ended = began;
+
+    async function complete(worker_id: string, lease_id: string): Promise<Leases | undefined> {
+      const bad = proofs.length % bad_every === 0;
+      const sent = { ...proofs.pop(), ...(bad && { pi_c: proof.pi_a }) };
+      const body = { worker_id, proof: sent, public_inputs, next: { max: 1, boot_id } };
+      const answer = await post<Leases>(`leases/${lease_id}/complete`, body).catch((error: unknown) => {
+        if (bad && error instanceof HttpError && error.status === 422) return undefined;
+        throw error;
+      });
+      if (bad && answer !== undefined) throw new Error("a bad proof was accepted");
+      ended = performance.now();
+      return answer;
+    }
+    async function work(worker_id: string): Promise<void> {
+      for (let held: Leases | undefined; proofs.length > 0; ) {
+        const lease = held?.leases[0];
+        held = await (lease === undefined
+          ? post<Leases | undefined>(`workers/${worker_id}/pull`, { boot_id, max: 1, wait: 0.2 })
+          : complete(worker_id, lease.lease_id));
+      }
+    }
+    async function submit(): Promise<void> {
+      const item = () => ({
+        circuit: CIRCUIT,
+        input: { signals: public_inputs, data: String(submitted++) },
+        max_attempts: 1,
+      });
+      for (let left = tasks; left > 0; left -= BATCH) {
+        const { items } = await post<{ readonly items: readonly object[] }>("tasks/batch", {
+          items: Array.from({ length: Math.min(left, BATCH) }, item),
+        });
+        if (!items.every((answer) => "task_id" in answer)) throw new Error("a task was not accepted");
+      }
+    }
+    await Promise.all([submit(), ...workers.map(work)]);
+    return (ended - began) / 1_000;
+  };
+}
+
+/** Of a cluster that is awake. */
+export async function termOf(url: string): Promise<number> {
+  await firstWrite(url);
+  return (await createClient({ url }).status()).current_term;
+}

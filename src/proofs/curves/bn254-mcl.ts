@@ -1,0 +1,184 @@
+// BN254 on the WebAssembly of mcl, through its C interface (`mcl/bn.h`). The package's own loader compiles at run time, which
+// workerd forbids. A point is a copy of mcl's struct, so nothing stays in its memory and no key has to be freed.
+
+import { bn254 } from "./bn254.ts";
+import type { Curve, Fp2, G1, G2 } from "./curve.ts";
+
+/** Ethereum's curve. What mcl calls BN254 is another one. */
+const BN_SNARK1 = 4;
+/** Words of 64 bits in Fr and Fp, as the package was compiled. */
+const UNIT_SIZES = 46;
+const PAGES = 32;
+const FR_BYTES = 32;
+const FP_BYTES = 48;
+const G1_BYTES = 3 * FP_BYTES;
+const G2_BYTES = 6 * FP_BYTES;
+const GT_BYTES = 12 * FP_BYTES;
+/** For the arguments of one operation: a sum of some 1,000 terms. */
+const SCRATCH_BYTES = 256 * 1_024;
+
+/** The bits of the curve's parameter x after the first. */
+const X_BITS = 4965661367192848881n.toString(2).slice(1);
+/** (9 + u)^((p - 1) / 3) and (9 + u)^((p - 1) / 2) */
+const PSI: readonly Fp2[] = [
+  [
+    0x2fb347984f7911f74c0bec3cf559b143b78cc310c2c3330c99e39557176f553dn,
+    0x16c9e55061ebae204ba4cc8bd75a079432ae2a1d0b7c9dce1665d51c640fcba2n,
+  ],
+  [
+    0x63cf305489af5dcdc5ec698b6e2f9b9dbaae0eda9c95998dc54014671a0135an,
+    0x7c03cbcac41049a0704b5a7ec796f2b21807dc98fa25bd282d37f632623b0e3n,
+  ],
+];
+
+type Name =
+  | "__wasm_call_ctors"
+  | "malloc"
+  | `mclBn_${"init" | "verifyOrderG1" | "verifyOrderG2" | "millerLoopVec" | "finalExp"}`
+  | `mclBn${"Fr_setLittleEndianMod" | "Fp_setLittleEndianMod" | "Fp_neg" | "Fp2_mul" | "GT_isOne"}`
+  | `mclBnG1_${"isValid" | "isZero" | "clear" | "neg" | "add" | "mulVec"}`
+  | `mclBnG2_${"isValid" | "isEqual" | "add" | "dbl"}`;
+
+const { WebAssembly: wasm } = globalThis as unknown as {
+  readonly WebAssembly: {
+    readonly Memory: new (size: { initial: number }) => { readonly buffer: ArrayBuffer };
+    readonly Instance: new (
+      module: object,
+      imports: object,
+    ) => { readonly exports: Readonly<Record<Name, (...values: number[]) => number>> };
+  };
+};
+
+type Point1 = Uint8Array & G1;
+type Point2 = Uint8Array & G2;
+
+/** @param module compiled from the bytes in the package mcl-wasm */
+export function bn254OnMcl(module: object): Curve {
+  const memory = new wasm.Memory({ initial: PAGES });
+  const mcl = new wasm.Instance(module, { env: { memory } }).exports;
+  mcl.__wasm_call_ctors();
+  if (mcl.mclBn_init(BN_SNARK1, UNIT_SIZES) !== 0)
+    throw new Error("this build of mcl has other sizes than expected");
+  // With these, `isValid` checks only the equation of the curve.
+  mcl.mclBn_verifyOrderG1(0);
+  mcl.mclBn_verifyOrderG2(0);
+  const digits = mcl.malloc(FR_BYTES);
+  const scratch = mcl.malloc(SCRATCH_BYTES);
+  let used = 0;
+
+  function reserve(bytes: number): number {
+    if (used + bytes > SCRATCH_BYTES)
+      throw new Error(`an operation of mcl needs more than ${SCRATCH_BYTES} bytes`);
+    used += bytes;
+    return scratch + used - bytes;
+  }
+
+  /** Each operation has all of the scratch memory. */
+  const operation =
+    <Given extends unknown[], Result>(run: (...given: Given) => Result) =>
+    (...given: Given): Result => {
+      used = 0;
+      return run(...given);
+    };
+
+  const read = (address: number, bytes: number): Uint8Array =>
+    new Uint8Array(memory.buffer, address, bytes).slice();
+
+  function write(...structs: readonly Uint8Array[]): number {
+    const [first, heap] = [reserve(0), new Uint8Array(memory.buffer)];
+    for (const struct of structs) heap.set(struct, reserve(struct.length));
+    return first;
+  }
+
+  function writeNumbers(field: "Fr" | "Fp", numbers: readonly bigint[]): number {
+    const first = reserve(0);
+    const [set, bytes] =
+      field === "Fr"
+        ? [mcl.mclBnFr_setLittleEndianMod, FR_BYTES]
+        : [mcl.mclBnFp_setLittleEndianMod, FP_BYTES];
+    for (const number of numbers) {
+      new BigUint64Array(memory.buffer, digits, 4).set([
+        number,
+        number >> 64n,
+        number >> 128n,
+        number >> 192n,
+      ]);
+      if (set(reserve(bytes), digits, FR_BYTES) !== 0) throw new Error(`mcl refuses an element of ${field}`);
+    }
+    return first;
+  }
+
+  /** The untwist-Frobenius-twist endomorphism, in place: conjugates X, Y and Z, and scales X and Y. */
+  function psi(point: number, factors: number): void {
+    for (const c1 of [1, 3, 5]) mcl.mclBnFp_neg(point + c1 * FP_BYTES, point + c1 * FP_BYTES);
+    for (const offset of [0, 2 * FP_BYTES])
+      mcl.mclBnFp2_mul(point + offset, point + offset, factors + offset);
+  }
+
+  /** (x + 1)·P + psi(x·P) + psi²(x·P) = 2·psi³(x·P) holds exactly in G2, and costs a quarter of a multiplication by its order. */
+  function inG2(point: G2): boolean {
+    const [sum, multiple, factors] = [
+      write(point as Point2),
+      write(point as Point2),
+      writeNumbers("Fp", PSI.flat()),
+    ];
+    // mcl's own multiplication assumes that the point is in the subgroup.
+    for (const bit of X_BITS) {
+      mcl.mclBnG2_dbl(multiple, multiple);
+      if (bit === "1") mcl.mclBnG2_add(multiple, multiple, sum);
+    }
+    for (let power = 0; power < 3; power++) {
+      mcl.mclBnG2_add(sum, sum, multiple);
+      psi(multiple, factors);
+    }
+    mcl.mclBnG2_dbl(multiple, multiple);
+    return mcl.mclBnG2_isEqual(sum, multiple) === 1;
+  }
+
+  return {
+    ...bn254,
+    proofsPerStep: 16,
+    g1: operation((x, y) => {
+      const point = writeNumbers("Fp", [x, y, 1n]);
+      return mcl.mclBnG1_isValid(point) === 1 ? (read(point, G1_BYTES) as Point1) : undefined;
+    }),
+    g2: operation((x, y) => {
+      const point = writeNumbers("Fp", [...x, ...y, 1n, 0n]);
+      return mcl.mclBnG2_isValid(point) === 1 ? (read(point, G2_BYTES) as Point2) : undefined;
+    }),
+    // The order of the curve is prime.
+    inG1: () => true,
+    inG2: operation(inG2),
+    negate: operation((point) => {
+      const negated = write(point as Point1);
+      mcl.mclBnG1_neg(negated, negated);
+      return read(negated, G1_BYTES) as Point1;
+    }),
+    sum: operation((terms) => {
+      const large = terms.filter(([, scalar]) => scalar > 1n);
+      const points = write(...large.map(([point]) => point as Point1));
+      const scalars = writeNumbers(
+        "Fr",
+        large.map(([, scalar]) => scalar),
+      );
+      const sum = reserve(G1_BYTES);
+      if (large.length === 0) mcl.mclBnG1_clear(sum);
+      else mcl.mclBnG1_mulVec(sum, points, scalars, large.length);
+      for (const [point, scalar] of terms)
+        if (scalar === 1n) mcl.mclBnG1_add(sum, sum, write(point as Point1));
+      return read(sum, G1_BYTES) as Point1;
+    }),
+    pairingsCancel: operation((all) => {
+      const pairs = all.filter(([p]) => mcl.mclBnG1_isZero(write(p as Point1)) === 0);
+      if (pairs.length === 0) return true;
+      const [ps, qs] = [
+        write(...pairs.map(([p]) => p as Point1)),
+        write(...pairs.map(([, q]) => q as Point2)),
+      ];
+      const product = reserve(GT_BYTES);
+      mcl.mclBn_millerLoopVec(product, ps, qs, pairs.length);
+      mcl.mclBn_finalExp(product, product);
+      return mcl.mclBnGT_isOne(product) === 1;
+    }),
+  };
+}

@@ -1,0 +1,97 @@
+// mcl and batches against noble, and the work in one step. Work is counted, not timed.
+
+import { bls12_381 } from "@noble/curves/bls12-381.js";
+import { bn254 as noble } from "@noble/curves/bn254.js";
+import { expect, test } from "vitest";
+import { bls12381 } from "../../src/proofs/curves/bls12-381.ts";
+import { bn254 } from "../../src/proofs/curves/bn254.ts";
+import { type Curve, POINTS_PER_STEP } from "../../src/proofs/curves/curve.ts";
+import { parseG2 } from "../../src/proofs/curves/points.ts";
+import { atOnce, type Steps } from "../../src/proofs/steps.ts";
+import { groth16 } from "../../src/proofs/systems/groth16/protocol.ts";
+import { COFACTOR_PRIMES, compareVerifiers, mcl, preparedVerifier, TORSION, together } from "./agreement.ts";
+import { g1Of, g1Text, g2Text } from "./points.ts";
+import { trapdoor } from "./trapdoor.ts";
+
+test("noble, mcl and batches agree on valid and changed proofs of every kind", () => {
+  expect(Object.keys(compareVerifiers(200, 1))).toHaveLength(10);
+}, 120_000);
+
+// The check asks whether a homomorphism gives 0, and the twist's group is cyclic. So these four points decide it for all.
+test("the subgroup check by the endomorphism refuses a point of each prime order of the cofactor", () => {
+  expect(COFACTOR_PRIMES.reduce((product, prime) => product * prime)).toBe(noble.G2.Point.CURVE().h);
+  for (const point of TORSION) expect(() => parseG2(mcl, g2Text(point), "B")).toThrow("not in its subgroup");
+});
+
+test("a statement whose sum is infinity is verified", () => {
+  const { key, prove } = trapdoor(1);
+  const signals = [String(bn254.Fr.neg(bn254.Fr.inv(2n)))];
+  for (const curve of [bn254, mcl]) {
+    const verify = preparedVerifier(key, curve);
+    expect([signals, ["1"]].map((proved) => atOnce(verify(prove(proved), signals)).valid)).toEqual([
+      true,
+      false,
+    ]);
+  }
+});
+
+function counting(curve: Curve) {
+  const work = { pairs: [] as number[], points: 0 };
+  const counted: Curve = {
+    ...curve,
+    pairingsCancel(pairs) {
+      work.pairs.push(pairs.length);
+      return curve.pairingsCancel(pairs);
+    },
+    sum(terms) {
+      work.points += terms.length;
+      return curve.sum(terms);
+    },
+    inG1(point) {
+      work.points++;
+      return curve.inG1(point);
+    },
+  };
+  return { work, counted };
+}
+
+test("waiting proofs share a pairing check up to the bound, also beside one that was abandoned", () => {
+  const { key, prove } = trapdoor(1);
+  const { work, counted } = counting(mcl);
+  const verify = preparedVerifier(key, counted);
+  verify(prove(["7"]), ["7"]).next();
+  const verdicts = together(Array.from({ length: 18 }, (_, n) => verify(prove([`${n}`]), [`${n}`])));
+  expect([...verdicts, atOnce(verify(prove(["7"]), ["7"]))]).toEqual(Array(19).fill({ valid: true }));
+  expect(work.pairs).toEqual([16 + 3, 3 + 3, 1 + 3]);
+});
+
+test.each([
+  ["BN254", mcl, noble],
+  ["BLS12-381", bls12381, bls12_381],
+] as const)("on %s, two proofs whose errors cancel fail, and the third does not", (_, curve, points) => {
+  const { key, prove } = trapdoor(1, 1, points);
+  const verify = preparedVerifier(key, curve);
+  const { BASE, ZERO } = points.G1.Point;
+  const all = [BASE, ZERO, BASE.negate()].map((error) => {
+    const proof = prove(["5"]);
+    return verify({ ...proof, pi_c: g1Text(g1Of(proof.pi_c, points).add(error)) }, ["5"]);
+  });
+  expect(together(all).map(({ valid }) => valid)).toEqual([false, true, false]);
+});
+
+test("a key with many signals is checked and used in small steps", () => {
+  const { key, prove } = trapdoor(300);
+  const signals = Array<string>(300).fill("9");
+  const { work, counted } = counting(mcl);
+  function bounded<Result>(steps: Steps<Result>): Result {
+    for (;;) {
+      work.points = 0;
+      const step = steps.next();
+      // Besides A and C.
+      expect(work.points).toBeLessThanOrEqual(POINTS_PER_STEP + 2);
+      if (step.done) return step.value;
+    }
+  }
+  bounded(groth16.checkKey(counted, { ...key }));
+  expect(bounded(preparedVerifier(key, counted)(prove(signals), signals))).toEqual({ valid: true });
+});
