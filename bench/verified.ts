@@ -10,6 +10,7 @@ import { firstWrite, whenNotTooBusy } from "./workloads.ts";
 export const WORKERS = 32;
 const CIRCUIT = "verified";
 const BATCH = 100;
+let submitted = 0;
 
 const { proof, public_inputs } = merkleFixture();
 
@@ -47,7 +48,6 @@ export async function verifiedLoad(
     whenNotTooBusy(() => http.post<Answer>(`/api/v1/${path}`, body));
   const nextProof = rerandomizer();
   const boot_id = "boot";
-  let submitted = 0;
 
   return async (tasks) => {
     const proofs = Array.from({ length: tasks }, nextProof);

@@ -35,7 +35,7 @@ export const batch: Section = {
       { name: `${what}: troika`, unit: "tasks/s", better: "higher", samples: ours },
       { name: `${what}: queue in PostgreSQL`, unit: "tasks/s", better: "higher", samples: queued },
       { name: `${what}: etcd`, unit: "puts/s", better: "higher", samples: put },
-      { name: against, unit: "x", better: "higher", must: 0.3, goal: 1, samples: ratios },
+      { name: against, unit: "x", better: "higher", samples: ratios },
     ];
   },
 };

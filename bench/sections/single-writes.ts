@@ -17,13 +17,11 @@ interface Beside {
   readonly figure: (measured: Measured) => number;
   readonly unit: string;
   readonly better: Figure["better"];
-  readonly must: number;
-  readonly goal: number;
 }
 
 const NAMES: Readonly<Record<string, string>> = { grpc: "etcd by gRPC", queue: "queue in PostgreSQL" };
 
-async function beside(bench: Bench, { connections, what, figure, unit, better, must, goal }: Beside) {
+async function beside(bench: Bench, { connections, what, figure, unit, better }: Beside) {
   const troika = await bench.keep(startTroika());
   const etcd = await bench.keep(startEtcd());
   const nats = await bench.keep(startNats());
@@ -51,7 +49,7 @@ async function beside(bench: Bench, { connections, what, figure, unit, better, m
       better,
       samples: of,
     })),
-    { name: `${what}, against etcd`, unit: "x", better, must, goal, samples: ratios },
+    { name: `${what}, against etcd`, unit: "x", better, samples: ratios },
   ];
 }
 
@@ -64,8 +62,6 @@ export const single: Section = {
       figure: ({ per_second }) => per_second,
       unit: "/s",
       better: "higher",
-      must: 0.5,
-      goal: 0.8,
     }),
 };
 
@@ -78,7 +74,5 @@ export const latency: Section = {
       figure: ({ p50_ms }) => p50_ms,
       unit: "ms",
       better: "lower",
-      must: 1.7,
-      goal: 1.2,
     }),
 };

@@ -52,7 +52,7 @@ export interface Circuit<Input extends CanonicalInput = CanonicalInput> {
   readonly signals: readonly Signal[];
   /** Validates the circuit's own fields of a submission and makes them canonical; other fields are dropped. */
   readonly input: z.ZodType<Input>;
-  /** Statement and verification take microseconds. Others need Poseidon hashes and pairings, which take milliseconds. */
+  /** The statement takes microseconds. Others need Poseidon hashes, which take milliseconds. */
   readonly quick?: true;
   /** Checks that take milliseconds and are therefore not part of `input`; undefined where a proof exists. */
   contradiction(input: Input): Steps<Contradiction | undefined>;

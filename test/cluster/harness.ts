@@ -63,13 +63,16 @@ async function reply<Body>(response: {
   return { status: response.status, body, text, headers: response.headers as Headers };
 }
 
-export async function startCluster(options: ClusterOptions = {}): Promise<Cluster> {
+export async function startCluster(options: ClusterOptions = {}, entry?: URL): Promise<Cluster> {
   const PRODUCTION = options.variables?.PRODUCTION ?? process.env.PRODUCTION;
   const prefix = PRODUCTION ? "production/" : "";
-  const runtime = await startRuntime(await bundleWorker(PRODUCTION ? PRODUCTION_WORKER : undefined), {
-    ...options,
-    variables: { ...(PRODUCTION && { PRODUCTION, PROFILE: "cloudflare" }), ...options.variables },
-  });
+  const runtime = await startRuntime(
+    await bundleWorker(entry ?? (PRODUCTION ? PRODUCTION_WORKER : undefined)),
+    {
+      ...options,
+      variables: { ...(PRODUCTION && { PRODUCTION, PROFILE: "cloudflare" }), ...options.variables },
+    },
+  );
   const { directory, names, logs, variables, restart, stop } = runtime;
   const cluster: Cluster = {
     get url() {

@@ -128,7 +128,7 @@ test("a large input is given by its URL and hash, and is the same input at anoth
   const again = await submit({ ...file, url: "https://files.example/a?signature=2" });
   expect([again.status, again.body.task_id]).toEqual([200, first.body.task_id]);
   expect((await submit({ ...file, sha256: "b".repeat(64) })).status).toBe(202);
-  expect((await take("large")).input).toEqual(file);
+  expect((await take("large")).input).toEqual({ ...file, url: "https://files.example/a?signature=2" });
   for (const wrong of [
     { ...file, url: "http://files.example/a" },
     { ...file, sha256: "a" },

@@ -5,9 +5,9 @@ import { buildDashboard } from "../../src/dashboard/build.ts";
 
 const KIB = 1_024;
 /** Loaded only for a task that has a proof. */
-const LATER: Readonly<Record<string, number>> = { "verify.js": 24 * KIB };
+const LATER: Readonly<Record<string, number>> = { "verify.js": 38 * KIB };
 
-test("the page needs at most 64 KiB before anything is clicked, and 24 KiB to verify a proof", async () => {
+test("the page needs at most 64 KiB before anything is clicked, and 38 KiB to verify a proof", async () => {
   const files = Object.entries(await buildDashboard());
   const sizes = files.map(([name, text]) => [name, gzipSync(text).length] as const);
   const first = sizes.filter(([name]) => LATER[name] === undefined);

@@ -39,8 +39,6 @@ export interface TaskCircuit
   > {
   readonly registered?: true;
   readonly signal_count: number;
-  /** Verification computes nothing, so it waits for no turn. */
-  readonly trivial?: true;
   /** What makes two submissions the same task, if this is not all of the input. */
   content?(input: CanonicalInput): CanonicalInput;
   statement(
@@ -135,7 +133,6 @@ function taskCircuit(circuit: Circuit): TaskCircuit {
   return {
     ...circuit,
     signal_count: circuit.signals.length,
-    ...(circuit.quick && { trivial: true }),
     verify: (proof, given, { public_inputs }) =>
       circuit.verifyInSteps(proof, given, public_inputs.map(String)),
   };
@@ -153,7 +150,6 @@ function registeredCircuit({ name, vk_hash, definition: stored = {} }: CircuitVi
   return {
     name,
     registered: true,
-    ...(!isVerified(definition.system) && { trivial: true }),
     signal_count: signalCount(stored),
     circuit_type: definition.system,
     vk_hash,

@@ -258,7 +258,7 @@ test("a malformed submission is refused with a reason, and 256 kB of public valu
     [{ proof, public_values: 7 }, "public_values is not a text that begins with 0x"],
     [{ proof, public_values: "0x1" }, "public_values is not an even number of hexadecimal digits"],
     [{ proof, public_values: "0xzz" }, "public_values is not an even number of hexadecimal digits"],
-    [{ proof: proof + "00".repeat(1_000), public_values: "0x" }, "proof has more than 512 bytes"],
+    [{ proof: proof + "00".repeat(1_000), public_values: "0x" }, "proof has more than 1024 bytes"],
     [{ proof: "0x43", public_values: "0x" }, "unknown selector 0x43"],
     [{ proof, public_values: `${largest}00` }, "public_values has more than 256000 bytes"],
     [{ proof, public_values: largest }, NO_PAIRING],

@@ -22,6 +22,8 @@ export interface WrapVersion {
   readonly key: VerifyingKey;
 }
 
+/** Enough for a PLONK wrap, so that it is refused for what it is. */
+const ANY_WRAP_BYTES_MAX = 1_024;
 const SELECTOR_BYTES = 4;
 export const WORD_BYTES = 32;
 /** A.x A.y B.x1 B.x0 B.y1 B.y0 C.x C.y */
@@ -51,7 +53,9 @@ export function selectVersion<Version extends WrapVersion>(
   const version = versions.find((entry) => entry.selector === selector);
   if (version === undefined) {
     const known = versions.map((entry) => `0x${entry.selector} (${entry.version})`).join(", ");
-    throw new Malformed(`unknown selector 0x${selector}: the known versions of ${system} have ${known}`);
+    throw new Malformed(
+      `unknown selector 0x${selector}: only Groth16 wraps are supported, and the known versions of ${system} have ${known}`,
+    );
   }
   const usable = accepted ?? defaultVersions(versions);
   if (!usable.includes(version.version)) {
@@ -111,7 +115,7 @@ export function readProof(
   }
   const { [proofField]: bytes, [valuesField]: values } = fields as Record<string, unknown>;
   return {
-    proof: readBytes(bytes, proofField, PROOF_BYTES * 2),
+    proof: readBytes(bytes, proofField, ANY_WRAP_BYTES_MAX),
     values: readBytes(values, valuesField, valuesBytesMax),
   };
 }

@@ -1,0 +1,116 @@
+/**
+ * `node bench/verifiers.ts`: processor time of each verifier in Node, and its longest step. Then, on workerd, the memory while
+ * 1,000 keys pass through the router's cache, and the elections while the largest keys are checked and used.
+ */
+import { bls12_381 } from "@noble/curves/bls12-381.js";
+import { bn254 as noble } from "@noble/curves/bn254.js";
+import { createClient } from "../src/client/index.ts";
+import type { Verdict } from "../src/proofs/circuit.ts";
+import { bls12381 } from "../src/proofs/curves/bls12-381.ts";
+import { bn254 } from "../src/proofs/curves/bn254.ts";
+import type { Steps } from "../src/proofs/steps.ts";
+import { SIGNALS_MAX } from "../src/proofs/systems/catalog.ts";
+import { keyVerifier } from "../src/proofs/systems/circom/protocol.ts";
+import { protocols } from "../src/proofs/systems/protocols.ts";
+import { type Recorded, recorded, SCHEMES } from "../test/circuits/index.ts";
+import { mcl, together } from "../test/proofs/agreement.ts";
+import { seeded } from "../test/proofs/random.ts";
+import { trapdoor } from "../test/proofs/trapdoor.ts";
+import { freePort } from "../test/support/ports.ts";
+import { startTroika } from "../test/support/troika.ts";
+import { median, rounded } from "./figure.ts";
+import { termOf } from "./verified.ts";
+import { processorMs, vitalsOf } from "./vitals.ts";
+
+const ROUNDS = 15;
+const KEYS = 1_000;
+
+/** For each proof, and for the longest step. */
+function timed(
+  proofs: number,
+  verify: () => Steps<Verdict>,
+): { readonly each: number; readonly longest: number } {
+  const times: number[] = [];
+  function* watched(steps: Steps<Verdict>): Steps<Verdict> {
+    for (;;) {
+      const before = process.cpuUsage();
+      const step = steps.next();
+      const { user, system } = process.cpuUsage(before);
+      times.push((user + system) / 1_000);
+      if (step.done) return step.value;
+      yield;
+    }
+  }
+  if (!together(Array.from({ length: proofs }, () => watched(verify()))).every(({ valid }) => valid))
+    throw new Error("a valid proof was refused");
+  return { each: times.reduce((sum, ms) => sum + ms) / proofs, longest: Math.max(...times) };
+}
+
+for (const scheme of SCHEMES) {
+  const { verifying_key, proof, public_inputs } = recorded("mul", scheme);
+  for (const curve of scheme.curve === "bn128" ? [mcl, bn254] : [bls12381]) {
+    const verify = keyVerifier(protocols[scheme.protocol], verifying_key, curve);
+    for (const proofs of scheme.protocol === "groth16" ? [1, curve.proofsPerStep] : [1]) {
+      const rounds = Array.from({ length: ROUNDS }, () => timed(proofs, () => verify(proof, public_inputs)));
+      const [each, longest] = (["each", "longest"] as const).map((name) =>
+        rounded(median(rounds.map((round) => round[name]))),
+      );
+      console.log(
+        `${scheme.protocol} on ${scheme.curve}, ${curve === mcl ? "mcl" : "noble"}, ${proofs} at once: ${each} ms a proof, longest step ${longest} ms`,
+      );
+    }
+  }
+}
+
+const inspector = await freePort();
+const troika = await startTroika({ SLEEP_AFTER_MS: "0" }, [`--inspector-addr=127.0.0.1:${inspector}`]);
+const client = createClient({ url: troika.url });
+
+async function registerAndVerify(
+  circuit: string,
+  { verifying_key, proof, public_inputs }: Recorded,
+): Promise<string> {
+  const began = processorMs(troika.pid);
+  await client.circuits.put(circuit, {
+    system: "groth16",
+    verifying_key,
+    signals: [{ name: "s", count: public_inputs.length }],
+  });
+  const registered = processorMs(troika.pid);
+  if (!(await client.circuits.verify({ circuit, proof, public_inputs })).valid)
+    throw new Error(`a valid proof of ${circuit} was refused`);
+  return `registration ${registered - began} ms, first proof ${processorMs(troika.pid) - registered} ms`;
+}
+
+try {
+  const small = recorded("shapes");
+  for (let keys = 1; keys <= KEYS; keys++) {
+    await registerAndVerify(`key-${keys}`, small);
+    // The replicas share the heap, and would keep the definition.
+    await client.circuits.retire(`key-${keys}`);
+    if (keys % 200 !== 0) continue;
+    await fetch(`${troika.url}/api/v1/cluster/checkpoint`, { method: "POST" });
+    const { live_heap_bytes, rss_bytes } = await vitalsOf(troika, inspector, true);
+    console.log(
+      `${keys} keys: heap ${rounded(Number(live_heap_bytes) / 1e6)} MB, process ${rounded(Number(rss_bytes) / 1e6)} MB`,
+    );
+  }
+  for (const curve of [noble, bls12_381]) {
+    const { key, prove } = trapdoor(SIGNALS_MAX, 1, curve);
+    const random = seeded(1);
+    const public_inputs = Array.from({ length: SIGNALS_MAX }, () =>
+      String(random.bigBelow(curve.fields.Fr.ORDER)),
+    );
+    const term = await termOf(troika.url);
+    const took = await registerAndVerify(key.curve, {
+      verifying_key: { ...key },
+      proof: prove(public_inputs),
+      public_inputs,
+    });
+    console.log(
+      `${SIGNALS_MAX} full signals on ${key.curve}: ${took}, ${(await termOf(troika.url)) - term} elections`,
+    );
+  }
+} finally {
+  await troika.close();
+}
