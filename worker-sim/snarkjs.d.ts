@@ -30,7 +30,12 @@ declare module "snarkjs" {
   };
 
   export const wtns: {
-    calculate(input: Record<string, unknown>, wasm: File, witness: File): Promise<void>;
+    calculate(
+      input: Record<string, unknown>,
+      wasm: File,
+      witness: File,
+      options?: { sanityCheck: boolean },
+    ): Promise<void>;
   };
 
   interface Protocol {

@@ -54,6 +54,9 @@ function isCircuitOf8(
   { capability }: Pick<CircuitRecord, "capability">,
   definition: CircuitDefinition = {},
 ): boolean {
+  const { signals } = definition;
+  // A field in a list of buses, such as p[0].x.
+  if (Array.isArray(signals) && signals.some((signal) => String(signal?.name).includes("["))) return true;
   return capability !== undefined || signalCount(definition) > 256;
 }
 

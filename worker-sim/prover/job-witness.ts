@@ -95,7 +95,7 @@ async function calculate({ circuit, files }: ThreadJob, signals: SignalValues): 
 async function calculateForCircom1(wasm: string, signals: SignalValues): Promise<Uint8Array> {
   const input = Object.fromEntries(Array.from(signals, ([name, values]) => [name, values.map(BigInt)]));
   const file = { type: "mem" as const, data: new Uint8Array() };
-  await wtns.calculate(input, wasm, file).catch((error: Error) => {
+  await wtns.calculate(input, wasm, file, { sanityCheck: true }).catch((error: Error) => {
     if (error instanceof RangeError) throw error;
     // Its message has both sides of the constraint.
     throw new NoWitness(error.message.replace(/ -?\d+\b| !=/g, ""));
