@@ -2,37 +2,57 @@
  * Estimates what a group costs on Cloudflare. It runs the deployed Worker on plain workerd, counts every billed
  * resource (bench/counting) and applies the price list.
  *
- *     node bench/cost.ts [--seconds 60] [--idle 5] [--only steady,bursts,idle,retention,profiles]
+ *     node bench/cost.ts [--seconds 60] [--idle 5] [--only steady,provers,bursts,idle,retention,profiles]
  *
  * `steady`: tasks one by one, as many a second as make 1, 10 and 100 million a month, through a pool that proves
- * nothing. `bursts`: batches of 100 as fast as they go, then no requests. `idle`: `--idle` minutes with the pool
+ * nothing. `provers`: ten provers that are always busy, with proofs of `--seconds` each.
+ * `bursts`: batches of 100 as fast as they go, then no requests. `idle`: `--idle` minutes with the pool
  * connected, after the first. `retention`: what is deleted for its age. `profiles`: ten million a month under each
  * PROFILE. Every count ends with a checkpoint, so that nothing is left unwritten. Loopback only.
  */
+
+import { fileURLToPath } from "node:url";
 import { parseArgs } from "node:util";
+import { unstable_readConfig } from "wrangler";
 import { createClient } from "../src/client/index.ts";
-import { HttpError, httpTo } from "../test/support/generator.ts";
+import { parseConfiguration } from "../src/config/configuration.ts";
+import { recordLimits } from "../src/replica/limits.ts";
+import { type Http, HttpError, httpTo } from "../test/support/generator.ts";
 import { REPLICAS } from "../test/support/group.ts";
 import { startTroika } from "../test/support/troika.ts";
 import type { Workerd } from "../test/support/workerd.ts";
 import type { Counts } from "./counting/counts.ts";
 import { startPool } from "./pool.ts";
-import { bill, type Meter, MONTH_S, OBJECT_GB, type Used } from "./prices.ts";
+import { bill, type Meter, MONTH_S, OBJECT_GB, PRICES, type Used } from "./prices.ts";
 import { checkpoint, vkHash } from "./sections/task-lifecycle.ts";
 import { metric, processorMs } from "./vitals.ts";
 import { live } from "./workloads.ts";
 
 const MILLIONS = [1, 10, 100] as const;
-const PROFILES = ["latency", "balanced", "throughput", "geo"] as const;
+const PROFILES = ["latency", "balanced", "throughput", "geo", "cloudflare"] as const;
 /** The group becomes idle after five seconds; then the platform may evict its objects from memory. */
 const SETTLE_MS = 60_000;
 const RETENTION_MS = 5_000;
+const PROVERS = 10;
+/** For each task, as `retention` counts them. */
+const ROWS_DELETED = 6.1;
+/** Assumed: a finished task with a Groth16 proof, its verification, any request in the router, and a log record with its metadata. */
+const TASK_BYTES = 1_800;
+const VERIFICATION_MS = 20;
+const REQUEST_MS = 1;
+const LOG_RECORD_BYTES = 2_000;
+/** Tasks and logs are kept for a week. */
+const WEEK_OF_MONTH = (7 * 86_400) / MONTH_S;
+const DATABASE_BYTES_MAX = recordLimits(parseConfiguration({})).database_bytes;
+
+const deployed = unstable_readConfig({ config: fileURLToPath(new URL("../wrangler.toml", import.meta.url)) });
+const logsInvocations = deployed.observability?.logs?.invocation_logs !== false;
 
 const { values: flags } = parseArgs({
   options: {
     seconds: { type: "string", default: "60" },
     idle: { type: "string", default: "5" },
-    only: { type: "string", default: "steady,bursts,idle,retention,profiles" },
+    only: { type: "string", default: "steady,provers,bursts,idle,retention,profiles" },
   },
 });
 const seconds = Number(flags.seconds);
@@ -45,24 +65,36 @@ const sum = (counts: Readonly<Record<string, number>>): number =>
 interface Sample {
   readonly at_ms: number;
   readonly counts: Counts;
+  readonly log_records: number;
   readonly processor_ms: number;
   readonly database_bytes: number;
 }
 
 function counting(variables: Readonly<Record<string, string>> = {}): Promise<Workerd> {
-  return startTroika(variables, [], new URL("counting/worker.ts", import.meta.url));
+  // As text, each record of the log is one line.
+  return startTroika(
+    { ...(deployed.vars as Record<string, string>), LOG_FORMAT: "text", ...variables },
+    [],
+    new URL("counting/worker.ts", import.meta.url),
+  );
 }
 
 async function metrics(url: string, replica: string): Promise<string> {
   return (await fetch(`${url}/replicas/${replica}/metrics`)).text();
 }
 
-async function sample({ url, pid }: Workerd): Promise<Sample> {
+async function sample({ url, pid, logs }: Workerd): Promise<Sample> {
   const counts = (await (await fetch(`${url}/bench/counts`)).json()) as Counts;
   let database_bytes = 0;
   for (const name of REPLICAS)
     database_bytes += metric(await metrics(url, name), "storage_database_bytes") ?? Number.NaN;
-  return { at_ms: performance.now(), counts, processor_ms: processorMs(pid), database_bytes };
+  return {
+    at_ms: performance.now(),
+    counts,
+    log_records: logs.length,
+    processor_ms: processorMs(pid),
+    database_bytes,
+  };
 }
 
 function less(after: Readonly<Record<string, number>>, before: Readonly<Record<string, number>>) {
@@ -77,6 +109,7 @@ interface Spent extends Omit<Counts, "rows" | "object_requests" | "peer_bytes"> 
   readonly rows: Readonly<Record<string, number>>;
   readonly object_requests: Readonly<Record<string, number>>;
   readonly elapsed_ms: number;
+  readonly log_records: number;
   readonly processor_ms: number;
   readonly database_bytes: number;
 }
@@ -92,6 +125,7 @@ function spent(before: Sample, after: Sample): Spent {
     awake_ms: plain("awake_ms"),
     rows: less(after.counts.rows, before.counts.rows),
     object_requests: less(after.counts.object_requests, before.counts.object_requests),
+    log_records: after.log_records - before.log_records,
     elapsed_ms: after.at_ms - before.at_ms,
     processor_ms: after.processor_ms - before.processor_ms,
     database_bytes: after.database_bytes - before.database_bytes,
@@ -100,21 +134,29 @@ function spent(before: Sample, after: Sample): Spent {
 
 /** In the units of the bill. Messages of WebSockets count twenty to a request. */
 function used(one: Spent): Used {
+  const invocations = sum(one.object_requests) + one.alarms + one.messages + one.worker_requests;
+  const log_bytes = LOG_RECORD_BYTES * (one.log_records + (logsInvocations ? invocations : 0));
   return {
     rows: sum(one.rows),
     object_requests: sum(one.object_requests) + one.alarms + one.messages / 20,
     gigabyte_seconds: (REPLICAS.length * OBJECT_GB * one.awake_ms) / 1_000,
     worker_requests: one.worker_requests,
-    worker_cpu_ms: 0,
+    worker_cpu_ms: one.worker_requests * REQUEST_MS,
+    stored_bytes: 0,
+    log_bytes,
+    stored_log_bytes: log_bytes * WEEK_OF_MONTH,
   };
 }
 
-/**
- * The CPU time of the whole process, including the replicas: an upper bound for the router, and a close one at full
- * speed.
- */
-function usedAtFullSpeed(one: Spent): Used {
-  return { ...used(one), worker_cpu_ms: one.processor_ms };
+/** `factor` times what was counted, and what a short run of `noop` does not show of a month with so many tasks. */
+function monthOf(one: Spent, factor: number, tasks: number): Used {
+  const counted = times(used(one), factor);
+  return {
+    ...counted,
+    rows: counted.rows + tasks * ROWS_DELETED,
+    worker_cpu_ms: counted.worker_cpu_ms + tasks * VERIFICATION_MS,
+    stored_bytes: REPLICAS.length * Math.min(tasks * TASK_BYTES * WEEK_OF_MONTH, DATABASE_BYTES_MAX),
+  };
 }
 
 function times(one: Used, factor: number): Used {
@@ -165,12 +207,11 @@ function perTask(name: string, one: Spent, tasks: number): void {
 }
 
 function perMonth(name: string, month: Used): void {
-  const { total, worker_cpu_ms, ...costs } = bill(month);
-  const cpu = month.worker_cpu_ms === 0 ? [] : [dollars(worker_cpu_ms)];
-  row(name, ...Object.values(costs).map(dollars), ...cpu, dollars(total));
+  const costs = bill(month);
+  row(name, ...METERS.map((meter) => dollars(costs[meter])), dollars(costs.total));
 }
 
-const METERS = ["rows", "requests to replicas", "duration", "requests to the Worker"];
+const METERS = Object.keys(PRICES) as Meter[];
 
 function expectNotFound(error: unknown): void {
   if (!(error instanceof HttpError && error.status === 404)) throw error;
@@ -231,7 +272,7 @@ if (wanted.has("steady")) {
   for (const { millions, tasks, one } of found) perTask(`${millions} million`, one, tasks);
   heading("Dollars a month", "tasks a month, evenly", ...METERS, "with the plan's $5");
   for (const { millions, tasks, one } of found)
-    perMonth(`${millions} million`, times(used(one), (millions * 1e6) / tasks));
+    perMonth(`${millions} million`, monthOf(one, (millions * 1e6) / tasks, millions * 1e6));
   const [, ten] = found;
   if (ten !== undefined) {
     heading("Rows per task by statement, at ten million a month", "statement", "rows");
@@ -242,6 +283,51 @@ if (wanted.has("steady")) {
     console.log(
       `\nBytes stored per finished task, per replica: ${shown(ten.one.database_bytes / ten.tasks / REPLICAS.length)}`,
     );
+  }
+}
+
+/** Registers a prover. The result takes one task through its life, with heartbeats for `seconds` in place of a proof. */
+async function longProver(url: string, http: Http, worker_id: string): Promise<() => Promise<void>> {
+  const boot_id = crypto.randomUUID();
+  const circuits = [{ name: "noop", vk_hash: await vkHash(url) }];
+  const worker = { worker_id, boot_id, max_concurrent_tasks: 1, circuits };
+  const { heartbeat_interval_ms } = await http.post<{ readonly heartbeat_interval_ms: number }>(
+    "/api/v1/workers",
+    worker,
+  );
+  return async () => {
+    await createClient({ url }).tasks.submit("noop", { data: `long-${++contents}` });
+    const path = `/api/v1/workers/${worker_id}`;
+    const { leases } = await http.post<{
+      readonly leases: readonly { readonly lease_id: string; readonly public_inputs: unknown }[];
+    }>(`${path}/pull`, { boot_id, max: 1 });
+    const { lease_id, public_inputs } = leases[0] ?? {};
+    for (let beat = 0; beat < (seconds * 1_000) / heartbeat_interval_ms; beat++) {
+      await pause(heartbeat_interval_ms);
+      await http.post(`${path}/heartbeat`, { boot_id, leases: [{ lease_id }] });
+    }
+    await http.post(`/api/v1/leases/${lease_id}/complete`, { worker_id, proof: {}, public_inputs });
+  };
+}
+
+if (wanted.has("provers")) {
+  const troika = await counting();
+  const http = httpTo(troika.url, PROVERS);
+  try {
+    const provers = await Promise.all(
+      Array.from({ length: PROVERS }, (_, nth) => longProver(troika.url, http, `prover-${nth}`)),
+    );
+    await checkpoint(troika.url);
+    const before = await sample(troika);
+    await Promise.all(provers.map((prove) => prove()));
+    await checkpoint(troika.url);
+    const one = spent(before, await sample(troika));
+    const factor = (MONTH_S * 1_000) / one.elapsed_ms;
+    heading("Dollars a month", "always busy", ...METERS, "with the plan's $5");
+    perMonth(`${PROVERS} provers`, monthOf(one, factor, factor * PROVERS));
+  } finally {
+    await http.close();
+    await troika.close();
   }
 }
 
@@ -258,10 +344,10 @@ if (wanted.has("bursts")) {
     await http.close();
     heading("Per task, in batches of 100 as fast as they go", "", "counted", ...TASK_COLUMNS);
     perTask("bursts", one, lives);
-    const columns = [...METERS, "CPU of the Worker, at most", "with the plan's $5"];
+    const columns = [...METERS, "with the plan's $5"];
     heading("Dollars a month", "tasks a month, in bursts", ...columns);
     for (const millions of MILLIONS)
-      perMonth(`${millions} million`, times(usedAtFullSpeed(one), (millions * 1e6) / lives));
+      perMonth(`${millions} million`, monthOf(one, (millions * 1e6) / lives, millions * 1e6));
     heading("Rows per task by statement, in bursts", "statement", "rows");
     for (const [kind, count] of Object.entries(one.rows)) row(kind, shown(count / lives));
     console.log(
@@ -280,7 +366,7 @@ if (wanted.has("idle")) {
     // Metrics are requests of ours to the replicas, and do not wake them.
     const one = spent(before, await sample(troika));
     const { "/observe": ours = 0, ...object_requests } = one.object_requests;
-    const worker_requests = one.worker_requests - ours;
+    const worker_requests = one.worker_requests - REPLICAS.length;
     heading(`${flags.idle} idle minutes with the pool connected, after the first`, "meter", "used");
     for (const [meter, amount] of Object.entries(used({ ...one, object_requests, worker_requests })))
       row(meter, shown(amount));
@@ -324,6 +410,6 @@ if (wanted.has("profiles")) {
     const per_second = 1e7 / MONTH_S;
     const tasks = Math.round((per_second * seconds) / 2);
     const one = await withPool({ PROFILE }, (troika) => paced(troika, per_second, tasks));
-    row(PROFILE, ...taskCells(one, tasks), dollars(bill(times(used(one), 1e7 / tasks)).total));
+    row(PROFILE, ...taskCells(one, tasks), dollars(bill(monthOf(one, 1e7 / tasks, 1e7)).total));
   }
 }

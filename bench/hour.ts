@@ -3,7 +3,7 @@
  * grow, and that every guarantee holds: no acknowledged write lost, every task ended, keyed events once and in one
  * order on every replica, reads and races for one thing explained by some order.
  *
- *     node bench/hour.ts [--minutes 60] [--every 10] [--out docs/hour]
+ *     node bench/hour.ts [--minutes 60] [--every 10] [--out .troika/hour]
  *
  * Every `--every` seconds a line is written to `OUT.jsonl`: memory of the process (RSS) and of the isolate (V8's heap;
  * once a minute after a full collection), log, tables and rates; and a line for each failure. At the end they become
@@ -15,7 +15,8 @@
  * there is an hour's worth of it: the median of the last quarter against that of the second. Loopback only; it ends
  * what it starts.
  */
-import { appendFileSync, writeFileSync } from "node:fs";
+import { appendFileSync, mkdirSync, writeFileSync } from "node:fs";
+import { dirname } from "node:path";
 import { parseArgs } from "node:util";
 import { parseConfiguration } from "../src/config/configuration.ts";
 import { type Fault, Group, REPLICAS, recovery } from "../test/support/group.ts";
@@ -31,7 +32,7 @@ const { values: flags } = parseArgs({
   options: {
     minutes: { type: "string", default: "60" },
     every: { type: "string", default: "10" },
-    out: { type: "string", default: "docs/hour" },
+    out: { type: "string", default: ".troika/hour" },
   },
 });
 const minutes = Number(flags.minutes);
@@ -77,6 +78,7 @@ const failures: Failure[] = [];
 const problems: string[] = [];
 const began = performance.now();
 const seconds = (): number => Number(((performance.now() - began) / 1_000).toFixed(1));
+mkdirSync(dirname(flags.out), { recursive: true });
 const jsonl = `${flags.out}.jsonl`;
 writeFileSync(jsonl, "");
 

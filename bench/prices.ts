@@ -1,23 +1,30 @@
 /**
- * Cloudflare's prices of November 2026, Workers Paid, in US dollars a month:
- * https://developers.cloudflare.com/durable-objects/platform/pricing/ and
- * https://developers.cloudflare.com/workers/platform/pricing/
+ * Cloudflare's prices of December 2026, Workers Paid, in US dollars a month:
+ * https://developers.cloudflare.com/durable-objects/platform/pricing/,
+ * https://developers.cloudflare.com/workers/platform/pricing/ and https://developers.cloudflare.com/observability/pricing/
  */
 
 interface Price {
   /** In the plan. */
   readonly included: number;
-  /** For each million more. */
-  readonly million: number;
+  /** What exceeds the plan is rounded up to whole units. Where Cloudflare does not round, this errs by one unit at most. */
+  readonly unit: number;
+  readonly dollars: number;
 }
+
+const MILLION = 1e6;
+const GB = 1e9;
 
 /** Rows read are left out: the plan includes 25 billion a month, far more than a group reads. */
 export const PRICES = {
-  rows: { included: 50_000_000, million: 1 },
-  object_requests: { included: 1_000_000, million: 0.15 },
-  gigabyte_seconds: { included: 400_000, million: 12.5 },
-  worker_requests: { included: 10_000_000, million: 0.3 },
-  worker_cpu_ms: { included: 30_000_000, million: 0.02 },
+  rows: { included: 50 * MILLION, unit: MILLION, dollars: 1 },
+  object_requests: { included: MILLION, unit: MILLION, dollars: 0.15 },
+  gigabyte_seconds: { included: 400_000, unit: MILLION, dollars: 12.5 },
+  worker_requests: { included: 10 * MILLION, unit: MILLION, dollars: 0.3 },
+  worker_cpu_ms: { included: 30 * MILLION, unit: MILLION, dollars: 0.02 },
+  stored_bytes: { included: 5 * GB, unit: GB, dollars: 0.2 },
+  log_bytes: { included: 50 * GB, unit: GB, dollars: 0.25 },
+  stored_log_bytes: { included: 10 * GB, unit: GB, dollars: 0.1 },
 } as const satisfies Readonly<Record<string, Price>>;
 
 export const PLAN = 5;
@@ -31,11 +38,11 @@ export type Used = Readonly<Record<Meter, number>>;
 
 /** Beyond what the plan includes, and what the plan costs. */
 export function bill(used: Used): Readonly<Record<Meter, number>> & { readonly total: number } {
-  const costs = { rows: 0, object_requests: 0, gigabyte_seconds: 0, worker_requests: 0, worker_cpu_ms: 0 };
+  const costs: Record<Meter, number> = { ...used };
   let total = PLAN;
-  for (const meter of Object.keys(costs) as Meter[]) {
-    const { included, million } = PRICES[meter];
-    costs[meter] = (Math.max(0, used[meter] - included) / 1e6) * million;
+  for (const meter of Object.keys(PRICES) as Meter[]) {
+    const { included, unit, dollars } = PRICES[meter];
+    costs[meter] = Math.ceil(Math.max(0, used[meter] - included) / unit) * dollars;
     total += costs[meter];
   }
   return { ...costs, total };

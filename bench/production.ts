@@ -6,6 +6,7 @@
  * `waking`: for nine pairs of round trip and write time, the first write after hibernation, and elections under the load that
  * follows. `snapshot`: a new member downloads 30 MB without client traffic, by each rule of call depth. `failover`: the next write
  * after the leader falls silent or is reset. Exit code 1 if waking takes over 15 s, a leader is lost, or a call is too deep.
+ * `stall_ms` is the longest time for which the machine held the whole process up.
  */
 import { setTimeout as pause } from "node:timers/promises";
 import { parseArgs } from "node:util";
@@ -17,6 +18,7 @@ const ENTRY = new URL("../test/support/production-worker.ts", import.meta.url);
 const WAKING_MS_MAX = 15_000;
 /** Five seconds until the group is idle, ten until the router has reported its counts, ten until hibernation, and a margin. */
 const HIBERNATED_MS = 32_000;
+const WATCH_MS = 500;
 const FAILOVERS = 9;
 
 const { values: flags } = parseArgs({
@@ -54,17 +56,26 @@ async function measure(
       if (response.status < 503 || Date.now() - began > 60_000) throw new Error(answer);
     }
   };
+  let stall_ms = 0;
+  let answeredAt = Date.now();
+  const observed = async () => (await fetch(`${url}/production`)).json() as Promise<Observed>;
+  const noteStall = (): void => {
+    stall_ms = Math.max(stall_ms, Date.now() - answeredAt - WATCH_MS);
+    answeredAt = Date.now();
+  };
+  const watch = setInterval(() => observed().then(noteStall, () => {}), WATCH_MS);
   try {
     await write();
     const found = await run({
       group: new Group(url),
       write,
-      observed: async () => (await fetch(`${url}/production`)).json() as Promise<Observed>,
+      observed,
       logged: (text) => logs.filter((line) => line.includes(text)).length,
     });
     if (!found.ok) process.exitCode = 1;
-    return { ...conditions, ...found };
+    return { ...conditions, ...found, stall_ms };
   } finally {
+    clearInterval(watch);
     await close();
   }
 }

@@ -5,9 +5,10 @@
  * start of all replicas at the end finds a group that works. It does not show what a heap really holds:
  * `test/cluster/worst-cases.ts` does.
  *
- * `npm test` runs six hours of it. `DAYS=30` runs the month, and `PLOT=docs/month.svg` draws it.
+ * `npm test` runs six hours of it. `DAYS=30` runs the month, and `PLOT=.troika/month.svg` draws it.
  */
-import { writeFileSync } from "node:fs";
+import { mkdirSync, writeFileSync } from "node:fs";
+import { dirname } from "node:path";
 import { afterEach, expect, test } from "vitest";
 import type { Answer } from "../../src/protocol/rpc.ts";
 import { LOG_TAIL_BYTES_MAX, POSTPONED_BYTES_MAX, ROW_BYTES_MAX } from "../../src/replica/limits.ts";
@@ -163,5 +164,6 @@ test(`${DAYS * 24} hours of normal use stay within the limits of memory, log and
     marks: [],
     marked: "",
   });
+  mkdirSync(dirname(PLOT), { recursive: true });
   writeFileSync(PLOT, svg);
 }, 3_600_000);

@@ -53,16 +53,11 @@ export interface Conditions {
   readonly depth_rule: DepthRule;
   /** Replicas whose calls fail with `.overloaded`. */
   readonly overloaded: readonly string[];
-  /** Replicas whose calls get no answer. */
-  readonly hanging: readonly string[];
 }
 
 /** The answer of `/production`, since the process started. To read it touches no replica. */
 export interface Observed {
   deepest: number;
   depth_errors: number;
-  overloaded_errors: number;
-  /** Of one replica at a time. */
-  most_open_calls: number;
   instances: number;
 }

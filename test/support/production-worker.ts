@@ -18,21 +18,17 @@ type Env = Parameters<typeof worker.fetch>[1];
 const DEPTH = "x-production-depth";
 /** The router and an alarm are the first level. */
 const FIRST = 1;
-const HANG_MS = 60_000;
 
 let conditions: Conditions = {
   round_trip_ms: 20,
   write_ms: 30,
   depth_rule: "newest",
   overloaded: [],
-  hanging: [],
 };
 let isConfigured = false;
 const observed: Observed = {
   deepest: 0,
   depth_errors: 0,
-  overloaded_errors: 0,
-  most_open_calls: 0,
   instances: 0,
 };
 
@@ -72,10 +68,8 @@ function distant(stub: DurableObjectStub<Deployed>, name: string, caller: Caller
     const travel = async (): Promise<Answer> => {
       lastArrived = Promise.all([lastArrived, pause(conditions.round_trip_ms / 2)]).then(() => {});
       await lastArrived;
-      if (conditions.hanging.includes(name)) await scheduler.wait(HANG_MS, signal ? { signal } : {});
       try {
         if (!conditions.overloaded.includes(name)) return await deliver(depth);
-        observed.overloaded_errors++;
         throw overloadedError();
       } finally {
         await pause(conditions.round_trip_ms / 2);
@@ -85,7 +79,6 @@ function distant(stub: DurableObjectStub<Deployed>, name: string, caller: Caller
     await lastLeft;
     const { connections } = caller;
     if (connections === undefined) return travel();
-    observed.most_open_calls = Math.max(observed.most_open_calls, connections.open + 1);
     return connections.use(travel, signal);
   };
   return {

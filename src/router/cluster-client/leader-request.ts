@@ -12,6 +12,7 @@ import type { Observed } from "./observation-cache.ts";
 import { overloaded, type Unanswered } from "./problems.ts";
 
 const OVERDUE_SLACK_MS = 100;
+const ANSWERING_MS = 2_000;
 const PROBE_MS_MIN = 250;
 const PROBE_PAUSE_MS_MAX = 5_000;
 /** Between probes until there is a leader that can commit. All requests of the isolate share them. */
@@ -87,6 +88,7 @@ export class Forwarding<Value> {
   #probedAt = 0;
   #refusal: Extract<Declined, { readonly type: "unavailable" }> | undefined;
   #broken = "";
+  #redirectedAt = Number.NEGATIVE_INFINITY;
   readonly #overloaded: ReplicaName[] = [];
 
   constructor(group: Group, call: ForwardCall<Value>) {
@@ -167,6 +169,7 @@ export class Forwarding<Value> {
         return { type: "answer", value: result.value, replica };
       case "not-leader":
         this.#broken = "";
+        this.#redirectedAt = Date.now();
         if (hint.leader === replica) hint.leader = undefined;
         if (result.leader !== undefined) this.#follow(result.leader, replica, result.term);
         else this.#pause();
@@ -309,7 +312,9 @@ export class Forwarding<Value> {
         ...(this.#place === undefined ? {} : { place: this.#place }),
       };
     }
-    const silent = this.#broken !== "" || this.#inFlight.size > 0;
+    // Over a distance, a call is often under way at the deadline although the replica answers each.
+    const hasJustAnswered = Date.now() - this.#redirectedAt < ANSWERING_MS;
+    const silent = this.#broken !== "" || (this.#inFlight.size > 0 && !hasJustAnswered);
     if (only === true && first !== undefined && this.#refusal === undefined && silent) {
       return { type: "unreachable", replica: first, detail: this.#broken || "no answer in time" };
     }

@@ -1,0 +1,5 @@
+/** The tests of failures.test.ts under Cloudflare's rules. */
+import { vi } from "vitest";
+
+vi.stubEnv("PRODUCTION", JSON.stringify({ round_trip_ms: 20, write_ms: 30 }));
+await import("./failures.test.ts");
