@@ -1,51 +1,53 @@
-/** A small certificate authority for the hosts of one cluster, made with OpenSSL. */
-import { execFileSync } from "node:child_process";
-import { existsSync, mkdirSync, rmSync, writeFileSync } from "node:fs";
-import { isIP } from "node:net";
+/** A small certificate authority for the hosts of one cluster. */
+import { createPrivateKey, X509Certificate } from "node:crypto";
+import { existsSync, mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { Problem } from "../../process/problem.ts";
+import { readText } from "../read-json.ts";
+import { createIdentity, type Identity } from "../x509.ts";
 
 const AUTHORITY_DAYS = 3_650;
 const HOST_DAYS = 825;
-const NEW_KEY = ["-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes"];
+/** RFC 5280, `ub-common-name`. */
+const NAME_LENGTH_MAX = 64;
 
-function openssl(...args: readonly string[]): void {
-  try {
-    execFileSync("openssl", args, { stdio: ["ignore", "ignore", "pipe"] });
-  } catch (error) {
-    if ((error as NodeJS.ErrnoException).code === "ENOENT")
-      throw new Problem("The program openssl is needed for certificates: install it.");
-    const { stderr } = error as { readonly stderr?: Buffer };
-    throw new Problem(`openssl ${args[0]} failed: ${stderr?.toString().trim() ?? String(error)}`);
-  }
+function write(directory: string, name: string, { key, certificate }: Identity): void {
+  mkdirSync(directory, { recursive: true });
+  writeFileSync(join(directory, `${name}.key`), key, { mode: 0o600 });
+  writeFileSync(join(directory, `${name}.pem`), certificate);
 }
 
-/** Creates `ca.pem` and `ca.key` in `directory` if they do not exist. */
-export function ensureAuthority(directory: string, cluster_id: string): void {
-  const [key, certificate] = [join(directory, "ca.key"), join(directory, "ca.pem")];
-  if (existsSync(key) && existsSync(certificate)) return;
-  const subject = ["-subj", `/CN=Troika cluster ${cluster_id}`];
-  const usage = ["-addext", "keyUsage=critical,keyCertSign,cRLSign"];
-  const days = ["-days", String(AUTHORITY_DAYS)];
-  openssl("req", "-x509", ...NEW_KEY, "-keyout", key, "-out", certificate, ...days, ...subject, ...usage);
+function readAuthority(directory: string): Identity {
+  const [key, text] = [readText(join(directory, "ca.key")), readText(join(directory, "ca.pem"))];
+  try {
+    const certificate = new X509Certificate(text);
+    if (certificate.checkPrivateKey(createPrivateKey(key)))
+      return { key, certificate: certificate.toString() };
+  } catch {
+    // OpenSSL's message would not help.
+  }
+  throw new Problem(
+    `In ${directory}, ca.pem must be a certificate, and ca.key its key without a passphrase.`,
+  );
+}
+
+/** Creates `ca.pem` and `ca.key` in `directory`. An authority that lacks its key is not replaced: running hosts trust only that one. */
+export async function ensureAuthority(directory: string, cluster_id: string): Promise<void> {
+  if (existsSync(join(directory, "ca.pem"))) return;
+  const name = `Troika cluster ${cluster_id}`.slice(0, NAME_LENGTH_MAX);
+  write(directory, "ca", await createIdentity({ name, days: AUTHORITY_DAYS }));
 }
 
 /** Writes `host.key` and `host.pem`, a new certificate for the host of a replica, to `directory`. */
-export function issueCertificate(
+export async function issueCertificate(
   authority: string,
   directory: string,
   { replica, hostname }: { readonly replica: string; readonly hostname: string },
-): void {
-  mkdirSync(directory, { recursive: true });
-  const [request, extensions] = [join(directory, "request.csr"), join(directory, "extensions.cnf")];
-  const alternative = isIP(hostname) === 0 ? `DNS:${hostname}` : `IP:${hostname}`;
-  // The same certificate serves clients and proves to other hosts who calls.
-  writeFileSync(extensions, `subjectAltName=${alternative}\nextendedKeyUsage=serverAuth,clientAuth\n`);
-  const subject = ["-subj", `/CN=${replica}`];
-  openssl("req", ...NEW_KEY, "-keyout", join(directory, "host.key"), "-out", request, ...subject);
-  const ca = ["-CA", join(authority, "ca.pem"), "-CAkey", join(authority, "ca.key"), "-CAcreateserial"];
-  const output = ["-out", join(directory, "host.pem"), "-days", String(HOST_DAYS), "-extfile", extensions];
-  openssl("x509", "-req", "-in", request, ...ca, ...output);
-  rmSync(request);
-  rmSync(extensions);
+): Promise<void> {
+  const issuer = readAuthority(authority);
+  write(
+    directory,
+    "host",
+    await createIdentity({ name: replica, hostnames: [hostname], days: HOST_DAYS, issuer }),
+  );
 }

@@ -96,7 +96,7 @@ function clusterIdOf(given: string | undefined, earlier: HostSettings | undefine
  * Keeps what an earlier call has written, and changes only what is given. A host that does not know all others could found a cluster
  * of its own.
  */
-export function initHosts(options: InitOptions): void {
+export async function initHosts(options: InitOptions): Promise<void> {
   const { directory, variables, from } = options;
   const earlier = earlierSettings(directory);
   const cluster_id = clusterIdOf(options.cluster_id, earlier[0]);
@@ -125,7 +125,7 @@ export function initHosts(options: InitOptions): void {
   mkdirSync(authority, { recursive: true, mode: 0o700 });
   writeFileSync(join(directory, ".gitignore"), "*\n");
   const secret = clusterSecret(authority);
-  if (secure) ensureAuthority(authority, cluster_id);
+  if (secure) await ensureAuthority(authority, cluster_id);
 
   for (const [replica, url] of Object.entries(peers)) {
     const own = join(directory, replica);
@@ -145,7 +145,7 @@ export function initHosts(options: InitOptions): void {
     writeFileSync(join(own, "variables.json"), `${JSON.stringify(given, undefined, 2)}\n`, PRIVATE);
     writeFileSync(join(own, "troika.service"), systemdUnit(replica));
     if (!secure) continue;
-    issueCertificate(authority, tls, { replica, hostname: hostnameOf(url) });
+    await issueCertificate(authority, tls, { replica, hostname: hostnameOf(url) });
     copyFileSync(join(authority, "ca.pem"), join(tls, "ca.pem"));
   }
 }

@@ -48,14 +48,14 @@ const READY_POLL_MS = 100;
 const TAKEOVER_PATIENCE_MS = 8_000;
 const SHOWN_LOG_LINES = 15;
 
+/** @throws {Problem} if a variable is wrong, which no waiting cures */
 async function isReady(url: string): Promise<boolean> {
-  try {
-    const response = await fetch(`${url}/readyz`, { signal: AbortSignal.timeout(2_000) });
-    await response.body?.cancel();
-    return response.status === 200;
-  } catch {
-    return false;
-  }
+  const answer = (await fetch(`${url}/readyz`, { signal: AbortSignal.timeout(2_000) })
+    .then((response) => response.json())
+    .catch(() => ({}))) as { readonly ready?: boolean; readonly code?: string; readonly detail?: string };
+  if (answer.code === "misconfigured")
+    throw new Problem(`${answer.detail} Correct it in wrangler.toml or .dev.vars.`);
+  return answer.ready === true;
 }
 
 async function untilReady(layout: Layout, logs: Logs, stopped: AbortSignal): Promise<void> {
@@ -122,7 +122,7 @@ async function run(
   if (options.fresh) emptyState(layout);
   const { founded, foundedAt } = openState(layout);
   if (options.https) {
-    tls = ensureCertificate(layout.tlsDirectory, Date.now());
+    tls = await ensureCertificate(layout.tlsDirectory, Date.now());
     trust(tls.certificate);
   }
   const logs = openLogs(layout.logDirectory);

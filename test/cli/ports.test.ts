@@ -193,7 +193,7 @@ describe("a replica's own port", () => {
   });
 
   test.each(["localhost", "127.0.0.1"])("with https the certificate is valid for %s", async (host) => {
-    const tls = makeCertificate(Date.now());
+    const tls = await makeCertificate(Date.now());
     const router = await listening(
       createServer((incoming, outgoing) => {
         outgoing.end(incoming.url);

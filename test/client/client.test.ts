@@ -157,7 +157,7 @@ describe("after an error, the client", () => {
   });
 
   it("said only `fetch failed` if there was no connection: now it gives the reason, and what to do", async () => {
-    const { key, certificate } = makeCertificate(Date.now());
+    const { key, certificate } = await makeCertificate(Date.now());
     const server = createServer({ key, cert: certificate }).listen(0, "127.0.0.1");
     onTestFinished(() => void server.close());
     await once(server, "listening");

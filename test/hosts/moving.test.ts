@@ -47,7 +47,7 @@ function start(file: string): ChildProcess {
 /** All three replicas in one process, which hosts reach at `entrance`. */
 async function startTogether(url: string, entrance: string): Promise<ChildProcess> {
   const authority = join(root, "hosts", "authority");
-  issueCertificate(authority, join(root, "tls"), { replica: "entrance", hostname: "127.0.0.1" });
+  await issueCertificate(authority, join(root, "tls"), { replica: "entrance", hostname: "127.0.0.1" });
   await copyFile(join(authority, "ca.pem"), join(root, "tls", "ca.pem"));
   const tls = { key: "../tls/host.key", certificate: "../tls/host.pem", authority: "../tls/ca.pem" };
   await mkdir(join(root, "storage"));
@@ -76,7 +76,7 @@ test("a cluster moves to hosts without an export", { timeout: 240_000 }, async (
   );
   const [old, from] = [await address("http"), await address("https")];
   const directory = join(root, "hosts");
-  initHosts({ directory, cluster_id: "hosts", peers, publicPort: 1, variables: undefined, from });
+  await initHosts({ directory, cluster_id: "hosts", peers, publicPort: 1, variables: undefined, from });
   const together = await startTogether(old, from);
   await new Group(old).ready();
 
@@ -105,7 +105,7 @@ test("a cluster moves to hosts without an export", { timeout: 240_000 }, async (
     await group.healthy();
   }
   // From now on the hosts do without the old process, also when they start.
-  initHosts({ directory, cluster_id: "hosts", peers, publicPort: 1, variables: undefined });
+  await initHosts({ directory, cluster_id: "hosts", peers, publicPort: 1, variables: undefined });
   for (const name of REPLICAS) {
     hosts.get(name)?.kill("SIGKILL");
     hosts.set(name, await startHost(name));

@@ -66,8 +66,8 @@ describe("the address for other hosts refuses", () => {
   });
 
   test("a certificate of another authority", async () => {
-    ensureAuthority(scratch, "another");
-    issueCertificate(scratch, join(scratch, "tls"), { replica: TWO ?? "", hostname: "127.0.0.1" });
+    await ensureAuthority(scratch, "another");
+    await issueCertificate(scratch, join(scratch, "tls"), { replica: TWO ?? "", hostname: "127.0.0.1" });
     await expect(ask("/peer/hello", {}, asTwo(), join(scratch, "tls"))).rejects.toThrow();
   });
 

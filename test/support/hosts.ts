@@ -88,7 +88,7 @@ export async function startHosts(options: HostsOptions = {}): Promise<Hosts> {
   const peers = Object.fromEntries(await Promise.all(addresses));
   const variables = join(root, "variables.json");
   await writeFile(variables, JSON.stringify({ TROIKA_TOKENS: UNUSED_TOKEN }));
-  initHosts({ directory: root, cluster_id: "hosts", peers, publicPort: 1, variables });
+  await initHosts({ directory: root, cluster_id: "hosts", peers, publicPort: 1, variables });
   const worker = options.worker ?? (await buildHostWorker(join(root, "worker")));
   const hosts = new Map<string, HostProcess>();
   for (const name of REPLICAS) {
