@@ -7,7 +7,7 @@ import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { existsSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
-import { join } from "node:path";
+import { join, resolve } from "node:path";
 import { parseArgs } from "node:util";
 import type { Command } from "commander";
 import { worded } from "../../process/installation.ts";
@@ -22,6 +22,8 @@ import { ROOT } from "../directories.ts";
 import { prepareProject, wranglerPath, wranglerProgram } from "../project/wrangler.ts";
 import { deployRolling } from "../rolling/deploy-rolling.ts";
 import { RunningGroup } from "../rolling/running-group.ts";
+import { scriptsOf } from "../rolling/scripts.ts";
+import { requireDeployable } from "../secrets-file.ts";
 import { addressOf, checkRunning, checkScripts, SKIP_FLAG } from "./running-versions.ts";
 import { orProblem } from "./target.ts";
 
@@ -29,7 +31,7 @@ const ROLLING_FLAG = "--rolling";
 /** There is no cluster yet. */
 const FIRST_FLAG = "--first";
 
-/** Runs `wrangler deploy` with these arguments. Returns the addresses of the deployment. */
+/** Runs `wrangler deploy` with these arguments. Returns its targets, like `queue.example.com (custom domain)`. */
 export type Wrangler = (args: readonly string[]) => Promise<readonly string[]>;
 
 export interface DeployOptions {
@@ -45,10 +47,15 @@ async function wranglerConfiguration(root: string, args: readonly string[]) {
   const { experimental_readRawConfig, unstable_readConfig } = await import("wrangler");
   const { values } = parseArgs({
     args: [...args],
-    options: { config: { type: "string", short: "c" }, env: { type: "string", short: "e" } },
+    options: {
+      config: { type: "string", short: "c" },
+      env: { type: "string", short: "e" },
+      "secrets-file": { type: "string" },
+    },
     strict: false,
   });
-  const { env } = values;
+  const { env, "secrets-file": secrets } = values;
+  if (typeof secrets === "string") requireDeployable(resolve(root, secrets));
   const path = typeof values.config === "string" ? values.config : await prepareProject(root);
   const config = unstable_readConfig(
     { config: path, ...(typeof env === "string" ? { env } : {}) },
@@ -108,7 +115,7 @@ function runWrangler(root: string): Wrangler {
       const [code, signal] = (await once(child, "exit")) as [number | null, string | null];
       if (code !== 0)
         throw new Problem(`wrangler ended with ${signal ?? `exit code ${code}`}: see its output above.`);
-      return targets(output).filter((target) => target.startsWith("https://"));
+      return targets(output);
     } finally {
       rmSync(scratch, { recursive: true, force: true });
     }
@@ -170,7 +177,10 @@ export async function deploy({
   else if (!dry && url !== undefined) await checkScripts(url, process.env.TROIKA_TOKEN);
   const urls = new Set<string>();
   const run = async (more: readonly string[]): Promise<void> => {
-    for (const target of await wrangler([...more, ...args])) urls.add(target);
+    for (const target of await wrangler([...more, ...args])) {
+      const address = addressOf(undefined, [target.replace(/ [([].*/, "")]);
+      if (address !== undefined) urls.add(address);
+    }
   };
   if (rolling) {
     if (chosen)
@@ -184,6 +194,8 @@ export async function deploy({
       "The deployment stopped, and can be repeated",
       deployRolling({ raw, path, replicas, group, dry, wrangler: run, say }),
     );
+    const names = scriptsOf(raw.name ?? "troika", replicas).map(({ name }) => name);
+    console.log(`Each of these scripts holds a copy of the data: ${names.join(", ")}.`);
   } else await run([]);
   for (const target of urls)
     console.log(worded(`To check the deployment: TROIKA_TOKEN=… npm run smoke -- ${target}`));

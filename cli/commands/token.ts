@@ -1,86 +1,114 @@
-/** `token NAME ROLE`: creates a bearer token, prints it once, and stores its hash in the secrets file of the deployment. */
-
+/** `token`: creates, rotates and revokes bearer tokens. A token is printed once, and the secrets file gets only its hash. */
 import { createHash, randomBytes } from "node:crypto";
-import { existsSync, fchmodSync, fstatSync, readFileSync, writeFileSync } from "node:fs";
-import { Argument, type Command } from "commander";
-import { Problem } from "../../process/problem.ts";
-import { parseJson } from "../../src/api/json-file.ts";
-import {
-  ConfigurationError,
-  parseConfiguration,
-  type Role,
-  type TokenEntry,
-} from "../../src/config/configuration.ts";
-import { ROLES } from "../../src/config/variables.ts";
-import { printJson } from "./output.ts";
+import { Argument, type Command, Option } from "commander";
+import { Problem, UsageProblem } from "../../process/problem.ts";
+import type { Role, TokenEntry } from "../../src/config/configuration.ts";
+import { DAY_MS, ROLES, TOKEN_NAME } from "../../src/config/variables.ts";
+import { readTokens, writeTokens } from "../secrets-file.ts";
+import { print, printJson, protectOutput } from "./output.ts";
 
 export interface TokenOptions {
   readonly name: string;
-  readonly role: Role;
+  /** A token that is rotated keeps its role by default. */
+  readonly role: Role | undefined;
   readonly file: string;
   readonly json: boolean;
+  readonly rotate?: boolean;
+  /** Milliseconds for which the old token stays valid. */
+  readonly overlap?: number;
 }
 
 const TOKEN_BYTES = 32;
-const SECRET = "TROIKA_TOKENS";
+const UNITS_MS: Readonly<Record<string, number>> = { s: 1_000, m: 60_000, h: 3_600_000, d: DAY_MS };
 
-function secretsIn(file: string): Record<string, unknown> {
-  if (!existsSync(file)) return {};
-  let value: unknown;
-  try {
-    value = parseJson(readFileSync(file));
-  } catch (error) {
-    throw new Problem(`${file} cannot be read: ${error instanceof Error ? error.message : String(error)}.`);
-  }
-  if (typeof value !== "object" || value === null || Array.isArray(value))
-    throw new Problem(`${file} is not a secrets file: it must have a JSON object like {"${SECRET}": "…"}.`);
-  return value as Record<string, unknown>;
+function duration(text: string): number {
+  const [, amount, unit = ""] = /^(\d{1,5})([smhd])$/.exec(text === "0" ? "0s" : text) ?? [];
+  if (amount === undefined)
+    throw new UsageProblem(`--overlap is "${text}", but it must be like 90s, 30m, 12h or 7d.`);
+  return Number(amount) * (UNITS_MS[unit] ?? 0);
 }
 
-/** @throws {Problem} if the coordinator could not read the entries */
-function entriesOf(file: string, secrets: Record<string, unknown>): readonly TokenEntry[] {
-  try {
-    return parseConfiguration({ [SECRET]: secrets[SECRET] }).tokens ?? [];
-  } catch (error) {
-    if (error instanceof ConfigurationError) throw new Problem(`In ${file}: ${error.message}`);
-    throw error;
-  }
-}
+const outlasts = ({ expires }: TokenEntry, time: number): boolean =>
+  expires === undefined || Date.parse(expires) > time;
 
-/** With `token … > FILE`, only the user of this process may read the file. */
-function protectOutput(): void {
-  if (fstatSync(process.stdout.fd).isFile()) fchmodSync(process.stdout.fd, 0o600);
-}
+export function makeToken({
+  name,
+  role: given,
+  file,
+  json,
+  rotate = false,
+  overlap = DAY_MS,
+}: TokenOptions): void {
+  if (!TOKEN_NAME.test(name))
+    throw new Problem(
+      `The name is "${name}", but it must be 1 to 64 letters, digits, dots, dashes or underscores.`,
+    );
+  const entries = readTokens(file);
+  const old = entries.findLast((entry) => entry.name === name);
+  if (rotate && old === undefined) throw new Problem(`${file} has no token ${name}.`);
+  if (!rotate && old !== undefined)
+    throw new Problem(
+      `${file} already has a token ${name}: choose another name, or replace it with --rotate.`,
+    );
+  const role = given ?? old?.role;
+  if (role === undefined) throw new UsageProblem(`The role is missing: use one of ${ROLES.join(", ")}.`);
 
-export function makeToken({ name, role, file, json }: TokenOptions): void {
-  const secrets = secretsIn(file);
-  const entries = entriesOf(file, secrets);
-  if (entries.some((entry) => entry.name === name))
-    throw new Problem(`${file} already has a token ${name}: choose another name, or remove its entry first.`);
+  const now = Date.now();
+  const expires = new Date(now + overlap).toISOString();
+  const kept = entries
+    .map((entry) => (entry.name === name && outlasts(entry, now + overlap) ? { ...entry, expires } : entry))
+    .filter((entry) => outlasts(entry, now));
   const token = randomBytes(TOKEN_BYTES).toString("base64url");
-  const sha256 = createHash("sha256").update(token).digest("hex");
-  const updated = { ...secrets, [SECRET]: JSON.stringify([...entries, { name, role, sha256 }]) };
-  entriesOf(file, updated);
-  writeFileSync(file, `${JSON.stringify(updated, undefined, 2)}\n`, { mode: 0o600 });
+  writeTokens(file, [...kept, { name, role, sha256: createHash("sha256").update(token).digest("hex") }]);
   protectOutput();
   if (json) {
-    printJson({ name, role, token, file });
+    printJson({ name, role, token, file, ...(rotate && { old_expires: expires }) });
     return;
   }
-  console.log(token);
+  print(token);
   console.error(
     `This is the token of ${name} (${role}). Save it now: it is not shown again, and ${file} has only its hash.`,
   );
+  if (rotate)
+    console.error(
+      `Give the file to the cluster first, then the token to its users. The old token works until ${expires}.`,
+    );
+}
+
+function revokeToken({ name, file, json }: TokenOptions): void {
+  const entries = readTokens(file);
+  const kept = entries.filter((entry) => entry.name !== name);
+  if (kept.length === entries.length) throw new Problem(`${file} has no token ${name}.`);
+  if (kept.length === 0) throw new Problem(`${name} is the last token in ${file}: create another one first.`);
+  writeTokens(file, kept);
+  if (json) printJson({ name, revoked: true, file });
+  else print(`${name} is removed from ${file}. It works until the cluster gets this file.`);
 }
 
 export function tokenCommand(command: Command): void {
   command
-    .description("create a token, and store its hash in a secrets file")
+    .description("create, rotate or revoke a token in a secrets file")
     .argument("<name>", "who uses the token")
-    .addArgument(new Argument("<role>", "what the token may do").choices(ROLES))
-    .requiredOption("--file <file>", "the secrets file")
+    .addArgument(new Argument("[role]", "what a new token may do").choices(ROLES))
+    .requiredOption("--file <file>", "the secrets file (required)")
+    .option("--rotate", "replace the token; the new one owns what the old one owned")
+    .option(
+      "--overlap <time>",
+      "with --rotate: how long the old token still works, like 30m or 7d (default: 24h)",
+      duration,
+    )
+    .addOption(new Option("--revoke", "remove all tokens of this name").conflicts("rotate"))
     .option("--json", "print JSON")
-    .action((name: string, role: Role, flags: Omit<TokenOptions, "name" | "role">) =>
-      makeToken({ ...flags, name, role }),
+    .action(
+      (
+        name: string,
+        role: Role | undefined,
+        flags: Omit<TokenOptions, "name" | "role"> & { readonly revoke: boolean },
+      ) => {
+        if (flags.overlap !== undefined && !flags.rotate)
+          throw new UsageProblem("--overlap works only with --rotate.");
+        if (flags.revoke) revokeToken({ ...flags, name, role });
+        else makeToken({ ...flags, name, role });
+      },
     );
 }

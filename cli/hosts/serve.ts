@@ -6,6 +6,7 @@ import { Problem } from "../../process/problem.ts";
 import { portStateBy } from "../local-cluster/ports.ts";
 import { listenForStop } from "../local-cluster/stop-signal.ts";
 import { writeWorker } from "../project/worker.ts";
+import { configurationIn } from "../secrets-file.ts";
 import { askOwn, handOver, type OwnReplica } from "./hand-over.ts";
 import { listeningAt, startHost } from "./host-process.ts";
 import { type HostSettings, readSettings, readVariables } from "./settings.ts";
@@ -57,6 +58,9 @@ async function takePart(own: OwnReplica): Promise<void> {
 export async function serve(directory: string): Promise<void> {
   const settings = readSettings(directory);
   const say = (line: string) => console.log(`host: ${line}`);
+  const file = join(directory, "variables.json");
+  const variables = readVariables(file);
+  configurationIn(file, variables);
   await requireFreeAddresses(settings);
   const worker = join(directory, "run");
   const wasm = await writeWorker(worker);
@@ -66,7 +70,7 @@ export async function serve(directory: string): Promise<void> {
     worker,
     wasm,
     grace_ms: GRACE_MS,
-    variables: readVariables(join(directory, "variables.json")),
+    variables,
     attach({ stdout, stderr }) {
       stdout.pipe(process.stdout, { end: false });
       stderr.pipe(process.stderr, { end: false });

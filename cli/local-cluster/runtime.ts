@@ -99,6 +99,15 @@ export function wranglerEnvironment(layout: Layout): NodeJS.ProcessEnv {
 export function startRuntime(options: RuntimeOptions): KeptRunning {
   const { root, layout, logs, port, secret, say } = options;
   const args = wranglerArguments(options, { LAUNCHER_SECRET: secret });
+  const warned = new Set<string>();
+  const sort = (line: string): string => {
+    const [, warning] = /^time=\S+ level=warn replica=- (the variable .*)/.exec(line) ?? [];
+    if (warning !== undefined && !warned.has(warning)) {
+      warned.add(warning);
+      say(`warning: ${warning}`);
+    }
+    return logOf(line);
+  };
   const kept = keepRunning({
     title: "The local runtime (wrangler dev)",
     program: {
@@ -109,8 +118,8 @@ export function startRuntime(options: RuntimeOptions): KeptRunning {
       grace_ms: GRACE_MS,
     },
     attach({ stdout, stderr }) {
-      logs.attach(stdout, logOf);
-      logs.attach(stderr, logOf);
+      logs.attach(stdout, sort);
+      logs.attach(stderr, sort);
     },
     say,
   });

@@ -5,10 +5,13 @@
 
 import { type LogFormat, log } from "../telemetry/log.ts";
 import { S3_VARIABLES, type StoreSettings, storeSettings } from "./file-store.ts";
+import { misspeltVariables } from "./near-miss.ts";
 import { sharedKey } from "./shared-key.ts";
 import {
   DAY_MS,
+  MORE_TOKENS,
   type ROLES,
+  tokenList,
   tokensAllowed,
   type VariableName,
   type Variables,
@@ -24,6 +27,8 @@ export interface TokenEntry {
   readonly role: Role;
   /** SHA-256 of the token, 64 lower-case hex digits. */
   readonly sha256: string;
+  /** RFC 3339. A token that was rotated is accepted until then. */
+  readonly expires?: string;
 }
 
 type Profile = Variables["PROFILE"];
@@ -329,12 +334,33 @@ const secret: ReadonlySet<string> = new Set([
 ]);
 
 function sentence(variable: string, value: unknown, allowed: string): ConfigurationError {
-  const shown = secret.has(variable) ? "not readable" : (JSON.stringify(value) ?? String(value));
+  const shown =
+    secret.has(variable) || MORE_TOKENS.test(variable)
+      ? "not readable"
+      : (JSON.stringify(value) ?? String(value));
   return new ConfigurationError(`${variable} is ${shown}, but it must be ${allowed}.`);
 }
 
 /** Old names that are still read, each with a warning. The next version ignores them. */
 const renamed: Readonly<Record<string, VariableName>> = { LOYALTY_MS: "LEADER_STICKINESS_MS" };
+
+function moreTokens(env: Record<string, unknown>): readonly TokenEntry[] {
+  return Object.keys(env)
+    .filter((name) => MORE_TOKENS.test(name) && env[name] !== "")
+    .flatMap((name) => {
+      const { data } = tokenList.safeParse(env[name]);
+      if (data === undefined) throw sentence(name, undefined, tokensAllowed);
+      return data;
+    });
+}
+
+function warnOfTypos(env: Record<string, unknown>): void {
+  const names = Object.keys(env).filter(
+    (name) => ["string", "number", "boolean"].includes(typeof env[name]) && !MORE_TOKENS.test(name),
+  );
+  for (const message of misspeltVariables(names, Object.keys(variables.shape)))
+    log({ level: "warn", replica: "-", message });
+}
 
 const parsed = new WeakMap<object, Configuration>();
 
@@ -367,11 +393,14 @@ export function parseConfiguration(env: Record<string, unknown>): Configuration 
   if (given.S3_URL !== undefined && lacking !== undefined)
     throw new ConfigurationError(`${lacking} is not set, but S3_URL needs it.`);
   const file_store = storeSettings(result.data, env);
+  const more = moreTokens(env);
+  if (more.length > 0) result.data.TROIKA_TOKENS = [...(result.data.TROIKA_TOKENS ?? []), ...more];
   const configuration = { ...withDefaults(result.data), ...(file_store && { file_store }) };
   const wrong = contradiction(configuration);
   if (wrong !== undefined) {
     throw sentence(wrong.variable, given[wrong.variable] ?? wrong.effective, wrong.allowed);
   }
+  warnOfTypos(env);
   parsed.set(env, configuration);
   return configuration;
 }

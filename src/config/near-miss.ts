@@ -30,3 +30,13 @@ export function nearMiss(name: string, known: readonly string[]): string | undef
     known.find((right) => isTypo(given, lettersOf(right)))
   );
 }
+
+/** A warning for each name that is close to a known variable which is not set. Other names may belong to other programs. */
+export function misspeltVariables(names: readonly string[], known: readonly string[]): readonly string[] {
+  return names.flatMap((name) => {
+    const meant = nearMiss(name, known);
+    return meant === undefined || names.includes(meant)
+      ? []
+      : [`the variable ${name} is unknown and ignored; did you mean ${meant}?`];
+  });
+}

@@ -1,6 +1,7 @@
 /** Runs a worker pool as a process, which is configured by environment variables. */
 import { Problem } from "../../process/problem.ts";
 import { createClient } from "../../src/client/index.ts";
+import { misspeltVariables } from "../../src/config/near-miss.ts";
 import { readPoolConfiguration } from "./configuration.ts";
 import { createPoolLog } from "./log.ts";
 import { PoolMetrics, serveMetrics } from "./metrics.ts";
@@ -12,9 +13,16 @@ import { PoolRefused } from "./session.ts";
  * @throws {Problem} when the coordinator refuses this pool, or the environment is wrong.
  */
 export async function runPool(env: NodeJS.ProcessEnv): Promise<void> {
-  const configuration = readPoolConfiguration(env);
+  // The known variables are those that are read.
+  const known: string[] = [];
+  const get = (_: unknown, name: string): string | undefined => {
+    known.push(name);
+    return env[name];
+  };
+  const configuration = readPoolConfiguration(new Proxy<NodeJS.ProcessEnv>(env, { get }));
   const { urls, token, worker_id, threads, metrics_port, metrics_host } = configuration;
   const log = createPoolLog(worker_id);
+  for (const warning of misspeltVariables(Object.keys(env), known)) log(warning, {}, "warn");
   const metrics = new PoolMetrics();
   const client = createClient({ urls, ...(token === undefined ? {} : { token }) });
   const pool = await createPoolGroup({ configuration, client, metrics, log, env });

@@ -72,9 +72,11 @@ export async function authenticate(request: Request, configuration: Configuratio
   }
   const [, token] = /^Bearer +([\x21-\x7e]{1,512}) *$/i.exec(header) ?? [];
   const entry = token === undefined ? undefined : await findToken(token, tokens);
-  if (entry === undefined) {
+  if (entry === undefined || (entry.expires !== undefined && Date.parse(entry.expires) <= Date.now())) {
     return unauthorized(
-      "the token is not valid for this deployment",
+      entry === undefined
+        ? "the token is not valid for this deployment"
+        : `the token expired at ${entry.expires}`,
       'Bearer realm="troika", error="invalid_token"',
     );
   }

@@ -1,0 +1,79 @@
+/** The JSON file with the secrets of a deployment, among them the hashes of the tokens. */
+import { existsSync, writeFileSync } from "node:fs";
+import { parseEnv } from "node:util";
+import { Problem } from "../process/problem.ts";
+import {
+  type Configuration,
+  ConfigurationError,
+  parseConfiguration,
+  type TokenEntry,
+} from "../src/config/configuration.ts";
+import { MORE_TOKENS } from "../src/config/variables.ts";
+import { readJson, readText } from "./read-json.ts";
+
+type Secrets = Readonly<Record<string, unknown>>;
+
+const FIRST = "TROIKA_TOKENS";
+/** Cloudflare allows 5 KB for a secret, and 128 secrets and variables for a Worker. */
+const SECRET_BYTES_MAX = 5_120;
+const TOKEN_SECRETS_MAX = 64;
+
+/** @throws {Problem} that names the file and the wrong variable */
+export function configurationIn(file: string, variables: Secrets): Configuration {
+  try {
+    return parseConfiguration(variables);
+  } catch (error) {
+    if (error instanceof ConfigurationError) throw new Problem(`In ${file}: ${error.message}`);
+    throw error;
+  }
+}
+
+function secretsIn(file: string): Secrets {
+  const value: unknown = existsSync(file) && readText(file).trim() !== "" ? readJson(file) : {};
+  if (typeof value === "object" && value !== null && !Array.isArray(value)) return value as Secrets;
+  throw new Problem(`${file} is not a secrets file: it must have a JSON object like {"${FIRST}": "…"}.`);
+}
+
+export function readTokens(file: string, secrets: Secrets = secretsIn(file)): readonly TokenEntry[] {
+  const own = Object.entries(secrets).filter(([name]) => name === FIRST || MORE_TOKENS.test(name));
+  return configurationIn(file, Object.fromEntries(own)).tokens ?? [];
+}
+
+/** Spreads the tokens over as many secrets as they need. Other secrets stay. */
+export function writeTokens(file: string, tokens: readonly TokenEntry[]): void {
+  const parts: TokenEntry[][] = [];
+  for (const token of tokens) {
+    const last = parts.at(-1);
+    if (last !== undefined && JSON.stringify([...last, token]).length <= SECRET_BYTES_MAX) last.push(token);
+    else parts.push([token]);
+  }
+  if (parts.length > TOKEN_SECRETS_MAX)
+    throw new Problem(`${tokens.length} tokens do not fit into ${TOKEN_SECRETS_MAX} secrets: revoke some.`);
+  const secrets = { ...secretsIn(file) };
+  // An upload leaves secrets alone that the file does not name, so their revoked tokens would stay valid.
+  for (const name of Object.keys(secrets)) if (MORE_TOKENS.test(name)) secrets[name] = "[]";
+  for (const [at, part] of parts.entries())
+    secrets[at === 0 ? FIRST : `${FIRST}_${at + 1}`] = JSON.stringify(part);
+  try {
+    writeFileSync(file, `${JSON.stringify(secrets, undefined, 2)}\n`, { mode: 0o600 });
+  } catch (error) {
+    throw new Problem(`${file} cannot be written: ${(error as Error).message}.`);
+  }
+}
+
+/** Wrangler also takes the format of `.env`. @throws {Problem} if Cloudflare or the cluster would refuse the secrets */
+export function requireDeployable(file: string): void {
+  const text = readText(file);
+  const secrets = text.trimStart().startsWith("{") ? secretsIn(file) : parseEnv(text);
+  readTokens(file, secrets);
+  for (const [name, value] of Object.entries(secrets)) {
+    const bytes = Buffer.byteLength(String(value));
+    if (bytes <= SECRET_BYTES_MAX) continue;
+    const advice = name.startsWith(FIRST)
+      ? ": the command token spreads them over several secrets whenever it changes the file"
+      : "";
+    throw new Problem(
+      `In ${file}, ${name} has ${bytes} bytes, and Cloudflare allows ${SECRET_BYTES_MAX}${advice}.`,
+    );
+  }
+}

@@ -1,0 +1,102 @@
+/** `troika token`, and what a real cluster makes of its file. */
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { afterEach, beforeEach, expect, test, vi } from "vitest";
+import { readTokens, requireDeployable } from "../../cli/secrets-file.ts";
+import { createClient } from "../../src/client/index.ts";
+import { tokenFile } from "../../worker-sim/pool/token-file.ts";
+import { type Cluster, ready, startCluster } from "../cluster/harness.ts";
+import { troika } from "./in-process.ts";
+
+let directory: string;
+let file: string;
+let cluster: Cluster | undefined;
+beforeEach(() => {
+  directory = mkdtempSync(join(tmpdir(), "troika-tokens-"));
+  file = join(directory, "tokens.json");
+});
+afterEach(async () => {
+  vi.unstubAllEnvs();
+  await cluster?.stop();
+  cluster = undefined;
+  rmSync(directory, { recursive: true });
+});
+
+const token = async (...args: readonly string[]) =>
+  (await troika("token", ...args, "--file", file)).output.trim();
+const secrets = (): Record<string, string> => JSON.parse(readFileSync(file, "utf8"));
+
+/** Gives the file to the cluster, which keeps its data. */
+async function upload(): Promise<string> {
+  await cluster?.stop();
+  cluster = await startCluster({ directory, variables: { REPLICAS: "1", BENCH: "on", ...secrets() } });
+  await ready(cluster);
+  return cluster.url;
+}
+
+test("a lease survives the rotation of the 70th token, and an old token ends with its overlap", async () => {
+  const operator = await token("ops", "operator");
+  let old = "";
+  for (let nth = 2; nth <= 70; nth++) old = await token(`prover-${nth}`, "prover");
+  expect(Object.keys(secrets())).toEqual(["TROIKA_TOKENS", "TROIKA_TOKENS_2"]);
+  requireDeployable(file);
+  const own = join(directory, "token");
+  writeFileSync(own, old);
+
+  let url = await upload();
+  const { tasks, circuits } = createClient({ url, token: operator });
+  await tasks.submit("noop", { data: "long" });
+  const { vk_hash } = await circuits.get("noop");
+  const worker = { worker_id: "gpu", boot_id: "boot" };
+  let { workers } = createClient({ url, token: old });
+  await workers.register({ ...worker, max_concurrent_tasks: 1, circuits: [{ name: "noop", vk_hash }] });
+  const [{ lease_id = "", public_inputs = [] } = {}] = await workers.pull("gpu", { ...worker, max: 1 });
+
+  const renewed = await token("prover-70", "--rotate");
+  await token("ops", "--rotate", "--overlap", "1s");
+  url = await upload();
+  ({ workers } = createClient({ url, token: tokenFile(own) }));
+  const heard = await workers.heartbeat("gpu", { ...worker, leases: [{ lease_id }] });
+  expect(heard.leases).toMatchObject([{ directive: "continue" }]);
+  writeFileSync(own, renewed);
+  const completion = { ...worker, proof: {}, public_inputs: public_inputs.map(String) };
+  expect(await workers.complete(lease_id, completion)).toMatchObject({ status: "completed" });
+
+  const failure = () => troika("tasks", "--url", url).then(() => "", String);
+  vi.stubEnv("TROIKA_TOKEN", operator);
+  await expect.poll(failure, { timeout: 30_000 }).toMatch(/expired at .*: check TROIKA_TOKEN/);
+  vi.stubEnv("TROIKA_TOKEN", "");
+  expect(await failure()).toContain("set TROIKA_TOKEN");
+});
+
+test("a second rotation does not prolong the first token, and one without overlap ends all", async () => {
+  await token("ci", "submitter");
+  await token("ci", "--rotate", "--overlap", "1h");
+  const [first] = readTokens(file);
+  await token("ci", "--rotate");
+  expect(readTokens(file)).toMatchObject([
+    { ...first },
+    { expires: expect.any(String) },
+    { role: "submitter" },
+  ]);
+  await token("ci", "--rotate", "--overlap", "0");
+  expect(readTokens(file)).toHaveLength(1);
+  await expect(token("cj", "--rotate")).rejects.toThrow("has no token cj");
+  await expect(token("ci", "--revoke")).rejects.toThrow("is the last token");
+});
+
+test("a secret that is too large is not deployed, and one that has become empty stays in the file", async () => {
+  const entries = Array.from({ length: 47 }, (_, nth) => ({
+    name: `prover-${nth}`,
+    role: "prover",
+    sha256: "0".repeat(64),
+  }));
+  writeFileSync(file, JSON.stringify({ OTHER: "kept", TROIKA_TOKENS: JSON.stringify(entries) }));
+  expect(() => requireDeployable(file)).toThrow("Cloudflare allows 5120");
+  await token("prover-0", "--revoke");
+  requireDeployable(file);
+  await token("prover-46", "--revoke");
+  expect(secrets()).toMatchObject({ OTHER: "kept", TROIKA_TOKENS_2: "[]" });
+  expect(readTokens(file)).toHaveLength(45);
+});
