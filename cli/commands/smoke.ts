@@ -2,7 +2,7 @@
  * `npm run smoke -- https://…`: tests a deployment through its public API, step by step. It creates one operation, which is
  * deleted after a minute, and one task.
  */
-import { randomBytes, randomUUID } from "node:crypto";
+import { randomBytes } from "node:crypto";
 import { setTimeout as sleep } from "node:timers/promises";
 import type { Command } from "commander";
 import { addresses } from "../../process/addresses.ts";
@@ -10,9 +10,12 @@ import { Problem } from "../../process/problem.ts";
 import { isLoopback } from "../../src/api/loopback.ts";
 import { type Client, ClientError, createClient } from "../../src/client/index.ts";
 import { VERSION } from "../../src/config/version.ts";
-import { withTimeout } from "../flags.ts";
+import { wholeNumber, withTimeout } from "../flags.ts";
 import { createTerminal } from "../local-cluster/terminal.ts";
+import { withProgress } from "../progress.ts";
 import { printJson } from "./output.ts";
+import { commit, type Timings, timingSteps } from "./smoke-timings.ts";
+import { explained } from "./target.ts";
 
 export interface SmokeOptions {
   readonly urls: readonly string[];
@@ -21,10 +24,15 @@ export interface SmokeOptions {
   /** Maximum time of each step that waits, for example for the proof. */
   readonly timeout_ms: number;
   readonly json: boolean;
+  readonly thorough: boolean;
+  /** Seconds without a request before waking is measured. */
+  readonly idle: number;
 }
 
 const POLL_MS = 250;
-const OPERATION_TTL_MS = 60_000;
+/** Cloudflare takes an idle object out of memory after about ten seconds. */
+const IDLE_S = 20;
+const IDLE_S_MAX = 3_600;
 const CIRCUIT = "merkle";
 
 interface Deployment {
@@ -33,6 +41,7 @@ interface Deployment {
   readonly token: string | undefined;
   readonly client: Client;
   readonly options: SmokeOptions;
+  readonly timings: Timings;
   /** Names of the replicas. Known after the step `replicas`. */
   members: readonly string[];
   operation: { readonly id: string; readonly log_index: number } | undefined;
@@ -105,16 +114,8 @@ const replicas: Check = async (deployment) => {
 };
 
 const write: Check = async (deployment) => {
-  const id = `smoke-${randomUUID()}`;
-  const { state, log_index } = await deployment.client.operations.put(id, {
-    type: "smoke",
-    payload: { id },
-    ttl_ms: OPERATION_TTL_MS,
-  });
-  if (state !== "COMMITTED")
-    throw new Problem(`The operation ${id} was not committed: its state is ${state}.`);
-  deployment.operation = { id, log_index };
-  return `an operation was committed at log index ${log_index}`;
+  deployment.operation = await commit(deployment.client);
+  return `an operation was committed at log index ${deployment.operation.log_index}`;
 };
 
 const read: Check = async ({ urls, token, members, operation }) => {
@@ -164,7 +165,8 @@ export async function smoke(options: SmokeOptions): Promise<void> {
     );
   const token = process.env.TROIKA_TOKEN || undefined;
   const client = clientAt(urls, token);
-  const deployment: Deployment = { urls, token, client, options, members: [], operation: undefined };
+  const timings: Timings = { round_trip_ms: 0, commit_ms_max: 0 };
+  const deployment: Deployment = { urls, timings, token, client, options, members: [], operation: undefined };
   const checks: readonly (readonly [string, Check])[] = [
     ["alive", alive],
     ["closed", closed],
@@ -173,22 +175,23 @@ export async function smoke(options: SmokeOptions): Promise<void> {
     ["write", write],
     ["read", read],
     ...(options.proof ? [["proof", proof] as const] : []),
+    ...(options.thorough ? Object.entries(timingSteps) : []),
   ];
   const terminal = createTerminal(Date.now(), options.json ? () => undefined : console.log);
   const results: { readonly check: string; readonly took_ms: number; readonly found: string }[] = [];
   for (const [name, check] of checks) {
     const began = Date.now();
     try {
-      const found = await check(deployment);
+      const found = await withProgress(`Step ${name}`, () => check(deployment));
       results.push({ check: name, took_ms: Date.now() - began, found });
       terminal.step(name, found);
     } catch (error) {
       if (!(error instanceof Problem) && !(error instanceof ClientError)) throw error;
       if (options.json) printJson({ ok: false, url, checks: results, failed: name, error: error.message });
-      throw new Problem(`${name}: ${error.message}`);
+      throw new Problem(`${name}: ${error instanceof ClientError ? explained(error) : error.message}`);
     }
   }
-  if (options.json) printJson({ ok: true, url, checks: results });
+  if (options.json) printJson({ ok: true, url, checks: results, ...(options.thorough && { timings }) });
   else terminal.step("passed", `${results.length} of ${checks.length} steps at ${url}`);
 }
 
@@ -199,6 +202,16 @@ export function smokeCommand(command: Command): void {
       addresses("The address", text),
     )
     .option("--no-proof", "skip the step that needs a worker")
+    .option(
+      "--thorough",
+      "also measure commits, a leadership transfer and waking, and recommend a profile; needs an operator's token",
+    )
+    .option(
+      "--idle <seconds>",
+      "with --thorough: how long the cluster rests before it is woken",
+      wholeNumber("idle", 0, IDLE_S_MAX),
+      IDLE_S,
+    )
     .option("--json", "print JSON")
     .action(
       (

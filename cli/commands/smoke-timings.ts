@@ -1,0 +1,101 @@
+/** The steps of `smoke --thorough`: what only the real platform can show, and the profile that follows from it. */
+import { randomUUID } from "node:crypto";
+import { setTimeout as sleep } from "node:timers/promises";
+import { Problem } from "../../process/problem.ts";
+import type { Client } from "../../src/client/index.ts";
+
+const WRITES = 20;
+const OPERATION_TTL_MS = 60_000;
+const POLL_MS = 250;
+const IDLE_MS_MAX = 30_000;
+/** The slowest commits that leave the election timeouts of these profiles enough room. */
+const BALANCED_MS = 100;
+const CLOUDFLARE_MS = 500;
+
+/** Milliseconds are without the round trip between this machine and the router. A step that was not possible leaves no field. */
+export interface Timings {
+  round_trip_ms: number;
+  commit_ms?: number;
+  /** Under either leader. */
+  commit_ms_max: number;
+  transfer_ms?: number;
+  waking_ms?: number;
+  profile?: string;
+}
+
+interface Measuring {
+  readonly client: Client;
+  readonly options: { readonly timeout_ms: number; readonly idle: number };
+  readonly timings: Timings;
+}
+
+/** Writes an operation that is deleted after a minute. */
+export async function commit(client: Client): Promise<{ readonly id: string; readonly log_index: number }> {
+  const id = `smoke-${randomUUID()}`;
+  const { state, log_index } = await client.operations.put(id, {
+    type: "smoke",
+    payload: { id },
+    ttl_ms: OPERATION_TTL_MS,
+  });
+  if (state !== "COMMITTED")
+    throw new Problem(`The operation ${id} was not committed: its state is ${state}.`);
+  return { id, log_index };
+}
+
+async function timed(work: () => Promise<unknown>, less_ms: number): Promise<number> {
+  const began = performance.now();
+  await work();
+  return Math.max(0, Math.round(performance.now() - began - less_ms));
+}
+
+/** In ascending order. */
+async function series(work: () => Promise<unknown>, less_ms: number): Promise<readonly number[]> {
+  const times: number[] = [];
+  while (times.length < WRITES) times.push(await timed(work, less_ms));
+  return times.sort((a, b) => a - b);
+}
+
+async function latency({ client, timings }: Measuring): Promise<string> {
+  timings.round_trip_ms = Math.min(...(await series(() => client.service(), 0)));
+  const times = await series(() => commit(client), timings.round_trip_ms);
+  timings.commit_ms = times[WRITES / 2] ?? 0;
+  timings.commit_ms_max = Math.max(...times);
+  return `${WRITES} commits: median ${timings.commit_ms} ms, slowest ${timings.commit_ms_max} ms, plus ${timings.round_trip_ms} ms to the router and back`;
+}
+
+async function transfer({ client, timings }: Measuring): Promise<string> {
+  const { leader, voters } = await client.cluster.get();
+  if (voters === 1) return "not measured: there is only one replica";
+  const handOver = () => client.cluster.transferLeadership().then(() => commit(client));
+  timings.transfer_ms = await timed(handOver, 2 * timings.round_trip_ms);
+  const slowest = Math.max(...(await series(() => commit(client), timings.round_trip_ms)));
+  timings.commit_ms_max = Math.max(timings.commit_ms_max, slowest);
+  // The operator may have chosen the leader.
+  await client.cluster.transferLeadership(leader ?? undefined);
+  return `${timings.transfer_ms} ms until another leader had committed; its slowest commit took ${slowest} ms`;
+}
+
+async function waking({ client, options, timings }: Measuring): Promise<string> {
+  const deadline = Date.now() + Math.min(options.timeout_ms, IDLE_MS_MAX);
+  while (!(await client.overview()).asleep) {
+    if (Date.now() > deadline)
+      return "not measured: the cluster does not become idle; it has work, or SLEEP_AFTER_MS prevents it";
+    await sleep(POLL_MS);
+  }
+  // Even a request that wakes nothing would keep the objects in memory.
+  await sleep(options.idle * 1_000);
+  // The router answers this alone. It opens the connection again, which is no part of waking.
+  await client.service();
+  timings.waking_ms = await timed(() => commit(client), timings.round_trip_ms);
+  return `${timings.waking_ms} ms for the first commit after ${options.idle} idle seconds`;
+}
+
+async function profile({ timings }: Pick<Measuring, "timings">): Promise<string> {
+  const slowest = timings.commit_ms_max;
+  timings.profile = slowest < CLOUDFLARE_MS ? "cloudflare" : "geo";
+  const faster =
+    slowest < BALANCED_MS ? '; "balanced" fits too, and fails over sooner for more heartbeats' : "";
+  return `use PROFILE = "${timings.profile}" for commits of up to ${slowest} ms${faster}`;
+}
+
+export const timingSteps = { latency, transfer, waking, profile };
