@@ -96,7 +96,7 @@ function typeOf(schema: Schema): string {
     return `list of ${schema.items === undefined ? "anything" : typeOf(schema.items)}`;
   if (schema.type === "object" && schema.properties !== undefined) {
     return `{${Object.entries(schema.properties)
-      .map(([name, field]) => `${name}: ${typeOf(field)}`)
+      .map(([name, field]) => `${name}${schema.required?.includes(name) ? "" : "?"}: ${typeOf(field)}`)
       .join(", ")}}`;
   }
   if (schema.type === undefined)
@@ -237,7 +237,7 @@ export function apiPage(): string {
   );
   return `${[
     "# HTTP API",
-    "`npm run docs` writes this page from the schemas. A running cluster has the same as an OpenAPI document at `/openapi.json`, and as an API browser at `/docs`.",
+    "`npm run docs` writes this page from the schemas. A running cluster has the same as an OpenAPI document at `/openapi.json`, and as an API browser at `/docs`. A nested field with `?` is optional.",
     document.info.description,
     ...sections,
     "## Problems",
