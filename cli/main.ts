@@ -2,6 +2,7 @@
 
 import { INSTALLATION, worded } from "../process/installation.ts";
 import { Problem, UsageProblem } from "../process/problem.ts";
+import { printable } from "../src/telemetry/printable.ts";
 import { createProgram, run, usageOf } from "./program.ts";
 
 // npm runs a script in the root of the clone, but files are named relative to the directory of the caller.
@@ -15,7 +16,8 @@ try {
   process.exitCode = 0;
 } catch (error) {
   if (!(error instanceof Problem)) throw error;
-  console.error(`troika: ${worded(error.message)}`);
+  // Further lines are indented, so that none passes for a message of its own.
+  console.error(`troika: ${worded(error.message).split("\n").map(printable).join("\n  ")}`);
   if (error instanceof UsageProblem) console.error(`\n${usageOf(program, argv)}`);
   process.exitCode = error.exitCode;
 }

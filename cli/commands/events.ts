@@ -2,6 +2,7 @@
 import type { Command } from "commander";
 import { UsageProblem } from "../../process/problem.ts";
 import { type TargetFlags, wholeNumber, withTarget } from "../flags.ts";
+import { print } from "./output.ts";
 import { clientFor, orProblem } from "./target.ts";
 
 const EVENTS_PAGE = 1_000;
@@ -19,7 +20,7 @@ async function showEvents({ after, follow, system, json, ...target }: EventsFlag
     );
   const client = clientFor(target);
   const show = (place: string, text: string): void => {
-    console.log(json ? text : `${place.padStart(8)}  ${text}`);
+    print(json ? text : `${place.padStart(8)}  ${text}`);
   };
   if (follow) {
     const options = { after, ...(system ? { include: "system" as const } : {}) };

@@ -1,22 +1,17 @@
 /** `logs`: shows the last lines of a log of a local cluster, and follows it on request. The cluster need not be running. */
-import {
-  closeSync,
-  existsSync,
-  fstatSync,
-  openSync,
-  readdirSync,
-  readSync,
-  statSync,
-  writeSync,
-} from "node:fs";
+import { closeSync, existsSync, fstatSync, openSync, readdirSync, readSync, statSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import type { Command } from "commander";
+import { addresses } from "../../process/addresses.ts";
 import { runningCluster } from "../../process/lock.ts";
 import { Problem } from "../../process/problem.ts";
+import { printable } from "../../src/telemetry/printable.ts";
 import { stateRootOf } from "../directories.ts";
 import { type ClusterChoice, wholeNumber, withChoice } from "../flags.ts";
 import type { ReplicaCount } from "../local-cluster/layout.ts";
+import { warn } from "./output.ts";
+import { runningAt } from "./running.ts";
 
 interface LogsFlags extends ClusterChoice {
   readonly follow: boolean;
@@ -69,10 +64,19 @@ function logDirectory(stateRoot: string, replicas: ReplicaCount | undefined): st
   return first.logs;
 }
 
+function show(text: string): void {
+  process.stdout.write(text.split("\n").map(printable).join("\n"));
+}
+
 async function showLogs(name: string, flags: LogsFlags): Promise<void> {
   const { follow, lines, replicas } = flags;
   const stateRoot = stateRootOf(flags);
   const directory = logDirectory(stateRoot, replicas);
+  const { TROIKA_URL } = process.env;
+  if (TROIKA_URL && runningAt(stateRoot, addresses("TROIKA_URL", TROIKA_URL))?.log_directory !== directory)
+    warn(
+      `this is the log of the local cluster in ${directory}, which is not running at TROIKA_URL (${TROIKA_URL})`,
+    );
   const path = join(directory, `${name}.log`);
   if (!existsSync(path)) {
     const names = readdirSync(directory)
@@ -84,13 +88,14 @@ async function showLogs(name: string, flags: LogsFlags): Promise<void> {
     );
   }
   const { text, end } = tail(path, lines);
-  process.stdout.write(text);
+  show(text);
   if (follow) await followFile(path, end);
 }
 
 /** Runs until the process ends. Continues with the new file after a log rotation. */
 async function followFile(path: string, from: number): Promise<void> {
   let position = from;
+  const decoder = new TextDecoder();
   const block = Buffer.alloc(BLOCK_BYTES);
   for (;;) {
     await sleep(FOLLOW_POLL_MS);
@@ -100,7 +105,7 @@ async function followFile(path: string, from: number): Promise<void> {
       if (fstatSync(descriptor).size < position) position = 0;
       for (let read = 1; read > 0; position += read) {
         read = readSync(descriptor, block, 0, block.length, position);
-        writeSync(process.stdout.fd, block, 0, read);
+        show(decoder.decode(block.subarray(0, read), { stream: true }));
       }
     } finally {
       closeSync(descriptor);

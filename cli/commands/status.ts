@@ -6,10 +6,10 @@ import type { WorkerView } from "../../src/api/workers.ts";
 import { type Client, ClientError } from "../../src/client/index.ts";
 import { stateRootOf } from "../directories.ts";
 import { type TargetFlags, withTarget } from "../flags.ts";
-import { printJson, table, workerTable } from "./output.ts";
+import { print, printJson, table, workerTable } from "./output.ts";
 import { roleOf } from "./replica-role.ts";
 import { requireRunning } from "./running.ts";
-import { clientFor, orProblem, urlOf } from "./target.ts";
+import { clientFor, explained, orProblem, urlOf } from "./target.ts";
 
 type ReplicaReport =
   | { readonly name: string; readonly url: string; readonly status: Status; readonly health: Health }
@@ -21,7 +21,7 @@ async function askReplica(client: Client, name: string, url: string): Promise<Re
     return { name, url, status, health };
   } catch (error) {
     if (!(error instanceof ClientError)) throw error;
-    return { name, url, trouble: error.code === "replica-stopped" ? "stopped" : error.message };
+    return { name, url, trouble: error.code === "replica-stopped" ? "stopped" : explained(error) };
   }
 }
 
@@ -30,7 +30,7 @@ async function askWorkers(client: Client): Promise<readonly WorkerView[] | strin
     return (await client.workers.list({ consistency: "stale", retry_for_ms: 0 })).items;
   } catch (error) {
     if (!(error instanceof ClientError)) throw error;
-    return error.message;
+    return explained(error);
   }
 }
 
@@ -78,7 +78,7 @@ async function showStatus(target: TargetFlags): Promise<void> {
   );
   console.log();
   if (typeof workers === "string") {
-    console.log(`The workers cannot be listed: ${workers}`);
+    print(`The workers cannot be listed: ${workers}`);
     return;
   }
   console.log(workerTable(workers));

@@ -9,12 +9,13 @@ import { parseJson } from "../../src/api/json-file.ts";
 import type { TaskAnswer } from "../../src/api/tasks.ts";
 import { RETRY_FOR_MS } from "../../src/client/channel.ts";
 import type { Client, StoredFile } from "../../src/client/index.ts";
+import { printable } from "../../src/telemetry/printable.ts";
 import { registeredSubmission } from "../circuits/submission.ts";
 import { stateRootOf } from "../directories.ts";
 import { required, type TargetFlags, withTarget, withTimeout } from "../flags.ts";
 import { megabytes } from "../progress.ts";
 import { type NamedPaths, namedPath, uploadAll } from "../transfers.ts";
-import { printJson, short } from "./output.ts";
+import { print, printJson, short } from "./output.ts";
 import { clientFor, orProblem, type Target } from "./target.ts";
 
 /** Seconds of one long poll. Changes of the status become visible only between polls. */
@@ -72,7 +73,7 @@ function progress(json: boolean): (word: string, text: string) => void {
   if (json) return () => undefined;
   return (word, text) => {
     const seconds = ((Date.now() - began) / 1_000).toFixed(1);
-    console.log(`${`${seconds}s`.padStart(7)}  ${word.padEnd(12)}${text}`.trimEnd());
+    print(`${`${seconds}s`.padStart(7)}  ${word.padEnd(12)}${text}`.trimEnd());
   };
 }
 
@@ -121,7 +122,7 @@ async function follow(client: Client, options: WatchOptions): Promise<void> {
       else if (task.status === "completed") console.log(`\n${summary(task)}`);
       if (task.status === "completed") return;
       throw new Problem(
-        `Task ${task_id} ended as ${task.status}${task.error === undefined ? "" : `: ${task.error}`}.`,
+        `Task ${task_id} ended as ${task.status}${task.error === undefined ? "" : `: ${printable(task.error)}`}.`,
       );
     }
     if (task.status === "pending" && Date.now() >= look_for_worker_at) {

@@ -1,3 +1,5 @@
+import { printable } from "../../src/telemetry/printable.ts";
+
 /** Prints lines with the time since the start of the launcher, in columns. */
 export interface Terminal {
   step(word: string, text: string): void;
@@ -10,7 +12,7 @@ export function createTerminal(begun: number, write: (line: string) => void = co
   return {
     step(word, text) {
       const seconds = ((Date.now() - begun) / 1000).toFixed(1).padStart(5);
-      write(`${seconds}s  ${word.padEnd(WORD_WIDTH)}  ${text}`);
+      write(`${seconds}s  ${word.padEnd(WORD_WIDTH)}  ${text.split("\n").map(printable).join("\n  ")}`);
     },
     text: (lines) => write(lines),
   };

@@ -5,8 +5,10 @@ import { listenToKeys } from "./keys.ts";
 import { startFollowing } from "./live/events.ts";
 import { startPolling } from "./live/overview.ts";
 import { startAskingForPermission } from "./live/permission.ts";
+import { dropControls } from "./plain-text.ts";
 import { applyTheme } from "./theme.ts";
 
+dropControls();
 applyTheme();
 startPolling();
 startFollowing();

@@ -1,6 +1,7 @@
 /**
  * Writes one line for each event, with `key=value` pairs, or an object. Must not be called with inputs, blindings, proofs or tokens.
  */
+import { printable } from "./printable.ts";
 
 export interface LogEvent {
   /** Default: `info`. */
@@ -27,7 +28,7 @@ export function logLine(event: LogEvent, now: number): string {
   for (const [name, value] of Object.entries(fields)) {
     if (value !== undefined) parts.push(pair(name, value));
   }
-  return parts.join(" ");
+  return printable(parts.join(" "));
 }
 
 export type LogFormat = "text" | "json";

@@ -1,4 +1,6 @@
 /** Writes one line for each event of a pool, in the format of the cluster's logs. Inputs, proofs, tokens and complete lease ids are never logged. */
+import { printable } from "../../src/telemetry/printable.ts";
+
 export type PoolLog = (
   message: string,
   fields?: Readonly<Record<string, string | number | undefined>>,
@@ -16,6 +18,6 @@ export function createPoolLog(worker_id: string, write: (line: string) => void =
         : [`${name}=${/^[^\s"=]+$/.test(String(value)) ? value : JSON.stringify(String(value))}`],
     );
     const head = [`time=${new Date().toISOString()}`, `level=${level}`, `worker=${worker_id}`, message];
-    write([...head, ...pairs].join(" ").replaceAll(LEASE_SECRET, "$1"));
+    write(printable([...head, ...pairs].join(" ")).replaceAll(LEASE_SECRET, "$1"));
   };
 }

@@ -103,7 +103,7 @@ function Loaded({ found: { task, attempts }, changed }: { found: Found; changed:
       {task.error !== undefined && task.status !== "completed" && (
         <p class={`note ${task.status === "cancelled" ? "muted" : "failed"}`}>
           <strong>{endedStatuses.has(task.status) ? "Reason:" : "The last attempt failed:"}</strong>{" "}
-          {task.error}
+          <span class="error-text">{task.error}</span>
         </p>
       )}
       <Waiting task={task} />

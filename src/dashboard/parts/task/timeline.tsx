@@ -56,7 +56,7 @@ function LaneText({ lane, task: { progress, circuit } }: { readonly lane: Lane; 
       {entry !== undefined && <Entry index={entry} />}
       {isProving && progress !== undefined && `, ${Math.floor(progress * 100)} %`}
       {isProving && <UsualTime circuit={circuit} />}
-      {error !== undefined && <small>{error}</small>}
+      {error !== undefined && <small class="error-text">{error}</small>}
     </span>
   );
 }

@@ -1,0 +1,166 @@
+/** The commands with which operators intervene, and what other people's text can do to their terminal. */
+import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { afterAll, beforeAll, expect, onTestFinished, test, vi } from "vitest";
+import { timingSteps } from "../../cli/commands/smoke-timings.ts";
+import { withProgress } from "../../cli/progress.ts";
+import { type Client, createClient } from "../../src/client/index.ts";
+import { logLine } from "../../src/telemetry/log.ts";
+import { withoutControls } from "../../src/telemetry/printable.ts";
+import { createPoolLog } from "../../worker-sim/pool/log.ts";
+import { type Cluster, eventually, followersOf, ready, startCluster } from "../cluster/harness.ts";
+import { troika } from "./in-process.ts";
+
+const HOSTILE = "\u001b]0;x\u0007\nlevel=error FAKE\u009b\u202e größer";
+const ESCAPED = String.raw`\u001b]0;x\u0007\nlevel=error FAKE\u009b\u202e größer`;
+const WORKER = { worker_id: "gpu", boot_id: "boot" };
+
+let cluster: Cluster;
+let client: Client;
+beforeAll(async () => {
+  cluster = await startCluster({ variables: { BENCH: "on", SLEEP_AFTER_MS: "500", TENANT: "separate" } });
+  await ready(cluster);
+  client = createClient({ url: cluster.url });
+});
+afterAll(() => cluster.stop());
+
+const output = async (...args: readonly string[]) => (await troika(...args, "--url", cluster.url)).output;
+
+async function leased(data: string) {
+  const { vk_hash } = await client.circuits.get("noop");
+  await client.workers.register({
+    ...WORKER,
+    max_concurrent_tasks: 1,
+    circuits: [{ name: "noop", vk_hash }],
+  });
+  await client.tasks.submit("noop", { data, max_attempts: 1 });
+  const [lease] = await client.workers.pull("gpu", { ...WORKER, max: 1 });
+  if (lease === undefined) throw new Error("the task was not granted");
+  return lease;
+}
+
+test("smoke --thorough measures commits, a transfer and waking", async () => {
+  const { current_term } = await client.status();
+  const printed = await troika("smoke", cluster.url, "--thorough", "--idle", "0", "--no-proof", "--json");
+  const ms = expect.any(Number);
+  expect(JSON.parse(printed.output).timings).toMatchObject({ commit_ms: ms, transfer_ms: ms, waking_ms: ms });
+  expect((await client.status()).current_term).toBeGreaterThanOrEqual(current_term + 2);
+});
+
+test.each([
+  [40, /"cloudflare".*"balanced" fits/],
+  [300, /"cloudflare".* ms$/],
+  [700, /"geo"/],
+])("for commits of %i ms, smoke recommends %s", async (commit_ms_max, advice) => {
+  expect(await timingSteps.profile({ timings: { round_trip_ms: 0, commit_ms_max } })).toMatch(advice);
+});
+
+test("errors, descriptions and events reach terminals and logs escaped, and JSON keeps their value", async () => {
+  const { task_id, lease_id } = await leased("fails");
+  await client.workers.fail(lease_id, { ...WORKER, error_code: "odd", message: HOSTILE, retryable: false });
+  await client.circuits.put("odd", {
+    system: "risc0",
+    image_id: `0x${"11".repeat(32)}`,
+    description: HOSTILE,
+  });
+  await client.events.append({ Critical: { Odd: { text: HOSTILE } } });
+  const texts = [
+    await output("watch", task_id).catch(String),
+    logLine({ replica: "-", message: HOSTILE }, 0),
+  ];
+  createPoolLog("pool", (line) => texts.push(line))("failed", { error: HOSTILE });
+  for (const args of [["tasks", task_id], ["tasks", "--json"], ["circuits"], ["events"]])
+    texts.push(await output(...args));
+  for (const text of texts) {
+    expect(text).toContain(ESCAPED);
+    expect(text).not.toMatch(/^level=|(?!\n)\p{Cc}|\u202e/mu);
+  }
+  expect(JSON.parse(await output("tasks", task_id, "--json")).error).toContain(HOSTILE);
+  expect(withoutControls(`\u001b[31mred${HOSTILE}`)).toBe("red\nlevel=error FAKE größer");
+});
+
+test("proof saves the files of a completed task, and drain stops its worker", async () => {
+  const { task_id, lease_id, public_inputs } = await leased("proved");
+  const out = join(cluster.directory, "new", "my proof");
+  await expect(output("proof", task_id, "--out", out)).rejects.toThrow("is assigned and has no proof");
+  await output("drain", "gpu");
+  expect((await client.workers.get("gpu")).draining).toBe(true);
+  await client.workers.complete(lease_id, { ...WORKER, proof: {}, public_inputs: public_inputs.map(String) });
+  await output("proof", task_id, "--out", out);
+  const saved = ["proof", "public"].map((name) =>
+    JSON.parse(readFileSync(join(out, `${name}.json`), "utf8")),
+  );
+  expect(saved).toEqual([{}, public_inputs]);
+});
+
+test("cancel and retry change one task, or those that match, and never all by accident", async () => {
+  const submit = async (data: string) => (await client.tasks.submit("noop", { data, tags: [data] })).task_id;
+  const ids = [await submit("a"), await submit("b")] as const;
+  const statuses = () => Promise.all(ids.map(async (id) => (await client.tasks.get(id)).status));
+  for (const args of [
+    [],
+    [ids[0], "--dry-run"],
+    ["--tag", "", "--circuit", "noop"],
+    ["--tag", "a", "--expected-count", "2"],
+  ])
+    await expect(output("cancel", ...args)).rejects.toMatchObject({ name: "Problem" });
+  expect(await output("cancel", "--circuit", "noop", "--dry-run")).toMatch(/^2 matched, none changed/);
+  await output("cancel", ids[0]);
+  expect(await statuses()).toEqual(["cancelled", "pending"]);
+  expect(await output("cancel", "--tag", "b")).toBe("1 matched, 1 cancelled, 0 skipped.\n");
+  await output("retry", ids[0]);
+  expect(await statuses()).toEqual(["pending", "cancelled"]);
+});
+
+test("a submission that is repeated after its deadline gets the first answer", async () => {
+  const deadline = new Date(Date.now() + 2_500).toISOString();
+  const options = { idempotency_key: "late" };
+  const send = () =>
+    Promise.all([
+      client.tasks.submit("noop", { data: "late", deadline }, options),
+      client.tasks.batch([{ circuit: "noop", input: { data: "later" }, deadline }], options),
+    ]);
+  const [{ task_id, status }, { items }] = await send();
+  expect((await client.tasks.wait(task_id)).status).toBe("expired");
+  expect(await send()).toMatchObject([{ task_id, status }, { items }]);
+  await expect(client.tasks.submit("noop", { data: "late", deadline })).rejects.toThrow(
+    "must be in the future",
+  );
+});
+
+test("cluster --check fails while a replica is down, also with --json", async () => {
+  await eventually("the check passes", () => output("cluster", "--check"));
+  await cluster.fault((await followersOf(cluster))[0] ?? "", "stop");
+  await expect(output("cluster", "--check", "--json")).rejects.toMatchObject({ exitCode: 1 });
+  expect(await output("cluster")).not.toMatch(/^healthy/);
+});
+
+test("the cluster names a misspelt variable, and no other", () => {
+  const warnings = cluster.logs.flatMap((line) => /the variable .*/.exec(line) ?? []);
+  expect([...new Set(warnings)]).toEqual([
+    "the variable TENANT is unknown and ignored; did you mean TENANTS?",
+  ]);
+});
+
+test("logs says so if its log is not that of the cluster at TROIKA_URL", async () => {
+  const state = join(cluster.directory, "local");
+  mkdirSync(join(state, "3", "logs"), { recursive: true });
+  writeFileSync(join(state, "3", "logs", "router.log"), "");
+  vi.stubEnv("TROIKA_URL", cluster.url);
+  onTestFinished(() => void vi.unstubAllEnvs());
+  expect((await troika("logs", "router", "--state", state)).errors).toContain("not running at TROIKA_URL");
+});
+
+test("long work shows its progress on a terminal, and clears the line", async () => {
+  const written: string[] = [];
+  const terminal = { isTTY: true, columns: 80, write: (text: string) => written.push(text) > 0 };
+  await withProgress(
+    "Importing",
+    (report) => {
+      report("line 7");
+      return eventually("it is shown", async () => written.length > 0);
+    },
+    terminal,
+  );
+  expect([written[0], written.at(-1)]).toEqual([expect.stringContaining("Importing: line 7"), "\r\x1b[K"]);
+});
