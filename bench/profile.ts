@@ -12,6 +12,7 @@ import { freePort } from "../test/support/ports.ts";
 import { startWorkerd } from "../test/support/workerd.ts";
 import { Inspector } from "./inspector.ts";
 import { vkHash } from "./sections/task-lifecycle.ts";
+import { TASKS_PER_SECOND, verifiedLoad, WORKERS } from "./verified.ts";
 import { live, submitBatch, submitNoop } from "./workloads.ts";
 
 const { values: flags, positionals } = parseArgs({
@@ -43,6 +44,13 @@ const WORKLOADS: Readonly<Record<string, Workload>> = {
   single: driven(32, submitNoop),
   latency: driven(1, submitNoop),
   batch: driven(16, (http) => submitBatch(http, 100)),
+  verified: {
+    connections: 2 * WORKERS,
+    async run(http, seconds) {
+      const tasks = TASKS_PER_SECOND * seconds;
+      return `${(tasks / (await (await verifiedLoad(http))(tasks))).toFixed(0)} verified/s`;
+    },
+  },
   life: {
     connections: 64,
     async run(http, seconds) {

@@ -8,13 +8,15 @@ import { type Http, HttpError } from "../test/support/generator.ts";
 import { firstWrite, whenNotTooBusy } from "./workloads.ts";
 
 export const WORKERS = 32;
+/** Turns the seconds of a round into a number of tasks. */
+export const TASKS_PER_SECOND = 200;
 const CIRCUIT = "verified";
 const BATCH = 100;
 let submitted = 0;
 
 const { proof, public_inputs } = merkleFixture();
 
-/** A·r and B/r, for r = 2^-n. Halving A and doubling B is the cheapest way to many. */
+/** A·r and B/r, for r = 2^-n. Each takes only a doubling in G2. */
 function rerandomizer(): () => typeof proof {
   const half = bn254.fields.Fr.inv(2n);
   const a = g1Of(proof.pi_a).precompute(8);

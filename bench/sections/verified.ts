@@ -3,9 +3,7 @@ import { httpTo } from "../../test/support/generator.ts";
 import { startTroika } from "../../test/support/troika.ts";
 import type { Section } from "../figure.ts";
 import { startQueue } from "../peers/queue.ts";
-import { termOf, verifiedLoad, WORKERS } from "../verified.ts";
-
-const TASKS_PER_SECOND = 200;
+import { TASKS_PER_SECOND, termOf, verifiedLoad, WORKERS } from "../verified.ts";
 
 export const verified: Section = {
   name: "verified",

@@ -75,6 +75,28 @@ test("a circuit that accepts RISC Zero before 3.1 shows a warning, which is not 
   expect(warned(await (await cluster.fetch("/api/v1/cluster/export")).text())).toBe(false);
 });
 
+test("among proofs that arrive together, a bad one fails alone, and clients that disconnect strand no other", async () => {
+  const { verifying_key, proof, public_inputs } = recorded("mul");
+  await client.circuits.put("crowd", {
+    system: "groth16",
+    verifying_key,
+    signals: [{ name: "s", count: 2 }],
+  });
+  const leaving = new AbortController();
+  const staying = Array.from({ length: 12 }, (_, n) => {
+    const body = JSON.stringify({
+      circuit: "crowd",
+      proof,
+      public_inputs: n === 1 ? ["7", "2"] : public_inputs,
+    });
+    cluster.fetch("/api/v1/proofs/verify", { method: "POST", body, signal: leaving.signal }).catch(() => {});
+    return cluster.post("/api/v1/proofs/verify", body);
+  });
+  await Promise.race(staying);
+  leaving.abort();
+  expect((await Promise.all(staying)).map(({ body }) => body.valid)).toEqual(staying.map((_, n) => n !== 1));
+});
+
 test("4,096 signals are registered, submitted in a batch, verified, exported and imported", async () => {
   const { key, prove } = trapdoor(SIGNALS_MAX);
   const public_inputs = Array<string>(SIGNALS_MAX).fill(String(FIELD_ORDER - 1n));

@@ -113,6 +113,15 @@ describe("the concurrency limiter", () => {
     expect(seen.finished).toEqual(["next"]);
   });
 
+  it("passes a free slot on at once, in the order of arrival", async () => {
+    const limiter = new ConcurrencyLimiter(1);
+    const seen = watch();
+    const all = Promise.all([..."abcd"].map((name) => limiter.run(work(seen, name, 1), soon())));
+    await vi.advanceTimersByTimeAsync(10);
+    expect(seen.finished).toEqual([..."abcd"]);
+    await all;
+  });
+
   it("frees the slot of a computation that throws", async () => {
     const limiter = new ConcurrencyLimiter(1);
     const broken = inItsOwnTurn(() => {
