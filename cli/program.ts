@@ -22,6 +22,7 @@ const COMMANDS: Readonly<Record<string, Readonly<Record<string, () => Promise<De
     proof: async () => (await import("./commands/proof.ts")).proofCommand,
     cancel: async () => (await import("./commands/interventions.ts")).cancelCommand,
     retry: async () => (await import("./commands/interventions.ts")).retryCommand,
+    delete: async () => (await import("./commands/interventions.ts")).deleteCommand,
     circuits: async () => (await import("./commands/circuits.ts")).circuitsCommand,
     events: async () => (await import("./commands/events.ts")).eventsCommand,
   },

@@ -9,7 +9,7 @@ import { withProgress } from "../progress.ts";
 import { print, printJson } from "./output.ts";
 import { clientFor, orProblem } from "./target.ts";
 
-type Action = "cancel" | "retry";
+type Action = BulkRequest["action"];
 
 interface ChangeFlags extends TargetFlags {
   readonly status?: TaskStatus;
@@ -22,7 +22,11 @@ interface ChangeFlags extends TargetFlags {
   readonly dryRun: boolean;
 }
 
-const DONE: Readonly<Record<Action, string>> = { cancel: "cancelled", retry: "queued again" };
+const DONE: Readonly<Record<Action, string>> = {
+  cancel: "cancelled",
+  retry: "queued again",
+  delete: "deleted",
+};
 
 /** One request changes a limited number. This ends after as many as matched at first, because retried tasks can fail and match again. */
 async function changeAll(
@@ -56,11 +60,13 @@ async function change(action: Action, task_id: string | undefined, flags: Change
     throw new UsageProblem("Give either the id of one task, or flags that select tasks, such as --circuit.");
   const client = clientFor(flags);
   if (task_id !== undefined) {
-    const changed = await orProblem(
+    const changed = await orProblem<unknown>(
       `Task ${task_id} cannot be ${DONE[action]}`,
       client.tasks[action](task_id),
     );
-    return json ? printJson(changed) : print(`Task ${task_id} is ${DONE[action]}.`);
+    return json
+      ? printJson(changed ?? { task_id, deleted: true })
+      : print(`Task ${task_id} is ${DONE[action]}.`);
   }
   const request = { action, filter, dry_run, expected_count };
   const done = await orProblem(
@@ -95,3 +101,5 @@ export const cancelCommand = (command: Command): void =>
   changeCommand(command, "cancel", "cancel open tasks");
 export const retryCommand = (command: Command): void =>
   changeCommand(command, "retry", "queue failed, cancelled, expired or scheduled tasks again");
+export const deleteCommand = (command: Command): void =>
+  changeCommand(command, "delete", "delete ended tasks with their inputs and proofs");

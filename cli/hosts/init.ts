@@ -118,8 +118,12 @@ export async function initHosts(options: InitOptions): Promise<void> {
     );
   const authority = join(directory, "authority");
   if (earlier.length === 0) requireFounders(names);
+  const earlier = names.map((name) => join(directory, name, "variables.json")).find(existsSync);
+  // An existing cluster keeps its choice.
+  const { INPUT_RETENTION } =
+    earlier === undefined ? { INPUT_RETENTION: "until-proved" } : readVariables(earlier);
   const given = checkedVariables(
-    variables ?? names.map((name) => join(directory, name, "variables.json")).find(existsSync),
+    variables ?? earlier,
     urls.every((url) => isLoopback(new URL(url).hostname)),
   );
   mkdirSync(authority, { recursive: true, mode: 0o700 });
@@ -142,7 +146,11 @@ export async function initHosts(options: InitOptions): Promise<void> {
       keys: Object.fromEntries([...NAMES, ...names].map((name) => [name, sharedKey(secret, replica, name)])),
     };
     writeFileSync(join(own, "host.json"), `${JSON.stringify(settings, undefined, 2)}\n`, PRIVATE);
-    writeFileSync(join(own, "variables.json"), `${JSON.stringify(given, undefined, 2)}\n`, PRIVATE);
+    writeFileSync(
+      join(own, "variables.json"),
+      `${JSON.stringify({ INPUT_RETENTION, ...given }, undefined, 2)}\n`,
+      PRIVATE,
+    );
     writeFileSync(join(own, "troika.service"), systemdUnit(replica));
     if (!secure) continue;
     await issueCertificate(authority, tls, { replica, hostname: hostnameOf(url) });

@@ -259,13 +259,20 @@ test("a retired circuit takes no new tasks, finishes the open ones, and keeps it
   expect(batch.body.items, batch.text).toMatchObject([{ problem: { code: "circuit-retired" } }, {}]);
   expect((await cluster.json(PATH)).body).toMatchObject({ retired: true, system: "groth16" });
   await prove(cluster);
-  const { body } = await cluster.json(PATH);
-  expect(body).toEqual({
-    source: "registered",
-    name: NAME,
-    vk_hash: body.vk_hash,
-    retired: true,
-    request_id: body.request_id,
-  });
+  await cluster.restart();
+  const { tasks, circuits } = createClient({ url: cluster.url });
+  const [{ task_id = "", public_inputs = [] } = {}] = (
+    await tasks.list({ circuit: NAME, status: "completed" })
+  ).items;
+  const { verifying_key } = await circuits.get(NAME);
+  expect(await tasks.proof(task_id, { file: "verification_key" })).toEqual(verifying_key);
+  const check = {
+    circuit: NAME,
+    proof: await tasks.proof(task_id),
+    public_inputs: public_inputs.map(String),
+  };
+  expect(await circuits.verify(check)).toMatchObject({ valid: true });
+  expect((await circuits.list()).items.map(({ name }) => name)).not.toContain(NAME);
+  expect((await submit({ input: { root: 1, secret: 1 } })).body.code).toBe("circuit-retired");
   expect((await put(definition)).status).toBe(409);
 });

@@ -1,9 +1,11 @@
 /** Exports the data of a cluster as JSON lines, and imports it into an empty cluster. */
+
 import { z } from "zod";
 import { exportLine, exportParameters, importAnswer, importParameters } from "../../api/exports.ts";
 import { type Problem, problem, type Result } from "../../api/problem.ts";
 import { validate } from "../../api/validation.ts";
 import type { ExportLine } from "../../protocol/rpc.ts";
+import { lineVersion } from "../../state-machine/versions.ts";
 import { linesOf, UnreadableBody } from "../middleware/request-body.ts";
 import { forwardStream, json } from "../reply.ts";
 import {
@@ -14,7 +16,7 @@ import {
   type Route,
   WRITE_PROBLEMS,
 } from "../route.ts";
-import { outcomeOf } from "./requests.ts";
+import { outcomeOf, requireRules } from "./requests.ts";
 
 /** A command has at most 1 MiB. Escaping can make its record longer. */
 const LINE_CHARACTERS_MAX = 4 * 1_048_576;
@@ -34,6 +36,8 @@ class Import {
   /** Lines that were read but not sent, and the number of the first one. */
   #pending: ExportLine[] = [];
   #first = 0;
+  /** The cluster is known to have these rules. A leader with older code would store fields that it does not know. */
+  #rules = 1;
   #characters = 0;
 
   constructor(context: RequestContext, from_line: number, export_id: string | undefined) {
@@ -71,6 +75,10 @@ class Import {
     if (items.length === 0 || export_id === undefined) return undefined;
     this.#pending = [];
     this.#characters = 0;
+    const rules = Math.max(this.#rules, ...items.map(lineVersion));
+    const too_old = rules > this.#rules ? await requireRules(this.#context, rules) : undefined;
+    if (too_old !== undefined) return { ...too_old, extra: { export_id, lines: this.imported } };
+    this.#rules = rules;
     const applied = await this.#context.cluster.import({ export_id, first: this.#first, items });
     const outcome = applied.ok ? outcomeOf(applied.value.outcome, "imported") : applied;
     if (!outcome.ok) return { ...outcome.problem, extra: { export_id, lines: this.imported } };

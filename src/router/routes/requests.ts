@@ -1,4 +1,5 @@
 /** Steps that several handlers share. */
+
 import { WAIT_S_MAX } from "../../api/constants.ts";
 import { idempotencyKey } from "../../api/fields.ts";
 import { type Problem, problem, type Result } from "../../api/problem.ts";
@@ -8,6 +9,7 @@ import type { ClientKey, Command, CommandBody } from "../../state-machine/comman
 import type { Outcome, Refused } from "../../state-machine/outcomes.ts";
 import { commandOf } from "../../state-machine/versions.ts";
 import { STREAM_HEADER } from "../cluster-client/call.ts";
+import { FORWARD_MS } from "../cluster-client/cluster-client.ts";
 import { sha256Hex } from "../compute/digest.ts";
 import type { RequestContext } from "../route.ts";
 
@@ -43,6 +45,7 @@ export async function propose<Type extends Outcome["type"]>(
 
 /** Refuses a request that an older replica would misunderstand, by proposing a command of these rules that changes nothing. */
 export async function requireRules(context: RequestContext, v: number): Promise<Problem | undefined> {
+  context.cluster.extend(Math.max(0, Date.now() + FORWARD_MS - context.cluster.deadline));
   const applied = await context.cluster.propose({
     ...command(context, { type: "advance-tasks", limit: 0 }),
     v,
