@@ -33,10 +33,19 @@ function notices(): string {
   for (const name of names) {
     const folder = join("node_modules", name);
     if (!existsSync(folder)) continue;
-    const { version, license, dependencies: own = {} } = JSON.parse(read(join(folder, "package.json")));
+    const {
+      version,
+      license,
+      author = "",
+      homepage = "",
+      dependencies: own = {},
+    } = JSON.parse(read(join(folder, "package.json")));
     for (const next of Object.keys(own)) names.add(next);
     const files = readdirSync(folder).filter((file) => /^(licen[cs]e|notice|copyright)/i.test(file));
-    texts.push(`==== ${name} ${version} (${license})`, ...files.map((file) => read(join(folder, file))));
+    texts.push(
+      `==== ${name} ${version} (${license}) ${author.name ?? author} ${homepage}`,
+      ...files.map((file) => read(join(folder, file))),
+    );
   }
   return `${texts.join("\n\n")}\n`;
 }
@@ -49,5 +58,10 @@ rmSync("dist/package", { recursive: true, force: true });
 execFileSync(process.execPath, [TSC, "-p", "tsconfig.package.json"], { stdio: "inherit" });
 for (const file of globSync(ASSETS)) cpSync(file, join("dist/package", file));
 await buildWorker(join(process.cwd(), HOST_WORKER), join(process.cwd(), "dist/worker"));
+// The dashboard shows commands.
+writeFileSync(
+  "dist/worker/worker.js",
+  read("dist/worker/worker.js").replaceAll("npm run troika -- ", "npx troika "),
+);
 writeFileSync("dist/worker/worker.d.ts", WORKER_TYPES);
 writeFileSync("dist/worker/NOTICES.txt", notices());

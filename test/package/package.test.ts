@@ -43,7 +43,7 @@ afterAll(() => user.remove());
 
 async function expectDemo(folder: Folder): Promise<void> {
   expect(await folder.run(`npx troika demo --port ${await freeClusterPort()}`)).toMatch(
-    /completed .* verified/,
+    /verified +by the router.*\n.* committed /,
   );
 }
 
@@ -146,7 +146,9 @@ describe("installed from the packed file", () => {
     await project.start(`cd queue && ${NEW_NODE} ${dev}`).prints(/Ready on/);
     const statusOf = async (path: string) => (await fetch(`http://127.0.0.1:${port}${path}`)).status;
     await expect.poll(() => statusOf("/readyz")).toBe(200);
-    for (const path of ["/api/v1/tasks", "/dashboard/main.js"]) expect(await statusOf(path)).toBe(200);
+    expect(await statusOf("/api/v1/tasks")).toBe(200);
+    const script = await (await fetch(`http://127.0.0.1:${port}/dashboard/main.js`)).text();
+    expect(script.includes("npx troika pool")).toBe(true);
   });
 
   test("a wrangler.toml of an earlier release works, or the error names the line", async () => {
