@@ -118,12 +118,12 @@ export async function initHosts(options: InitOptions): Promise<void> {
     );
   const authority = join(directory, "authority");
   if (earlier.length === 0) requireFounders(names);
-  const earlier = names.map((name) => join(directory, name, "variables.json")).find(existsSync);
+  const existing = names.map((name) => join(directory, name, "variables.json")).find(existsSync);
   // An existing cluster keeps its choice.
   const { INPUT_RETENTION } =
-    earlier === undefined ? { INPUT_RETENTION: "until-proved" } : readVariables(earlier);
+    existing === undefined ? { INPUT_RETENTION: "until-proved" } : readVariables(existing);
   const given = checkedVariables(
-    variables ?? earlier,
+    variables ?? existing,
     urls.every((url) => isLoopback(new URL(url).hostname)),
   );
   mkdirSync(authority, { recursive: true, mode: 0o700 });

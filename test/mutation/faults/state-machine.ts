@@ -27,8 +27,8 @@ export const stateMachine: readonly Mutation[] = [
     id: "lost-grant",
     fault: "tasks whose grant was lost on its way wait until their lease expires",
     file: "src/state-machine/apply/grant.ts",
-    before: "const again = newestUnstartedLeases(state, worker, max - free);",
-    after: "const again = newestUnstartedLeases(state, worker, 0);",
+    before: "newestUnstartedLeases(state, worker, max - free)",
+    after: "newestUnstartedLeases(state, worker, 0)",
     killer: test(
       "test/state-machine/scheduling.test.ts",
       "returns leases again that no heartbeat has listed, because the worker may not know them",
