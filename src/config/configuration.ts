@@ -382,6 +382,7 @@ export function parseConfiguration(env: Record<string, unknown>): Configuration 
     if (name in given) log({ level: "warn", replica: "-", message: `the variable ${old} is now ${name}` });
   }
   for (const name of Object.keys(variables.shape)) take(name, name);
+  warnOfTypos(env);
   const result = variables.safeParse(given);
   if (!result.success) {
     const [issue] = result.error.issues;
@@ -400,7 +401,6 @@ export function parseConfiguration(env: Record<string, unknown>): Configuration 
   if (wrong !== undefined) {
     throw sentence(wrong.variable, given[wrong.variable] ?? wrong.effective, wrong.allowed);
   }
-  warnOfTypos(env);
   parsed.set(env, configuration);
   return configuration;
 }

@@ -65,6 +65,20 @@ describe("npm run deploy", () => {
     }
   });
 
+  test("names the smoke test for custom domains and routes too", async () => {
+    const targets = [
+      "https://t.me.workers.dev",
+      "a.example.com (custom domain)",
+      "b.example.com/* (zone name: example.com)",
+      "schedule: 0 * * * *",
+    ];
+    const log = vi.spyOn(console, "log").mockImplementation(() => undefined);
+    await deploy({ root: dirname(WRANGLER), args: ["--dry-run"], wrangler: async () => targets });
+    const urls = log.mock.calls.join("\n").match(/(?<=smoke -- ).*/g);
+    log.mockRestore();
+    expect(urls).toEqual(["https://t.me.workers.dev", "https://a.example.com", "https://b.example.com"]);
+  });
+
   test("refuses an invalid configuration before it sends anything", () => {
     const config = join(scratch, "wrangler.toml");
     writeFileSync(config, readFileSync(WRANGLER, "utf8").replace("[vars]\n", '[vars]\nFAULTS = "on"\n'));

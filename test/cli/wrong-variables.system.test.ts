@@ -1,0 +1,31 @@
+/** `start` names mistakes in the variables as soon as wrangler runs the Worker. */
+import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { expect, onTestFinished, test } from "vitest";
+import { start } from "../../cli/local-cluster/start.ts";
+import { createTerminal } from "../../cli/local-cluster/terminal.ts";
+import { ENTRY, projectConfiguration } from "../../cli/project/wrangler.ts";
+import { INSTALLATION } from "../../process/installation.ts";
+import { freeClusterPort } from "../support/cluster-port.ts";
+
+test("a wrong value ends the start, and a misspelt name gets a warning", { timeout: 180_000 }, async () => {
+  const root = mkdtempSync(join(tmpdir(), "troika-variables-"));
+  onTestFinished(() => rmSync(root, { recursive: true }));
+  const configuration = projectConfiguration().replace(
+    `"${ENTRY}"`,
+    JSON.stringify(join(INSTALLATION, ENTRY)),
+  );
+  writeFileSync(join(root, "wrangler.toml"), configuration.replace("[vars]", '[vars]\nLEASE_MS = "soon"'));
+  writeFileSync(join(root, ".dev.vars"), "TENANT=separate\n");
+  const lines: string[] = [];
+  const flags = { https: true, fresh: false, pool: false, apart: false, demo: true, threads: 1 };
+  const started = start(
+    { root, stateRoot: join(root, "state"), replicas: 1, port: await freeClusterPort(), ...flags },
+    createTerminal(0, (line) => lines.push(line)),
+  );
+  await expect(started).rejects.toThrow(/^LEASE_MS is "soon", but it must be/);
+  expect(
+    lines.filter((line) => line.includes("TENANT is unknown and ignored; did you mean TENANTS?")),
+  ).toHaveLength(1);
+});
