@@ -6,11 +6,11 @@
  *     <name>.output    its file, if it has one; written first
  */
 import { createHash } from "node:crypto";
-import { chmod, copyFile, open, readFile, rename, rm, writeFile } from "node:fs/promises";
+import { chmod, copyFile, mkdir, open, readFile, rename, rm, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { z } from "zod";
 import { encodeBody } from "../../src/client/encode.ts";
-import { type Entry, entries, privateDirectory } from "../artifacts/room.ts";
+import { type Entry, entries } from "../artifacts/room.ts";
 import type { PoolLog } from "./log.ts";
 
 /** For what no pool delivers: results for other clusters, and what a crash left half written. */
@@ -75,7 +75,8 @@ export function openSpool(directory: string, urls: readonly string[], log: PoolL
     async put(given) {
       let result = given;
       try {
-        await privateDirectory(directory);
+        // An existing directory keeps its mode: SPOOL_DIR may be one that others use too.
+        await mkdir(directory, { recursive: true, mode: 0o700 });
         if (given.output !== undefined) {
           const output = pathOf(given, "output");
           await move(given.output, output);
