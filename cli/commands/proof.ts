@@ -1,12 +1,14 @@
 /** `proof`: the proof of a task, with what a verifier needs beside it. */
-import { mkdir, writeFile } from "node:fs/promises";
-import { join } from "node:path";
+
+import { mkdir, stat, writeFile } from "node:fs/promises";
+import { dirname, join } from "node:path";
 import type { Command } from "commander";
 import { Problem } from "../../process/problem.ts";
 import type { TaskAnswer } from "../../src/api/tasks.ts";
-import { type Client, ClientError } from "../../src/client/index.ts";
+import { type Client, ClientError, type StoredFile } from "../../src/client/index.ts";
 import { type TargetFlags, withTarget } from "../flags.ts";
-import { print, printJson } from "./output.ts";
+import { transfer } from "../transfers.ts";
+import { print, printJson, warn } from "./output.ts";
 import { clientFor, orProblem } from "./target.ts";
 
 const asJson = (value: unknown): string | undefined =>
@@ -22,8 +24,20 @@ async function keyOf(client: Client, task_id: string): Promise<unknown> {
   }
 }
 
+async function saveResult({ files }: Client, { task_id, proof }: TaskAnswer, out: string): Promise<string> {
+  const { file_id } = proof as Partial<StoredFile>;
+  if (file_id === undefined)
+    throw new Problem(`Only the owner of task ${task_id} and operators may read its result.`);
+  const isFile = (await stat(out).catch(() => undefined))?.isFile() ?? /\.\w+$/.test(out);
+  const path = isFile ? out : join(out, "result.bin");
+  await mkdir(dirname(path), { recursive: true });
+  await transfer(path, (options) => files.download(file_id, path, options));
+  return path;
+}
+
 /** Returns the paths of the files. */
 async function save(client: Client, task: TaskAnswer, directory: string): Promise<readonly string[]> {
+  if (task.verified === false) return [await saveResult(client, task, directory)];
   const contents = {
     "proof.json": asJson(task.proof),
     "public.json": asJson(task.public_inputs),
@@ -44,6 +58,7 @@ async function showProof(task_id: string, flags: TargetFlags & { readonly out?: 
   const client = clientFor(flags);
   const task = await orProblem(`Task ${task_id} cannot be read`, client.tasks.get(task_id));
   if (task.proof === undefined) throw new Problem(`Task ${task_id} is ${task.status} and has no proof.`);
+  if (task.verified === false) warn("This result is not verified: its system is external.");
   if (flags.out === undefined) return printJson(task.proof);
   const files = await orProblem("The proof cannot be saved", save(client, task, flags.out));
   if (flags.json) printJson({ task_id, files });
@@ -56,7 +71,7 @@ export function proofCommand(command: Command): void {
     .argument("<task>", "id of the task")
     .option(
       "--out <dir>",
-      "write proof.json, public.json, and verification_key.json or a program's public_values.bin",
+      "write proof.json, public.json, and verification_key.json or a program's public_values.bin; an external result is result.bin, or this path if it has an extension",
     )
     .action(showProof);
 }

@@ -90,7 +90,10 @@ async function showTasks(task_id: string | undefined, flags: TasksFlags): Promis
       ["TASK", "STATUS", "CIRCUIT", "WORKER", "CREATED", "COMPLETED", ...(failed ? ["ERROR"] : [])],
       ...page.items.map((task) => [
         task.task_id,
-        task.status + (task.paused ? ", paused" : "") + (task.unmatched ? ", unmatched" : ""),
+        task.status +
+          (task.status === "completed" && task.verified === false ? ", not verified" : "") +
+          (task.paused ? ", paused" : "") +
+          (task.unmatched ? ", unmatched" : ""),
         task.circuit,
         task.worker_id ?? "",
         task.created_at,

@@ -28,10 +28,11 @@ export interface FileCalls {
   /**
    * Sends the parts that the cluster lacks. A text is the path of a file, in Node. The cluster holds the file until a task names
    * it, so call this once for each task: if the cluster has the bytes, it is one request. `sha256` saves computing the hash.
+   * Calls with the same `idempotency_key` hold the file only once.
    */
   upload(
     source: string | Uint8Array | FileSource,
-    options?: TransferOptions & { readonly sha256?: string },
+    options?: TransferOptions & { readonly sha256?: string; readonly idempotency_key?: string },
   ): Promise<StoredFile>;
   /** Saves a file, in Node. `path` appears only once the hash is right. After a failure, the same call continues. */
   download(file_id: string, path: string, options?: TransferOptions): Promise<StoredFile>;
@@ -160,7 +161,7 @@ export function fileCalls(channel: Channel, default_retry_ms = RETRY_FOR_MS): Fi
     const { signal, retry_for_ms = default_retry_ms, onProgress } = options;
     const content = { sha256: options.sha256 ?? (await sha256Of(source, options)), bytes: source.size };
     const post = { method: "POST", signal, retry_for_ms } as const;
-    const headers = { "idempotency-key": crypto.randomUUID() };
+    const headers = { "idempotency-key": options.idempotency_key ?? crypto.randomUUID() };
     const opened = await json<FileUpload>(
       await channel({ ...post, path: "/api/v1/files", body: content, headers }),
     );

@@ -8,8 +8,10 @@
  *
  * `npm run worst-cases [-- TYPE,TYPE]` runs all of them; `worst-cases.test.ts` runs a part.
  */
+
 import { pathToFileURL } from "node:url";
 import type { Command } from "../../src/state-machine/commands.ts";
+import type { FileCommandBody } from "../../src/state-machine/files/records.ts";
 import { untilReady } from "../support/troika.ts";
 import { startWorkerd, type Workerd } from "../support/workerd.ts";
 
@@ -147,8 +149,8 @@ async function registeredCircuit(client: Client): Promise<string> {
 
 type Send = (client: Client, nth: number) => Promise<unknown>;
 
-/** What makes a router or a leader propose each command, as large as it can be. */
-export const WORST_CASES: Readonly<Record<Command["type"], Send>> = {
+/** What makes a router or a leader propose each command, as large as it can be. Those of files have a fixed size, and need a store. */
+export const WORST_CASES: Readonly<Record<Exclude<Command["type"], FileCommandBody["type"]>, Send>> = {
   "submit-task": async (client, nth) => {
     const leaves = Array.from({ length: 1_000 }, (_, at) =>
       (at + nth * 1_000).toString(16).padStart(64, "0"),
@@ -346,7 +348,7 @@ export interface Survived {
 
 /** Sends each kind to one group, and starts it again after each. Throws for what the group does not survive. */
 export async function survive(
-  types: readonly Command["type"][],
+  types: readonly (keyof typeof WORST_CASES)[],
   report: (survived: Survived) => void = () => {},
 ): Promise<readonly Survived[]> {
   const workerd = await startWorkerd(VARIABLES, [], LIMITED, HEAP);
@@ -380,7 +382,7 @@ export async function survive(
 }
 
 if (import.meta.url === pathToFileURL(process.argv[1] ?? "").href) {
-  const known = Object.keys(WORST_CASES) as Command["type"][];
+  const known = Object.keys(WORST_CASES) as (keyof typeof WORST_CASES)[];
   const given = process.argv[2]?.split(",") ?? known;
   const types = known.filter((type) => given.includes(type));
   if (types.length === 0) throw new Error(`there are ${known.join(", ")}`);

@@ -17,6 +17,27 @@ const CONFIGURATION = { type: "stable", voters: ["a"], learners: [] } as const;
 
 describe("records in tables", () => recordsSuite(() => new RecordStore(storageOn(new Disk()).sql, 0)));
 
+test("keys come in order, whichever of their changes a checkpoint has written", () => {
+  const step = fc.tuple(
+    fc.constantFrom("put", "put", "delete", "write"),
+    fc.nat(9),
+    fc.integer({ min: 1, max: 4 }),
+  );
+  fc.assert(
+    fc.property(fc.array(step, { minLength: 40 }), (steps) => {
+      const records = new RecordStore(storageOn(new Disk()).sql, 0);
+      const model = new Machine().records;
+      for (const [action, key, limit] of steps) {
+        if (action === "write") records.write([]);
+        else for (const one of [records, model]) one[action]("file_dues", `${key}`, { v: 1, file_id: "" });
+        for (const after of ["", `${key}`])
+          expect(records.keys("file_dues", after, limit)).toEqual(model.keys("file_dues", after, limit));
+      }
+    }),
+    { numRuns: 20 },
+  );
+});
+
 /** A store on a disk, with a checkpoint whenever it is asked for. */
 class Stored {
   readonly #disk = new Disk();

@@ -8,6 +8,7 @@
  *     held/<pool>/<sha256>     hard links to the files that a pool uses
  *     held/<pool>/proof-*      the directory of one attempt, with its secret inputs
  */
+
 import { randomUUID } from "node:crypto";
 import { chmod, link, mkdtemp, rename, rm, utimes, writeFile } from "node:fs/promises";
 import { join } from "node:path";
@@ -25,6 +26,7 @@ import {
   statOf,
   TOUCH_MS,
 } from "./room.ts";
+import type { Store } from "./stored.ts";
 
 export type { Artifact };
 
@@ -53,6 +55,7 @@ export interface ArtifactCacheOptions {
   /** What all files together may take. */
   readonly bytes_max: number;
   readonly rules: DownloadRules;
+  readonly store?: Store | undefined;
 }
 
 const WAIT_MS = 300;
@@ -62,7 +65,7 @@ const INPUT_PATIENCE_MS = 300_000;
 const UNCHANGED = new Date(0);
 
 export async function openArtifactCache(options: ArtifactCacheOptions): Promise<ArtifactCache> {
-  const { directory, bytes_max, rules } = options;
+  const { directory, bytes_max, rules, store } = options;
   const owner = `${THIS_PROCESS}.${randomUUID()}`;
   const held = join(directory, "held", owner);
   const over = new AbortController();
@@ -94,7 +97,7 @@ export async function openArtifactCache(options: ArtifactCacheOptions): Promise<
     patience_ms: number,
   ): Promise<void> {
     const room = (bytes: number) => makeRoom(directory, bytes_max, bytes, artifact.url);
-    return fetchFile(artifact, path, { rules, signal, patience_ms, makeRoom: room });
+    return fetchFile(artifact, path, { rules, store, signal, patience_ms, makeRoom: room });
   }
 
   /** Whether the file that this pool holds has the right content. It is read again when anything about it changed. */

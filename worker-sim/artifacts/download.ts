@@ -18,7 +18,7 @@ const LASTING = /ENOTFOUND|CERT|UNABLE_TO_VERIFY/;
 
 export interface Download {
   /** Throws an {@link ArtifactProblem} when the connection breaks. */
-  readonly chunks: AsyncIterable<Buffer>;
+  readonly chunks: AsyncIterable<Uint8Array>;
   /** The first byte that `chunks` have: 0 where the server does not resume. */
   readonly start: number;
   /** Of the whole file, if the server states it. */

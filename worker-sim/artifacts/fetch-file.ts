@@ -1,4 +1,5 @@
 /** Downloads one file to its end: resumes after cuts and errors of the server, and checks size and hash. */
+
 import { createHash, type Hash } from "node:crypto";
 import { createReadStream } from "node:fs";
 import { open, rm, stat } from "node:fs/promises";
@@ -6,14 +7,18 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { backoff } from "../../src/client/backoff.ts";
 import { cut, type DownloadOptions, download } from "./download.ts";
 import { ArtifactProblem } from "./problem.ts";
+import { downloadStored, type Store } from "./stored.ts";
 
 export interface Artifact {
   readonly url: string;
+  /** The file is in the cluster's store, and `url` only names it in messages. */
+  readonly file_id?: string | undefined;
   readonly sha256: string;
   readonly bytes: number;
 }
 
 export interface FetchOptions extends DownloadOptions {
+  readonly store?: Store | undefined;
   /** Throws unless there is room for so many more bytes. */
   readonly makeRoom: (bytes: number) => Promise<void>;
   /** How long to go on without a new byte. There are at least three tries. */
@@ -62,11 +67,19 @@ export async function hashOf(path: string, signal: AbortSignal): Promise<Hash> {
 }
 
 /** Appends to the file until the connection ends. */
-async function receive({ url, sha256, bytes }: Artifact, path: string, options: FetchOptions): Promise<void> {
+async function receive(
+  { url, file_id, sha256, bytes }: Artifact,
+  path: string,
+  options: FetchOptions,
+): Promise<void> {
   let { size } = await stat(path);
   if (size > bytes) size = 0;
   if (size < bytes) await options.makeRoom(bytes - size);
-  const answer = size < bytes ? await download(url, size, options) : undefined;
+  const ask = () =>
+    file_id === undefined
+      ? download(url, size, options)
+      : downloadStored(options.store, file_id, size, options.signal);
+  const answer = size < bytes ? await ask() : undefined;
   const differs = (how: string) => anotherFile(url, how, answer?.encoding);
   const file = await open(path, "a");
   try {

@@ -5,8 +5,10 @@
  *     exit code 65          the input has no proof: final (EX_DATAERR)
  *     another one, a signal `exit-N`, `killed-SIGKILL`: the task is tried again; `ProverError` says at whose cost
  */
+
 import { mkdtemp, writeFile } from "node:fs/promises";
 import { join } from "node:path";
+import { factsOf, isVerified } from "../../src/proofs/systems/catalog.ts";
 import type { ArtifactCache } from "../artifacts/cache.ts";
 import {
   fetchInput,
@@ -21,6 +23,14 @@ import {
   type ThreadProver,
   threadJobOf,
 } from "../prover/index.ts";
+import {
+  externalResult,
+  fetchTaskFiles,
+  INPUTS_FOLDER,
+  OUTPUT_FILE,
+  withInputFile,
+} from "../prover/task-files.ts";
+import { checkTaskFiles, filled, missingFiles, placeholdersOf, taskFileValues } from "./placeholders.ts";
 import type { Command, CommandGroup } from "./provers-file.ts";
 import { startResident } from "./resident-program.ts";
 import { readResult } from "./result.ts";
@@ -28,7 +38,6 @@ import { type CommandEnded, type Launch, runCommand } from "./run-command.ts";
 import { createSlots, type Slot } from "./slots.ts";
 
 const INPUT_HAS_NO_PROOF = 65;
-const PLACEHOLDER = /\{([a-z][a-z0-9_-]*)\}/g;
 
 export interface CommandProverOptions {
   readonly group: CommandGroup;
@@ -48,27 +57,6 @@ export interface CommandProver extends OpenProver {
 function devicesOf({ commands }: CommandGroup): readonly (string | undefined)[] {
   const [first] = Object.values(commands);
   return first?.gpus?.map(String) ?? Array.from({ length: first?.slots ?? 1 }, () => undefined);
-}
-
-function filled(text: string, values: Readonly<Record<string, string>>): string {
-  return text.replaceAll(PLACEHOLDER, (whole, name: string) => values[name] ?? whole);
-}
-
-/** Which files a circuit has to have for its command. */
-function missingFiles({ run, job = "" }: Command, { artifacts }: RegisteredCircuit): readonly string[] {
-  const names = [...run, job].flatMap((part) =>
-    Array.from(part.matchAll(PLACEHOLDER), ([, name = ""]) => name),
-  );
-  const known = new Set([
-    ...Object.keys(artifacts),
-    "input",
-    "witness",
-    "proof",
-    "public",
-    "directory",
-    "task_id",
-  ]);
-  return [...names, ...(names.includes("witness") ? ["wasm"] : [])].filter((name) => !known.has(name));
 }
 
 export function createCommandProver(options: CommandProverOptions): CommandProver {
@@ -100,8 +88,16 @@ export function createCommandProver(options: CommandProverOptions): CommandProve
     if (circuit === undefined || command === undefined) {
       throw new ProverError("unknown-circuit", `this prover does not serve ${JSON.stringify(name)}`);
     }
+    checkTaskFiles(command, circuit, job);
+    const task_files = await fetchTaskFiles(cache, job, place, signal);
     const began_ms = performance.now();
-    const input = inputOf(circuit, job);
+    const names = placeholdersOf(command);
+    const readsInput =
+      names.includes("input") || !names.some((used) => ["witness", "file:input", "files"].includes(used));
+    const signals_file =
+      readsInput && factsOf(circuit.system)?.kind === "circuit" ? task_files.input : undefined;
+    const input = await withInputFile(inputOf(circuit, job), signals_file);
+    const output = isVerified(circuit.system) ? undefined : join(place, OUTPUT_FILE);
     const input_file = inputFileOf(circuit, job);
     const files = await filesOf(circuit, cache);
     const paths = {
@@ -109,19 +105,34 @@ export function createCommandProver(options: CommandProverOptions): CommandProve
       witness: join(place, "witness.wtns"),
       proof: join(place, "proof.json"),
       public: join(place, "public.json"),
+      ...(output && { output }),
       directory: place,
     };
     if (input_file === undefined) await writeFile(paths.input, JSON.stringify(input), { mode: 0o600 });
     else await fetchInput(cache, input_file, paths.input, signal);
     const { wasm, zkey = "" } = files;
-    if (wasm !== undefined && [...command.run, command.job].some((part) => part?.includes("{witness}"))) {
-      const witness = { ...threadJobOf(circuit, job, { wasm, zkey }), witness_file: paths.witness };
+    if (wasm !== undefined && names.includes("witness")) {
+      const witness = {
+        ...threadJobOf(circuit, job, { wasm, zkey }),
+        task_files,
+        witness_file: paths.witness,
+      };
       await threads.writeWitness(witness, signal);
     }
-    const values: Readonly<Record<string, string>> = { ...files, ...paths };
-    const [program = "", ...args] = command.run.map((part) => filled(part, values));
+    const values: Readonly<Record<string, string>> = {
+      files: join(place, INPUTS_FOLDER),
+      ...files,
+      ...paths,
+      ...taskFileValues(task_files),
+    };
+    const withPaths = ([program = "", ...args]: readonly string[]) =>
+      [filled(program, values), ...args.map((part) => filled(part, values))] as const;
+    const input_bytes = Object.values(job.files ?? {}).reduce(
+      (sum, { bytes }) => sum + bytes,
+      input_file?.bytes ?? 0,
+    );
     const launch = {
-      run: [program, ...args] as const,
+      run: withPaths(command.run),
       grace_ms: command.grace_s * 1_000,
       env: {
         ...env,
@@ -131,15 +142,16 @@ export function createCommandProver(options: CommandProverOptions): CommandProve
     };
     const limits = {
       directory: place,
-      disk_bytes_max: command.disk_gb * 1e9 + (input_file?.bytes ?? 0),
+      disk_bytes_max: command.disk_gb * 1e9 + input_bytes,
       max_runtime_ms: job.max_runtime_ms,
       signal,
       onProgress,
     };
+    const ofTask = { TROIKA_TASK_ID: task_id, TROIKA_ATTEMPT: String(attempt ?? 1) };
+    const once = { ...launch, ...limits, env: { ...launch.env, ...ofTask } };
     let ended: CommandEnded;
     if (command.job === undefined) {
-      const ofTask = { TROIKA_TASK_ID: task_id, TROIKA_ATTEMPT: String(attempt ?? 1) };
-      ended = await runCommand({ ...launch, ...limits, env: { ...launch.env, ...ofTask } });
+      ended = await runCommand(once);
     } else {
       const resident = await residentIn(slot, name, launch, command.done);
       ended = await resident.prove({ ...limits, line: filled(command.job, { ...values, task_id }) });
@@ -147,7 +159,16 @@ export function createCommandProver(options: CommandProverOptions): CommandProve
     signal.throwIfAborted();
     const failure = failureOf(ended, command);
     if (failure !== undefined) throw failure;
-    const result = await readResult(circuit.system, paths, ended.stdout);
+    const result = await (output === undefined
+      ? readResult(circuit.system, paths, ended.stdout)
+      : externalResult(output));
+    if (command.check !== undefined) {
+      const checked = await runCommand({ ...once, run: withPaths(command.check), onProgress: undefined });
+      signal.throwIfAborted();
+      const refusal = failureOf(checked, { ...command, run: command.check }, "check");
+      if (refusal !== undefined)
+        throw new ProverError("check-failed", refusal.message, { fault: refusal.fault });
+    }
     return { ...result, duration_ms: Math.round(performance.now() - began_ms) };
   }
 
@@ -188,12 +209,12 @@ export function createCommandProver(options: CommandProverOptions): CommandProve
   };
 }
 
-function failureOf(ended: CommandEnded, { run, disk_gb }: Command): ProverError | undefined {
+function failureOf(ended: CommandEnded, { run, disk_gb }: Command, field = "run"): ProverError | undefined {
   const { code, signal, reason, stopped, stderr } = ended;
   if (reason !== undefined) {
     const remedy = reason.includes("EACCES")
       ? `Allow it with \`chmod +x ${run[0]}\``
-      : 'Correct "run" in the PROVERS_FILE of the pool';
+      : `Correct "${field}" in the PROVERS_FILE of the pool`;
     const message = `${run[0]} could not be started: ${reason}. ${remedy}.`;
     return new ProverError("not-started", message);
   }

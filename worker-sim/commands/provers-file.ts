@@ -12,7 +12,7 @@ import { parseJson } from "../../src/api/json-file.ts";
 import type { AllowedHosts } from "../artifacts/hosts.ts";
 import { servedCircuits } from "../prover/index.ts";
 
-const OF_ONE_PROOF = /\{(?:input|witness|proof|public|directory)\}/;
+const OF_ONE_PROOF = /\{(?:input|witness|proof|public|directory|file:[a-z0-9_-]+)\}/;
 
 const command = z
   .strictObject({
@@ -28,6 +28,12 @@ const command = z
       .regex(/^[^\n]*$/, { error: "must be one line" })
       .optional()
       .describe("The program stays, and gets this line on stdin for each proof."),
+    check: z
+      .array(z.string().max(4_096))
+      .min(1)
+      .max(100)
+      .optional()
+      .describe("Like `run`. A result is delivered only if this ends with exit code 0."),
     done: z.string().min(1).optional().describe("With `job`: the end of the line that follows a proof."),
     slots: z.int().min(1).max(256).optional().describe("Proofs at the same time; 1 where absent."),
     gpus: z
@@ -111,7 +117,8 @@ export function readProversFile(path: string): ProversFile {
   const folder = dirname(resolve(path));
   const commands = Object.entries(parsed.data.circuits).map(([circuit, { job, ...found }]) => {
     const line = job === undefined ? {} : { job: job.replaceAll("{folder}", folder) };
-    return [circuit, { ...found, ...line, run: withFolder(found.run, folder) }] as const;
+    const check = found.check && { check: withFolder(found.check, folder) };
+    return [circuit, { ...found, ...line, ...check, run: withFolder(found.run, folder) }] as const;
   });
   return { groups: groupsOf(commands, wrong), hosts: parsed.data.hosts };
 }

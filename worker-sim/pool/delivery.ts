@@ -2,11 +2,12 @@
  * Delivers results to the coordinator. Each request is repeated until the coordinator accepts or refuses it, also while there is
  * no leader or no network: the proof may have cost hours. Repetitions have no effect, because of the lease.
  */
+import { createHash } from "node:crypto";
 import { setTimeout as sleep } from "node:timers/promises";
 import type { Completed, CompletionRequest, FailureRequest, LeaseOffer } from "../../src/api/workers.ts";
 import { backoff } from "../../src/client/backoff.ts";
 import { askedPause } from "../../src/client/errors.ts";
-import { type Client, ClientError } from "../../src/client/index.ts";
+import { type Client, ClientError, type StoredFile, type TransferOptions } from "../../src/client/index.ts";
 import type { PoolLog } from "./log.ts";
 import type { Finished, Left, Spool } from "./spool.ts";
 
@@ -62,18 +63,51 @@ export interface Delivery {
 
 type Courier = Pick<Delivery, "client" | "log" | "signal">;
 
+/**
+ * With one key for all tries, also after a restart, the cluster holds the file once: it then goes as soon as its task does.
+ * @throws {ClientError}
+ */
+async function uploadResult(
+  { files }: Client,
+  lease_id: string,
+  path: string,
+  options: TransferOptions,
+): Promise<StoredFile> {
+  const idempotency_key = createHash("sha256").update(lease_id).digest("hex");
+  try {
+    return await files.upload(path, { ...options, idempotency_key }).catch((error: ClientError) => {
+      if (error.code !== "file-not-found" && error.code !== "idempotency-key-reused") throw error;
+      return files.upload(path, options);
+    });
+  } catch (cause) {
+    if (cause instanceof ClientError) throw cause;
+    // A pool that shares the spool may have delivered and removed it. Other errors of the disk can pass.
+    const retryable = (cause as NodeJS.ErrnoException).code !== "ENOENT";
+    const message = `the result cannot be read: ${cause}`;
+    throw new ClientError({
+      code: retryable ? "internal" : "invalid-request",
+      status: 0,
+      message,
+      retryable,
+      cause,
+    });
+  }
+}
+
 /** @param next the pull that goes with the completion */
 export async function deliverProof(
   { client, log, signal }: Courier,
-  { worker_id, lease_id, proof, public_inputs, duration_ms }: Finished,
+  { worker_id, lease_id, proof, public_inputs, duration_ms, output }: Finished,
   next: () => CompletionRequest["next"] = () => undefined,
 ): Promise<Delivered> {
   try {
     // Programs have no public signals: their output is in the proof.
     const completion = { worker_id, proof, duration_ms, ...(public_inputs.length > 0 && { public_inputs }) };
-    const answer = await untilDefinite("a completion", log, signal, (options) =>
-      client.workers.complete(lease_id, { ...completion, next: next() }, options),
-    );
+    const answer = await untilDefinite("a completion", log, signal, async (options) => {
+      if (output !== undefined)
+        completion.proof = { file_id: (await uploadResult(client, lease_id, output, options)).file_id };
+      return client.workers.complete(lease_id, { ...completion, next: next() }, options);
+    });
     return { type: "completed", answer };
   } catch (error) {
     if (!(error instanceof ClientError)) throw error;

@@ -2,12 +2,17 @@
  * `troika/pool`: a worker pool around functions that prove. It registers, pulls tasks, sends heartbeats, passes on
  * cancellations and delivers the proofs.
  */
+
 import { randomBytes, randomUUID } from "node:crypto";
+import { join } from "node:path";
+import type { CircuitAnswer } from "../../src/api/circuits.ts";
 import { addresses } from "../../src/client/channel.ts";
 import { isRefusal } from "../../src/client/errors.ts";
 import { type Client, ClientError, type ClientOptions, createClient } from "../../src/client/index.ts";
+import { isVerified } from "../../src/proofs/systems/catalog.ts";
 import type { ProofJob, Proved } from "../prover/index.ts";
 import { ProverError } from "../prover/prover-error.ts";
+import { externalResult, fetchTaskFiles, OUTPUT_FILE } from "../prover/task-files.ts";
 import { deliverSpool } from "./delivery.ts";
 import { createPoolLog, type PoolLog } from "./log.ts";
 import { Machine } from "./machine.ts";
@@ -24,6 +29,10 @@ export interface ProofRequest {
   readonly task_id: string;
   /** As it was submitted. Built-in circuits add `context` and `blinding`. */
   readonly input: Readonly<Record<string, unknown>>;
+  /** Paths of the task's files by name, if it has any. They are removed when the function ends. */
+  readonly files?: Readonly<Record<string, string>>;
+  /** Only for an external circuit: the path to which the function writes its result. */
+  readonly output?: string;
   /** The public inputs that the proof must have, as decimal strings. Null where the prover determines the value. */
   readonly public_inputs: readonly (string | null)[];
   /** The value of the signal `from: "context"`, if a registered circuit has one. */
@@ -46,6 +55,9 @@ export interface Proof {
  */
 export type Prove = (request: ProofRequest) => Promise<Proof>;
 
+/** The same for an external circuit. It writes the file `output`. */
+export type Produce = (request: ProofRequest) => Promise<void>;
+
 /** The input has no proof, so the task fails at once. */
 export class InputError extends Error {
   override readonly name = "InputError";
@@ -63,7 +75,7 @@ export class TransientError extends Error {
 
 export interface PoolOptions extends ClientOptions {
   /** The function for each circuit, by its name. */
-  readonly circuits: Readonly<Record<string, Prove>>;
+  readonly circuits: Readonly<Record<string, Prove | Produce>>;
   /** Number of proofs at the same time; 1 by default. */
   readonly slots?: number;
   /** Random by default. A second pool with the same name replaces the first. */
@@ -93,7 +105,11 @@ export async function runPool(given: PoolOptions): Promise<void> {
   const worker_id = options.worker_id ?? `pool-${randomBytes(4).toString("hex")}`;
   const log = options.log ?? createPoolLog(worker_id);
   const client = createClient(options);
-  const storage = await openStorage({ ...options, urls: addresses(options) }, process.env, log);
+  const storage = await openStorage(
+    { ...options, urls: addresses(options), store: client.files },
+    process.env,
+    log,
+  );
   const over = new AbortController();
   const recovered = deliverSpool({ client, log, signal: over.signal }, storage.spool);
   try {
@@ -113,27 +129,39 @@ interface Parts extends Storage {
 
 async function work(
   options: PoolOptions,
-  { client, worker_id, log, spool, recovered }: Parts,
+  { client, worker_id, log, cache, spool, recovered }: Parts,
 ): Promise<void> {
   const { circuits, slots = 1, labels = {}, signal = new AbortController().signal, drain_ms } = options;
   const announced: { readonly name: string; readonly vk_hash: string }[] = [];
+  const external = new Set<string>();
   for (const name of Object.keys(circuits)) {
-    const vk_hash = await keyOf(name, client, log, signal);
-    if (vk_hash === undefined) return;
-    announced.push({ name, vk_hash });
+    const circuit = await circuitOf(name, client, log, signal);
+    if (circuit === undefined) return;
+    announced.push({ name, vk_hash: circuit.vk_hash });
+    if (circuit.source === "registered" && !isVerified(circuit.system)) external.add(name);
   }
   const pool = createPool({
     client,
     prover: {
       circuits: announced,
-      prove: (job, { signal = new AbortController().signal, onProgress = () => undefined } = {}) =>
-        proved(circuits[job.circuit], job, signal, onProgress),
+      prove: (job, { signal = new AbortController().signal, onProgress = () => undefined } = {}) => {
+        const prove = (paths: Paths) => proved(circuits[job.circuit], job, paths, signal, onProgress);
+        // Other tasks need no disk.
+        if (job.files === undefined && !external.has(job.circuit)) return prove({});
+        return cache.attempt(async (place) =>
+          prove({
+            files: await fetchTaskFiles(cache, job, place, signal),
+            ...(external.has(job.circuit) && { output: join(place, OUTPUT_FILE) }),
+          }),
+        );
+      },
       close: async () => undefined,
     },
     worker_id,
     boot_id: randomUUID(),
     threads: slots,
     prefetch: 0,
+    capabilities: ["files"],
     spool,
     recovered,
     machine: new Machine(options),
@@ -150,9 +178,12 @@ async function work(
   }
 }
 
+type Paths = Pick<ProofRequest, "files" | "output">;
+
 async function proved(
-  prove: Prove | undefined,
+  prove: Prove | Produce | undefined,
   { circuit, task_id, input, context, public_inputs: expected = [] }: ProofJob,
+  paths: Paths,
   signal: AbortSignal,
   progress: (share: number) => void,
 ): Promise<Proved> {
@@ -163,18 +194,23 @@ async function proved(
       circuit,
       task_id,
       input: Object(input),
+      ...paths,
       public_inputs: expected,
       context,
       signal,
       progress,
     };
-    const { proof, public_inputs = expected } = await prove(request);
+    const returned = await prove(request);
     signal.throwIfAborted();
+    const duration_ms = Math.round(performance.now() - began_ms);
+    if (paths.output !== undefined) return { ...(await externalResult(paths.output)), duration_ms };
+    if (!returned) throw new Error("the function returned no proof");
+    const { proof, public_inputs = expected } = returned;
     const values = public_inputs.filter((value) => value !== null);
     if (values.length !== public_inputs.length) {
       throw new Error("the prover determines some public inputs, so it must return public_inputs");
     }
-    return { proof, public_inputs: values, duration_ms: Math.round(performance.now() - began_ms) };
+    return { proof, public_inputs: values, duration_ms };
   } catch (cause) {
     const code = cause instanceof InputError ? "invalid-input" : "no-proof";
     const fault =
@@ -184,15 +220,15 @@ async function proved(
 }
 
 /** Waits for the coordinator as long as necessary. Undefined if `signal` was aborted before it answered. */
-async function keyOf(
+async function circuitOf(
   circuit: string,
   client: Client,
   log: PoolLog,
   signal: AbortSignal,
-): Promise<string | undefined> {
+): Promise<CircuitAnswer | undefined> {
   for (let failures = 0; ; failures++) {
     try {
-      return (await client.circuits.get(circuit, { signal })).vk_hash;
+      return await client.circuits.get(circuit, { signal });
     } catch (error) {
       if (signal.aborted) return undefined;
       if (!(error instanceof ClientError) || isRefusal(error)) throw error;

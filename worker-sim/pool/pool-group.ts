@@ -40,10 +40,11 @@ export async function createPoolGroup(options: PoolGroupOptions): Promise<PoolGr
     const ended = await killStraysOfDeadPools();
     if (ended > 0) log("ended processes that an earlier pool had left", { processes: ended }, "warn");
   }
-  const { cache, spool } = await openStorage({ ...configuration, hosts }, env, log);
+  const { cache, spool } = await openStorage({ ...configuration, hosts, store: client.files }, env, log);
   const over = new AbortController();
   const key_bytes = new Map<string, number>();
   const common = {
+    capabilities: ["files"],
     spool,
     recovered: deliverSpool({ client, log, signal: over.signal }, spool),
     machine: new Machine(configuration),

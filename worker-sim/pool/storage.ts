@@ -1,4 +1,5 @@
 /** What a pool keeps on disk, whether it is the command `pool` or a program with `troika/pool`. */
+
 import { homedir } from "node:os";
 import { join, resolve } from "node:path";
 import { isLoopback } from "../../src/api/loopback.ts";
@@ -6,6 +7,7 @@ import type { ClientOptions } from "../../src/client/index.ts";
 import { type ArtifactCache, openArtifactCache } from "../artifacts/cache.ts";
 import type { AllowedHosts } from "../artifacts/hosts.ts";
 import { readProxy } from "../artifacts/proxy.ts";
+import type { Store } from "../artifacts/stored.ts";
 import type { PoolLog } from "./log.ts";
 import { openSpool, type Spool } from "./spool.ts";
 
@@ -17,6 +19,7 @@ export interface StorageOptions extends Pick<ClientOptions, "token"> {
   readonly artifacts_gb?: number | undefined;
   readonly spool_dir?: string | undefined;
   readonly hosts?: AllowedHosts;
+  readonly store?: Store;
 }
 
 export interface Storage {
@@ -37,6 +40,7 @@ export async function openStorage(
   const cache = await openArtifactCache({
     directory,
     bytes_max: artifacts_gb * 1e9,
+    store: options.store,
     rules: {
       hosts,
       // A coordinator without tokens answers only this machine. One with tokens has users elsewhere, who choose URLs too.

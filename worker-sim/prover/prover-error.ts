@@ -16,6 +16,7 @@ export type ProverErrorCode =
   | "timed-out"
   | "disk-limit"
   | "no-proof"
+  | "check-failed"
   | "out-of-memory"
   | `exit-${number}`
   | `killed-${string}`;

@@ -7,6 +7,7 @@ import type { ArtifactCache } from "../artifacts/cache.ts";
 import { ProverError } from "./prover-error.ts";
 import { proveNatively, type Rapidsnark } from "./rapidsnark.ts";
 import { filesOf, type RegisteredCircuit, threadJobOf } from "./registered-circuit.ts";
+import { fetchTaskFiles } from "./task-files.ts";
 import type { TaskFiles, ThreadJob } from "./thread-job.ts";
 import { startThreads } from "./threads.ts";
 import { type ProofJob, validSecrets, witnessInput } from "./witness.ts";
@@ -18,11 +19,13 @@ export interface Proved {
   readonly public_inputs: readonly string[];
   /** Witness and proof, without the time spent waiting for a thread. */
   readonly duration_ms: number;
+  /** Path of the result of an external circuit, which takes the place of `proof`. */
+  readonly output?: string;
 }
 
 export interface ProveOptions {
   readonly signal?: AbortSignal;
-  /** Paths of the files of the task, by name. */
+  /** Paths of the files of the task, by name. If absent, those that the job names are downloaded. */
   readonly files?: Readonly<Record<string, string>> | undefined;
   /** Called with the progress from 0 to 1, if the prover knows it. */
   readonly onProgress?: (share: number) => void;
@@ -101,7 +104,7 @@ export function createProver({
     return { ...threadJobOf(circuit, job, { wasm, zkey }), task_files };
   }
 
-  return {
+  const prover: ThreadProver = {
     get circuits() {
       return [...served, ...registered.values()].map(({ name, vk_hash }) => ({ name, vk_hash }));
     },
@@ -118,6 +121,18 @@ export function createProver({
       }
       signal?.throwIfAborted();
       if (circuit === noop.name) return proveNothing(job);
+      if (job.files !== undefined && files === undefined) {
+        // A misspelt name must not lead to the proof of another input.
+        if (cache === undefined || !("input" in job.files || "witness" in job.files))
+          throw new ProverError(
+            "files-missing",
+            "without a command, a pool reads only files with the name input or witness",
+          );
+        const ending = AbortSignal.any([signal ?? over.signal, over.signal]);
+        return cache.attempt(async (place) =>
+          prover.prove(job, { signal: ending, files: await fetchTaskFiles(cache, job, place, ending) }),
+        );
+      }
       const order = await threadJob(job, files);
       const proved = await natively(order, signal);
       if (proved !== undefined) return proved;
@@ -135,6 +150,7 @@ export function createProver({
       await close();
     },
   };
+  return prover;
 }
 
 /** Needs no thread. */

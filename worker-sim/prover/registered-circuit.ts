@@ -27,7 +27,12 @@ export const registeredCircuit = z.object({
     .array(z.object({ name: z.string(), from: z.string().optional(), count: z.number().optional() }))
     .default([]),
   /** Files that provers need, by name. */
-  artifacts: z.record(z.string().regex(/^[a-z][a-z0-9_-]{0,31}$/), artifact).default({}),
+  artifacts: z
+    .record(
+      z.string().regex(/^[a-z][a-z0-9_-]{0,31}$/),
+      artifact.extend({ file_id: z.string().optional(), bytes: z.int().min(0) }),
+    )
+    .default({}),
 });
 export type RegisteredCircuit = z.output<typeof registeredCircuit>;
 

@@ -5,9 +5,11 @@ import { z } from "zod";
 import { taskContext } from "../../src/proofs/context.ts";
 import { parseDecimal } from "../../src/proofs/field.ts";
 import { circuitsOf, type WitnessInput } from "../../src/proofs/index.ts";
+import type { NamedFiles } from "../../src/state-machine/files/records.ts";
 import { ProverError } from "./prover-error.ts";
 
 export interface ProofJob {
+  readonly files?: NamedFiles | undefined;
   readonly circuit: string;
   readonly task_id: string;
   /** The fields of the circuit, and `blinding` and `context` as decimal strings. */
@@ -27,7 +29,7 @@ const secrets = z.object({ blinding: z.string(), context: z.string() });
  * Also computes `context` from the task's id and this prover's key, and compares it with that of the lease. So a coordinator with
  * another key is detected before the proof. Throws `ProverError`.
  */
-export function witnessInput({ circuit: name, task_id, input }: ProofJob): WitnessInput {
+export function witnessInput({ circuit: name, task_id, input }: Omit<ProofJob, "files">): WitnessInput {
   const circuit = circuitsOf({ bench: true }).get(name);
   if (circuit === undefined) {
     throw new ProverError("unknown-circuit", `this prover has no circuit ${JSON.stringify(name)}`);

@@ -1,0 +1,178 @@
+/** Files through real pools and the command line, on a cluster with tokens. */
+import { execFile } from "node:child_process";
+import { globSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { fileURLToPath } from "node:url";
+import { promisify } from "node:util";
+import { poseidon2 } from "poseidon-lite/poseidon2";
+import { afterAll, beforeAll, expect, onTestFinished, test, vi } from "vitest";
+import { type Client, createClient, type StoredFile } from "../../src/client/index.ts";
+import { readPoolConfiguration } from "../../worker-sim/pool/configuration.ts";
+import { type Produce, runPool } from "../../worker-sim/pool/library.ts";
+import { PoolMetrics } from "../../worker-sim/pool/metrics.ts";
+import { createPoolGroup } from "../../worker-sim/pool/pool-group.ts";
+import { circuitFiles } from "../circuits/index.ts";
+import { troika } from "../cli/in-process.ts";
+import { type Cluster, eventually, ready, startCluster } from "../cluster/harness.ts";
+import { bytesOf, hashOfStored, sha256Of, TROIKA_TOKENS } from "./support.ts";
+
+const folder = mkdtempSync(join(tmpdir(), "troika pools "));
+let cluster: Cluster;
+let client: Client;
+beforeAll(async () => {
+  cluster = await startCluster({
+    variables: { TROIKA_TOKENS, TENANTS: "separate", INPUT_RETENTION: "until-proved" },
+  });
+  await ready(cluster);
+  client = createClient({ url: cluster.url, token: "root" });
+  vi.stubEnv("TROIKA_URL", cluster.url).stubEnv("TROIKA_TOKEN", "root");
+});
+afterAll(async () => {
+  vi.unstubAllEnvs();
+  await cluster.stop();
+  rmSync(folder, { recursive: true });
+});
+
+function written(name: string, content: string | object): string {
+  writeFileSync(join(folder, name), typeof content === "string" ? content : JSON.stringify(content));
+  return join(folder, name);
+}
+
+async function startPool(token: "cpu" | "gpu", settings: NodeJS.ProcessEnv): Promise<void> {
+  const env = {
+    ...process.env,
+    TROIKA_TOKEN: token,
+    WORKER_ID: token,
+    CONCURRENCY: "1",
+    ARTIFACTS_DIR: join(folder, token),
+    ...settings,
+  };
+  const pool = await createPoolGroup({
+    configuration: readPoolConfiguration(env),
+    client: createClient({ url: cluster.url, token }),
+    metrics: new PoolMetrics(),
+    log: () => undefined,
+    env,
+    read_every_ms: 100,
+  });
+  const running = pool.run();
+  onTestFinished(() => {
+    pool.drain();
+    return running;
+  });
+}
+
+async function isDeleted(file_id: string): Promise<boolean> {
+  return (await (await cluster.bucket()).list({ prefix: `files/${file_id}/` })).objects.length === 0;
+}
+
+test("examples/pipeline: one pool calculates the witness, another proves from it, and no secret remains", async () => {
+  const example = (name: string) =>
+    fileURLToPath(new URL(`../../examples/pipeline/${name}`, import.meta.url));
+  await startPool("cpu", { CIRCUITS: "pipeline-witness", PROVERS_FILE: example("provers.json") });
+  await startPool("gpu", { CIRCUITS: "pipeline-proof" });
+  const { stdout } = await promisify(execFile)(process.execPath, [example("pipeline.ts")]);
+  expect(stdout).toMatch(/by cpu.pipeline-witness: \d+ bytes, not verified/);
+  expect(stdout).toContain(`by gpu: digest ${poseidon2([1234567890, 987654321])}, verified`);
+  await eventually(
+    "only wasm and zkey are left",
+    async () => (await (await cluster.bucket()).list({ prefix: "" })).objects.length === 2,
+  );
+  expect(globSync("*/{held/*/{proof,output}-*,spool/*}", { cwd: folder })).toEqual([]);
+});
+
+test("circuits add uploads its files, and the file input adds private signals, for threads and for commands", async () => {
+  const { wasm, zkey, sym, recorded } = circuitFiles("mul");
+  for (const name of ["threads", "command"])
+    await troika("circuits", "add", name, "--wasm", wasm, "--zkey", zkey, "--sym", sym);
+  const run = ["sh", "-c", 'cp "$0" "$1" && cat "$2"', "{input}", join(folder, "seen.json"), recorded];
+  await startPool("gpu", {
+    CIRCUITS: "threads,command",
+    PROVERS_FILE: written("mul.json", { circuits: { command: { run } } }),
+  });
+  const secret = written("secret.json", '\ufeff{"s":3}\r\n');
+  for (const name of ["threads", "command"]) {
+    const { output } = await troika("submit", name, '{"p":2}', "--file", `input=${secret}`, "--json");
+    expect(JSON.parse(output)).toMatchObject({ status: "completed", public_inputs: ["6", "2"] });
+    const misnamed = await client.tasks.submit(name, {
+      input: { p: 2, s: 3 },
+      files: { inptu: await client.files.upload(secret) },
+    });
+    await expect.poll(async () => (await client.tasks.get(misnamed.task_id)).error).toMatch(/^files-missing/);
+    await client.tasks.cancel(misnamed.task_id);
+  }
+  expect(JSON.parse(readFileSync(join(folder, "seen.json"), "utf8"))).toEqual({ p: 2, s: 3 });
+});
+
+test("a command gets files and writes an external result, which is delivered only if its check passes", async () => {
+  await troika(
+    "circuits",
+    "add",
+    "stark",
+    `@${written("stark.json", { system: "external" })}`,
+    "--artifact",
+    `elf=${written("elf", "elf ")}`,
+  );
+  const stark = {
+    run: ["sh", "-c", 'test ! -s "$1" || cat "$0" "$1" > "$2"', "{elf}", "{file:trace}", "{output}"],
+    check: ["sh", "-c", 'grep -q good "$0" || { echo bad receipt >&2; exit 65; }', "{output}"],
+  };
+  await startPool("gpu", {
+    CIRCUITS: "stark",
+    PROVERS_FILE: written("provers.json", { circuits: { stark } }),
+  });
+  const submit = (name: string, content: string) =>
+    troika(
+      "submit",
+      "stark",
+      '{"input":{},"max_attempts":1}',
+      "--file",
+      `${name}=${written("a=b.bin", content)}`,
+    );
+  await expect(submit("trace", "bad")).rejects.toThrow("check-failed: bad receipt");
+  const { output } = await submit("trace", "good");
+  expect(output).toContain("not verified");
+  await expect(submit("trace", "")).rejects.toThrow("wrote no regular file to {output}");
+  await expect(submit("other", "good")).rejects.toThrow("needs the file trace");
+  const [task_id = ""] = /[0-9a-f-]{36}/.exec(output) ?? [];
+  const saved = await troika("proof", task_id, "--out", join(folder, "receipt.bin"));
+  expect(saved.output + saved.errors).toContain("not verified");
+  expect(readFileSync(join(folder, "receipt.bin"), "utf8")).toBe("elf good");
+  expect((await troika("tasks", "--circuit", "stark")).output).toContain("completed, not verified");
+});
+
+test("a function gets paths, and a result whose upload broke off is delivered by the next pool and goes with its task", async () => {
+  await client.circuits.put("reverse", { system: "external" });
+  const reverse = vi.fn<Produce>(async ({ files, output = "" }) =>
+    writeFileSync(output, readFileSync(files?.data ?? "").reverse()),
+  );
+  const pool = {
+    url: cluster.url,
+    token: "gpu",
+    circuits: { reverse },
+    artifacts_dir: join(folder, "library"),
+    log: () => undefined,
+    drain_ms: 0,
+  };
+  const bytes = bytesOf("data", 100_000);
+  const { task_id } = await client.tasks.submit("reverse", {
+    files: { data: await client.files.upload(bytes) },
+  });
+  const [first, second] = [new AbortController(), new AbortController()];
+  const cut: typeof fetch = async (url, init) => {
+    if (init?.method !== "PUT") return fetch(url, init);
+    first.abort();
+    throw new Error("cut");
+  };
+  await runPool({ ...pool, fetch: cut, signal: first.signal });
+  expect(globSync("library/spool/*.output", { cwd: folder })).toHaveLength(1);
+  const running = runPool({ ...pool, signal: second.signal });
+  const { file_id } = (await client.tasks.wait(task_id)).proof as StoredFile;
+  second.abort();
+  await running;
+  expect(reverse).toHaveBeenCalledOnce();
+  expect(await hashOfStored(client, file_id)).toBe(sha256Of(bytes.toReversed()));
+  await client.tasks.delete(task_id);
+  await eventually("the result is deleted", () => isDeleted(file_id));
+});

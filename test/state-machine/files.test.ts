@@ -1,0 +1,134 @@
+/** What a cluster cannot be made to show at a chosen moment: the order of commands, a store that fails, and long times. */
+import { expect, test } from "vitest";
+import { exportLine } from "../../src/api/exports.ts";
+import { SETTLED_AFTER_MS, SWEEP_AGAIN_MS } from "../../src/state-machine/files/apply.ts";
+import type { StoredReference } from "../../src/state-machine/files/records.ts";
+import type { ExportLine, Outcome } from "../../src/state-machine/index.ts";
+import { commandOf } from "../../src/state-machine/versions.ts";
+import { contentsOf, Machine, putCircuit, START, taskOf } from "./machine.ts";
+
+const DAY_MS = 86_400_000;
+
+function open(machine: Machine, sha256: string, files = 1_000): Outcome {
+  const file_id = `00000000-0000-4000-8000-${String(machine.log.length).padStart(12, "0")}`;
+  const file = { file_id, sha256, bytes: 5, part_bytes: 1_024 };
+  return machine.apply({ type: "open-file", file, hold_ms: DAY_MS, limits: { files, bytes: 1e6 } }).outcome;
+}
+
+function upload(machine: Machine, sha256: string): StoredReference {
+  const { file_id } = open(machine, sha256) as { file_id: string };
+  machine.apply({ type: "put-file-part", file_id, part: 0, tag: "a" });
+  machine.apply({ type: "check-file", file_id, revision: 1, result: "matches" });
+  return { file_id, sha256, bytes: 5 };
+}
+
+const stateOf = (machine: Machine, { file_id }: StoredReference) =>
+  machine.records.get("files", file_id)?.state;
+
+function remove(machine: Machine, task_id: string): void {
+  for (const type of ["cancel-task", "delete-task"] as const) machine.apply({ type, task_id });
+}
+
+function sweep(machine: Machine, emptied: boolean, began = machine.time): void {
+  const files = machine.coordinator.files.due(began, 1_000).map(({ file_id }) => ({ file_id, emptied }));
+  machine.apply({ type: "sweep-files", began, files });
+}
+
+test("each announcement holds a file until one task names it, and its id is never used again", () => {
+  const machine = new Machine();
+  const file = upload(machine, "a");
+  expect(upload(machine, "a")).toEqual(file);
+  const states = ["one", "two"].map((task_id) => {
+    machine.submit({ task_id, files: { file, again: file } });
+    remove(machine, task_id);
+    return stateOf(machine, file);
+  });
+  expect(states).toEqual(["complete", "deleted"]);
+  expect(machine.submit({ task_id: "three", files: { file } })).toMatchObject({ code: "file-not-found" });
+  expect(upload(machine, "a").file_id).not.toBe(file.file_id);
+});
+
+test("a hold ends after a day unless it is renewed, and a reference ends with the retention of its task", () => {
+  const machine = new Machine();
+  const files = [upload(machine, "left"), upload(machine, "renewed"), upload(machine, "named")] as const;
+  machine.submit({ task_id: "a", files: { named: files[2] } });
+  expect(open(machine, "fourth", 3)).toMatchObject({ code: "file-limit" });
+  machine.time += DAY_MS;
+  open(machine, "renewed", 3);
+  machine.apply({
+    type: "sweep-files",
+    began: machine.time,
+    files: files.map(({ file_id }) => ({ file_id, emptied: false })),
+  });
+  expect(files.map((file) => stateOf(machine, file))).toEqual(["deleted", "complete", "complete"]);
+  machine.apply({ type: "cancel-task", task_id: "a" });
+  machine.apply({ type: "forget-tasks", ended_before: machine.time + 1, limit: 1 });
+  expect(machine.coordinator.files.usage).toEqual({ files: 1, bytes: 5 });
+});
+
+test("a check counts only for the parts that it has read", () => {
+  const machine = new Machine();
+  const { file_id } = open(machine, "a") as { file_id: string };
+  const put = (tag: string) => machine.apply({ type: "put-file-part", file_id, part: 0, tag }).outcome;
+  const check = (revision: number, result: "matches" | "differs") =>
+    machine.apply({ type: "check-file", file_id, revision, result }).outcome;
+  put("a");
+  expect(put("b")).toMatchObject({ replaced: "a" });
+  expect(check(1, "matches")).toMatchObject({ state: "uploading", outdated: true });
+  expect(check(2, "matches")).toMatchObject({ state: "complete" });
+  expect(check(2, "differs")).toMatchObject({ state: "complete" });
+  expect([put("b").type, put("c").type]).toEqual(["file", "refused"]);
+  expect(machine.records.get("files", file_id)?.parts).toEqual(["b"]);
+});
+
+test("the record of a deleted file stays until the store was emptied after the last upload that could be under way", () => {
+  const machine = new Machine();
+  machine.submit({ task_id: "a", files: { file: upload(machine, "a") } });
+  remove(machine, "a");
+  const { files } = machine.coordinator;
+  sweep(machine, false);
+  expect(files.nextDue).toBe(START + SWEEP_AGAIN_MS);
+  machine.time += SETTLED_AFTER_MS;
+  sweep(machine, true, machine.time - 1);
+  expect(files.nextDue).toBe(machine.time);
+  sweep(machine, true);
+  expect(files.nextDue).toBeUndefined();
+  for (const table of ["files", "file_contents", "file_dues"] as const)
+    expect(contentsOf(machine.records, table)).toBe("");
+});
+
+test("an export has the files as they were when it began, and they go with their tasks after the import", () => {
+  const [from, to] = [new Machine(), new Machine()];
+  for (let nth = 0; nth < 300; nth++) open(from, `held ${nth}`);
+  const [input, key] = [upload(from, "input"), upload(from, "key")];
+  const [task_id, export_id] = [crypto.randomUUID(), crypto.randomUUID()];
+  from.submit({ task_id, files: { input } });
+  from.apply({ ...putCircuit("keyed"), files: { key } });
+  const before = contentsOf(from.records, "files");
+  const reading = from.coordinator.export({ export_id, cluster_id: "a", applied_index: 1 });
+  let text = reading.next(2_000)?.text ?? "";
+  for (const _ of ["expired", "forgotten"]) {
+    from.time += DAY_MS;
+    sweep(from, true);
+  }
+  upload(from, "later");
+  text += reading.next(1e9)?.text;
+  for (const [nth, line] of text.trimEnd().split("\n").entries()) {
+    const item = exportLine.parse(JSON.parse(line)) as ExportLine;
+    expect(to.apply({ type: "import-line", export_id, line: nth + 1, item }).outcome.type).toBe("imported");
+  }
+  expect(contentsOf(to.records, "files")).toBe(before);
+  remove(to, task_id);
+  to.apply({ type: "retire-circuit", name: "keyed" });
+  expect([stateOf(to, input), stateOf(to, key)]).toEqual(["deleted", "deleted"]);
+});
+
+test("what older replicas would take for a task or circuit without files needs the new rules", () => {
+  const files = { a: { url: "u", sha256: "a", bytes: 1 } };
+  const tasks = [{ files }, { verified: false as const }].map((more) => taskOf({ task_id: "a", ...more }));
+  const bodies = [
+    ...tasks.map((task) => ({ type: "submit-task" as const, task })),
+    { ...putCircuit("a"), files },
+  ];
+  expect(bodies.map((body) => commandOf(body, "id").v)).toEqual([8, 8, 8]);
+});

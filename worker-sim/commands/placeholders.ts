@@ -1,0 +1,55 @@
+/** The names in braces that a command uses, and whether a circuit and a task have what they stand for. */
+import { factsOf, isVerified } from "../../src/proofs/systems/catalog.ts";
+import { type ProofJob, ProverError, type RegisteredCircuit } from "../prover/index.ts";
+import type { Command } from "./provers-file.ts";
+
+const PLACEHOLDER = /\{((?:file:)?[a-z][a-z0-9_-]*)\}/g;
+const OF_TASK = "file:";
+const ALWAYS = ["input", "witness", "proof", "public", "directory", "task_id", "files"];
+
+export function filled(text: string, values: Readonly<Record<string, string>>): string {
+  return text.replaceAll(PLACEHOLDER, (whole, name: string) => values[name] ?? whole);
+}
+
+export function placeholdersOf({ run, job = "", check = [] }: Command): readonly string[] {
+  return [...run, job, ...check].flatMap((part) =>
+    Array.from(part.matchAll(PLACEHOLDER), ([, name = ""]) => name),
+  );
+}
+
+export function taskFileValues(paths: Readonly<Record<string, string>>): Readonly<Record<string, string>> {
+  return Object.fromEntries(Object.entries(paths).map(([name, path]) => [OF_TASK + name, path]));
+}
+
+/** Which files a circuit has to have for its command. */
+export function missingFiles(command: Command, { artifacts, system }: RegisteredCircuit): readonly string[] {
+  const names = placeholdersOf(command).filter((name) => !name.startsWith(OF_TASK));
+  const known = new Set([...Object.keys(artifacts), ...ALWAYS, ...(isVerified(system) ? [] : ["output"])]);
+  return [...names, ...(names.includes("witness") ? ["wasm"] : [])].filter((name) => !known.has(name));
+}
+
+/** @throws {ProverError} if the task lacks a file, or if the command would overlook its files and prove another input */
+export function checkTaskFiles(
+  command: Command,
+  { system }: RegisteredCircuit,
+  { files = {} }: ProofJob,
+): void {
+  const names = placeholdersOf(command);
+  const needed = names.flatMap((name) => (name.startsWith(OF_TASK) ? name.slice(OF_TASK.length) : []));
+  const lacking = needed.find((name) => !Object.hasOwn(files, name));
+  if (lacking !== undefined)
+    throw new ProverError(
+      "invalid-input",
+      `the command needs the file ${lacking}, and the task has none of this name`,
+    );
+  if (needed.length > 0 || names.includes("files") || !isVerified(system)) return;
+  const ofCircuit = names.includes("witness") ? ["input", "witness"] : ["input"];
+  const overlooked = Object.keys(files).find(
+    (name) => factsOf(system)?.kind !== "circuit" || !ofCircuit.includes(name),
+  );
+  if (overlooked !== undefined)
+    throw new ProverError(
+      "files-missing",
+      `the task has a file that the command does not use: add {file:${overlooked}} in the PROVERS_FILE`,
+    );
+}

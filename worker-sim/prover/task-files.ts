@@ -1,0 +1,58 @@
+/** The files of one attempt: the inputs that its lease names, and the result of an external circuit. */
+import { lstat, mkdir, readFile } from "node:fs/promises";
+import { join } from "node:path";
+import { parseJson } from "../../src/api/json-file.ts";
+import { FILE_NAME } from "../../src/proofs/systems/fields.ts";
+import type { ArtifactCache } from "../artifacts/cache.ts";
+import { ProverError } from "./prover-error.ts";
+import { fetchInput } from "./registered-circuit.ts";
+import type { ProofJob } from "./witness.ts";
+
+/** In the directory of an attempt. */
+export const INPUTS_FOLDER = "files";
+export const OUTPUT_FILE = "output";
+
+/** Returns the paths by name. Throws `ProverError`. */
+export async function fetchTaskFiles(
+  cache: ArtifactCache,
+  { files = {} }: ProofJob,
+  directory: string,
+  signal: AbortSignal,
+): Promise<Readonly<Record<string, string>>> {
+  const paths: Record<string, string> = {};
+  for (const [name, file] of Object.entries(files)) {
+    if (!FILE_NAME.test(name)) throw new ProverError("invalid-input", "a file of the task has no valid name");
+    await mkdir(join(directory, INPUTS_FOLDER), { recursive: true, mode: 0o700 });
+    const path = join(directory, INPUTS_FOLDER, name);
+    await fetchInput(cache, "url" in file ? file : { ...file, url: `file ${name}` }, path, signal);
+    paths[name] = path;
+  }
+  return paths;
+}
+
+/** A link would not survive the removal of the attempt's directory. Throws `ProverError`. */
+export async function externalResult(output: string): Promise<{
+  readonly proof: Record<string, never>;
+  readonly public_inputs: readonly [];
+  readonly output: string;
+}> {
+  if ((await lstat(output).catch(() => undefined))?.isFile()) return { proof: {}, public_inputs: [], output };
+  throw new ProverError(
+    "no-proof",
+    "The prover ended without an error, but wrote no regular file to {output}.",
+  );
+}
+
+/** All signals in one object, for a command that calculates the witness itself. Throws `ProverError`. */
+export async function withInputFile(inline: object, path: string | undefined): Promise<object> {
+  if (path === undefined) return inline;
+  const bytes = await readFile(path);
+  try {
+    const signals = parseJson(bytes);
+    if (typeof signals === "object" && signals !== null && !Array.isArray(signals))
+      return { ...signals, ...inline };
+  } catch (error) {
+    if (!(error instanceof SyntaxError)) throw error;
+  }
+  throw new ProverError("invalid-input", "files.input is not a JSON object");
+}
