@@ -10,6 +10,7 @@ interface Selection {
 
 /** In one chunk. */
 const ROWS_MAX = 1_000;
+const ROWS_FIRST = 8;
 
 /**
  * The first rows whose bodies fit, but at least one. Their sizes are read first: a cursor that is not read to its end keeps its
@@ -20,17 +21,17 @@ export function readChunk<Row extends Record<string, string | number | null>>(
   { columns, from, bindings }: Selection,
   charactersMax: number,
 ): readonly Row[] {
-  const sizes = sql
-    .exec<{ size: number }>(
-      `SELECT iif(body = '', ${ROW_BYTES_MAX}, length(body)) AS size ${from} LIMIT ${ROWS_MAX}`,
-      ...bindings,
-    )
-    .toArray();
-  let characters = 0;
-  const beyond = sizes.findIndex(({ size }, at) => {
-    characters += size;
-    return at > 0 && characters > charactersMax;
-  });
-  const count = beyond < 0 ? sizes.length : beyond;
-  return sql.exec<Row>(`SELECT ${columns} ${from} LIMIT ${count}`, ...bindings).toArray();
+  // SQLite reads a whole text to tell its length, so few more rows are measured than fit.
+  for (let limit = ROWS_FIRST; ; limit = Math.min(5 * limit, ROWS_MAX)) {
+    const query = `SELECT iif(body = '', ${ROW_BYTES_MAX}, length(body)) AS size ${from} LIMIT ${limit}`;
+    const sizes = sql.exec<{ size: number }>(query, ...bindings).toArray();
+    let characters = 0;
+    const beyond = sizes.findIndex(({ size }, at) => {
+      characters += size;
+      return at > 0 && characters > charactersMax;
+    });
+    if (beyond < 0 && sizes.length === limit && limit < ROWS_MAX) continue;
+    const count = beyond < 0 ? sizes.length : beyond;
+    return sql.exec<Row>(`SELECT ${columns} ${from} LIMIT ${count}`, ...bindings).toArray();
+  }
 }
