@@ -66,7 +66,8 @@ const UNCHANGED = new Date(0);
 
 export async function openArtifactCache(options: ArtifactCacheOptions): Promise<ArtifactCache> {
   const { directory, bytes_max, rules, store } = options;
-  const owner = `${THIS_PROCESS}.${randomUUID()}`;
+  // Short, because it is part of the commands' TMPDIR, and the path of a socket has at most 107 bytes.
+  const owner = `${THIS_PROCESS}.${randomUUID().slice(0, 6)}`;
   const held = join(directory, "held", owner);
   const over = new AbortController();
   /** Hashed by this process, and not changed since. */
