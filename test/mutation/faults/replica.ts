@@ -252,7 +252,7 @@ export const replica: readonly Mutation[] = [
     before: "    this.#persist(ready);\n    this.#options.raft.advance",
     after: "    this.#options.raft.advance",
     killer: test(
-      "test/replica/crashes.test.ts",
+      "test/replica/crashes.system.test.ts",
       "a leader on a host with a slow disk writes entries after it has sent them, and loses none at any step",
     ),
   },
