@@ -35,6 +35,7 @@ export default defineConfig({
     maxWorkers: 2,
     // Concurrent tests start a cluster each.
     maxConcurrency: 3,
+    silent: "passed-only",
     reporters: ["default", new Skips(), ...(TEST_REPORT ? ["json"] : [])],
     ...(TEST_REPORT && { outputFile: TEST_REPORT }),
     projects: Array.from(projects, ([name, include]) => ({

@@ -118,7 +118,7 @@ test("circuits remove asks a person first, because the name can never be used ag
   const definition = { system: "risc0", image_id: `0x${"11".repeat(32)}` };
   const put = { method: "PUT", body: JSON.stringify(definition) };
   expect((await fetch(`${cluster.url}/api/v1/circuits/kept`, put)).status).toBeLessThan(300);
-  const command = `${process.execPath} --no-warnings ${TROIKA} circuits remove kept --url ${cluster.url}`;
+  const command = `"${process.execPath}" --no-warnings "${TROIKA}" circuits remove kept --url ${cluster.url}`;
   const answering = async (answer: string) => {
     const terminal = spawn("script", ["-qec", command, "/dev/null"]);
     let output = "";

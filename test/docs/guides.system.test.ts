@@ -42,12 +42,12 @@ const textOf = (name: string): string =>
 function npmInCheckout(manifest: string): string {
   const { scripts } = JSON.parse(manifest) as { readonly scripts: Readonly<Record<string, string>> };
   const known = Object.entries(scripts).map(([name, script]) => `${name}) ${script} "$@" $CLUSTER_FLAGS ;;`);
-  return `npx() ( PATH=${ROOT}/node_modules/.bin:$PATH; "$@" )
+  return `npx() ( PATH="${ROOT}"/node_modules/.bin:$PATH; "$@" )
 npm() (
   [ "$1 $2" = "run -s" ] || { echo "npm $*: not in a guide"; exit 2; }
   name=$3; shift 3; [ "$1" != -- ] || shift
   export INIT_CWD=$PWD
-  cd ${ROOT} && PATH=${ROOT}/node_modules/.bin:$PATH || exit 2
+  cd "${ROOT}" && PATH="${ROOT}"/node_modules/.bin:$PATH || exit 2
   case $name in
     ${known.join("\n    ")}
     *) echo "Missing script: $name"; exit 1 ;;
@@ -187,7 +187,11 @@ test("only commands that need an account, keep running or prepare an example are
   const needs =
     /^(export |git clone |npm install$|sudo |cd |journalctl |npm run troika -- (serve|pool)|npx wrangler |npm run deploy |npm run troika -- token |TROIKA_TOKEN=|PROVERS_FILE=)/;
   for (const name of GUIDES) {
-    for (const { line, command } of parseGuide(textOf(name)).unrun)
+    // test/package runs that section, which needs the installed package.
+    const text = textOf(name).replace(/^## In containers.*?(?=^## )/ms, (section) =>
+      section.replaceAll(/./g, ""),
+    );
+    for (const { line, command } of parseGuide(text).unrun)
       expect(`${name}.md:${line} ${command}`).toMatch(new RegExp(`^\\S+ ${needs.source.slice(1)}`));
   }
 });
