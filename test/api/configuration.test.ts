@@ -31,7 +31,8 @@ describe("configuration", () => {
       lease_ms: 30_000,
       max_attempts: 4,
       max_backlog: 100_000,
-      max_backlog_bytes: 33_554_432,
+      max_backlog_bytes: 2_000_000_000,
+      input_retention: "until-deleted",
       retention_ms: 604_800_000,
       operation_ttl_ms: 604_800_000,
       faults: false,
@@ -104,6 +105,7 @@ describe("configuration", () => {
     expect(configuration.tokens).toEqual([{ name: "ci", role: "submitter", sha256: sha256.toLowerCase() }]);
     expect(configuration.location_hints).toEqual(["weur", "eeur", "wnam"]);
     expect(configuration.max_backlog_bytes).toBe(16 * 1_048_576);
+    expect(parseConfiguration({ STORAGE_MB: "400" }).max_backlog_bytes).toBe(80_000_000);
     expect(configuration.local_port_base).toBe(8090);
   });
 

@@ -70,6 +70,7 @@ describe("hosts init", () => {
     expect(after.peers["coordinator-3"]).toBe("https://10.0.1.3:9443");
     expect(certificateOf("coordinator-3").checkIP("10.0.1.3")).toBeDefined();
     expect(readVariables(join(host("coordinator-1"), "variables.json")).TROIKA_TOKENS).toContain('"ops"');
+    expect(readVariables(join(host("coordinator-1"), "variables.json")).INPUT_RETENTION).toBe("until-proved");
   });
 
   test("called again for one host, keeps the others and the name of the cluster: else it would found a cluster of its own", async () => {

@@ -513,7 +513,7 @@ describe("GET /api/v1/tasks", () => {
   });
 });
 
-test("RETENTION_MS: an old ended task is deleted with the next write, and its content can be submitted again", async () => {
+test("RETENTION_MS: an old ended task is deleted without a further write, and an open one stays", async () => {
   const short = await startCluster({ variables: { REPLICAS: "1", RETENTION_MS: "1000" } });
   try {
     await ready(short);
@@ -521,21 +521,10 @@ test("RETENTION_MS: an old ended task is deleted with the next write, and its co
     const first = await short.post("/api/v1/tasks/merkle", { leaves });
     const path = `/api/v1/tasks/${String(first.body.task_id)}`;
     const open = await submitTask(short);
-    await short.post(`${path}/cancel`, "");
-    expect((await short.json(path)).body.status).toBe("cancelled");
-    const index = async () => (await short.json("/status")).body.last_log_index;
-    const before = await index();
-    const ended = Date.now();
-    await eventually("more than the retention is over", async () => Date.now() > ended + 1_100);
-    // No client has sent a write, so nothing was deleted yet.
-    expect([await index(), (await short.json(path)).status]).toEqual([before, 200]);
-    // The time of log entries may lag after the machine was suspended, so the first write may come too early.
+    expect((await short.post(`${path}/cancel`, "")).body.status).toBe("cancelled");
     await eventually(
       "it is forgotten",
-      async () => {
-        await submitTask(short);
-        return (await short.json(path)).status === 404;
-      },
+      async () => (await short.json(`${path}?consistency=stale`)).status === 404,
       50_000,
     );
     expect((await short.json(`/api/v1/tasks/${open}`)).status).toBe(200);

@@ -257,7 +257,9 @@ test("in any history every id has one result until it is deleted, is reported on
       // What a repeated command id does is said in repeated-commands.test.ts.
       for (const step of steps.filter((one) => one.do !== "repeat")) {
         machine.v = machine.log.length < upgraded_after ? 3 : RULES_VERSION;
-        const { outcome } = take(machine, step);
+        // The model knows no tenants: owners.test.ts has them.
+        const { by: _, ...anonymous } = step;
+        const { outcome } = take(machine, anonymous);
         now = Math.max(now, machine.time);
         const entry = machine.log.at(-1);
         if (step.do === "operate" && entry !== undefined)

@@ -1,0 +1,37 @@
+/** Released code reads segments up to version 3. It must get them during a deployment, and none that it would misread. */
+import { expect, test } from "vitest";
+import { contentOf, readSegment, SegmentWriter } from "../../src/replica/storage/record-pages.ts";
+import { Machine, taskOf } from "../state-machine/machine.ts";
+
+function segmentOf({ coordinator, records }: Machine): string {
+  const writer = new SegmentWriter(1);
+  for (const { table, key } of coordinator.takeChanges())
+    if (table === "tasks" || table === "meta")
+      writer.add(table, key, contentOf(table, key, records.get(table, key)));
+  return writer.finish()[0]?.body ?? "";
+}
+
+test.each([
+  [7, 3],
+  [8, 4],
+])("by rules %i a segment has version %i", (rules, version) => {
+  const machine = new Machine();
+  machine.v = rules;
+  machine.submit({ task_id: "t" });
+  expect(segmentOf(machine)).toContain(`{"v":${version},"entries":`);
+});
+
+test("an index entry keeps needs and turns, with an owner or without", () => {
+  const machine = new Machine();
+  machine.submit({ task_id: "a", requires: { size: "large", gpu: "yes" } });
+  machine.apply({
+    type: "submit-task",
+    task: taskOf({ task_id: "b" }),
+    by: { owner: "ann", separate: true },
+  });
+  const entries = readSegment(1, segmentOf(machine)).flatMap(({ indexEntry }) => indexEntry ?? []);
+  expect(entries.map(({ owner, needs, takes_turns }) => ({ owner, needs, takes_turns }))).toEqual([
+    { needs: '\n["gpu","yes"]\n["size","large"]' },
+    { owner: "ann", takes_turns: true },
+  ]);
+});
