@@ -72,11 +72,11 @@ test.each([
   const { key, prove } = trapdoor(1, 1, points);
   const verify = preparedVerifier(key, curve);
   const { BASE, ZERO } = points.G1.Point;
-  const all = [BASE, ZERO, BASE.negate()].map((error) => {
+  const all = [BASE, BASE.negate(), ZERO].map((error) => {
     const proof = prove(["5"]);
     return verify({ ...proof, pi_c: g1Text(g1Of(proof.pi_c, points).add(error)) }, ["5"]);
   });
-  expect(together(all).map(({ valid }) => valid)).toEqual([false, true, false]);
+  expect(together(all).map(({ valid }) => valid)).toEqual([false, false, true]);
 });
 
 test("a key with many signals is checked and used in small steps", () => {

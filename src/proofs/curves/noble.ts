@@ -27,7 +27,7 @@ export function nobleCurve(name: string, aliases: readonly string[], noble: BlsC
     aliases,
     Fr,
     Fp,
-    proofsPerStep: 3,
+    proofsPerStep: 2,
     generators: {
       g1: [first.Gx, first.Gy],
       g2: [

@@ -1,6 +1,7 @@
 // Circuits that others compiled: what a definition may say, which keys are refused, and how a statement with gaps is
 // compared with the signals of a proof.
 
+import { createHash } from "node:crypto";
 import { bn254 } from "@noble/curves/bn254.js";
 import { describe, expect, test } from "vitest";
 import { FIELD_ORDER } from "../../../src/proofs/field.ts";
@@ -13,6 +14,7 @@ import {
   statementOf,
   vkHash,
 } from "../../../src/proofs/registered/index.ts";
+import { commandOf } from "../../../src/state-machine/versions.ts";
 import { g2Text, groth16Verifier, outsideG2 } from "../points.ts";
 import { define, snarkjsFixture } from "./fixtures.ts";
 
@@ -257,8 +259,8 @@ describe("registration", () => {
     ["a file URL", { artifacts: { wasm: { ...artifact, url: "file:///etc/passwd" } } }],
     ["a password in a URL", { artifacts: { wasm: { ...artifact, url: "https://a:b@example.org/" } } }],
     [
-      "a URL of 2,049 characters",
-      { artifacts: { wasm: { ...artifact, url: artifact.url.padEnd(2_049, "a") } } },
+      "a URL of 4,097 characters",
+      { artifacts: { wasm: { ...artifact, url: artifact.url.padEnd(4_097, "a") } } },
     ],
   ])("the schema refuses %s", (_, change) => {
     expect(circuitDefinition.safeParse({ ...PRODUCT, ...change }).success).toBe(false);
@@ -303,6 +305,39 @@ describe("registration", () => {
       );
     }
     expect(vkHash(define(SUDOKU))).not.toBe(vkHash(first));
+  });
+
+  test("definitions keep the hashes that b79d78a stored for them", () => {
+    const id = `0x${"0b".repeat(32)}`;
+    const definitions = [
+      PRODUCT,
+      { system: "sp1", program_vkey: id },
+      { system: "risc0", image_id: id, versions: ["3.0", "2.2"] },
+    ].map(define);
+    expect(
+      definitions.map((one) =>
+        createHash("sha256")
+          .update(vkHash(one) + immutablePart(one))
+          .digest("hex"),
+      ),
+    ).toEqual([
+      "ed1ab7188c2f61eb5b433205e7f9ff66e713aa0c7f64160073aadfa14bdf0cf6",
+      "869013eaf18dfb0d7c12f3bf78fd22dd743da180d6641e9094c297df3f55f657",
+      "287b38978aca24cc49aa4152b1a74ea0d8035ad2292b92142e715a3afcc1d627",
+    ]);
+  });
+
+  test("only a circuit that b79d78a cannot serve waits for the rules of version 8", () => {
+    const version = (nPublic: number, more = {}) =>
+      commandOf(
+        {
+          type: "put-circuit",
+          circuit: { name: "c", vk_hash: "", digest: "", ...more },
+          definition: { verifying_key: { nPublic } },
+        },
+        "id",
+      ).v;
+    expect([version(256), version(257), version(1, { capability: "plonk-bn128" })]).toEqual([4, 8, 8]);
   });
 
   test("of programs, the program and the versions in any order are what a name stands for", () => {
