@@ -187,7 +187,7 @@ test("a pool that ran before proves a task, and snarkjs verifies the result", as
 
 test.each([
   ["an input that its signals need", { input: { secret: 7 } }, "/input/root"],
-  ["an exact number", { input: { root: 6, secret: 2 ** 60 } }, "/input"],
+  ["an exact number", { input: { root: 6, secret: 2 ** 60 } }, "/input/secret"],
   ["a signal that exists", { input: { root: 6, secret: 7 }, expect: { sum: "1" } }, "/expect/sum"],
 ])("a task without %s is refused", async (_, submission, pointer) => {
   const { status, body } = await cluster.post<{ errors: unknown }>(`/api/v1/tasks/${NAME}`, submission);

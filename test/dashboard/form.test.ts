@@ -193,6 +193,11 @@ describe("a registered circuit", () => {
     ],
   };
 
+  test("takes booleans and buses", () => {
+    const draft = objectDraft(bodyFieldOf(circuit), { input: { n: "true", p: '{"x": -1}' } });
+    expect(read(draft).value).toEqual({ input: { n: true, p: { x: "-1" } } });
+  });
+
   test("has its public inputs by name, and values that the prover determines can be expected", () => {
     const body = { input: { n: "391", a: "17", b: '["1", 2]' }, expect: { sum: "40" } };
     expect(read(objectDraft(bodyFieldOf(circuit), body)).value).toEqual({

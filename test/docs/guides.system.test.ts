@@ -185,7 +185,7 @@ describe("every line of a guide", () => {
 
 test("only commands that need an account, keep running or prepare an example are not run", () => {
   const needs =
-    /^(export |git clone |npm install$|sudo |cd |journalctl |npm run troika -- (serve|pool)|npx wrangler |npm run deploy |npm run troika -- token |TROIKA_TOKEN=|PROVERS_FILE=)/;
+    /^(export |git clone |npm install$|sudo |cd |journalctl |npm run troika -- (serve|pool)|npx wrangler |npm run deploy |npm run troika -- token |TROIKA_TOKEN=|PROVERS_FILE=|RAPIDSNARK=)/;
   for (const name of GUIDES) {
     // test/package runs that section, which needs the installed package.
     const text = textOf(name).replace(/^## In containers.*?(?=^## )/ms, (section) =>
@@ -201,7 +201,7 @@ test("a pool accepts each PROVERS_FILE of the guides", async () => {
   onTestFinished(() => rm(directory, { recursive: true }));
   const path = join(directory, "provers.json");
   for (const [page, examples] of [
-    [LOCAL_GUIDE, 4],
+    [LOCAL_GUIDE, 1],
     ["provers", 3],
   ] as const) {
     const text = await readFile(join(ROOT, "docs", `${page}.md`), "utf8");

@@ -192,7 +192,7 @@ function parse({ kind }: InputField, text: string): Json | undefined {
     case "time":
       return Number.isNaN(Date.parse(text)) ? undefined : new Date(text).toISOString();
     case "signal":
-      return text.trimStart().startsWith("[")
+      return /^\s*(?:[[{]|true|false)/.test(text)
         ? parseJson(withNumbers(text, (digits) => `"${digits}"`))
         : text.trim();
     case "choice":
