@@ -167,7 +167,7 @@ const knobsOf: Readonly<Record<Profile, Knobs>> = {
     checkpoint_entries: 1_000,
     max_log_entries: 20_000,
   },
-  // Each heartbeat is a billed request. It stays below the election timeout of `balanced`, so that the two can run side by side.
+  // Each heartbeat is a billed request.
   cloudflare: {
     ...balanced,
     heartbeat_ms: 250,
@@ -185,6 +185,11 @@ const knobsOf: Readonly<Record<Profile, Knobs>> = {
     recovery_retry_ms: 1_000,
   },
 };
+
+/** What replicas of older releases expect. They lack the profile `cloudflare`, and were deployed with `balanced`. */
+export function olderHeartbeatMs({ profile, heartbeat_ms }: Configuration): number {
+  return profile === "cloudflare" ? balanced.heartbeat_ms : heartbeat_ms;
+}
 
 const KEYS_KEPT_MAX = 100;
 

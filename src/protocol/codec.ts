@@ -152,6 +152,8 @@ interface PeerMessages {
   readonly outcomes?: OutcomePoint;
   /** The newest rules of the state machine that the peer knows; absent before version 4 of them. */
   readonly rules?: number;
+  /** How often the peer expects a heartbeat; absent in answers of older code. */
+  readonly heartbeat_ms?: number;
 }
 
 /** Why a peer took no message. */
@@ -164,17 +166,18 @@ export type PeerRefusal =
   | { readonly v: number; readonly type: "mismatch"; readonly detail: string };
 
 /** What a replica says of itself with each answer. */
-export type AnswerNotes = Pick<PeerMessages, "time" | "outcomes"> & {
+export type AnswerNotes = Pick<PeerMessages, "time" | "outcomes" | "heartbeat_ms"> & {
   readonly listening: boolean;
 };
 
 export function encodeAnswer(
   messages: readonly PeerMessage[],
-  { time, listening, outcomes }: AnswerNotes,
+  { time, listening, outcomes, heartbeat_ms }: AnswerNotes,
 ): JsonText<PeerAnswer> {
   const notes = JSON.stringify({
     rules: RULES_VERSION,
     time,
+    heartbeat_ms,
     outcomes,
     ...(listening ? { listening } : {}),
   }).slice(1, -1);

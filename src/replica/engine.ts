@@ -110,13 +110,14 @@ export class Engine {
     this.invocationTimer = new InvocationTimer(configuration.invocation, now(), pass, renew);
     this.#clock = new RaftClock({ now, due: () => this.invocationTimer.due, tolerance_ms: heartbeat_ms });
     this.patience = new Patience({ leader_stickiness_ms, now, sync });
-    const raft = startCore({ id, store, founded, configuration, now: now() });
+    this.peers = this.#createPeers();
+    const heartbeatInterval = (): number => this.peers.heartbeat_ms;
+    const raft = startCore({ id, store, founded, configuration, now: now(), heartbeatInterval });
     this.raft = raft;
 
     // Each part is given only parts that stand above it here. It reaches the others through callbacks.
     const sent = raft.reportSnapshot.bind(raft);
     this.checkpoints = new Checkpoints({ store, raft, applier, configuration, now, observe, log, sent });
-    this.peers = this.#createPeers();
     this.snapshotReceiver = this.#createSnapshotReceiver();
     this.leadership = this.#createLeadership();
     this.proposals = this.#createProposals();

@@ -11,7 +11,17 @@ export function startedCore(): { readonly raft: Raft<Command>; readonly store: S
   const store = new Store(storageOn(new Disk()));
   const configuration = parseConfiguration({ CLUSTER_ID: "troika", REPLICAS: "3" });
   const founded = { type: "stable", voters: ["a"], learners: [] } as const;
-  return { raft: startCore({ id: "a", store, founded, configuration, now: 0 }), store };
+  return {
+    raft: startCore({
+      id: "a",
+      store,
+      founded,
+      configuration,
+      now: 0,
+      heartbeatInterval: () => configuration.heartbeat_ms,
+    }),
+    store,
+  };
 }
 
 export function leadingCore(): { readonly raft: Raft<Command>; readonly store: Store } {

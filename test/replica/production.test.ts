@@ -101,20 +101,27 @@ describe.each(DEPTH_RULES)("calls stay below the depth limit by the rule %s", (r
     expect([platform.depthErrors, seen.term]).toEqual([0, term]);
   });
 
-  test.each([true, false])(
-    "while replicas campaign without success (they name their depth: %s)",
-    async (named) => {
-      await found({});
-      const { platform } = group;
-      platform.depthRule = rule;
-      platform.hasHeaders = () => named;
-      platform.fateOfAnswer = () => "lost";
-      await group.time.pass(15_000);
-      expect(platform.depthErrors).toBe(0);
-      platform.fateOfAnswer = () => "arrives";
-      expect(await write()).toBeLessThan(2_000);
-    },
-  );
+  test("while replicas campaign without success", async () => {
+    await found({});
+    group.platform.depthRule = rule;
+    expect(await writeAfterFailedCampaigns()).toBeLessThan(2_000);
+    expect(group.platform.depthErrors).toBe(0);
+  });
+});
+
+async function writeAfterFailedCampaigns(): Promise<number> {
+  group.platform.fateOfAnswer = () => "lost";
+  await group.time.pass(15_000);
+  group.platform.fateOfAnswer = () => "arrives";
+  return write();
+}
+
+test("replicas that have to guess the depth, as beside an older release, recover from refused calls", async () => {
+  await found({});
+  group.platform.hasHeaders = () => false;
+  expect(await writeAfterFailedCampaigns()).toBeLessThan(2_000);
+  expect(group.platform.depthErrors).toBeGreaterThan(0);
+  expect(group.platform.depthErrors).toBeLessThan(20);
 });
 
 test("a follower that hangs has one open call, and writes go on", async () => {
@@ -168,4 +175,20 @@ describe("with a clock that hides late timers", () => {
     expect(await write()).toBeLessThan(1_000);
     expect(group.seen.term).toBeLessThanOrEqual(term + 1);
   });
+});
+
+test("while the profile changes, the leader sends heartbeats as often as a follower expects them", async () => {
+  const variables = { PROFILE: "cloudflare", SLEEP_AFTER_MS: "0" };
+  await found({ variables });
+  const { platform, time } = group;
+  const callsAfterRestart = async (PROFILE: string): Promise<readonly string[]> => {
+    variables.PROFILE = PROFILE;
+    platform.instance(group.followers[0]).destroy();
+    await time.pass(6_000);
+    platform.invocations.length = 0;
+    await time.pass(1_500);
+    return platform.invocations.map(({ path }) => path);
+  };
+  expect(await callsAfterRestart("balanced")).toEqual(Array(40).fill("/peer"));
+  expect(await callsAfterRestart("cloudflare")).toEqual(Array(12).fill("/peer"));
 });

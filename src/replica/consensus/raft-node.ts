@@ -29,6 +29,8 @@ export function startCore(options: {
   readonly founded: RaftConfiguration;
   readonly configuration: Configuration;
   readonly now: number;
+  /** At most the configured one. The core asks whenever it needs it. */
+  readonly heartbeatInterval: () => number;
 }): Raft<Command> {
   const { id, store, founded, configuration, now } = options;
   const { checkpoint } = store;
@@ -53,7 +55,9 @@ export function startCore(options: {
     },
     log: store.log,
     timing: {
-      heartbeatInterval: configuration.heartbeat_ms,
+      get heartbeatInterval() {
+        return options.heartbeatInterval();
+      },
       leaderStickiness: configuration.leader_stickiness_ms,
       electionTimeout: configuration.election_ms,
       snapshotTimeout: configuration.snapshot_timeout_ms,

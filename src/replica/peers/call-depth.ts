@@ -12,6 +12,8 @@ const RAFT_DEPTH_MAX = 12;
 const OTHER_DEPTH_MAX = 8;
 /** An object has one alarm, so another part may have replaced it. */
 const ASK_AGAIN_MS = 1_000;
+/** Longer than a call and the call that it causes take together. */
+const RECENT_MS = 2_000;
 
 export class CallDepth {
   /** Of the newest event. */
@@ -20,7 +22,8 @@ export class CallDepth {
   errors = 0;
   readonly #setAlarm: () => void;
   readonly #held = new Set<{ readonly path: string; readonly call: () => void }>();
-  #sent = 0;
+  /** The deepest of the recent calls. */
+  #sent = { depth: 0, at: 0 };
   #askedAt = Number.NEGATIVE_INFINITY;
 
   /** @param setAlarm asks for an alarm at once */
@@ -39,9 +42,9 @@ export class CallDepth {
     }
   }
 
-  /** A replica of an older release names no depth. It is taken to call back from within the last call that it got. */
+  /** A replica of an older release names no depth. It is taken to call back from within the deepest call that it got lately. */
   enteredByPeer(header: string | null): void {
-    this.entered(Number(header) || this.#sent + 1);
+    this.entered(Number(header) || this.#sent.depth + 1);
   }
 
   allows(path: string): boolean {
@@ -63,8 +66,10 @@ export class CallDepth {
 
   /** The depth of a call that is made now, on a stub that was first used at the depth `ofStub`. */
   next(ofStub: number): number {
-    this.#sent = Math.max(this.current, ofStub) + 1;
-    return this.#sent;
+    const depth = Math.max(this.current, ofStub) + 1;
+    const at = Date.now();
+    if (depth >= this.#sent.depth || at - this.#sent.at > RECENT_MS) this.#sent = { depth, at };
+    return depth;
   }
 
   /** A call has failed. If it was too deep, the count here was too low. */

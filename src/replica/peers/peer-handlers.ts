@@ -134,7 +134,12 @@ function receiveMessages(
 function notesOf({ engine, now }: MemberCallContext): AnswerNotes {
   const { newest: outcomes } = engine.applier.digests;
   const { listening } = engine.eventStreams;
-  return { time: now, listening, ...(outcomes === undefined ? {} : { outcomes }) };
+  return {
+    time: now,
+    listening,
+    heartbeat_ms: engine.peers.ownHeartbeat_ms,
+    ...(outcomes === undefined ? {} : { outcomes }),
+  };
 }
 
 function isForAnyReplica(path: string): path is AnyReplicaPath {

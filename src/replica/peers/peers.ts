@@ -2,7 +2,7 @@
  * Sends messages to the other replicas. One request carries several messages, and its response carries the answers. If a call
  * fails, its outcome is unknown, and the core is told that the peer could not be reached.
  */
-import type { Configuration } from "../../config/configuration.ts";
+import { type Configuration, olderHeartbeatMs } from "../../config/configuration.ts";
 import type { OutcomePoint } from "../../protocol/codec.ts";
 import {
   type EphemeralEvent,
@@ -36,6 +36,7 @@ const EVENTS_AT_ONCE_MAX = 100;
 const EVENT_CHARACTERS_AT_ONCE = 4 * 1_048_576;
 /** To one peer: the platform lets six calls wait for a response. A peer whose last call failed gets one at a time. */
 const CALLS_AT_ONCE_MAX = 3;
+const EXPECTATION_MS = 5_000;
 const CALL_TIMEOUT_MS_MIN = 1000;
 const TRANSFER_TIMEOUT_MS = 5_000;
 /** Between attempts to reach a replica that was replaced by another one of the same name. */
@@ -119,9 +120,26 @@ export class Peers {
   readonly #states = new Map<string, PeerState>();
   #capture: { readonly to: string; readonly messages: PeerMessage[] } | undefined;
   #closed = false;
+  /** The shortest interval that a peer has asked for lately. */
+  #expected = { heartbeat_ms: Number.POSITIVE_INFINITY, at: 0 };
 
   constructor(options: PeersOptions) {
     this.#options = options;
+  }
+
+  get ownHeartbeat_ms(): number {
+    return this.#options.configuration.heartbeat_ms;
+  }
+
+  /** While a deployment changes the profile, the leader keeps the pace of the follower that expects most. */
+  get heartbeat_ms(): number {
+    return Math.min(this.ownHeartbeat_ms, this.#expected.heartbeat_ms);
+  }
+
+  #expects(heartbeat_ms = olderHeartbeatMs(this.#options.configuration)): void {
+    const at = this.#options.now();
+    const replaces = heartbeat_ms <= this.#expected.heartbeat_ms || at - this.#expected.at > EXPECTATION_MS;
+    if (replaces && heartbeat_ms > 0) this.#expected = { heartbeat_ms, at };
   }
 
   /** From now on nothing is sent or delivered. */
@@ -241,6 +259,7 @@ export class Peers {
         state.listening = given.listening === true;
         if (given.time !== undefined) state.ahead_ms = aheadOf(given.time, startedAt, now());
         if (given.outcomes !== undefined) this.#options.reported(to, given.outcomes);
+        this.#expects(given.heartbeat_ms);
         state.rules = given.rules ?? 1;
         const answers = given.messages.filter((message) => isAnswer(message) && message.from === to);
         if (answers.length > 0) receive(answers);
