@@ -4,7 +4,7 @@
  */
 export interface Mutation {
   readonly id: string;
-  /** Numbers of the traps in `docs/raft.md` to which it belongs, for faults in the core. */
+  /** Numbers of the traps in `test/raft/README.md` to which it belongs, for faults in the core. */
   readonly traps?: readonly number[];
   /** A description of the fault; outside the core, of what a user would see. */
   readonly fault: string;

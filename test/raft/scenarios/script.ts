@@ -1,6 +1,6 @@
 /**
  * Runs a scenario: a text of comments (`#`), commands (`>`) and, below each command, its output. {@link run}
- * returns the text with the current output. The commands are described in docs/raft.md.
+ * returns the text with the current output. The commands are described in test/raft/README.md.
  */
 import type { MembershipChange, Outcome, Raft, StableConfiguration } from "../../../src/raft/index.ts";
 import type { DiskStart } from "../harness/disk.ts";
