@@ -1,5 +1,7 @@
 /** All at a glance: is the cluster well, what waits, what is being proved, what needs attention. */
+
 import type { Overview } from "../../api/overview.ts";
+import { statusesIn } from "../../state-machine/task-status.ts";
 import { failure, isIdle, overview } from "../live/overview.ts";
 import { verdict } from "../live/verdict.ts";
 import { wake } from "../live/waking.ts";
@@ -60,7 +62,7 @@ function Figure({
 }
 
 function provingNow({ tasks }: Overview): number {
-  return (tasks?.assigned ?? 0) + (tasks?.in_progress ?? 0);
+  return statusesIn("leased").reduce((sum, status) => sum + (tasks?.[status] ?? 0), 0);
 }
 
 /** Below the number of active provers. */
@@ -85,14 +87,14 @@ function Figures(seen: Overview) {
             ? "for a prover"
             : `${pending === 0 ? "all" : `${shortCount(scheduled)} of them`} scheduled`
         }
-        to={list("pending", "scheduled")}
+        to={list(...statusesIn("waiting"))}
         tone="waiting"
       />
       <Figure
         title="Proving"
         value={provingNow(seen)}
         of={capacity && capacity.total > 0 ? `of ${plural(capacity.total, "slot")}` : "no slots"}
-        to={list("assigned", "in_progress")}
+        to={list(...statusesIn("leased"))}
         tone="running"
       />
       <Figure
