@@ -94,7 +94,7 @@ test("an error is printed as one sentence, with exit code 1 or 2", async () => {
   expect(await troika(["submit", "merkle", "{leaves}"])).toMatchObject({
     code: 2,
     errors: expect.stringMatching(
-      /^troika: The input is not valid JSON.*\n\nusage: troika submit .*<circuit> <input>\n.*--help.*\n$/,
+      /^troika: The input is not valid JSON.*\n\nusage: troika submit .*<circuit> \[input\]\n.*--help.*\n$/,
     ),
   });
   expect((await troika(["sumbit"])).errors).toBe(
@@ -114,29 +114,33 @@ test("submit --timeout 1 tried an address that does not answer for 15 s: now it 
   expect(Date.now() - began).toBeLessThan(12_000);
 });
 
-test("circuits remove asks a person first, because the name can never be used again", async () => {
-  const definition = { system: "risc0", image_id: `0x${"11".repeat(32)}` };
-  const put = { method: "PUT", body: JSON.stringify(definition) };
-  expect((await fetch(`${cluster.url}/api/v1/circuits/kept`, put)).status).toBeLessThan(300);
-  const command = `"${process.execPath}" --no-warnings "${TROIKA}" circuits remove kept --url ${cluster.url}`;
-  const answering = async (answer: string) => {
-    const terminal = spawn("script", ["-qec", command, "/dev/null"]);
-    let output = "";
-    terminal.stdout.on("data", (chunk: Buffer) => {
-      if (!output.includes("[y/N]") && `${output}${chunk}`.includes("[y/N]"))
-        terminal.stdin.write(`${answer}\n`);
-      output += chunk.toString();
-    });
-    await once(terminal, "close");
-    return output;
-  };
-  expect(await answering("n")).toMatch(
-    /its name can never be used again\. Remove it\?(.|\s)*kept was not removed/,
-  );
-  expect((await troika(["circuits"])).output).toMatch(/^kept +registered /m);
-  expect(await answering("y")).toContain("kept takes no new tasks.");
-  expect((await troika(["circuits"])).output).not.toMatch(/^kept /m);
-});
+// The terminal is that of util-linux's `script`.
+test.runIf(process.platform === "linux")(
+  "circuits remove asks a person first, because the name can never be used again",
+  async () => {
+    const definition = { system: "risc0", image_id: `0x${"11".repeat(32)}` };
+    const put = { method: "PUT", body: JSON.stringify(definition) };
+    expect((await fetch(`${cluster.url}/api/v1/circuits/kept`, put)).status).toBeLessThan(300);
+    const command = `"${process.execPath}" --no-warnings "${TROIKA}" circuits remove kept --url ${cluster.url}`;
+    const answering = async (answer: string) => {
+      const terminal = spawn("script", ["-qec", command, "/dev/null"]);
+      let output = "";
+      terminal.stdout.on("data", (chunk: Buffer) => {
+        if (!output.includes("[y/N]") && `${output}${chunk}`.includes("[y/N]"))
+          terminal.stdin.write(`${answer}\n`);
+        output += chunk.toString();
+      });
+      await once(terminal, "close");
+      return output;
+    };
+    expect(await answering("n")).toMatch(
+      /its name can never be used again\. Remove it\?(.|\s)*kept was not removed/,
+    );
+    expect((await troika(["circuits"])).output).toMatch(/^kept +registered /m);
+    expect(await answering("y")).toContain("kept takes no new tasks.");
+    expect((await troika(["circuits"])).output).not.toMatch(/^kept /m);
+  },
+);
 
 test("tasks, workers and cluster print tables, or JSON with --json", async () => {
   const listed = await json("tasks", "--status", "completed", "--limit", "2");
