@@ -51,7 +51,10 @@ async function speedRound(
   };
   const left = keys.values();
   const put = async (): Promise<void> => {
-    for (const key of left) assert((await s3.fetch(key, { method: "PUT", body: part })).ok);
+    for (const key of left) {
+      const answer = await s3.fetch(key, { method: "PUT", body: part });
+      assert(answer.ok, await answer.text());
+    }
   };
   const up = await timed(() => Promise.all([put(), put(), put(), put()]));
   const began = performance.now();
@@ -63,7 +66,12 @@ async function speedRound(
   const checked = performance.now() - began;
   let bytes = 0;
   const down = await timed(async () => {
-    for (const key of keys) for await (const chunk of (await s3.fetch(key)).body ?? []) bytes += chunk.length;
+    // One part ahead, like the router.
+    const answers: Promise<Response>[] = [];
+    for (const nth of keys.keys()) {
+      for (const key of keys.slice(answers.length, nth + 2)) answers.push(s3.fetch(key));
+      for await (const chunk of (await answers[nth])?.body ?? []) bytes += chunk.length;
+    }
   });
   const read = await timed(async () => {
     for await (const chunk of client.files.read(file_id)) bytes += chunk.length;

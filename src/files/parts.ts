@@ -95,12 +95,6 @@ export async function* piecesOf(
   }
 }
 
-/** The runtime copies the bytes: none passes through JavaScript. */
-export async function pipeAll(pieces: AsyncIterable<Bytes>, sink: WritableStream<Uint8Array>): Promise<void> {
-  for await (const piece of pieces) await piece.pipeTo(sink, { preventClose: true });
-  await sink.close();
-}
-
 /** Rejects if the first piece cannot be read. A later failure breaks the stream, and a client continues from there. */
 export async function readRange(store: FileStore, file: StoredFile, range: ByteRange): Promise<Bytes> {
   const pieces = piecesOf(store, file, range);
@@ -108,7 +102,8 @@ export async function readRange(store: FileStore, file: StoredFile, range: ByteR
   const { readable, writable } = new FixedLengthStream(range.length);
   const pipe = async (): Promise<void> => {
     await first?.pipeTo(writable, { preventClose: true });
-    await pipeAll(pieces, writable);
+    for await (const piece of pieces) await piece.pipeTo(writable, { preventClose: true });
+    await writable.close();
   };
   pipe().catch((error: unknown) => Promise.allSettled([writable.abort(error), pieces.return(undefined)]));
   return readable;

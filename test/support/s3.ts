@@ -10,6 +10,7 @@ import { directoryEndsWithUs, endsWithUs } from "./children.ts";
 import { freePort } from "./ports.ts";
 
 const WEED = process.env.WEED ?? "weed";
+const PARTS = ["s3", "master", "volume", "filer"];
 
 export function hasS3(): boolean {
   return spawnSync(WEED, ["version"]).error === undefined;
@@ -40,7 +41,7 @@ export async function startS3(): Promise<S3Server> {
       "-filer.localSocket=filer.sock",
     ],
     ...["-master.raftHashicorp", "-master.electionTimeout=1s", "-volume.max=32"],
-    ...["s3", "master", "volume", "filer"].flatMap((part, nth) => [
+    ...PARTS.flatMap((part, nth) => [
       `-${part}.port=${port + 2 * nth}`,
       `-${part}.port.grpc=${port + 2 * nth + 1}`,
     ]),
@@ -63,10 +64,14 @@ export async function startS3(): Promise<S3Server> {
     async stop() {
       child.kill("SIGKILL");
       await ended;
+      for (const [nth, part] of PARTS.entries())
+        await rm(`/tmp/seaweedfs-${part}-grpc-${port + 2 * nth + 1}.sock`, { force: true });
       await rm(directory, { recursive: true, force: true });
     },
   };
   await eventually("S3 has a bucket", async () => (await server.fetch("", { method: "PUT" })).ok, 90_000);
-  await eventually("S3 stores", async () => (await server.fetch("/ready", { method: "PUT", body: "." })).ok);
+  // The first write starts the creation of volumes, during which others wait for some 13 s or fail.
+  for (const key of ["/first", "/second", "/third"])
+    await eventually("S3 stores", async () => (await server.fetch(key, { method: "PUT", body: "." })).ok);
   return server;
 }
