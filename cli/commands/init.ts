@@ -13,7 +13,7 @@ import {
 } from "../project/wrangler.ts";
 
 const ENTRY_TEXT = 'export { default, Replica } from "troika/worker";\n';
-/** Local state has secret inputs. The last four are the secrets that the guides write. */
+/** Local state has secret inputs. The last six are the secrets that the guides write. */
 const IGNORED = [
   "node_modules/",
   ".troika/",
@@ -23,6 +23,8 @@ const IGNORED = [
   "/token",
   "/tokens.json",
   "/variables.json",
+  "/backup.jsonl*",
+  "/survivor.jsonl*",
 ];
 
 const textOf = (path: string): string => (existsSync(path) ? readFileSync(path, "utf8") : "");

@@ -66,7 +66,7 @@ export async function authenticate(request: Request, configuration: Configuratio
   const header = request.headers.get("authorization");
   if (header === null) {
     return unauthorized(
-      "this route needs a token; send it in the header Authorization: Bearer …",
+      "this route needs a token; send it in the header Authorization: Bearer …, or set TROIKA_TOKEN for a pool",
       'Bearer realm="troika"',
     );
   }
