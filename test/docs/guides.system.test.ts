@@ -202,7 +202,7 @@ test("a pool accepts each PROVERS_FILE of the guides", async () => {
   const path = join(directory, "provers.json");
   for (const [page, examples] of [
     [LOCAL_GUIDE, 1],
-    ["provers", 3],
+    ["provers", 2],
   ] as const) {
     const text = await readFile(join(ROOT, "docs", `${page}.md`), "utf8");
     const blocks = Array.from(text.matchAll(/^```json\n(\{\s*"(?:circuits|hosts)".+?)^```$/gms));
