@@ -220,6 +220,8 @@ export class Engine {
   #armTimer(): void {
     const now = this.#clock.read();
     const due = [this.raft.wakeAt, this.#leader?.nextDue].filter((instant) => instant !== undefined);
+    // A group of one stops its timer without becoming idle.
+    if (due.length === 0 && this.#leader?.isBusy === false) this.#alarm.setForTasks(this.stateMachine, now);
     const latest = now + this.#options.configuration.heartbeat_ms;
     this.invocationTimer.arm(due.length > 0 ? Math.max(now, Math.min(latest, ...due)) : undefined, now);
   }
@@ -282,7 +284,9 @@ export class Engine {
   async alarm(): Promise<void> {
     this.invocationTimer.entered(this.#options.now());
     const hasUnapplied = this.raft.status.lastLog.index > this.appliedIndex;
-    if (this.#alarm.fired(this.stateMachine, this.#options.now(), hasUnapplied)) await this.quiescence.wake();
+    if (!this.#alarm.fired(this.stateMachine, this.#options.now(), hasUnapplied)) return;
+    if (this.quiescence.quiesced) await this.quiescence.wake();
+    else this.event(() => {});
   }
 
   receive(messages: readonly PeerMessage[]): void {
@@ -419,7 +423,7 @@ export class Engine {
       onQuiesced: () => {
         log("raft: idle");
         this.members.onQuiesced();
-        if (this.#leader) this.#alarm.setForTasks(this.stateMachine);
+        if (this.#leader) this.#alarm.setForTasks(this.stateMachine, now());
       },
       onWoken: (quiesced_ms) => {
         log(`raft: woken after_ms=${quiesced_ms}`);

@@ -449,7 +449,7 @@ describe("POST /api/v1/tasks/bulk", () => {
 
   test.each<[string, object, RegExp]>([
     ["without an action", { filter: { tag: "x" } }, /^action must be one of cancel, retry/],
-    ["with an unknown action", { action: "delete", filter: { tag: "x" } }, /^action must be one of/],
+    ["with an unknown action", { action: "archive", filter: { tag: "x" } }, /^action must be one of/],
     ["without a filter", { action: "cancel" }, /^filter /],
     ["without any condition", { action: "cancel", filter: {} }, /^filter must have at least one condition/],
     ["with an unknown status", { action: "cancel", filter: { status: "gone" } }, /^filter.status /],

@@ -114,3 +114,16 @@ test("without INPUT_RETENTION an input goes when its task is deleted or too old,
   expect(tablesWith("MARKED")).toEqual([]);
   expect(NAMES.flatMap((name) => group.platform.instance(name).disk.alarm ?? [])).toEqual([]);
 });
+
+test("a single replica, which has no heartbeats, forgets and purges too", async () => {
+  group = new Group({ variables: { REPLICAS: "1", RETENTION_MS: "60000" } });
+  group.seen.leader = NAMES[0];
+  await group.time.outcome(group.call(group.leader, "/observe", { what: "leadership" }));
+  await group.time.pass(1_000);
+  await group.apply(submission("old", "MARKED"));
+  await group.time.outcome(group.call(group.leader, "/checkpoint", {}));
+  await group.apply({ type: "cancel-task", task_id: "old" });
+  expect(tablesWith("MARKED")).toEqual(["live_0", "log"]);
+  await group.time.pass(TEN_MINUTES);
+  expect(tablesWith("MARKED")).toEqual([]);
+});

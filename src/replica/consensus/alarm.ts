@@ -9,6 +9,8 @@ import type { StateMachine } from "../../state-machine/index.ts";
 
 /** Old tasks wait for others, so that a group does not wake for each. */
 const FORGET_LATE_MS_MAX = 180_000;
+/** What the leader has left overdue must not make the alarm come without a pause. */
+const OVERDUE_AGAIN_MS = 1_000;
 
 /** When the leader deletes old tasks although nothing else is written. */
 export function forgetAt(
@@ -41,7 +43,7 @@ export class WakeAlarm {
     this.#at = undefined;
     const due = this.#nextDue(stateMachine) ?? Number.POSITIVE_INFINITY;
     const wakes = hasUnapplied || stateMachine.counts.capacity.used > 0 || due <= now;
-    if (!wakes) this.setForTasks(stateMachine);
+    if (!wakes) this.setForTasks(stateMachine, now);
     return wakes;
   }
 
@@ -84,9 +86,10 @@ export class WakeAlarm {
     setAlarm(this.#at);
   }
 
-  /** The group is idle from now on. */
-  setForTasks(stateMachine: StateMachine): void {
-    const due = this.#nextDue(stateMachine);
+  /** No timer runs from now on. */
+  setForTasks(stateMachine: StateMachine, now: number): void {
+    const next = this.#nextDue(stateMachine);
+    const due = next !== undefined && next <= now ? now + OVERDUE_AGAIN_MS : next;
     if (due === this.#at) return;
     this.#at = due;
     this.#options.setAlarm(due);

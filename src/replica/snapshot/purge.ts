@@ -22,7 +22,7 @@ export class Purge {
     this.#checkpoint = checkpoint;
   }
 
-  /** Whether anything was written. @param last the group is idle, so no event may follow */
+  /** Whether anything was written. @param last no timer runs, so no event may follow */
   step(last: boolean): boolean {
     const store = this.#store;
     const { rowsWritten } = store;
