@@ -133,6 +133,8 @@ function registerCircuit(name: string, body: unknown) {
   const threads = availableParallelism();
   verifiers ??= new Piscina({
     filename: new URL("queue-verifier.ts", import.meta.url).href,
+    // A dependency of snarkjs reads it in every thread.
+    workerData: {},
     minThreads: threads,
     maxThreads: threads,
   });
