@@ -7,11 +7,18 @@ import { mkdir, readFile, rename, writeFile } from "node:fs/promises";
 import { createRequire } from "node:module";
 import { basename } from "node:path";
 import { fileURLToPath } from "node:url";
-import { build } from "esbuild";
+import { build, type Plugin } from "esbuild";
 import manifest from "../../package.json" with { type: "json" };
 
 const here = (name: string): string => fileURLToPath(new URL(name, import.meta.url));
 const DIRECTORY = here("../../.dashboard");
+
+/** The page transfers no files, so its client has no `files`. A bundler cannot drop a part of an object by itself. */
+const WITHOUT_TRANSFERS: Plugin = {
+  name: "without-transfers",
+  setup: ({ onLoad }) =>
+    onLoad({ filter: /client[\\/]files\.ts$/ }, () => ({ contents: "export function fileCalls() {}" })),
+};
 
 /** The files by the names under which the browser loads them. */
 export async function dashboardFiles(): Promise<Readonly<Record<string, string>>> {
@@ -29,6 +36,7 @@ export async function dashboardFiles(): Promise<Readonly<Record<string, string>>
     external: ["./verify.js"],
     define: { VERSION: JSON.stringify(manifest.version) },
     legalComments: "none",
+    plugins: [WITHOUT_TRANSFERS],
   });
   return Object.fromEntries([
     ["page.html", await readFile(here("page.html"), "utf8")],
