@@ -496,3 +496,10 @@ describe("a replica that the platform reports as overloaded", () => {
     expect(await fake.forward()).toMatchObject({ result: { type: "answer" }, ms: 0 });
   });
 });
+
+it("reports a write as refused, not as unknown, if distant replicas refuse every attempt", async () => {
+  const fake = fakeGroup();
+  for (const name of NAMES) fake.behave(name, later(350, noLeader));
+  expect((await fake.forward()).result).toEqual(noLeader);
+  expect(fake.calls.at(-1)?.at).toBeLessThan(FORWARD_MS - 350);
+});

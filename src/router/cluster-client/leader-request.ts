@@ -12,7 +12,8 @@ import type { Observed } from "./observation-cache.ts";
 import { overloaded, type Unanswered } from "./problems.ts";
 
 const OVERDUE_SLACK_MS = 100;
-const ANSWERING_MS = 2_000;
+/** No call is repeated so shortly before the deadline. It would turn a clear refusal into an unknown outcome. */
+const LAST_CALL_MS = 400;
 const PROBE_MS_MIN = 250;
 const PROBE_PAUSE_MS_MAX = 5_000;
 /** Between probes until there is a leader that can commit. All requests of the isolate share them. */
@@ -88,7 +89,6 @@ export class Forwarding<Value> {
   #probedAt = 0;
   #refusal: Extract<Declined, { readonly type: "unavailable" }> | undefined;
   #broken = "";
-  #redirectedAt = Number.NEGATIVE_INFINITY;
   readonly #overloaded: ReplicaName[] = [];
 
   constructor(group: Group, call: ForwardCall<Value>) {
@@ -134,6 +134,7 @@ export class Forwarding<Value> {
     if (this.#inFlight.has(replica) || this.#overloaded.includes(replica)) return;
     const { wait_ms = 0 } = this.#call;
     const now = Date.now();
+    if (this.#failures > 0 && this.#deadline - now < LAST_CALL_MS) return;
     const attempt = this.#call.attempt(replica, {
       wait_ms: Math.max(0, this.#startedAt + wait_ms - now),
       expires_in_ms: Math.max(0, this.#deadline - now),
@@ -169,7 +170,6 @@ export class Forwarding<Value> {
         return { type: "answer", value: result.value, replica };
       case "not-leader":
         this.#broken = "";
-        this.#redirectedAt = Date.now();
         if (hint.leader === replica) hint.leader = undefined;
         if (result.leader !== undefined) this.#follow(result.leader, replica, result.term);
         else this.#pause();
@@ -312,9 +312,7 @@ export class Forwarding<Value> {
         ...(this.#place === undefined ? {} : { place: this.#place }),
       };
     }
-    // Over a distance, a call is often under way at the deadline although the replica answers each.
-    const hasJustAnswered = Date.now() - this.#redirectedAt < ANSWERING_MS;
-    const silent = this.#broken !== "" || (this.#inFlight.size > 0 && !hasJustAnswered);
+    const silent = this.#broken !== "" || this.#inFlight.size > 0;
     if (only === true && first !== undefined && this.#refusal === undefined && silent) {
       return { type: "unreachable", replica: first, detail: this.#broken || "no answer in time" };
     }
