@@ -214,7 +214,7 @@ export function createStateMachine({ records }: { readonly records: Records }): 
     },
     takeChanges: () => state.takeChanges({ ...answers.positions, ...operations.stored, ...feed.stored }),
     get changedBytes() {
-      return state.changed_statement_bytes;
+      return state.changed_statement_bytes + state.files.changed_bytes;
     },
     get changes() {
       return state.changes;

@@ -66,6 +66,15 @@ test("a hold ends after a day unless it is renewed, and a reference ends with th
   expect(machine.coordinator.files.usage).toEqual({ files: 1, bytes: 5 });
 });
 
+test("the files that a small entry changes count toward the next checkpoint", () => {
+  const machine = new Machine();
+  machine.submit({ task_id: "a", files: { file: upload(machine, "a") } });
+  machine.coordinator.takeChanges();
+  expect(machine.coordinator.changedBytes).toBe(0);
+  remove(machine, "a");
+  expect(machine.coordinator.changedBytes).toBeGreaterThan(contentsOf(machine.records, "files").length);
+});
+
 test("a check counts only for the parts that it has read", () => {
   const machine = new Machine();
   const { file_id } = open(machine, "a") as { file_id: string };

@@ -9,6 +9,8 @@ import { type FileRecord, type FileUsage, type StoredReference, storedIds } from
 /** Referrers that are no names of tokens. */
 export const CIRCUITS = "(circuits)";
 const NOBODY = "";
+/** Memory of a changed record with its entries in the indexes. The limit on all files bounds the tags of their parts. */
+const CHANGE_BYTES = 1_000;
 
 interface FileTables {
   readonly now: Instant;
@@ -41,6 +43,8 @@ export function referencesOf(task: TaskRecord | undefined): readonly string[] {
 }
 
 export class FileRegister {
+  /** An estimate, since the last checkpoint. One small entry that deletes tasks can change thousands of files. */
+  changed_bytes = 0;
   readonly #tables: FileTables;
   /** Files that the current entry may have left unused. */
   readonly #released = new Set<string>();
@@ -77,6 +81,7 @@ export class FileRegister {
     const { file_id } = file;
     const before = this.#tables.get("files", file_id);
     this.#tables.put("files", file_id, file);
+    this.changed_bytes += CHANGE_BYTES;
     this.#moveDue(file_id, dueKey(before), dueKey(file));
     const more =
       Number(file.state !== "deleted") - Number(before !== undefined && before.state !== "deleted");

@@ -381,6 +381,7 @@ export class State {
     >,
   ): readonly RecordKey[] {
     this.history.store();
+    this.files.changed_bytes = 0;
     this.changed_statement_bytes = 0;
     const { completed, failed, cancelled, expired } = this.tasks.by_status;
     const meta: MetaRecord = {
