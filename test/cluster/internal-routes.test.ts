@@ -97,7 +97,8 @@ function attacks(task_id: string): readonly (readonly [path: string, body: objec
 async function standing(): Promise<unknown> {
   const own = async (name: string) => {
     const { body } = await cluster.json(`/replicas/${name}/status`);
-    const { last_heartbeat_ms_ago: _, ...rest } = body;
+    // The database also holds the counts of these requests.
+    const { last_heartbeat_ms_ago: _, database_bytes, ...rest } = body;
     return rest;
   };
   const { text } = await cluster.json("/api/v1/workers");
