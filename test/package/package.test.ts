@@ -71,7 +71,8 @@ describe("installed from the packed file", () => {
 
   test("the demo shows a verified proof, and the user's scripts keep their Node", async () => {
     await expectDemo(project);
-    expect(await project.run("cat .troika/*/logs/pool*")).not.toMatch(/error/i);
+    // With the web-worker that snarkjs pins, a proving thread can print a stack trace.
+    expect(await project.run("cat .troika/*/logs/pool*")).toMatch(/^(time=\S+ level=(info|warn) .*\n)+$/);
     expect(await project.run("npx -c 'command -v node'")).toBe(await project.run("command -v node"));
     expect(await project.run("npx troika --version 2>&1")).toBe(`${manifest.version}\n`);
     await expect(project.run(`${TROIKA} nonsense`)).rejects.toThrow("ended with 2");
