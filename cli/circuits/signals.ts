@@ -124,7 +124,10 @@ export async function symbolSignals(
   // If the first public input was renamed, it looks like an output, and only the number of inputs shows it.
   let named = sizeOf(signals.filter(({ from }) => from === "input"));
   for (const [name, count] of others) {
-    if (locate(name) === undefined) break;
+    const place = locate(name);
+    if (place === undefined) break;
+    // To locate a circuit's only input runs the circuit, and then an output may be a copy of it.
+    if (place.index !== undefined && input_size > 1) throw stale(`there the input ${name} is public`);
     named += count;
   }
   // Someone may have written a file with only the public signals.

@@ -84,6 +84,15 @@ describe.each([false, true])("with a calculator of early circom 2: %s", async (e
     expect(() => listedSignals(list, 6, calculator)).toThrow(message);
   });
 
+  test("a .sym from before an input became public is refused", async () => {
+    const stale = written(
+      ["o", "other", "p", "s"].map((name, i) => `${i + 1},${i + 1},0,main.${name}\n`).join(""),
+    );
+    await expect(
+      symbolSignals(stale, 2, await calculatorOf(circuitFiles("mul").wasm, early)),
+    ).rejects.toThrow("there the input p is public");
+  });
+
   test("an unknown signal is named", () => {
     const { gone, ...rest } = CIRCUITS.grid.input;
     for (const input of [
