@@ -183,7 +183,10 @@ describe.each(SCHEMES.filter(({ protocol }) => protocol === "groth16"))(
         proof: made.proof,
       });
       const { ORDER } = (scheme.curve === "bn128" ? bn254 : bls12_381).fields.Fr;
-      const output = systemOf(definition).output.parse({ proof, public: { Y: 35, A: ["3", { B: -1 }] } });
+      const output = systemOf(definition).output.parse({
+        proof,
+        public: { Y: 35, Secret: [null, null], A: ["3", { B: -1 }] },
+      });
       expect(output.public_inputs).toEqual(["35", "3", String(ORDER - 1n)]);
     });
 

@@ -58,7 +58,8 @@ export const gnark: Dialect = {
                 : value,
             ),
           ];
-    return leaves(witness, LEVELS_MAX);
+    // A secret array keeps its place, filled with null.
+    return leaves(witness, LEVELS_MAX).filter((leaf) => leaf !== null);
   },
 };
 
