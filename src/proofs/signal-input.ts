@@ -1,6 +1,7 @@
 // Reads the input of a circuit as circom does. The router takes the public signals from it, and the pool all signals, so both
 // understand it alike. Errors name a signal and never show a value.
 
+import { SIGNALS_MAX } from "./systems/catalog.ts";
 import { InvalidField } from "./systems/system.ts";
 
 export { InvalidField };
@@ -43,13 +44,13 @@ export function elementNames(
 
 /**
  * @param field the name of `input` in errors
- * @param wanted whether a field of `input` is read
+ * @param isPublic if given, only these fields of `input` are read
  * @throws {InvalidField}
  */
 export function readSignals(
   input: unknown,
   field: string,
-  wanted: (name: string) => boolean = () => true,
+  isPublic?: (name: string) => boolean,
 ): SignalValues {
   if (!isRecord(input)) throw new InvalidField(field, "is not an object");
   const signals = new Map<string, readonly Literal[]>();
@@ -73,11 +74,15 @@ export function readSignals(
       }
       if (signals.has(name)) throw invalid(name, "is given twice");
       signals.set(name, values);
+      // Full names can take 90 times the memory of the JSON, which a router does not have.
+      if (isPublic !== undefined && signals.size > SIGNALS_MAX) {
+        throw new InvalidField(field, `has more than ${SIGNALS_MAX} public signals`);
+      }
     }
   }
 
   for (const [name, value] of Object.entries(input)) {
-    if (wanted(name)) read(name, value);
+    if (isPublic?.(name) ?? true) read(name, value);
   }
   refuseOverlap(signals, field);
   return signals;

@@ -185,7 +185,7 @@ describe("an input means what it means to circom", () => {
 
 describe("an error names the signal and no private value", () => {
   test.each([
-    [JSON.stringify(caseInput("mul-secret-hex.json")), "input.s is not a whole number"],
+    ['{"p":"ff00112233","s":1}', "input.p is not a whole number"],
     ['{"p":1,"s":1234567890011223344}', "input.s must have only whole numbers"],
     ['{"p":1,"s":x00112233}', "not valid JSON"],
   ])("%s is refused", async (input, message) => {
@@ -200,6 +200,7 @@ describe("an error names the signal and no private value", () => {
 
   const secret = "987654321987";
   test.each([
+    [caseInput("mul-secret-hex.json"), {}, /input\.s is not a whole number/],
     [{ p: 1, s: 13 }, {}, /Assert Failed.*template T_0 line: 2/],
     [{ p: 1, s: [secret, 1] }, {}, /input\.s does not have 1 number, but 2/],
     [{ p: 1, t: secret }, {}, /input\.t is not an input/],
@@ -208,7 +209,7 @@ describe("an error names the signal and no private value", () => {
   ])("%j %j fails in its first attempt", async (input, more, message) => {
     const task = await prove("mul", input, more);
     expect(task).toMatchObject({ status: "failed", attempt: 1, error: expect.stringMatching(message) });
-    expect(JSON.stringify([task, log])).not.toContain(secret);
+    expect(JSON.stringify([task, log])).not.toMatch(new RegExp(`${secret}|00112233`));
   });
 });
 

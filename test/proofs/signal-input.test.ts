@@ -18,9 +18,15 @@ test("objects that are nested without end are refused", () => {
   expect(() => readSignals(deep, "input")).toThrow("has a name of more than 256 characters");
 });
 
+const file = { url: "https://example.com/file", sha256: "0".repeat(64), bytes: 1 };
 const statement = (signals: readonly object[], input: object, pinned?: object) =>
   statementOf(
-    circuitDefinition.parse({ system: "groth16", verifying_key: recorded("bus").verifying_key, signals }),
+    circuitDefinition.parse({
+      system: "groth16",
+      verifying_key: recorded("bus").verifying_key,
+      signals,
+      artifacts: { wasm: file, zkey: file },
+    }),
     { input, context: "0", expect: pinned },
   );
 const FIELDS = [{ name: "o" }, { name: "p.x", from: "input" }, { name: "p.y", from: "input" }];
@@ -44,7 +50,14 @@ test("`expect` takes a bus in each spelling", () => {
   }
 });
 
-test("a circuit without circom's files takes private inputs of any form", () => {
+test("more fields than a circuit can have are refused before their names fill the memory", () => {
+  const p = Array(4_097).fill({ x: 1 });
+  const detail = "has more than 4096 public signals";
+  expect(statement(FIELDS, { p })).toEqual({ ok: false, field: "input", detail });
+  expect(statement(FIELDS, { p: [1, 2] }, { p })).toEqual({ ok: false, field: "expect", detail });
+});
+
+test("private inputs may have any form, because a command may convert them", () => {
   expect(statement(WHOLE, { p: [1, 2], email: "text" })).toMatchObject({
     statement: { public_inputs: [null, "1", "2"] },
   });

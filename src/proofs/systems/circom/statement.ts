@@ -71,16 +71,11 @@ export function circuitStatement(
   return warnings.length === 0 ? { public_inputs } : { public_inputs, warnings };
 }
 
-/** Private values are checked only where every pool gives them to circom. Other provers have formats of their own. */
-function inputValues({ signals, artifacts }: KeyedDefinition, input: unknown): SignalValues {
-  const circom = "wasm" in artifacts && "zkey" in artifacts;
+/** Private values are left to the pool: a command that proves the circuit may have a format of its own. */
+function inputValues({ signals }: KeyedDefinition, input: unknown): SignalValues {
   const roots = new Set(signals.filter(({ from }) => from === "input").map(({ name }) => rootOf(name)));
   const replaced = signals.find(({ from }) => from === "context")?.name;
-  const given = readSignals(
-    input,
-    "input",
-    (name) => name !== replaced && (circom || roots.has(rootOf(name))),
-  );
+  const given = readSignals(input, "input", (name) => name !== replaced && roots.has(rootOf(name)));
   return declaredValues(
     given,
     signals.filter(({ name }) => roots.has(rootOf(name))),
@@ -89,7 +84,7 @@ function inputValues({ signals, artifacts }: KeyedDefinition, input: unknown): S
 }
 
 function pinnedValues(signals: readonly SignalDefinition[], expect: unknown): SignalValues {
-  const given = readSignals(expect, "expect");
+  const given = readSignals(expect, "expect", () => true);
   if (given.size === 0) return given;
   const known = new Set(signals.flatMap(({ name }) => [name, rootOf(name)]));
   const unknown = [...given.keys()].find((name) => !known.has(name));
