@@ -51,9 +51,9 @@ export interface TaskCircuit
   ): Steps<ProofVerdict>;
 }
 
-/** Memory for a prepared key, and for each of its signals as text and as a point. */
+/** Memory for a prepared key besides its text, and for each of its signals. */
 const KEY_BYTES = 130_000;
-const KEY_BYTES_PER_SIGNAL = 600;
+const KEY_BYTES_PER_SIGNAL = 450;
 /** Registered circuits in this isolate. */
 const prepared = new BoundedCache<TaskCircuit>(8_000_000);
 
@@ -84,7 +84,9 @@ export async function circuitNamed(
   if (!found.ok) return found;
   // Requests that read it at the same time share one prepared key.
   const value = prepared.get(name) ?? found.value;
-  prepared.set(name, value, KEY_BYTES + KEY_BYTES_PER_SIGNAL * value.signal_count);
+  // A key may have fields that verification does not use.
+  const text_bytes = JSON.stringify(value.verifying_key ?? null).length;
+  prepared.set(name, value, KEY_BYTES + text_bytes + KEY_BYTES_PER_SIGNAL * value.signal_count);
   return { ok: true, value };
 }
 

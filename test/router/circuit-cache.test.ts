@@ -1,0 +1,19 @@
+import { expect, test } from "vitest";
+import { circuitNamed } from "../../src/router/compute/circuits.ts";
+import { recorded } from "../circuits/index.ts";
+
+test.each([
+  [0, 10],
+  [900_000, 11],
+])("ten keys with %i more bytes, and the first again, take %i reads", async (bytes, expected) => {
+  const verifying_key = { ...recorded("nopub").verifying_key, comment: "x".repeat(bytes) };
+  const definition = { system: "groth16", verifying_key, signals: [] };
+  let reads = 0;
+  const read = async ({ name }: { name: string }) => {
+    reads++;
+    return { ok: true, value: { result: { name, vk_hash: "", definition } } };
+  };
+  const context = { configuration: {}, cluster: { read } } as unknown as Parameters<typeof circuitNamed>[0];
+  for (let i = 0; i <= 10; i++) await circuitNamed(context, `key-${bytes}-${i % 10}`);
+  expect(reads).toBe(expected);
+});
