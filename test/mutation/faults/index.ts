@@ -5,6 +5,7 @@ import { durability } from "./durability.ts";
 import { elections } from "./elections.ts";
 import { membership } from "./membership.ts";
 import { pool } from "./pool.ts";
+import { proofs } from "./proofs.ts";
 import { quiescence } from "./quiescence.ts";
 import { reads } from "./reads.ts";
 import { replica } from "./replica.ts";
@@ -26,6 +27,7 @@ export const mutations: readonly Mutation[] = [
   ...stateMachine,
   ...replica,
   ...router,
+  ...proofs,
   ...client,
   ...pool,
 ];
