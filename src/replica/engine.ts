@@ -116,8 +116,17 @@ export class Engine {
     this.raft = raft;
 
     // Each part is given only parts that stand above it here. It reaches the others through callbacks.
-    const sent = raft.reportSnapshot.bind(raft);
-    this.checkpoints = new Checkpoints({ store, raft, applier, configuration, now, observe, log, sent });
+    this.checkpoints = new Checkpoints({
+      store,
+      raft,
+      applier,
+      configuration,
+      now,
+      observe,
+      log,
+      sent: raft.reportSnapshot.bind(raft),
+      downloading: () => this.snapshotReceiver.active,
+    });
     this.snapshotReceiver = this.#createSnapshotReceiver();
     this.leadership = this.#createLeadership();
     this.proposals = this.#createProposals();

@@ -123,7 +123,7 @@ export class Replica extends DurableObject<Env> {
   }
 
   #entered(path: string, depth: string | null): void {
-    if (path.startsWith("/peer")) this.#depth.enteredByPeer(depth);
+    if (path.startsWith("/peer")) this.#depth.enteredByPeer(path, depth);
     else this.#depth.entered(OUTSIDE);
   }
 

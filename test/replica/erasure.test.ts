@@ -1,7 +1,9 @@
 /** Erased inputs leave every row of every replica within ten minutes, with the default settings and without a request. */
 import { afterEach, expect, test } from "vitest";
+import { Store } from "../../src/replica/storage/store.ts";
 import { taskOf } from "../state-machine/machine.ts";
 import { type Body, EVENT, Group, NAMES } from "./harness.ts";
+import { storageOn } from "./platform.ts";
 
 const TEN_MINUTES = 600_000;
 const WORKER = { worker_id: "w", boot_id: "b", max_concurrent_tasks: 9, circuits: ["merkle"], labels: {} };
@@ -98,6 +100,25 @@ test("a replica that was away purges when it is back, and so is a repeated submi
   expect(tablesWith("MARKED")).toEqual(["log"]);
   await group.time.pass(TEN_MINUTES);
   expect(tablesWith("MARKED")).toEqual([]);
+});
+
+test("rows of an interrupted download go with the next purge, but not with a restart", async () => {
+  group = await Group.founded();
+  const { disk } = group.platform.instance(group.followers[0]);
+  const leaveRows = (): void => {
+    new Store(storageOn(disk)).stageTables().putLive(1, "MARKED");
+    disk.flush();
+  };
+  await leaseSecrets();
+  leaveRows();
+  await complete();
+  await group.time.pass(TEN_MINUTES);
+  expect(tablesWith("MARKED")).toEqual([]);
+  leaveRows();
+  group.platform.kill();
+  await group.apply(EVENT);
+  await group.time.pass(1_000);
+  expect(tablesWith("MARKED")).toEqual(["live_1"]);
 });
 
 test("without INPUT_RETENTION an input goes when its task is deleted or too old, and then no alarm is left", async () => {

@@ -124,6 +124,37 @@ test("replicas that have to guess the depth, as beside an older release, recover
   expect(group.platform.depthErrors).toBeLessThan(20);
 });
 
+test("reads at a follower of an older release do not hold the leader's heartbeats back", async () => {
+  await found({});
+  const { platform, time, seen } = group;
+  const [older] = group.followers;
+  const { term } = seen;
+  platform.hasHeaders = ({ name }) => name !== older;
+  platform.alarmLate_ms = 3_000;
+  for (let nth = 0; nth < 30; nth++) {
+    expect((await time.outcome(group.read(older))).type).toBe("answer");
+    await time.pass(50);
+  }
+  expect([seen.term, platform.depthErrors]).toEqual([term, 0]);
+});
+
+test("a group becomes idle although a follower has stopped in the middle of a snapshot", async () => {
+  await found({ variables: { PROFILE: "cloudflare", CHECKPOINT_ENTRIES: "10", LOG_TAIL_ENTRIES: "0" } });
+  const { platform, time } = group;
+  const [behind] = group.followers;
+  await group.fault(behind, "stop");
+  for (let nth = 0; nth < 25; nth++) await group.apply(EVENT);
+  await group.fault(behind, "start");
+  await time.until("the download", 10_000, () =>
+    platform.invocations.some(({ path }) => path === "/peer/transfer"),
+  );
+  await group.fault(behind, "stop");
+  await time.pass(60_000);
+  platform.invocations.length = 0;
+  await time.pass(10_000);
+  expect(platform.invocations.length).toBe(0);
+});
+
 test("a follower that hangs has one open call, and writes go on", async () => {
   await found({});
   const [hanging] = group.followers;

@@ -42,9 +42,13 @@ export class CallDepth {
     }
   }
 
-  /** A replica of an older release names no depth. It is taken to call back from within the deepest call that it got lately. */
-  enteredByPeer(header: string | null): void {
-    this.entered(Number(header) || this.#sent.depth + 1);
+  /**
+   * A replica of an older release names no depth. It asks for a read index within a client's request. Otherwise it is taken to call
+   * back from within the deepest call that it got lately.
+   */
+  enteredByPeer(path: string, header: string | null): void {
+    const guessed = path === "/peer/read-index" ? OUTSIDE : this.#sent.depth;
+    this.entered(Number(header) || guessed + 1);
   }
 
   allows(path: string): boolean {

@@ -31,6 +31,8 @@ export interface CheckpointsOptions {
   readonly log: (text: string) => void;
   /** How sending a snapshot to this peer has ended. */
   readonly sent: (peer: string, result: "delivered" | "failed") => void;
+  /** Whether this replica is receiving a snapshot. */
+  readonly downloading: () => boolean;
 }
 
 export class Checkpoints {
@@ -47,7 +49,7 @@ export class Checkpoints {
     this.#options = options;
     this.sender = new SnapshotSender(options.store, options.sent);
     const checkpoint = (): boolean => !this.sender.pinned(options.now()) && this.take();
-    this.#purge = new Purge(options.store, options.applier, checkpoint);
+    this.#purge = new Purge(options.store, options.applier, checkpoint, options.downloading);
   }
 
   /** The last entry in the newest checkpoint; 0 before the first. */

@@ -12,14 +12,18 @@ export class Purge {
   readonly #store: Store;
   readonly #applier: Applier;
   readonly #checkpoint: () => boolean;
+  readonly #downloading: () => boolean;
+  /** Staged tables outlive purges up to this entry: after a start, their download may go on. */
+  #stagedKeptThrough: number | undefined;
   /** For the records in use: up to which entry the log is purged, and the segments that are left. */
   readonly #progress = new WeakMap<object, { readonly index: number; readonly segments: number[] }>();
 
   /** @param checkpoint writes one, unless that has to wait */
-  constructor(store: Store, applier: Applier, checkpoint: () => boolean) {
+  constructor(store: Store, applier: Applier, checkpoint: () => boolean, downloading: () => boolean) {
     this.#store = store;
     this.#applier = applier;
     this.#checkpoint = checkpoint;
+    this.#downloading = downloading;
   }
 
   /** Whether anything was written. @param last no timer runs, so no event may follow */
@@ -27,8 +31,14 @@ export class Purge {
     const store = this.#store;
     const { rowsWritten } = store;
     const index = this.#applier.stateMachine.erasures.purged_index;
+    this.#stagedKeptThrough ??= index;
     // The tables that will replace this replica's need the entries after them.
     if (index === 0 || store.differsAt !== undefined) return false;
+    if (index > this.#stagedKeptThrough && !this.#downloading()) {
+      // This replica has caught up without them, so no later download would replace their rows.
+      store.dropStaged();
+      this.#stagedKeptThrough = index;
+    }
     if (this.#progress.get(store.records)?.index !== index) {
       const through = store.log.endOfRow(index);
       const covered = through <= (store.checkpoint?.last.index ?? 0);

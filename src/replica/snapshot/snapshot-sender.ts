@@ -107,6 +107,8 @@ export class SnapshotSender {
 
   /** Reports offers without a download as failed. The Raft core repeats them, and a slow receiver goes on with the first one. */
   endStaleOffers(now: number): void {
+    // A download that was given up must not keep the group awake.
+    this.#dropStale(now);
     for (const [peer, heardAt] of this.#offered)
       if (now - heardAt > OFFER_TIMEOUT_MS) this.#endOffer(peer, "failed");
   }

@@ -20,7 +20,7 @@ import type { Series } from "../../telemetry/totals.ts";
 import type { Founding } from "../membership/bootstrap.ts";
 import { LogStore } from "./log-store.ts";
 import type { Storing } from "./record-store.ts";
-import { checkTables, TableSet } from "./table-set.ts";
+import { checkTables, hasTables, TableSet } from "./table-set.ts";
 import { TrackedRecords } from "./tracked-records.ts";
 
 /** Stored, because an injected fault must outlive the instance until an operator ends it. */
@@ -308,9 +308,9 @@ export class Store {
     });
   }
 
-  /** Deletes the staged tables, unless they are in use by now. */
+  /** Deletes the staged tables, also those of an earlier instance, unless they are in use by now. */
   dropStaged(): void {
-    const staged = this.#staged;
+    const staged = hasTables(this.#sql, this.#generation + 1) ? this.stageTables() : undefined;
     this.#staged = undefined;
     if (staged) this.#storage.transactionSync(() => staged.drop());
   }

@@ -43,6 +43,10 @@ export function checkTables(sql: SqlStorage, generation: number): void {
   }
 }
 
+export function hasTables(sql: SqlStorage, generation: number): boolean {
+  return tableNames(sql).includes(`live_${generation}`);
+}
+
 export class TableSet {
   readonly number: number;
   readonly live: string;

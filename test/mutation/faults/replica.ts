@@ -312,4 +312,45 @@ export const replica: readonly Mutation[] = [
       "stays active while it gets each new task with the proof of the last one",
     ),
   },
+  {
+    id: "abandoned-download-keeps-awake",
+    fault: "a download that was given up keeps the group awake",
+    file: "src/replica/snapshot/snapshot-sender.ts",
+    before: "group awake.\n    this.#dropStale(now);",
+    after: "group awake.",
+    killer: test(
+      "test/replica/production.test.ts",
+      "a group becomes idle although a follower has stopped in the middle of a snapshot",
+    ),
+  },
+  {
+    id: "staged-tables-not-purged",
+    fault: "erased inputs stay in the rows of an interrupted download",
+    file: "src/replica/snapshot/purge.ts",
+    before: "store.dropStaged();",
+    after: "",
+    killer: test(
+      "test/replica/erasure.test.ts",
+      "rows of an interrupted download go with the next purge, but not with a restart",
+    ),
+  },
+  {
+    id: "timeouts-ignore-slow-storage",
+    fault: "timeouts do not grow with the duration of writes",
+    file: "src/replica/engine.ts",
+    before: "this.raft.extendTimeouts(this.patience.slack_ms);",
+    after: "",
+    killer: test(
+      "test/replica/production.test.ts",
+      "keeps its leader when all writes become slow at once, and fails over as fast as before afterwards",
+    ),
+  },
+  {
+    id: "call-depth-unbounded",
+    fault: "replicas call each other however deep their calls are nested",
+    file: "src/replica/peers/transport.ts",
+    before: "this.#depth.allows(path) ? call() : this.#depth.hold(path, signal, call)",
+    after: "call()",
+    killer: test("test/replica/production.test.ts", "while replicas campaign without success"),
+  },
 ];
