@@ -7,23 +7,15 @@ import { mkdir, readFile, rename, writeFile } from "node:fs/promises";
 import { createRequire } from "node:module";
 import { basename } from "node:path";
 import { fileURLToPath } from "node:url";
-import { build, type Plugin } from "esbuild";
+import { type BuildOptions, build } from "esbuild";
 import manifest from "../../package.json" with { type: "json" };
 
 const here = (name: string): string => fileURLToPath(new URL(name, import.meta.url));
 const DIRECTORY = here("../../.dashboard");
 
-/** The page transfers no files, so its client has no `files`. A bundler cannot drop a part of an object by itself. */
-const WITHOUT_TRANSFERS: Plugin = {
-  name: "without-transfers",
-  setup: ({ onLoad }) =>
-    onLoad({ filter: /client[\\/]files\.ts$/ }, () => ({ contents: "export function fileCalls() {}" })),
-};
-
 /** The files by the names under which the browser loads them. */
 export async function dashboardFiles(): Promise<Readonly<Record<string, string>>> {
-  const { outputFiles } = await build({
-    entryPoints: ["main.tsx", "verify.ts", "style.css"].map(here),
+  const options = {
     outdir: DIRECTORY,
     bundle: true,
     write: false,
@@ -32,12 +24,15 @@ export async function dashboardFiles(): Promise<Readonly<Record<string, string>>
     target: ["chrome123", "firefox121", "safari17.5"],
     jsx: "automatic",
     jsxImportSource: "preact",
-    // The page loads it when it needs it.
-    external: ["./verify.js"],
     define: { VERSION: JSON.stringify(manifest.version) },
     legalComments: "none",
-    plugins: [WITHOUT_TRANSFERS],
-  });
+  } satisfies BuildOptions;
+  const builds = await Promise.all([
+    build({ ...options, entryPoints: ["main.tsx", "style.css"].map(here), splitting: true }),
+    // Apart, because a Web Worker shares no loaded code with the page.
+    build({ ...options, entryPoints: [here("verify.ts")] }),
+  ]);
+  const outputFiles = builds.flatMap((built) => built.outputFiles);
   return Object.fromEntries([
     ["page.html", await readFile(here("page.html"), "utf8")],
     ...outputFiles.map(({ path, text }) => [basename(path), text]),

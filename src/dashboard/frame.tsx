@@ -1,6 +1,5 @@
 /** What every view has: navigation, search, the state of the cluster, notices and dialogs. */
 import { effect, useSignal } from "@preact/signals";
-import type { ComponentType } from "preact";
 import { useEffect } from "preact/hooks";
 import { addShortcuts } from "./keys.ts";
 import { isIdle, overview, paused } from "./live/overview.ts";
@@ -11,18 +10,10 @@ import { Icon, type IconName } from "./parts/icon.tsx";
 import { Notices } from "./parts/notices.tsx";
 import { Shortcuts } from "./parts/shortcuts.tsx";
 import { SignIn } from "./parts/sign-in.tsx";
-import { type DetailProps, go, href, place, type ViewName } from "./routes.ts";
-import { useScrolling } from "./scrolling.ts";
+import { go, href, place, type ViewName } from "./routes.ts";
 import { findPlace } from "./search.ts";
 import { switchTheme, theme } from "./theme.ts";
-import { ClusterView } from "./views/cluster.tsx";
-import { LogView } from "./views/log.tsx";
-import { OverviewView } from "./views/overview.tsx";
-import { ProverView } from "./views/prover.tsx";
-import { ProversView } from "./views/provers.tsx";
-import { SubmitView } from "./views/submit.tsx";
-import { TaskView } from "./views/task.tsx";
-import { TasksView } from "./views/tasks.tsx";
+import { View } from "./view.tsx";
 
 /** Set by build.ts. */
 declare const VERSION: string;
@@ -37,27 +28,16 @@ interface Entry {
 const entries: readonly Entry[] = [
   { view: "overview", title: "Overview", icon: "overview", key: "g o" },
   { view: "tasks", title: "Tasks", icon: "tasks", key: "g t" },
+  { view: "circuits", title: "Circuits", icon: "circuits", key: "g i" },
   { view: "provers", title: "Provers", icon: "provers", key: "g p" },
   { view: "cluster", title: "Cluster", icon: "cluster", key: "g c" },
   { view: "log", title: "Log", icon: "log", key: "g l" },
 ];
 
-const lists: Readonly<Record<ViewName, ComponentType>> = {
-  overview: OverviewView,
-  tasks: TasksView,
-  provers: ProversView,
-  cluster: ClusterView,
-  log: LogView,
-  submit: SubmitView,
-};
-const details: Partial<Readonly<Record<ViewName, ComponentType<DetailProps>>>> = {
-  tasks: TaskView,
-  provers: ProverView,
-};
-
 const titles: Readonly<Record<ViewName, string>> = {
   overview: "Overview",
   tasks: "Tasks",
+  circuits: "Circuits",
   provers: "Provers",
   cluster: "Cluster",
   log: "Log",
@@ -83,7 +63,7 @@ function Search() {
   const search = (event: SubmitEvent): void => {
     event.preventDefault();
     if (text.value.trim() === "") return;
-    go(findPlace(text.value));
+    void findPlace(text.value).then(go);
     text.value = "";
   };
   return (
@@ -152,14 +132,6 @@ function OtherVersion() {
       </button>
     </p>
   );
-}
-
-function View() {
-  const { view, id } = place.value;
-  useScrolling(place.value);
-  const Detail = details[view];
-  const List = lists[view];
-  return id !== undefined && Detail !== undefined ? <Detail key={id} id={id} /> : <List />;
 }
 
 export function Frame() {

@@ -35,10 +35,12 @@ describe.skipIf(browserMissing() !== undefined)("the dashboard is accessible", (
     const prover = new TestProver(cluster, "prover-1");
     await prover.register();
     await prover.takeOne();
+    await submitTask(cluster, { requires: { size: "large" } });
     const views = [
       "",
       "tasks",
       `tasks/${body.task_id}`,
+      "circuits",
       "provers",
       "provers/prover-1",
       "cluster",

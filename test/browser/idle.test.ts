@@ -41,22 +41,29 @@ describe.skipIf(browserMissing() !== undefined)("the dashboard of an idle cluste
     }
   }
 
-  test.for(["", "tasks", "tasks/{id}", "provers", "provers/prover-1", "cluster", "log", "submit"])(
-    "it stays idle for five minutes with the view #/%s open",
-    async (view) => {
-      await page.goto(`/dashboard#/${view.replace("{id}", task_id)}`);
-      await eventually("the cluster is idle", async () => (await overview()).asleep);
-      await pass(5_000);
-      const { term, applied_index } = await overview();
-      const before = seen.requests.length;
-      const wokenBefore = wakeUps();
-      await pass(FIVE_MINUTES);
-      expect(wakeUps()).toBe(wokenBefore);
-      // After 30 s, 60 s, 120 s …
-      expect(seen.requests.slice(before).length).toBeLessThanOrEqual(5);
-      expect(await overview()).toMatchObject({ asleep: true, term, applied_index });
-    },
-  );
+  test.for([
+    "",
+    "tasks",
+    "tasks/{id}",
+    "circuits",
+    "provers",
+    "provers/prover-1",
+    "cluster",
+    "log",
+    "submit",
+  ])("it stays idle for five minutes with the view #/%s open", async (view) => {
+    await page.goto(`/dashboard#/${view.replace("{id}", task_id)}`);
+    await eventually("the cluster is idle", async () => (await overview()).asleep);
+    await pass(5_000);
+    const { term, applied_index } = await overview();
+    const before = seen.requests.length;
+    const wokenBefore = wakeUps();
+    await pass(FIVE_MINUTES);
+    expect(wakeUps()).toBe(wokenBefore);
+    // After 30 s, 60 s, 120 s …
+    expect(seen.requests.slice(before).length).toBeLessThanOrEqual(5);
+    expect(await overview()).toMatchObject({ asleep: true, term, applied_index });
+  });
 
   test("a hidden page asks nothing, and looks again when it is shown", async () => {
     const show = (hidden: boolean) =>

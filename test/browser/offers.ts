@@ -1,10 +1,10 @@
 /** Which changes a page offers. */
 import type { Page } from "playwright-core";
 
-const VIEWS = ["", "tasks", "provers", "cluster", "log", "submit/merkle"] as const;
+const VIEWS = ["", "tasks", "circuits", "provers", "cluster", "log", "submit/merkle"] as const;
 /** Buttons that write to the log, or that change the leader. */
 const CHANGES =
-  /^(prove|cancel|retry|start now|drain|remove|stop the leader|hand leadership over|write a checkpoint)/i;
+  /^(prove|cancel|delete|pause|resume|retry|start now|drain|remove|stop the leader|hand leadership over|write a checkpoint)/i;
 
 /** The changes that can be chosen, on every view and on those of a task and a prover. */
 export async function offeredChanges(page: Page, ...more: readonly string[]): Promise<readonly string[]> {

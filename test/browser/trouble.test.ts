@@ -148,7 +148,7 @@ describe.skipIf(browserMissing() !== undefined)("the dashboard of a cluster in t
     expect(await position()).toBe(300);
   });
 
-  test.for(["", "tasks", "tasks?status=failed", "provers", `provers/${BROKEN}`])(
+  test.for(["", "tasks", "tasks?status=failed", "circuits", "provers", `provers/${BROKEN}`])(
     "#/%s has room for long names and reasons in every width",
     async (view) => {
       await page.goto(`/dashboard#/${view}`);

@@ -1,19 +1,29 @@
 /** What a browser loads for the dashboard, compressed. */
 import { gzipSync } from "node:zlib";
 import { expect, test } from "vitest";
-import { buildDashboard } from "../../src/dashboard/build.ts";
+import { dashboardFiles } from "../../src/dashboard/build.ts";
 
 const KIB = 1_024;
-/** Loaded only for a task that has a proof. */
-const LATER: Readonly<Record<string, number>> = { "verify.js": 38 * KIB };
+const files = await dashboardFiles();
 
-test("the page needs at most 64 KiB before anything is clicked, and 38 KiB to verify a proof", async () => {
-  const files = Object.entries(await buildDashboard());
-  const sizes = files.map(([name, text]) => [name, gzipSync(text).length] as const);
-  const first = sizes.filter(([name]) => LATER[name] === undefined);
-  expect(first.reduce((sum, [, bytes]) => sum + bytes, 0)).toBeLessThanOrEqual(64 * KIB);
-  for (const [name, bytes] of sizes) expect([name, bytes <= (LATER[name] ?? 64 * KIB)]).toEqual([name, true]);
-  expect(sizes.map(([name]) => name)).toEqual(
-    expect.arrayContaining(["page.html", "main.js", "style.css", "verify.js"]),
-  );
+/** A file, and those that it imports before it runs. */
+function withImports(name: string): readonly string[] {
+  const text = files[name];
+  if (text === undefined) throw new Error(`the dashboard has no file ${name}`);
+  const imports = [...text.matchAll(/(?:from|import)"\.\/([^"]+)"/g)];
+  return [name, ...imports.flatMap(([, imported = ""]) => withImports(imported))];
+}
+
+function sizeOf(names: readonly string[]): number {
+  return [...new Set(names)].reduce((sum, name) => sum + gzipSync(files[name] ?? "").length, 0);
+}
+
+test("the page needs at most 64 KiB before anything is clicked, and 38 KiB to verify a proof", () => {
+  const first = ["page.html", "style.css", "main.js"].flatMap(withImports);
+  const verifier = withImports("verify.js");
+  const views = Object.keys(files).filter((name) => ![...first, ...verifier].includes(name));
+  expect(sizeOf(first)).toBeLessThanOrEqual(64 * KIB);
+  expect(sizeOf(verifier)).toBeLessThanOrEqual(38 * KIB);
+  expect(views).toEqual([expect.stringMatching(/^later-/)]);
+  expect(sizeOf(views)).toBeLessThanOrEqual(36 * KIB);
 });

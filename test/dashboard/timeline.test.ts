@@ -80,6 +80,31 @@ describe("the timeline of a task", () => {
     expect(lanes[1]).toMatchObject({ open: true, text: "210 ms, later 410 ms more" });
   });
 
+  test.each([1_238, 1_237, 1_300])("%i ms of computing are no part of an attempt of 1.24 s", (proved_ms) => {
+    const task = { status: "completed", created_at: at(0), completed_at: at(1_855) } as const;
+    expect(timelineOf(task, [{ ...proved, proved_ms }], START).lanes[2]?.text).toBe("proved in 1.24 s");
+  });
+
+  test.each([
+    [undefined, "failed after 380 ms"],
+    ["machine", "failed after 380 ms because of its machine; this costs no attempt"],
+    ["transient", "failed after 380 ms because of a temporary fault; this costs no attempt"],
+  ])("a failure with the cause %s", (cause, text) => {
+    const task = { status: "pending", created_at: at(0) } as const;
+    expect(timelineOf(task, [{ ...lost, outcome: "failed", cause }], START).lanes[2]?.text).toBe(text);
+  });
+
+  test("an attempt that is resumed after another one keeps its place, and its time is no wait", () => {
+    const resumed = { attempt: 1, worker_id: "pool-a", granted_at: at(100) };
+    const task = { status: "in_progress", created_at: at(0) } as const;
+    const { lanes } = timelineOf(task, [{ ...lost, attempt: 2 }, resumed], START + 900);
+    expect(lanes.slice(1).map(({ title, text }) => `${title}: ${text}`)).toEqual([
+      "Waited: 100 ms",
+      "Attempt 1: proving for 800 ms",
+      "Attempt 2: was lost after 380 ms; this costs no attempt",
+    ]);
+  });
+
   test("a refresh that is older than the task gives no negative lengths", () => {
     const task = { status: "pending", created_at: at(0) } as const;
     const { length_ms, lanes } = timelineOf(task, [], START - 1_000);

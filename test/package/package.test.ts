@@ -148,7 +148,9 @@ describe("installed from the packed file", () => {
     const statusOf = async (path: string) => (await fetch(`http://127.0.0.1:${port}${path}`)).status;
     await expect.poll(() => statusOf("/readyz")).toBe(200);
     expect(await statusOf("/api/v1/tasks")).toBe(200);
-    const script = await (await fetch(`http://127.0.0.1:${port}/dashboard/main.js`)).text();
+    const fileOf = async (name?: string) =>
+      (await fetch(`http://127.0.0.1:${port}/dashboard/${name}`)).text();
+    const script = await fileOf(/later-\w+\.js/.exec(await fileOf("main.js"))?.[0]);
     expect(script.includes("npx troika pool")).toBe(true);
   });
 

@@ -5,6 +5,7 @@
 import { signal } from "@preact/signals";
 import { type Client, ClientError, type StreamedEvent } from "../../client/index.ts";
 import type { Drill } from "../model/drill.ts";
+import { PROVING } from "../model/tasks/phases.ts";
 import { act } from "./actions.ts";
 import { systemEvent } from "./events.ts";
 import { injectFault } from "./faults.ts";
@@ -69,7 +70,7 @@ async function listen(replica: string, started: number, signal: AbortSignal): Pr
 
 /** Tasks that provers have now. */
 async function tasksUnderWay(replica: string): Promise<ReadonlySet<string>> {
-  const filter = { status: "assigned,in_progress", limit: PROOFS_MAX, consistency: "stale" } as const;
+  const filter = { status: PROVING, limit: PROOFS_MAX, consistency: "stale" } as const;
   const { items } = await asking(replica, ({ tasks }) => tasks.list({ ...filter, retry_for_ms: 0 }));
   return new Set(items.map(({ task_id }) => task_id));
 }

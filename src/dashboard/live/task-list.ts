@@ -5,7 +5,7 @@
 import { useSignal } from "@preact/signals";
 import type { List, TaskView } from "../../api/tasks.ts";
 import type { TaskFilter } from "../../client/index.ts";
-import { type Filter, withOlder } from "../model/tasks/filter.ts";
+import { type Filter, listFilter, withOlder } from "../model/tasks/filter.ts";
 import { type Answer, useQuery } from "./query.ts";
 import { client } from "./session.ts";
 
@@ -65,7 +65,7 @@ export function useTaskList(filter: Filter): TaskList {
     asked.value = false;
     const cursor = start.peek();
     const from = {
-      ...filter,
+      ...listFilter(filter),
       ...(cursor && { cursor }),
       consistency: "stale",
       retry_for_ms: 0,

@@ -1,6 +1,6 @@
 /** Failed tasks by reason, for the overview. */
 import type { TaskView } from "../../api/tasks.ts";
-import { outcomes } from "./tasks/timeline.ts";
+import { endingOf } from "./tasks/timeline.ts";
 
 type Failed = Pick<TaskView, "error" | "worker_id" | "circuit" | "completed_at">;
 
@@ -21,7 +21,7 @@ export interface FailureGroup {
 function reasonOf({ error }: Failed): string {
   const code = error?.split(":")[0];
   if (code === undefined) return "gave no reason";
-  return outcomes[code] ?? `reported “${code}”`;
+  return endingOf(code)?.words ?? `reported “${code}”`;
 }
 
 function messageOf({ error = "" }: Failed): string | undefined {

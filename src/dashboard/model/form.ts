@@ -121,7 +121,7 @@ export function pointerTo(parent: string, name: string | number): string {
 
 /** @param masked replaces secret values by `…` */
 export function read(draft: Draft, masked = false, at: Position = BODY): Reading {
-  if (!at.required && !isFilled(draft)) return { value: undefined, errors: [] };
+  if (!at.required && !isFilled(draft)) return { value: undefined, errors: halfFilled(draft, at) };
   if (draft.kind === "input" && masked && draft.field.secret) return { value: HIDDEN, errors: [] };
   if (draft.kind === "input") return readInput(draft.field, draft.text, at);
   if (draft.kind === "list") {
@@ -141,12 +141,24 @@ export function read(draft: Draft, masked = false, at: Position = BODY): Reading
     ),
     errors: [
       ...fields.flatMap(({ errors }) => errors),
+      ...halfFilled(draft, at),
       ...twice.map(({ name }) => ({
         pointer: pointerTo(at.pointer, name),
         detail: `${name} is there twice`,
       })),
     ],
   };
+}
+
+/** To leave out a row with only a name or only a value would submit another task than the user means. */
+function halfFilled(draft: Draft, at: Position): readonly FieldError[] {
+  if (draft.kind !== "object" || draft.field.kind !== "record") return [];
+  const offered = ["", ...draft.field.names];
+  return draft.entries.flatMap(({ name, draft }) => {
+    const pointer = pointerTo(at.pointer, name);
+    if (isFilled(draft)) return name === "" ? [{ pointer, detail: "this value needs a name" }] : [];
+    return offered.includes(name) ? [] : [{ pointer, detail: `${name} needs a value` }];
+  });
 }
 
 function isFilled(draft: Draft): boolean {

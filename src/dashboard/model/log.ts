@@ -1,4 +1,6 @@
 /** What happened in the cluster, in sentences. */
+import { statusesIn, type TaskStatus } from "../../state-machine/task-status.ts";
+import { shortened } from "./format.ts";
 
 /** A word that leads to the page of a task or a prover. */
 export type Word = string | { readonly task: string } | { readonly prover: string };
@@ -16,6 +18,7 @@ export interface LogLine {
 /** Filters for system events, by the first part of their names. */
 export const subjects = {
   task: "Tasks",
+  circuit: "Circuits",
   worker: "Provers",
   replica: "Replicas",
   operation: "Operations",
@@ -24,12 +27,13 @@ export type Subject = keyof typeof subjects;
 
 export function subjectOf(name: string): Subject {
   const [first = ""] = name.split(".");
-  return first === "task" || first === "worker" || first === "operation" ? first : "replica";
+  return Object.hasOwn(subjects, first) ? (first as Subject) : "replica";
 }
 
 type Body = Readonly<Record<string, unknown>>;
+type Sentence = (body: Body) => readonly Word[];
 
-const sentences: Readonly<Record<string, (body: Body) => readonly Word[]>> = {
+const sentences: Readonly<Record<`task.${TaskStatus}`, Sentence> & Record<string, Sentence>> = {
   "task.created": ({ task_id, circuit }) => [{ task: `${task_id}` }, ` was submitted for ${circuit}`],
   "task.scheduled": ({ task_id }) => [{ task: `${task_id}` }, " waits for its time"],
   "task.pending": ({ task_id }) => [{ task: `${task_id}` }, " waits for a prover again"],
@@ -39,9 +43,10 @@ const sentences: Readonly<Record<string, (body: Body) => readonly Word[]>> = {
     { task: `${task_id}` },
     attempt === 1 ? "" : `, attempt ${attempt}`,
   ],
+  // Also when a prover that was lost resumes its attempt.
   "task.in_progress": ({ task_id, worker_id }) => [
     { prover: `${worker_id}` },
-    " began to prove ",
+    " is proving ",
     { task: `${task_id}` },
   ],
   "task.completed": ({ task_id, worker_id, verified }) =>
@@ -55,7 +60,7 @@ const sentences: Readonly<Record<string, (body: Body) => readonly Word[]>> = {
         ],
   "task.failed": ({ task_id }) => [{ task: `${task_id}` }, " failed"],
   "task.cancelled": ({ task_id }) => [{ task: `${task_id}` }, " was cancelled"],
-  "task.deleted": ({ task_id }) => [{ task: `${task_id}` }, " was deleted"],
+  "task.deleted": ({ task_id, circuit }) => [`The ${circuit} task ${shortened(`${task_id}`)} was deleted`],
   "circuit.paused": ({ circuit }) => [`The circuit ${circuit} was paused`],
   "circuit.resumed": ({ circuit }) => [`The circuit ${circuit} was resumed`],
   "task.expired": ({ task_id }) => [{ task: `${task_id}` }, " missed its deadline"],
@@ -83,10 +88,8 @@ const sentences: Readonly<Record<string, (body: Body) => readonly Word[]>> = {
 
 /** What changes the state of a task, a prover or a replica is marked like that state; the rest is not. */
 const states: Readonly<Record<string, string>> = {
-  "task.completed": "completed",
-  "task.failed": "failed",
-  "task.cancelled": "cancelled",
-  "task.expired": "expired",
+  ...Object.fromEntries(statusesIn("ended").map((status) => [`task.${status}`, status])),
+  "circuit.paused": "paused",
   "worker.suspect": "suspect",
   "worker.dead": "dead",
   "worker.paused": "paused",

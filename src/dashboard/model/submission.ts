@@ -35,7 +35,14 @@ const options = fieldOf({
       type: "array",
       maxItems: 16,
       items: { type: "string", minLength: 1 },
-      description: "Labels of your choice, to find the task again.",
+      description: "Words of your choice, to find the task again.",
+    },
+    requires: {
+      type: "object",
+      title: "Required labels",
+      additionalProperties: { type: "string" },
+      description:
+        "Only a prover with all these labels gets the task, for example `size` with the value `large`. Up to 8.",
     },
   },
 });

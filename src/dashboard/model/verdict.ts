@@ -105,7 +105,11 @@ function idle(overview: Overview): Verdict | undefined {
       headline: `Idle, but ${names(absent)} ${absent.length === 1 ? "does" : "do"} not take part`,
       detail,
     };
-  return unproven(overview) ?? failing(overview) ?? { mood: "idle", headline: "Idle", detail };
+  return (
+    unproven(overview) ??
+    failing(overview) ??
+    unmatched(overview) ?? { mood: "idle", headline: "Idle", detail }
+  );
 }
 
 /** Under the address of one replica, the answer has that replica alone. */
@@ -152,11 +156,11 @@ function fragile({ degraded }: Overview): Verdict | undefined {
   return { mood: "warning", headline: "Works, but no further replica may fail", detail: `${degraded}.` };
 }
 
-/** Circuits with waiting tasks that no registered prover supports. Scheduled tasks need none yet. */
+/** Circuits with waiting tasks that no registered prover supports. Scheduled tasks and paused circuits need none yet. */
 export function withoutProver({ circuits, tasks }: Overview): readonly (readonly [string, number])[] {
   if (tasks?.pending === 0) return [];
-  return Object.entries(circuits ?? {}).flatMap(([name, { waiting, slots }]) =>
-    waiting > 0 && slots === 0 ? [[name, waiting] as const] : [],
+  return Object.entries(circuits ?? {}).flatMap(([name, { waiting, slots, paused }]) =>
+    waiting > 0 && slots === 0 && !paused ? [[name, waiting] as const] : [],
   );
 }
 
@@ -170,6 +174,24 @@ function unproven(overview: Overview): Verdict | undefined {
     mood: "warning",
     headline: `No prover for ${first[0]}${more}`,
     detail: `${plural(waiting, "task waits", "tasks wait")}. Connect a prover that supports ${more === "" ? "this circuit" : "these circuits"}.`,
+  };
+}
+
+/** Circuits that have provers, and tasks that require what none of them has. */
+export function withUnmatched({ circuits, tasks }: Overview): readonly (readonly [string, number])[] {
+  if (tasks?.pending === 0) return [];
+  return Object.entries(circuits ?? {}).flatMap(([name, { unmatched = 0, slots, paused }]) =>
+    unmatched > 0 && slots > 0 && !paused ? [[name, unmatched] as const] : [],
+  );
+}
+
+function unmatched(overview: Overview): Verdict | undefined {
+  const waiting = withUnmatched(overview).reduce((sum, [, tasks]) => sum + tasks, 0);
+  if (waiting === 0) return undefined;
+  return {
+    mood: "warning",
+    headline: `No prover matches ${plural(waiting, "task")}`,
+    detail: "Connect a prover with the required labels and capabilities. Other tasks are not held up.",
   };
 }
 
@@ -251,6 +273,7 @@ export function verdictOf(
     fragile(overview) ??
     unproven(overview) ??
     failing(overview) ??
+    unmatched(overview) ??
     healthy(overview)
   );
 }

@@ -1,5 +1,6 @@
 /** The state of a task, an attempt, a prover or a replica: icon, word and colour say the same. */
 import type { TaskStatus } from "../../api/tasks.ts";
+import type { AttemptOutcome } from "../../state-machine/records.ts";
 import { Icon, type IconName } from "./icon.tsx";
 
 interface Appearance {
@@ -20,18 +21,23 @@ const tasks: Readonly<Record<TaskStatus, Appearance>> = {
   expired: { word: "Expired", icon: "clock", tone: "failed" },
 };
 
-const others: Readonly<Record<string, Appearance>> = {
-  active: { word: "Active", icon: "check", tone: "done" },
-  suspect: { word: "Silent", icon: "warning", tone: "waiting" },
-  dead: { word: "Lost", icon: "cross", tone: "failed" },
-  draining: { word: "Draining", icon: "pause", tone: "scheduled" },
-  paused: { word: "Paused", icon: "pause", tone: "waiting" },
+const attempts: Readonly<Record<Exclude<AttemptOutcome, TaskStatus>, Appearance>> = {
   "proof-invalid": { word: "Invalid proof", icon: "cross", tone: "failed" },
   "timed-out": { word: "Took too long", icon: "cross", tone: "failed" },
   "worker-lost": { word: "Lost", icon: "cross", tone: "failed" },
   missing: { word: "Lost", icon: "cross", tone: "failed" },
   released: { word: "Given back", icon: "back", tone: "muted" },
   superseded: { word: "Overtaken", icon: "stop", tone: "muted" },
+};
+
+const others: Readonly<Record<string, Appearance>> = {
+  ...attempts,
+  retired: { word: "Retired", icon: "stop", tone: "muted" },
+  active: { word: "Active", icon: "check", tone: "done" },
+  suspect: { word: "Silent", icon: "warning", tone: "waiting" },
+  dead: { word: "Lost", icon: "cross", tone: "failed" },
+  draining: { word: "Draining", icon: "pause", tone: "scheduled" },
+  paused: { word: "Paused", icon: "pause", tone: "waiting" },
   leader: { word: "Leader", icon: "check", tone: "accent" },
   follower: { word: "Follower", icon: "check", tone: "done" },
   candidate: { word: "Candidate", icon: "clock", tone: "waiting" },

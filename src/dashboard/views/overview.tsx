@@ -1,11 +1,11 @@
 /** All at a glance: is the cluster well, what waits, what is being proved, what needs attention. */
 
 import type { Overview } from "../../api/overview.ts";
-import { statusesIn } from "../../state-machine/task-status.ts";
-import { failure, isIdle, overview } from "../live/overview.ts";
+import { isIdle, overview } from "../live/overview.ts";
 import { verdict } from "../live/verdict.ts";
 import { wake } from "../live/waking.ts";
 import { plural, shortCount } from "../model/format.ts";
+import { countIn, PROVING, WAITING } from "../model/tasks/phases.ts";
 import type { Mood } from "../model/verdict.ts";
 import { Button, Panel } from "../parts/basics.tsx";
 import { DrillButton, DrillResult } from "../parts/cluster/drill.tsx";
@@ -34,7 +34,7 @@ function Headline() {
         <h1>{headline}</h1>
         <p>{detail}</p>
       </div>
-      {isIdle.value && failure.value === undefined && <Button onClick={wake}>Wake it</Button>}
+      {isIdle.value && mood === "idle" && <Button onClick={wake}>Wake it</Button>}
     </div>
   );
 }
@@ -61,10 +61,6 @@ function Figure({
   );
 }
 
-function provingNow({ tasks }: Overview): number {
-  return statusesIn("leased").reduce((sum, status) => sum + (tasks?.[status] ?? 0), 0);
-}
-
 /** Below the number of active provers. */
 function proversNote({ workers, failing_workers = [] }: Overview): string {
   const silent = workers?.suspect ?? 0;
@@ -75,26 +71,27 @@ function proversNote({ workers, failing_workers = [] }: Overview): string {
 function Figures(seen: Overview) {
   const { tasks, capacity, workers } = seen;
   if (tasks === undefined) return null;
-  const list = (...status: readonly string[]) => href("tasks", undefined, { status: status.join(",") });
-  const { pending = 0, scheduled = 0 } = tasks;
+  const list = (status: string) => href("tasks", undefined, { status });
+  const { scheduled = 0 } = tasks;
+  const waiting = countIn("waiting", tasks);
   return (
     <div class="figures">
       <Figure
         title="Waiting"
-        value={pending + scheduled}
+        value={waiting}
         of={
           scheduled === 0
             ? "for a prover"
-            : `${pending === 0 ? "all" : `${shortCount(scheduled)} of them`} scheduled`
+            : `${scheduled === waiting ? "all" : `${shortCount(scheduled)} of them`} scheduled`
         }
-        to={list(...statusesIn("waiting"))}
+        to={list(WAITING)}
         tone="waiting"
       />
       <Figure
         title="Proving"
-        value={provingNow(seen)}
+        value={countIn("leased", tasks)}
         of={capacity && capacity.total > 0 ? `of ${plural(capacity.total, "slot")}` : "no slots"}
-        to={list(...statusesIn("leased"))}
+        to={list(PROVING)}
         tone="running"
       />
       <Figure
@@ -145,7 +142,7 @@ export function OverviewView() {
             <Attention seen={seen} />
           ) : hasTasks(seen) ? (
             <>
-              <BeingProved number={provingNow(seen)} />
+              <BeingProved number={countIn("leased", seen.tasks)} />
               <Attention seen={seen} />
               <HistoryPanel />
             </>

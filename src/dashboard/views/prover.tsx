@@ -9,6 +9,7 @@ import { stateOf } from "../model/slots.ts";
 import { Actions } from "../parts/actions.tsx";
 import { Age, Empty, Failure, Id, Loading, Panel } from "../parts/basics.tsx";
 import { Icon } from "../parts/icon.tsx";
+import { Labels } from "../parts/labels.tsx";
 import { ProverActions } from "../parts/provers/actions.tsx";
 import { CurrentTasks, EndedTasks, Heard } from "../parts/provers/table.tsx";
 import { Status, statusWord } from "../parts/status.tsx";
@@ -36,7 +37,7 @@ async function read(worker_id: string, signal: AbortSignal): Promise<Found> {
 }
 
 function Facts({ prover }: { readonly prover: WorkerView }) {
-  const { leases, max_concurrent_tasks, circuits, registered_at, labels, paused } = prover;
+  const { leases, max_concurrent_tasks, circuits, registered_at, labels, capabilities = [], paused } = prover;
   return (
     <dl class="panel facts">
       <div>
@@ -67,12 +68,20 @@ function Facts({ prover }: { readonly prover: WorkerView }) {
         <dt>Circuits</dt>
         <dd>{circuits.join(", ") || "none"}</dd>
       </div>
-      {Object.entries(labels).map(([name, value]) => (
-        <div key={name}>
-          <dt>{name}</dt>
-          <dd>{value}</dd>
+      {Object.keys(labels).length > 0 && (
+        <div class="wide">
+          <dt>Labels</dt>
+          <dd>
+            <Labels of={labels} />
+          </dd>
         </div>
-      ))}
+      )}
+      {capabilities.length > 0 && (
+        <div class="wide">
+          <dt>Capabilities</dt>
+          <dd>{capabilities.join(", ")}</dd>
+        </div>
+      )}
       {paused !== undefined && (
         <div class="wide">
           <dt>Paused until {clock(Date.parse(paused.until))}</dt>

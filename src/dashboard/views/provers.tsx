@@ -67,7 +67,9 @@ function SlotSummary({ provers }: { readonly provers: readonly WorkerView[] }) {
 
 function Filters({ provers }: { readonly provers: readonly WorkerView[] }) {
   const { query } = place.value;
-  const circuits = [...new Set(provers.flatMap((prover) => prover.circuits))].sort();
+  const circuits = [
+    ...new Set(provers.flatMap((prover) => prover.circuits).concat(query.circuit ?? [])),
+  ].sort();
   const counts = Map.groupBy(provers, stateOf);
   const choose = (name: string) => (event: { readonly currentTarget: HTMLSelectElement }) =>
     go(href("provers", undefined, { ...query, [name]: event.currentTarget.value }));

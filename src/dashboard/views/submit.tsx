@@ -1,31 +1,16 @@
 /** Submits a task for any circuit, with a form that is made of the circuit's schema. */
 import { useSignal } from "@preact/signals";
 import type { CircuitView } from "../../api/circuits.ts";
+import { readCircuits } from "../live/circuits.ts";
 import { useQuery } from "../live/query.ts";
-import { client } from "../live/session.ts";
 import { plural } from "../model/format.ts";
 import { Empty, Failure, Loading } from "../parts/basics.tsx";
 import { Prose } from "../parts/prose.tsx";
 import { Submission } from "../parts/submit/submission.tsx";
 import { href, place } from "../routes.ts";
 
-/** Registered circuits come in pages of 100. */
-const PAGES_MAX = 10;
 /** With more circuits than this, there is a search. */
 const LINKS_MAX = 12;
-
-async function readCircuits(signal: AbortSignal): Promise<readonly CircuitView[]> {
-  const circuits: CircuitView[] = [];
-  let cursor: string | undefined;
-  for (let page = 0; page < PAGES_MAX; page++) {
-    const options = { consistency: "stale", signal, ...(cursor === undefined ? {} : { cursor }) } as const;
-    const { items, next_cursor } = await client.peek().circuits.list(options);
-    circuits.push(...items);
-    cursor = next_cursor;
-    if (cursor === undefined) break;
-  }
-  return circuits;
-}
 
 function isOpen(circuit: CircuitView): boolean {
   return circuit.source === "built-in" || circuit.retired !== true;

@@ -1,15 +1,17 @@
 /** One task: what happened to it, what it proves, and the proof. */
 
 import { useEffect } from "preact/hooks";
-import { endedStatuses } from "../../api/constants.ts";
 import type { AttemptView, TaskView as Task } from "../../api/tasks.ts";
+import { allows, hasEnded, isLeased } from "../../state-machine/task-status.ts";
 import { follow, systemEvent } from "../live/events.ts";
 import { refresh } from "../live/overview.ts";
 import { type Query, useEveryRefresh, useQuery } from "../live/query.ts";
 import { client } from "../live/session.ts";
 import { duration } from "../model/format.ts";
+import { endings } from "../model/tasks/phases.ts";
 import { Age, Copy, Failure, Loading, Panel } from "../parts/basics.tsx";
 import { Icon } from "../parts/icon.tsx";
+import { Labels } from "../parts/labels.tsx";
 import { Status } from "../parts/status.tsx";
 import { TaskActions } from "../parts/task/actions.tsx";
 import { Files } from "../parts/task/files.tsx";
@@ -22,10 +24,6 @@ import { type DetailProps, href } from "../routes.ts";
 interface Found {
   readonly task: Task;
   readonly attempts: readonly AttemptView[];
-}
-
-function hasEnded({ task }: Found): boolean {
-  return endedStatuses.has(task.status);
 }
 
 /** What changes together with the attempts. */
@@ -47,9 +45,9 @@ async function read(id: string, before: Found | undefined, signal: AbortSignal):
 /** The events of an open task tell at once when it changes. */
 function useFollowing(id: string, query: Query<Found>): void {
   const { answer, reload } = query;
-  useEveryRefresh(query, ({ task }) => task.status === "in_progress");
+  useEveryRefresh(query, ({ task }) => isLeased(task.status));
   const { value } = answer.value;
-  const open = value === undefined || !hasEnded(value);
+  const open = value === undefined || !hasEnded(value.task.status);
   useEffect(() => {
     if (!open) return;
     return follow((event) => {
@@ -75,6 +73,11 @@ function Header({ task, changed }: { readonly task: Task; readonly changed: () =
           {took_ms !== undefined && <span>after {duration(took_ms)}</span>}
           <a href={href("tasks", undefined, { circuit })}>{circuit}</a>
           {priority !== 0 && <span>priority {priority}</span>}
+          {task.requires !== undefined && (
+            <span>
+              requires <Labels of={task.requires} />
+            </span>
+          )}
           {tags.map((tag) => (
             <a key={tag} class="tag" href={href("tasks", undefined, { tag })}>
               {tag}
@@ -83,6 +86,9 @@ function Header({ task, changed }: { readonly task: Task; readonly changed: () =
           <span class="muted">
             created <Age of={created_at} />
           </span>
+          {status === "completed" && task.input_retention === "until-proved" && (
+            <span class="muted">input erased</span>
+          )}
         </p>
       </div>
       <TaskActions task={task} changed={changed} />
@@ -101,8 +107,8 @@ function Loaded({ found: { task, attempts }, changed }: { found: Found; changed:
     <>
       <Header task={task} changed={changed} />
       {task.error !== undefined && task.status !== "completed" && (
-        <p class={`note ${task.status === "cancelled" ? "muted" : "failed"}`}>
-          <strong>{endedStatuses.has(task.status) ? "Reason:" : "The last attempt failed:"}</strong>{" "}
+        <p class={`note ${hasEnded(task.status) ? endings[task.status].tone : "failed"}`}>
+          <strong>{hasEnded(task.status) ? "Reason:" : "The last attempt failed:"}</strong>{" "}
           <span class="error-text">{task.error}</span>
         </p>
       )}
@@ -129,8 +135,7 @@ export function TaskView({ id }: DetailProps) {
   const query: Query<Found> = useQuery(
     `task/${id}`,
     (signal) => read(id, query.answer.peek().value, signal),
-    // Other tasks can be retried.
-    ({ task }) => task.status === "completed",
+    ({ task }) => hasEnded(task.status) && !allows(task.status, "retry"),
   );
   useFollowing(id, query);
   const { value, error } = query.answer.value;
@@ -141,7 +146,7 @@ export function TaskView({ id }: DetailProps) {
       </a>
       {error !== undefined && <Failure error={error} retry={query.reload} />}
       {value === undefined && error === undefined && <Loading />}
-      {value !== undefined && <Loaded found={value} changed={query.reload} />}
+      {value !== undefined && error?.status !== 404 && <Loaded found={value} changed={query.reload} />}
     </div>
   );
 }

@@ -1,8 +1,36 @@
-/** Which actions a task allows. The server has the same table, and decides. */
-import { allows as statusAllows, type TaskStatus } from "../../../state-machine/task-status.ts";
+/** The words for what can be done with tasks. */
+import type { TaskAction } from "../../../state-machine/task-status.ts";
 
-export type TaskAction = "retry" | "cancel";
-
-export function allows(action: TaskAction, status: TaskStatus): boolean {
-  return statusAllows(status, action);
+interface Words {
+  readonly verb: string;
+  readonly doing: string;
+  readonly done: string;
+  readonly effect: string;
+  /** It is never done without a question. */
+  readonly dangerous: boolean;
 }
+
+export const actions: Readonly<Record<TaskAction, Words>> = {
+  retry: {
+    verb: "Retry",
+    doing: "Retrying",
+    done: "put into the queue again",
+    effect: "They wait for a prover again, and get one more attempt if they have none left.",
+    dangerous: false,
+  },
+  cancel: {
+    verb: "Cancel",
+    doing: "Cancelling",
+    done: "cancelled",
+    effect: "Provers that work on them stop with their next heartbeat. Cancelled tasks can be retried.",
+    dangerous: true,
+  },
+  delete: {
+    verb: "Delete",
+    doing: "Deleting",
+    done: "deleted",
+    effect:
+      "Their inputs and proofs are deleted with them. This cannot be undone. Tasks that have not ended stay.",
+    dangerous: true,
+  },
+};

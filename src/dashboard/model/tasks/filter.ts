@@ -1,9 +1,20 @@
 /** The filter of the task list: in the address, as tabs, and for the API. */
 
 import type { BulkRequest, List, TaskStatus, TaskView } from "../../../api/tasks.ts";
-import { type EndedStatus, statusesIn } from "../../../state-machine/task-status.ts";
+import type { TaskFilter } from "../../../client/index.ts";
+import { statusesIn } from "../../../state-machine/task-status.ts";
+import { endings } from "./phases.ts";
 
-const names = ["status", "circuit", "tag", "worker_id", "created_after", "created_before"] as const;
+const names = [
+  "status",
+  "id",
+  "unmatched",
+  "circuit",
+  "tag",
+  "worker_id",
+  "created_after",
+  "created_before",
+] as const;
 export type FilterName = (typeof names)[number];
 export type Filter = { readonly [Name in FilterName]?: string };
 
@@ -26,18 +37,11 @@ interface Tab {
   readonly statuses: readonly TaskStatus[];
 }
 
-const ended: Readonly<Record<EndedStatus, string>> = {
-  completed: "Completed",
-  failed: "Failed",
-  cancelled: "Cancelled",
-  expired: "Expired",
-};
-
 export const tabs: readonly Tab[] = [
   { title: "All", statuses: [] },
   { title: "Waiting", statuses: statusesIn("waiting") },
   { title: "Proving", statuses: statusesIn("leased") },
-  ...statusesIn("ended").map((status) => ({ title: ended[status], statuses: [status] })),
+  ...statusesIn("ended").map((status) => ({ title: endings[status].title, statuses: [status] })),
 ];
 
 /** A filter for several statuses can belong to more than one tab. */
@@ -49,6 +53,15 @@ export function isChosen({ statuses }: Tab, { status }: Filter): boolean {
 export function countOf({ statuses }: Tab, tasks: Partial<Readonly<Record<TaskStatus, number>>>): number {
   const counted = statuses.length === 0 ? Object.values(tasks) : statuses.map((status) => tasks[status] ?? 0);
   return counted.reduce((sum, value) => sum + value, 0);
+}
+
+export function listFilter({ unmatched, ...rest }: Filter): TaskFilter {
+  return unmatched === undefined ? rest : { ...rest, unmatched: true };
+}
+
+/** A bulk request does not know all conditions of a list. */
+export function fitsBulk({ id, unmatched }: Filter): boolean {
+  return id === undefined && unmatched === undefined;
 }
 
 export function bulkFilter({ status, ...rest }: Filter): BulkRequest["filter"] {

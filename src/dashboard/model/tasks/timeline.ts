@@ -1,7 +1,10 @@
 /** The life of a task as lanes over one time axis, which begins when the task was created. All times are those of the log. */
 import type { ReplicaOverview } from "../../../api/overview.ts";
 import type { AttemptView, TaskView } from "../../../api/tasks.ts";
+import type { AttemptOutcome, FailureCause } from "../../../state-machine/records.ts";
+import { hasEnded } from "../../../state-machine/task-status.ts";
 import { duration, plural } from "../format.ts";
+import { endings } from "./phases.ts";
 
 interface Bar {
   readonly from_ms: number;
@@ -30,34 +33,42 @@ export interface Timeline {
 
 type Task = Pick<TaskView, "status" | "created_at" | "created_index" | "completed_at" | "ended_index">;
 
-/** How an attempt ended. The name of the prover is the subject. */
-export const outcomes: Readonly<Record<string, string>> = {
-  failed: "failed",
-  "proof-invalid": "gave a proof that is not valid",
-  "timed-out": "took too long",
-  "worker-lost": "was lost",
-  missing: "no longer had the task",
-  released: "gave the task back",
-  superseded: "was overtaken by another attempt",
-  cancelled: "was told to stop",
-  expired: "reached the deadline",
+interface Ending {
+  /** The name of the prover is the subject. */
+  readonly words: string;
+  readonly tone: Lane["tone"];
+  /** It does not count against the maximum number of attempts. */
+  readonly free?: true;
+}
+
+const outcomes: Readonly<Record<Exclude<AttemptOutcome, "completed">, Ending>> = {
+  failed: { words: "failed", tone: "failed" },
+  "proof-invalid": { words: "gave a proof that is not valid", tone: "failed" },
+  "timed-out": { words: "took too long", tone: "failed" },
+  "worker-lost": { words: "was lost", tone: "muted", free: true },
+  missing: { words: "no longer had the task", tone: "muted", free: true },
+  released: { words: "gave the task back", tone: "muted", free: true },
+  superseded: { words: "was overtaken by another attempt", tone: "muted" },
+  cancelled: { words: "was told to stop", tone: "muted" },
+  expired: { words: "reached the deadline", tone: "failed" },
 };
 
-const failures: ReadonlySet<string> = new Set(["failed", "proof-invalid", "timed-out", "expired"]);
-/** They do not count against the maximum number of attempts. */
-const free: ReadonlySet<string> = new Set(["worker-lost", "missing", "released"]);
+/** How an attempt ended without a proof. Undefined for a prover's own code, and for an outcome of a later version. */
+export function endingOf(outcome: string): Ending | undefined {
+  return Object.entries(outcomes).find(([known]) => known === outcome)?.[1];
+}
 
-const endings: Partial<Readonly<Record<TaskView["status"], string>>> = {
-  completed: "Completed",
-  failed: "Failed",
-  cancelled: "Cancelled",
-  expired: "Expired",
-};
+const causes: Readonly<Record<string, string>> = {
+  machine: " because of its machine",
+  transient: " because of a temporary fault",
+} satisfies Record<Exclude<FailureCause, "task">, string>;
 
 /** @param now_ms the cluster's time at the last refresh: the end of bars that have not ended */
-export function timelineOf(task: Task, attempts: readonly AttemptView[], now_ms: number): Timeline {
+export function timelineOf(task: Task, recorded: readonly AttemptView[], now_ms: number): Timeline {
   const start = Date.parse(task.created_at);
   const since = (time: string): number => Math.max(0, Date.parse(time) - start);
+  // An attempt that was resumed is recorded after those that began later.
+  const attempts = recorded.toSorted((one, other) => one.attempt - other.attempt);
   const ended = task.completed_at === undefined ? undefined : since(task.completed_at);
   const waits = ended === undefined && attempts.every(({ outcome }) => outcome !== undefined);
   const seen = attempts.map(({ granted_at, ended_at }) => since(ended_at ?? granted_at));
@@ -68,11 +79,8 @@ export function timelineOf(task: Task, attempts: readonly AttemptView[], now_ms:
     waited(attempts, since, end, waits),
   ];
   for (const attempt of attempts) lanes.push(...lanesOf(attempt, since, end));
-  const title = endings[task.status];
-  if (title !== undefined && ended !== undefined) {
-    const tone = task.status === "completed" ? "accent" : task.status === "cancelled" ? "muted" : "failed";
-    lanes.push({ title, tone, bars: [moment(ended)], text: "", entry: task.ended_index });
-  }
+  if (ended !== undefined && hasEnded(task.status))
+    lanes.push({ ...endings[task.status], bars: [moment(ended)], text: "", entry: task.ended_index });
   return { length_ms: end, lanes };
 }
 
@@ -91,7 +99,7 @@ function waited(
   let from_ms = 0;
   for (const { granted_at, ended_at } of attempts) {
     bars.push({ from_ms, to_ms: Math.max(from_ms, since(granted_at)) });
-    from_ms = ended_at === undefined ? end_ms : since(ended_at);
+    from_ms = ended_at === undefined ? end_ms : Math.max(from_ms, since(ended_at));
   }
   if (open || attempts.length === 0) bars.push({ from_ms, to_ms: Math.max(from_ms, end_ms) });
   const [first = 0, ...later] = bars.map((bar) => bar.to_ms - bar.from_ms);
@@ -103,18 +111,24 @@ function waited(
 function toneOf(outcome: string | undefined): Lane["tone"] {
   if (outcome === undefined) return "running";
   if (outcome === "completed") return "done";
-  return failures.has(outcome) ? "failed" : "muted";
+  return endingOf(outcome)?.tone ?? "muted";
 }
 
-function endOf(outcome: string | undefined, took: string): string {
+function endOf({ outcome, cause, proved_ms }: AttemptView, took_ms: number): string {
+  const took = duration(took_ms);
   if (outcome === undefined) return `proving for ${took}`;
-  if (outcome === "completed") return `proved in ${took}`;
-  return `${outcomes[outcome] ?? outcome} after ${took}${free.has(outcome) ? "; this costs no attempt" : ""}`;
+  if (outcome === "completed") {
+    // The prover measures with its own clock, so its part can seem longer than the whole.
+    const computing = duration(Math.min(proved_ms ?? took_ms, took_ms));
+    return `proved in ${took}${computing === took ? "" : `, of which ${computing} computing`}`;
+  }
+  const { words = outcome, free = cause !== undefined } = endingOf(outcome) ?? {};
+  return `${words} after ${took}${causes[cause ?? ""] ?? ""}${free ? "; this costs no attempt" : ""}`;
 }
 
 /** An accepted proof was verified before the attempt ended, and that is a lane of its own. */
 function lanesOf(attempt: AttemptView, since: (time: string) => number, end: number): readonly Lane[] {
-  const { outcome, worker_id, error, verified_ms = 0, proved_ms } = attempt;
+  const { outcome, worker_id, error, verified_ms = 0 } = attempt;
   const from_ms = since(attempt.granted_at);
   const ended_ms = attempt.ended_at === undefined ? Math.max(from_ms, end) : since(attempt.ended_at);
   const to_ms = Math.max(from_ms, ended_ms - verified_ms);
@@ -122,7 +136,7 @@ function lanesOf(attempt: AttemptView, since: (time: string) => number, end: num
     title: `Attempt ${attempt.attempt}`,
     tone: toneOf(outcome),
     bars: [{ from_ms, to_ms }],
-    text: `${endOf(outcome, duration(to_ms - from_ms))}${proved_ms === undefined ? "" : `, of which ${duration(proved_ms)} computing`}`,
+    text: endOf(attempt, to_ms - from_ms),
     worker_id,
     // The text says it already.
     error: error?.replace(`${outcome}: `, ""),

@@ -10,7 +10,8 @@ import { client } from "../../live/session.ts";
 import { failureGroups } from "../../model/attention.ts";
 import { plural } from "../../model/format.ts";
 import { hasAnswered, problemOf } from "../../model/replica.ts";
-import { withoutProver } from "../../model/verdict.ts";
+import { WAITING } from "../../model/tasks/phases.ts";
+import { withoutProver, withUnmatched } from "../../model/verdict.ts";
 import { href } from "../../routes.ts";
 import { Age, Panel } from "../basics.tsx";
 import { Icon, type IconName } from "../icon.tsx";
@@ -181,11 +182,35 @@ export function Attention({ seen }: { readonly seen: Overview }) {
               </>
             }
           >
-            <a href={href("tasks", undefined, { status: "scheduled,pending", circuit })}>
+            <a href={href("tasks", undefined, { status: WAITING, circuit })}>
               {plural(waiting, `${circuit} task waits`, `${circuit} tasks wait`)}
             </a>
           </Item>
         ))}
+        {withUnmatched(seen).map(([circuit, waiting]) => (
+          <Item
+            key={circuit}
+            icon="warning"
+            tone="waiting"
+            detail="No prover has the required labels or capabilities."
+          >
+            <a href={href("tasks", undefined, { circuit, unmatched: "true" })}>
+              {plural(waiting, `${circuit} task matches`, `${circuit} tasks match`)} no prover
+            </a>
+          </Item>
+        ))}
+        {Object.entries(seen.circuits ?? {})
+          .filter(([, { paused }]) => paused)
+          .map(([circuit, { waiting }]) => (
+            <Item
+              key={circuit}
+              icon="pause"
+              tone="waiting"
+              detail={`${plural(waiting, "task waits", "tasks wait")}.`}
+            >
+              <a href={href("circuits")}>{circuit} is paused</a>
+            </Item>
+          ))}
         {source !== undefined && tasks?.failed !== 0 && <Failures />}
         {(workers?.suspect ?? 0) > 0 && <SilentProvers />}
       </ul>

@@ -18,7 +18,7 @@ import {
 } from "../../model/history.ts";
 import { href } from "../../routes.ts";
 import { Failure, Loading, Panel } from "../basics.tsx";
-import { Plot, type PlotProps } from "./plot.tsx";
+import { Plot, type PlotProps, type Series } from "./plot.tsx";
 
 /** Between two reads. Long histories are large and change slowly. */
 const READ_MS_MIN = { hour: 10_000, longer: 60_000 } as const;
@@ -42,17 +42,20 @@ function useHistory(range: RangeName) {
   );
 }
 
-/** The circuits with the most tasks have a colour of their own. */
+/** The circuits with the most tasks have a colour of their own. The failed tasks of all stand on top. */
 function throughput({ times, circuits, bounds_ms }: History): Omit<PlotProps, "title"> {
   const few = circuits.length <= COLOURS.length + 1;
   const own = few ? circuits : circuits.slice(0, COLOURS.length);
   const others = { circuit: undefined, ...together(circuits.slice(own.length), bounds_ms) };
-  const series = (few ? own : [...own, others]).map((one, nth) => ({
+  const series: Series[] = (few ? own : [...own, others]).map((one, nth) => ({
     label: nameOf(one),
     colour: COLOURS[nth] ?? "muted",
     values: one.completed,
     total: count(sum(one.completed)),
   }));
+  const { failed } = together(circuits, bounds_ms);
+  if (sum(failed) > 0)
+    series.push({ label: "Failed tasks", colour: "failed", values: failed, total: count(sum(failed)) });
   return { times, series, shape: "stacked" };
 }
 

@@ -3,11 +3,11 @@ import type { TaskView } from "../../../api/tasks.ts";
 import { useEveryRefresh, useQuery } from "../../live/query.ts";
 import { client } from "../../live/session.ts";
 import { count, runningTime } from "../../model/format.ts";
+import { PROVING } from "../../model/tasks/phases.ts";
 import { href } from "../../routes.ts";
 import { Age, Id, Panel } from "../basics.tsx";
 
 const TASKS_SHOWN = 5;
-const STATUS = "assigned,in_progress";
 
 function Task({ task: { task_id, circuit, worker_id, started_at, progress } }: { readonly task: TaskView }) {
   return (
@@ -33,7 +33,7 @@ function Task({ task: { task_id, circuit, worker_id, started_at, progress } }: {
 
 function Tasks() {
   const query = useQuery("being proved", (signal) =>
-    client.peek().tasks.list({ status: STATUS, limit: TASKS_SHOWN, consistency: "stale", signal }),
+    client.peek().tasks.list({ status: PROVING, limit: TASKS_SHOWN, consistency: "stale", signal }),
   );
   useEveryRefresh(query, ({ items }) => items.some(({ progress }) => progress !== undefined));
   return (
@@ -51,7 +51,9 @@ export function BeingProved({ number }: { readonly number: number }) {
     <Panel
       title="Being proved"
       aside={
-        number > TASKS_SHOWN && <a href={href("tasks", undefined, { status: STATUS })}>All {count(number)}</a>
+        number > TASKS_SHOWN && (
+          <a href={href("tasks", undefined, { status: PROVING })}>All {count(number)}</a>
+        )
       }
     >
       {number === 0 ? <p class="nothing">Nothing at the moment.</p> : <Tasks />}

@@ -2,9 +2,11 @@ import { useSignal } from "@preact/signals";
 import type { WorkerView } from "../../../api/workers.ts";
 import { age, count, plural } from "../../model/format.ts";
 import { stateOf } from "../../model/slots.ts";
+import { PROVING } from "../../model/tasks/phases.ts";
 import { href } from "../../routes.ts";
 import { Actions } from "../actions.tsx";
 import { Button, Id } from "../basics.tsx";
+import { Labels } from "../labels.tsx";
 import { Status } from "../status.tsx";
 import { ProverActions } from "./actions.tsx";
 
@@ -48,9 +50,7 @@ export function CurrentTasks({ of: { worker_id, leases, progress = {} } }: { rea
           {progress[lease] !== undefined && ` ${Math.round(progress[lease] * 100)} %`}
         </span>
       ))}
-      {more > 0 && (
-        <a href={href("tasks", undefined, { worker_id, status: "assigned,in_progress" })}>{more} more</a>
-      )}
+      {more > 0 && <a href={href("tasks", undefined, { worker_id, status: PROVING })}>{more} more</a>}
     </span>
   );
 }
@@ -110,6 +110,7 @@ export function ProverTable({
             <tr key={prover.worker_id}>
               <td>
                 <a href={href("provers", prover.worker_id)}>{prover.worker_id}</a>
+                <Labels of={prover.labels} />
               </td>
               <td>
                 <Status of={stateOf(prover)} />

@@ -71,7 +71,7 @@ export function Submission({ circuit }: { readonly circuit: CircuitView }) {
   const { entries } = draft.value;
   const shared = { pointer: "", form: { errors: errors.value, revealed: revealed.value }, change };
   const pointers = entries.map(({ name }) => pointerTo("", name));
-  const optionErrors = errors.value.filter(({ pointer }) => isOption(pointer.slice(1)));
+  const optionErrors = errors.value.filter(({ pointer }) => isOption(pointer.split("/")[1] ?? ""));
   return (
     <form
       ref={element}
@@ -102,7 +102,7 @@ export function Submission({ circuit }: { readonly circuit: CircuitView }) {
           showsOptions.value = currentTarget.open;
         }}
       >
-        <summary>Priority, attempts, delay, deadline, tags</summary>
+        <summary>Priority, attempts, delay, deadline, tags, required labels</summary>
         <Entries entries={entries.filter(({ name }) => isOption(name))} {...shared} />
       </details>
       <Errors of={errorsAt(errors.value, "", pointers)} />

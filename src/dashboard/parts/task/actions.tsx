@@ -1,12 +1,13 @@
 import type { TaskView } from "../../../api/tasks.ts";
+import { allows, isWaiting } from "../../../state-machine/task-status.ts";
 import { act } from "../../live/actions.ts";
 import { client } from "../../live/session.ts";
-import { allows } from "../../model/tasks/actions.ts";
+import { go, href } from "../../routes.ts";
 import { Actions } from "../actions.tsx";
 import { Button } from "../basics.tsx";
 import { confirm } from "../dialog.tsx";
 
-/** Retry and cancel, where the task allows it. */
+/** Retry, cancel and delete, where the task allows it. */
 export function TaskActions({
   task: { task_id, status },
   changed,
@@ -14,7 +15,6 @@ export function TaskActions({
   readonly task: TaskView;
   readonly changed: () => Promise<void>;
 }) {
-  const scheduled = status === "scheduled";
   const retry = async (): Promise<void> => {
     await act("Retry", () => client.peek().tasks.retry(task_id), "The task waits for a prover again");
     await changed();
@@ -30,11 +30,27 @@ export function TaskActions({
     await act("Cancel", () => client.peek().tasks.cancel(task_id), "The task is cancelled");
     await changed();
   };
-  if (status === "completed") return null;
+  const remove = async (): Promise<void> => {
+    const sure = await confirm({
+      title: "Delete this task?",
+      text: "Its input and its proof are deleted with it. This cannot be undone.",
+      yes: "Delete the task",
+      dangerous: true,
+    });
+    if (!sure) return;
+    const run = async (): Promise<void> => {
+      await client.peek().tasks.delete(task_id);
+      go(href("tasks"));
+    };
+    await act("Delete", run, "The task is deleted");
+  };
   return (
     <Actions needs="submitter">
-      {allows("retry", status) && <Button onClick={retry}>{scheduled ? "Start now" : "Retry"}</Button>}
-      {allows("cancel", status) && <Button onClick={cancel}>Cancel</Button>}
+      {allows(status, "retry") && (
+        <Button onClick={retry}>{isWaiting(status) ? "Start now" : "Retry"}</Button>
+      )}
+      {allows(status, "cancel") && <Button onClick={cancel}>Cancel</Button>}
+      {allows(status, "delete") && <Button onClick={remove}>Delete</Button>}
     </Actions>
   );
 }

@@ -1,8 +1,13 @@
+import { useSignal } from "@preact/signals";
 import type { CircuitAnswer } from "../../../api/circuits.ts";
 import type { TaskView } from "../../../api/tasks.ts";
+import { count } from "../../model/format.ts";
 import { signalsOf } from "../../model/tasks/statement.ts";
-import { Copy, Id, Panel } from "../basics.tsx";
+import { Button, Copy, Id, Panel } from "../basics.tsx";
 import { Prose } from "../prose.tsx";
+
+/** A circuit can have thousands, and the check of the proof stands below them. */
+const SIGNALS_FIRST = 16;
 
 /** The public inputs with their names and meanings. The private input is not shown: the API does not return it. */
 export function Statement({
@@ -14,6 +19,8 @@ export function Statement({
 }) {
   const signals = circuit === undefined ? [] : signalsOf(circuit);
   const { public_inputs = [], public_values } = task;
+  const all = useSignal(false);
+  const shown = all.value ? public_inputs : public_inputs.slice(0, SIGNALS_FIRST);
   return (
     <Panel title="What it proves">
       {circuit?.description !== undefined && (
@@ -22,7 +29,7 @@ export function Statement({
         </p>
       )}
       <dl class="statement">
-        {public_inputs.map((value, i) => {
+        {shown.map((value, i) => {
           const { name, meaning } = signals[i] ?? { name: `signal ${i + 1}`, meaning: "" };
           return (
             <div key={name}>
@@ -52,6 +59,18 @@ export function Statement({
           </div>
         )}
       </dl>
+      {circuit?.source === "registered" && circuit.signals?.length === 0 && (
+        <p class="muted">This circuit has no public signals.</p>
+      )}
+      {shown.length < public_inputs.length && (
+        <Button
+          onClick={() => {
+            all.value = true;
+          }}
+        >
+          Show all {count(public_inputs.length)} signals
+        </Button>
+      )}
     </Panel>
   );
 }

@@ -4,18 +4,34 @@ import type { TaskView } from "../../../api/tasks.ts";
 import { isWaiting } from "../../../state-machine/task-status.ts";
 import { overview } from "../../live/overview.ts";
 import { count, moment, plural } from "../../model/format.ts";
+import { WAITING } from "../../model/tasks/phases.ts";
 import { href } from "../../routes.ts";
+import { Labels } from "../labels.tsx";
 
-export function Waiting({ task: { circuit, status, not_before } }: { readonly task: TaskView }) {
-  if (status === "scheduled" && not_before !== undefined)
-    return (
-      <p class="note scheduled">
-        No prover gets this task before {moment(Date.parse(not_before), Date.now(), true)}.
-      </p>
-    );
+interface Props {
+  readonly task: TaskView;
+}
+
+function Unmatched({ task: { circuit, requires, files } }: Props) {
+  return (
+    <p class="note waiting">
+      <strong>No prover matches this task.</strong> It needs one for {circuit}
+      {requires !== undefined && (
+        <>
+          {" "}
+          with <Labels of={requires} />
+        </>
+      )}
+      {files !== undefined && " that supports files"}.{" "}
+      <a href={href("provers", undefined, { circuit })}>See the provers</a>
+    </p>
+  );
+}
+
+function Queue({ task: { circuit } }: Props) {
   const demand = overview.value?.circuits?.[circuit];
-  if (!isWaiting(status) || demand === undefined) return null;
-  const list = href("tasks", undefined, { circuit, status: "scheduled,pending" });
+  if (demand === undefined) return null;
+  const list = href("tasks", undefined, { circuit, status: WAITING });
   if (demand.slots === 0)
     return (
       <p class="note waiting">
@@ -30,5 +46,29 @@ export function Waiting({ task: { circuit, status, not_before } }: { readonly ta
       {plural(demand.slots, "slot")} {demand.provers === 1 ? "supports" : "support"} it, and{" "}
       {count(demand.leased)} of its tasks {demand.leased === 1 ? "is" : "are"} being proved.
     </p>
+  );
+}
+
+/** Names every reason, because the task waits until all are gone. */
+export function Waiting({ task }: Props) {
+  const { circuit, status, not_before, paused, unmatched } = task;
+  if (!isWaiting(status)) return null;
+  const delayed = not_before !== undefined && not_before > (overview.value?.now ?? "");
+  return (
+    <>
+      {paused && (
+        <p class="note waiting">
+          <strong>The circuit {circuit} is paused.</strong> The task waits until an operator resumes it under{" "}
+          <a href={href("circuits")}>Circuits</a>.
+        </p>
+      )}
+      {unmatched && <Unmatched task={task} />}
+      {delayed && (
+        <p class="note scheduled">
+          No prover gets this task before {moment(Date.parse(not_before), Date.now(), true)}.
+        </p>
+      )}
+      {!paused && !unmatched && !delayed && <Queue task={task} />}
+    </>
   );
 }

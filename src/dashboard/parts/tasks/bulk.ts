@@ -1,21 +1,15 @@
-/** Retries or cancels many tasks. */
+/** Retries, cancels or deletes many tasks. */
 import { signal } from "@preact/signals";
 import type { BulkDone, TaskView } from "../../../api/tasks.ts";
 import { ClientError } from "../../../client/index.ts";
+import { allows, type TaskAction } from "../../../state-machine/task-status.ts";
 import { act, notify } from "../../live/actions.ts";
 import { refresh } from "../../live/overview.ts";
 import { client, noteError } from "../../live/session.ts";
 import { count, plural } from "../../model/format.ts";
-import { allows, type TaskAction } from "../../model/tasks/actions.ts";
+import { actions } from "../../model/tasks/actions.ts";
 import { bulkFilter, type Filter } from "../../model/tasks/filter.ts";
 import { confirm } from "../dialog.tsx";
-
-const verbs = { retry: "Retry", cancel: "Cancel" } as const;
-const effects = {
-  retry: "They wait for a prover again, and get one more attempt if they have none left.",
-  cancel: "Provers that work on them stop with their next heartbeat. Cancelled tasks can be retried.",
-} as const;
-const done = { retry: "put into the queue again", cancel: "cancelled" } as const;
 
 /** A change that takes several requests. */
 export interface Progress {
@@ -29,10 +23,10 @@ export const progress = signal<Progress | undefined>(undefined);
 
 function ask(action: TaskAction, tasks: number, before = ""): Promise<boolean> {
   return confirm({
-    title: `${verbs[action]} ${plural(tasks, "task")}?`,
-    text: `${before}${effects[action]}`,
-    yes: `${verbs[action]} ${plural(tasks, "task")}`,
-    dangerous: action === "cancel",
+    title: `${actions[action].verb} ${plural(tasks, "task")}?`,
+    text: `${before}${actions[action].effect}`,
+    yes: `${actions[action].verb} ${plural(tasks, "task")}`,
+    dangerous: actions[action].dangerous,
   });
 }
 
@@ -40,9 +34,9 @@ const PARALLEL = 8;
 
 /** Changes those of the tasks that allow it. */
 export async function changeSelected(action: TaskAction, selected: readonly TaskView[]): Promise<void> {
-  const queue = selected.filter(({ status }) => allows(action, status)).map(({ task_id }) => task_id);
+  const queue = selected.filter(({ status }) => allows(status, action)).map(({ task_id }) => task_id);
   const total = queue.length;
-  if (action === "cancel" && !(await ask(action, total))) return;
+  if (actions[action].dangerous && !(await ask(action, total))) return;
   let changed = 0;
   let problem: unknown;
   const work = async (): Promise<void> => {
@@ -62,7 +56,10 @@ export async function changeSelected(action: TaskAction, selected: readonly Task
   if (problem === undefined) notify(result(action, changed));
   else {
     const error = noteError(problem);
-    notify(`${count(changed)} of ${plural(total, "task")} were ${done[action]}. ${error.message}`, error);
+    notify(
+      `${count(changed)} of ${plural(total, "task")} were ${actions[action].done}. ${error.message}`,
+      error,
+    );
   }
 }
 
@@ -75,18 +72,16 @@ export async function changeAll(action: TaskAction, filter: Filter): Promise<voi
   let changed = 0;
   for (;;) {
     const request = { action, filter: bulkFilter(filter) };
-    const found = await act(verbs[action], () => client.peek().tasks.bulk({ ...request, dry_run: true }));
+    const found = await act(actions[action].verb, () =>
+      client.peek().tasks.bulk({ ...request, dry_run: true }),
+    );
     if (found === undefined) return;
     if (found.matched === 0) {
-      notify(
-        changed === 0
-          ? `No task that matches can be ${action === "retry" ? "retried" : "cancelled"}`
-          : result(action, changed),
-      );
+      notify(changed === 0 ? `No task that matches can be ${actions[action].done}` : result(action, changed));
       return;
     }
     if (!(await ask(action, found.matched, before))) return;
-    const ended = await act(verbs[action], () => changeExactly(action, filter, found.matched));
+    const ended = await act(actions[action].verb, () => changeExactly(action, filter, found.matched));
     if (ended === undefined) return;
     changed += ended.changed;
     if (!ended.differs) {
@@ -98,7 +93,7 @@ export async function changeAll(action: TaskAction, filter: Filter): Promise<voi
 }
 
 function result(action: TaskAction, changed: number): string {
-  return `${plural(changed, "task")} ${changed === 1 ? "was" : "were"} ${done[action]}`;
+  return `${plural(changed, "task")} ${changed === 1 ? "was" : "were"} ${actions[action].done}`;
 }
 
 /** One request changes at most 10,000 tasks, so it is repeated while any remain. */

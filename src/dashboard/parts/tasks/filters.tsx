@@ -17,13 +17,16 @@ import { Button } from "../basics.tsx";
 import { Dialog } from "../dialog.tsx";
 import { Icon } from "../icon.tsx";
 
-const titles: Readonly<Record<Exclude<FilterName, "status">, string>> = {
+const titles: Readonly<Record<Exclude<FilterName, "status" | "unmatched">, string>> = {
+  id: "Id",
   circuit: "Circuit",
   tag: "Tag",
   worker_id: "Prover",
   created_after: "Created after",
   created_before: "Created before",
 };
+
+const UNMATCHED = "No prover matches";
 
 export function linkTo(filter: Filter): string {
   return href("tasks", undefined, filter);
@@ -78,7 +81,7 @@ function Editor({ filter, close }: { readonly filter: Filter; readonly close: ()
         return [name, name.startsWith("created") && text !== "" ? new Date(text).toISOString() : text];
       }),
     );
-    go(linkTo({ ...filter, ...given }));
+    go(linkTo({ ...filter, unmatched: "", ...given }));
     close();
   };
   return (
@@ -95,6 +98,15 @@ function Editor({ filter, close }: { readonly filter: Filter; readonly close: ()
             />
           </label>
         ))}
+        <label class="check">
+          <input
+            type="checkbox"
+            name="unmatched"
+            value="true"
+            defaultChecked={filter.unmatched !== undefined}
+          />
+          {UNMATCHED}
+        </label>
         <datalist id="circuits">
           {answer.value.value?.items.map(({ name }) => (
             <option key={name} value={name} />
@@ -117,7 +129,9 @@ export function Conditions({ filter }: { readonly filter: Filter }) {
     <div class="conditions">
       {conditionsOf(filter).map(([name, value]) => (
         <a key={name} class="tag" href={linkTo({ ...filter, [name]: "" })} title="Remove this condition">
-          {titles[name as keyof typeof titles]}: {isTime(name) ? shownTime(value) : value}
+          {name === "unmatched"
+            ? UNMATCHED
+            : `${titles[name as keyof typeof titles]}: ${isTime(name) ? shownTime(value) : value}`}
           <Icon name="cross" size={12} />
         </a>
       ))}

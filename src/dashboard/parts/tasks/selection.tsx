@@ -1,9 +1,10 @@
 /** What can be done with the selected tasks, or with all that match the filter. */
 import { useSignal } from "@preact/signals";
 import type { TaskView } from "../../../api/tasks.ts";
+import { allows, type TaskAction } from "../../../state-machine/task-status.ts";
 import { count, plural } from "../../model/format.ts";
-import { allows, type TaskAction } from "../../model/tasks/actions.ts";
-import type { Filter } from "../../model/tasks/filter.ts";
+import { actions } from "../../model/tasks/actions.ts";
+import { type Filter, fitsBulk } from "../../model/tasks/filter.ts";
 import { Actions } from "../actions.tsx";
 import { Button } from "../basics.tsx";
 import { Dialog } from "../dialog.tsx";
@@ -34,7 +35,7 @@ export function Selection({
     clear();
     await changed();
   };
-  const possible = (action: TaskAction): boolean => all || tasks.some(({ status }) => allows(action, status));
+  const possible = (action: TaskAction): boolean => all || tasks.some(({ status }) => allows(status, action));
   return (
     <div class="selection" role="toolbar" aria-label="Selected tasks">
       <span>
@@ -43,19 +44,20 @@ export function Selection({
         ) : (
           <>
             {plural(tasks.length, "task")} selected{" "}
-            <button type="button" class="link" onClick={selectAll}>
-              Select all that match
-            </button>
+            {fitsBulk(filter) && (
+              <button type="button" class="link" onClick={selectAll}>
+                Select all that match
+              </button>
+            )}
           </>
         )}
       </span>
       <Actions needs="submitter">
-        <Button busy={busy.value} disabled={!possible("retry")} onClick={() => run("retry")}>
-          Retry
-        </Button>
-        <Button busy={busy.value} disabled={!possible("cancel")} onClick={() => run("cancel")}>
-          Cancel
-        </Button>
+        {(Object.keys(actions) as TaskAction[]).map((action) => (
+          <Button key={action} busy={busy.value} disabled={!possible(action)} onClick={() => run(action)}>
+            {actions[action].verb}
+          </Button>
+        ))}
       </Actions>
       <Button tone="quiet" onClick={clear}>
         Clear the selection
@@ -69,7 +71,7 @@ export function BulkProgress() {
   if (progress.value === undefined) return null;
   const { action, changed, total, stop } = progress.value;
   return (
-    <Dialog title={action === "retry" ? "Retrying tasks" : "Cancelling tasks"} close={stop}>
+    <Dialog title={`${actions[action].doing} tasks`} close={stop}>
       <p>
         {count(changed)} of {plural(total, "task")}
       </p>

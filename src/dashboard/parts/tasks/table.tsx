@@ -4,6 +4,7 @@ import { overview } from "../../live/overview.ts";
 import { duration } from "../../model/format.ts";
 import { href } from "../../routes.ts";
 import { Age, Id } from "../basics.tsx";
+import { Labels } from "../labels.tsx";
 import { Status } from "../status.tsx";
 
 /** Until the last attempt began, or until now. */
@@ -48,12 +49,16 @@ function Row({
       </td>
       <td>
         <Status of={status} />
-        {task.verified === false && status === "completed" && <span class="muted"> not verified</span>}
+        {task.verified === false && status === "completed" && <small>not verified</small>}
+        {task.paused && <small>circuit paused</small>}
+        {task.unmatched && <small>no prover matches</small>}
       </td>
       <td>
         <Id of={task_id} href={href("tasks", task_id)} />
       </td>
-      <td>{circuit}</td>
+      <td>
+        {circuit} {task.requires !== undefined && <Labels of={task.requires} />}
+      </td>
       <td>{worker_id === undefined ? "–" : <a href={href("provers", worker_id)}>{worker_id}</a>}</td>
       {failed ? (
         <td class="reason" title={error}>

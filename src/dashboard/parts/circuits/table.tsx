@@ -1,0 +1,140 @@
+import { act } from "../../live/actions.ts";
+import { mayAct } from "../../live/permission.ts";
+import { client } from "../../live/session.ts";
+import type { CircuitRow } from "../../model/circuits.ts";
+import { count, plural, roughDuration } from "../../model/format.ts";
+import { PROVING, WAITING } from "../../model/tasks/phases.ts";
+import { href } from "../../routes.ts";
+import { Actions } from "../actions.tsx";
+import { Age, Button } from "../basics.tsx";
+import { confirm } from "../dialog.tsx";
+import { Icon } from "../icon.tsx";
+import { Prose } from "../prose.tsx";
+import { Status } from "../status.tsx";
+
+const COLUMNS = ["Circuit", "State", "Backlog", "Now", "Provers"] as const;
+
+async function pause(name: string): Promise<void> {
+  const sure = await confirm({
+    title: `Pause ${name}?`,
+    text: "Running proofs continue. New tasks are accepted, but no prover gets one until you resume the circuit. Deadlines still apply.",
+    yes: "Pause the circuit",
+  });
+  if (sure) await act(`Pause ${name}`, () => client.peek().circuits.pause(name), `${name} is paused`);
+}
+
+async function resume(name: string): Promise<void> {
+  await act(`Resume ${name}`, () => client.peek().circuits.resume(name), `${name} is resumed`);
+}
+
+function Load({ row: { name: circuit, load } }: { readonly row: CircuitRow }) {
+  if (load === undefined)
+    return (
+      <td class="load muted" colSpan={3}>
+        No numbers available
+      </td>
+    );
+  const { waiting, waiting_since, unmatched = 0, leased, provers, slots } = load;
+  const tasks = (number: number, word: string, status: string) =>
+    number === 0 ? (
+      <span class="muted">0 {word}</span>
+    ) : (
+      <a href={href("tasks", undefined, { circuit, status })}>
+        {count(number)} {word}
+      </a>
+    );
+  return (
+    <>
+      <td class="load">
+        {tasks(waiting, "waiting", WAITING)}
+        {waiting_since !== undefined && (
+          <small>
+            oldest <Age of={waiting_since} words={(since, now) => roughDuration(Math.max(0, now - since))} />
+          </small>
+        )}
+        {unmatched > 0 && (
+          <a class="lacking" href={href("tasks", undefined, { circuit, unmatched: "true" })}>
+            {count(unmatched)} unmatched
+          </a>
+        )}
+      </td>
+      <td class="load">{tasks(leased, "proving", PROVING)}</td>
+      <td class="load">
+        {provers === 0 ? (
+          <span class={waiting > 0 ? "lacking" : "muted"}>No prover</span>
+        ) : (
+          <>
+            <a href={href("provers", undefined, { circuit })}>{plural(provers, "prover")}</a>
+            <small>{plural(slots, "slot")}</small>
+          </>
+        )}
+      </td>
+    </>
+  );
+}
+
+function Circuit({ row, changed }: { readonly row: CircuitRow; readonly changed: () => unknown }) {
+  const { name, kind, paused, retired, warnings } = row;
+  return (
+    <tbody data-circuit={name}>
+      <tr>
+        <td>
+          <a href={href("tasks", undefined, { circuit: name })}>{name}</a>
+          <small>{kind}</small>
+        </td>
+        <td>
+          <Status of={paused ? "paused" : retired ? "retired" : "active"} />
+          {retired && <small>takes no new tasks</small>}
+        </td>
+        <Load row={row} />
+        <td class="row-actions">
+          {mayAct("operator") && (
+            <Actions needs="operator">
+              <Button onClick={() => (paused ? resume : pause)(name).then(changed)}>
+                {paused ? "Resume" : "Pause"}
+              </Button>
+            </Actions>
+          )}
+        </td>
+      </tr>
+      {warnings.map((warning) => (
+        <tr key={warning} class="caution">
+          <td colSpan={COLUMNS.length + 1}>
+            <p>
+              <Icon name="warning" />
+              <span>
+                <Prose text={warning} />
+              </span>
+            </p>
+          </td>
+        </tr>
+      ))}
+    </tbody>
+  );
+}
+
+export function CircuitTable({
+  rows,
+  changed,
+}: {
+  readonly rows: readonly CircuitRow[];
+  readonly changed: () => unknown;
+}) {
+  return (
+    <table>
+      <thead>
+        <tr>
+          {COLUMNS.map((title) => (
+            <th key={title}>{title}</th>
+          ))}
+          <th>
+            <span class="hidden">Actions</span>
+          </th>
+        </tr>
+      </thead>
+      {rows.map((row) => (
+        <Circuit key={row.name} row={row} changed={changed} />
+      ))}
+    </table>
+  );
+}

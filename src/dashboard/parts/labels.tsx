@@ -1,0 +1,12 @@
+/** What a prover has or a task requires, spelled as in the pool's `LABELS`. */
+export function Labels({ of = {} }: { readonly of: Readonly<Record<string, string>> | undefined }) {
+  return (
+    <span class="labels">
+      {Object.entries(of).map(([name, value]) => (
+        <span key={name} class="tag">
+          {name}={value}
+        </span>
+      ))}
+    </span>
+  );
+}

@@ -1,0 +1,33 @@
+/** The view that the address names. Only the overview comes with the page. */
+import { signal } from "@preact/signals";
+import { useLayoutEffect } from "preact/hooks";
+import { Button, Empty, Loading } from "./parts/basics.tsx";
+import { place } from "./routes.ts";
+import { useScrolling } from "./scrolling.ts";
+import { OverviewView } from "./views/overview.tsx";
+
+const later = signal<typeof import("./views/later.tsx") | "failed" | undefined>(undefined);
+
+async function load(): Promise<void> {
+  later.value = await import("./views/later.tsx").catch(() => "failed" as const);
+}
+
+export function View() {
+  const { view, id } = place.value;
+  useScrolling(place.value);
+  useLayoutEffect(() => {
+    if (view !== "overview") void load();
+  }, [view]);
+  if (view === "overview") return <OverviewView />;
+  if (later.value === undefined) return <Loading />;
+  // Browsers remember a failed import, and a deployment renames the file: only a reload helps.
+  if (later.value === "failed")
+    return (
+      <Empty title="This view could not be loaded">
+        <p>The server did not answer, or it runs another version now.</p>
+        <Button onClick={() => location.reload()}>Reload this page</Button>
+      </Empty>
+    );
+  const { LaterView } = later.value;
+  return <LaterView view={view} id={id} />;
+}

@@ -1,0 +1,32 @@
+/** All views but the overview. They are one file for the browser, so that a page that has one of them needs no server for the next. */
+import type { ComponentType } from "preact";
+import type { DetailProps, ViewName } from "../routes.ts";
+import { CircuitsView } from "./circuits.tsx";
+import { ClusterView } from "./cluster.tsx";
+import { LogView } from "./log.tsx";
+import { ProverView } from "./prover.tsx";
+import { ProversView } from "./provers.tsx";
+import { SubmitView } from "./submit.tsx";
+import { TaskView } from "./task.tsx";
+import { TasksView } from "./tasks.tsx";
+
+type Later = Exclude<ViewName, "overview">;
+
+const lists: Readonly<Record<Later, ComponentType>> = {
+  tasks: TasksView,
+  circuits: CircuitsView,
+  provers: ProversView,
+  cluster: ClusterView,
+  log: LogView,
+  submit: SubmitView,
+};
+const details: Partial<Readonly<Record<Later, ComponentType<DetailProps>>>> = {
+  tasks: TaskView,
+  provers: ProverView,
+};
+
+export function LaterView({ view, id }: { readonly view: Later; readonly id: string | undefined }) {
+  const Detail = details[view];
+  const List = lists[view];
+  return id !== undefined && Detail !== undefined ? <Detail key={id} id={id} /> : <List />;
+}

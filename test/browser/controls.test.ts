@@ -1,0 +1,202 @@
+/** What an operator does on the page: pause circuits, require labels, find and delete tasks. */
+import type { Page } from "playwright-core";
+import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from "vitest";
+import { type Client, createClient } from "../../src/client/index.ts";
+import { eventually } from "../cluster/harness.ts";
+import { browserMissing, type Visit, visit } from "./browser.ts";
+import { openStage, type Stage } from "./stage.ts";
+
+describe.skipIf(browserMissing() !== undefined)("the controls of the dashboard", () => {
+  let stage: Stage;
+  let client: Client;
+  let seen: Visit;
+  let page: Page;
+
+  beforeAll(async () => {
+    // The provers of this test send no heartbeats.
+    stage = await openStage({ variables: { BENCH: "on", SLEEP_AFTER_MS: "300", LEASE_MS: "3600000" } });
+    client = createClient({ url: stage.cluster.url });
+  });
+  afterAll(() => stage?.close());
+  beforeEach(async () => {
+    seen = await visit(stage.browser, stage.cluster.url);
+    page = seen.page;
+  });
+  afterEach(async () => {
+    await page.context().close();
+    expect(seen.faults).toEqual([]);
+  });
+
+  const click = (name: string) => page.getByRole("button", { name, exact: true }).click();
+  const pull = (worker_id: string) => client.workers.pull(worker_id, { boot_id: "boot", max: 1, wait: 0 });
+  const submit = async (data: string, options: object = {}) =>
+    (await client.tasks.submit("noop", { data, ...options })).task_id;
+
+  async function connect(
+    worker_id: string,
+    circuit: string,
+    labels: Record<string, string> = {},
+  ): Promise<void> {
+    const circuits = [await client.circuits.get(circuit)];
+    await client.workers.register({ worker_id, boot_id: "boot", max_concurrent_tasks: 4, circuits, labels });
+  }
+
+  test("a warning about provers does not offer to wake the idle cluster", async () => {
+    const task_id = await submit("alone");
+    await eventually("the cluster is idle", async () => (await client.overview()).asleep);
+    await page.goto("/dashboard");
+    await page.getByRole("heading", { name: "No prover for noop" }).waitFor();
+    await page.getByRole("button", { name: "Idle" }).waitFor();
+    expect(await page.getByRole("button", { name: "Wake it" }).count()).toBe(0);
+    await client.tasks.cancel(task_id);
+  });
+
+  test("a circuit is paused and resumed, and its task, the overview and the log say so", async () => {
+    await connect("one", "noop");
+    const task_id = await submit("paused");
+    await page.goto("/dashboard#/circuits");
+    const row = page.locator("[data-circuit=noop]");
+    await row.filter({ hasText: /Active.*1 waiting.*oldest.*0 proving.*1 prover.*4 slots/ }).waitFor();
+    await row.getByRole("button", { name: "Pause" }).click();
+    await click("Pause the circuit");
+    await row.getByText("Paused").waitFor();
+    expect(await pull("one")).toEqual([]);
+    await row.getByText("1 waiting").click();
+    await page.locator("[data-task]", { hasText: "circuit paused" }).getByTitle(task_id).click();
+    await page.getByText("The circuit noop is paused.").waitFor();
+    await page.goto("/dashboard#/");
+    await page.getByRole("link", { name: "noop is paused" }).click();
+    await click("Resume");
+    await row.getByText("Active").waitFor();
+    expect(await pull("one")).toMatchObject([{ task_id }]);
+    await page.goto("/dashboard#/log?kind=circuit");
+    await page.locator(".log", { hasText: /noop was resumed.*noop was paused/ }).waitFor();
+  });
+
+  test("a circuit shows its warnings", async () => {
+    await client.circuits.put("blocks", { system: "risc0", image_id: `0x${"ab".repeat(32)}` });
+    await page.goto("/dashboard#/circuits");
+    expect(await page.locator("[data-circuit=blocks]").innerText()).toMatch(/RISC Zero.*3\.1 fixes/s);
+  });
+
+  test("a task requires a label, and is shown as unmatched until a prover has it", async () => {
+    await connect("small", "merkle", { size: "small" });
+    await client.tasks.submit("merkle", { leaves: ["0x01"] });
+    await page.goto("/dashboard#/submit/merkle");
+    await click("Fill in an example");
+    await page.locator("summary", { hasText: "required labels" }).click();
+    await page
+      .locator("fieldset", { hasText: "Required labels" })
+      .getByRole("button", { name: "Add" })
+      .click();
+    const enter = async (name: string, value: string): Promise<void> => {
+      await page.getByLabel("Name of Required labels 1").fill(name);
+      await page.getByLabel("Value of").fill(value);
+      await click("Prove");
+    };
+    await enter("size", "");
+    await page.getByText("size needs a value").waitFor();
+    await enter("", "large");
+    await page.getByText("this value needs a name").waitFor();
+    await enter("size", "large");
+    const note = page.locator(".note", { hasText: /No prover matches this task.*size=large/ });
+    await note.getByRole("link").click();
+    await page.getByRole("row", { name: "size=small" }).waitFor();
+
+    await page.goto("/dashboard#/");
+    await page.getByRole("heading", { name: "No prover matches 1 task" }).waitFor();
+    await page.getByRole("link", { name: "1 merkle task matches no prover" }).click();
+    const row = page.locator("[data-task]");
+    expect(await row.innerText()).toMatch(/no prover matches.*size=large/s);
+    await row.getByRole("checkbox").check();
+    expect(await page.getByRole("toolbar").innerText()).not.toContain("Select all");
+    await row.getByRole("link").click();
+    await note.waitFor();
+    await connect("large", "merkle", { size: "large" });
+    await page.reload();
+    await page.locator(".task-header", { hasText: "requires size=large" }).waitFor();
+    await note.waitFor({ state: "detached" });
+  });
+
+  test("the timeline excuses a machine's failure, and the chart has the task that fails", async () => {
+    await connect("one", "noop");
+    await connect("two", "noop");
+    const task_id = await submit("fails", { max_attempts: 1 });
+    for (const [worker_id, cause] of [
+      ["one", "machine"],
+      ["two", "task"],
+    ] as const) {
+      const [lease] = await client.workers.pull(worker_id, { boot_id: "boot", max: 1, wait: 10 });
+      await client.workers.fail(lease?.lease_id ?? "", { worker_id, error_code: "out-of-memory", cause });
+    }
+    await page.goto(`/dashboard#/tasks/${task_id}`);
+    expect(await page.locator(".timeline").innerText()).toMatch(
+      /one failed after .* because of its machine; this costs no attempt/,
+    );
+    await page.goto("/dashboard#/");
+    await page.locator(".legend li", { hasText: "Failed tasks 1" }).waitFor();
+    expect((await page.locator(".plot path[style*=failed]").boundingBox())?.height).toBeGreaterThan(10);
+  });
+
+  test("the search finds a task by the id that lists show, and a prover whose name looks like one", async () => {
+    const task_id = await submit("wanted");
+    await connect("c0ffee123456", "range");
+    await page.goto("/dashboard#/tasks");
+    const short = await page.getByTitle(task_id).innerText();
+    const search = async (text: string): Promise<void> => {
+      await page.getByRole("searchbox").fill(text);
+      await page.keyboard.press("Enter");
+    };
+    for (const text of [short, short.replace("…", "...").toUpperCase(), task_id.slice(-10)]) {
+      await search(` ${text} `);
+      await page.getByText(`Id: ${text}`).waitFor();
+      expect(await page.locator("[data-task]").getAttribute("data-task")).toBe(task_id);
+    }
+    await search("c0ffee123456");
+    await page.getByRole("heading", { name: "c0ffee123456" }).waitFor();
+  });
+
+  test("ended tasks are deleted alone, by selection and by filter, and open ones stay", async () => {
+    const [open, ...ended] = await Promise.all([..."abcde"].map((data) => submit(data, { tags: ["old"] })));
+    await Promise.all(ended.map((task_id) => client.tasks.cancel(task_id)));
+    await page.goto(`/dashboard#/tasks/${ended[0]}`);
+    await click("Delete");
+    await click("Delete the task");
+    await page.getByRole("heading", { name: "Tasks", exact: true }).waitFor();
+    await page.goBack();
+    await page.locator(".failure").waitFor();
+    expect(await page.locator(".timeline").count()).toBe(0);
+
+    await page.goto("/dashboard#/tasks?tag=old");
+    await page.getByLabel(`Select task ${open}`).check();
+    expect(await page.getByRole("button", { name: "Delete" }).isDisabled()).toBe(true);
+    await page.getByLabel(`Select task ${ended[1]}`).check();
+    await click("Delete");
+    await click("Delete 1 task");
+    await page.getByLabel(`Select task ${ended[1]}`).waitFor({ state: "detached" });
+    await page.getByRole("toolbar").waitFor({ state: "detached" });
+    await page.getByLabel(`Select task ${open}`).check();
+    await click("Select all that match");
+    await click("Delete");
+    await click("Delete 2 tasks");
+    await page.getByText("2 tasks were deleted").waitFor();
+    expect((await client.tasks.list({ tag: "old" })).items).toMatchObject([{ task_id: open }]);
+    await page.goto("/dashboard#/log");
+    await page
+      .getByText(/The noop task \S+ was deleted/)
+      .nth(3)
+      .waitFor();
+  });
+
+  test("the overview loads no other view, and one that cannot be loaded offers a reload", async () => {
+    await page.goto("/dashboard");
+    await page.locator(".ring").waitFor();
+    expect(seen.requests.filter((request) => /later|verify/.test(request))).toEqual([]);
+    await page.context().setOffline(true);
+    await page.getByRole("link", { name: "Circuits", exact: true }).click();
+    await page.getByText("This view could not be loaded").waitFor();
+    await page.context().setOffline(false);
+    await click("Reload this page");
+    await page.getByRole("heading", { name: "Circuits" }).waitFor();
+  });
+});

@@ -1,0 +1,107 @@
+/** The page of a completed task, for each kind of result. */
+import type { Page } from "playwright-core";
+import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from "vitest";
+import { type Client, createClient } from "../../src/client/index.ts";
+import { systemCapabilities } from "../../src/proofs/systems/index.ts";
+import { recorded, SCHEMES } from "../circuits/index.ts";
+import { bytesOf, leaseOf } from "../files/support.ts";
+import { browserMissing, type Visit, visit } from "./browser.ts";
+import { openStage, type Stage } from "./stage.ts";
+
+describe.skipIf(browserMissing() !== undefined)("results on the dashboard", () => {
+  let stage: Stage;
+  let client: Client;
+  let seen: Visit;
+  let page: Page;
+
+  beforeAll(async () => {
+    // The provers of this test send no heartbeats.
+    stage = await openStage({
+      variables: { REPLICAS: "1", INPUT_RETENTION: "until-proved", LEASE_MS: "3600000" },
+    });
+    client = createClient({ url: stage.cluster.url });
+  });
+  afterAll(() => stage?.close());
+  beforeEach(async () => {
+    seen = await visit(stage.browser, stage.cluster.url);
+    page = seen.page;
+  });
+  afterEach(async () => {
+    await page.context().close();
+    expect(seen.faults).toEqual([]);
+  });
+
+  async function completeAndOpen(
+    circuit: string,
+    result: { proof: unknown; public_inputs?: unknown },
+  ): Promise<void> {
+    const lease = await leaseOf(client, circuit, ["files", ...systemCapabilities]);
+    // By the prover's clock, the proof took longer than the whole attempt.
+    await client.workers.complete(lease?.lease_id ?? "", {
+      worker_id: circuit,
+      duration_ms: 600_000,
+      ...result,
+    });
+    await page.goto(`/dashboard#/tasks/${lease?.task_id}`);
+  }
+
+  test.for(SCHEMES)("the browser verifies $protocol on $curve, and refuses a forgery", async (scheme) => {
+    const { verifying_key, proof, public_inputs } = recorded("mul", scheme);
+    const name = `${scheme.protocol}-${scheme.curve}`;
+    await client.circuits.put(name, {
+      system: scheme.protocol,
+      verifying_key,
+      signals: [{ name: "o" }, { name: "p", from: "input" }],
+    });
+    await client.tasks.submit(name, { input: { p: 2, s: 3 } });
+    await completeAndOpen(name, { proof, public_inputs });
+    await page.getByRole("button", { name: "Verify" }).click();
+    await page.locator(".checks .done", { hasText: /^Valid/ }).waitFor();
+    const text = await page.locator("main").innerText();
+    for (const part of [
+      `key is that of ${name}`,
+      `snarkjs ${scheme.protocol} verify`,
+      "input erased",
+      "proved in",
+    ])
+      expect(text).toContain(part);
+    expect(text).not.toContain("of which");
+    await page.getByLabel("Forge it").check();
+    await page.locator(".checks .failed", { hasText: /^Not valid/ }).waitFor();
+  });
+
+  test("a long statement is folded", async () => {
+    const { verifying_key, proof, public_inputs } = recorded("bits");
+    await client.circuits.put("bits", {
+      system: "groth16",
+      verifying_key,
+      signals: [{ name: "bit", count: public_inputs.length }],
+    });
+    await client.tasks.submit("bits", { input: {} });
+    await completeAndOpen("bits", { proof, public_inputs });
+    await page.getByText("bit[15]").waitFor();
+    expect(await page.locator(".statement dt").count()).toBe(16);
+    await page.getByRole("button", { name: "Show all" }).click();
+    await page.getByText(`bit[${public_inputs.length - 1}]`).waitFor();
+  });
+
+  test("an external result is listed with the task's files, and nothing calls it verified", async () => {
+    await client.circuits.put("stark", { system: "external" });
+    const input = await client.files.upload(bytesOf("input", 3_000));
+    const result = await client.files.upload(bytesOf("result", 15_000));
+    await client.tasks.submit("stark", { input: {}, files: { block: { file_id: input.file_id } } });
+    await completeAndOpen("stark", { proof: { file_id: result.file_id } });
+    await page.locator(".task-header").getByText("not verified").waitFor();
+    for (const [hasText, { file_id, sha256 }] of [
+      [/block.*3 kB/, input],
+      [/Result.*15 kB/, result],
+    ] as const)
+      for (const id of [file_id, sha256])
+        await page.locator(".statement div", { hasText }).getByTitle(id).waitFor();
+    expect(await page.locator("main").innerText()).not.toMatch(/Verif/);
+    for (const view of ["tasks", "log"]) {
+      await page.goto(`/dashboard#/${view}`);
+      await page.locator(`table.${view} tr`, { hasText: /not verified/ }).waitFor();
+    }
+  });
+});

@@ -1,0 +1,22 @@
+import { expect, test } from "vitest";
+import type { Overview } from "../../src/api/overview.ts";
+import { circuitRows } from "../../src/dashboard/model/circuits.ts";
+import { overviewOf } from "./overviews.ts";
+
+const circuit = {
+  source: "registered",
+  name: "constructor",
+  vk_hash: "",
+  system: "plonk",
+  paused: true,
+} as const;
+const rowWith = (more: Partial<Overview>) => circuitRows([circuit], overviewOf(more))[0];
+
+test("a circuit that a complete overview lacks has no work, and is no longer paused", () => {
+  expect(rowWith({ circuits: {} })).toMatchObject({ kind: "PLONK", paused: false, load: { waiting: 0 } });
+});
+
+test("numbers that are hidden or omitted are not shown as 0", () => {
+  for (const seen of [{}, { circuits: {}, circuits_omitted: 1 }])
+    expect(rowWith(seen)).toMatchObject({ paused: true, load: undefined });
+});
