@@ -82,7 +82,10 @@ function untilCleared(ms: number): { readonly signal: AbortSignal; readonly clea
 
 /** Reads the complete body, so that a connection error in it counts as a failed request. */
 async function buffered(response: Response): Promise<Response> {
-  return response.body === null ? response : new Response(await response.arrayBuffer(), response);
+  if (response.body === null) return response;
+  const body = await response.arrayBuffer();
+  // In Chromium a 204 has an empty body, but a new response with that status may have none.
+  return new Response(body.byteLength === 0 ? null : body, response);
 }
 
 const warned = new Set<string>();
