@@ -76,7 +76,7 @@ describe.skipIf(browserMissing() !== undefined)("the controls of the dashboard",
   test("a circuit shows its warnings", async () => {
     await client.circuits.put("blocks", { system: "risc0", image_id: `0x${"ab".repeat(32)}` });
     await page.goto("/dashboard#/circuits");
-    expect(await page.locator("[data-circuit=blocks]").innerText()).toMatch(/RISC Zero.*3\.1 fixes/s);
+    expect(await page.locator("[data-circuit=blocks]").textContent()).toMatch(/RISC Zero.*3\.1 fixes/s);
   });
 
   test("a task requires a label, and is shown as unmatched until a prover has it", async () => {
@@ -107,9 +107,9 @@ describe.skipIf(browserMissing() !== undefined)("the controls of the dashboard",
     await page.getByRole("heading", { name: "No prover matches 1 task" }).waitFor();
     await page.getByRole("link", { name: "1 merkle task matches no prover" }).click();
     const row = page.locator("[data-task]");
-    expect(await row.innerText()).toMatch(/no prover matches.*size=large/s);
+    expect(await row.textContent()).toMatch(/no prover matches.*size=large/s);
     await row.getByRole("checkbox").check();
-    expect(await page.getByRole("toolbar").innerText()).not.toContain("Select all");
+    expect(await page.getByRole("toolbar").textContent()).not.toContain("Select all");
     await row.getByRole("link").click();
     await note.waitFor();
     await connect("large", "merkle", { size: "large" });
@@ -130,7 +130,7 @@ describe.skipIf(browserMissing() !== undefined)("the controls of the dashboard",
       await client.workers.fail(lease?.lease_id ?? "", { worker_id, error_code: "out-of-memory", cause });
     }
     await page.goto(`/dashboard#/tasks/${task_id}`);
-    expect(await page.locator(".timeline").innerText()).toMatch(
+    expect(await page.locator(".timeline").textContent()).toMatch(
       /one failed after .* because of its machine; this costs no attempt/,
     );
     await page.goto("/dashboard#/");
@@ -142,7 +142,7 @@ describe.skipIf(browserMissing() !== undefined)("the controls of the dashboard",
     const task_id = await submit("wanted");
     await connect("c0ffee123456", "range");
     await page.goto("/dashboard#/tasks");
-    const short = await page.getByTitle(task_id).innerText();
+    const short = (await page.getByTitle(task_id).textContent()) ?? "";
     const search = async (text: string): Promise<void> => {
       await page.getByRole("searchbox").fill(text);
       await page.keyboard.press("Enter");
@@ -186,6 +186,14 @@ describe.skipIf(browserMissing() !== undefined)("the controls of the dashboard",
       .getByText(/The noop task \S+ was deleted/)
       .nth(3)
       .waitFor();
+  });
+
+  test("a prover is removed, and the page takes the empty answer as a success", async () => {
+    await connect("spare", "range");
+    await page.goto("/dashboard#/provers/spare");
+    await click("Remove");
+    await page.getByRole("dialog").getByRole("button", { name: "Remove" }).click();
+    await page.getByText("spare is removed").waitFor();
   });
 
   test("the overview loads no other view, and one that cannot be loaded offers a reload", async () => {

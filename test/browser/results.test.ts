@@ -57,7 +57,7 @@ describe.skipIf(browserMissing() !== undefined)("results on the dashboard", () =
     await completeAndOpen(name, { proof, public_inputs });
     await page.getByRole("button", { name: "Verify" }).click();
     await page.locator(".checks .done", { hasText: /^Valid/ }).waitFor();
-    const text = await page.locator("main").innerText();
+    const text = await page.locator("main").textContent();
     for (const part of [
       `key is that of ${name}`,
       `snarkjs ${scheme.protocol} verify`,
@@ -89,16 +89,21 @@ describe.skipIf(browserMissing() !== undefined)("results on the dashboard", () =
     await client.circuits.put("stark", { system: "external" });
     const input = await client.files.upload(bytesOf("input", 3_000));
     const result = await client.files.upload(bytesOf("result", 15_000));
-    await client.tasks.submit("stark", { input: {}, files: { block: { file_id: input.file_id } } });
-    await completeAndOpen("stark", { proof: { file_id: result.file_id } });
-    await page.locator(".task-header").getByText("not verified").waitFor();
-    for (const [hasText, { file_id, sha256 }] of [
-      [/block.*3 kB/, input],
-      [/Result.*15 kB/, result],
-    ] as const)
+    const { task_id } = await client.tasks.submit("stark", {
+      input: {},
+      files: { block: { file_id: input.file_id } },
+    });
+    const listed = async (hasText: RegExp, { file_id, sha256 }: typeof input): Promise<void> => {
       for (const id of [file_id, sha256])
         await page.locator(".statement div", { hasText }).getByTitle(id).waitFor();
-    expect(await page.locator("main").innerText()).not.toMatch(/Verif/);
+    };
+    await page.goto(`/dashboard#/tasks/${task_id}`);
+    await listed(/block.*3 kB/, input);
+    await page.getByText("It needs one for stark that supports files").waitFor();
+    await completeAndOpen("stark", { proof: { file_id: result.file_id } });
+    await listed(/Result.*15 kB/, result);
+    await page.locator(".task-header").getByText("not verified").waitFor();
+    expect(await page.locator("main").textContent()).not.toMatch(/Verif/);
     for (const view of ["tasks", "log"]) {
       await page.goto(`/dashboard#/${view}`);
       await page.locator(`table.${view} tr`, { hasText: /not verified/ }).waitFor();

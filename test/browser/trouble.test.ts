@@ -154,7 +154,7 @@ describe.skipIf(browserMissing() !== undefined)("the dashboard of a cluster in t
       await page.goto(`/dashboard#/${view}`);
       await page.locator("main tbody tr").first().waitFor({ state: "attached" });
       const found: Record<number, unknown> = {};
-      for (const width of [1280, 1024, 820, 320]) {
+      for (const width of [1280, 1024, 821, 820, 320]) {
         await page.setViewportSize({ width, height: 800 });
         // Some parts measure their width and are drawn again.
         await page.evaluate(
@@ -164,7 +164,7 @@ describe.skipIf(browserMissing() !== undefined)("the dashboard of a cluster in t
         found[width] = { broken: await page.evaluate(BROKEN_WORDS), overflow };
       }
       const well = { broken: [], overflow: 0 };
-      expect(found).toEqual({ 1280: well, 1024: well, 820: well, 320: well });
+      expect(found).toEqual({ 1280: well, 1024: well, 821: well, 820: well, 320: well });
     },
   );
 

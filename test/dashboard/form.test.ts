@@ -80,6 +80,7 @@ test("the options have the names and bounds of the API", () => {
     "delay_ms",
     "deadline",
     "tags",
+    "requires",
   ]);
   for (const { name, field } of options) {
     const own = fieldOf(isObject(properties) ? properties[name] : undefined);

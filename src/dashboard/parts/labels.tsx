@@ -3,7 +3,7 @@ export function Labels({ of = {} }: { readonly of: Readonly<Record<string, strin
   return (
     <span class="labels">
       {Object.entries(of).map(([name, value]) => (
-        <span key={name} class="tag">
+        <span key={name}>
           {name}={value}
         </span>
       ))}

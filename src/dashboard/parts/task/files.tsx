@@ -1,13 +1,15 @@
 import type { TaskView } from "../../../api/tasks.ts";
 import { bytes } from "../../model/format.ts";
 import { Copy, Id, Panel } from "../basics.tsx";
+import { Command } from "../command.tsx";
 
 type Shown = NonNullable<TaskView["files"]>[string];
 
 /** Ids and hashes come only for the task's owner and for operators. */
 export function Files({ task }: { readonly task: TaskView }) {
   const files = Object.entries(task.files ?? {});
-  if (task.verified === false && task.proof !== undefined) files.push(["Result", task.proof as Shown]);
+  const result = task.verified === false ? (task.proof as Shown | undefined) : undefined;
+  if (result !== undefined) files.push(["Result", result]);
   if (files.length === 0) return null;
   return (
     <Panel title="Files">
@@ -21,8 +23,8 @@ export function Files({ task }: { readonly task: TaskView }) {
                 const value = file[field];
                 return (
                   value && (
-                    <span key={field}>
-                      {field} <Id of={value} /> <Copy text={value} what={`${field} of ${name}`} />{" "}
+                    <span key={field} class="file-id">
+                      {field} <Id of={value} /> <Copy text={value} what={`${field} of ${name}`} />
                     </span>
                   )
                 );
@@ -31,6 +33,12 @@ export function Files({ task }: { readonly task: TaskView }) {
           </div>
         ))}
       </dl>
+      {result?.file_id !== undefined && (
+        <div class="downloads">
+          <p class="muted">To download the result:</p>
+          <Command text={`npm run troika -- proof ${task.task_id} --out result`} what="the command" />
+        </div>
+      )}
     </Panel>
   );
 }
