@@ -265,7 +265,7 @@ export class Engine {
     if (this.#closed) return { type: "stopped" };
     const refusal = unknownVersion(command) ?? this.#leader?.refusal(command);
     if (refusal !== undefined) return refusal;
-    const answer = await this.proposals.propose(command, timeouts);
+    const answer = await (this.#leader ?? this.proposals).propose(command, timeouts);
     return this.#leader?.answered(command, answer) ?? answer;
   }
 

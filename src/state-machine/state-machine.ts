@@ -118,7 +118,7 @@ export interface StateMachine {
   dueTasks(circuit: string, now: Instant, worker?: WorkerRecord): number;
   /** Names of the registered circuits that take tasks or have open ones. */
   servedCircuits(): readonly string[];
-  /** By circuit. Looks at every waiting task. */
+  /** By circuit. */
   demand(now: Instant): ReadonlyMap<string, Demand>;
   /** An estimate of the queue's memory beyond what each task takes. */
   readonly queueBytes: number;

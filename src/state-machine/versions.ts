@@ -62,6 +62,8 @@ function isCircuitOf8(
 
 /** The oldest rules that import a line correctly or refuse it. */
 export function lineVersion(item: ExportLine): number {
+  // Older rules renumber operations, and `committed({after})` would skip some.
+  if (item.type === "export") return 8;
   if (item.type === "file") return 8;
   if (item.type === "circuit" && isCircuitOf8(item.record, item.record.definition)) return 8;
   if (item.type === "pause") return 8;

@@ -24,3 +24,20 @@ test("many waiting workers all get large inputs, a few at a time", async () => {
   const { disk } = group.platform.instance(group.leader);
   expect(disk.exec("SELECT 1 FROM log WHERE first > ?", [index]).rows).toHaveLength(ids.length);
 });
+
+test("proofs that arrive together are all accepted, and get further tasks only as memory allows", async () => {
+  const group = await Group.founded();
+  onTestFinished(() => group.release());
+  const worker = { worker_id: "a", boot_id: "b" };
+  await group.apply({ type: "register-worker", worker: { ...WORKER, ...worker, max_concurrent_tasks: 99 } });
+  for (let nth = 0; nth < 20; nth++)
+    await group.apply({ type: "submit-task", task: taskOf({ task_id: `t${nth}`, input_bytes: 1_000_000 }) });
+  await group.apply({ type: "grant-leases", ...worker, max: 4, nonce: "" });
+  const proof = { worker_id: "a", proof: {}, proof_digest: "d", next: { max: 4, boot_id: "b", nonce: "" } };
+  const complete = (nth: number) =>
+    group.propose({ type: "complete-lease", lease_id: `t${nth}.1`, ...proof });
+  const answers = await group.time.outcome(Promise.all([0, 1, 2].map(complete)));
+  answers.push(await group.time.outcome(complete(3)));
+  for (const [nth, leases] of [4, 0, 0, 4].entries())
+    expect(answers[nth]).toHaveProperty("outcome.leases.length", leases);
+});

@@ -3,9 +3,11 @@
  * that imports it has the same records. Invalid lines are refused and change nothing.
  */
 import { describe, expect, test } from "vitest";
+import { versioned } from "../../src/replica/leader/admission.ts";
 import { IMPORT_PAUSE_MS } from "../../src/state-machine/apply/import.ts";
 import type { Export, ExportLine, Outcome, StateMachine, TaskRecord } from "../../src/state-machine/index.ts";
 import { SNAPSHOT_CHANGES_MAX } from "../../src/state-machine/state/read-snapshot.ts";
+import { commandOf } from "../../src/state-machine/versions.ts";
 import fc from "../support/properties.ts";
 import { histories, take } from "./histories.ts";
 import { contents, Machine, putOperation } from "./machine.ts";
@@ -285,4 +287,62 @@ describe("an import", () => {
       expect(takeIn(machine, lines.slice(at), at + 1)).toMatchObject({ done: true });
     }
   });
+});
+
+test("a group that was restored from a long log can be moved again a second later", () => {
+  let machine = new Machine();
+  for (const applied_index of [50_000_000, 10]) {
+    machine.apply(putOperation(`before-${applied_index}`));
+    const lines = linesOf(read(exported(machine.coordinator, applied_index)));
+    machine = Object.assign(new Machine(), { time: machine.time + 1_000 });
+    expect(takeIn(machine, lines)).toMatchObject({ done: true });
+  }
+});
+
+test("an import does not begin by rules that would renumber its operations", () => {
+  const [item] = linesOf(read(exported(new Machine().coordinator))) as [ExportLine];
+  const first = commandOf({ type: "import-line", export_id: EXPORT_ID, line: 1, item }, "id");
+  expect(versioned(first, 7, 1)).toMatchObject({ code: "version-unknown" });
+  expect(versioned(first, 8, 1)).toMatchObject({ v: 8 });
+});
+
+describe("tasks with thousands of signals", () => {
+  function cancelled(): { machine: Machine; task_ids: readonly string[] } {
+    const machine = new Machine();
+    const public_inputs = Array.from({ length: 4_000 }, () => "1".repeat(76));
+    const task_ids = Array.from({ length: 50 }, (_, nth) => `t${nth}`);
+    for (const task_id of task_ids) {
+      machine.submit({ task_id, public_inputs });
+      machine.apply({ type: "cancel-task", task_id });
+    }
+    return { machine, task_ids };
+  }
+
+  test("are deleted a few in each entry", () => {
+    const { machine, task_ids } = cancelled();
+    const { outcome } = machine.apply({ type: "change-tasks", action: "delete", task_ids });
+    expect(outcome).toMatchObject({ changed: 10, skipped: 0 });
+  });
+
+  test("end an export before their old records fill the memory", () => {
+    const { machine, task_ids } = cancelled();
+    const open = exported(machine.coordinator);
+    for (const task_id of task_ids) machine.apply({ type: "delete-task", task_id });
+    expect(open.next(1)).toBeUndefined();
+  });
+});
+
+test("an export outlasts the erasure of large inputs that it has already written", () => {
+  const machine = new Machine();
+  const large = { input: { text: "x".repeat(1_000_000) }, input_bytes: 1_000_000 };
+  for (let nth = 0; nth < 20; nth++) machine.submit({ task_id: `t${nth}`, ...large });
+  const open = exported(machine.coordinator);
+  let written = 0;
+  const text = read(open, large.input_bytes, () => {
+    const task_id = `t${written++}`;
+    machine.apply({ type: "cancel-task", task_id });
+    machine.apply({ type: "delete-task", task_id });
+  });
+  expect(machine.tasks()).toEqual([]);
+  expect(kindsOf(linesOf(text)).filter((kind) => kind === "task")).toHaveLength(20);
 });

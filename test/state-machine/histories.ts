@@ -3,7 +3,8 @@
  * `bodyOf` makes a command of it, looking at the machine that goes through the history first. What that machine was
  * given is a plain log, which others then apply.
  */
-import type { Caller, CommandBody, TaskAction } from "../../src/state-machine/index.ts";
+import type { Caller, CommandBody, FailureCause, TaskAction } from "../../src/state-machine/index.ts";
+import { FAILURE_CAUSES } from "../../src/state-machine/records.ts";
 import { INLINE_INPUT_BYTES_MAX } from "../../src/state-machine/state/state.ts";
 import fc from "../support/properties.ts";
 import { type Machine, putCircuit, putOperation, taskOf } from "./machine.ts";
@@ -62,10 +63,10 @@ export type Step = { readonly pause: number; readonly by?: number } & (
   | { readonly do: "advance"; limit: number }
   | { readonly do: "register"; worker: number; boot: number; slots: number; circuits: number }
   | { readonly do: "grant"; worker: number; max: number }
-  | { readonly do: "start" | "release"; lease: number }
+  | { readonly do: "start" | "release" | "resume" | "renew"; lease: number }
   | { readonly do: "complete"; lease: number; stranger: boolean; digest: number; next?: number }
   | { readonly do: "reject"; lease: number; stranger: boolean }
-  | { readonly do: "fail"; lease: number; stranger: boolean; retryable: boolean }
+  | { readonly do: "fail"; lease: number; stranger: boolean; retryable: boolean; cause?: FailureCause }
   | { readonly do: "expire"; lease: number; timed_out: boolean }
   | { readonly do: "state"; worker: number; boot: number; state: number }
   | { readonly do: "drain" | "remove"; worker: number }
@@ -141,7 +142,18 @@ const step = fc.oneof(
     arbitrary: make("complete", { lease, stranger, digest: fc.nat(1), next: fc.nat(2) }, ["next"]),
   },
   { weight: 2, arbitrary: make("reject", { lease, stranger }) },
-  { weight: 4, arbitrary: make("fail", { lease, stranger, retryable: fc.boolean() }) },
+  { weight: 2, arbitrary: make("fail", { lease, stranger, retryable: fc.boolean() }) },
+  {
+    weight: 4,
+    arbitrary: make("fail", {
+      lease,
+      stranger,
+      retryable: fc.constant(true),
+      cause: fc.constantFrom(...FAILURE_CAUSES),
+    }),
+  },
+  { weight: 3, arbitrary: make("resume", { lease }) },
+  { weight: 3, arbitrary: make("renew", { lease }) },
   { weight: 2, arbitrary: make("release", { lease }) },
   { weight: 2, arbitrary: make("expire", { lease, timed_out: fc.boolean() }) },
   { weight: 2, arbitrary: make("state", { worker, boot, state: fc.nat(2) }) },
@@ -283,6 +295,17 @@ function bodyOf(machine: Machine, one: Exclude<Step, { readonly do: "repeat" }>)
     }
     case "start":
       return { type: "start-leases", lease_ids: [leaseAt(machine, one.lease).lease_id] };
+    case "resume": {
+      const attempts = machine.tasks().flatMap(({ attempts }) => attempts);
+      const lost = attempts.filter(({ outcome }) => outcome === "missing" || outcome === "worker-lost");
+      return { type: "start-leases", lease_ids: lost.map(({ lease_id }) => lease_id) };
+    }
+    case "renew": {
+      const known = machine.coordinator.lease(leaseAt(machine, one.lease).lease_id)?.task;
+      const [content_hash = "c0"] = known?.content_hash.split(" ") ?? [];
+      const url = { input: { url: `u${one.lease}` }, input_bytes: INLINE_INPUT_BYTES_MAX + (one.lease % 2) };
+      return { type: "submit-task", task: taskOf({ task_id: `n${one.lease}`, content_hash, ...url }) };
+    }
     case "complete": {
       const next =
         one.next === undefined
@@ -305,6 +328,7 @@ function bodyOf(machine: Machine, one: Exclude<Step, { readonly do: "repeat" }>)
         error_code: "e",
         message: "m",
         retryable: one.retryable,
+        ...(one.cause && { cause: one.cause }),
       };
     case "release":
       return { type: "release-lease", ...leaseAt(machine, one.lease) };

@@ -63,6 +63,14 @@ describe("a lost lease", () => {
     expect(resumes(machine)).toBe(false);
   });
 
+  test("cannot end the task with a URL that was renewed while it was lost", () => {
+    const machine = lost();
+    machine.submit({ task_id: "u", content_hash: "content of t", input: { url: "new" } });
+    expect(resumes(machine)).toBe(true);
+    machine.fail("t.1", "a", false);
+    expect(machine.task("t")).toMatchObject({ status: "pending", attempts_spent: 0 });
+  });
+
   test("is not resumed by older rules", () => expect(resumes(lost(7))).toBe(false));
 });
 
@@ -107,6 +115,18 @@ describe("a failure", () => {
       machine.time += WAIT_FOR_BUSY_MS;
     }
     expect(machine.task("t").status).toBe("failed");
+  });
+
+  test("of a machine is excused although the client renews the URL during every attempt", () => {
+    const machine = withBusyLarge();
+    const failure = { worker_id: "small", error_code: "e", message: "", retryable: true };
+    for (let round = 0; round <= TRANSIENT_MAX; round++) {
+      const [lease_id = ""] = machine.grant("small", 1);
+      machine.submit({ task_id: "u", content_hash: "content of t", input: { url: `u${round}` } });
+      machine.apply({ type: "fail-lease", lease_id, ...failure, cause: "machine" });
+      machine.time += AFTER_BACKOFF_MS;
+    }
+    expect(machine.task("t")).toMatchObject({ status: "pending", grants: TRANSIENT_MAX + 1 });
   });
 
   test("is not excused by older rules, and loses its end", () => {

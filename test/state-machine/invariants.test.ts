@@ -36,8 +36,9 @@ function holds(task: TaskRecord): boolean {
 }
 
 function count(task: TaskRecord, outcomes: readonly string[]): number {
-  return task.attempts.filter(({ outcome = "", earlier_outcome }) =>
-    outcomes.includes(earlier_outcome ?? outcome),
+  return task.attempts.filter(
+    ({ outcome = "", earlier_outcome, cause }) =>
+      cause === undefined && outcomes.includes(earlier_outcome ?? outcome),
   ).length;
 }
 
@@ -114,6 +115,16 @@ function checkIndexes(machine: Machine): void {
   );
 }
 
+function checkDemand(machine: Machine, now: number): void {
+  const expected = new Map<string, { due: number; due_since: number }>();
+  for (const { status, circuit, created_at, not_before = 0 } of all(machine)) {
+    if ((status !== "pending" && status !== "scheduled") || not_before > now) continue;
+    const { due = 0, due_since = now } = expected.get(circuit) ?? {};
+    expected.set(circuit, { due: due + 1, due_since: Math.min(due_since, Math.max(created_at, not_before)) });
+  }
+  expect(machine.coordinator.demand(now)).toEqual(expected);
+}
+
 function rank({ created_at, priority }: TaskRecord): number {
   return created_at - priority * PRIORITY_STEP_MS;
 }
@@ -128,11 +139,12 @@ function expectedGrant(machine: Machine, worker: WorkerRecord, max: number, now:
   const free = Math.max(0, Math.min(worker.max_concurrent_tasks, pauses ? FAILURES_MAX : Infinity) - held);
   const keptForOthers = (task: TaskRecord): boolean => {
     const failed = task.attempts
-      .filter(({ outcome = "" }) => SPENDING.includes(outcome))
+      .filter(({ outcome = "", cause }) => SPENDING.includes(outcome) && cause !== "transient")
       .map((one) => one.worker_id);
     const since = Math.max(task.not_before ?? 0, task.attempts.at(-1)?.ended_at ?? 0);
     if (!failed.includes(worker.worker_id)) return false;
-    const half = task.not_before !== undefined && 2 * task.attempts_spent >= task.max_attempts;
+    const excused = task.attempts.some(({ cause }) => cause === "machine");
+    const half = task.not_before !== undefined && (excused || 2 * task.attempts_spent >= task.max_attempts);
     const wait_ms = Math.min(WAIT_FOR_BUSY_MS, Math.max(0, (task.deadline ?? Infinity) - since) / 2);
     return coordinator
       .workers()
@@ -198,6 +210,7 @@ function inTurn(machine: Machine, eligible: readonly TaskRecord[]): readonly Tas
 }
 
 test("no worker ever exceeds its capacity, attempts add up, and ended tasks do not change", () => {
+  const met = new Set<string | undefined>();
   fc.assert(
     fc.property(histories(120), (steps) => {
       const machine = new Machine();
@@ -240,14 +253,18 @@ test("no worker ever exceeds its capacity, attempts add up, and ended tasks do n
             ]);
           seen.set(task.task_id, task);
           checkTask(task);
+          if (before === "pending" && task.status === "in_progress") met.add("resumed");
+          for (const { cause, outdated } of task.attempts) met.add(cause).add(outdated && "outdated");
         }
         checkWorkers(machine);
         checkIndexes(machine);
+        checkDemand(machine, machine.coordinator.time + 500 * step.pause);
       }
       expect(new Set(all(machine).map(({ task_id }) => task_id))).toEqual(submitted);
     }),
     { numRuns: 150 },
   );
+  expect([...met]).toEqual(expect.arrayContaining(["resumed", "machine", "transient", "outdated"]));
 });
 
 test("a grant leases exactly the first tasks that are due, and grantable predicts whether it does", () => {

@@ -27,7 +27,7 @@ import type { WorkerView } from "../../state-machine/views.ts";
 import { forgetAt, type WakeAlarm } from "../consensus/alarm.ts";
 import type { Applier } from "../consensus/apply.ts";
 import type { LeadershipState } from "../consensus/leadership.ts";
-import type { ProposalQueue, ProposeAnswer } from "../consensus/proposal-queue.ts";
+import type { ProposalQueue, ProposeAnswer, ProposeTimeouts } from "../consensus/proposal-queue.ts";
 import type { RaftClock } from "../consensus/raft-clock.ts";
 import { declinedBy } from "../consensus/raft-node.ts";
 import type { Members } from "../membership/members.ts";
@@ -153,6 +153,16 @@ export class Leader {
     const answer = await this.#pulls.pull(pull, clock.read());
     if (answer.type === "applied") leadership.pulls++;
     return this.#withLeaseExpiry(answer);
+  }
+
+  /** A proof does not wait for memory: it gets no further tasks then, and its worker pulls them. */
+  propose(command: Command, timeouts: ProposeTimeouts): Promise<ProposeAnswer> {
+    const { proposals } = this.#options;
+    if (command.type !== "complete-lease" || command.next === undefined)
+      return proposals.propose(command, timeouts);
+    if (this.#pulls.isFull)
+      return proposals.propose({ ...command, next: { ...command.next, max: 0 } }, timeouts);
+    return this.#pulls.withMemoryFor(command.next.max, proposals.propose(command, timeouts));
   }
 
   /** A worker that asks for new tasks together with a proof is alive, although it sends no pulls. */

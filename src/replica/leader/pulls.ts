@@ -173,14 +173,23 @@ export class Pulls {
 
   /** The grants of one batch have all their inputs in memory at once, so large ones take turns. */
   async #proposeWithinMemory(tasks: number, grant: Command): Promise<ProposeAnswer> {
-    const isFull = (): boolean => this.#granting_bytes >= GRANT_BYTES;
-    const deferred = isFull();
-    while (isFull()) await new Promise<void>((resume) => this.#deferred.push(resume));
+    const deferred = this.isFull;
+    while (this.isFull) await new Promise<void>((resume) => this.#deferred.push(resume));
     if (this.#closed_with !== undefined) return this.#closed_with;
+    const answer = this.withMemoryFor(tasks, this.#options.propose(grant));
+    if (deferred) this.#options.wake();
+    return answer;
+  }
+
+  /** The grants under way may read as many inputs as memory holds. */
+  get isFull(): boolean {
+    return this.#granting_bytes >= GRANT_BYTES;
+  }
+
+  /** Counts the inputs of so many tasks until a command that grants them is answered. */
+  async withMemoryFor(tasks: number, proposed: Promise<ProposeAnswer>): Promise<ProposeAnswer> {
     const bytes = Math.min(GRANT_BYTES, tasks * this.#stateMachine.inputBytesMax);
     this.#granting_bytes += bytes;
-    const proposed = this.#options.propose(grant);
-    if (deferred) this.#options.wake();
     const answer = await proposed;
     this.#granting_bytes -= bytes;
     for (const resume of this.#deferred.splice(0)) resume();

@@ -103,7 +103,7 @@ function startImport(
   }
   state.event_count = item.events_forgotten;
   state.events_forgotten = { seq: item.events_forgotten, log_index: item.events_forgotten === 0 ? 0 : index };
-  const offset = OFFSET_PER_MS * Math.ceil(Math.max(state.now, item.applied_time)) + item.applied_index;
+  const offset = OFFSET_PER_MS * Math.ceil(Math.max(state.now, item.applied_time));
   state.imported = {
     export_id,
     lines: 1,

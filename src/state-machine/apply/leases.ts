@@ -100,7 +100,8 @@ export function failLease(state: State, command: FailLease): Outcome {
   if (!lease.current) return endedAs(lease, "failed");
   const { error_code, message, retryable } = command;
   const reported = retryable ? command.cause : "task";
-  const cause = excuseFor(state, lease, lease.attempt.outdated ? "transient" : reported);
+  const cause =
+    (lease.attempt.outdated && excuseFor(state, lease, "transient")) ?? excuseFor(state, lease, reported);
   const end = { outcome: "failed", error: `${error_code}: ${message}` } as const;
   return endLease(state, lease, cause === undefined ? { ...end, final: !retryable } : { ...end, cause });
 }

@@ -1,7 +1,7 @@
 /** Signed URLs expire, and are not part of a task's content. A duplicate with other URLs gives them to the open task. */
 import type { SubmittedTask, TaskRecord } from "../records.ts";
 import type { State } from "../state/state.ts";
-import { currentAttempt } from "../state/task-lifecycle.ts";
+import { mayGoOn } from "../state/task-lifecycle.ts";
 
 function urlOf(file: unknown): string | undefined {
   const { url } = Object(file) as { readonly url?: unknown };
@@ -20,10 +20,9 @@ export function renewUrls(
     return before !== undefined && !("file_id" in before) && before.url !== urlOf(file);
   });
   if (!of_input && of_files.length === 0) return;
-  const current = currentAttempt(open);
   const task: TaskRecord = {
     ...open,
-    attempts: open.attempts.map((one) => (one === current ? { ...one, outdated: true } : one)),
+    attempts: open.attempts.map((one) => (mayGoOn(one) ? { ...one, outdated: true } : one)),
     ...(open.files && { files: { ...open.files, ...Object.fromEntries(of_files) } }),
   };
   if (of_input) state.replaceInput({ ...task, input, input_bytes }, open);

@@ -102,7 +102,10 @@ function linesOf(
       places: (after) =>
         state.arrivals(after, PLACES).map(({ sequence, task_id }) => ({ position: sequence, key: task_id })),
     });
-    for (const record of all) yield whole(record);
+    for (const record of all) {
+      snapshot.tasks_read = record.sequence;
+      yield whole(record);
+    }
   }
 
   /** In the order in which an import needs them. */

@@ -31,7 +31,7 @@ export interface Waiting {
   /** From the record, once it was read. */
   failures?: Failures;
   /** False while the entry is taken out of the heaps by `pop`. */
-  queued: boolean;
+  queued: "ready" | "delayed" | false;
 }
 
 const NONE: readonly string[] = [];
@@ -64,6 +64,14 @@ function dueBefore(a: Waiting, b: Waiting): boolean {
   return a.not_before === b.not_before ? a.sequence < b.sequence : a.not_before < b.not_before;
 }
 
+function dueSince({ created_at, not_before }: Waiting): Instant {
+  return Math.max(created_at, not_before);
+}
+
+function waitsLonger(a: Waiting, b: Waiting): boolean {
+  return dueSince(a) < dueSince(b);
+}
+
 /** The tasks of a circuit whose delay or backoff is over. */
 export interface Demand {
   due: number;
@@ -78,6 +86,9 @@ export class WaitingQueue {
   /** By circuit. */
   readonly #lanes = new Map<string, Lanes<Waiting>>();
   readonly #delayed = new Heap<Waiting>(dueBefore);
+  readonly #delayed_by_circuit = new Tally();
+  /** By circuit, for {@link demand}. The first entry of each is never stale. */
+  readonly #by_age = new Map<string, Heap<Waiting>>();
   /** Tasks that wait, by circuit, including delayed ones. */
   readonly by_circuit = new Tally();
   /** Circuits whose tasks are not handed out. */
@@ -136,6 +147,9 @@ export class WaitingQueue {
     };
     this.#waiting.set(task_id, entry);
     this.by_circuit.add(circuit, 1);
+    const by_age = this.#by_age.get(circuit) ?? new Heap(waitsLonger);
+    this.#by_age.set(circuit, by_age);
+    by_age.push(entry);
     this.restore(entry, now);
   }
 
@@ -150,9 +164,20 @@ export class WaitingQueue {
     lanes.leave(lane);
     this.#bytes += lanes.bytes - bytes;
     if (this.by_circuit.get(circuit) === 0) this.#lanes.delete(circuit);
+    this.#trimAges(circuit);
+    if (entry.queued === "delayed") this.#delayed_by_circuit.add(circuit, -1);
     if (!entry.queued) return;
     this.#stale++;
     if (this.#stale > this.#waiting.size + STALE_MAX) this.#clean();
+  }
+
+  #trimAges(circuit: string): void {
+    const tasks = this.by_circuit.get(circuit);
+    if (tasks === 0) this.#by_age.delete(circuit);
+    const by_age = this.#by_age.get(circuit);
+    if (by_age === undefined) return;
+    for (let top = by_age.peek(); top !== undefined && !this.#counts(top); top = by_age.peek()) by_age.pop();
+    if (by_age.size > 1.25 * tasks) by_age.retain((entry) => this.#counts(entry));
   }
 
   #lanesOf(circuit: string): Lanes<Waiting> {
@@ -212,18 +237,20 @@ export class WaitingQueue {
     this.#lanes.get(circuit)?.served(lane.tenant);
   }
 
-  /** By circuit. Looks at every waiting task. */
+  /** By circuit. Looks only at tasks whose delay has ended since the last grant. */
   demand(now: Instant): ReadonlyMap<string, Demand> {
+    const fallen_due = new Tally();
+    this.#delayed.walk((entry) => {
+      if (entry.not_before > now) return false;
+      if (this.#counts(entry)) fallen_due.add(entry.circuit, 1);
+      return true;
+    });
     const demands = new Map<string, Demand>();
-    for (const { circuit, created_at, not_before } of this.#waiting.values()) {
-      if (not_before > now) continue;
-      const due_since = Math.max(created_at, not_before);
-      const demand = demands.get(circuit);
-      if (demand === undefined) demands.set(circuit, { due: 1, due_since });
-      else {
-        demand.due++;
-        demand.due_since = Math.min(demand.due_since, due_since);
-      }
+    for (const [circuit, by_age] of this.#by_age) {
+      const oldest = by_age.peek();
+      const due =
+        this.by_circuit.get(circuit) - this.#delayed_by_circuit.get(circuit) + fallen_due.get(circuit);
+      if (oldest !== undefined && due > 0) demands.set(circuit, { due, due_since: dueSince(oldest) });
     }
     return demands;
   }
@@ -253,12 +280,11 @@ export class WaitingQueue {
   }
 
   restore(entry: Waiting, now: Instant): void {
-    entry.queued = true;
-    if (entry.not_before > now) {
-      this.#delayed.push(entry);
-      return;
-    }
-    entry.lane.ready.push(entry);
+    const delayed = entry.not_before > now;
+    if (delayed !== (entry.queued === "delayed"))
+      this.#delayed_by_circuit.add(entry.circuit, delayed ? 1 : -1);
+    entry.queued = delayed ? "delayed" : "ready";
+    (delayed ? this.#delayed : entry.lane.ready).push(entry);
   }
 
   /** Number of entries in memory, including stale ones. */

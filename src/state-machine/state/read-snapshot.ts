@@ -3,16 +3,19 @@
  * number is limited, so a reader that is too slow must start again.
  */
 import type { Records, RecordTypes, Table } from "../record-store.ts";
+import { statementBytes } from "./statement-bytes.ts";
 
 export const SNAPSHOT_CHANGES_MAX = 50_000;
-/** Of large inputs that were erased or deleted meanwhile. */
-const INPUT_CHARACTERS_MAX = 16_000_000;
+/** Of the large inputs and statements among them. */
+const LARGE_BYTES_MAX = 16_000_000;
 
 export class ReadSnapshot {
+  /** The reader is done with the tasks up to this `sequence`. These are the oldest, so provers erase their inputs first. */
+  tasks_read = 0;
   readonly #records: Records;
   readonly #before = new Map<Table, Map<string, unknown>>();
   #kept = 0;
-  #input_characters = 0;
+  #large_bytes = 0;
 
   /** @param tables the tables that can be read */
   constructor(records: Records, tables: readonly Table[]) {
@@ -22,16 +25,19 @@ export class ReadSnapshot {
 
   /** Too many records have changed, and the snapshot can no longer be read. */
   get lost(): boolean {
-    return this.#kept > SNAPSHOT_CHANGES_MAX || this.#input_characters > INPUT_CHARACTERS_MAX;
+    return this.#kept > SNAPSHOT_CHANGES_MAX || this.#large_bytes > LARGE_BYTES_MAX;
   }
 
   /** Must be called before a record is created, replaced or deleted. */
   changing(table: Table, key: string): void {
     const before = this.#before.get(table);
     if (before === undefined || before.has(key) || this.lost) return;
-    before.set(key, this.#records.get(table, key));
+    const task = table === "tasks" || table === "inputs" ? this.#records.get("tasks", key) : undefined;
+    if (task !== undefined && task.sequence <= this.tasks_read) return;
+    before.set(key, table === "tasks" ? task : this.#records.get(table, key));
     this.#kept++;
-    if (table === "inputs") this.#input_characters += JSON.stringify(before.get(key) ?? "").length;
+    if (task !== undefined)
+      this.#large_bytes += table === "tasks" ? statementBytes(task) : (task.input_bytes ?? 0);
     if (this.lost) for (const kept of this.#before.values()) kept.clear();
   }
 

@@ -208,6 +208,7 @@ export class State {
   /** Removes an ended task. Its content can then be proved anew. */
   deleteTask(task: TaskRecord): void {
     const { task_id, content_hash } = task;
+    this.changed_statement_bytes += statementBytes(task);
     if (this.get("content", content_hash)?.task_id === task_id) this.delete("content", content_hash);
     this.#dropInputs(task);
     this.files.taskChanged(task, undefined);

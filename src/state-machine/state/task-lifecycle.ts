@@ -162,8 +162,13 @@ export function start(task: TaskRecord, now: Instant): TaskRecord {
 }
 
 /** Whether the lease ended only because its worker was silent, and no other worker has the task. */
-export function isResumable({ task, attempt: { outcome } }: LeaseView): boolean {
-  return task.status === "pending" && outcome !== undefined && LOSING.has(outcome);
+export function isResumable({ task, attempt }: LeaseView): boolean {
+  return task.status === "pending" && mayGoOn(attempt);
+}
+
+/** The attempt is the current one, or its worker may return. */
+export function mayGoOn({ outcome }: AttemptRecord): boolean {
+  return outcome === undefined || LOSING.has(outcome);
 }
 
 /** Makes a lost attempt the current one again. It no longer counts as a loss. */

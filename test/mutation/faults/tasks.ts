@@ -217,4 +217,37 @@ export const tasks: readonly Mutation[] = [
     after: "end.error",
     killer: test("test/state-machine/leases.test.ts", "keeps no more of an error than a thousand characters"),
   },
+  {
+    id: "resumed-twice",
+    fault: "a returning worker resumes a task that another worker has, or that has ended",
+    file: "src/state-machine/state/task-lifecycle.ts",
+    before: 'task.status === "pending" && mayGoOn(attempt)',
+    after: "mayGoOn(attempt)",
+    killer: test(
+      "test/state-machine/incidents.test.ts",
+      "is resumed with its time limit, also after another worker has given the task back",
+    ),
+  },
+  {
+    id: "turns-forgotten",
+    fault: "a restarted replica serves tenants in another order",
+    file: "src/state-machine/scheduling/task-queue.ts",
+    before: "new Lanes(this.#order, line)",
+    after: "new Lanes(this.#order, line.toSorted())",
+    killer: test(
+      "test/state-machine/determinism.test.ts",
+      "the same commands give the same state, with any checkpoints and restarts in between",
+    ),
+  },
+  {
+    id: "next-unbounded",
+    fault: "proofs that arrive together read more inputs than memory holds",
+    file: "src/replica/leader/leader.ts",
+    before: "if (this.#pulls.isFull)",
+    after: "if (false)",
+    killer: test(
+      "test/replica/large-grants.test.ts",
+      "proofs that arrive together are all accepted, and get further tasks only as memory allows",
+    ),
+  },
 ];
