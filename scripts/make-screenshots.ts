@@ -6,6 +6,7 @@
  *
  * It submits tasks first. The worker pool proves most of them. Some fail, because their prover has too little memory.
  */
+import { setTimeout } from "node:timers/promises";
 import { fileURLToPath } from "node:url";
 import { createClient } from "../src/client/index.ts";
 import { launchBrowser } from "../test/browser/browser.ts";
@@ -51,6 +52,7 @@ async function failSome(): Promise<void> {
 
 await submit(TASKS);
 await failSome();
+while (((await createClient({ url }).overview()).tasks?.completed ?? 0) < TASKS / 2) await setTimeout(500);
 
 const browser = await launchBrowser();
 try {
@@ -65,6 +67,7 @@ try {
     await page.locator("[data-task]", { hasText: "Completed" }).locator("a").first().click();
     await page.getByRole("button", { name: "Verify" }).click();
     await page.locator(".checks .done").first().waitFor();
+    await page.getByText("on 3 of 3 replicas").nth(1).waitFor();
     await page.screenshot({ path: fileOf(`task-${colorScheme}`) });
   }
 } finally {

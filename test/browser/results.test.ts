@@ -17,7 +17,7 @@ describe.skipIf(browserMissing() !== undefined)("results on the dashboard", () =
   beforeAll(async () => {
     // The provers of this test send no heartbeats.
     stage = await openStage({
-      variables: { REPLICAS: "1", INPUT_RETENTION: "until-proved", LEASE_MS: "3600000" },
+      variables: { REPLICAS: "1", SLEEP_AFTER_MS: "0", INPUT_RETENTION: "until-proved", LEASE_MS: "3600000" },
     });
     client = createClient({ url: stage.cluster.url });
   });

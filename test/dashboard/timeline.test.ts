@@ -147,6 +147,7 @@ test("a replica has an entry when it has applied it; of one that does not answer
     detail: "",
   });
   expect(replicasWith(11, answering)).toBe("on 2 of 2 replicas");
+  expect(replicasWith(13, answering)).toBe("committed");
   expect(replicasWith(12, answering)).toBe("on 1 of 2 replicas");
   expect(replicasWith(11, [...answering, silent(3)])).toBe("on 2 replicas; 1 does not answer");
   expect(replicasWith(11, [...answering.slice(1), silent(1), silent(3)])).toBe(

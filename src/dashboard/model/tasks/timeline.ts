@@ -181,6 +181,8 @@ export function ticksOf(length_ms: number): readonly { readonly at_ms: number; r
 export function replicasWith(index: number, replicas: readonly ReplicaOverview[]): string {
   const answering = replicas.filter((replica) => "role" in replica);
   const having = answering.filter(({ commit, applied }) => Math.min(commit, applied) >= index).length;
+  // A task shows only committed entries, so these reports are older than the task.
+  if (having === 0) return "committed";
   const silent = replicas.length - answering.length;
   if (silent === 0) return `on ${having} of ${plural(replicas.length, "replica")}`;
   return `on ${plural(having, "replica")}; ${silent} ${silent === 1 ? "does" : "do"} not answer`;
