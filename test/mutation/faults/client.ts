@@ -64,8 +64,8 @@ export const client: readonly Mutation[] = [
     id: "cut-answer",
     fault: "a task was submitted, and the client throws an error of syntax",
     file: "src/client/channel.ts",
-    before: "new Response(await response.arrayBuffer(), response)",
-    after: "response",
+    before: "if (response.body === null) return response;",
+    after: "return response;",
     killer: test("test/client/client.test.ts", "repeats a call whose response was cut off"),
   },
   {
