@@ -130,7 +130,7 @@ async function leased(
   for (let task = 0; task < max; task++) await submitted(client);
   const { boot_id } = worker;
   const { body } = await client.post(`/api/v1/workers/${worker.worker_id}/pull`, { boot_id, max });
-  return { worker, leases: body.leases ?? [] };
+  return { worker, leases: body?.leases ?? [] };
 }
 
 /** With as many files as are allowed, under the longest URLs. */
