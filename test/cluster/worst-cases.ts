@@ -339,6 +339,15 @@ async function committed(workerd: Workerd): Promise<number> {
   }
 }
 
+/** Open tasks and workers add up from kind to kind. A full group would refuse the next kind, and not apply it. */
+async function isNearlyFull({ url }: Workerd): Promise<boolean> {
+  const metrics = await (await fetch(`${url}/replicas/${REPLICAS[0]}/metrics`)).text();
+  const value = (name: string): number => Number(metrics.match(`\n${name}\\{.*\\} (\\d+)`)?.[1]);
+  return ["coordinator_state_bytes", "storage_database_bytes"].some(
+    (name) => value(name) > 0.75 * value(`${name}_max`),
+  );
+}
+
 export interface Survived {
   readonly type: string;
   readonly requests: number;
@@ -351,11 +360,16 @@ export async function survive(
   types: readonly (keyof typeof WORST_CASES)[],
   report: (survived: Survived) => void = () => {},
 ): Promise<readonly Survived[]> {
-  const workerd = await startWorkerd(VARIABLES, [], LIMITED, HEAP);
+  let workerd = await startWorkerd(VARIABLES, [], LIMITED, HEAP);
   const all: Survived[] = [];
   try {
     await untilReady(workerd.url);
     for (const type of types) {
+      if (await isNearlyFull(workerd)) {
+        await workerd.close();
+        workerd = await startWorkerd(VARIABLES, [], LIMITED, HEAP);
+        await untilReady(workerd.url);
+      }
       const client = new Client(workerd.url);
       const requests = await repeat(client, WORST_CASES[type]);
       const committed_ms = await committed(workerd);
