@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import { circuitNamed } from "../../src/router/compute/circuits.ts";
+import { circuitNamed, circuitsNamed } from "../../src/router/compute/circuits.ts";
 import { recorded } from "../circuits/index.ts";
 
 test.each([
@@ -16,4 +16,19 @@ test.each([
   const context = { configuration: {}, cluster: { read } } as unknown as Parameters<typeof circuitNamed>[0];
   for (let i = 0; i <= 10; i++) await circuitNamed(context, `key-${bytes}-${i % 10}`);
   expect(reads).toBe(expected);
+});
+
+test("a batch holds a bounded size of keys, and its other items are refused", async () => {
+  const verifying_key = { ...recorded("nopub").verifying_key, comment: "x".repeat(900_000) };
+  const definition = { system: "groth16", verifying_key, signals: [] };
+  const names = Array.from({ length: 30 }, (_, i) => `batch-${i}`);
+  const hashes = Object.fromEntries(names.map((name) => [name, "hash"]));
+  const read = async ({ name }: { name?: string }) => ({
+    ok: true,
+    value: { result: name === undefined ? hashes : { name, vk_hash: "hash", definition } },
+  });
+  const context = { configuration: {}, cluster: { read } } as unknown as Parameters<typeof circuitNamed>[0];
+  const found = await circuitsNamed(context, new Set(names));
+  const results = Array.from(found.values(), (circuit) => circuit.ok || circuit.problem.code);
+  expect(results).toEqual([...Array(27).fill(true), ...Array(3).fill("too-large")]);
 });

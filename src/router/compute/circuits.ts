@@ -39,6 +39,8 @@ export interface TaskCircuit
   > {
   readonly registered?: true;
   readonly signal_count: number;
+  /** The JSON of a registered key, which may have fields that verification does not use. */
+  readonly key_bytes: number;
   /** What makes two submissions the same task, if this is not all of the input. */
   content?(input: CanonicalInput): CanonicalInput;
   statement(
@@ -56,6 +58,8 @@ const KEY_BYTES = 130_000;
 const KEY_BYTES_PER_SIGNAL = 450;
 /** Registered circuits in this isolate. */
 const prepared = new BoundedCache<TaskCircuit>(8_000_000);
+/** A batch holds its circuits also after the cache has dropped them. This is room for 500 keys of 256 signals. */
+const BATCH_KEY_BYTES_MAX = 24_000_000;
 
 /** A signal in the JSON of a task. */
 const SIGNAL_BYTES = 80;
@@ -72,6 +76,14 @@ const unknown = (name: string): Result<never> => {
   return { ok: false, problem: problem("circuit-unknown", detail) };
 };
 
+const TOO_MANY_KEYS: Result<never> = {
+  ok: false,
+  problem: problem(
+    "too-large",
+    "the batch names too many circuits with large keys: send this item in another",
+  ),
+};
+
 export async function circuitNamed(
   { configuration, cluster }: { readonly configuration: Configuration; readonly cluster: Cluster },
   name: string,
@@ -84,9 +96,7 @@ export async function circuitNamed(
   if (!found.ok) return found;
   // Requests that read it at the same time share one prepared key.
   const value = prepared.get(name) ?? found.value;
-  // A key may have fields that verification does not use.
-  const text_bytes = JSON.stringify(value.verifying_key ?? null).length;
-  prepared.set(name, value, KEY_BYTES + text_bytes + KEY_BYTES_PER_SIGNAL * value.signal_count);
+  prepared.set(name, value, KEY_BYTES + value.key_bytes + KEY_BYTES_PER_SIGNAL * value.signal_count);
   return { ok: true, value };
 }
 
@@ -107,10 +117,14 @@ export async function circuitsNamed(
           "linearizable",
         );
   const found = new Map<string, Result<TaskCircuit>>();
+  let bytes = 0;
   for (const name of names) {
-    if (!asked.includes(name)) found.set(name, await circuitNamed(context, name));
+    if (bytes > BATCH_KEY_BYTES_MAX) found.set(name, TOO_MANY_KEYS);
+    else if (!asked.includes(name)) found.set(name, await circuitNamed(context, name));
     else if (read?.ok === false) found.set(name, read);
     else found.set(name, read?.value.result[name] ? await circuitNamed(context, name) : unknown(name));
+    const circuit = found.get(name);
+    if (circuit?.ok) bytes += circuit.value.key_bytes;
   }
   return found;
 }
@@ -135,6 +149,7 @@ function taskCircuit(circuit: Circuit): TaskCircuit {
   return {
     ...circuit,
     signal_count: circuit.signals.length,
+    key_bytes: 0,
     verify: (proof, given, { public_inputs }) =>
       circuit.verifyInSteps(proof, given, public_inputs.map(String)),
   };
@@ -153,6 +168,7 @@ function registeredCircuit({ name, vk_hash, definition: stored = {} }: CircuitVi
     name,
     registered: true,
     signal_count: signalCount(stored),
+    key_bytes: JSON.stringify(stored.verifying_key ?? null).length,
     circuit_type: definition.system,
     vk_hash,
     verifying_key: "verifying_key" in definition ? definition.verifying_key : undefined,
