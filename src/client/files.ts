@@ -63,7 +63,12 @@ interface OpenFile {
     length: number,
     position: number,
   ): Promise<{ readonly bytesRead: number }>;
-  appendFile(bytes: Uint8Array): Promise<void>;
+  write(
+    bytes: Uint8Array,
+    offset: number,
+    length: number,
+    position: number,
+  ): Promise<{ readonly bytesWritten: number }>;
   sync(): Promise<void>;
   close(): Promise<void>;
 }
@@ -72,7 +77,8 @@ interface OpenFile {
 interface NodeModules {
   readonly crypto: { createHash(name: "sha256"): Hash };
   readonly "fs/promises": {
-    open(path: string, flags: string, mode?: number): Promise<OpenFile>;
+    readonly constants: { readonly O_RDWR: number; readonly O_CREAT: number };
+    open(path: string, flags: string | number, mode?: number): Promise<OpenFile>;
     rename(from: string, to: string): Promise<void>;
     rm(path: string): Promise<void>;
   };
@@ -100,6 +106,12 @@ async function sourceOf(file: OpenFile, path: string): Promise<FileSource> {
     return bytes.buffer;
   };
   return { size: stat.size, slice: (start, end) => ({ arrayBuffer: () => read(start, end) }) };
+}
+
+/** Does not append, because another download may be writing the same bytes to the same file. */
+async function writeAt(file: OpenFile, bytes: Uint8Array, position: number): Promise<void> {
+  for (let done = 0; done < bytes.length; )
+    done += (await file.write(bytes, done, bytes.length - done, position + done)).bytesWritten;
 }
 
 async function feed(hash: Hash, source: FileSource, { signal, onProgress }: TransferOptions): Promise<Hash> {
@@ -234,17 +246,18 @@ export function fileCalls(channel: Channel, default_retry_ms = RETRY_FOR_MS): Fi
   };
 
   const download: FileCalls["download"] = async (file_id, path, options = {}) => {
-    const { open, rename, rm } = ofNode("fs/promises") ?? needsNode();
+    const { constants, open, rename, rm } = ofNode("fs/promises") ?? needsNode();
     const partial = `${path}.${encodeURIComponent(file_id)}.part`;
-    const file = await open(partial, "a+", 0o600);
+    const file = await open(partial, constants.O_RDWR | constants.O_CREAT, 0o600);
     try {
       const begun = await sourceOf(file, partial);
       const hash = await feed((ofNode("crypto") ?? needsNode()).createHash("sha256"), begun, options);
       const chunks = read(file_id, { ...options, offset: begun.size });
       let next = await chunks.next();
-      for (; !next.done; next = await chunks.next()) {
+      for (let position = begun.size; !next.done; next = await chunks.next()) {
         hash.update(next.value);
-        await file.appendFile(next.value).catch((error: unknown) => chunks.throw(error));
+        await writeAt(file, next.value, position).catch((error: unknown) => chunks.throw(error));
+        position += next.value.length;
       }
       if (hash.digest("hex") !== next.value.sha256) {
         const message = `the downloaded bytes of file ${file_id} do not have its SHA-256, and were deleted`;

@@ -109,6 +109,17 @@ export async function readRange(store: FileStore, file: StoredFile, range: ByteR
   return readable;
 }
 
+/** Looks at the parts of one listing, and the next one. Stores list keys in sorted order. */
+export async function lacksPart(store: FileStore, { file_id, parts }: StoredFile): Promise<boolean> {
+  const keys = parts.map((tag, part) => partKey(file_id, part, tag)).sort();
+  const listed = new Set(keys.length > 1 ? await store.list(`files/${file_id}/`) : []);
+  const unlisted = keys.find((key) => !listed.has(key));
+  if (unlisted === undefined) return false;
+  const found = await store.get(unlisted, { offset: 0, length: 1 });
+  await found?.cancel();
+  return found === undefined;
+}
+
 /** Deletes objects of a file, also those that no record names: at most {@link KEYS_MAX}. Whether none is left. */
 export async function deleteParts(store: FileStore, file_id: string): Promise<boolean> {
   const prefix = `files/${file_id}/`;

@@ -6,7 +6,6 @@ import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
 import type { FileUpload } from "../../src/api/files.ts";
 import { type Client, createClient } from "../../src/client/index.ts";
 import { type Cluster, eventually, ready, startCluster } from "../cluster/harness.ts";
-import { startWorkerd } from "../support/workerd.ts";
 import { bytesOf, hashOfStored, leaseOf, sha256Of, TOKENS, type Token, TROIKA_TOKENS } from "./support.ts";
 
 const PART = 1_024;
@@ -167,6 +166,28 @@ test("the client uploads a path, continues a download, and leaves no wrong file"
   await expect(files.upload(directory)).rejects.toThrow("is not a regular file");
 });
 
+test("two downloads to one path do not mix their bytes", async () => {
+  const directory = await mkdtemp(join(tmpdir(), "troika files "));
+  onTestFinished(() => rm(directory, { recursive: true }));
+  const { files } = as("ann");
+  const { file_id, sha256 } = await files.upload(bytesOf("twice", 2_500));
+  const path = join(directory, "out");
+  await Promise.allSettled([files.download(file_id, path), files.download(file_id, path)]);
+  expect(sha256Of(await readFile(path))).toBe(sha256);
+});
+
+test("a token that proves and submits can name its upload, although another's task has the same bytes as its result", async () => {
+  const circuit = await external("both");
+  const root = as("root");
+  await as("ann").tasks.submit(circuit, { input: {} });
+  const lease = await leaseOf(root, circuit);
+  const upload = () => root.files.upload(bytesOf("both", 5));
+  await root.workers.complete(lease?.lease_id ?? "", { worker_id: circuit, proof: await upload() });
+  expect(await root.tasks.submit(circuit, { files: { same: await upload() } })).toMatchObject({
+    status: "pending",
+  });
+});
+
 test("inputs and results are read only by those who need them, although all tokens see the task", async () => {
   const circuit = await external("private");
   const input = await as("ann").files.upload(bytesOf("input", 10));
@@ -292,9 +313,11 @@ test("provers read the files of a circuit until it is retired", async () => {
 
 test("a file that the store has lost says so, and can be uploaded again", async () => {
   const bytes = bytesOf("lost", 2 * PART);
-  const { file_id } = await as("ann").files.upload(bytes);
-  for (const key of (await objectsOf(file_id)).reverse()) {
-    await (await cluster.bucket()).delete([key]);
+  for (const lost of [[0], [1], [0, 1]]) {
+    const { file_id } = await as("ann").files.upload(bytes);
+    expect(await hashOfStored(as("ann"), file_id)).toBe(sha256Of(bytes));
+    const keys = await objectsOf(file_id);
+    await (await cluster.bucket()).delete(keys.filter((_, part) => lost.includes(part)));
     await expect(hashOfStored(as("ann"), file_id)).rejects.toMatchObject({ code: "file-lost" });
   }
   expect(await hashOfStored(as("ann"), (await as("ann").files.upload(bytes)).file_id)).toBe(sha256Of(bytes));
@@ -310,14 +333,4 @@ test("limits refuse before any byte is sent, and leave room for results", async 
     detail: expect.stringContaining("FILE_STORAGE_MB"),
   });
   expect((await large("b", 12e9, "gpu")).status).toBe(200);
-});
-
-test("without a store, whatever needs one names the missing setting", async () => {
-  const plain = await startWorkerd({ REPLICAS: "1" });
-  onTestFinished(() => plain.close());
-  const client = createClient({ url: plain.url });
-  const refusal = { code: "no-file-store", message: expect.stringMatching(/FILES.*S3_URL/) };
-  await expect(client.files.upload(bytesOf("a", 1))).rejects.toMatchObject(refusal);
-  await expect(hashOfStored(client, "any")).rejects.toMatchObject(refusal);
-  await expect(client.circuits.put("stark", { system: "external" })).rejects.toMatchObject(refusal);
 });

@@ -9,7 +9,7 @@ import { poseidon2 } from "poseidon-lite/poseidon2";
 import { afterAll, beforeAll, expect, onTestFinished, test, vi } from "vitest";
 import { type Client, createClient, type StoredFile } from "../../src/client/index.ts";
 import { readPoolConfiguration } from "../../worker-sim/pool/configuration.ts";
-import { type Produce, runPool } from "../../worker-sim/pool/library.ts";
+import { InputError, type Produce, type Prove, runPool } from "../../worker-sim/pool/library.ts";
 import { PoolMetrics } from "../../worker-sim/pool/metrics.ts";
 import { createPoolGroup } from "../../worker-sim/pool/pool-group.ts";
 import { circuitFiles } from "../circuits/index.ts";
@@ -91,7 +91,7 @@ test("circuits add uploads its files, and the file input adds private signals, f
     CIRCUITS: "threads,command",
     PROVERS_FILE: written("mul.json", { circuits: { command: { run } } }),
   });
-  const secret = written("secret.json", '\ufeff{"s":3}\r\n');
+  const secret = written("secret.json", '\ufeff{"p":"0x2","s":3}\r\n');
   for (const name of ["threads", "command"]) {
     const { output } = await troika("submit", name, '{"p":2}', "--file", `input=${secret}`, "--json");
     expect(JSON.parse(output)).toMatchObject({ status: "completed", public_inputs: ["6", "2"] });
@@ -101,8 +101,43 @@ test("circuits add uploads its files, and the file input adds private signals, f
     });
     await expect.poll(async () => (await client.tasks.get(misnamed.task_id)).error).toMatch(/^files-missing/);
     await client.tasks.cancel(misnamed.task_id);
+    // JSON.parse rounds the first, and the second is a file for another task.
+    for (const [signal, text] of Object.entries({ s: '{"s":12345678901234567891}', p: '{"p":5,"s":3}' }))
+      await expect(
+        troika("submit", name, '{"p":2}', "--file", `input=${written("wrong.json", text)}`),
+      ).rejects.toThrow(new RegExp(`invalid-input: .*files.input.${signal} `));
   }
   expect(JSON.parse(readFileSync(join(folder, "seen.json"), "utf8"))).toEqual({ p: 2, s: 3 });
+});
+
+test("a function that does not read a task's files neither completes it nor calls its input invalid", async () => {
+  const { wasm, zkey, sym, recorded } = circuitFiles("mul");
+  await troika("circuits", "add", "old", "--wasm", wasm, "--zkey", zkey, "--sym", sym);
+  const proof = JSON.parse(readFileSync(recorded, "utf8"));
+  const old = vi.fn<Prove>();
+  const over = new AbortController();
+  const running = runPool({
+    url: cluster.url,
+    token: "gpu",
+    circuits: { old },
+    artifacts_dir: join(folder, "old"),
+    log: () => undefined,
+    signal: over.signal,
+  });
+  onTestFinished(() => {
+    over.abort();
+    return running;
+  });
+  async function taskWith(prove: Prove) {
+    old.mockImplementation(prove);
+    const files = { input: await client.files.upload(written("s.json", { s: 3 })) };
+    const { task_id } = await client.tasks.submit("old", { input: { p: 2 }, files, max_attempts: 1 });
+    return client.tasks.wait(task_id);
+  }
+  const refused = { error: expect.stringMatching(/^files-missing: .*request\.files/) };
+  expect(await taskWith(async ({ signal: _, ...copy }) => copy && proof)).toMatchObject(refused);
+  expect(await taskWith(() => Promise.reject(new InputError("s is missing")))).toMatchObject(refused);
+  expect(await taskWith(async ({ files }) => files?.input && proof)).toMatchObject({ status: "completed" });
 });
 
 test("a command gets files and writes an external result, which is delivered only if its check passes", async () => {

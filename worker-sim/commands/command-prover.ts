@@ -23,13 +23,8 @@ import {
   type ThreadProver,
   threadJobOf,
 } from "../prover/index.ts";
-import {
-  externalResult,
-  fetchTaskFiles,
-  INPUTS_FOLDER,
-  OUTPUT_FILE,
-  withInputFile,
-} from "../prover/task-files.ts";
+import { withInputFile } from "../prover/input-file.ts";
+import { externalResult, fetchTaskFiles, INPUTS_FOLDER, OUTPUT_FILE } from "../prover/task-files.ts";
 import { checkTaskFiles, filled, missingFiles, placeholdersOf, taskFileValues } from "./placeholders.ts";
 import type { Command, CommandGroup } from "./provers-file.ts";
 import { startResident } from "./resident-program.ts";

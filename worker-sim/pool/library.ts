@@ -29,7 +29,10 @@ export interface ProofRequest {
   readonly task_id: string;
   /** As it was submitted. Built-in circuits add `context` and `blinding`. */
   readonly input: Readonly<Record<string, unknown>>;
-  /** Paths of the task's files by name, if it has any. They are removed when the function ends. */
+  /**
+   * Paths of the task's files by name, if it has any. They are removed when the function ends. Unless the circuit is external, a
+   * function that does not read this property fails the attempt, and copies of the request lack it.
+   */
   readonly files?: Readonly<Record<string, string>>;
   /** Only for an external circuit: the path to which the function writes its result. */
   readonly output?: string;
@@ -180,6 +183,32 @@ async function work(
 
 type Paths = Pick<ProofRequest, "files" | "output">;
 
+class FilesUnread extends Error {}
+
+/**
+ * A function that knows no files has seen only a part of the input, so neither its proof nor its `InputError` counts. It may pass
+ * on a copy of the whole request, which must not look like reading them.
+ */
+async function withFilesRead(
+  prove: Prove | Produce,
+  request: ProofRequest,
+): Promise<Awaited<ReturnType<Prove | Produce>>> {
+  const { files, output } = request;
+  if (files === undefined || output !== undefined) return prove(request);
+  let isRead = false;
+  const get = (): typeof files => {
+    isRead = true;
+    return files;
+  };
+  try {
+    const returned = await prove(Object.defineProperty(request, "files", { get, enumerable: false }));
+    if (isRead) return returned;
+  } catch (error) {
+    if (isRead || !(error instanceof InputError)) throw error;
+  }
+  throw new FilesUnread("the task has files, but the pool's function did not read request.files");
+}
+
 async function proved(
   prove: Prove | Produce | undefined,
   { circuit, task_id, input, context, public_inputs: expected = [] }: ProofJob,
@@ -200,7 +229,7 @@ async function proved(
       signal,
       progress,
     };
-    const returned = await prove(request);
+    const returned = await withFilesRead(prove, request);
     signal.throwIfAborted();
     const duration_ms = Math.round(performance.now() - began_ms);
     if (paths.output !== undefined) return { ...(await externalResult(paths.output)), duration_ms };
@@ -212,6 +241,7 @@ async function proved(
     }
     return { proof, public_inputs: values, duration_ms };
   } catch (cause) {
+    if (cause instanceof FilesUnread) throw new ProverError("files-missing", cause.message);
     const code = cause instanceof InputError ? "invalid-input" : "no-proof";
     const fault =
       cause instanceof MachineError ? "machine" : cause instanceof TransientError ? "transient" : undefined;

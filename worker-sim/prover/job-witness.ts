@@ -1,16 +1,10 @@
 /** The witness of a job, in a proving thread: calculated from its inputs or taken from its file, and compared with its statement. */
-import { constants } from "node:buffer";
-import { readFile, stat } from "node:fs/promises";
-import { parseJson } from "../../src/api/json-file.ts";
-import {
-  InvalidField,
-  readSignals,
-  refuseOverlap,
-  type SignalValues,
-} from "../../src/proofs/signal-input.ts";
+import { readFile } from "node:fs/promises";
+import { InvalidField, readSignals, type SignalValues } from "../../src/proofs/signal-input.ts";
 import { BadFile, readWitness, type Witness, witnessIn } from "./binary-files.ts";
 import { builtInContent, builtInFiles } from "./built-in-files.ts";
 import { type Calculator, loadCalculator, NoWitness } from "./calculator.ts";
+import { joinedSignals, readInputFile } from "./input-file.ts";
 import { ProverError } from "./prover-error.ts";
 import { wtns } from "./snarkjs.ts";
 import type { ThreadJob } from "./thread-job.ts";
@@ -47,32 +41,7 @@ async function signalsOf(job: ThreadJob): Promise<SignalValues> {
   const inline = readSignals(job.files === undefined ? witnessInput(job) : job.input, "input");
   const path = job.task_files?.input;
   if (path === undefined) return inline;
-  const field = "files.input";
-  const signals = new Map(readSignals(await readInputFile(path, field), field));
-  // The file may be a whole `input.json`, whose public signals the task repeats.
-  for (const [name, values] of inline) {
-    const repeated = signals.get(name);
-    if (repeated !== undefined && repeated.map(BigInt).join() !== values.map(BigInt).join()) {
-      throw new InvalidField(`${field}.${name}`, `differs from input.${name}`);
-    }
-    signals.set(name, values);
-  }
-  refuseOverlap(signals, field);
-  return signals;
-}
-
-async function readInputFile(path: string, field: string): Promise<unknown> {
-  if ((await stat(path)).size > constants.MAX_STRING_LENGTH) {
-    throw new InvalidField(
-      field,
-      `has more than ${constants.MAX_STRING_LENGTH} bytes: send the witness instead`,
-    );
-  }
-  try {
-    return parseJson(await readFile(path));
-  } catch (error) {
-    throw error instanceof SyntaxError ? new InvalidField(field, `is not JSON: ${error.message}`) : error;
-  }
+  return joinedSignals(inline, await readInputFile(path));
 }
 
 async function calculate({ circuit, files }: ThreadJob, signals: SignalValues): Promise<Uint8Array> {

@@ -1,7 +1,6 @@
 /** The files of one attempt: the inputs that its lease names, and the result of an external circuit. */
-import { lstat, mkdir, readFile } from "node:fs/promises";
+import { lstat, mkdir } from "node:fs/promises";
 import { join } from "node:path";
-import { parseJson } from "../../src/api/json-file.ts";
 import { FILE_NAME } from "../../src/proofs/systems/fields.ts";
 import type { ArtifactCache } from "../artifacts/cache.ts";
 import { ProverError } from "./prover-error.ts";
@@ -41,18 +40,4 @@ export async function externalResult(output: string): Promise<{
     "no-proof",
     "The prover ended without an error, but wrote no regular file to {output}.",
   );
-}
-
-/** All signals in one object, for a command that calculates the witness itself. Throws `ProverError`. */
-export async function withInputFile(inline: object, path: string | undefined): Promise<object> {
-  if (path === undefined) return inline;
-  const bytes = await readFile(path);
-  try {
-    const signals = parseJson(bytes);
-    if (typeof signals === "object" && signals !== null && !Array.isArray(signals))
-      return { ...signals, ...inline };
-  } catch (error) {
-    if (!(error instanceof SyntaxError)) throw error;
-  }
-  throw new ProverError("invalid-input", "files.input is not a JSON object");
 }

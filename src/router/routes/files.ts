@@ -12,7 +12,15 @@ import { type Problem, problem, type Result } from "../../api/problem.ts";
 import { withoutUndefined } from "../../api/render.ts";
 import { checkStep } from "../../files/check.ts";
 import { fileStoreOf, NO_STORE } from "../../files/index.ts";
-import { PartLost, partKey, putCountedPart, putPart, readRange, WrongLength } from "../../files/parts.ts";
+import {
+  lacksPart,
+  PartLost,
+  partKey,
+  putCountedPart,
+  putPart,
+  readRange,
+  WrongLength,
+} from "../../files/parts.ts";
 import type { ByteRange, Bytes, FileStore } from "../../files/store.ts";
 import { newNonce } from "../../protocol/rpc.ts";
 import type { ClientKey } from "../../state-machine/commands.ts";
@@ -97,18 +105,8 @@ async function openFile(
 }
 
 /** After an import without the bucket's backup, a record must not keep its owner from uploading the bytes again. */
-async function isLost({
-  store,
-  file: {
-    file_id,
-    state,
-    parts: [tag],
-  },
-}: Found): Promise<boolean> {
-  if (state !== "complete" || tag === undefined) return false;
-  const first = await store.get(partKey(file_id, 0, tag), { offset: 0, length: 1 });
-  await first?.cancel();
-  return first === undefined;
+async function isLost({ store, file }: Found): Promise<boolean> {
+  return file.state === "complete" && lacksPart(store, file);
 }
 
 function missingOf({ parts }: FileRecord): readonly number[] {

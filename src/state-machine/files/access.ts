@@ -60,7 +60,7 @@ export function nameableBy(
   by: Caller | undefined,
 ): StoredReference | undefined {
   const file = state.files.get(file_id);
-  if (file?.state !== "complete" || !owns(file, by)) return undefined;
+  if (file?.state !== "complete" || (file.owner !== by?.owner && !owns(file, by))) return undefined;
   return { file_id, sha256: file.sha256, bytes: file.bytes };
 }
 

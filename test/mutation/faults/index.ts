@@ -3,6 +3,7 @@ import type { Mutation } from "../mutation.ts";
 import { client } from "./client.ts";
 import { durability } from "./durability.ts";
 import { elections } from "./elections.ts";
+import { files } from "./files.ts";
 import { membership } from "./membership.ts";
 import { pool } from "./pool.ts";
 import { proofs } from "./proofs.ts";
@@ -30,6 +31,7 @@ export const mutations: readonly Mutation[] = [
   ...proofs,
   ...client,
   ...pool,
+  ...files,
 ];
 
 /** Throws if there is no mutation with this id. */

@@ -1,0 +1,44 @@
+/** A cluster that has no store for files. */
+import { readFileSync } from "node:fs";
+import { join } from "node:path";
+import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
+import { localFilesDirectory, localFileUrl } from "../../cli/local-cluster/local-files.ts";
+import { takeLock } from "../../process/lock.ts";
+import { createClient } from "../../src/client/index.ts";
+import { circuitFiles } from "../circuits/index.ts";
+import { troika } from "../cli/in-process.ts";
+import { startWorkerd, type Workerd } from "../support/workerd.ts";
+import { bytesOf, hashOfStored, sha256Of } from "./support.ts";
+
+let plain: Workerd;
+beforeAll(async () => {
+  plain = await startWorkerd({ REPLICAS: "1" });
+});
+afterAll(() => plain.close());
+
+test("without a store, whatever needs one names the missing setting", async () => {
+  const client = createClient({ url: plain.url });
+  const refusal = { code: "no-file-store", message: expect.stringMatching(/FILES.*S3_URL/) };
+  await expect(client.files.upload(bytesOf("a", 1))).rejects.toMatchObject(refusal);
+  await expect(hashOfStored(client, "any")).rejects.toMatchObject(refusal);
+  await expect(client.circuits.put("stark", { system: "external" })).rejects.toMatchObject(refusal);
+});
+
+test("circuits add asks for URLs, unless the cluster is a local one, which gets copies to serve", async () => {
+  const { wasm, zkey, sym } = circuitFiles("mul");
+  const root = join(plain.directory, "state");
+  const flags = ["--wasm", wasm, "--zkey", zkey, "--sym", sym, "--url", plain.url, "--state", root];
+  const add = () => troika("circuits", "add", "mul", ...flags, "--json");
+  await expect(add()).rejects.toThrow(/S3_URL.*give its URL/);
+
+  const state = join(root, "1");
+  const lock = takeLock(state, { router_url: plain.url, members: [], log_directory: join(state, "logs") });
+  onTestFinished(() => lock.release());
+  const { artifacts } = JSON.parse((await add()).output);
+  for (const [name, path] of Object.entries({ wasm, zkey })) {
+    const content = readFileSync(path);
+    const sha256 = sha256Of(content);
+    expect(artifacts[name]).toEqual({ url: localFileUrl(plain.url, sha256), sha256, bytes: content.length });
+    expect(sha256Of(readFileSync(join(localFilesDirectory(state), sha256)))).toBe(sha256);
+  }
+});

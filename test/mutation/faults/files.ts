@@ -1,0 +1,35 @@
+/** Faults in the handling of files. */
+import { type Mutation, test } from "../mutation.ts";
+
+export const files: readonly Mutation[] = [
+  {
+    id: "file-changed-during-check",
+    fault: "a part that is replaced while the hash is checked counts as checked",
+    file: "src/state-machine/files/apply.ts",
+    before: "file.revision !== revision || ",
+    after: "",
+    killer: test("test/state-machine/files.test.ts", "a check counts only for the parts that it has read"),
+  },
+  {
+    id: "file-read-without-lease",
+    fault: "every prover can read every input and result",
+    file: "src/state-machine/files/access.ts",
+    before: "prover && (ofCircuit || holdsLeaseFor(state, file_id, by))",
+    after: "prover",
+    killer: test(
+      "test/files/contract.test.ts",
+      "inputs and results are read only by those who need them, although all tokens see the task",
+    ),
+  },
+  {
+    id: "files-ignored-by-function",
+    fault: "a function that knows no files proves another input",
+    file: "worker-sim/pool/library.ts",
+    before: "if (isRead) return returned;",
+    after: "return returned;",
+    killer: test(
+      "test/files/pools.test.ts",
+      "a function that does not read a task's files neither completes it nor calls its input invalid",
+    ),
+  },
+];

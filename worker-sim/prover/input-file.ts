@@ -1,0 +1,77 @@
+/** A task's file `input`, which adds private signals to the inline ones. */
+import { constants } from "node:buffer";
+import { readFile, stat } from "node:fs/promises";
+import { isDeepStrictEqual } from "node:util";
+import { parseJson } from "../../src/api/json-file.ts";
+import {
+  InvalidField,
+  readSignals,
+  refuseOverlap,
+  type SignalValues,
+} from "../../src/proofs/signal-input.ts";
+import { ProverError } from "./prover-error.ts";
+
+const FIELD = "files.input";
+
+/** @throws {InvalidField} */
+export async function readInputFile(path: string): Promise<unknown> {
+  if ((await stat(path)).size > constants.MAX_STRING_LENGTH) {
+    throw new InvalidField(
+      FIELD,
+      `has more than ${constants.MAX_STRING_LENGTH} bytes: send the witness instead`,
+    );
+  }
+  try {
+    return parseJson(await readFile(path));
+  } catch (error) {
+    throw error instanceof SyntaxError ? new InvalidField(FIELD, `is not JSON: ${error.message}`) : error;
+  }
+}
+
+/** The file may be a whole `input.json`, whose public signals the task repeats. @throws {InvalidField} */
+export function joinedSignals(inline: SignalValues, file: unknown): SignalValues {
+  const signals = new Map(readSignals(file, FIELD));
+  for (const [name, values] of inline) {
+    const repeated = signals.get(name);
+    if (repeated !== undefined && repeated.map(BigInt).join() !== values.map(BigInt).join()) {
+      throw new InvalidField(`${FIELD}.${name}`, `differs from input.${name}`);
+    }
+    signals.set(name, values);
+  }
+  refuseOverlap(signals, FIELD);
+  return signals;
+}
+
+function isRounded(value: unknown): boolean {
+  if (typeof value === "number") return Math.abs(value) > Number.MAX_SAFE_INTEGER;
+  return typeof value === "object" && value !== null && Object.values(value).some(isRounded);
+}
+
+/** One object, for a command that calculates the witness itself. It may have its own format for values. @throws {ProverError} */
+export async function withInputFile(
+  inline: Readonly<Record<string, unknown>>,
+  path: string | undefined,
+): Promise<object> {
+  if (path === undefined) return inline;
+  try {
+    const file = await readInputFile(path);
+    if (typeof file !== "object" || file === null || Array.isArray(file))
+      throw new InvalidField(FIELD, "is not an object");
+    const all: Record<string, unknown> = { ...file, ...inline };
+    for (const [name, value] of Object.entries(file)) {
+      if (isRounded(value))
+        throw new InvalidField(
+          `${FIELD}.${name}`,
+          "has a number that is too large for JSON: put it in quotes",
+        );
+      if (isDeepStrictEqual(value, all[name])) continue;
+      // Only the spelling may differ.
+      const given = readSignals({ [name]: all[name] }, "input");
+      if (joinedSignals(given, { [name]: value }).size > given.size)
+        throw new InvalidField(`${FIELD}.${name}`, `has fields that input.${name} lacks`);
+    }
+    return all;
+  } catch (error) {
+    throw error instanceof InvalidField ? new ProverError("invalid-input", error.message) : error;
+  }
+}
