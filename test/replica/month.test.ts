@@ -39,9 +39,9 @@ let group: Group;
 afterEach(() => group.release());
 
 async function usageOf(name: string): Promise<Usage> {
-  const { result } = await group.call<Answer & { readonly result: string }>(name, "/observe", {
-    what: "metrics",
-  });
+  const { result } = await group.time.outcome(
+    group.call<Answer & { readonly result: string }>(name, "/observe", { what: "metrics" }),
+  );
   const metric = (metric_name: string): number =>
     Number(new RegExp(`^${metric_name}\\{.*?\\} (.*)$`, "m").exec(result)?.[1]);
   return {
@@ -125,10 +125,12 @@ test(`${DAYS * 24} hours of normal use stay within the limits of memory, log and
     }
     await group.time.pass(EVERY_MS);
   }
-  const task = await group.call<Answer>(group.leader, "/read", {
-    query: { type: "task", task_id: "hopeless" },
-    consistency: "stale",
-  });
+  const task = await group.time.outcome(
+    group.call<Answer>(group.leader, "/read", {
+      query: { type: "task", task_id: "hopeless" },
+      consistency: "stale",
+    }),
+  );
   expect(task.result).toMatchObject({ attempts_spent: ROUNDS });
   for (const name of NAMES) {
     const { disk } = group.platform.instance(name);
