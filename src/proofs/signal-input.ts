@@ -55,6 +55,9 @@ export function readSignals(
   if (!isRecord(input)) throw new InvalidField(field, "is not an object");
   const signals = new Map<string, readonly Literal[]>();
   const invalid = (name: string, detail: string) => new InvalidField(`${field}.${name}`, detail);
+  // snarkjs reads a blank string as 0, and inputs are padded with it. In a statement it is more likely a value that was forgotten.
+  const accepts = (value: unknown): value is Literal =>
+    isLiteral(value) || (isPublic === undefined && typeof value === "string" && value.trim() === "");
 
   function read(name: string, value: unknown): void {
     // Each level makes the name longer, so this also bounds the recursion.
@@ -67,8 +70,8 @@ export function readSignals(
       for (const [index, part] of value.entries()) read(`${name}[${index}]`, part);
     } else {
       const values: readonly unknown[] = Array.isArray(value) ? value.flat(LEVELS_MAX) : [value];
-      if (!values.every(isLiteral)) {
-        const index = values.findIndex((item) => !isLiteral(item));
+      if (!values.every(accepts)) {
+        const index = values.findIndex((item) => !accepts(item));
         const which = Array.isArray(value) ? `has a value at index ${index} that ` : "";
         throw invalid(name, which + flawOf(values[index]));
       }

@@ -1,10 +1,10 @@
 /** What the reader of inputs refuses. test/cluster/circom.system.test.ts compares what it accepts with snarkjs. */
 import { expect, test } from "vitest";
 import { circuitDefinition, statementOf } from "../../src/proofs/registered/index.ts";
-import { readSignals } from "../../src/proofs/signal-input.ts";
+import { readSignals, toElement } from "../../src/proofs/signal-input.ts";
 import { recorded } from "../circuits/index.ts";
 
-test.each([null, {}, "", " ", "1.5", 1.5, "1e3", "1,000", "-0x1", "ff", "true", 2 ** 53, "1".repeat(5_000)])(
+test.each([null, {}, "1.5", 1.5, "1e3", "1,000", "-0x1", "ff", "true", 2 ** 53, "1".repeat(5_000)])(
   "value %# is no number, and the error has its place",
   (value) => {
     expect(() => readSignals({ p: [{ x: [1, value] }] }, "input")).toThrow(
@@ -41,6 +41,15 @@ test.each([
 ])("the bus %j is not guessed", (input, signals, field, detail) => {
   expect(statement(signals, input)).toEqual({ ok: false, field, detail: expect.stringContaining(detail) });
 });
+
+test.each(["", " \n"])(
+  "the blank string %j is 0 in a private signal, and refused in a public one",
+  (blank) => {
+    const values = readSignals({ s: [1, blank] }, "input").get("s");
+    expect(values?.map((value) => toElement(value, 7n))).toEqual([1n, 0n]);
+    expect(statement(WHOLE, { p: [1, blank] })).toMatchObject({ ok: false, field: "input.p" });
+  },
+);
 
 test("`expect` takes a bus in each spelling", () => {
   for (const pinned of [{ o: [1, 2] }, { o: { y: 2, x: 1 } }, { "o.x": true, "o.y": "02" }]) {
