@@ -6,13 +6,14 @@ import { basename, dirname, join, resolve } from "node:path";
 import { isDeepStrictEqual } from "node:util";
 import { Problem } from "../../process/problem.ts";
 import type { CircuitDefinition } from "../../src/api/circuits.ts";
+import { ClientError } from "../../src/client/index.ts";
 import { checkDefinition, circuitDefinition } from "../../src/proofs/registered/index.ts";
 import { misfit, type ProvingKey, readProvingKey } from "../../worker-sim/prover/binary-files.ts";
 import { type Calculator, loadCalculator } from "../../worker-sim/prover/calculator.ts";
-import type { Target } from "../commands/target.ts";
+import { clientFor, orProblem, type Target } from "../commands/target.ts";
 import { readJson } from "../read-json.ts";
 import { publish } from "./publish.ts";
-import { listedSignals, type Signal, symbolSignals, unnamedSignals } from "./signals.ts";
+import { listedSignals, type Signal, symbolSignals, unnamedSignals, withWholeLists } from "./signals.ts";
 import { isUrl, openSource, reading } from "./source.ts";
 
 /** The flags of `circuits add`. */
@@ -43,7 +44,8 @@ export async function define(
     const reason = calculator && misfit(calculator, key);
     if (reason !== undefined) throw new Problem(`${wasm.given} does not belong to ${zkey.given}: ${reason}.`);
     const { protocol: system, nPublic } = key.verifying_key;
-    const signals = withContext(await publicSignals(options, nPublic, calculator), options);
+    const found = withContext(await publicSignals(options, nPublic, calculator), options);
+    const { signals, warnings } = await asRegistered(found, options, stateRoot);
     const body = {
       system,
       verifying_key: verifyingKey(options, key),
@@ -51,7 +53,6 @@ export async function define(
       ...(setup === undefined ? {} : { setup }),
     };
     const definition = checked(name, body);
-    const warnings: string[] = [];
     if (system === "plonk" && nPublic === 0)
       warnings.push("snarkjs cannot prove PLONK without a public signal, so a pool needs a command for it.");
     if (options.try !== undefined) {
@@ -69,6 +70,35 @@ export async function define(
   } finally {
     await rm(scratch, { recursive: true, force: true });
   }
+}
+
+/** Signals never change under a name, so a circuit that has its lists of buses as whole signals keeps them. */
+async function asRegistered(
+  found: Signal[],
+  options: Addition,
+  stateRoot: string,
+): Promise<{ signals: Signal[]; warnings: string[] }> {
+  const whole = withWholeLists(found);
+  if (isDeepStrictEqual(whole, found)) return { signals: found, warnings: [] };
+  const lookup = clientFor(options, stateRoot)
+    .circuits.get(options.name)
+    .catch((error: unknown) => {
+      if (!(error instanceof ClientError) || error.code !== "circuit-unknown") throw error;
+    });
+  const circuit = await orProblem(`Circuit ${options.name} cannot be registered`, lookup);
+  const stored = (circuit?.source === "registered" && circuit.signals) || [];
+  if (!whole.every(({ name }, i) => name === stored[i]?.name)) return { signals: found, warnings: [] };
+  // 0.1.0 did not recognise a list of buses inside a bus as an input.
+  const unbound = whole.filter(
+    ({ name, from }, i) => from === "input" && !stored[i]?.from && !found.some((one) => one.name === name),
+  );
+  return {
+    signals: whole.map((one) => (unbound.includes(one) ? { name: one.name, count: one.count } : one)),
+    warnings: unbound.map(
+      ({ name }) =>
+        `${name} is a public input, but under this name the prover chooses it: add the circuit under a new name.`,
+    ),
+  };
 }
 
 /** As the cluster will check it, but before a long proof or upload. */

@@ -22,6 +22,12 @@ export function unnamedSignals(count: number): readonly Signal[] {
   return Array.from({ length: count }, (_, at) => ({ name: `signal_${at}`, count: 1 }));
 }
 
+/** As 0.1.0 named them: a list of buses is one signal, `p` for `p[0].x` and `p[1].x`. */
+export function withWholeLists(signals: readonly Signal[]): readonly Signal[] {
+  const lists = Map.groupBy(signals, ({ name }) => name.replace(/\[.*/, ""));
+  return Array.from(lists, ([name, fields]) => ({ ...fields[0], name, count: sizeOf(fields) }));
+}
+
 /** `calculator` is undefined for circom 1, where only `--try` finds a mistake. */
 export function listedSignals(
   list: string,

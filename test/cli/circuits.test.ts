@@ -6,6 +6,8 @@ import { afterAll, afterEach, beforeAll, expect, test, vi } from "vitest";
 import { circuits } from "../../cli/commands/circuits.ts";
 import { submit } from "../../cli/commands/submit.ts";
 import { takeLock } from "../../process/lock.ts";
+import { createClient } from "../../src/client/index.ts";
+import { circuitFiles, recorded } from "../circuits/index.ts";
 import { type Cluster, ready, startCluster } from "../cluster/harness.ts";
 import { type FileServer, startFileServer } from "../worker-sim/artifacts/file-server.ts";
 import { registerPreimage, verifying_key } from "../worker-sim/registered.ts";
@@ -59,6 +61,34 @@ test("a circuit is added once; a name cannot be used for other files, also if a 
     /^Circuit first cannot be registered: circuit first is registered with .* other files, .*: choose another name/,
   );
   server.files.set("/preimage.zkey", zkey);
+});
+
+test.each([
+  ["busarr", [{ name: "o" }, { name: "p", from: "input", count: 4 }], "p (from the input)"],
+  [
+    "shapes",
+    [
+      { name: "o.y" },
+      { name: "o.x" },
+      { name: "line.ends", count: 4 },
+      { name: "line.colour", from: "input", count: 2 },
+      { name: "m", from: "input", count: 4 },
+      { name: "one", from: "input" },
+    ],
+    "Warning: line.ends is a public input",
+  ],
+] as const)("%s can be added again where 0.1.0 has registered it", async (name, signals, line) => {
+  const { verifying_key } = recorded(name);
+  const files = { ...circuitFiles(name), key: path(`${name}.json`) };
+  writeFileSync(files.key, JSON.stringify(verifying_key));
+  expect(await add(`new-${name}`, files)).toContain("[0].x (from the input)");
+  const client = createClient({ url: cluster.url });
+  const artifacts = {
+    wasm: await client.files.upload(files.wasm),
+    zkey: await client.files.upload(files.zkey),
+  };
+  await client.circuits.put(name, { system: "groth16", verifying_key, signals: [...signals], artifacts });
+  expect(await add(name, files)).toContain(line);
 });
 
 test("a missing .sym file removed the check of public inputs: now the circuit is refused, unless this is accepted", async () => {
