@@ -19,6 +19,13 @@ declare const router: { fetch(request: Request, env: unknown, context: unknown):
 export default router;
 `;
 
+/** For packages that have no licence file. */
+const CREDITS: Readonly<Record<string, string>> = {
+  "mcl-wasm":
+    "Contains mcl. Copyright (c) 2015 MITSUNARI Shigeo. All rights reserved.\n" +
+    "Its licence is BSD-3-Clause: https://github.com/herumi/mcl/blob/master/COPYRIGHT",
+};
+
 const read = (path: string): string => readFileSync(path, "utf8");
 
 /** The licence texts of the packages that `src` names, and of their dependencies. */
@@ -44,6 +51,7 @@ function notices(): string {
     const files = readdirSync(folder).filter((file) => /^(licen[cs]e|notice|copyright)/i.test(file));
     texts.push(
       `==== ${name} ${version} (${license}) ${author.name ?? author} ${homepage}`,
+      ...(CREDITS[name] ? [CREDITS[name]] : []),
       ...files.map((file) => read(join(folder, file))),
     );
   }
