@@ -16,7 +16,7 @@ error. Control characters in other people's text are shown as escapes.
 
 ## Cluster options
 
-The token comes from \`TROIKA_TOKEN\`, because arguments are visible to other users of a machine.`;
+The token comes from the file that \`TROIKA_TOKEN_FILE\` names, or else from \`TROIKA_TOKEN\`, because arguments are visible to other users of a machine.`;
 
 type Row = readonly [term: string, meaning: string];
 

@@ -6,7 +6,7 @@ import { addresses } from "../../process/addresses.ts";
 import { Problem } from "../../process/problem.ts";
 import { ClientError } from "../../src/client/index.ts";
 import { requireRunning, runningAt } from "../commands/running.ts";
-import { clientFor, explained, type Target, urlOf } from "../commands/target.ts";
+import { clientFor, currentToken, explained, type Target, urlOf } from "../commands/target.ts";
 import { localFilesDirectory, localFileUrl } from "../local-cluster/local-files.ts";
 import { transfer } from "../transfers.ts";
 import { isUrl, type Source } from "./source.ts";
@@ -26,7 +26,7 @@ export async function publish(
       ? requireRunning(stateRoot, target.replicas)
       : runningAt(stateRoot, addresses("The address", address));
   // Older pools download without their token, so a local cluster with tokens serves a copy to everyone on this machine.
-  if (local === undefined || !process.env.TROIKA_TOKEN) {
+  if (local === undefined || currentToken() === undefined) {
     const { files } = clientFor(target, stateRoot);
     try {
       const file = await transfer(given, (options) => files.upload(path, { ...options, sha256 }));

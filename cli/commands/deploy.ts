@@ -25,7 +25,7 @@ import { RunningGroup } from "../rolling/running-group.ts";
 import { scriptsOf } from "../rolling/scripts.ts";
 import { requireDeployable } from "../secrets-file.ts";
 import { addressOf, checkRunning, checkScripts, SKIP_FLAG } from "./running-versions.ts";
-import { orProblem } from "./target.ts";
+import { currentToken, orProblem } from "./target.ts";
 
 const ROLLING_FLAG = "--rolling";
 /** There is no cluster yet. */
@@ -171,10 +171,9 @@ export async function deploy({
       throw new Problem(
         `${ADDRESS_UNKNOWN} For the first deployment, add ${rolling ? FIRST_FLAG : SKIP_FLAG} instead.`,
       );
-    if (!skip)
-      console.log(await checkRunning(url, process.env.TROIKA_TOKEN, { args, rolling: rolling === true }));
+    if (!skip) console.log(await checkRunning(url, currentToken(), { args, rolling: rolling === true }));
   } else if (rolling && !dry) await refuseIfRunning(url);
-  else if (!dry && url !== undefined) await checkScripts(url, process.env.TROIKA_TOKEN);
+  else if (!dry && url !== undefined) await checkScripts(url, currentToken());
   const urls = new Set<string>();
   const run = async (more: readonly string[]): Promise<void> => {
     for (const target of await wrangler([...more, ...args])) {
@@ -185,7 +184,7 @@ export async function deploy({
   if (rolling) {
     if (chosen)
       throw new UsageProblem(`${ROLLING_FLAG} works only with wrangler.toml, without --config and --env.`);
-    const token = process.env.TROIKA_TOKEN || undefined;
+    const token = currentToken();
     const client = isNew || url === undefined ? undefined : createClient({ url, ...(token && { token }) });
     if (client !== undefined) await orProblem("Nothing was deployed", requireOperator(client));
     const group = client && new RunningGroup(client);

@@ -15,7 +15,7 @@ import { createTerminal } from "../local-cluster/terminal.ts";
 import { withProgress } from "../progress.ts";
 import { printJson } from "./output.ts";
 import { commit, type Timings, timingSteps } from "./smoke-timings.ts";
-import { explained } from "./target.ts";
+import { currentToken, explained } from "./target.ts";
 
 export interface SmokeOptions {
   readonly urls: readonly string[];
@@ -163,7 +163,7 @@ export async function smoke(options: SmokeOptions): Promise<void> {
     throw new Problem(
       `${plain} is not https, so the token would be sent without encryption: use an https address.`,
     );
-  const token = process.env.TROIKA_TOKEN || undefined;
+  const token = currentToken();
   const client = clientAt(urls, token);
   const timings: Timings = { round_trip_ms: 0, commit_ms_max: 0 };
   const deployment: Deployment = { urls, timings, token, client, options, members: [], operation: undefined };

@@ -4,6 +4,7 @@ import { addresses } from "../../process/addresses.ts";
 import { Problem } from "../../process/problem.ts";
 import { type Client, ClientError, createClient } from "../../src/client/index.ts";
 import { printable } from "../../src/telemetry/printable.ts";
+import { tokenFile } from "../../worker-sim/pool/token-file.ts";
 import { stateRootOf } from "../directories.ts";
 import type { ClusterChoice } from "../flags.ts";
 import { warn } from "./output.ts";
@@ -37,23 +38,35 @@ const fetchAndWarn: typeof fetch = async (url, init) => {
 /** The message of the client's error, with what the user of a command can do about it. */
 export function explained({ code, message }: ClientError): string {
   if (code !== "unauthorized") return printable(message);
-  return process.env.TROIKA_TOKEN
-    ? `${printable(message)}: check TROIKA_TOKEN`
+  const variable = ["TROIKA_TOKEN_FILE", "TROIKA_TOKEN"].find((name) => process.env[name]);
+  return variable
+    ? `${printable(message)}: check ${variable}`
     : "the cluster needs a token: set TROIKA_TOKEN";
 }
 
+/** Each is opened once, because it may be a pipe. */
+const tokenFiles = new Map<string, () => string>();
+
 /** The token comes only from the environment, because arguments are visible in the process list. */
+export function currentToken(): string | undefined {
+  const { TROIKA_TOKEN, TROIKA_TOKEN_FILE: path } = process.env;
+  if (!path) return TROIKA_TOKEN || undefined;
+  const read = tokenFiles.get(path) ?? tokenFile(path);
+  tokenFiles.set(path, read);
+  return read();
+}
+
 export function clientFor(
   target: Target,
   stateRoot: string = stateRootOf(target),
   retry_for_ms?: number,
 ): Client {
   const url = urlOf(target) ?? requireRunning(stateRoot, target.replicas).router_url;
-  const token = process.env.TROIKA_TOKEN;
+  const token = currentToken();
   return createClient({
     url,
     fetch: fetchAndWarn,
-    ...(token === undefined || token === "" ? {} : { token }),
+    ...(token === undefined ? {} : { token: () => currentToken() ?? token }),
     ...(retry_for_ms === undefined ? {} : { retry_for_ms }),
   });
 }
