@@ -1,10 +1,10 @@
 /** Ordinary incidents, one at a time, with pools as processes and a real cluster. */
-import { createHash } from "node:crypto";
-import { mkdtempSync, rmSync, statSync, writeFileSync } from "node:fs";
+import { mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { pathToFileURL } from "node:url";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
+import { troika } from "../cli/in-process.ts";
 import { type Cluster, ready, startCluster } from "../cluster/harness.ts";
 import { ZKVM_WORKER } from "../proofs/registered/fixtures.ts";
 import { registerPreimage, verifying_key } from "../worker-sim/registered.ts";
@@ -89,45 +89,48 @@ describe.concurrent("work that is done is kept", () => {
 
   test("a token is replaced during a proof", async (context) => {
     const directory = mkdtempSync(join(tmpdir(), "troika-tokens-"));
-    const token = (letter: string) => letter.repeat(40);
-    const entry = (role: string, letter: string) => ({
-      name: role,
-      role,
-      sha256: createHash("sha256").update(token(letter)).digest("hex"),
-    });
-    const accepting = (letter: string) =>
+    const file = join(directory, "tokens.json");
+    const token = async (...args: readonly string[]) =>
+      (await troika("token", ...args, "--file", file)).output.trim();
+    const deploy = () =>
       startCluster(
-        {
-          directory,
-          variables: {
-            LEASE_MS,
-            TROIKA_TOKENS: JSON.stringify([entry("operator", "o"), entry("prover", letter)]),
-          },
-        },
+        { directory, variables: { LEASE_MS, ...JSON.parse(readFileSync(file, "utf8")) } },
         ZKVM_WORKER,
       );
-    let guarded = await accepting("a");
+    const operator = await token("ops", "operator");
+    const TROIKA_TOKEN = await token("gpu", "prover");
+    let guarded = await deploy();
     const front = await startLink(guarded.url);
     context.onTestFinished(async () => {
       front.close();
       await guarded.stop();
       rmSync(directory, { recursive: true });
     });
-    const fleet = await startFleet({ url: front.url, token: token("o") }, context);
+    const fleet = await startFleet({ url: front.url, token: operator }, context);
     const TROIKA_TOKEN_FILE = join(directory, "token");
-    writeFileSync(TROIKA_TOKEN_FILE, `${token("a")}\n`);
+    writeFileSync(TROIKA_TOKEN_FILE, `${TROIKA_TOKEN}\n`);
     const task_id = await fleet.submit();
-    const machine = (
-      await fleet.machine(PROVE_SLOWLY, { env: { TROIKA_TOKEN: token("a"), TROIKA_TOKEN_FILE } })
-    ).start();
-    await machine.proves();
-    await guarded.stop();
-    guarded = await accepting("b");
-    front.target = guarded.url;
-    machine.finish();
-    await machine.logs("a completion has no answer yet");
-    writeFileSync(TROIKA_TOKEN_FILE, `\uFEFF${token("b")}\r\n`, "utf16le");
+    const machine = (await fleet.machine(PROVE_SLOWLY, { env: { TROIKA_TOKEN, TROIKA_TOKEN_FILE } })).start();
+    async function rotateAndFinish(...args: readonly string[]): Promise<string> {
+      await machine.proves();
+      const renewed = await token("gpu", "--rotate", ...args);
+      await guarded.stop();
+      guarded = await deploy();
+      front.target = guarded.url;
+      machine.finish();
+      return renewed;
+    }
+    // During the overlap, the pool needs no new token.
+    await rotateAndFinish();
     expect(await fleet.ended(task_id)).toMatchObject(UNHARMED);
+    expect(machine.starts).toHaveLength(1);
+
+    machine.reset();
+    const next = await fleet.submit();
+    const renewed = await rotateAndFinish("--overlap", "0");
+    await machine.logs("a completion has no answer yet");
+    writeFileSync(TROIKA_TOKEN_FILE, `\uFEFF${renewed}\r\n`, "utf16le");
+    expect(await fleet.ended(next)).toMatchObject(UNHARMED);
     expect(machine.starts).toHaveLength(1);
   });
 
@@ -266,6 +269,25 @@ describe.concurrent("operators", () => {
       'invalid-input: {"secret":"[input]"}',
     );
     await machine.stop("SIGKILL");
+    expect(machine.filesWith(secret)).toEqual([]);
+    expect(machine.log).not.toContain(secret);
+  });
+
+  test("find no secret after a second Ctrl-C, nor beside a spooled proof", async (context) => {
+    const fleet = await startFleet(at, context);
+    const secret = "marked-secret-0815";
+    await fleet.submit({ input: { secret } });
+    const machine = (await fleet.machine(PROVE_SLOWLY, { env: { DRAIN_MS: "600000" } })).start();
+    await machine.proves();
+    expect(machine.filesWith(secret)).toHaveLength(1);
+    await Promise.all([
+      machine.stop("SIGINT"),
+      machine.logs(" draining ").then(() => machine.stop("SIGINT")),
+    ]);
+    expect(machine.filesWith(secret)).toEqual([]);
+    machine.reset();
+    await killAfterProof(machine.start());
+    expect(machine.spooled).toHaveLength(1);
     expect(machine.filesWith(secret)).toEqual([]);
     expect(machine.log).not.toContain(secret);
   });

@@ -1,5 +1,14 @@
 /** What the spool keeps and drops. test/fleet has it in pools that are killed. */
-import { mkdtempSync, readdirSync, readFileSync, rmSync, statSync, utimesSync, writeFileSync } from "node:fs";
+import {
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  statSync,
+  symlinkSync,
+  utimesSync,
+  writeFileSync,
+} from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { beforeEach, expect, test } from "vitest";
@@ -76,4 +85,20 @@ test("a spool that cannot be written warns once, and the result goes on", async 
     await spool.remove(RESULT);
   }
   expect(logged).toEqual([expect.stringContaining("SPOOL_DIR")]);
+});
+
+test("what a full disk has cut off leaves with its result", async () => {
+  const spool = openSpool(directory, [], log);
+  await spool.put(RESULT);
+  const [name = ""] = readdirSync(directory);
+  writeFileSync(join(directory, name.replace("json", "partial")), "{");
+  await spool.remove(RESULT);
+  expect(readdirSync(directory)).toEqual([]);
+});
+
+test("another's file that cannot be read does not hide the results", async () => {
+  const spool = openSpool(directory, [], log);
+  await spool.put(RESULT);
+  symlinkSync("loop", join(directory, "loop"));
+  expect((await spool.left()[Symbol.asyncIterator]().next()).value).toMatchObject(RESULT);
 });

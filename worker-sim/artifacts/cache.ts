@@ -10,6 +10,7 @@
  */
 
 import { randomUUID } from "node:crypto";
+import { rmSync } from "node:fs";
 import { chmod, link, mkdtemp, rename, rm, utimes, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
@@ -64,11 +65,24 @@ const INPUT_PATIENCE_MS = 300_000;
 /** The cache gives a verified file this time of change, so that any later write shows. */
 const UNCHANGED = new Date(0);
 
+/** The directories of open caches. `process.exit`, as after a second Ctrl-C, must not leave the inputs in them. */
+const in_use = new Set<string>();
+process.on("exit", () => {
+  for (const held of in_use) {
+    try {
+      rmSync(held, { recursive: true, force: true, maxRetries: 3 });
+    } catch {
+      // The next pool tries again.
+    }
+  }
+});
+
 export async function openArtifactCache(options: ArtifactCacheOptions): Promise<ArtifactCache> {
   const { directory, bytes_max, rules, store } = options;
   // Short, because it is part of the commands' TMPDIR, and the path of a socket has at most 107 bytes.
   const owner = `${THIS_PROCESS}.${randomUUID().slice(0, 6)}`;
   const held = join(directory, "held", owner);
+  in_use.add(held);
   const over = new AbortController();
   /** Hashed by this process, and not changed since. */
   const verified = new Set<string>();
@@ -219,6 +233,7 @@ export async function openArtifactCache(options: ArtifactCacheOptions): Promise<
       await Promise.allSettled(taking.values());
       // The next pool removes what is left.
       await rm(held, { recursive: true, force: true }).catch(() => {});
+      in_use.delete(held);
     },
   };
 }

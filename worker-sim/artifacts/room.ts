@@ -38,9 +38,10 @@ export async function privateDirectory(path: string): Promise<void> {
   });
 }
 
-export async function entries(directory: string): Promise<Entry[]> {
+export async function entries(directory: string, names?: RegExp): Promise<Entry[]> {
   const found: Entry[] = [];
   for (const name of await readdir(directory)) {
+    if (names?.test(name) === false) continue;
     const path = join(directory, name);
     // Another pool may remove it at any time.
     const stats = await statOf(path);

@@ -6,19 +6,41 @@ const MESSAGE_LENGTH_MAX = 950;
 const SEARCHED_LENGTH_MAX = 8_000;
 /** Shorter values appear in any text by chance. */
 const SECRET_LENGTH_MIN = 8;
+/** A longer value is searched in pieces, because parsers quote only a part of it, and stderr is cut. */
+const PIECE_LENGTH = 16;
 
-/** Parsers quote what they cannot read, so values of the input are taken out. The name of a file is not secret. */
+/** Parsers quote what they cannot read, so values of the input are taken out. */
 export function failureMessage(message: string, input: object): string {
-  let text = shortened(message, SEARCHED_LENGTH_MAX);
-  const secrets = new Set<string>();
+  const text = shortened(message, SEARCHED_LENGTH_MAX);
+  const places = new Map<string, number[]>();
+  for (let length = SECRET_LENGTH_MIN; length <= PIECE_LENGTH; length++) {
+    for (let at = 0; at + length <= text.length; at++) {
+      const piece = text.slice(at, at + length);
+      if (!places.get(piece)?.push(at)) places.set(piece, [at]);
+    }
+  }
+  const hidden = new Uint8Array(text.length);
+  for (const value of valuesOf(input)) {
+    const length = Math.min(value.length, PIECE_LENGTH);
+    for (let from = 0; from + length <= value.length; from++) {
+      const piece = value.slice(from, from + length);
+      for (const at of places.get(piece) ?? []) hidden.fill(1, at, at + length);
+      places.delete(piece);
+    }
+  }
+  const shown = Array.from(hidden, (hide, at) => (!hide ? text[at] : hidden[at - 1] ? "" : "[input]"));
+  return shortened(shown.join(""), MESSAGE_LENGTH_MAX);
+}
+
+/** As they are, and as JSON writes them. The name of a file is not secret. */
+function valuesOf(input: object): ReadonlySet<string> {
+  const values = new Set<string>();
   const open: unknown[] = "url" in input && "sha256" in input ? [] : [input];
   while (open.length > 0) {
     const value = open.pop();
     if (typeof value === "object" && value !== null)
       for (const inner of Object.values(value)) open.push(inner);
-    else if (String(value).length >= SECRET_LENGTH_MIN) secrets.add(String(value));
+    else values.add(String(value)).add(JSON.stringify(String(value)).slice(1, -1));
   }
-  for (const secret of [...secrets].sort((a, b) => b.length - a.length))
-    text = text.replaceAll(secret, "[input]");
-  return shortened(text, MESSAGE_LENGTH_MAX);
+  return values;
 }

@@ -56,8 +56,8 @@ export function openSpool(directory: string, urls: readonly string[], log: PoolL
   }
 
   async function files(): Promise<readonly Entry[]> {
-    const found = (await entries(directory).catch(warn)) ?? [];
-    return found.filter(({ name }) => OWN_FILE.test(name)).sort((a, b) => a.mtimeMs - b.mtimeMs);
+    const found = (await entries(directory, OWN_FILE).catch(warn)) ?? [];
+    return found.sort((a, b) => a.mtimeMs - b.mtimeMs);
   }
 
   async function read(path: string): Promise<Left> {
@@ -103,7 +103,8 @@ export function openSpool(directory: string, urls: readonly string[], log: PoolL
     },
     async remove(result) {
       const output = result.output === undefined ? [] : [result.output, pathOf(result, "output")];
-      for (const path of [pathOf(result, "json"), ...output]) await rm(path, { force: true }).catch(warn);
+      for (const path of [pathOf(result, "json"), pathOf(result, "partial"), ...output])
+        await rm(path, { force: true }).catch(warn);
     },
     async *left() {
       for (const { path } of await files()) {

@@ -35,7 +35,7 @@ export async function openStorage(
   const { urls, token, artifacts_dir, artifacts_gb = ARTIFACTS_GB_DEFAULT, spool_dir, hosts = {} } = options;
   // Absolute, because commands run in other directories.
   const directory = resolve(
-    artifacts_dir || env.ARTIFACTS_DIR || join(env.XDG_CACHE_HOME || join(homedir(), ".cache"), "troika"),
+    artifacts_dir || env.ARTIFACTS_DIR || join(env.XDG_CACHE_HOME || join(home(), ".cache"), "troika"),
   );
   const cache = await openArtifactCache({
     directory,
@@ -52,4 +52,13 @@ export async function openStorage(
     cache,
     spool: openSpool(resolve(spool_dir || env.SPOOL_DIR || join(directory, "spool")), urls, log),
   };
+}
+
+/** A user without one gets what Docker would give it: many pools need no disk, and the others say which variable to set. */
+function home(): string {
+  try {
+    return homedir();
+  } catch {
+    return "/";
+  }
 }

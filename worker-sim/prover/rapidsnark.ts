@@ -35,7 +35,7 @@ export async function proveNatively(
   const key = (await readProvingKey(zkey).catch(() => undefined))?.verifying_key;
   if (key?.protocol !== "groth16" || key.curve !== "bn128") return undefined;
   const scratch = resolve(rapidsnark.scratch);
-  await mkdir(scratch, { recursive: true });
+  await mkdir(scratch, { recursive: true, mode: 0o700 });
   const directory = await mkdtemp(join(scratch, "proof-"));
   try {
     const witness_file = join(directory, "witness.wtns");

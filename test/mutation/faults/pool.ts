@@ -24,6 +24,33 @@ export const pool: readonly Mutation[] = [
     killer: test("test/worker-sim/delivery.test.ts", "%s is final and not retried"),
   },
   {
+    id: "spool-to-other-cluster",
+    fault: "a pool sends a spooled proof to another cluster, and drops it after the refusal",
+    file: "worker-sim/pool/delivery.ts",
+    before: "if (result.foreign && !(await knowsLease(courier, result))) return;",
+    after: "",
+    killer: test(
+      "test/worker-sim/spool.test.ts",
+      "a result leaves only with an answer of its own cluster, and no other sees it",
+    ),
+  },
+  {
+    id: "cgroup-ignored",
+    fault: "a pool in a container starts as many proofs as fit the memory of the host",
+    file: "worker-sim/pool/machine.ts",
+    before: "process.constrainedMemory() || Infinity",
+    after: "Infinity",
+    killer: test("test/worker-sim/machine.test.ts", "the limit of a cgroup counts"),
+  },
+  {
+    id: "part-of-secret-shown",
+    fault: "the end of a long input appears in the log and in the task's error",
+    file: "worker-sim/pool/failure-message.ts",
+    before: "Math.min(value.length, PIECE_LENGTH)",
+    after: "value.length",
+    killer: test("test/worker-sim/failure-message.test.ts", "a secret that is %s is taken out"),
+  },
+  {
     id: "slots-exceeded",
     fault: "a pool holds more tasks than it has slots",
     file: "worker-sim/pool/jobs.ts",

@@ -1,0 +1,17 @@
+/** What remains of an input that a prover has printed. */
+import { expect, test } from "vitest";
+import { createTail } from "../../worker-sim/commands/run-command.ts";
+import { failureMessage } from "../../worker-sim/pool/failure-message.ts";
+
+const LONG = Array.from({ length: 2_000 }, (_, nth) => nth.toString(16)).join("");
+
+test.each([
+  ["longer than the end of stderr", LONG, `bad ${LONG}: no`, "[input]: no"],
+  ["quoted in part", LONG, `near '${LONG.slice(90, 120)}...'`, "near '[input]...'"],
+  ["escaped as JSON", 'pass"word\n', String.raw`{"key":"pass\"word\n"}`, '{"key":"[input]"}'],
+  ["a number", 12345678, "12345678 is not 12345678", "[input] is not [input]"],
+])("a secret that is %s is taken out", (_, key, printed, shown) => {
+  const tail = createTail(undefined);
+  tail.take(printed);
+  expect(failureMessage(tail.text(), { inner: [{ key }], short: "no" })).toBe(shown);
+});
