@@ -11,7 +11,9 @@
 
 import { pathToFileURL } from "node:url";
 import type { Command } from "../../src/state-machine/commands.ts";
-import type { FileCommandBody } from "../../src/state-machine/files/records.ts";
+import { PARTS_MAX } from "../../src/state-machine/files/records.ts";
+import { sha256Of } from "../files/support.ts";
+import { startMemoryBucket } from "../support/memory-bucket.ts";
 import { untilReady } from "../support/troika.ts";
 import { startWorkerd, type Workerd } from "../support/workerd.ts";
 
@@ -26,6 +28,8 @@ const VARIABLES = {
   RETENTION_MS: "5000",
   LOG_TAIL_MS: "5000",
   LEASE_MS: "3000",
+  FILE_PART_KIB: "1",
+  FILE_HOLD_MS: "20000",
 };
 const REPLICAS = ["coordinator-1", "coordinator-2", "coordinator-3"];
 const CLIENTS = 4;
@@ -147,10 +151,24 @@ async function registeredCircuit(client: Client): Promise<string> {
   return circuit;
 }
 
+/** By default with as many parts as a record can have. */
+async function openedFile(client: Client, content: string, bytes = PARTS_MAX * 1_024): Promise<string> {
+  const { body } = await client.post("/api/v1/files", { sha256: sha256Of(content), bytes }, key());
+  return body.file_id ?? "00000000-0000-4000-8000-000000000000";
+}
+
+async function checkedFile(client: Client): Promise<string> {
+  const content = `file ${unique++}`;
+  const file_id = await openedFile(client, content, content.length);
+  await client.send("PUT", `/api/v1/files/${file_id}/parts/0`, content);
+  await client.post(`/api/v1/files/${file_id}/complete`, "");
+  return file_id;
+}
+
 type Send = (client: Client, nth: number) => Promise<unknown>;
 
-/** What makes a router or a leader propose each command, as large as it can be. Those of files have a fixed size, and need a store. */
-export const WORST_CASES: Readonly<Record<Exclude<Command["type"], FileCommandBody["type"]>, Send>> = {
+/** What makes a router or a leader propose each command, as large as it can be. */
+export const WORST_CASES: Readonly<Record<Command["type"], Send>> = {
   "submit-task": async (client, nth) => {
     const leaves = Array.from({ length: 1_000 }, (_, at) =>
       (at + nth * 1_000).toString(16).padStart(64, "0"),
@@ -261,6 +279,23 @@ export const WORST_CASES: Readonly<Record<Exclude<Command["type"], FileCommandBo
     await client.send("DELETE", `/api/v1/circuits/${await registeredCircuit(client)}`);
     await submitted(client);
   },
+  "open-file": (client) => openedFile(client, `${unique++}`),
+  "put-file-part": async (client, nth) => {
+    const file_id = await openedFile(client, `parts ${nth}`);
+    await client.send("PUT", `/api/v1/files/${file_id}/parts/${PARTS_MAX - 1}`, "p".repeat(1_024));
+  },
+  "check-file": checkedFile,
+  // One entry takes 8,000 references, and another drops them.
+  "sweep-files": async (client) => {
+    const circuit = `external-${unique++}`;
+    await client.send("PUT", `/api/v1/circuits/${circuit}`, { system: "external" });
+    const files: Record<string, object> = {};
+    for (let at = 0; at < 16; at++) files[`f${at}`.padEnd(32, "f")] = { file_id: await checkedFile(client) };
+    const items = Array.from({ length: 500 }, (_, at) => ({ circuit, input: { input: { at } }, files }));
+    await client.post("/api/v1/tasks/batch", { items }, key());
+    for (const action of ["cancel", "delete"])
+      await client.post("/api/v1/tasks/bulk", { action, filter: { circuit } });
+  },
   // What stands in it is one of a few names that the platform knows, and a member can be added once.
   "describe-member": async (client) => {
     await client.post("/api/v1/cluster/members", { node_id: "coordinator-2" });
@@ -360,14 +395,16 @@ export async function survive(
   types: readonly (keyof typeof WORST_CASES)[],
   report: (survived: Survived) => void = () => {},
 ): Promise<readonly Survived[]> {
-  let workerd = await startWorkerd(VARIABLES, [], LIMITED, HEAP);
+  const bucket = await startMemoryBucket();
+  const variables = { ...VARIABLES, ...bucket.variables };
+  let workerd = await startWorkerd(variables, [], LIMITED, HEAP);
   const all: Survived[] = [];
   try {
     await untilReady(workerd.url);
     for (const type of types) {
       if (await isNearlyFull(workerd)) {
         await workerd.close();
-        workerd = await startWorkerd(VARIABLES, [], LIMITED, HEAP);
+        workerd = await startWorkerd(variables, [], LIMITED, HEAP);
         await untilReady(workerd.url);
       }
       const client = new Client(workerd.url);
@@ -392,6 +429,7 @@ export async function survive(
     });
   } finally {
     await workerd.close();
+    bucket.close();
   }
 }
 

@@ -1,0 +1,39 @@
+/** As much of S3 as Troika uses, for tests of replicas on plain workerd, which has no R2. `test/files` tests real stores. */
+import { once } from "node:events";
+import { createServer } from "node:http";
+import type { AddressInfo } from "node:net";
+
+export async function startMemoryBucket(): Promise<{
+  readonly variables: Record<string, string>;
+  close(): void;
+}> {
+  const objects = new Map<string, Buffer>();
+  const server = createServer((request, response) => {
+    const { pathname, searchParams } = new URL(request.url ?? "", "http://localhost");
+    const key = pathname.slice("/bucket/".length);
+    const prefix = searchParams.get("prefix");
+    const chunks: Buffer[] = [];
+    request.on("data", (chunk: Buffer) => chunks.push(chunk));
+    request.on("end", () => {
+      if (request.method === "PUT") objects.set(key, Buffer.concat(chunks));
+      if (request.method === "DELETE") objects.delete(key);
+      if (request.method !== "GET") return response.end();
+      if (prefix !== null) {
+        const keys = [...objects.keys()].filter((one) => one.startsWith(prefix)).sort();
+        return response.end(
+          `<ListBucketResult>${keys.map((one) => `<Key>${one}</Key>`).join("")}</ListBucketResult>`,
+        );
+      }
+      const found = objects.get(key);
+      if (found === undefined) return response.writeHead(404).end("<Code>NoSuchKey</Code>");
+      const [from = 0, to = found.length] = request.headers.range?.match(/\d+/g)?.map(Number) ?? [];
+      return response.end(found.subarray(from, to + 1));
+    });
+  });
+  await once(server.listen(0, "127.0.0.1").unref(), "listening");
+  const S3_URL = `http://127.0.0.1:${(server.address() as AddressInfo).port}/bucket`;
+  return {
+    variables: { S3_URL, S3_ACCESS_KEY_ID: "test", S3_SECRET_ACCESS_KEY: "test" },
+    close: () => server.close().closeAllConnections(),
+  };
+}
