@@ -15,7 +15,6 @@ export interface Guide {
   readonly steps: readonly Step[];
   /** Commands of blocks that are not run, each with its line. */
   readonly unrun: readonly { readonly line: number; readonly command: string }[];
-  readonly headings: readonly string[];
 }
 
 interface Transcript {
@@ -27,7 +26,6 @@ interface Transcript {
 export function parseGuide(markdown: string): Guide {
   const steps: Step[] = [];
   const unrun: { readonly line: number; command: string }[] = [];
-  const headings: string[] = [];
   let language: string | undefined;
   let current: Transcript | undefined;
   let file: Transcript | undefined;
@@ -70,11 +68,9 @@ export function parseGuide(markdown: string): Guide {
       const words = harness?.[1]?.split(" ") ?? [];
       if (words[0] === "file") file = { line, command: `cat > ${words[1]} <<'END'`, expected: [] };
       else if (words.length > 0) steps.push({ type: "harness", line, words });
-      const heading = /^##+ (.+)$/.exec(text);
-      if (heading?.[1] !== undefined) headings.push(heading[1]);
     }
   }
-  return { steps, unrun, headings };
+  return { steps, unrun };
 }
 
 /** What output must look like. */

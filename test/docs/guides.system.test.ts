@@ -215,15 +215,6 @@ test("a pool accepts each PROVERS_FILE of the guides", async () => {
   }
 });
 
-test("every alert links to an existing chapter", async () => {
-  const chapters = new Map(GUIDES.map((name) => [`${name}.md`, parseGuide(textOf(name)).headings]));
-  const alerts = await readFile(join(ROOT, "deploy", "alerts.yml"), "utf8");
-  const runbooks = Array.from(alerts.matchAll(/runbook: "docs\/(\S+), (.+)"/g));
-  expect(runbooks.length).toBeGreaterThanOrEqual(10);
-  for (const [, file = "", chapter] of runbooks)
-    expect([file, chapters.get(file)]).toEqual([file, expect.arrayContaining([chapter])]);
-});
-
 test("the troubleshooting guide lists the reasons that replicas report", async () => {
   const table = /^\| `reason`, or .+\n(?:\|.+\n)+/m.exec(textOf("troubleshooting"))?.[0] ?? "";
   const causes = Array.from(table.matchAll(/^\| (.+?) \|/gm), ([, cell = ""]) => cell).slice(1);

@@ -64,6 +64,12 @@ test("docs/architecture.md lists all messages between processes", () => {
   expect([...calls, ...requests].filter((path) => !isListed(path))).toEqual([]);
 });
 
+test("every alert links to an existing chapter", () => {
+  const runbooks = Array.from(textOf("deploy/alerts.yml").matchAll(/runbook: "(\S+), (.+)"/g));
+  expect(runbooks.length).toBeGreaterThanOrEqual(10);
+  for (const [, page = "", chapter] of runbooks) expect(textOf(page), page).toContain(`# ${chapter}\n`);
+});
+
 test("a broken link and a missing file are found", () => {
   const markdown = "[a](README.md) [b](nowhere.md) [c](README.md#nothing) `src/nowhere.ts` `src/worker.ts`";
   expect(brokenLinks("README.md", markdown)).toEqual(["nowhere.md", "README.md#nothing"]);
