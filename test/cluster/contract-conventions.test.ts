@@ -117,7 +117,7 @@ describe("a path or method that does not exist", () => {
 
   it.each([
     ["DELETE", "/api/v1/tasks", ["GET", "HEAD"]],
-    ["PUT", "/api/v1/tasks/merkle", ["GET", "HEAD", "POST"]],
+    ["PUT", "/api/v1/tasks/merkle", ["DELETE", "GET", "HEAD", "POST"]],
     ["GET", "/api/v1/leases/a/complete", ["POST"]],
     ["POST", "/health", ["GET", "HEAD"]],
     ["DELETE", "/replicas/coordinator-2/events", ["GET", "HEAD", "POST"]],
