@@ -4,6 +4,7 @@ import { exportLine } from "../../src/api/exports.ts";
 import { SETTLED_AFTER_MS, SWEEP_AGAIN_MS } from "../../src/state-machine/files/apply.ts";
 import type { StoredReference } from "../../src/state-machine/files/records.ts";
 import type { ExportLine, Outcome } from "../../src/state-machine/index.ts";
+import { LEASED_STATEMENT_BYTES } from "../../src/state-machine/state/statement-bytes.ts";
 import { commandOf } from "../../src/state-machine/versions.ts";
 import { contentsOf, Machine, putCircuit, START, taskOf } from "./machine.ts";
 
@@ -73,6 +74,43 @@ test("the files that a small entry changes count toward the next checkpoint", ()
   expect(machine.coordinator.changedBytes).toBe(0);
   remove(machine, "a");
   expect(machine.coordinator.changedBytes).toBeGreaterThan(contentsOf(machine.records, "files").length);
+});
+
+function register(machine: Machine, owner: string): void {
+  const worker = {
+    worker_id: owner,
+    boot_id: "boot-1",
+    max_concurrent_tasks: 1_000,
+    circuits: ["merkle"],
+    labels: {},
+    capabilities: ["files"],
+  };
+  machine.apply({ type: "register-worker", worker, by: { owner } });
+}
+
+test("a prover reads an input only while it has the lease", () => {
+  const machine = new Machine();
+  const input = upload(machine, "a");
+  const provers = ["gpu", "cpu"];
+  const read = { type: "file", file_id: input.file_id, use: "read", prover: true } as const;
+  const readers = () => provers.filter((owner) => machine.coordinator.query({ ...read, by: { owner } }));
+  for (const owner of provers) register(machine, owner);
+  machine.submit({ task_id: "a", files: { input } });
+  const [lease_id = ""] = machine.grant("gpu", 1);
+  expect(readers()).toEqual(["gpu"]);
+  machine.fail(lease_id, "gpu");
+  expect(readers()).toEqual([]);
+});
+
+test("the URLs of files count toward the memory of leased tasks", () => {
+  const machine = new Machine();
+  const url = "ü€".repeat(4_096);
+  register(machine, "gpu");
+  for (let nth = 0; nth < 600; nth++)
+    machine.submit({ task_id: `task-${nth}`, files: { a: { url, sha256: "a", bytes: 1 } } });
+  const { length } = Array.from({ length: 600 }, () => machine.grant("gpu", 1)).flat();
+  expect(length).toBeGreaterThan(400);
+  expect(length * 2 * url.length).toBeLessThan(LEASED_STATEMENT_BYTES);
 });
 
 test("a check counts only for the parts that it has read", () => {

@@ -4,14 +4,26 @@ import type { TaskRecord } from "../records.ts";
 /** Only circuits of rules 8 have more, so older logs never meet the limits below. */
 const ORDINARY_SIGNALS_MAX = 256;
 const STRING_BYTES = 24;
+/** Name, id and hash. Files are also new in rules 8. */
+const FILE_BYTES = 250;
 
 /** Of the tasks that one command changes. */
 export const CHANGED_STATEMENT_BYTES = 4_000_000;
 /** Of all leased tasks, whose records are in the memory of every replica. */
 export const LEASED_STATEMENT_BYTES = 8_000_000;
 
-/** Memory of a task's signals; 0 for an ordinary number. */
-export function statementBytes({ public_inputs }: Pick<TaskRecord, "public_inputs">): number {
+/** Memory of a task's references to files, and of its signals if they are more than ordinary. */
+export function statementBytes({
+  public_inputs,
+  files,
+}: Pick<TaskRecord, "public_inputs" | "files">): number {
+  let bytes = signalBytes(public_inputs);
+  if (files !== undefined)
+    for (const file of Object.values(files)) bytes += FILE_BYTES + ("url" in file ? 2 * file.url.length : 0);
+  return bytes;
+}
+
+function signalBytes(public_inputs: TaskRecord["public_inputs"]): number {
   if (public_inputs.length <= ORDINARY_SIGNALS_MAX) return 0;
   return public_inputs.reduce((bytes, signal) => bytes + STRING_BYTES + (signal?.length ?? 0), 0);
 }

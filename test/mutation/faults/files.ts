@@ -16,10 +16,7 @@ export const files: readonly Mutation[] = [
     file: "src/state-machine/files/access.ts",
     before: "prover && (ofCircuit || holdsLeaseFor(state, file_id, by))",
     after: "prover",
-    killer: test(
-      "test/files/contract.test.ts",
-      "inputs and results are read only by those who need them, although all tokens see the task",
-    ),
+    killer: test("test/state-machine/files.test.ts", "a prover reads an input only while it has the lease"),
   },
   {
     id: "files-ignored-by-function",
