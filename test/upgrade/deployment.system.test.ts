@@ -81,7 +81,11 @@ test.each(["30744aa", "b79d78a"])(
           }),
         );
       for (const name of REPLICAS) {
-        if (commit === "b79d78a") expect(await ofRules8()).toEqual(Array(3).fill("version-unknown"));
+        if (commit === "b79d78a") {
+          // After a call that a reset broke, the router cannot know the outcome. The 202 below shows that there was none.
+          const refusals = ["version-unknown", ...(name === REPLICAS[0] ? [] : ["commit-outcome-unknown"])];
+          for (const code of await ofRules8()) expect(refusals).toContain(code);
+        }
         await pause(BETWEEN_MS);
         await fetch(`${url}/upgrade/${name}`, { method: "POST" });
         await group.fault(name, { action: "reset" });
