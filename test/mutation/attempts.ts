@@ -106,7 +106,9 @@ export function patternOf(title: string): RegExp {
 export async function unsound(killers: readonly Killer[]): Promise<readonly string[]> {
   const tests = killers.filter((killer) => killer.type === "test");
   const titles = new RegExp(tests.map(({ title }) => patternOf(title).source).join("|"));
-  const results = tests.length === 0 ? [] : await vitest([...new Set(tests.map(({ file }) => file))], titles);
+  // In two processes, so that each stays well within its time limit.
+  const halves = Map.groupBy(new Set(tests.map(({ file }) => file)), (_, nth) => nth % 2);
+  const results = (await Promise.all(Array.from(halves.values(), (files) => vitest(files, titles)))).flat();
   const complaints: string[] = [];
   for (const { file, title } of tests) {
     const found = (results.find(({ name }) => name.endsWith(`/${file}`))?.assertionResults ?? []).filter(
