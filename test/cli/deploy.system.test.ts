@@ -225,7 +225,10 @@ describe("npm run troika -- token", () => {
   test("refuses a name that exists, an unknown role and a file that it cannot read", () => {
     expect(troika("token", "ci", "prover", "--file", file).stderr).toContain("already has a token ci");
     const role = troika("token", "x", "admin", "--file", file);
-    expect([role.status, role.stderr]).toEqual([2, expect.stringContaining('The role is "admin"')]);
+    expect([role.status, role.stderr]).toEqual([
+      2,
+      expect.stringMatching(/'admin' is invalid .* submitter, prover/),
+    ]);
     writeFileSync(join(scratch, "other.json"), '{"TROIKA_TOKENS":"nonsense"}');
     const other = troika("token", "x", "prover", "--file", join(scratch, "other.json"));
     expect([other.status, other.stderr]).toEqual([
