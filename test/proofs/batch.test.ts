@@ -65,6 +65,17 @@ test("waiting proofs share a pairing check up to the bound, also beside one that
   expect(work.pairs).toEqual([16 + 3, 3 + 3, 1 + 3]);
 });
 
+test("batches shrink after a bad proof, and grow again", () => {
+  const { key, prove } = trapdoor(1);
+  const { work, counted } = counting(mcl);
+  const verify = preparedVerifier(key, counted);
+  const proof = prove(["7"]);
+  const valid = Array.from({ length: 16 + 8 + 9 }, (_, n) => n !== 3);
+  const verdicts = together(valid.map((good) => verify(proof, [good ? "7" : "8"])));
+  expect(verdicts.map((verdict) => verdict.valid)).toEqual(valid);
+  expect(work.pairs.filter((pairs) => pairs > 1 + 3)).toEqual([16 + 3, 8 + 3, 9 + 3]);
+});
+
 test.each([
   ["BN254", mcl, noble],
   ["BLS12-381", bls12381, bls12_381],

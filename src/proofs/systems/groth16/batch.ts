@@ -22,6 +22,8 @@ import type { KeyPoints } from "./key.ts";
 const WEIGHT_BYTES = 16;
 /** Abandoned proofs stay until a batch takes them. Beyond this number, a proof joins only the batch of its own turn. */
 const WAITING_MAX = 256;
+/** Smaller batches save too little to pay for their weights. */
+const BATCH_MIN = 4;
 
 interface Claim {
   /** Negated. */
@@ -38,6 +40,8 @@ export function batchedEquation(curve: Curve, { alpha, beta, gamma, delta, IC }:
   // With more signals, their sum is most of the work, and too long for one step.
   const batch_max = IC.length <= POINTS_PER_STEP ? curve.proofsPerStep : 1;
   const waiting = new Set<Claim>();
+  /** All proofs of a failed batch are verified again. So a failure halves the next batch, and a success adds one. */
+  let batch_size = batch_max;
 
   function holdTogether(claims: readonly Claim[]): boolean {
     const weighted = claims.map((claim) => ({
@@ -63,13 +67,17 @@ export function batchedEquation(curve: Curve, { alpha, beta, gamma, delta, IC }:
 
   /** Returns whether others were taken along. */
   function takeTurn(own: Claim): boolean {
-    const batch = [...new Set([own, ...waiting])].slice(0, batch_max);
+    const batch = [...new Set([own, ...waiting])].slice(0, batch_size);
     for (const claim of batch) {
       waiting.delete(claim);
       claim.state = checkSubgroups(claim);
     }
     const sound = batch.filter(({ state }) => state === "alone");
-    if (sound.length > 1 && holdTogether(sound)) for (const claim of sound) claim.state = "valid";
+    if (sound.length > 1) {
+      const holds = holdTogether(sound);
+      if (holds) for (const claim of sound) claim.state = "valid";
+      batch_size = Math.min(batch_max, holds ? batch_size + 1 : Math.max(BATCH_MIN, batch_size >> 1));
+    }
     return batch.length > 1;
   }
 
