@@ -26,6 +26,19 @@ function unwrapped(schema: Schema): Schema {
     : schema;
 }
 
+const objectSchemas = new WeakMap<Schema, z.ZodObject | null>();
+
+/** Null for a schema of anything else. Remembered, because zod's `instanceof` is slow, and a batch asks for each item. */
+function objectOf(schema: Schema): z.ZodObject | null {
+  let object = objectSchemas.get(schema);
+  if (object === undefined) {
+    const inner = unwrapped(schema);
+    object = inner instanceof z.ZodObject ? inner : null;
+    objectSchemas.set(schema, object);
+  }
+  return object;
+}
+
 function safeguardLike(name: string, objects: readonly z.ZodObject[]): string | undefined {
   const safeguards = SAFEGUARDS.filter((field) => objects.some(({ shape }) => field in shape));
   if (safeguards.length === 0) return undefined;
@@ -80,9 +93,8 @@ export class Warnings {
    */
   checkFields(value: unknown, schemas: readonly Schema[], path: Path = []): Problem | undefined {
     if (typeof value !== "object" || value === null) return undefined;
-    const inner = schemas.map(unwrapped);
     if (Array.isArray(value)) {
-      const [list] = inner;
+      const [list] = schemas.map(unwrapped);
       if (!(list instanceof z.ZodArray && list.element instanceof z.ZodObject)) return undefined;
       for (const [index, item] of value.entries()) {
         const refused = this.checkFields(item, [list.element], [...path, index]);
@@ -90,7 +102,8 @@ export class Warnings {
       }
       return undefined;
     }
-    if (!inner.every((schema) => schema instanceof z.ZodObject)) return undefined;
+    const inner = schemas.map(objectOf);
+    if (!inner.every((object) => object !== null)) return undefined;
     for (const [name, part] of Object.entries(value)) {
       const owner = inner.find(({ shape }) => Object.hasOwn(shape, name));
       const refused =

@@ -21,6 +21,7 @@ export async function contentsOf(
   context: RequestContext,
   named: readonly (Named<object> | undefined)[],
 ): Promise<Result<Contents>> {
+  if (named.every((files) => files === undefined)) return NONE;
   const file_ids = [...new Set(named.flatMap((files) => storedIds(files)))];
   if (file_ids.length === 0) return NONE;
   if (context.configuration.file_store === undefined) return WITHOUT_STORE;

@@ -10,6 +10,8 @@ import { statementBytes, type TaskCircuit, type TaskStatement } from "./circuits
 import { type Computed, statements } from "./concurrency-limiter.ts";
 import { canonicalJson, sha256Hex } from "./digest.ts";
 
+const encoder = new TextEncoder();
+
 type Options = z.output<typeof submissionOptions>;
 export type NewTask = SubmitTask["task"];
 
@@ -105,7 +107,7 @@ export async function newTask(request: TaskWithStatement, defaultMaxAttempts: nu
     ...(circuit.registered && { registered: true }),
     input: proverInput,
     input_bytes:
-      new TextEncoder().encode(circuit.registered ? canonicalJson(proverInput) : text).byteLength +
+      encoder.encode(circuit.registered ? canonicalJson(proverInput) : text).byteLength +
       statementBytes(circuit),
     blinding,
     content_hash: await sha256Hex(`${circuit.name}\n${content}`),
