@@ -109,7 +109,8 @@ export class Engine {
     const renew = (at: number): void => this.#alarm.setNow(at);
     this.invocationTimer = new InvocationTimer(configuration.invocation, now(), pass, renew);
     this.#clock = new RaftClock({ now, due: () => this.invocationTimer.due, tolerance_ms: heartbeat_ms });
-    this.patience = new Patience({ leader_stickiness_ms, now, sync });
+    const measures = configuration.hosts?.own === undefined;
+    this.patience = new Patience({ leader_stickiness_ms, measures, now, sync });
     this.peers = this.#createPeers();
     const heartbeatInterval = (): number => this.peers.heartbeat_ms;
     const raft = startCore({ id, store, founded, configuration, now: now(), heartbeatInterval });

@@ -223,3 +223,15 @@ test("while the profile changes, the leader sends heartbeats as often as a follo
   expect(await callsAfterRestart("balanced")).toEqual(Array(40).fill("/peer"));
   expect(await callsAfterRestart("cloudflare")).toEqual(Array(12).fill("/peer"));
 });
+
+test.each([
+  ["Cloudflare", {}, true],
+  ["a host", { HOST_REPLICA: "coordinator-1", PEERS: NAMES.map((name) => `${name}=REPLICA`).join() }, false],
+])("only on Cloudflare do long writes and calls extend the timeouts: %s", async (_, variables, extended) => {
+  group = await Group.founded({ flush_ms: 120, variables });
+  await write();
+  const asked = group.call<{ result: string }>(group.leader, "/observe", { what: "metrics" });
+  const { result } = await group.time.outcome(asked, 10_000);
+  const seconds = Number(/^raft_leader_timeout_seconds\S* (\S+)$/m.exec(result)?.[1]);
+  expect(Math.sign(seconds - 0.3)).toBe(Number(extended));
+});

@@ -35,6 +35,8 @@ class Durations {
 
 export interface PatienceOptions {
   readonly leader_stickiness_ms: number;
+  /** Not on a host of one's own: a pause of its process would count as a slow write or call, and delay the next failover. */
+  readonly measures: boolean;
   readonly now: () => number;
   /** Resolves when everything written so far is durable. */
   readonly sync: () => Promise<void>;
@@ -82,7 +84,7 @@ export class Patience {
 
   /** This event has written something. */
   wrote(): void {
-    if (this.#writingSince !== undefined) return;
+    if (!this.#options.measures || this.#writingSince !== undefined) return;
     const { now, sync } = this.#options;
     const began = now();
     this.#writingSince = began;
@@ -96,6 +98,7 @@ export class Patience {
 
   /** A call that made the peer write took so long. */
   answered(peer: string, ms: number): void {
+    if (!this.#options.measures) return;
     const calls = this.#calls.get(peer) ?? new Durations();
     this.#calls.set(peer, calls);
     calls.add(ms, this.#options.now());
