@@ -236,14 +236,15 @@ for (const [turn, end] of (ALL ? ENDS : ENDS.slice(0, 1)).entries()) {
   });
 }
 
+function lastOf(name: string): number {
+  const [row] = diskOf(name).exec("SELECT max(last) AS last FROM log", []).rows;
+  return (row as { readonly last: number }).last;
+}
+
 /** How many appends left the leader in an event that did not write their entries. */
 function countEarlyAppends(): () => number {
   const { platform } = group;
   const { watch } = platform;
-  const lastOf = (name: string) => {
-    const [row] = diskOf(name).exec("SELECT max(last) AS last FROM log", []).rows;
-    return (row as { readonly last: number }).last;
-  };
   let early = 0;
   platform.watch = (call) => {
     watch(call);
@@ -267,6 +268,11 @@ test("a leader on a host with a slow disk writes entries after it has sent them,
   const PEERS = NAMES.map((name) => `${name}=REPLICA`).join();
   await founded({ flush_ms: 10, variables: { HOST_REPLICA: "coordinator-1", PEERS } });
   const early = countEarlyAppends();
+  const { term } = group.seen;
+  await writeMany(4);
+  // A leader that lacks its own entries would stop, and its successor would repair its log.
+  expect(group.seen.term, group.logs.join("\n")).toBe(term);
+  expect(lastOf(group.leader)).toBe(Math.max(...NAMES.map(lastOf)));
   await everyStep(async (at) => {
     const strike = strikeDown(group.leader, at, ENDS[at % ENDS.length] ?? "aborted");
     await writeMany(8);

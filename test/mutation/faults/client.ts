@@ -86,7 +86,7 @@ export const client: readonly Mutation[] = [
     before:
       'const key = options.idempotency_key ?? crypto.randomUUID();\n    return json(await post(path, body, options, { headers: { "idempotency-key": key } }));',
     after:
-      'const headers = { get "idempotency-key"() { return options.idempotency_key ?? crypto.randomUUID(); } };\n    return json(await post(path, body, options, { headers }));',
+      'const headers = { "idempotency-key": options.idempotency_key ?? { toString: () => crypto.randomUUID() } };\n    return json(await post(path, body, options, { headers }));',
     killer: test(
       "test/client/client.test.ts",
       "repeats a call that creates something with the same idempotency key until it gets a response",
