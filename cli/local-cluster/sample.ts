@@ -62,7 +62,7 @@ async function runTask(
     const duration_ms = awaited === undefined ? undefined : proved.get(awaited);
     if (duration_ms === undefined) return;
     awaited = undefined;
-    terminal.step("proved", `in ${duration_ms} ms on one thread`);
+    terminal.step("proved", `in ${duration_ms} ms`);
   };
   const unlisten = pool.onLine((line) => {
     const task_id = field(line, "task_id");
