@@ -1,9 +1,10 @@
 /** Writes `dist/package`, the programs for Node as JavaScript, and `dist/worker`, the bundled Worker. */
 import { execFileSync } from "node:child_process";
-import { cpSync, existsSync, globSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { cpSync, globSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { buildWorker, HOST_WORKER } from "../cli/hosts/build-worker.ts";
 import { buildDashboard } from "../src/dashboard/build.ts";
+import { notices } from "./notices.ts";
 
 const TSC = "node_modules/typescript/bin/tsc";
 /** Read by their paths, so the compiler does not copy them. */
@@ -19,45 +20,6 @@ declare const router: { fetch(request: Request, env: unknown, context: unknown):
 export default router;
 `;
 
-/** For packages that have no licence file. */
-const CREDITS: Readonly<Record<string, string>> = {
-  "mcl-wasm":
-    "Contains mcl. Copyright (c) 2015 MITSUNARI Shigeo. All rights reserved.\n" +
-    "Its licence is BSD-3-Clause: https://github.com/herumi/mcl/blob/master/COPYRIGHT",
-};
-
-const read = (path: string): string => readFileSync(path, "utf8");
-
-/** The licence texts of the packages that `src` names, and of their dependencies. */
-function notices(): string {
-  const sources = globSync("src/**/*.{ts,tsx}").map(read).join("");
-  const manifest = JSON.parse(read("package.json"));
-  const dependencies = Object.keys({ ...manifest.dependencies, ...manifest.devDependencies });
-  const names = new Set(
-    dependencies.filter((name) => sources.includes(`from "${name}"`) || sources.includes(`"${name}/`)),
-  );
-  const texts: string[] = [];
-  for (const name of names) {
-    const folder = join("node_modules", name);
-    if (!existsSync(folder)) continue;
-    const {
-      version,
-      license,
-      author = "",
-      homepage = "",
-      dependencies: own = {},
-    } = JSON.parse(read(join(folder, "package.json")));
-    for (const next of Object.keys(own)) names.add(next);
-    const files = readdirSync(folder).filter((file) => /^(licen[cs]e|notice|copyright)/i.test(file));
-    texts.push(
-      `==== ${name} ${version} (${license}) ${author.name ?? author} ${homepage}`,
-      ...(CREDITS[name] ? [CREDITS[name]] : []),
-      ...files.map((file) => read(join(folder, file))),
-    );
-  }
-  return `${texts.join("\n\n")}\n`;
-}
-
 process.chdir(join(import.meta.dirname, ".."));
 // For a wrangler.toml without a [build] section.
 await buildDashboard();
@@ -69,7 +31,7 @@ await buildWorker(join(process.cwd(), HOST_WORKER), join(process.cwd(), "dist/wo
 // The dashboard shows commands.
 writeFileSync(
   "dist/worker/worker.js",
-  read("dist/worker/worker.js").replaceAll("npm run troika -- ", "npx troika "),
+  readFileSync("dist/worker/worker.js", "utf8").replaceAll("npm run troika -- ", "npx troika "),
 );
 writeFileSync("dist/worker/worker.d.ts", WORKER_TYPES);
 writeFileSync("dist/worker/NOTICES.txt", notices());

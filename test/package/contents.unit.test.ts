@@ -6,6 +6,7 @@ import node from "../../cli/node/package.json" with { type: "json" };
 import { isNewEnough, PRIVATE_NODES } from "../../cli/select-node.js";
 import manifest from "../../package.json" with { type: "json" };
 import lock from "../../package-lock.json" with { type: "json" };
+import { notices } from "../../scripts/notices.ts";
 
 const LIBRARIES = ["src/client/index.ts", "worker-sim/pool/library.ts"];
 const AFTER_NODE_20 =
@@ -51,6 +52,15 @@ test("the client, the pool library and the Worker import nothing under the GPL",
   expect(gpl).toContain("snarkjs");
   expect(packages.filter((name) => gpl.includes(name))).toEqual([]);
   expect(files.filter((file) => file.startsWith("worker-sim/circuits/"))).toEqual([]);
+});
+
+test("the notices have the licence text of each library in the Worker", async () => {
+  const sections = notices().split(/^==== /m);
+  const noticeOf = (name: string) => sections.find((text) => text.startsWith(`${name} `));
+  for (const name of (await bundled(["src/host-worker.ts"])).packages)
+    expect(noticeOf(name), name).toMatch(/AS IS/);
+  expect(noticeOf("mcl-wasm")).toMatch(/MITSUNARI.*Redistributions in binary form.*SUCH DAMAGE/s);
+  expect(noticeOf("mcl-wasm")?.match(/Copyright \(c\)/g)).toHaveLength(1);
 });
 
 test("the client and the pool library use none of the common functions that Node 20 lacks", async () => {

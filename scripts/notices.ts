@@ -1,0 +1,58 @@
+/** The licences of the libraries in the bundled Worker, from the installed packages. */
+import { existsSync, globSync, readdirSync, readFileSync } from "node:fs";
+import { join } from "node:path";
+
+const ROOT = join(import.meta.dirname, "..");
+
+/** Copyright notices that the packages lack. */
+const CREDITS: Readonly<Record<string, string>> = {
+  "mcl-wasm": "Contains mcl. Copyright (c) 2015 MITSUNARI Shigeo. All rights reserved.",
+};
+
+/** Some packages only name their licence, which asks for its text. These files have the standard one, after their own copyright. */
+const TERMS: Readonly<Record<string, { readonly file: string; readonly from: RegExp }>> = {
+  MIT: { file: "LICENSE", from: /Permission is hereby granted.*/s },
+  "BSD-3-Clause": { file: "node_modules/lit/LICENSE", from: /Redistribution and use.*/s },
+};
+
+const read = (path: string): string => readFileSync(join(ROOT, path), "utf8");
+
+function termsOf(name: string, license: string): string {
+  const source = TERMS[license];
+  const terms = source?.from.exec(read(source.file))?.[0];
+  if (terms === undefined)
+    throw new Error(`${name} has no licence file: add a text of ${license} to TERMS in scripts/notices.ts`);
+  return terms;
+}
+
+/** Of the packages that `src` names, and of their dependencies. */
+export function notices(): string {
+  const sources = globSync("src/**/*.{ts,tsx}", { cwd: ROOT }).map(read).join("");
+  const manifest = JSON.parse(read("package.json"));
+  const dependencies = Object.keys({ ...manifest.dependencies, ...manifest.devDependencies });
+  const names = new Set(
+    dependencies.filter((name) => sources.includes(`from "${name}"`) || sources.includes(`"${name}/`)),
+  );
+  const texts: string[] = [];
+  for (const name of names) {
+    const folder = join("node_modules", name);
+    if (!existsSync(join(ROOT, folder))) continue;
+    const {
+      version,
+      license,
+      author = "",
+      homepage = "",
+      dependencies: own = {},
+    } = JSON.parse(read(join(folder, "package.json")));
+    for (const next of Object.keys(own)) names.add(next);
+    const files = readdirSync(join(ROOT, folder)).filter((file) =>
+      /^(licen[cs]e|notice|copyright)/i.test(file),
+    );
+    texts.push(
+      `==== ${name} ${version} (${license}) ${author.name ?? author} ${homepage}`,
+      ...(CREDITS[name] ? [CREDITS[name]] : []),
+      ...(files.length === 0 ? [termsOf(name, license)] : files.map((file) => read(join(folder, file)))),
+    );
+  }
+  return `${texts.join("\n\n")}\n`;
+}
