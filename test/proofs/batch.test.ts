@@ -65,6 +65,23 @@ test("waiting proofs share a pairing check up to the bound, also beside one that
   expect(work.pairs).toEqual([16 + 3, 3 + 3, 1 + 3]);
 });
 
+test("a lone proof and a full batch do not wait, and a batch with room takes a proof that comes a step later", () => {
+  const { key, prove } = trapdoor(1);
+  const proof = prove(["7"]);
+  function afterThreeSteps(proofs: number) {
+    const { work, counted } = counting(mcl);
+    const verify = preparedVerifier(key, counted);
+    const running = Array.from({ length: proofs }, () => verify(proof, ["7"]));
+    for (const steps of [...running, ...running, ...running]) steps.next();
+    return { work, verify, running };
+  }
+  expect(afterThreeSteps(1).work.pairs).toEqual([1 + 3]);
+  expect(afterThreeSteps(16).work.pairs).toEqual([16 + 3]);
+  const { work, verify, running } = afterThreeSteps(2);
+  expect(together([...running, verify(proof, ["7"])])).toEqual(Array(3).fill({ valid: true }));
+  expect(work.pairs).toEqual([3 + 3]);
+});
+
 test("batches shrink after a bad proof, and grow again", () => {
   const { key, prove } = trapdoor(1);
   const { work, counted } = counting(mcl);

@@ -1,8 +1,8 @@
 // Verifies the proofs that wait for one key together. The product of their equations, each raised to a random weight, needs one
 // pairing for each proof and three for all. With weights of 128 bits, it holds for a bad proof once in 2^128 times.
 //
-// Nobody waits for anybody: a verification whose turn has come decides its own proof, and those that wait at that moment.
-// So a lone proof loses no time, and a verification that is abandoned strands no other.
+// No verification depends on another: when its turn has come, it decides its own proof and those that wait at that moment.
+// So one that is abandoned strands no other.
 
 import {
   type Curve,
@@ -24,6 +24,8 @@ const WEIGHT_BYTES = 16;
 const WAITING_MAX = 256;
 /** Smaller batches save too little to pay for their weights. */
 const BATCH_MIN = 4;
+/** A batch has a fixed cost of about three proofs. So it gives further requests so many steps to arrive, unless it has one proof. */
+const GATHER_STEPS = 4;
 
 interface Claim {
   /** Negated. */
@@ -42,6 +44,7 @@ export function batchedEquation(curve: Curve, { alpha, beta, gamma, delta, IC }:
   const waiting = new Set<Claim>();
   /** All proofs of a failed batch are verified again. So a failure halves the next batch, and a success adds one. */
   let batch_size = batch_max;
+  const isFilling = (): boolean => waiting.size > 1 && waiting.size < batch_size;
 
   function holdTogether(claims: readonly Claim[]): boolean {
     const weighted = claims.map((claim) => ({
@@ -93,6 +96,7 @@ export function batchedEquation(curve: Curve, { alpha, beta, gamma, delta, IC }:
     if (batch_max > 1 && waiting.size < WAITING_MAX) waiting.add(claim);
     yield;
     if (is("waiting") || is("alone")) yield;
+    for (let steps = 0; steps < GATHER_STEPS && is("waiting") && isFilling(); steps++) yield;
     if (is("waiting") && takeTurn(claim) && is("alone")) yield;
     if (claim.state instanceof Malformed) throw claim.state;
     if (is("valid")) return true;
