@@ -1,5 +1,5 @@
 // `node bench/circuits.ts [threads] [proofs]` measures proofs without a cluster, and their verification in Node and in
-// workerd. docs/proofs.md has the results.
+// workerd.
 
 import { availableParallelism, cpus } from "node:os";
 import { basename } from "node:path";

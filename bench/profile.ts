@@ -1,7 +1,7 @@
 /**
  * Records workerd's CPU profile under a load. Router and replicas share one thread here.
  *
- *     npx node bench/profile.ts [single|latency|batch|life] [--seconds 8] [--save profile.cpuprofile]
+ *     npx node bench/profile.ts [verified|single|latency|batch|life] [--seconds 8] [--save profile.cpuprofile]
  *
  * Prints the rate and, by function, the share of the samples in which it ran, idle included.
  */

@@ -100,7 +100,12 @@ export function declinedBy(refusal: Refusal, notLeader: Declined): Declined {
         retry_after_ms,
       };
     case "too-large":
-      return { type: "unavailable", code: "too-large", detail: "the command exceeds 1 MiB", retry_after_ms };
+      return {
+        type: "unavailable",
+        code: "too-large",
+        detail: `the command exceeds ${COMMAND_BYTES_MAX} bytes`,
+        retry_after_ms,
+      };
     default:
       return {
         type: "unavailable",
