@@ -7,10 +7,14 @@ export function encodingOf([first, second]: Uint8Array): "utf-8" | "utf-16le" | 
   return "utf-8";
 }
 
+const STRICT = { fatal: true, ignoreBOM: false };
+const utf8 = new TextDecoder("utf-8", STRICT);
+
 /** @throws {SyntaxError} if the bytes are neither UTF-8 nor UTF-16 */
 export function decodeText(bytes: Uint8Array): string {
   try {
-    return new TextDecoder(encodingOf(bytes), { fatal: true, ignoreBOM: false }).decode(bytes);
+    const encoding = encodingOf(bytes);
+    return (encoding === "utf-8" ? utf8 : new TextDecoder(encoding, STRICT)).decode(bytes);
   } catch (error) {
     if (error instanceof TypeError) throw new SyntaxError("the text is neither UTF-8 nor UTF-16");
     throw error;

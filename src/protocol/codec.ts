@@ -2,6 +2,8 @@
  * Messages between replicas and rows of the log as JSON text. A command is encoded once: the log row and all messages that carry
  * the command share its text. Commands and entries are immutable, so the text is kept in the object itself.
  */
+
+import { utf8Length } from "../proofs/utf8.ts";
 import type { Entry, LogIndex, Message } from "../raft/index.ts";
 import type { Command } from "../state-machine/commands.ts";
 import type { Owned } from "../state-machine/owners.ts";
@@ -33,11 +35,8 @@ function keep(keeper: object, value: Encoded): Encoded {
   return value;
 }
 
-const NOT_ASCII = /[\u0080-\uffff]/;
-const utf8 = new TextEncoder();
-
 function encoded(text: string): Encoded {
-  return { text, bytes: NOT_ASCII.test(text) ? utf8.encode(text).byteLength : text.length };
+  return { text, bytes: utf8Length(text) };
 }
 
 function encodeCommand(command: Command & Keeper): Encoded {

@@ -109,9 +109,10 @@ export class Replica extends DurableObject<Env> {
 
   /** Answers another replica; or the router with a stream, or else with JSON and status 409; or a worker with a socket. */
   override async fetch(request: Request): Promise<Response> {
-    const { pathname, searchParams } = new URL(request.url);
+    const url = new URL(request.url);
+    const { pathname } = url;
     this.#entered(pathname, request.headers.get(DEPTH_HEADER));
-    if (pathname === "/hints") return this.#listen(searchParams);
+    if (pathname === "/hints") return this.#listen(url.searchParams);
     const text = await request.text();
     if (pathname.startsWith("/peer")) {
       const { hosts } = this.#configuration;

@@ -46,7 +46,7 @@ export function applyCommand(
   if (waits !== undefined) return waits;
   switch (command.type) {
     case "submit-task":
-      return submitTask(state, command, place);
+      return submitTask(state, command.task, command, place);
     case "submit-batch":
       return submitBatch(state, command, place);
     case "change-tasks":

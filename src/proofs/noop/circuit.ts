@@ -1,13 +1,13 @@
 // A circuit with an empty proof, for benchmarks of submission, lease and commit without proving. It exists only if BENCH is set,
 // because any worker can complete its tasks.
 
-import { utf8ToBytes } from "@noble/hashes/utils.js";
 import { z } from "zod";
 import type { Circuit } from "../circuit.ts";
 import { taskContext } from "../context.ts";
 import { difference } from "../expected.ts";
 import { contextSignal } from "../groth16-circuit.ts";
 import { inOneStep } from "../steps.ts";
+import { utf8Length } from "../utf8.ts";
 import { verifyingKeyHash } from "../verifying-key.ts";
 
 const NAME = "noop";
@@ -18,7 +18,7 @@ const input = z
   .object({
     data: z
       .string({ error: "must be a text" })
-      .refine((text) => utf8ToBytes(text).length <= DATA_BYTES_MAX, {
+      .refine((text) => utf8Length(text) <= DATA_BYTES_MAX, {
         error: `must have at most ${DATA_BYTES_MAX} bytes`,
       })
       .describe("Any text that makes the content of the task unique."),

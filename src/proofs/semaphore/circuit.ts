@@ -12,6 +12,7 @@ import { bytesToField, ELEMENT_BYTES, fieldToHex } from "../field.ts";
 import { decimals, groth16Circuit } from "../groth16-circuit.ts";
 import { poseidon } from "../poseidon/poseidon.ts";
 import { inOneStep } from "../steps.ts";
+import { utf8Length } from "../utf8.ts";
 import example from "./example.json" with { type: "json" };
 import verifying_key from "./verifying-key.json" with { type: "json" };
 
@@ -44,7 +45,7 @@ const input = z
       .describe("The Merkle proof, as `generateMerkleProof` of a Semaphore group returns it."),
     message: z
       .string({ error: "must be a text" })
-      .refine((text) => utf8ToBytes(text).length <= MESSAGE_BYTES_MAX, {
+      .refine((text) => utf8Length(text) <= MESSAGE_BYTES_MAX, {
         error: `must have at most ${MESSAGE_BYTES_MAX} bytes`,
       })
       .describe("The message of the member. Public as a hash."),

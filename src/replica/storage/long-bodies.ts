@@ -3,6 +3,8 @@
  * has an empty body. All bounds on the size of a record are far below that of a row. This is for a bound that was forgotten: a
  * write that fails for its size would fail on every replica and at every start.
  */
+
+import { utf8Length } from "../../proofs/utf8.ts";
 import { ROW_BYTES_MAX } from "../limits.ts";
 import type { CreateTable } from "./create-table.ts";
 
@@ -10,8 +12,6 @@ import type { CreateTable } from "./create-table.ts";
 const PART_CHARACTERS = Math.floor(ROW_BYTES_MAX / 3);
 /** The body in the row of a record whose body is stored in parts. No JSON text is empty. */
 export const LONG = "";
-
-const utf8 = new TextEncoder();
 
 export interface SplitBody {
   /** For the row of the record. */
@@ -79,7 +79,7 @@ export class LongBodies {
 }
 
 function fitsRow(body: string): boolean {
-  return body.length <= PART_CHARACTERS || utf8.encode(body).byteLength <= ROW_BYTES_MAX;
+  return body.length <= PART_CHARACTERS || utf8Length(body) <= ROW_BYTES_MAX;
 }
 
 /** Not between the two units of a surrogate pair: SQLite cannot store one of them alone. */

@@ -5,12 +5,11 @@ import { withoutUndefined } from "../../api/render.ts";
 import type { submissionOptions } from "../../api/tasks.ts";
 import { invalid } from "../../api/validation.ts";
 import { type CanonicalInput, newBlinding, type Steps } from "../../proofs/index.ts";
+import { utf8Length } from "../../proofs/utf8.ts";
 import type { SubmitTask } from "../../state-machine/commands.ts";
 import { statementBytes, type TaskCircuit, type TaskStatement } from "./circuits.ts";
 import { type Computed, statements } from "./concurrency-limiter.ts";
 import { canonicalJson, sha256Hex } from "./digest.ts";
-
-const encoder = new TextEncoder();
 
 type Options = z.output<typeof submissionOptions>;
 export type NewTask = SubmitTask["task"];
@@ -106,9 +105,7 @@ export async function newTask(request: TaskWithStatement, defaultMaxAttempts: nu
     circuit_type: circuit.circuit_type,
     ...(circuit.registered && { registered: true }),
     input: proverInput,
-    input_bytes:
-      encoder.encode(circuit.registered ? canonicalJson(proverInput) : text).byteLength +
-      statementBytes(circuit),
+    input_bytes: utf8Length(circuit.registered ? canonicalJson(proverInput) : text) + statementBytes(circuit),
     blinding,
     content_hash: await sha256Hex(`${circuit.name}\n${content}`),
     ...statement,

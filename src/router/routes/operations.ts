@@ -12,6 +12,7 @@ import {
 } from "../../api/operations.ts";
 import { problem, type Result } from "../../api/problem.ts";
 import { renderOperation, renderStanding, withoutUndefined } from "../../api/render.ts";
+import { utf8Length } from "../../proofs/utf8.ts";
 import type { CommandBody } from "../../state-machine/commands.ts";
 import { canonicalJson, sha256Hex } from "../compute/digest.ts";
 import { exactJson, NESTING_MAX } from "../compute/exact-json.ts";
@@ -42,7 +43,7 @@ async function putCommand(
     operation_id,
     type,
     payload,
-    payload_bytes: new TextEncoder().encode(payload).byteLength,
+    payload_bytes: utf8Length(payload),
     digest: await sha256Hex(`${type}\n${canonical}`),
     schema_version,
     ...withoutUndefined({ daemon_id, timestamp }),

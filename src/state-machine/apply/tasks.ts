@@ -36,11 +36,11 @@ const FORGOTTEN_BYTES_MAX = 4 * 1024 * 1024;
 
 type Submitted = Extract<Outcome, { readonly type: "submitted" }>;
 
-export function submitBatch(state: State, { items, ...common }: SubmitBatch, place: EntryPlace): Outcome {
+export function submitBatch(state: State, batch: SubmitBatch, place: EntryPlace): Outcome {
   const submitted: BatchOutcome["items"][number][] = [];
   const refusals: NonNullable<BatchOutcome["refused"]>[number][] = [];
-  for (const { index, task } of items) {
-    const outcome = submitTask(state, { ...common, task }, place);
+  for (const { index, task } of batch.items) {
+    const outcome = submitTask(state, task, batch, place);
     if (outcome.type === "refused") refusals.push({ index, code: outcome.code, detail: outcome.detail });
     else {
       const { task_id, cached, status } = outcome;
@@ -53,7 +53,8 @@ export function submitBatch(state: State, { items, ...common }: SubmitBatch, pla
 
 export function submitTask(
   state: State,
-  { task, by, input_retention }: Pick<SubmitTask, "task" | "by" | "input_retention">,
+  task: SubmitTask["task"],
+  { by, input_retention }: Pick<SubmitTask, "by" | "input_retention">,
   { index }: EntryPlace,
 ): Submitted | Refused {
   const same = state.task(task.task_id);

@@ -4,6 +4,7 @@ import { z } from "zod";
 import { curveNamed } from "../../curves/index.ts";
 import { decimalBelow } from "../../elements.ts";
 import { Malformed } from "../../malformed.ts";
+import { utf8Length } from "../../utf8.ts";
 import { SIGNALS_MAX } from "../catalog.ts";
 import { commonFields } from "../fields.ts";
 import type { Protocol } from "./protocol.ts";
@@ -99,7 +100,7 @@ export function checkSignals(signals: readonly SignalDefinition[], count: number
 
 function isJsonUpTo(bytes: number, value: unknown): boolean {
   try {
-    return new TextEncoder().encode(JSON.stringify(value)).length <= bytes;
+    return utf8Length(JSON.stringify(value) ?? "") <= bytes;
   } catch {
     // Nested too deeply for the stack.
     return false;
