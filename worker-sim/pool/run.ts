@@ -1,4 +1,5 @@
 /** Runs a worker pool as a process, which is configured by environment variables. */
+import { fstatSync } from "node:fs";
 import { Problem } from "../../process/problem.ts";
 import { createClient } from "../../src/client/index.ts";
 import { misspeltVariables } from "../../src/config/near-miss.ts";
@@ -8,8 +9,14 @@ import { PoolMetrics, serveMetrics } from "./metrics.ts";
 import { createPoolGroup } from "./pool-group.ts";
 import { PoolRefused } from "./session.ts";
 
+/** Node undoes what `nohup` does to SIGHUP. Its only trace is that the output goes to a file, or to /dev/null. */
+function outlivesTerminal(): boolean {
+  const output = fstatSync(process.stdout.fd);
+  return output.isFile() || (output.isCharacterDevice() && !process.stdout.isTTY);
+}
+
 /**
- * Works until SIGTERM or SIGINT, then finishes its proofs. A second signal ends it at once.
+ * Works until SIGTERM, SIGINT or SIGHUP, then finishes its proofs. A second SIGTERM or SIGINT ends it at once.
  * @throws {Problem} when the coordinator refuses this pool, or the environment is wrong.
  */
 export async function runPool(env: NodeJS.ProcessEnv): Promise<void> {
@@ -34,6 +41,9 @@ export async function runPool(env: NodeJS.ProcessEnv): Promise<void> {
       pool.drain();
     });
   }
+  // A terminal that closes can send two, and makes every later write fail.
+  process.on("SIGHUP", outlivesTerminal() ? () => log("SIGHUP ignored") : pool.drain);
+  for (const stream of [process.stdout, process.stderr]) stream.on("error", () => {});
   log("started", { urls: urls.join(","), threads, pid: process.pid });
   if (metrics_port !== undefined) {
     try {

@@ -1,0 +1,82 @@
+/** A pool's process gets SIGHUP while a command proves. */
+import { spawn } from "node:child_process";
+import { once } from "node:events";
+import { existsSync, globSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { fileURLToPath } from "node:url";
+import { expect, onTestFinished, test } from "vitest";
+import { until } from "./commands/processes.ts";
+import { startCoordinator } from "./coordinator.ts";
+
+const TROIKA = fileURLToPath(new URL("../../cli/troika.js", import.meta.url));
+const PROVE = `touch "$HOME/begun"; until [ -e "$HOME/finish" ]; do sleep 0.05; done; echo '{"proof":{},"public":[]}'`;
+
+/** @param shell runs the pool as "$@" */
+async function proving(shell: string) {
+  const HOME = mkdtempSync(join(tmpdir(), "troika-hangup-"));
+  const coordinator = await startCoordinator();
+  coordinator.circuits.push({
+    source: "registered",
+    name: "c",
+    vk_hash: "0",
+    system: "groth16",
+    signals: [],
+    artifacts: {},
+  });
+  for (const task_id of ["first", "second"])
+    coordinator.queue.push({ circuit: "c", task_id, input: { secret: 1 } });
+  const PROVERS_FILE = join(HOME, "provers.json");
+  writeFileSync(PROVERS_FILE, JSON.stringify({ circuits: { c: { run: ["/bin/sh", "-c", PROVE] } } }));
+  const { PATH, NODE_COMPILE_CACHE } = process.env;
+  const pool = spawn("/bin/sh", ["-c", shell, "sh", process.execPath, TROIKA, "pool"], {
+    cwd: HOME,
+    env: {
+      PATH,
+      NODE_COMPILE_CACHE,
+      HOME,
+      PROVERS_FILE,
+      TROIKA_URL: coordinator.url,
+      CIRCUITS: "c",
+      CONCURRENCY: "1",
+      DRAIN_MS: "60000",
+    },
+  });
+  const exited = once(pool, "exit");
+  onTestFinished(async () => {
+    pool.kill("SIGKILL");
+    await exited;
+    await coordinator.close();
+    rmSync(HOME, { recursive: true, maxRetries: 3 });
+  });
+  await until("the proof has begun", () => existsSync(join(HOME, "begun")));
+  return {
+    pool,
+    exited,
+    completed: coordinator.completed,
+    inputs: () => globSync(".cache/**/input.json", { cwd: HOME }),
+    finish: () => writeFileSync(join(HOME, "finish"), ""),
+  };
+}
+
+test("after two SIGHUPs and the loss of its output, a pool finishes its proof and leaves no input", async () => {
+  const { pool, exited, completed, inputs, finish } = await proving('exec "$@"');
+  expect(inputs()).toHaveLength(1);
+  pool.kill("SIGHUP");
+  // Leaving the loop closes the pipe.
+  for await (const chunk of pool.stdout) if (String(chunk).includes(" draining ")) break;
+  pool.kill("SIGHUP");
+  finish();
+  expect([await exited, [...completed.keys()], inputs()]).toEqual([[0, null], ["first"], []]);
+});
+
+test("under nohup, a pool goes on", async () => {
+  const { pool, completed, finish } = await proving('exec nohup "$@" > nohup.out');
+  pool.kill("SIGHUP");
+  finish();
+  await until(
+    "both are proved, or the pool is gone",
+    () => completed.size === 2 || (pool.exitCode ?? pool.signalCode) !== null,
+  );
+  expect([...completed.keys()]).toEqual(["first", "second"]);
+});
