@@ -6,6 +6,7 @@ import { backoff } from "../../src/client/backoff.ts";
 import { askedPause, isRefusal } from "../../src/client/errors.ts";
 import { type Client, ClientError } from "../../src/client/index.ts";
 import { systemCapabilities } from "../../src/proofs/systems/index.ts";
+import { LEASE_PERIODS_UNTIL_DEAD } from "../../src/state-machine/records.ts";
 import type { PoolLog } from "./log.ts";
 
 /** A cluster that starts together with its pool needs a few seconds. */
@@ -63,6 +64,8 @@ export function createSession(options: SessionOptions): Session {
   let heartbeat_interval_ms = 0;
   let lease_ms = 0;
   let confirmed_at = 0;
+  /** The end of the pause that a server has asked for. */
+  let quiet_until = 0;
   let registering: Promise<Registered | undefined> | undefined;
 
   async function registerOnce(): Promise<Registered | undefined> {
@@ -117,6 +120,12 @@ export function createSession(options: SessionOptions): Session {
     return registering;
   }
 
+  /** Leaves time for more tries before the leases expire. Afterwards, a heartbeat can still resume them. */
+  function longestPause(): number {
+    const left_ms = confirmed_at + LEASE_PERIODS_UNTIL_DEAD * lease_ms - Date.now();
+    return left_ms > 0 ? left_ms / 2 : heartbeat_interval_ms;
+  }
+
   async function sendHeartbeat(): Promise<boolean> {
     const leases = options.heldLeases();
     try {
@@ -129,6 +138,7 @@ export function createSession(options: SessionOptions): Session {
       if (signal.aborted) return true;
       if (!(error instanceof ClientError)) throw error;
       if (error.code === "boot-superseded") throw superseded(worker_id);
+      quiet_until = Date.now() + Math.min(askedPause(error) ?? 0, longestPause());
       if (error.code === "worker-unknown" && options.mayRegister()) await register();
       else log("heartbeat failed", { code: error.code, error: error.message }, "warn");
       return false;
@@ -143,14 +153,14 @@ export function createSession(options: SessionOptions): Session {
     },
     async confirmLeases() {
       if (options.heldLeases().length === 0) confirmed_at = Date.now();
-      return Date.now() < confirmed_at + lease_ms || sendHeartbeat();
+      return Date.now() < confirmed_at + lease_ms || (Date.now() >= quiet_until && sendHeartbeat());
     },
     async sendHeartbeats() {
       while (!signal.aborted) {
         const answered = options.skipsHeartbeat() || (await sendHeartbeat());
         const wait_ms = answered
           ? heartbeat_interval_ms
-          : Math.min(HEARTBEAT_RETRY_MS, heartbeat_interval_ms);
+          : Math.max(Math.min(HEARTBEAT_RETRY_MS, heartbeat_interval_ms), quiet_until - Date.now());
         await sleep(wait_ms, undefined, { signal }).catch(() => {});
       }
     },

@@ -1,0 +1,60 @@
+/** Heartbeats behind a proxy that asks for a pause, in virtual time. */
+import { syncBuiltinESMExports } from "node:module";
+import timers from "node:timers/promises";
+import { expect, onTestFinished, test, vi } from "vitest";
+import { createClient } from "../../src/client/index.ts";
+import { createSession } from "../../worker-sim/pool/session.ts";
+
+/** Seconds at which heartbeats are sent. Only the first is answered, so the lease expires at 60. */
+async function heartbeats(headers: Record<string, string>): Promise<readonly number[]> {
+  const times: number[] = [];
+  const over = new AbortController();
+  let now = 0;
+  const session = createSession({
+    client: createClient({
+      url: "http://localhost",
+      async fetch(url) {
+        if (!String(url).endsWith("/heartbeat"))
+          return Response.json({ lease_ms: 30_000, heartbeat_interval_ms: 10_000, circuits: [] });
+        return times.push(now / 1_000) === 1 ? Response.json({}) : new Response("", { status: 429, headers });
+      },
+    }),
+    log() {},
+    registration: { worker_id: "w", boot_id: "b", max_concurrent_tasks: 1 },
+    circuits: () => [],
+    signal: over.signal,
+    heldLeases: () => [{ lease_id: "t.1" }],
+    onRegistered() {},
+    onHeartbeat() {},
+    mayRegister: () => true,
+    skipsHeartbeat: () => false,
+  });
+  vi.spyOn(Date, "now").mockImplementation(() => now);
+  vi.spyOn(timers, "setTimeout").mockImplementation(async (ms = 0) => {
+    // As before each pull.
+    await session.confirmLeases();
+    now += ms;
+    if (now > 90_000) over.abort();
+  });
+  syncBuiltinESMExports();
+  onTestFinished(() => {
+    vi.restoreAllMocks();
+    syncBuiltinESMExports();
+  });
+  await session.register();
+  await session.sendHeartbeats();
+  return times;
+}
+
+test("a failed heartbeat is repeated soon", async () => {
+  expect((await heartbeats({})).slice(0, 4)).toEqual([0, 10, 10.5, 11]);
+});
+
+test("heartbeats wait for Retry-After", async () => {
+  expect((await heartbeats({ "retry-after": "12" })).slice(0, 5)).toEqual([0, 10, 22, 34, 46]);
+});
+
+test("a Retry-After that is longer than the lease does not cost it", async () => {
+  const times = await heartbeats({ "retry-after": "3600" });
+  expect(times.map(Math.floor)).toEqual([0, 10, 35, 47, 53, 56, 58, 59, 59, 60, 70, 80]);
+});
