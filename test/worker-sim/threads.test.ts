@@ -120,6 +120,44 @@ describe("RAPIDSNARK", () => {
     }
   });
 
+  // What follows is modelled on main_prover.cpp and prover.cpp of iden3/rapidsnark, 0.0.1 to 0.0.8.
+  test("writes no curve, and 0.0.7 pads both files with NUL", async () => {
+    const { job, verify } = builtIn("preimage", { preimage: ["1", "2"] });
+    const made = await threads.run(job);
+    if (made.type !== "proved") expect.unreachable();
+    const { pi_a, pi_b, pi_c } = made.proof;
+    for (const padding of ["", "\0"]) {
+      const proof = JSON.stringify({ pi_a, pi_b, pi_c, protocol: "groth16" }).padEnd(810, padding);
+      const signals = JSON.stringify(made.public_inputs).padEnd(82 * made.public_inputs.length + 4, padding);
+      const copying = program(`cp "${written(proof)}" "$3"; cp "${written(signals)}" "$4"`);
+      const result = await proveNatively(copying, threads.run, job, signal);
+      expect([verify(result?.proof), result?.public_inputs]).toEqual([{ valid: true }, made.public_inputs]);
+    }
+  });
+
+  test("gets no circuit without public signals, which 0.0.8 cannot prove", async () => {
+    const nopub = { ...job, files: circuitFiles("nopub"), input: CIRCUITS.nopub.input, expected: [] };
+    expect(await proveNatively(program("exit 1"), threads.run, nopub, signal)).toBeUndefined();
+  });
+
+  test.each([
+    ["too little memory", "echo Error: std::bad_alloc >&2; exit 1", "exit-1", "machine"],
+    [
+      "too little address space",
+      "echo Error: mmap failed: Cannot allocate memory >&2; exit 1",
+      "exit-1",
+      "machine",
+    ],
+    ["a full disk, which it does not notice,", 'touch "$3" "$4"', "no-proof", "machine"],
+    ["a processor without its instructions", "ulimit -c 0; kill -ILL $$", "killed-SIGILL", "machine"],
+    ["a damaged key", "echo Error: Invalid section size >&2; exit 1", "exit-1", "task"],
+  ])("with %s blames the right party", async (_, script, code, fault) => {
+    await expect(proveNatively(program(script), threads.run, job, signal)).rejects.toMatchObject({
+      code,
+      fault,
+    });
+  });
+
   test("is ended with its task", async () => {
     const slow = program('touch "$0.ran"; sleep 600');
     const abort = new AbortController();

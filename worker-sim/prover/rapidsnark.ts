@@ -34,6 +34,8 @@ export async function proveNatively(
   // The thread reports a key that cannot be read.
   const key = (await readProvingKey(zkey).catch(() => undefined))?.verifying_key;
   if (key?.protocol !== "groth16" || key.curve !== "bn128") return undefined;
+  // 0.0.8 makes the proof and then fails: its buffer is one byte too short for the `null` that stands for no signals.
+  if (key.nPublic === 0) return undefined;
   const scratch = resolve(rapidsnark.scratch);
   await mkdir(scratch, { recursive: true, mode: 0o700 });
   const directory = await mkdtemp(join(scratch, "proof-"));
@@ -42,7 +44,11 @@ export async function proveNatively(
     const paths = { proof: join(directory, "proof.json"), public: join(directory, "public.json") };
     await run({ ...job, witness_file, for_zkey: true }, signal);
     await execute(rapidsnark, [resolve(zkey), witness_file, paths.proof, paths.public], signal);
-    const result = await readResult(key.protocol, paths, "");
+    const result = await readResult(key.protocol, paths, "").catch((cause: Error) => {
+      // rapidsnark does not check its writes.
+      const message = `RAPIDSNARK left no proof; the disk may be full. ${cause.message}`;
+      throw new ProverError("no-proof", message, { cause, fault: "machine" });
+    });
     return { ...result, duration_ms: Math.round(performance.now() - began_ms) };
   } finally {
     await rm(directory, { recursive: true, force: true, maxRetries: 3 });
