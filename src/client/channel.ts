@@ -108,7 +108,7 @@ export function createChannel(options: ClientOptions): Channel {
   const send = options.fetch ?? fetch;
   let preferred = 0;
 
-  function requestOf({ method, path, body, headers: more }: Call): RequestInit {
+  function requestOf({ method, body, headers: more }: Call): RequestInit {
     if (options.fetch === undefined && !urls.some((url) => /^(?:https?:|\/)/i.test(url))) {
       throw notSent(`the address ${urls[0]} does not begin with http:// or https://`);
     }
@@ -119,8 +119,7 @@ export function createChannel(options: ClientOptions): Channel {
     };
     checkHeaders(headers);
     if (body === undefined) return { method, headers };
-    // Readers of events and operations rely on the form that `JSON.stringify` gives a buffer.
-    return { method, headers, body: encodeBody(body, path.startsWith("/api/v1/tasks/")) };
+    return { method, headers, body: encodeBody(body) };
   }
 
   async function attempt(url: string, call: Call, request: RequestInit): Promise<Response | ClientError> {

@@ -6,21 +6,12 @@ export function notSent(reason: string, cause?: unknown): ClientError {
   return new ClientError({ code: "invalid-request", status: 0, message, retryable: false, cause });
 }
 
-/**
- * A `BigInt` becomes a decimal string.
- *
- * @param lists whether typed arrays and buffers become lists of numbers, as circuits take them
- */
-export function encodeBody(body: unknown, lists: boolean): string {
+/** A `BigInt` becomes a decimal string. All else keeps the form of `JSON.stringify`: provers and idempotency keys rely on it. */
+export function encodeBody(body: unknown): string {
   try {
-    return JSON.stringify(body, function (this: Record<string, unknown>, key, value: unknown) {
-      if (typeof value === "bigint") return value.toString();
-      // `value` is what `toJSON` has made of a buffer.
-      const given = this[key];
-      return lists && ArrayBuffer.isView(given) && "length" in given
-        ? Array.from(given as Uint8Array)
-        : value;
-    });
+    return JSON.stringify(body, (_, value: unknown) =>
+      typeof value === "bigint" ? value.toString() : value,
+    );
   } catch (cause) {
     throw notSent(`its body cannot be written as JSON (${String(cause).split("\n")[0]})`, cause);
   }

@@ -22,3 +22,28 @@ test.each([
     message: expect.stringMatching(message),
   });
 });
+
+test("a task is sent as JSON.stringify writes it, and a BigInt as a decimal string", async () => {
+  const sent: unknown[] = [];
+  const { tasks } = createClient({
+    url,
+    async fetch(_, request) {
+      sent.push(request?.body);
+      return Response.json({});
+    },
+  });
+  const input = {
+    buffer: Buffer.of(1, 2),
+    typed: [Uint8Array.of(3), Float64Array.of(0.5), new BigInt64Array()],
+    own: [Object.assign(Uint8Array.of(4), { toJSON: () => "0x04" }), new Date(0)],
+  };
+  const items = [{ circuit: "block", input }];
+  await tasks.submit("block", { input });
+  await tasks.batch(items);
+  await tasks.submit("block", { input: { n: 2n ** 64n } });
+  expect(sent).toEqual([
+    JSON.stringify({ input }),
+    JSON.stringify({ items }),
+    '{"input":{"n":"18446744073709551616"}}',
+  ]);
+});
