@@ -1,5 +1,6 @@
 /** What the spool keeps and drops. test/fleet has it in pools that are killed. */
 import {
+  existsSync,
   mkdtempSync,
   readdirSync,
   readFileSync,
@@ -11,11 +12,12 @@ import {
 } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { beforeEach, expect, test } from "vitest";
+import { beforeEach, expect, onTestFinished, test, vi } from "vitest";
 import { type ClientOptions, createClient } from "../../src/client/index.ts";
 import { deliverSpool } from "../../worker-sim/pool/delivery.ts";
 import { openSpool } from "../../worker-sim/pool/spool.ts";
 import { failing, scriptedServer } from "../client/scripted-server.ts";
+import { until } from "./commands/processes.ts";
 
 const RESULT = {
   worker_id: "w",
@@ -25,7 +27,7 @@ const RESULT = {
   public_inputs: [],
   duration_ms: 1,
 };
-const { signal } = new AbortController();
+let signal: AbortSignal;
 let directory: string;
 let logged: string[];
 const log = (message: string) => void logged.push(message);
@@ -35,7 +37,12 @@ const start = (options: ClientOptions & { readonly url: string }) =>
 beforeEach(() => {
   directory = mkdtempSync(join(tmpdir(), "troika-spool-"));
   logged = [];
-  return () => rmSync(directory, { recursive: true });
+  const over = new AbortController();
+  signal = over.signal;
+  return () => {
+    over.abort();
+    rmSync(directory, { recursive: true });
+  };
 });
 
 test("a result leaves only with an answer of its own cluster, and no other sees it", async () => {
@@ -101,4 +108,39 @@ test("another's file that cannot be read does not hide the results", async () =>
   await spool.put(RESULT);
   symlinkSync("loop", join(directory, "loop"));
   expect((await spool.left()[Symbol.asyncIterator]().next()).value).toMatchObject(RESULT);
+});
+
+test("a failed write is repeated until the result is delivered, and its file stays where the upload reads it", async () => {
+  const [place, output] = [join(directory, "spool"), join(directory, "receipt")];
+  writeFileSync(place, "");
+  writeFileSync(output, "bytes");
+  const spool = openSpool(place, [], log);
+  await spool.remove(await spool.put({ ...RESULT, lease_id: "delivered" }));
+  const result = await spool.put({ ...RESULT, output });
+  rmSync(place);
+  await until(
+    "it is spooled",
+    () => existsSync(place) && readdirSync(place).some((name) => name.endsWith(".json")),
+  );
+  const contents = [readFileSync(result.output ?? "", "utf8")];
+  for await (const left of spool.left()) contents.push(readFileSync(left.output ?? "", "utf8"));
+  expect(contents).toEqual(["bytes", "bytes"]);
+  await spool.remove(result);
+  expect(readdirSync(directory, { recursive: true })).toEqual(["spool"]);
+});
+
+test("a running pool removes what a crash left half spooled, but not what another pool is writing", async () => {
+  vi.useFakeTimers({ toFake: ["Date", "setInterval", "clearInterval"] });
+  onTestFinished(() => void vi.useRealTimers());
+  const output = join(directory, "receipt");
+  const halves = ["output", "partial"].map((ending) => join(directory, `${"0".repeat(32)}.${ending}`));
+  writeFileSync(output, "bytes");
+  await openSpool(directory, [], log).put({ ...RESULT, output });
+  const whole = readdirSync(directory);
+  for (const path of halves) writeFileSync(path, "cut");
+  await start(await scriptedServer(failing(404, "lease-unknown", false)));
+  expect(readdirSync(directory)).toHaveLength(4);
+  vi.advanceTimersByTime(20 * 60_000);
+  await vi.waitUntil(() => !halves.some(existsSync), 10_000);
+  expect(readdirSync(directory)).toEqual(whole);
 });

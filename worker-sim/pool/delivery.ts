@@ -134,6 +134,7 @@ export async function deliverSpool(courier: Courier, spool: Spool): Promise<void
       if (!signal.aborted) log("spooled proof not delivered", { task_id, error: String(error) }, "warn");
     }
   }
+  await spool.sweep(signal);
   for await (const result of spool.left()) {
     if (signal.aborted) break;
     const delivering = deliver(result).finally(() => under_way.delete(delivering));

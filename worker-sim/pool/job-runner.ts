@@ -151,7 +151,7 @@ export function createJobRunner(options: JobRunnerOptions): JobRunner {
     const { lease } = job;
     const { task_id, lease_id } = lease;
     const result = { ...proved, worker_id, task_id, lease_id };
-    const finished = (await spool?.put(result)) ?? result;
+    const finished = (await spool?.put(result, delivery.signal)) ?? result;
     log("proved", { task_id, lease_id, duration_ms: proved.duration_ms });
     progress.took(lease.circuit, proved.duration_ms);
     metrics.proved(lease.circuit, proved.duration_ms);

@@ -6,15 +6,31 @@
  *     <name>.output    its file, if it has one; written first
  */
 import { createHash } from "node:crypto";
-import { chmod, copyFile, mkdir, open, readFile, rename, rm, writeFile } from "node:fs/promises";
+import {
+  chmod,
+  copyFile,
+  link,
+  mkdir,
+  open,
+  readFile,
+  rename,
+  rm,
+  utimes,
+  writeFile,
+} from "node:fs/promises";
 import { join } from "node:path";
+import { setTimeout as sleep } from "node:timers/promises";
 import { z } from "zod";
+import { backoff } from "../../src/client/backoff.ts";
 import { encodeBody } from "../../src/client/encode.ts";
 import { type Entry, entries } from "../artifacts/room.ts";
 import type { PoolLog } from "./log.ts";
 
-/** For what no pool delivers: results for other clusters, and what a crash left half written. */
+/** For what no pool delivers: results for other clusters, and damaged ones. */
 const KEPT_MS = 30 * 24 * 3_600_000;
+/** A file without its `.json` that has not changed for so long is no longer being written. */
+const ABANDONED_MS = 600_000;
+const RETRY_MS_MAX = 30_000;
 const OWN_FILE = /^[0-9a-f]{32}\.(?:json|output|partial)$/;
 
 const stored = z.object({
@@ -36,12 +52,17 @@ export interface Left extends Finished {
 }
 
 export interface Spool {
-  /** Takes over the file `output`. Resolves when all would survive a power failure, or after a warning if the disk fails. */
-  put(result: Finished): Promise<Finished>;
+  /**
+   * Takes over the file `output`. Resolves when all would survive a power failure. If the disk fails, it resolves after a warning,
+   * and keeps trying until `remove` or `signal`.
+   */
+  put(result: Finished, signal?: AbortSignal): Promise<Finished>;
   remove(result: Finished): Promise<void>;
   /** The results that are there now, oldest first. */
   left(): AsyncIterable<Left>;
   removeOld(): Promise<void>;
+  /** Removes what a crash left half written: now, and from time to time until `signal`. */
+  sweep(signal: AbortSignal): Promise<void>;
 }
 
 /** @param urls of the cluster */
@@ -50,6 +71,8 @@ export function openSpool(directory: string, urls: readonly string[], log: PoolL
   const pathOf = ({ lease_id }: Finished, ending: "json" | "output" | "partial"): string =>
     join(directory, `${createHash("sha256").update(lease_id).digest("hex").slice(0, 32)}.${ending}`);
   let failing = false;
+  /** By lease: ends the retries, and waits for the one under way. */
+  const retrying = new Map<string, () => Promise<void>>();
 
   function warn(error: NodeJS.ErrnoException): undefined {
     if (error.code !== "ENOENT" && !failing) log("the spool has a problem", { error: error.message }, "warn");
@@ -71,40 +94,81 @@ export function openSpool(directory: string, urls: readonly string[], log: PoolL
     }
   }
 
-  return {
-    async put(given) {
-      let result = given;
-      try {
-        // An existing directory keeps its mode: SPOOL_DIR may be one that others use too.
-        await mkdir(directory, { recursive: true, mode: 0o700 });
-        if (given.output !== undefined) {
-          const output = pathOf(given, "output");
-          await move(given.output, output);
-          result = { ...given, output };
-          await chmod(output, 0o600).catch(() => {});
-          await flush(output);
-        }
-        const partial = pathOf(result, "partial");
-        await writeFile(partial, encodeBody({ urls, ...result }, false), { mode: 0o600 });
-        await flush(partial);
-        await rename(partial, pathOf(result, "json"));
-        await flush(directory);
-        failing = false;
-      } catch (error) {
-        if (!failing)
-          log(
-            "results are not spooled, so a restart would lose them: set SPOOL_DIR",
-            { error: String(error) },
-            "warn",
-          );
-        failing = true;
+  async function discard(...paths: readonly (string | undefined)[]): Promise<void> {
+    for (const path of paths) if (path !== undefined) await rm(path, { force: true }).catch(warn);
+  }
+
+  /** Writes all or nothing. The given file stays, because an upload may be reading it. */
+  async function write(given: Finished): Promise<Finished | undefined> {
+    const [partial, output] = [pathOf(given, "partial"), pathOf(given, "output")];
+    const result = given.output === undefined ? given : { ...given, output };
+    try {
+      // An existing directory keeps its mode: SPOOL_DIR may be one that others use too.
+      await mkdir(directory, { recursive: true, mode: 0o700 });
+      if (given.output !== undefined) {
+        await duplicate(given.output, output);
+        await chmod(output, 0o600).catch(() => {});
+        await flush(output);
       }
+      await writeFile(partial, encodeBody({ urls, ...result }), { mode: 0o600 });
+      await flush(partial);
+      await rename(partial, pathOf(result, "json"));
+      // Not every file system can flush a directory.
+      await flush(directory).catch(() => {});
+      failing = false;
       return result;
+    } catch (error) {
+      if (!failing)
+        log(
+          "results are not spooled, so a restart would lose them: set SPOOL_DIR",
+          { error: String(error) },
+          "warn",
+        );
+      failing = true;
+      await discard(partial, output);
+      return undefined;
+    }
+  }
+
+  async function retry(result: Finished, signal: AbortSignal): Promise<void> {
+    let failures = 0;
+    do await sleep(backoff(failures++, { max_ms: RETRY_MS_MAX }), undefined, { signal }).catch(() => {});
+    while (!signal.aborted && (await write(result)) === undefined);
+  }
+
+  async function removeAbandoned(): Promise<void> {
+    const found = await files();
+    const names = new Set(found.map(({ name }) => name));
+    for (const { name, path, mtimeMs } of found)
+      if (!names.has(name.replace(/\w+$/, "json")) && Date.now() - mtimeMs > ABANDONED_MS)
+        await discard(path);
+  }
+
+  return {
+    async put(given, signal) {
+      const result = await write(given);
+      if (result !== undefined) {
+        await discard(given.output);
+        return result;
+      }
+      const removed = new AbortController();
+      const retried = retry(given, signal ? AbortSignal.any([signal, removed.signal]) : removed.signal);
+      retrying.set(given.lease_id, () => {
+        removed.abort();
+        return retried;
+      });
+      return given;
     },
     async remove(result) {
+      await retrying.get(result.lease_id)?.();
+      retrying.delete(result.lease_id);
       const output = result.output === undefined ? [] : [result.output, pathOf(result, "output")];
-      for (const path of [pathOf(result, "json"), pathOf(result, "partial"), ...output])
-        await rm(path, { force: true }).catch(warn);
+      await discard(pathOf(result, "json"), pathOf(result, "partial"), ...output);
+    },
+    sweep(signal) {
+      const timer = setInterval(removeAbandoned, ABANDONED_MS).unref();
+      signal.addEventListener("abort", () => clearInterval(timer));
+      return removeAbandoned();
     },
     async *left() {
       for (const { path } of await files()) {
@@ -119,13 +183,13 @@ export function openSpool(directory: string, urls: readonly string[], log: PoolL
   };
 }
 
-async function move(from: string, to: string): Promise<void> {
+async function duplicate(from: string, to: string): Promise<void> {
   try {
-    await rename(from, to);
-  } catch (error) {
-    if ((error as NodeJS.ErrnoException).code !== "EXDEV") throw error;
+    // A link has the age of its file, and must not look abandoned.
+    await utimes(from, new Date(), new Date());
+    await link(from, to);
+  } catch {
     await copyFile(from, to);
-    await rm(from);
   }
 }
 
