@@ -65,7 +65,7 @@ export function readSignals(
       throw new InvalidField(field, `has a name of more than ${NAME_LENGTH_MAX} characters`);
     }
     if (isRecord(value) && Object.keys(value).length > 0) {
-      for (const [key, part] of Object.entries(value)) read(`${name}.${key}`, part);
+      for (const [key, part] of Object.entries(value)) read(`${name}.${key}`, withLists(part));
     } else if (Array.isArray(value) && isRecord(firstOf(value))) {
       for (const [index, part] of value.entries()) read(`${name}[${index}]`, part);
     } else {
@@ -85,7 +85,7 @@ export function readSignals(
   }
 
   for (const [name, value] of Object.entries(input)) {
-    if (isPublic?.(name) ?? true) read(name, value);
+    if (isPublic?.(name) ?? true) read(name, withLists(value));
   }
   refuseOverlap(signals, field);
   return signals;
@@ -145,6 +145,20 @@ export function wrongLength(field: string, expected: number, found: number): Inv
 
 function isRecord(value: unknown): value is Readonly<Record<string, unknown>> {
   return typeof value === "object" && value !== null && !Array.isArray(value);
+}
+
+/**
+ * JSON has a buffer as `{"type":"Buffer","data":[1]}` and a typed array as `{"0":1}`. Neither can be a bus, whose values are
+ * numbers and whose names are not.
+ */
+function withLists(value: unknown, levels = LEVELS_MAX): unknown {
+  if (levels === 0) return value;
+  if (Array.isArray(value)) return value.map((item) => withLists(item, levels - 1));
+  if (!isRecord(value)) return value;
+  if (value.type === "Buffer" && Array.isArray(value.data)) return value.data;
+  return "0" in value && Object.keys(value).every((key, i) => key === String(i))
+    ? Object.values(value)
+    : value;
 }
 
 function firstOf(list: readonly unknown[]): unknown {

@@ -71,3 +71,18 @@ test("private inputs may have any form, because a command may convert them", () 
     statement: { public_inputs: [null, "1", "2"] },
   });
 });
+
+test("buffers and typed arrays, as JSON.stringify writes them, are lists", () => {
+  const read = (input: object) => Object.fromEntries(readSignals(JSON.parse(JSON.stringify(input)), "input"));
+  const long = Array.from({ length: 12 }, (_, i) => -i - 1);
+  expect(
+    read({ a: Int8Array.from(long), m: [Buffer.of(1, 2), Uint8Array.of(3)], p: [{ x: Buffer.of(4) }] }),
+  ).toEqual({ a: long, m: [1, 2, 3], "p[0].x": [4] });
+  expect(read({ bus: { type: 1, data: [2] }, gap: { 0: 3, 2: 4 } })).toEqual({
+    "bus.type": [1],
+    "bus.data": [2],
+    "gap.0": [3],
+    "gap.2": [4],
+  });
+  expect(() => read({ a: Float32Array.of(0.5) })).toThrow("index 0 that is not a whole number");
+});
