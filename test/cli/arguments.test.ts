@@ -67,6 +67,8 @@ test.each([
   [["start", "--port", "80x"], '--port is "80x", but it must be a whole number from 1 to 65500.'],
   [["start", "--port", "70000"], '--port is "70000", but it must be a whole number from 1 to 65500.'],
   [["demo", "--threads", "0"], '--threads is "0", but it must be a whole number from 1 to 256.'],
+  [["start", "now"], '"now" is not the name of a replica: use coordinator-1, coordinator-2 and so on.'],
+  [["logs"], "Missing required argument 'name'."],
   [["stop"], "Missing required argument 'replica'."],
   [["stop", "two"], '"two" is not the name of a replica: use coordinator-1, coordinator-2 and so on.'],
 ])("%j is refused: %s", async (argv, message) => {

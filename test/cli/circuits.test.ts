@@ -54,6 +54,10 @@ test("a circuit is added once; a name cannot be used for other files, also if a 
   const printed = await add("first");
   expect(printed).toContain("first is registered, with the key ");
   expect(printed).toContain("Warning: No public signal comes from the input");
+  expect((await cluster.json("/api/v1/circuits/first")).body.signals).toMatchObject([
+    { name: "signal_0" },
+    { name: "signal_1" },
+  ]);
   expect(await add("first")).toBe(printed);
   const zkey = server.files.get("/preimage.zkey") ?? Buffer.alloc(0);
   server.files.set("/preimage.zkey", Buffer.concat([zkey, Buffer.alloc(1)]));
@@ -103,6 +107,9 @@ test("a missing .sym file removed the check of public inputs: now the circuit is
   writeFileSync(path("names.sym"), "1,1,0,main.digest\n2,2,0,main.context\n");
   const printed = await add("named", { sym: path("names.sym") });
   expect(printed).toContain("Public signals: digest (from the prover), context (from the input).");
+  expect(await add("tied", { sym: path("names.sym"), context: "context" })).toContain(
+    "context (from the context).",
+  );
 });
 
 test("submit says that no worker proves the circuit", async () => {

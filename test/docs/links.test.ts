@@ -8,6 +8,7 @@ const ROOT = new URL("../../", import.meta.url);
 const pages = [
   ...readdirSync(ROOT),
   ...readdirSync(new URL("docs", ROOT)).map((name) => `docs/${name}`),
+  "test/raft/README.md",
 ].filter((path) => path.endsWith(".md"));
 const textOf = (path: string): string => readFileSync(new URL(path, ROOT), "utf8");
 
