@@ -179,11 +179,13 @@ test("cluster does not begin with `healthy` before a replaced replica has a vote
     (await troika(["cluster"])).output.split("\n").filter((_, line) => line !== 1);
   const removed = await cluster.json(`${members}/${replaced}`, { method: "DELETE" });
   expect(removed.status, removed.text).toBe(200);
-  const [before, tolerates] = await firstLines();
-  expect([before, tolerates]).toEqual([
-    "degraded: no further replica may fail, because 2 of 3 replicas are members: add another one",
-    "2 voters, quorum 2, tolerates no failures",
-  ]);
+  const before =
+    "degraded: no further replica may fail, because 2 of 3 replicas are members: add another one";
+  // For a moment, the reason may still name the removed replica.
+  expect((await firstLines())[0]).toMatch(/^degraded: /);
+  await expect
+    .poll(async () => (await firstLines()).slice(0, 2))
+    .toEqual([before, "2 voters, quorum 2, tolerates no failures"]);
   const added = await cluster.post(members, { node_id: replaced });
   expect(added.status, added.text).toBe(201);
   const learner = await eventually("it takes part as a learner", async () => {

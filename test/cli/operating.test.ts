@@ -113,7 +113,8 @@ test("cancel and retry change one task, or those that match, and never all by ac
 });
 
 test("a submission that is repeated after its deadline gets the first answer", async () => {
-  const deadline = new Date(Date.now() + 2_500).toISOString();
+  // The first submission must arrive before it, also on a busy machine.
+  const deadline = new Date(Date.now() + 5_000).toISOString();
   const options = { idempotency_key: "late" };
   const send = () =>
     Promise.all([
