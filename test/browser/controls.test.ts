@@ -1,9 +1,10 @@
 /** What an operator does on the page: pause circuits, require labels, find and delete tasks. */
 import type { Page } from "playwright-core";
-import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from "vitest";
+import { afterAll, beforeAll, beforeEach, describe, expect, test } from "vitest";
 import { type Client, createClient } from "../../src/client/index.ts";
 import { eventually } from "../cluster/harness.ts";
-import { browserMissing, type Visit, visit } from "./browser.ts";
+import { browserMissing, type Visit } from "./browser.ts";
+import { faultlessVisit } from "./faultless-visit.ts";
 import { openStage, type Stage } from "./stage.ts";
 
 describe.skipIf(browserMissing() !== undefined)("the controls of the dashboard", () => {
@@ -19,12 +20,8 @@ describe.skipIf(browserMissing() !== undefined)("the controls of the dashboard",
   });
   afterAll(() => stage?.close());
   beforeEach(async () => {
-    seen = await visit(stage.browser, stage.cluster.url);
+    seen = await faultlessVisit(stage);
     page = seen.page;
-  });
-  afterEach(async () => {
-    await page.context().close();
-    expect(seen.faults).toEqual([]);
   });
 
   const click = (name: string) => page.getByRole("button", { name, exact: true }).click();

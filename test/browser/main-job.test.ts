@@ -1,10 +1,11 @@
 /** From the first look at the page to a proof that the browser itself has verified, on a cluster with a real prover. */
 import type { Page } from "playwright-core";
-import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from "vitest";
+import { afterAll, beforeAll, beforeEach, describe, expect, test } from "vitest";
 import type { CircuitAnswer } from "../../src/api/circuits.ts";
 import type { List, TaskAnswer } from "../../src/api/tasks.ts";
 import { attemptsOf, taskOf } from "../cluster/provers.ts";
-import { browserMissing, type Visit, visit } from "./browser.ts";
+import { browserMissing } from "./browser.ts";
+import { faultlessVisit } from "./faultless-visit.ts";
 import { press, tabTo } from "./keyboard.ts";
 import { openStage, type Stage } from "./stage.ts";
 
@@ -13,7 +14,6 @@ const CIRCUITS = ["merkle", "semaphore", "credential", "range", "preimage"] as c
 
 describe.skipIf(browserMissing() !== undefined)("the dashboard with a prover", () => {
   let stage: Stage;
-  let seen: Visit;
   let page: Page;
   /** Tasks that the tests have had proved, by circuit. */
   const proved = new Map<string, string>();
@@ -23,12 +23,7 @@ describe.skipIf(browserMissing() !== undefined)("the dashboard with a prover", (
   });
   afterAll(() => stage?.close());
   beforeEach(async () => {
-    seen = await visit(stage.browser, stage.cluster.url);
-    page = seen.page;
-  });
-  afterEach(async () => {
-    await page.context().close();
-    expect(seen.faults).toEqual([]);
+    ({ page } = await faultlessVisit(stage));
   });
 
   /** Waits for the proof of the task that was submitted, and returns the id of the task. */

@@ -1,17 +1,17 @@
 /** The page of a completed task, for each kind of result. */
 import type { Page } from "playwright-core";
-import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from "vitest";
+import { afterAll, beforeAll, beforeEach, describe, expect, test } from "vitest";
 import { type Client, createClient } from "../../src/client/index.ts";
 import { systemCapabilities } from "../../src/proofs/systems/index.ts";
 import { recorded, SCHEMES } from "../circuits/index.ts";
 import { bytesOf, leaseOf } from "../files/support.ts";
-import { browserMissing, type Visit, visit } from "./browser.ts";
+import { browserMissing } from "./browser.ts";
+import { faultlessVisit } from "./faultless-visit.ts";
 import { openStage, type Stage } from "./stage.ts";
 
 describe.skipIf(browserMissing() !== undefined)("results on the dashboard", () => {
   let stage: Stage;
   let client: Client;
-  let seen: Visit;
   let page: Page;
 
   beforeAll(async () => {
@@ -23,12 +23,7 @@ describe.skipIf(browserMissing() !== undefined)("results on the dashboard", () =
   });
   afterAll(() => stage?.close());
   beforeEach(async () => {
-    seen = await visit(stage.browser, stage.cluster.url);
-    page = seen.page;
-  });
-  afterEach(async () => {
-    await page.context().close();
-    expect(seen.faults).toEqual([]);
+    ({ page } = await faultlessVisit(stage));
   });
 
   async function completeAndOpen(

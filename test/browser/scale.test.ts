@@ -1,11 +1,12 @@
 /** 10,000 tasks and 1,000 provers: the size of the page, its requests, and changes of many tasks. */
 import type { Page } from "playwright-core";
-import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from "vitest";
+import { afterAll, beforeAll, beforeEach, describe, expect, test } from "vitest";
 import type { BulkDone } from "../../src/api/tasks.ts";
 import { noop } from "../../src/proofs/noop/circuit.ts";
 import { eventually } from "../cluster/harness.ts";
 import { TestProver } from "../cluster/provers.ts";
-import { browserMissing, type Visit, visit } from "./browser.ts";
+import { browserMissing, type Visit } from "./browser.ts";
+import { faultlessVisit } from "./faultless-visit.ts";
 import { openStage, type Stage } from "./stage.ts";
 
 const TASKS = 10_000;
@@ -54,12 +55,8 @@ describe.skipIf(browserMissing() !== undefined)("the dashboard of a large cluste
   }, 180_000);
   afterAll(() => stage?.close());
   beforeEach(async () => {
-    seen = await visit(stage.browser, stage.cluster.url);
+    seen = await faultlessVisit(stage);
     page = seen.page;
-  });
-  afterEach(async () => {
-    await page.context().close();
-    expect(seen.faults).toEqual([]);
   });
 
   /** Opens a view, and waits until all its requests have an answer. */

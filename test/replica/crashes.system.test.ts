@@ -6,7 +6,7 @@
 import { afterEach, describe, expect, test } from "vitest";
 import { differences, recordsOf } from "../support/records.ts";
 import { MATTERS, Strike } from "../support/steps.ts";
-import { type Body, Group, type GroupOptions, NAMES } from "./harness.ts";
+import { type Body, Group, type GroupOptions, NAMES, submission } from "./harness.ts";
 import type { Platform } from "./platform.ts";
 
 type End = NonNullable<ReturnType<Platform["strike"]>>;
@@ -37,21 +37,7 @@ function body(number: number): Body {
     const text = "y".repeat(number <= LARGE ? 30_000 : 20);
     return { type: "append-event", kind: "noted", body: JSON.stringify({ number, text }) };
   }
-  return {
-    type: "submit-task",
-    task: {
-      task_id: `task-${number}`,
-      circuit: "merkle",
-      circuit_type: "merkle_proof",
-      input: { text: "x".repeat(200) },
-      input_bytes: 200,
-      blinding: "1",
-      content_hash: `content-${number}`,
-      public_inputs: ["1", "2", "3"],
-      priority: 0,
-      max_attempts: 4,
-    },
-  };
+  return submission(number);
 }
 
 /** As a client does it: repeated under its id until it is acknowledged. */

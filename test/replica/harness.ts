@@ -60,6 +60,24 @@ export type Body = Command extends infer Known
 
 export const EVENT = { type: "append-event", kind: "noted", body: '{"a":1}' } as const satisfies Body;
 
+export function submission(number: number): Body {
+  return {
+    type: "submit-task",
+    task: {
+      task_id: `task-${number}`,
+      circuit: "merkle",
+      circuit_type: "merkle_proof",
+      input: { text: "x".repeat(200) },
+      input_bytes: 200,
+      blinding: "1",
+      content_hash: `content-${number}`,
+      public_inputs: ["1", "2", "3"],
+      priority: 0,
+      max_attempts: 4,
+    },
+  };
+}
+
 /** What messages show about a group, observed without affecting it. */
 interface Seen {
   /** The highest term of any message except pre-vote requests. */

@@ -5,7 +5,7 @@
 import { afterEach, describe, expect, test } from "vitest";
 import type { ProposeAnswer } from "../../src/replica/consensus/proposal-queue.ts";
 import { differences, recordsOf } from "../support/records.ts";
-import { type Body, Group, NAMES, rowsOf } from "./harness.ts";
+import { type Body, Group, NAMES, rowsOf, submission } from "./harness.ts";
 
 let group: Group;
 afterEach(() => group.release());
@@ -21,21 +21,7 @@ const SMALL = {
 function body(number: number): Body {
   if (number % 3 === 0)
     return { type: "append-event", kind: "noted", body: JSON.stringify({ text: "y".repeat(20_000) }) };
-  return {
-    type: "submit-task",
-    task: {
-      task_id: `task-${number}`,
-      circuit: "merkle",
-      circuit_type: "merkle_proof",
-      input: { text: "x".repeat(200) },
-      input_bytes: 200,
-      blinding: "1",
-      content_hash: `content-${number}`,
-      public_inputs: ["1", "2", "3"],
-      priority: 0,
-      max_attempts: 4,
-    },
-  };
+  return submission(number);
 }
 
 async function applyMany(from: number, count: number): Promise<void> {
