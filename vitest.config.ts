@@ -8,7 +8,8 @@ import { Skips } from "./test/support/skips.ts";
 process.env.NODE_COMPILE_CACHE ??= fileURLToPath(new URL("node_modules/.cache/node", import.meta.url));
 
 /** Their tests leave nothing in modules that another file could notice, unless they replace a module. */
-const SHARING = /^test\/(raft|state-machine|proofs|api|dashboard|simulation|replica|cluster)\//;
+const SHARING =
+  /^test\/(raft|state-machine|proofs|api|dashboard|simulation|replica|cluster|cli|client|files|upgrade|docs)\//;
 const REPLACES_A_MODULE = /\bvi\.(mock|doMock)\(|\b(sharedThread|installPoseidon)\b/;
 
 /** The files of a project `…-shared` share their processes, which saves most of a second for each. */

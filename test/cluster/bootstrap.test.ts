@@ -1,26 +1,12 @@
 /** Bootstrap of a group on real disks. Its decisions are tested in test/replica/bootstrap.test.ts. */
-import { afterEach, describe, expect, test } from "vitest";
-import { acknowledged, allHealthy, type Cluster, event, eventually, ready, startCluster } from "./harness.ts";
+import { describe, expect, test } from "vitest";
+import { eventKinds, foundings, write } from "./founding.ts";
+import { allHealthy, event, eventually, ready, startCluster } from "./harness.ts";
 
-let cluster: Cluster;
-afterEach(() => cluster.stop());
-
-async function write(kind: string): Promise<number> {
-  return Number((await acknowledged(cluster, "/events", event(kind, {}), kind)).seq);
-}
-
-async function eventKinds(): Promise<readonly string[]> {
-  const { body } = await cluster.json<{ events: { Critical: object }[] }>("/events");
-  return body.events.map(({ Critical }) => Object.keys(Critical)[0] ?? "");
-}
-
-function foundings(): readonly string[] {
-  return cluster.logs.flatMap((line) => / bootstrap: founded founding_id=(\S+)/.exec(line)?.[1] ?? []);
-}
-
-describe("bootstrap", () => {
-  test("waits for a replica that does not respond, names it, and accepts no writes", async () => {
-    cluster = await startCluster();
+describe.concurrent("bootstrap", () => {
+  test("waits for a replica that does not respond, names it, and accepts no writes", async (context) => {
+    const cluster = await startCluster();
+    context.onTestFinished(() => cluster.stop());
     // Before the first request to the router.
     await cluster.call("coordinator-3", "/fault", { action: "stop" });
     const first = await eventually("coordinator-1 says for whom it waits", async () => {
@@ -39,36 +25,38 @@ describe("bootstrap", () => {
     const refused = await cluster.post("/events", event("TooEarly", {}));
     expect([refused.status, refused.body.code], refused.text).toEqual([503, "not-founded"]);
     expect(refused.body.detail).toMatch(/found the group|founding waits/);
-    expect(foundings()).toEqual([]);
+    expect(foundings(cluster)).toEqual([]);
 
     await cluster.fault("coordinator-3", "start");
     await ready(cluster);
     await allHealthy(cluster);
-    expect(foundings()).toHaveLength(1);
-    expect(await eventKinds()).toEqual([]);
-    expect(await write("Founded")).toBe(1);
+    expect(foundings(cluster)).toHaveLength(1);
+    expect(await eventKinds(cluster)).toEqual([]);
+    expect(await write(cluster, "Founded")).toBe(1);
   });
 
-  test("founds one group if all replicas start at the same time", async () => {
-    cluster = await startCluster();
+  test("founds one group if all replicas start at the same time", async (context) => {
+    const cluster = await startCluster();
+    context.onTestFinished(() => cluster.stop());
     const asked = cluster.names.flatMap((name) => [name, name, name]);
     await Promise.all(asked.map((name) => cluster.call(name, "/observe", { what: "leadership" })));
     await ready(cluster);
     await allHealthy(cluster);
-    expect(foundings()).toHaveLength(1);
+    expect(foundings(cluster)).toHaveLength(1);
     const joined = cluster.logs.filter((line) =>
-      line.includes(`bootstrap: joined founding_id=${foundings()[0]}`),
+      line.includes(`bootstrap: joined founding_id=${foundings(cluster)[0]}`),
     );
     expect(joined).toHaveLength(2);
   });
 
-  test("completes although all processes are killed during it", async () => {
-    cluster = await startCluster();
+  test("completes although all processes are killed during it", async (context) => {
+    const cluster = await startCluster();
+    context.onTestFinished(() => cluster.stop());
     await Promise.all(cluster.names.map((name) => cluster.call(name, "/observe", { what: "leadership" })));
     for (let crash = 0; crash < 3; crash++) await cluster.restart();
     await ready(cluster);
     await allHealthy(cluster);
-    expect(new Set(foundings()).size).toBe(1);
-    expect(await write("Founded")).toBe(1);
+    expect(new Set(foundings(cluster)).size).toBe(1);
+    expect(await write(cluster, "Founded")).toBe(1);
   });
 });

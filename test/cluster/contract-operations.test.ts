@@ -9,30 +9,37 @@ import {
   eventually,
   followersOf,
   leaderOf,
+  ownCluster,
   ready,
   settled,
   startCluster,
 } from "./harness.ts";
 
+/** An isolated leader stays leader for this time, so that it can receive a request meanwhile. */
+const SLOW_ELECTIONS = {
+  variables: { HEARTBEAT_MS: "100", LEADER_STICKINESS_MS: "3000", ELECTION_MS: "3000-4000" },
+};
+
 let cluster: Cluster;
 beforeAll(async () => {
-  // An isolated leader stays leader for this time, so that it can receive a request meanwhile.
-  cluster = await startCluster({
-    variables: { HEARTBEAT_MS: "100", LEADER_STICKINESS_MS: "3000", ELECTION_MS: "3000-4000" },
-  });
+  cluster = await startCluster(SLOW_ELECTIONS);
   await ready(cluster);
 });
 afterAll(() => cluster.stop());
 
-function put<Body = OperationAnswer>(id: string, body: unknown, query = "", prefix = "") {
-  const text = typeof body === "string" ? body : JSON.stringify(body);
-  return cluster.json<Body>(`${prefix}/api/v1/operations/${id}${query}`, { method: "PUT", body: text });
+function operationsOf(cluster: () => Cluster) {
+  return {
+    put<Body = OperationAnswer>(id: string, body: unknown, query = "", prefix = "") {
+      const text = typeof body === "string" ? body : JSON.stringify(body);
+      return cluster().json<Body>(`${prefix}/api/v1/operations/${id}${query}`, { method: "PUT", body: text });
+    },
+    get<Body = OperationView>(id: string, query = "", prefix = "") {
+      return cluster().json<Body>(`${prefix}/api/v1/operations/${id}${query}`);
+    },
+  };
 }
 
-function get<Body = OperationView>(id: string, query = "", prefix = "") {
-  return cluster.json<Body>(`${prefix}/api/v1/operations/${id}${query}`);
-}
-
+const { put, get } = operationsOf(() => cluster);
 const everywhere = () => ["", ...cluster.names.map((name) => `/replicas/${name}`)];
 
 describe("PUT /api/v1/operations/{id}", () => {
@@ -201,8 +208,10 @@ describe("GET /api/v1/operations?state=&after= and …/export", () => {
   });
 });
 
-describe("during a partition", () => {
-  test("an operation is PENDING at the leader that appended it, and COMMITTED once a majority is back", async () => {
+describe.concurrent("during a partition", () => {
+  test("an operation is PENDING at the leader that appended it, and COMMITTED once a majority is back", async (context) => {
+    const cluster = await ownCluster(context, SLOW_ELECTIONS);
+    const { put, get } = operationsOf(() => cluster);
     const leader = await leaderOf(cluster);
     const followers = await followersOf(cluster);
     await settled(cluster);
@@ -229,7 +238,9 @@ describe("during a partition", () => {
     }
   });
 
-  test("an operation whose log entry was overwritten is unknown, and a repeated PUT commits it", async () => {
+  test("an operation whose log entry was overwritten is unknown, and a repeated PUT commits it", async (context) => {
+    const cluster = await ownCluster(context, SLOW_ELECTIONS);
+    const { put, get } = operationsOf(() => cluster);
     const leader = await leaderOf(cluster);
     await settled(cluster);
     await cluster.fault(leader, "isolate");
@@ -253,8 +264,10 @@ describe("during a partition", () => {
   });
 });
 
-describe("504 commit-outcome-unknown", () => {
-  test("is returned for a write that a leader appended before it noticed the loss of its majority; a repeat takes effect once", async () => {
+describe.concurrent("504 commit-outcome-unknown", () => {
+  test("is returned for a write that a leader appended before it noticed the loss of its majority; a repeat takes effect once", async (context) => {
+    const cluster = await ownCluster(context, SLOW_ELECTIONS);
+    const { put } = operationsOf(() => cluster);
     const leader = await leaderOf(cluster);
     const followers = await followersOf(cluster);
     await settled(cluster);

@@ -4,6 +4,7 @@
  * output gate across machines, nor its eviction.
  */
 
+import type { TestContext } from "vitest";
 import type { Bucket } from "../../src/files/r2.ts";
 import type { ReplicaStub } from "../../src/protocol/rpc.ts";
 import { type RuntimeOptions, startRuntime } from "../../testing/runtime.ts";
@@ -114,6 +115,14 @@ export async function startCluster(options: ClusterOptions = {}, entry?: URL): P
     restart,
     stop,
   };
+  return cluster;
+}
+
+/** A ready cluster that ends with the test. Tests that mostly wait take one each, and run concurrently. */
+export async function ownCluster(context: TestContext, options?: ClusterOptions): Promise<Cluster> {
+  const cluster = await startCluster(options);
+  context.onTestFinished(() => cluster.stop());
+  await ready(cluster);
   return cluster;
 }
 

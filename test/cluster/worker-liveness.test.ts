@@ -1,26 +1,18 @@
 /** Workers that stop sending heartbeats, and their leases, with short periods. Late proofs are real. */
-import { afterAll, beforeAll, describe, expect, test } from "vitest";
+import { afterAll, describe, expect, test } from "vitest";
 import { createProver } from "../../worker-sim/prover/index.ts";
-import { type Cluster, eventually, leaderOf, ready, startCluster } from "./harness.ts";
+import { type Cluster, eventually, leaderOf, ownCluster } from "./harness.ts";
 import { attemptsOf, prove, submitTask, TestProver, taskOf } from "./provers.ts";
 
 /** For so long a silent worker is suspect. A test that is held up for less still sees that, and heartbeats in time. */
 const LEASE_MS = 2_000;
+const OPTIONS = { variables: { LEASE_MS: String(LEASE_MS) } };
 
-let cluster: Cluster;
 const prover = createProver({ threads: 1 });
+afterAll(() => prover.close());
 
-beforeAll(async () => {
-  cluster = await startCluster({ variables: { LEASE_MS: String(LEASE_MS) } });
-  await ready(cluster);
-});
-afterAll(async () => {
-  await prover.close();
-  await cluster.stop();
-});
-
-async function worker(id: string, slots = 1): Promise<TestProver> {
-  const made = new TestProver(cluster, id, slots);
+async function worker(cluster: Cluster, id: string): Promise<TestProver> {
+  const made = new TestProver(cluster, id);
   await made.register();
   return made;
 }
@@ -50,10 +42,11 @@ async function beatUntil(
   );
 }
 
-describe("a worker that stops sending heartbeats", () => {
-  test("is suspect after one period and dead after two; its lease ends without spending an attempt", async () => {
+describe.concurrent("a worker that stops sending heartbeats", () => {
+  test("is suspect after one period and dead after two; its lease ends without spending an attempt", async (context) => {
+    const cluster = await ownCluster(context, OPTIONS);
     const task_id = await submitTask(cluster);
-    const silent = await worker("silent");
+    const silent = await worker(cluster, "silent");
     const heard = Date.now();
     await silent.takeOne();
     await stateOf(silent, "suspect");
@@ -83,19 +76,20 @@ describe("a worker that stops sending heartbeats", () => {
     expect((await silent.register()).status).toBe(200);
     expect(await silent.takeOne()).toMatchObject({ task_id, attempt: 2 });
     expect(await silent.remove()).toBe(204);
-    await failPending();
   });
 
-  test("is active again with its next heartbeat if it is only suspect", async () => {
-    const quiet = await worker("quiet");
+  test("is active again with its next heartbeat if it is only suspect", async (context) => {
+    const cluster = await ownCluster(context, OPTIONS);
+    const quiet = await worker(cluster, "quiet");
     await stateOf(quiet, "suspect");
     expect((await quiet.heartbeat()).status).toBe(200);
     await stateOf(quiet, "active");
     expect(await quiet.remove()).toBe(204);
   });
 
-  test("is told by its waiting pull to register when it is declared dead", async () => {
-    const waiting = await worker("waiting");
+  test("is told by its waiting pull to register when it is declared dead", async (context) => {
+    const cluster = await ownCluster(context, OPTIONS);
+    const waiting = await worker(cluster, "waiting");
     const began = Date.now();
     const { status, body } = await waiting.pull(1, 20);
     expect([status, body.code]).toEqual([404, "worker-unknown"]);
@@ -105,32 +99,33 @@ describe("a worker that stops sending heartbeats", () => {
   });
 });
 
-test("a worker keeps a lease as long as its heartbeats list it", async () => {
+test.concurrent("a worker keeps a lease as long as its heartbeats list it", async (context) => {
+  const cluster = await ownCluster(context, OPTIONS);
   const task_id = await submitTask(cluster);
-  const steady = await worker("steady");
+  const steady = await worker(cluster, "steady");
   const { lease_id } = await steady.takeOne();
   const began = Date.now();
   await beatUntil(steady, [lease_id], async () => Date.now() - began > 3 * LEASE_MS);
   expect((await steady.heartbeat([lease_id])).body.leases).toMatchObject([{ directive: "continue" }]);
   expect(await taskOf(cluster, task_id)).toMatchObject({ status: "in_progress", worker_id: "steady" });
   expect(await steady.remove()).toBe(204);
-  await failPending();
 });
 
-test("a lease that its worker no longer lists ends after one period without spending an attempt", async () => {
+test.concurrent("a lease that its worker no longer lists ends after one period without spending an attempt", async (context) => {
+  const cluster = await ownCluster(context, OPTIONS);
   const task_id = await submitTask(cluster);
-  const forgetful = await worker("forgetful");
+  const forgetful = await worker(cluster, "forgetful");
   await forgetful.takeOne();
   await beatUntil(forgetful, [], async () => (await taskOf(cluster, task_id)).status === "pending");
   expect(await taskOf(cluster, task_id)).toMatchObject({ attempts_spent: 0, losses: 1 });
   expect(await attemptsOf(cluster, task_id)).toMatchObject([{ outcome: "missing" }]);
   expect(await forgetful.remove()).toBe(204);
-  await failPending();
 });
 
-test("a lease that exceeds its task's run time ends and spends the attempt, even with heartbeats", async () => {
+test.concurrent("a lease that exceeds its task's run time ends and spends the attempt, even with heartbeats", async (context) => {
+  const cluster = await ownCluster(context, OPTIONS);
   const task_id = await submitTask(cluster, { max_runtime_ms: 300, max_attempts: 1 });
-  const slow = await worker("slow");
+  const slow = await worker(cluster, "slow");
   const { lease_id, max_runtime_ms } = await slow.takeOne();
   expect(max_runtime_ms).toBe(300);
   await beatUntil(slow, [lease_id], async () => (await taskOf(cluster, task_id)).status === "failed");
@@ -139,14 +134,15 @@ test("a lease that exceeds its task's run time ends and spends the attempt, even
   expect(await slow.remove()).toBe(204);
 });
 
-test("a valid late proof is accepted, and the worker with the new lease is told to stop", async () => {
+test.concurrent("a valid late proof is accepted, and the worker with the new lease is told to stop", async (context) => {
+  const cluster = await ownCluster(context, OPTIONS);
   const task_id = await submitTask(cluster);
-  const late = await worker("late");
+  const late = await worker(cluster, "late");
   const lease = await late.takeOne();
   const proved = await prove(prover, lease);
   await stateOf(late, "dead");
 
-  const successor = await worker("successor");
+  const successor = await worker(cluster, "successor");
   const taken = await successor.takeOne();
   expect(taken).toMatchObject({ task_id, attempt: 2 });
   const { status, body } = await late.complete(lease.lease_id, proved);
@@ -167,9 +163,10 @@ test("a valid late proof is accepted, and the worker with the new lease is told 
   expect(await successor.remove()).toBe(204);
 });
 
-test("a new leader gives every worker two full periods before it declares one dead", async () => {
+test.concurrent("a new leader gives every worker two full periods before it declares one dead", async (context) => {
+  const cluster = await ownCluster(context, OPTIONS);
   const task_id = await submitTask(cluster);
-  const orphan = await worker("orphan");
+  const orphan = await worker(cluster, "orphan");
   await orphan.takeOne();
   await stateOf(orphan, "suspect");
   const leader = await leaderOf(cluster);
@@ -178,12 +175,4 @@ test("a new leader gives every worker two full periods before it declares one de
   await stateOf(orphan, "dead");
   expect(Date.now() - stopping).toBeGreaterThanOrEqual(2 * LEASE_MS);
   expect(await attemptsOf(cluster, task_id)).toMatchObject([{ outcome: "worker-lost" }]);
-  await cluster.fault(leader, "start");
 });
-
-/** What a test has left in the queue would be the next one's first lease. */
-async function failPending(): Promise<void> {
-  const sweeper = await worker("sweeper", 10);
-  for (const { lease_id } of await sweeper.take(10)) await sweeper.fail(lease_id, { retryable: false });
-  await sweeper.remove();
-}

@@ -60,7 +60,7 @@ export class Disk {
   alarm: number | undefined;
   /** Whether what is written counts only once it is flushed; if not, at once. */
   readonly #gated: boolean;
-  readonly #statements = new Map<string, StatementSync>();
+  readonly #statements = new Map<string, { readonly statement: StatementSync; readonly reads: boolean }>();
   #unflushed = false;
   #depth = 0;
   #losing = false;
@@ -73,14 +73,20 @@ export class Disk {
   exec(query: string, bindings: readonly SqlValue[]): { rows: unknown[]; changes: number } {
     if (!query.startsWith("SELECT")) this.#begin();
     for (const value of bindings)
-      if (typeof value === "string" && Buffer.byteLength(value) > ROW_BYTES_MAX)
+      if (
+        typeof value === "string" &&
+        3 * value.length > ROW_BYTES_MAX &&
+        Buffer.byteLength(value) > ROW_BYTES_MAX
+      )
         throw new Error(`string or blob too big: SQLITE_TOOBIG (${Buffer.byteLength(value)} bytes)`);
-    let statement = this.#statements.get(query);
-    if (!statement) {
-      statement = this.database.prepare(query);
-      this.#statements.set(query, statement);
+    let prepared = this.#statements.get(query);
+    if (!prepared) {
+      const statement = this.database.prepare(query);
+      prepared = { statement, reads: statement.columns().length > 0 };
+      this.#statements.set(query, prepared);
     }
-    if (statement.columns().length > 0) return { rows: statement.all(...bindings), changes: 0 };
+    const { statement, reads } = prepared;
+    if (reads) return { rows: statement.all(...bindings), changes: 0 };
     return { rows: [], changes: Number(statement.run(...bindings).changes) };
   }
 

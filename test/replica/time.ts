@@ -7,6 +7,8 @@
  */
 import { vi } from "vitest";
 
+const realNow = Date.now;
+
 type Kind = "timer" | "arrival";
 
 interface Due {
@@ -42,10 +44,11 @@ export class VirtualTime {
   constructor(ownerOfTimers: () => string | undefined, capped = false) {
     this.#ownerOfTimers = ownerOfTimers;
     this.#capped = capped;
-    vi.spyOn(Date, "now").mockImplementation(() => {
+    // A spy would record each of millions of calls.
+    Date.now = () => {
       const owner = this.#ownerOfTimers();
       return this.#clockOf(owner) + (this.ahead.get(owner ?? "") ?? 0);
-    });
+    };
     vi.stubGlobal("setTimeout", (run: () => void, ms = 0) => {
       const owner = this.#ownerOfTimers();
       return this.#add(Math.max(1, ms) + this.#clockOf(owner) - this.now, "timer", owner, () => {
@@ -82,6 +85,7 @@ export class VirtualTime {
     this.#due.length = 0;
     vi.unstubAllGlobals();
     vi.restoreAllMocks();
+    Date.now = realNow;
   }
 
   /** Something reaches `owner` from outside after `ms`. */

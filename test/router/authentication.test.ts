@@ -1,10 +1,17 @@
 /**
  * Which hosts count as this machine. Access with and without tokens is tested in test/cluster/authentication.test.ts.
  */
-import { describe, expect, it } from "vitest";
+import { describe, expect, it, onTestFinished, vi } from "vitest";
 import { isLoopback } from "../../src/api/loopback.ts";
 import { answer } from "./answer.ts";
-import { fakeGroup } from "./fake-group.ts";
+import { type FakeGroup, fakeGroup, NAMES, timed } from "./fake-group.ts";
+
+function answeringGroup(): FakeGroup {
+  const fake = fakeGroup();
+  for (const name of NAMES)
+    fake.behave(name, () => ({ type: "answer", applied_index: 9, result: { items: [] } }));
+  return fake;
+}
 
 describe("a loopback host", () => {
   it("is recognised only by its complete name", () => {
@@ -26,7 +33,14 @@ describe("a loopback host", () => {
 
 describe("a local cluster without tokens", () => {
   const get = (headers: Record<string, string>, env = {}) =>
-    answer(fakeGroup(), "/api/v1/circuits/merkle", { headers }, env);
+    answer(answeringGroup(), "/api/v1/circuits/merkle", { headers }, env);
+
+  it("shows a built-in circuit even if no replica can answer", async () => {
+    vi.useFakeTimers({ toFake: ["setTimeout", "clearTimeout", "Date"] });
+    onTestFinished(() => void vi.useRealTimers());
+    const { result } = await timed(answer(fakeGroup(), "/api/v1/circuits/merkle"));
+    expect(result).toMatchObject({ status: 200, body: { name: "merkle" } });
+  });
 
   it.each(["forwarded", "x-forwarded-for"])(
     "was open to all clients of a proxy: requests with %s are refused",
@@ -51,7 +65,7 @@ describe("a local cluster without tokens", () => {
 describe("a host of one's own without tokens", () => {
   const get = (url: string) =>
     answer(
-      fakeGroup(),
+      answeringGroup(),
       "/api/v1/circuits/merkle",
       {},
       { HOST_REPLICA: "coordinator-1", PEERS: `coordinator-1=${url}` },

@@ -6,10 +6,10 @@ import type { Answer, ReplicaReport } from "../../src/protocol/rpc.ts";
 import { routerTransport } from "../../src/router/cluster-client/transport.ts";
 import { route } from "../../src/router/router.ts";
 import { answer } from "./answer.ts";
-import { fakeGroup } from "./fake-group.ts";
+import { fakeGroup, timed } from "./fake-group.ts";
 
 beforeEach(() => void vi.spyOn(console, "log").mockImplementation(() => undefined));
-afterEach(() => void vi.restoreAllMocks());
+afterEach(() => void vi.useRealTimers().restoreAllMocks());
 
 const ROLES = ["submitter", "viewer", "operator"];
 const TROIKA_TOKENS = JSON.stringify(
@@ -69,7 +69,8 @@ async function overview(role: string): Promise<Overview> {
   const request = new Request("http://localhost/api/v1/overview", {
     headers: { authorization: `Bearer ${role}` },
   });
-  const response = await route(request, {
+  vi.useFakeTimers({ toFake: ["setTimeout", "clearTimeout", "Date"] });
+  const routed = route(request, {
     env: { TROIKA_TOKENS, TENANTS: "separate", CLUSTER_ID: `overview-${role}` },
     pages: { viewer: "", dashboard: {} },
     transport: () =>
@@ -81,6 +82,7 @@ async function overview(role: string): Promise<Overview> {
         fetch: () => Promise.reject(new Error("the overview needs no stream")),
       })),
   });
+  const { result: response } = await timed(routed);
   expect(response.status).toBe(200);
   return (await response.json()) as Overview;
 }

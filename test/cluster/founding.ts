@@ -1,0 +1,15 @@
+/** What shows whether a group is the one that was founded: its events, and the foundings in its log. */
+import { acknowledged, type Cluster, event } from "./harness.ts";
+
+export async function write(cluster: Cluster, kind: string): Promise<number> {
+  return Number((await acknowledged(cluster, "/events", event(kind, {}), kind)).seq);
+}
+
+export async function eventKinds(cluster: Cluster): Promise<readonly string[]> {
+  const { body } = await cluster.json<{ events: { Critical: object }[] }>("/events");
+  return body.events.map(({ Critical }) => Object.keys(Critical)[0] ?? "");
+}
+
+export function foundings(cluster: Cluster): readonly string[] {
+  return cluster.logs.flatMap((line) => / bootstrap: founded founding_id=(\S+)/.exec(line)?.[1] ?? []);
+}
