@@ -18,9 +18,10 @@ export class Stopped extends Error {
 /** `script` is the name of the npm script. `impatient` is called for a second signal. */
 export function listenForStop(script: string, impatient: () => void): StopSignal {
   const controller = new AbortController();
-  const stop = () => {
-    if (controller.signal.aborted) impatient();
-    else controller.abort(new Stopped("stopped by a signal"));
+  const stop = (name?: NodeJS.Signals) => {
+    if (!controller.signal.aborted) controller.abort(new Stopped("stopped by a signal"));
+    // A terminal that closes can send two.
+    else if (name !== "SIGHUP") impatient();
   };
   for (const name of SIGNALS) process.on(name, stop);
 
