@@ -212,9 +212,9 @@ export class Engine {
     }
     this.agreement.update(status);
     wrote = checkpoints.update() || wrote;
-    if (wrote) this.patience.wrote();
+    const durable = wrote ? this.patience.wrote() : undefined;
     // The platform holds a follower's answers back until then.
-    if (wrote && status.role === "leader") proposals.flush();
+    if (wrote && status.role === "leader") proposals.flush(durable);
     if (quiescence.quiesced) {
       this.metrics.save();
       this.invocationTimer.stop();

@@ -17,7 +17,7 @@ import { Identity } from "./membership/identity.ts";
 import { MemberCommands } from "./membership/member-commands.ts";
 import { peerTransport } from "./peers/address-transport.ts";
 import { ArrivalOrder } from "./peers/arrival-order.ts";
-import { CallDepth, DEPTH_HEADER, OUTSIDE } from "./peers/call-depth.ts";
+import { CallDepth, OUTSIDE } from "./peers/call-depth.ts";
 import { FaultInjector } from "./peers/fault-injector.ts";
 import { answerPeer } from "./peers/peer-handlers.ts";
 import { registerObject } from "./peers/shared-thread.ts";
@@ -99,7 +99,7 @@ export class Replica extends DurableObject<Env> {
    * from hearing its peers.
    */
   async ask(path: string, text: string, request_id?: string): Promise<string | undefined> {
-    this.#entered(path, null);
+    this.#entered(path, "");
     const answer = path.startsWith("/peer")
       ? await this.#answerPeer(path, text)
       : await this.#answerRouter(path, text, request_id);
@@ -109,10 +109,9 @@ export class Replica extends DurableObject<Env> {
 
   /** Answers another replica; or the router with a stream, or else with JSON and status 409; or a worker with a socket. */
   override async fetch(request: Request): Promise<Response> {
-    const url = new URL(request.url);
-    const { pathname } = url;
-    this.#entered(pathname, request.headers.get(DEPTH_HEADER));
-    if (pathname === "/hints") return this.#listen(url.searchParams);
+    const { pathname, search } = new URL(request.url);
+    this.#entered(pathname, search.slice(1));
+    if (pathname === "/hints") return this.#listen(new URLSearchParams(search));
     const text = await request.text();
     if (pathname.startsWith("/peer")) {
       const { hosts } = this.#configuration;
@@ -123,7 +122,7 @@ export class Replica extends DurableObject<Env> {
     return answer instanceof Response ? answer : Response.json(answer, { status: 409 });
   }
 
-  #entered(path: string, depth: string | null): void {
+  #entered(path: string, depth: string): void {
     if (path.startsWith("/peer")) this.#depth.enteredByPeer(path, depth);
     else this.#depth.entered(OUTSIDE);
   }

@@ -1,9 +1,9 @@
 /** The transports between replicas, each at the same tests. */
-import { afterEach, describe, expect, test } from "vitest";
+import { afterEach, describe, expect, test, vi } from "vitest";
 import { parseConfiguration } from "../../src/config/configuration.ts";
 import { stubsOf } from "../../src/protocol/stubs.ts";
 import { CallDepth } from "../../src/replica/peers/call-depth.ts";
-import { StubTransport } from "../../src/replica/peers/transport.ts";
+import { StubTransport, Timeouts } from "../../src/replica/peers/transport.ts";
 import { CALLER, CASES, TestPeer } from "./peer-transport.ts";
 import { Platform } from "./platform.ts";
 
@@ -34,4 +34,20 @@ describe.each(Object.entries(PEERS))("between objects of %s, in this process, a 
     });
     expect(await platform.time.outcome(platform.ask(CALLER, "/run", name), 60_000)).toBe("passed");
   });
+});
+
+test("a long timeout is kept, and its timer ends within a second of the answer", async ({
+  onTestFinished,
+}) => {
+  vi.useFakeTimers();
+  onTestFinished(() => void vi.useRealTimers());
+  const timeouts = new Timeouts();
+  await timeouts.limit(Promise.resolve(), 10_000);
+  await vi.advanceTimersByTimeAsync(1_000);
+  expect(vi.getTimerCount()).toBe(0);
+
+  const began = Date.now();
+  const gaveUp = timeouts.limit(new Promise(() => {}), 9_500).catch(() => Date.now() - began);
+  await vi.runAllTimersAsync();
+  expect(await gaveUp).toBe(9_500);
 });

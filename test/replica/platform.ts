@@ -369,8 +369,8 @@ export class Platform {
   readonly #production: boolean;
   depthRule: DepthRule = "newest";
   depthErrors = 0;
-  /** Whether the headers of a call arrive. Older releases send none. */
-  hasHeaders: (from: Instance) => boolean = () => true;
+  /** Whether a call says how deep it is. Those of older releases do not. */
+  namesDepth: (from: Instance) => boolean = () => true;
   alarmLate_ms = 0;
   /** One way, in ms. */
   latency: (call: Call) => number = () => 1;
@@ -462,14 +462,8 @@ export class Platform {
   }
 
   /** The same where the answer is a stream. */
-  fetch(
-    name: string,
-    path: string,
-    body: string,
-    depth = 0,
-    headers: Record<string, string> = {},
-  ): Promise<Response> {
-    const request = new Request(`https://replica${path}`, { method: "POST", body, headers });
+  fetch(name: string, path: string, body: string, depth = 0, search = ""): Promise<Response> {
+    const request = new Request(`https://replica${path}${search}`, { method: "POST", body });
     return this.#event(name, path, depth, (object) => object.fetch(request));
   }
 
@@ -542,20 +536,14 @@ export class Platform {
     };
     return {
       ask: (path, text) => send(path, text, (depth) => this.ask(to, path, text, depth)),
-      fetch: async (url, { body, headers, signal }) => {
-        const { pathname } = new URL(url);
+      fetch: async (url, { body, signal }) => {
+        const { pathname, search } = new URL(url);
         let status = 200;
         const text = await send(
           pathname,
           body,
           async (depth) => {
-            const response = await this.fetch(
-              to,
-              pathname,
-              body,
-              depth,
-              this.hasHeaders(from) ? headers : {},
-            );
+            const response = await this.fetch(to, pathname, body, depth, this.namesDepth(from) ? search : "");
             status = response.status;
             return response.text();
           },

@@ -118,7 +118,7 @@ async function writeAfterFailedCampaigns(): Promise<number> {
 
 test("replicas that have to guess the depth, as beside an older release, recover from refused calls", async () => {
   await found({});
-  group.platform.hasHeaders = () => false;
+  group.platform.namesDepth = () => false;
   expect(await writeAfterFailedCampaigns()).toBeLessThan(2_000);
   expect(group.platform.depthErrors).toBeGreaterThan(0);
   expect(group.platform.depthErrors).toBeLessThan(20);
@@ -129,7 +129,7 @@ test("reads at a follower of an older release do not hold the leader's heartbeat
   const { platform, time, seen } = group;
   const [older] = group.followers;
   const { term } = seen;
-  platform.hasHeaders = ({ name }) => name !== older;
+  platform.namesDepth = ({ name }) => name !== older;
   platform.alarmLate_ms = 3_000;
   for (let nth = 0; nth < 30; nth++) {
     expect((await time.outcome(group.read(older))).type).toBe("answer");

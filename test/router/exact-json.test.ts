@@ -4,8 +4,8 @@ import { canonicalJson } from "../../src/router/compute/digest.ts";
 import { exactJson } from "../../src/router/compute/exact-json.ts";
 import fc from "../support/properties.ts";
 
-function bodyOf(source: string): { readonly value: unknown; readonly bytes: Uint8Array } {
-  return { value: JSON.parse(source), bytes: new TextEncoder().encode(source) };
+function bodyOf(source: string): { readonly value: unknown; readonly text: string } {
+  return { value: JSON.parse(source), text: source };
 }
 
 function exactText(source: string, write?: (part: unknown) => string): string | undefined {

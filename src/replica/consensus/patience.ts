@@ -82,9 +82,9 @@ export class Patience {
     return Math.max(this.ms, Math.min(CALLS * call_ms, PATIENCE_MS_MAX));
   }
 
-  /** This event has written something. */
-  wrote(): void {
-    if (!this.#options.measures || this.#writingSince !== undefined) return;
+  /** This event has written something. If that is measured, returns its confirmation. */
+  wrote(): Promise<void> | undefined {
+    if (!this.#options.measures || this.#writingSince !== undefined) return undefined;
     const { now, sync } = this.#options;
     const began = now();
     this.#writingSince = began;
@@ -92,8 +92,10 @@ export class Patience {
       this.#writingSince = undefined;
       this.#writes.add(now() - began, now());
     };
+    const durable = sync();
     // If the write fails, the platform ends this instance.
-    sync().then(ended, ended);
+    durable.then(ended, ended);
+    return durable;
   }
 
   /** A call that made the peer write took so long. */

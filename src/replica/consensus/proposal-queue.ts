@@ -170,12 +170,12 @@ export class ProposalQueue {
     }
   }
 
-  /** Makes durable what this event wrote. */
-  flush(): void {
+  /** Makes durable what this event wrote. @param durable if the storage was already asked to confirm it */
+  flush(durable?: Promise<void>): void {
     if (this.#flush !== undefined) return;
     const { sync, now, event, fail } = this.#options;
     const began = now();
-    this.#flush = sync().then(
+    this.#flush = (durable ?? sync()).then(
       () => {
         this.#flush = undefined;
         this.appendLatency.observe(now() - began);

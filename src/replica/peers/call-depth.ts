@@ -4,7 +4,7 @@
  * says how deep it is. A replica that is too deep holds its calls back until an event from outside arrives, and asks for an alarm,
  * which is such an event.
  */
-export const DEPTH_HEADER = "x-troika-depth";
+
 /** Of an alarm or a request of the router. */
 export const OUTSIDE = 1;
 /** Raft messages may go deeper than other calls. So a follower that downloads waits for alarms, and its leader does not. */
@@ -46,9 +46,9 @@ export class CallDepth {
    * A replica of an older release names no depth. It asks for a read index within a client's request. Otherwise it is taken to call
    * back from within the deepest call that it got lately.
    */
-  enteredByPeer(path: string, header: string | null): void {
+  enteredByPeer(path: string, named: string): void {
     const guessed = path === "/peer/read-index" ? OUTSIDE : this.#sent.depth;
-    this.entered(Number(header) || guessed + 1);
+    this.entered(Number(named) || guessed + 1);
   }
 
   allows(path: string): boolean {

@@ -3,7 +3,7 @@
 import type { JsonText } from "../../protocol/json-text.ts";
 import type { ReplicaName, ReplicaStub } from "../../protocol/rpc.ts";
 import { type GetStub, isOverloaded } from "../../protocol/stubs.ts";
-import { type CallDepth, DEPTH_HEADER } from "./call-depth.ts";
+import type { CallDepth } from "./call-depth.ts";
 import type { PeerCalls } from "./calls.ts";
 
 export interface PeerTransport {
@@ -59,8 +59,8 @@ export class StubTransport implements PeerTransport {
     let channel: Channel | undefined;
     const call = async (): Promise<string> => {
       channel = this.#channelTo(name);
-      const headers = { [DEPTH_HEADER]: String(this.#depth.next(channel.depth)) };
-      return fetchAnswer(channel.stub, path, { method: "POST", body: request, headers, signal });
+      const depth = this.#depth.next(channel.depth);
+      return fetchAnswer(channel.stub, path, depth, { method: "POST", body: request, signal });
     };
     try {
       const made = this.#depth.allows(path) ? call() : this.#depth.hold(path, signal, call);
@@ -109,12 +109,14 @@ const HEADER_CHARACTERS_MAX = 4_096;
 /** A header keeps only these as they are. */
 const HEADER_TEXT = /^[!-~](?:[ -~]*[!-~])?$/;
 
+/** The depth is the query of the URL, which costs less than a header. */
 async function fetchAnswer(
   stub: ReplicaStub,
   path: string,
+  depth: number,
   init: RequestInit & { readonly body: string },
 ): Promise<string> {
-  const response = await stub.fetch(ORIGIN + path, init);
+  const response = await stub.fetch(`${ORIGIN}${path}?${depth}`, init);
   const short = response.headers.get(ANSWER_HEADER);
   if (short !== null) return short;
   if (response.ok) return response.text();
@@ -137,6 +139,9 @@ export function respond({ url }: Request, answer: string | undefined): Response 
     ? new Response(null, { headers: { [ANSWER_HEADER]: answer } })
     : new Response(answer);
 }
+
+/** The timer outlasts the calls, and keeps the object from hibernating until it has fired. */
+const TIMER_MS_MAX = 1_000;
 
 /**
  * Gives up on calls that are not answered in time. One timer serves all calls: a timer for each call would cost more than the rest
@@ -162,8 +167,9 @@ export class Timeouts {
   #arm(until: number): void {
     if (until >= this.#due) return;
     if (this.#timer !== undefined) clearTimeout(this.#timer);
-    this.#due = until;
-    this.#timer = setTimeout(() => this.#giveUpOverdue(), until - Date.now());
+    const now = Date.now();
+    this.#due = Math.min(until, now + TIMER_MS_MAX);
+    this.#timer = setTimeout(() => this.#giveUpOverdue(), this.#due - now);
   }
 
   #giveUpOverdue(): void {

@@ -73,7 +73,7 @@ export class Checkpoints {
       bytes < POSTPONED_BYTES_MAX;
     if (due && bearable && this.sender.pinned(now())) return false;
     const wrote = (due && this.take()) || this.#compactLog();
-    return this.#purge.step(this.#options.raft.wakeAt === undefined) || wrote;
+    return this.#purge.step(() => this.#options.raft.wakeAt === undefined) || wrote;
   }
 
   /** While an event applies many entries: writes a checkpoint if memory does not allow to wait for the end of the event. */

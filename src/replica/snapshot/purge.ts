@@ -26,8 +26,8 @@ export class Purge {
     this.#downloading = downloading;
   }
 
-  /** Whether anything was written. @param last no timer runs, so no event may follow */
-  step(last: boolean): boolean {
+  /** Whether anything was written. @param isLast whether no timer runs, so no event may follow */
+  step(isLast: () => boolean): boolean {
     const store = this.#store;
     const { rowsWritten } = store;
     const index = this.#applier.stateMachine.erasures.purged_index;
@@ -48,7 +48,7 @@ export class Purge {
     }
     const segments = this.#progress.get(store.records)?.segments ?? [];
     if (segments.length > 0)
-      store.purgeSegments(segments.splice(0, last ? segments.length : SEGMENTS_AT_ONCE));
+      store.purgeSegments(segments.splice(0, isLast() ? segments.length : SEGMENTS_AT_ONCE));
     return store.rowsWritten > rowsWritten;
   }
 }

@@ -19,8 +19,8 @@ interface ExactJson {
   text(part: unknown, write?: (part: unknown) => string): string | undefined;
 }
 
-export function exactJson(body: { readonly value: unknown; readonly bytes: Uint8Array }): ExactJson {
-  const source = new TextDecoder().decode(body.bytes);
+export function exactJson(body: { readonly value: unknown; readonly text: string }): ExactJson {
+  const source = body.text;
   if (!CANDIDATE.test(source)) return { value: body.value, text: written };
   // Random, so that no string of the client can begin with it.
   const mark = newNonce();

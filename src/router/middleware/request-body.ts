@@ -14,6 +14,7 @@ export const ANONYMOUS_DISCARD_BYTES_MAX = MIB;
 
 export interface JsonBody {
   readonly value: unknown;
+  readonly text: string;
   readonly bytes: Uint8Array;
 }
 
@@ -90,7 +91,7 @@ function parse(received: Uint8Array, limit: number): Result<JsonBody> {
     const text = decodeText(received);
     const bytes = encodingOf(received) === "utf-8" ? received : new TextEncoder().encode(text);
     if (bytes.byteLength > limit) return tooLarge(limit);
-    return { ok: true, value: { value: parseJsonText(text), bytes } };
+    return { ok: true, value: { value: parseJsonText(text), text, bytes } };
   } catch (error) {
     return invalidBody(
       `the body is not valid JSON: ${error instanceof Error ? error.message : String(error)}`,
@@ -110,7 +111,8 @@ export async function readJson(
 ): Promise<Result<JsonBody>> {
   const bytes = await readBytes(request, limit);
   if (bytes === undefined) return tooLarge(limit);
-  if (bytes.byteLength === 0 && empty !== undefined) return { ok: true, value: { value: empty, bytes } };
+  if (bytes.byteLength === 0 && empty !== undefined)
+    return { ok: true, value: { value: empty, text: "", bytes } };
   if (bytes.byteLength === 0) return invalidBody("the body is empty; it must be a JSON object");
   return parse(bytes, limit);
 }
