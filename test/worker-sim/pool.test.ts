@@ -4,11 +4,16 @@
  * a process, with its signals and exit codes, is shown with the launcher.
  */
 import { randomUUID } from "node:crypto";
+import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
 import { setImmediate } from "node:timers/promises";
-import { afterAll, afterEach, beforeAll, describe, expect, test } from "vitest";
+import { afterAll, afterEach, beforeAll, describe, expect, onTestFinished, test, vi } from "vitest";
+import { deferred } from "../../src/client/deferred.ts";
 import { createClient } from "../../src/client/index.ts";
 import type { PoolLog } from "../../worker-sim/pool/log.ts";
 import { createPool, type Pool } from "../../worker-sim/pool/pool.ts";
+import { openSpool, type Spool } from "../../worker-sim/pool/spool.ts";
 import { createProver, type Prover, ProverError } from "../../worker-sim/prover/index.ts";
 import {
   allHealthy,
@@ -39,7 +44,7 @@ const running: Running[] = [];
 let pools = 0;
 
 function startPool(
-  more: { prover?: Prover; fetch?: typeof fetch; drain_ms?: number; worker_id?: string } = {},
+  more: { prover?: Prover; fetch?: typeof fetch; drain_ms?: number; worker_id?: string; spool?: Spool } = {},
 ): Running {
   const worker_id = more.worker_id ?? `pool-${++pools}`;
   const boot_id = randomUUID();
@@ -53,6 +58,7 @@ function startPool(
     threads: 1,
     labels: {},
     ...(more.drain_ms === undefined ? {} : { drain_ms: more.drain_ms }),
+    ...(more.spool && { spool: more.spool }),
     log: write,
   });
   const ended = pool.run();
@@ -132,6 +138,36 @@ describe("a running pool", () => {
     const task_id = await submitShort();
     await completed(task_id);
     expect((await taskOf(cluster, task_id)).worker_id).toBe(started.worker_id);
+  });
+
+  test("tries a failed spool again before it ends, however long its pause has grown", async () => {
+    const directory = mkdtempSync(join(tmpdir(), "troika-spool-"));
+    onTestFinished(() => rmSync(directory, { recursive: true }));
+    const place = join(directory, "spool");
+    writeFileSync(place, "");
+    const spool = openSpool(place, [], () => {});
+    const online = deferred<void>();
+    const task_id = await submitShort();
+    const started = startPool({
+      spool: {
+        ...spool,
+        put(result, signal) {
+          // Stretches the first pause to minutes.
+          const jitter = vi.spyOn(Math, "random").mockReturnValue(10_000);
+          return spool.put(result, signal).finally(() => jitter.mockRestore());
+        },
+      },
+      async fetch(url, init) {
+        if (String(url).endsWith("/complete")) await online.promise;
+        return fetch(url, init);
+      },
+    });
+    await logged(started, "proved");
+    rmSync(place);
+    started.pool.drain();
+    const first = async () => (await spool.left()[Symbol.asyncIterator]().next()).value;
+    expect(await vi.waitUntil(first, 10_000).finally(online.resolve)).toMatchObject({ task_id });
+    await completed(task_id);
   });
 
   test("reports a failure of its prover, which spends an attempt, and the task is retried", async () => {

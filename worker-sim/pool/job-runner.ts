@@ -222,10 +222,12 @@ export function createJobRunner(options: JobRunnerOptions): JobRunner {
     },
     close() {
       closed = true;
+      spool?.retryNow();
       for (const job of jobs.all)
         if (job.proving_since === undefined && job.state !== "reporting") giveUp(job);
     },
     abandon() {
+      spool?.retryNow();
       for (const job of jobs.all) if (job.state === "proving") giveUp(job);
     },
     async finished() {

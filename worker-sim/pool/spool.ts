@@ -57,6 +57,8 @@ export interface Spool {
    * and keeps trying until `remove` or `signal`.
    */
   put(result: Finished, signal?: AbortSignal): Promise<Finished>;
+  /** Cuts short the pauses between those tries, which can outlast a pool that is ending. */
+  retryNow(): void;
   remove(result: Finished): Promise<void>;
   /** The results that are there now, oldest first. */
   left(): AsyncIterable<Left>;
@@ -71,6 +73,7 @@ export function openSpool(directory: string, urls: readonly string[], log: PoolL
   const pathOf = ({ lease_id }: Finished, ending: "json" | "output" | "partial"): string =>
     join(directory, `${createHash("sha256").update(lease_id).digest("hex").slice(0, 32)}.${ending}`);
   let failing = false;
+  let pauses = new AbortController();
   /** By lease: ends the retries, and waits for the one under way. */
   const retrying = new Map<string, () => Promise<void>>();
 
@@ -132,8 +135,10 @@ export function openSpool(directory: string, urls: readonly string[], log: PoolL
 
   async function retry(result: Finished, signal: AbortSignal): Promise<void> {
     let failures = 0;
-    do await sleep(backoff(failures++, { max_ms: RETRY_MS_MAX }), undefined, { signal }).catch(() => {});
-    while (!signal.aborted && (await write(result)) === undefined);
+    do {
+      const pause_ms = backoff(failures++, { max_ms: RETRY_MS_MAX });
+      await sleep(pause_ms, undefined, { signal: AbortSignal.any([signal, pauses.signal]) }).catch(() => {});
+    } while (!signal.aborted && (await write(result)) === undefined);
   }
 
   async function removeAbandoned(): Promise<void> {
@@ -158,6 +163,10 @@ export function openSpool(directory: string, urls: readonly string[], log: PoolL
         return retried;
       });
       return given;
+    },
+    retryNow() {
+      pauses.abort();
+      pauses = new AbortController();
     },
     async remove(result) {
       await retrying.get(result.lease_id)?.();
