@@ -1,6 +1,6 @@
 /**
- * The bodies of health and status. They need neither a leader nor a quorum. Names and order of the fields are those that scripts for
- * the replaced systems read.
+ * The bodies of health and status. They need neither a leader nor a quorum. Names and order of the fields are a stable contract:
+ * scripts read them.
  */
 import type { Health, Status } from "../../api/cluster.ts";
 import { type Configuration, replicaNames } from "../../config/configuration.ts";
