@@ -2,7 +2,7 @@
 
 import { bls12_381 } from "@noble/curves/bls12-381.js";
 import { bn254 as noble } from "@noble/curves/bn254.js";
-import { expect, test } from "vitest";
+import { expect, test, vi } from "vitest";
 import { bls12381 } from "../../src/proofs/curves/bls12-381.ts";
 import { bn254 } from "../../src/proofs/curves/bn254.ts";
 import { type Curve, POINTS_PER_STEP } from "../../src/proofs/curves/curve.ts";
@@ -60,9 +60,9 @@ test("waiting proofs share a pairing check up to the bound, also beside one that
   const { work, counted } = counting(mcl);
   const verify = preparedVerifier(key, counted);
   verify(prove(["7"]), ["7"]).next();
-  const verdicts = together(Array.from({ length: 18 }, (_, n) => verify(prove([`${n}`]), [`${n}`])));
-  expect([...verdicts, atOnce(verify(prove(["7"]), ["7"]))]).toEqual(Array(19).fill({ valid: true }));
-  expect(work.pairs).toEqual([16 + 3, 3 + 3, 1 + 3]);
+  const verdicts = together(Array.from({ length: 31 }, (_, n) => verify(prove([`${n}`]), [`${n}`])));
+  expect([...verdicts, atOnce(verify(prove(["7"]), ["7"]))]).toEqual(Array(32).fill({ valid: true }));
+  expect(work.pairs).toEqual([29 + 3, 3 + 3, 1 + 3]);
 });
 
 test("a lone proof and a full batch do not wait, and a batch with room takes a proof that comes a step later", () => {
@@ -76,10 +76,24 @@ test("a lone proof and a full batch do not wait, and a batch with room takes a p
     return { work, verify, running };
   }
   expect(afterThreeSteps(1).work.pairs).toEqual([1 + 3]);
-  expect(afterThreeSteps(16).work.pairs).toEqual([16 + 3]);
+  expect(afterThreeSteps(29).work.pairs).toEqual([29 + 3]);
   const { work, verify, running } = afterThreeSteps(2);
   expect(together([...running, verify(proof, ["7"])])).toEqual(Array(3).fill({ valid: true }));
   expect(work.pairs).toEqual([3 + 3]);
+});
+
+test("only just after a batch does a single proof wait for others", ({ onTestFinished }) => {
+  vi.useFakeTimers();
+  onTestFinished(() => void vi.useRealTimers());
+  const { key, prove } = trapdoor(1);
+  const verify = preparedVerifier(key, mcl);
+  const start = () => verify(prove(["7"]), ["7"]);
+  const pauses = () => [...start()].length;
+  expect([pauses(), pauses()]).toEqual([2, 2]);
+  together([start(), start()]);
+  expect(pauses()).toBe(20);
+  vi.advanceTimersByTime(100);
+  expect(pauses()).toBe(2);
 });
 
 test("batches shrink after a bad proof, and grow again", () => {
@@ -87,10 +101,10 @@ test("batches shrink after a bad proof, and grow again", () => {
   const { work, counted } = counting(mcl);
   const verify = preparedVerifier(key, counted);
   const proof = prove(["7"]);
-  const valid = Array.from({ length: 16 + 8 + 9 }, (_, n) => n !== 3);
+  const valid = Array.from({ length: 29 + 14 + 15 }, (_, n) => n !== 3);
   const verdicts = together(valid.map((good) => verify(proof, [good ? "7" : "8"])));
   expect(verdicts.map((verdict) => verdict.valid)).toEqual(valid);
-  expect(work.pairs.filter((pairs) => pairs > 1 + 3)).toEqual([16 + 3, 8 + 3, 9 + 3]);
+  expect(work.pairs.filter((pairs) => pairs > 1 + 3)).toEqual([29 + 3, 14 + 3, 15 + 3]);
 });
 
 test.each([

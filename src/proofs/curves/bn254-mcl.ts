@@ -137,7 +137,8 @@ export function bn254OnMcl(module: object): Curve {
 
   return {
     ...bn254,
-    proofsPerStep: 16,
+    // With the three pairs of the key, twice the 16 that mcl takes at once.
+    proofsPerStep: 29,
     g1: operation((x, y) => {
       const point = writeNumbers("Fp", [x, y, 1n]);
       return mcl.mclBnG1_isValid(point) === 1 ? (read(point, G1_BYTES) as Point1) : undefined;

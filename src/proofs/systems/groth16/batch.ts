@@ -1,8 +1,8 @@
 // Verifies the proofs that wait for one key together. The product of their equations, each raised to a random weight, needs one
 // pairing for each proof and three for all. With weights of 128 bits, it holds for a bad proof once in 2^128 times.
 //
-// No verification depends on another: when its turn has come, it decides its own proof and those that wait at that moment.
-// So one that is abandoned strands no other.
+// No verification depends on another: each one whose turn has come takes the key's batch a step further, until its own proof is
+// decided. So one that is abandoned strands no other. A lone proof needs no batch, and loses no time.
 
 import {
   type Curve,
@@ -20,12 +20,14 @@ import type { Equation } from "../circom/protocol.ts";
 import type { KeyPoints } from "./key.ts";
 
 const WEIGHT_BYTES = 16;
-/** Abandoned proofs stay until a batch takes them. Beyond this number, a proof joins only the batch of its own turn. */
+/** Abandoned proofs stay until a batch takes them. Beyond this number, a proof joins them only when its turn comes. */
 const WAITING_MAX = 256;
 /** Smaller batches save too little to pay for their weights. */
 const BATCH_MIN = 4;
-/** A batch has a fixed cost of about three proofs. So it gives further requests so many steps to arrive, unless it has one proof. */
-const GATHER_STEPS = 4;
+/** A batch has a fixed cost of about three proofs. So it stays open until it is full, or has not grown for so many steps. */
+const IDLE_STEPS_MAX = 16;
+/** A proof that comes so soon after a batch is not a lone one, but the first of the next batch. */
+const BUSY_MS = 100;
 
 interface Claim {
   /** Negated. */
@@ -38,23 +40,28 @@ interface Claim {
   state: "waiting" | "alone" | "valid" | Malformed;
 }
 
+/** In a batch. Its points are in their subgroups. */
+interface Weighted {
+  readonly weight: bigint;
+  /** Times the weight. */
+  readonly a: G1;
+}
+
 export function batchedEquation(curve: Curve, { alpha, beta, gamma, delta, IC }: KeyPoints): Equation {
   // With more signals, their sum is most of the work, and too long for one step.
   const batch_max = IC.length <= POINTS_PER_STEP ? curve.proofsPerStep : 1;
   const waiting = new Set<Claim>();
+  const batch = new Map<Claim, Weighted>();
   /** All proofs of a failed batch are verified again. So a failure halves the next batch, and a success adds one. */
   let batch_size = batch_max;
-  const isFilling = (): boolean => waiting.size > 1 && waiting.size < batch_size;
+  let idle_steps = 0;
+  let busy_until = 0;
 
-  function holdTogether(claims: readonly Claim[]): boolean {
-    const weighted = claims.map((claim) => ({
-      ...claim,
-      weight: 1n + bytesToField(crypto.getRandomValues(new Uint8Array(WEIGHT_BYTES))),
-    }));
+  function holdTogether(weighted: readonly (Claim & Weighted)[]): boolean {
     const total = (i: number): bigint =>
       curve.Fr.create(weighted.reduce((sum, { weight, factors }) => sum + weight * (factors[i] ?? 0n), 0n));
     return curve.pairingsCancel([
-      ...weighted.map(({ a, b, weight }): Pair => [curve.sum([[a, weight]]), b]),
+      ...weighted.map(({ a, b }): Pair => [a, b]),
       [curve.sum([[alpha, total(0)]]), beta],
       [curve.sum(IC.map((point, i) => [point, total(i)])), gamma],
       [curve.sum(weighted.map(({ c, weight }) => [c, weight])), delta],
@@ -68,20 +75,44 @@ export function batchedEquation(curve: Curve, { alpha, beta, gamma, delta, IC }:
     return curve.inG1(c) ? "alone" : outsideSubgroup("pi_c");
   }
 
-  /** Returns whether others were taken along. */
-  function takeTurn(own: Claim): boolean {
-    const batch = [...new Set([own, ...waiting])].slice(0, batch_size);
-    for (const claim of batch) {
+  /** A step of its own, because it is a third of the work. */
+  function fill(): void {
+    idle_steps++;
+    for (const claim of [...waiting].slice(0, batch_size - batch.size)) {
       waiting.delete(claim);
-      claim.state = checkSubgroups(claim);
+      const checked = checkSubgroups(claim);
+      if (checked instanceof Malformed) claim.state = checked;
+      else {
+        const weight = 1n + bytesToField(crypto.getRandomValues(new Uint8Array(WEIGHT_BYTES)));
+        batch.set(claim, { weight, a: curve.sum([[claim.a, weight]]) });
+        idle_steps = 0;
+      }
     }
-    const sound = batch.filter(({ state }) => state === "alone");
-    if (sound.length > 1) {
-      const holds = holdTogether(sound);
-      if (holds) for (const claim of sound) claim.state = "valid";
-      batch_size = Math.min(batch_max, holds ? batch_size + 1 : Math.max(BATCH_MIN, batch_size >> 1));
+  }
+
+  function decide(): void {
+    const members = [...batch];
+    batch.clear();
+    idle_steps = 0;
+    for (const [claim] of members) claim.state = "alone";
+    if (members.length < 2) return;
+    const holds = holdTogether(members.map(([claim, weighted]) => ({ ...claim, ...weighted })));
+    if (holds) for (const [claim] of members) claim.state = "valid";
+    batch_size = Math.min(batch_max, holds ? batch_size + 1 : Math.max(BATCH_MIN, batch_size >> 1));
+    busy_until = Date.now() + BUSY_MS;
+  }
+
+  /** Returns whether the step went to a batch. */
+  function takeTurn(own: Claim): boolean {
+    if (!batch.has(own)) waiting.add(own);
+    if (batch.size === 0 && waiting.size === 1 && Date.now() >= busy_until) {
+      waiting.delete(own);
+      own.state = checkSubgroups(own);
+      return false;
     }
-    return batch.length > 1;
+    if (batch.size < batch_size && idle_steps < IDLE_STEPS_MAX) fill();
+    else decide();
+    return true;
   }
 
   return function* ({ pi_a, pi_b, pi_c }, signals) {
@@ -96,8 +127,7 @@ export function batchedEquation(curve: Curve, { alpha, beta, gamma, delta, IC }:
     if (batch_max > 1 && waiting.size < WAITING_MAX) waiting.add(claim);
     yield;
     if (is("waiting") || is("alone")) yield;
-    for (let steps = 0; steps < GATHER_STEPS && is("waiting") && isFilling(); steps++) yield;
-    if (is("waiting") && takeTurn(claim) && is("alone")) yield;
+    while (is("waiting")) if (takeTurn(claim) && !is("valid")) yield;
     if (claim.state instanceof Malformed) throw claim.state;
     if (is("valid")) return true;
     const statement = yield* sumInSteps(
