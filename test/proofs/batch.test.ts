@@ -2,7 +2,7 @@
 
 import { bls12_381 } from "@noble/curves/bls12-381.js";
 import { bn254 as noble } from "@noble/curves/bn254.js";
-import { expect, test, vi } from "vitest";
+import { expect, onTestFinished, test, vi } from "vitest";
 import { bls12381 } from "../../src/proofs/curves/bls12-381.ts";
 import { bn254 } from "../../src/proofs/curves/bn254.ts";
 import { type Curve, POINTS_PER_STEP } from "../../src/proofs/curves/curve.ts";
@@ -10,7 +10,8 @@ import { parseG2 } from "../../src/proofs/curves/points.ts";
 import { atOnce, type Steps } from "../../src/proofs/steps.ts";
 import { groth16 } from "../../src/proofs/systems/groth16/protocol.ts";
 import { COFACTOR_PRIMES, compareVerifiers, mcl, preparedVerifier, TORSION, together } from "./agreement.ts";
-import { g1Of, g1Text, g2Text } from "./points.ts";
+import { g1Of, g1Text, g2Of, g2Text } from "./points.ts";
+import { seeded } from "./random.ts";
 import { trapdoor } from "./trapdoor.ts";
 
 test("noble, mcl and batches agree on valid and changed proofs of every kind", () => {
@@ -82,7 +83,7 @@ test("a lone proof and a full batch do not wait, and a batch with room takes a p
   expect(work.pairs).toEqual([3 + 3]);
 });
 
-test("only just after a batch does a single proof wait for others", ({ onTestFinished }) => {
+test("only just after a batch does a single proof wait for others", () => {
   vi.useFakeTimers();
   onTestFinished(() => void vi.useRealTimers());
   const { key, prove } = trapdoor(1);
@@ -94,7 +95,68 @@ test("only just after a batch does a single proof wait for others", ({ onTestFin
   expect(pauses()).toBe(20);
   vi.advanceTimersByTime(100);
   expect(pauses()).toBe(2);
+  vi.setSystemTime(Date.now() - 60_000);
+  expect(pauses()).toBe(2);
 });
+
+test.each([
+  ["BN254", mcl, noble],
+  ["BLS12-381", bls12381, bls12_381],
+] as const)("on %s, a proof behind 300 abandoned ones is in the next batch", (_, curve, points) => {
+  const { key, prove } = trapdoor(1, 1, points);
+  const { work, counted } = counting(curve);
+  const verify = preparedVerifier(key, counted);
+  const proof = prove(["7"]);
+  for (let n = 0; n < 300; n++) verify(proof, ["7"]).next();
+  expect(atOnce(verify(proof, ["7"]))).toEqual({ valid: true });
+  expect(work.pairs).toEqual([curve.proofsPerStep + 3]);
+});
+
+test.each([1, 2, 29])(
+  "in random order and beside abandoned ones, batches of %i give true verdicts",
+  (proofsPerStep) => {
+    vi.useFakeTimers();
+    onTestFinished(() => void vi.useRealTimers());
+    const random = seeded(proofsPerStep);
+    const { key, prove } = trapdoor(1);
+    const { work, counted } = counting({ ...mcl, proofsPerStep });
+    const verify = preparedVerifier(key, counted);
+    const proof = prove(["7"]);
+    const outside = { ...proof, pi_b: g2Text(g2Of(proof.pi_b).add(random.pick(TORSION))) };
+    const refused = (why: string) => ({ valid: false, reason: expect.stringContaining(why) });
+    const good = ["1", "2", "3"].map((signal) => ({
+      proof: prove([signal]),
+      signal,
+      truth: { valid: true },
+    }));
+    const bad = [
+      ...["6", "8"].map((signal) => ({ proof, signal, truth: refused("pairing equation") })),
+      { proof: outside, signal: "7", truth: refused("subgroup") },
+    ];
+    const running = new Set<{ steps: Steps<object>; truth: object; taken: number }>();
+    const seen = new Set<object>();
+    for (let left = 30 + 2 * proofsPerStep; left > 0 || running.size > 0; ) {
+      if (left > 0 && (running.size === 0 || random.below(20) === 0)) {
+        vi.setSystemTime(Date.now() + random.pick([0, 0, 200, -200]));
+        for (let burst = random.pick([1, 1, 2, 6]); burst > 0; burst--, left--) {
+          const { proof, signal, truth } = random.pick(random.below(4) === 0 ? bad : good);
+          running.add({ steps: verify(proof, [signal]), truth, taken: 0 });
+        }
+      }
+      const one = random.pick([...running]);
+      work.pairs.length = 0;
+      const step = one.steps.next();
+      expect(work.pairs.reduce((sum, pairs) => sum + pairs, 0)).toBeLessThanOrEqual(proofsPerStep + 3);
+      expect(++one.taken).toBeLessThan(100);
+      if (step.done) {
+        expect(step.value).toEqual(one.truth);
+        seen.add(one.truth);
+      }
+      if (step.done || random.below(25) === 0) running.delete(one);
+    }
+    expect(seen.size).toBeGreaterThan(good.length);
+  },
+);
 
 test("batches shrink after a bad proof, and grow again", () => {
   const { key, prove } = trapdoor(1);

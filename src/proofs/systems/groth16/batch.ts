@@ -2,7 +2,7 @@
 // pairing for each proof and three for all. With weights of 128 bits, it holds for a bad proof once in 2^128 times.
 //
 // No verification depends on another: each one whose turn has come takes the key's batch a step further, until its own proof is
-// decided. So one that is abandoned strands no other. A lone proof needs no batch, and loses no time.
+// decided. So one that is abandoned strands no other. A lone proof of a quiet key needs no batch, and loses no time.
 
 import {
   type Curve,
@@ -55,7 +55,9 @@ export function batchedEquation(curve: Curve, { alpha, beta, gamma, delta, IC }:
   /** All proofs of a failed batch are verified again. So a failure halves the next batch, and a success adds one. */
   let batch_size = batch_max;
   let idle_steps = 0;
-  let busy_until = 0;
+  let decided_at = Number.NEGATIVE_INFINITY;
+  // The clock may be set back.
+  const isBusy = (): boolean => Math.abs(Date.now() - decided_at) < BUSY_MS;
 
   function holdTogether(weighted: readonly (Claim & Weighted)[]): boolean {
     const total = (i: number): bigint =>
@@ -76,9 +78,11 @@ export function batchedEquation(curve: Curve, { alpha, beta, gamma, delta, IC }:
   }
 
   /** A step of its own, because it is a third of the work. */
-  function fill(): void {
+  function fill(own: Claim): void {
     idle_steps++;
-    for (const claim of [...waiting].slice(0, batch_size - batch.size)) {
+    // Under overload the oldest proofs are abandoned ones. Behind them, each request would miss its deadline too.
+    const queue = waiting.has(own) ? new Set([own, ...waiting]) : waiting;
+    for (const claim of [...queue].slice(0, batch_size - batch.size)) {
       waiting.delete(claim);
       const checked = checkSubgroups(claim);
       if (checked instanceof Malformed) claim.state = checked;
@@ -99,18 +103,18 @@ export function batchedEquation(curve: Curve, { alpha, beta, gamma, delta, IC }:
     const holds = holdTogether(members.map(([claim, weighted]) => ({ ...claim, ...weighted })));
     if (holds) for (const [claim] of members) claim.state = "valid";
     batch_size = Math.min(batch_max, holds ? batch_size + 1 : Math.max(BATCH_MIN, batch_size >> 1));
-    busy_until = Date.now() + BUSY_MS;
+    decided_at = Date.now();
   }
 
   /** Returns whether the step went to a batch. */
   function takeTurn(own: Claim): boolean {
     if (!batch.has(own)) waiting.add(own);
-    if (batch.size === 0 && waiting.size === 1 && Date.now() >= busy_until) {
+    if (batch.size === 0 && waiting.size === 1 && !isBusy()) {
       waiting.delete(own);
       own.state = checkSubgroups(own);
       return false;
     }
-    if (batch.size < batch_size && idle_steps < IDLE_STEPS_MAX) fill();
+    if (batch.size < batch_size && idle_steps < IDLE_STEPS_MAX) fill(own);
     else decide();
     return true;
   }
