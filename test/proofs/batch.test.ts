@@ -2,7 +2,7 @@
 
 import { bls12_381 } from "@noble/curves/bls12-381.js";
 import { bn254 as noble } from "@noble/curves/bn254.js";
-import { expect, onTestFinished, test, vi } from "vitest";
+import { afterEach, beforeEach, expect, test, vi } from "vitest";
 import { bls12381 } from "../../src/proofs/curves/bls12-381.ts";
 import { bn254 } from "../../src/proofs/curves/bn254.ts";
 import { type Curve, POINTS_PER_STEP } from "../../src/proofs/curves/curve.ts";
@@ -13,6 +13,9 @@ import { COFACTOR_PRIMES, compareVerifiers, mcl, preparedVerifier, TORSION, toge
 import { g1Of, g1Text, g2Of, g2Text } from "./points.ts";
 import { seeded } from "./random.ts";
 import { trapdoor } from "./trapdoor.ts";
+
+beforeEach(() => void vi.useFakeTimers());
+afterEach(() => void vi.useRealTimers());
 
 test("noble, mcl and batches agree on valid and changed proofs of every kind", () => {
   expect(Object.keys(compareVerifiers(200, 1))).toHaveLength(10);
@@ -84,8 +87,6 @@ test("a lone proof and a full batch do not wait, and a batch with room takes a p
 });
 
 test("only just after a batch does a single proof wait for others", () => {
-  vi.useFakeTimers();
-  onTestFinished(() => void vi.useRealTimers());
   const { key, prove } = trapdoor(1);
   const verify = preparedVerifier(key, mcl);
   const start = () => verify(prove(["7"]), ["7"]);
@@ -115,8 +116,6 @@ test.each([
 test.each([1, 2, 29])(
   "in random order and beside abandoned ones, batches of %i give true verdicts",
   (proofsPerStep) => {
-    vi.useFakeTimers();
-    onTestFinished(() => void vi.useRealTimers());
     const random = seeded(proofsPerStep);
     const { key, prove } = trapdoor(1);
     const { work, counted } = counting({ ...mcl, proofsPerStep });
@@ -157,6 +156,15 @@ test.each([1, 2, 29])(
     expect(seen.size).toBeGreaterThan(good.length);
   },
 );
+
+test("where steps are slow, a batch closes after 100 ms", () => {
+  const { key, prove } = trapdoor(1);
+  const verify = preparedVerifier(key, mcl);
+  verify(prove(["7"]), ["7"]).next();
+  const began = Date.now();
+  for (const _ of verify(prove(["7"]), ["7"])) vi.advanceTimersByTime(25);
+  expect(Date.now() - began).toBe(2 * 25 + 100);
+});
 
 test("batches shrink after a bad proof, and grow again", () => {
   const { key, prove } = trapdoor(1);

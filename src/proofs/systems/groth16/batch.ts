@@ -26,6 +26,8 @@ const WAITING_MAX = 256;
 const BATCH_MIN = 4;
 /** A batch has a fixed cost of about three proofs. So it stays open until it is full, or has not grown for so many steps. */
 const IDLE_STEPS_MAX = 16;
+/** For runtimes on which the pause after a step is long. */
+const OPEN_MS_MAX = 100;
 /** A proof that comes so soon after a batch is not a lone one, but the first of the next batch. */
 const BUSY_MS = 100;
 
@@ -55,9 +57,12 @@ export function batchedEquation(curve: Curve, { alpha, beta, gamma, delta, IC }:
   /** All proofs of a failed batch are verified again. So a failure halves the next batch, and a success adds one. */
   let batch_size = batch_max;
   let idle_steps = 0;
+  let opened_at = 0;
   let decided_at = Number.NEGATIVE_INFINITY;
   // The clock may be set back.
   const isBusy = (): boolean => Math.abs(Date.now() - decided_at) < BUSY_MS;
+  const isOpen = (): boolean =>
+    batch.size < batch_size && idle_steps < IDLE_STEPS_MAX && Date.now() - opened_at < OPEN_MS_MAX;
 
   function holdTogether(weighted: readonly (Claim & Weighted)[]): boolean {
     const total = (i: number): bigint =>
@@ -79,6 +84,7 @@ export function batchedEquation(curve: Curve, { alpha, beta, gamma, delta, IC }:
 
   /** A step of its own, because it is a third of the work. */
   function fill(own: Claim): void {
+    if (batch.size === 0) opened_at = Date.now();
     idle_steps++;
     // Under overload the oldest proofs are abandoned ones. Behind them, each request would miss its deadline too.
     const queue = waiting.has(own) ? new Set([own, ...waiting]) : waiting;
@@ -114,7 +120,7 @@ export function batchedEquation(curve: Curve, { alpha, beta, gamma, delta, IC }:
       own.state = checkSubgroups(own);
       return false;
     }
-    if (batch.size < batch_size && idle_steps < IDLE_STEPS_MAX) fill(own);
+    if (batch.size === 0 || isOpen()) fill(own);
     else decide();
     return true;
   }
