@@ -307,7 +307,9 @@ export class Leader {
     const { type } = body;
     if (this.#inProgress.has(type) || now < (this.#pausedUntil.get(type) ?? 0)) return;
     this.#inProgress.add(type);
-    void this.#proposeBody(body).then((answer) => {
+    void this.#proposeBody(body).then(async (answer) => {
+      // Replicas in one process need no socket to commit, so clients would not be served until the last slice.
+      if (answer.type === "applied") await new Promise((resolve) => setTimeout(resolve, 0));
       this.#inProgress.delete(type);
       // What was declined is proposed again after the next event.
       if (answer.type !== "applied") return;
