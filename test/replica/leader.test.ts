@@ -6,7 +6,7 @@ import { afterEach, describe, expect, test } from "vitest";
 import type { ProposeAnswer } from "../../src/replica/consensus/proposal-queue.ts";
 import type { LeaseGrant } from "../../src/state-machine/index.ts";
 import { taskOf } from "../state-machine/machine.ts";
-import { Group, NAMES } from "./harness.ts";
+import { EVENT, Group, NAMES } from "./harness.ts";
 
 const LEASE_MS = 30_000;
 /** Until what is proposed at an instant is applied everywhere. */
@@ -153,6 +153,33 @@ test("a thousand deadlines at once take a few bounded entries, and nothing is wr
   expect(after - before).toBe(5);
   await group.time.pass(5_000);
   expect(await index()).toBe(after);
+});
+
+test("other events get a turn between slices of maintenance, also when a commit takes no time", async () => {
+  group = await Group.founded({ flush_ms: 0, round_trip_ms: 0 });
+  const deadline = Date.now() + 2_000;
+  for (let batch = 0; batch < 20; batch++) {
+    const items = Array.from({ length: 50 }, (_, index) => ({
+      index,
+      task: taskOf({ task_id: `t${batch}-${index}`, deadline }),
+    }));
+    await group.apply({ type: "submit-batch", items });
+  }
+  await passUntil(deadline - 1);
+  const entriesPerTurn = [];
+  while (Date.now() < deadline + 50) entriesPerTurn.push(await entriesDuring(() => group.time.pass(1)));
+  expect(entriesPerTurn.filter((entries) => entries > 0)).toEqual([1, 1, 1, 1, 1]);
+});
+
+test("all events beyond a lowered EVENT_RETENTION are forgotten without further writes", async () => {
+  group = await Group.founded({ variables: { EVENT_RETENTION: "5" } });
+  const entries = await entriesDuring(async () => {
+    // These commands name no retention, as if they were from before it was set.
+    await group.time.outcome(Promise.all(Array.from({ length: 450 }, () => group.propose(EVENT))));
+    await group.time.pass(5_000);
+  });
+  expect(entries - 450).toBe(5);
+  expect(await entriesDuring(() => group.time.pass(5_000))).toBe(0);
 });
 
 describe("a worker that stops sending heartbeats", () => {

@@ -5,6 +5,7 @@
  */
 
 import type { EphemeralEvent } from "../../protocol/codec.ts";
+import { nextTurn } from "../../protocol/next-turn.ts";
 import type { FeedCursor, FeedReader } from "../../state-machine/index.ts";
 import { type Caller, maySee } from "../../state-machine/owners.ts";
 import type { ClientSlots, WaitEnd } from "./client-slots.ts";
@@ -32,11 +33,6 @@ export interface EventStreamsOptions {
   readonly appliedIndex: () => number;
   /** Resolves when everything written so far is durable. */
   readonly sync: () => Promise<void>;
-}
-
-/** Lets other events run before a reader searches on. */
-export function nextTurn(): Promise<void> {
-  return new Promise((resolve) => setTimeout(resolve, 0));
 }
 
 export class EventStreams {

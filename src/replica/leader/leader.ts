@@ -8,6 +8,7 @@
 
 import type { Configuration } from "../../config/configuration.ts";
 import { fileStoreOf } from "../../files/index.ts";
+import { nextTurn } from "../../protocol/next-turn.ts";
 import type {
   Declined,
   HeartbeatResult,
@@ -308,12 +309,13 @@ export class Leader {
     if (this.#inProgress.has(type) || now < (this.#pausedUntil.get(type) ?? 0)) return;
     this.#inProgress.add(type);
     void this.#proposeBody(body).then(async (answer) => {
-      // Replicas in one process need no socket to commit, so clients would not be served until the last slice.
-      if (answer.type === "applied") await new Promise((resolve) => setTimeout(resolve, 0));
+      if (answer.type === "applied") await nextTurn();
       this.#inProgress.delete(type);
       // What was declined is proposed again after the next event.
       if (answer.type !== "applied") return;
       if (answer.outcome.type === "refused") this.#pausedUntil.set(type, now + FAILED_PAUSE_MS);
+      // The tick that saw this entry could not propose the next slice yet.
+      this.#tickedIndex = 0;
       this.#options.event(() => {});
     });
   }

@@ -6,6 +6,7 @@ import type { z } from "zod";
 import { type Problem, problem, type Result } from "../../api/problem.ts";
 import { withoutUndefined } from "../../api/render.ts";
 import { BULK_TASKS_MAX, bulkDone, bulkRequest } from "../../api/tasks.ts";
+import { nextTurn } from "../../protocol/next-turn.ts";
 import type { TaskFilter } from "../../protocol/rpc.ts";
 import { json } from "../reply.ts";
 import { createRoute, type RequestContext, type Route, WRITE_PROBLEMS } from "../route.ts";
@@ -33,6 +34,7 @@ async function findTasks(context: RequestContext, { action, filter }: Bulk): Pro
   let others = 0;
   let cursor: string | undefined;
   do {
+    if (cursor !== undefined) await nextTurn();
     const page = { type: "changeable", action, limit: IDS_PER_READ } as const;
     const query = { ...page, ...conditions, ...withoutUndefined({ cursor }) };
     const read = await context.cluster.read(query, "linearizable");
@@ -53,6 +55,7 @@ async function changeTasks(
   let changed = 0;
   let skipped = 0;
   for (let at = 0; at < task_ids.length; at = changed + skipped) {
+    if (at > 0) await nextTurn();
     const slice = task_ids.slice(at, at + TASKS_PER_ENTRY);
     const result = await propose(context, { type: "change-tasks", action, task_ids: slice }, "tasks-changed");
     if (!result.ok) return { ok: false, problem: interrupted(result.problem, changed) };

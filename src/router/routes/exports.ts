@@ -4,6 +4,7 @@ import { z } from "zod";
 import { exportLine, exportParameters, importAnswer, importParameters } from "../../api/exports.ts";
 import { type Problem, problem, type Result } from "../../api/problem.ts";
 import { validate } from "../../api/validation.ts";
+import { nextTurn } from "../../protocol/next-turn.ts";
 import type { ExportLine } from "../../protocol/rpc.ts";
 import { lineVersion } from "../../state-machine/versions.ts";
 import { linesOf, UnreadableBody } from "../middleware/request-body.ts";
@@ -79,6 +80,7 @@ class Import {
     const too_old = rules > this.#rules ? await requireRules(this.#context, rules) : undefined;
     if (too_old !== undefined) return { ...too_old, extra: { export_id, lines: this.imported } };
     this.#rules = rules;
+    if (this.imported > 0) await nextTurn();
     const applied = await this.#context.cluster.import({ export_id, first: this.#first, items });
     const outcome = applied.ok ? outcomeOf(applied.value.outcome, "imported") : applied;
     if (!outcome.ok) return { ...outcome.problem, extra: { export_id, lines: this.imported } };

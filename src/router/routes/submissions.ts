@@ -22,6 +22,7 @@ import {
 } from "../../api/tasks.ts";
 import { validate } from "../../api/validation.ts";
 import { circuits, type Steps } from "../../proofs/index.ts";
+import { nextTurn } from "../../protocol/next-turn.ts";
 import type { ClientKey, SubmitTask } from "../../state-machine/commands.ts";
 import type { BatchOutcome, Outcome } from "../../state-machine/outcomes.ts";
 import { FORWARD_MS } from "../cluster-client/cluster-client.ts";
@@ -377,6 +378,7 @@ export const submissionRoutes: readonly Route[] = [
       }
       let replayed = false;
       for (const [nth, indexes] of splitIntoEntries(characters).entries()) {
+        if (nth > 0) await nextTurn();
         const tasks = new Map([...valid].filter(([index]) => indexes.includes(index)));
         const client_key = keyOfEntry(key.value, nth);
         const entry = await submitEntry(context, { tasks, characters, client_key });

@@ -1,0 +1,7 @@
+/**
+ * Lets other events run between two steps of a long job. Awaiting a replica is not enough: within one process a call needs no
+ * socket, and workerd serves no socket while it has such calls to run.
+ */
+export function nextTurn(): Promise<void> {
+  return new Promise((resolve) => setTimeout(resolve, 0));
+}
