@@ -122,6 +122,18 @@ describe("the concurrency limiter", () => {
     await all;
   });
 
+  it("lets no new request overtake those that wait", async () => {
+    const limiter = new ConcurrencyLimiter(1);
+    const seen = watch();
+    const run = (name: string) => void limiter.run(work(seen, name, 1), soon());
+    for (const name of "abc") run(name);
+    // When b has been woken, and has not taken the free slot yet.
+    const woken = vi.spyOn(globalThis, "clearTimeout").mockImplementationOnce(() => run("d"));
+    await vi.advanceTimersByTimeAsync(10);
+    woken.mockRestore();
+    expect(seen.finished).toEqual([..."abcd"]);
+  });
+
   it("frees the slot of a computation that throws", async () => {
     const limiter = new ConcurrencyLimiter(1);
     const broken = inItsOwnTurn(() => {

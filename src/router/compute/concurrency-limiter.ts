@@ -30,6 +30,8 @@ export class ConcurrencyLimiter {
   #slots: readonly Slot[] = [];
   /** The oldest first. */
   readonly #waiting = new Set<{ wake?: () => void }>();
+  /** By then each of them has polled again, unless it was abandoned. */
+  #polledBy = 0;
 
   constructor(max: number) {
     this.#max = max;
@@ -61,7 +63,9 @@ export class ConcurrencyLimiter {
         if (this.#slots.length >= this.#max) {
           this.#slots = this.#slots.filter(({ moved_at }) => now - moved_at < ABANDONED_MS);
         }
-        if (this.#slots.length < this.#max) {
+        // A new request that went first would keep proofs that a batch has decided from being answered.
+        const givesWay = waiter.wake === undefined && this.#waiting.size > 0 && now <= this.#polledBy;
+        if (this.#slots.length < this.#max && !givesWay) {
           const slot = { moved_at: now };
           this.#slots = [...this.#slots, slot];
           return slot;
@@ -69,6 +73,7 @@ export class ConcurrencyLimiter {
         const pause_ms = POLL_MS * (0.5 + Math.random());
         if (now + pause_ms >= deadline) return undefined;
         this.#waiting.add(waiter);
+        this.#polledBy = Math.max(this.#polledBy, now + pause_ms);
         // A timer can be cleared only by its own request.
         clearTimeout(
           await new Promise<ReturnType<typeof setTimeout>>((resolve) => {
