@@ -31,6 +31,7 @@ import { stored } from "./sections/stored.ts";
 import { life } from "./sections/task-lifecycle.ts";
 import { verified } from "./sections/verified.ts";
 import { waitingPulls } from "./sections/waiting.ts";
+import { wrangler } from "./sections/wrangler.ts";
 
 const TABLES: Readonly<Record<string, readonly Section[]>> = {
   figures: [
@@ -48,6 +49,7 @@ const TABLES: Readonly<Record<string, readonly Section[]>> = {
     startUp,
     stored,
     waitingPulls,
+    wrangler,
   ],
   replaced: [plain, inside, dev],
 };

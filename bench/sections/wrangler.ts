@@ -1,0 +1,20 @@
+/** What the proxies of `wrangler dev` cost, on which `npm start` runs. */
+import { measureAt, startTroika } from "../../test/support/troika.ts";
+import type { Section } from "../figure.ts";
+import { submitNoop } from "../workloads.ts";
+import { startWrangler } from "../wrangler.ts";
+
+export const wrangler: Section = {
+  name: "wrangler",
+  async run(bench) {
+    const plain = await bench.keep(startTroika());
+    const dev = await bench.keep(startWrangler(3, { BENCH: "on" }));
+    const rate = async (url: string): Promise<number> =>
+      (await measureAt(url, submitNoop, { connections: 32, seconds: bench.seconds })).per_second;
+    const samples: number[] = [];
+    while (samples.length < bench.rounds) samples.push((await rate(dev.url)) / (await rate(plain.url)));
+    return [
+      { name: "single submissions, wrangler dev against workerd", unit: "x", better: "higher", samples },
+    ];
+  },
+};
