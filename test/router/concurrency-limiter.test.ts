@@ -126,9 +126,9 @@ describe("the concurrency limiter", () => {
     const limiter = new ConcurrencyLimiter(1);
     const seen = watch();
     const run = (name: string) => void limiter.run(work(seen, name, 1), soon());
-    for (const name of "abc") run(name);
     // When b has been woken, and has not taken the free slot yet.
     const woken = vi.spyOn(globalThis, "clearTimeout").mockImplementationOnce(() => run("d"));
+    for (const name of "abc") run(name);
     await vi.advanceTimersByTimeAsync(10);
     woken.mockRestore();
     expect(seen.finished).toEqual([..."abcd"]);

@@ -155,8 +155,8 @@ export const router: readonly Mutation[] = [
     id: "concurrency-unlimited",
     fault: "any number of long computations run at once",
     file: "src/router/compute/concurrency-limiter.ts",
-    before: "if (this.#slots.length < this.#max) {",
-    after: "if (this.#slots.length < 10 * this.#max) {",
+    before: "if (this.#slots.length < this.#max &&",
+    after: "if (this.#slots.length < 10 * this.#max &&",
     killer: test(
       "test/router/concurrency-limiter.test.ts",
       "runs at most the given number of computations at once, and finishes all",
