@@ -77,8 +77,9 @@ export interface ReplicaStub {
 
 /** For a command that grants leases. The proposer makes it, because the state machine has no randomness. */
 export function newNonce(): Nonce {
-  const bytes = crypto.getRandomValues(new Uint8Array(8));
-  return Array.from(bytes, (byte) => byte.toString(16).padStart(2, "0")).join("");
+  // Both ends of a UUID are random. A buffer for `getRandomValues` costs more.
+  const uuid = crypto.randomUUID();
+  return uuid.slice(0, 8) + uuid.slice(-8);
 }
 
 export interface Propose {

@@ -136,7 +136,7 @@ async function dispatch(
     roleProblem(route, authenticated) ??
     (token === "-" ? undefined : rateProblem({ request, configuration }, "token", token));
   if (refused !== undefined) return fail(refused, name, token);
-  const params = decodeParams(match.params);
+  const params = path.includes("%") ? decodeParams(match.params) : match.params;
   if (params === undefined)
     return fail(problem("invalid-request", "the path has invalid percent-encoding"), name, token);
 

@@ -106,6 +106,7 @@ export class Warnings {
     if (!inner.every((object) => object !== null)) return undefined;
     for (const [name, part] of Object.entries(value)) {
       const owner = inner.find(({ shape }) => Object.hasOwn(shape, name));
+      if (owner !== undefined && typeof part !== "object") continue;
       const refused =
         owner === undefined
           ? this.#unknown(name.slice(0, NAME_LENGTH_MAX), inner, path)

@@ -32,9 +32,7 @@ export class KnownLeases {
 
   /** Returns a lease only once. For a repeated completion the group must say what became of the lease. */
   take(lease_id: string): KnownLease | undefined {
-    const known = this.#leases.get(lease_id);
-    this.#leases.delete(lease_id);
-    return known;
+    return this.#leases.delete(lease_id);
   }
 }
 

@@ -23,14 +23,19 @@ export class BoundedCache<Value> {
     this.delete(key);
     this.#entries.set(key, { value, bytes });
     this.#bytes += bytes;
+    if (this.#bytes <= this.#bytes_max) return;
     for (const oldest of this.#entries.keys()) {
-      if (this.#bytes <= this.#bytes_max) return;
       this.delete(oldest);
+      if (this.#bytes <= this.#bytes_max) return;
     }
   }
 
-  delete(key: string): void {
-    this.#bytes -= this.#entries.get(key)?.bytes ?? 0;
+  /** Returns the value that it had. */
+  delete(key: string): Value | undefined {
+    const entry = this.#entries.get(key);
+    if (entry === undefined) return undefined;
+    this.#bytes -= entry.bytes;
     this.#entries.delete(key);
+    return entry.value;
   }
 }

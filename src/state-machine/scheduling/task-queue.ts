@@ -52,7 +52,8 @@ function higherBefore(a: Waiting, b: Waiting): boolean {
 
 /** The ranks are constant, so the order does not change while tasks wait. */
 function servedBefore(a: Waiting, b: Waiting): boolean {
-  const [rank_a, rank_b] = [rank(a), rank(b)];
+  const rank_a = rank(a);
+  const rank_b = rank(b);
   return rank_a === rank_b ? a.sequence < b.sequence : rank_a < rank_b;
 }
 
