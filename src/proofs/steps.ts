@@ -1,6 +1,9 @@
 // Long computations in steps. The coordinator handles other requests between the steps; a prover runs them without a pause.
 
-export type Steps<Result> = Generator<undefined, Result, undefined>;
+/** Whether other computations have done the work, so that only one short step is left. */
+export type IsDecided = () => boolean;
+
+export type Steps<Result> = Generator<IsDecided | undefined, Result, undefined>;
 
 /** One long step. Pauses before it. */
 export function* inItsOwnTurn<Result>(compute: () => Result): Steps<Result> {
@@ -39,7 +42,7 @@ export function* inParts<Item, Result>(
 /** Computes a result once. Each caller takes the next step, so the work survives a caller that stops. */
 export function shared<Result>(start: () => Steps<Result>): () => Steps<Result> {
   let steps: Steps<Result> | undefined;
-  let last: IteratorResult<undefined, Result> | undefined;
+  let last: IteratorResult<unknown, Result> | undefined;
   return function* () {
     while (!last?.done) {
       // A generator that has thrown cannot go on, so it is kept only after its step.

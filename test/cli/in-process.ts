@@ -12,7 +12,8 @@ export async function troika(...argv: readonly string[]): Promise<{ output: stri
     printed.errors += `${line}\n`;
   });
   try {
-    await run(await createProgram(argv[0]), argv);
+    const program = await createProgram(argv[0]);
+    await run(program.configureOutput({ writeErr: (text) => console.error(text.trimEnd()) }), argv);
     return printed;
   } finally {
     log.mockRestore();

@@ -86,17 +86,25 @@ test("a lone proof and a full batch do not wait, and a batch with room takes a p
   expect(work.pairs).toEqual([3 + 3]);
 });
 
-test("only just after a batch does a single proof wait for others", () => {
+test("a waiting proof counts as decided only if no pairing is left for it", () => {
+  const { key, prove } = trapdoor(1);
+  const verify = preparedVerifier(key, mcl);
+  const decidedBeside = (signal: string) => {
+    const isDecided = verify(prove(["7"]), ["7"]).next().value as () => boolean;
+    expect(isDecided()).toBe(false);
+    atOnce(verify(prove(["7"]), [signal]));
+    return isDecided();
+  };
+  expect([decidedBeside("7"), decidedBeside("8")]).toEqual([true, false]);
+});
+
+test("a lone proof never waits, not even just after a batch", () => {
   const { key, prove } = trapdoor(1);
   const verify = preparedVerifier(key, mcl);
   const start = () => verify(prove(["7"]), ["7"]);
   const pauses = () => [...start()].length;
   expect([pauses(), pauses()]).toEqual([2, 2]);
   together([start(), start()]);
-  expect(pauses()).toBe(20);
-  vi.advanceTimersByTime(100);
-  expect(pauses()).toBe(2);
-  vi.setSystemTime(Date.now() - 60_000);
   expect(pauses()).toBe(2);
 });
 

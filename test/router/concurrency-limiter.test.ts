@@ -134,6 +134,16 @@ describe("the concurrency limiter", () => {
     expect(seen.finished).toEqual([..."abcd"]);
   });
 
+  it("answers those whose work another one has done without a slot, and keeps the order of the rest", async () => {
+    const limiter = new ConcurrencyLimiter(1);
+    const seen = watch();
+    const isDecided = () => seen.finished.includes("a");
+    for (const name of "abcd") void limiter.run(work(seen, name, 3), soon());
+    for (const name of "xyz") void limiter.run(work(seen, name, 0), soon(), isDecided);
+    await vi.advanceTimersByTimeAsync(30);
+    expect(seen.finished).toEqual([..."axyzbcd"]);
+  });
+
   it("frees the slot of a computation that throws", async () => {
     const limiter = new ConcurrencyLimiter(1);
     const broken = inItsOwnTurn(() => {

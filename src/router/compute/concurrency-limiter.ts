@@ -2,11 +2,12 @@
  * Limits how many long computations run at the same time, and yields to the event loop after each step. Otherwise a long
  * computation could block a replica on the same thread until the others elect a new leader.
  *
- * A request that frees a slot wakes the one that has waited longest. The runtime drops a request whose client disconnects, so
- * nobody relies on that: a waiting request also polls, and a slot without progress is free after some time.
+ * A request that frees a slot wakes all whose work it has done, and of the others the one that has waited longest. The runtime
+ * drops a request whose client disconnects, so nobody relies on that: a waiting request also polls, and a slot without progress is
+ * free after some time.
  */
 import { type Problem, problem } from "../../api/problem.ts";
-import type { Steps } from "../../proofs/index.ts";
+import type { IsDecided, Steps } from "../../proofs/index.ts";
 
 const POLL_MS = 100;
 const ABANDONED_MS = 2_000;
@@ -25,11 +26,18 @@ interface Slot {
   moved_at: number;
 }
 
+interface Waiter {
+  readonly isDecided: IsDecided;
+  readonly deadline: number;
+  /** Undefined unless it sleeps. */
+  wake: (() => void) | undefined;
+}
+
 export class ConcurrencyLimiter {
   readonly #max: number;
   #slots: readonly Slot[] = [];
-  /** The oldest first. */
-  readonly #waiting = new Set<{ wake?: () => void }>();
+  /** The oldest first. One that is woken in vain keeps its place. */
+  readonly #waiting = new Set<Waiter>();
   /** By then each of them has polled again, unless it was abandoned. */
   #polledBy = 0;
 
@@ -37,8 +45,12 @@ export class ConcurrencyLimiter {
     this.#max = max;
   }
 
-  async run<Result>(steps: Steps<Result>, deadline: number): Promise<Computed<Result>> {
-    const slot = await this.#enter(deadline);
+  async run<Result>(
+    steps: Steps<Result>,
+    deadline: number,
+    isDecided: IsDecided = () => false,
+  ): Promise<Computed<Result>> {
+    const slot = await this.#enter({ isDecided, deadline, wake: undefined });
     if (slot === undefined) return { type: "too-busy" };
     try {
       for (let step = steps.next(); ; step = steps.next()) {
@@ -49,29 +61,38 @@ export class ConcurrencyLimiter {
       }
     } finally {
       this.#slots = this.#slots.filter((other) => other !== slot);
-      const [next] = this.#waiting;
-      if (next !== undefined) this.#waiting.delete(next);
-      next?.wake?.();
+      this.#wake();
     }
   }
 
-  async #enter(deadline: number): Promise<Slot | undefined> {
-    const waiter: { wake?: () => void } = {};
+  /** The proofs of a batch go on together, so that they share one write to the log. */
+  #wake(): void {
+    const now = Date.now();
+    let free = this.#max - this.#slots.length;
+    for (const waiter of this.#waiting) {
+      if (now >= waiter.deadline) this.#waiting.delete(waiter);
+      else if (waiter.wake !== undefined && (waiter.isDecided() || free-- > 0)) {
+        waiter.wake();
+        waiter.wake = undefined;
+      }
+    }
+  }
+
+  async #enter(waiter: Waiter): Promise<Slot | undefined> {
     try {
       for (;;) {
         const now = Date.now();
         if (this.#slots.length >= this.#max) {
           this.#slots = this.#slots.filter(({ moved_at }) => now - moved_at < ABANDONED_MS);
         }
-        // A new request that went first would keep proofs that a batch has decided from being answered.
-        const givesWay = waiter.wake === undefined && this.#waiting.size > 0 && now <= this.#polledBy;
-        if (this.#slots.length < this.#max && !givesWay) {
+        const givesWay = !this.#waiting.has(waiter) && this.#waiting.size > 0 && now <= this.#polledBy;
+        if ((this.#slots.length < this.#max && !givesWay) || waiter.isDecided()) {
           const slot = { moved_at: now };
           this.#slots = [...this.#slots, slot];
           return slot;
         }
         const pause_ms = POLL_MS * (0.5 + Math.random());
-        if (now + pause_ms >= deadline) return undefined;
+        if (now + pause_ms >= waiter.deadline) return undefined;
         this.#waiting.add(waiter);
         this.#polledBy = Math.max(this.#polledBy, now + pause_ms);
         // A timer can be cleared only by its own request.

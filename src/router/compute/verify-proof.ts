@@ -22,7 +22,7 @@ export async function verify(
   const first = steps.next();
   const computed: Computed<ProofVerdict> = first.done
     ? { type: "result", value: first.value }
-    : await limiter.run(steps, cluster.deadline);
+    : await limiter.run(steps, cluster.deadline, first.value);
   if (computed.type === "result") countVerification(circuit.name, computed.value.valid, Date.now() - began);
   return computed;
 }

@@ -128,8 +128,8 @@ export const router: readonly Mutation[] = [
     id: "known-lease-kept",
     fault: "a repeated completion is judged by what this router remembers",
     file: "src/router/cluster-client/known-leases.ts",
-    before: "    this.#leases.delete(lease_id);\n    return known;",
-    after: "    return known;",
+    before: "this.#leases.delete(lease_id)",
+    after: "this.#leases.get(lease_id)",
     killer: test(
       "test/router/known-leases.test.ts",
       "returns the public data of a lease once, without its secrets",
@@ -139,8 +139,8 @@ export const router: readonly Mutation[] = [
     id: "leases-pile-up",
     fault: "the router remembers every lease that it ever handed out",
     file: "src/router/compute/bounded-cache.ts",
-    before: "if (this.#bytes <= this.#bytes_max) return;",
-    after: "if (this.#bytes <= 1_000 * this.#bytes_max) return;",
+    before: "if (this.#bytes <= this.#bytes_max) return;\n    for",
+    after: "if (this.#bytes <= 1_000 * this.#bytes_max) return;\n    for",
     killer: test("test/router/known-leases.test.ts", "forgets the oldest leases first"),
   },
   {
@@ -155,8 +155,8 @@ export const router: readonly Mutation[] = [
     id: "concurrency-unlimited",
     fault: "any number of long computations run at once",
     file: "src/router/compute/concurrency-limiter.ts",
-    before: "if (this.#slots.length < this.#max &&",
-    after: "if (this.#slots.length < 10 * this.#max &&",
+    before: "(this.#slots.length < this.#max &&",
+    after: "(this.#slots.length < 10 * this.#max &&",
     killer: test(
       "test/router/concurrency-limiter.test.ts",
       "runs at most the given number of computations at once, and finishes all",

@@ -2,7 +2,7 @@
 // pairing for each proof and three for all. With weights of 128 bits, it holds for a bad proof once in 2^128 times.
 //
 // No verification depends on another: each one whose turn has come takes the key's batch a step further, until its own proof is
-// decided. So one that is abandoned strands no other. A lone proof of a quiet key needs no batch, and loses no time.
+// decided. So one that is abandoned strands no other. A lone proof needs no batch, and loses no time.
 
 import {
   type Curve,
@@ -28,8 +28,6 @@ const BATCH_MIN = 4;
 const IDLE_STEPS_MAX = 16;
 /** For runtimes on which the pause after a step is long. */
 const OPEN_MS_MAX = 100;
-/** A proof that comes so soon after a batch is not a lone one, but the first of the next batch. */
-const BUSY_MS = 100;
 
 interface Claim {
   /** Negated. */
@@ -58,9 +56,6 @@ export function batchedEquation(curve: Curve, { alpha, beta, gamma, delta, IC }:
   let batch_size = batch_max;
   let idle_steps = 0;
   let opened_at = 0;
-  let decided_at = Number.NEGATIVE_INFINITY;
-  // The clock may be set back.
-  const isBusy = (): boolean => Math.abs(Date.now() - decided_at) < BUSY_MS;
   const isOpen = (): boolean =>
     batch.size < batch_size && idle_steps < IDLE_STEPS_MAX && Date.now() - opened_at < OPEN_MS_MAX;
 
@@ -109,13 +104,12 @@ export function batchedEquation(curve: Curve, { alpha, beta, gamma, delta, IC }:
     const holds = holdTogether(members.map(([claim, weighted]) => ({ ...claim, ...weighted })));
     if (holds) for (const [claim] of members) claim.state = "valid";
     batch_size = Math.min(batch_max, holds ? batch_size + 1 : Math.max(BATCH_MIN, batch_size >> 1));
-    decided_at = Date.now();
   }
 
   /** Returns whether the step went to a batch. */
   function takeTurn(own: Claim): boolean {
     if (!batch.has(own)) waiting.add(own);
-    if (batch.size === 0 && waiting.size === 1 && !isBusy()) {
+    if (batch.size === 0 && waiting.size === 1) {
       waiting.delete(own);
       own.state = checkSubgroups(own);
       return false;
@@ -135,8 +129,9 @@ export function batchedEquation(curve: Curve, { alpha, beta, gamma, delta, IC }:
     };
     const is = (state: Claim["state"]): boolean => claim.state === state;
     if (batch_max > 1 && waiting.size < WAITING_MAX) waiting.add(claim);
-    yield;
-    if (is("waiting") || is("alone")) yield;
+    const isDecided = (): boolean => !is("waiting") && !is("alone");
+    yield isDecided;
+    if (!isDecided()) yield;
     while (is("waiting")) if (takeTurn(claim) && !is("valid")) yield;
     if (claim.state instanceof Malformed) throw claim.state;
     if (is("valid")) return true;
