@@ -4,6 +4,7 @@
  * also after a restart. Most of them need not be sent again, because ended tasks do not change.
  */
 
+import { nextTurn } from "../../protocol/next-turn.ts";
 import { Unreadable } from "../../protocol/versions.ts";
 import type { SnapshotOffer } from "../../raft/index.ts";
 import type { Store } from "../storage/store.ts";
@@ -32,6 +33,8 @@ export class SnapshotReceiver {
   readonly #options: SnapshotReceiverOptions;
   #offer: SnapshotOffer | undefined;
   #closed = false;
+  /** Writes have set this download back. If it went on pausing for them, it might never end. */
+  #overtaken = false;
   /** Snapshots downloaded since this instance started. */
   count = 0;
 
@@ -76,6 +79,7 @@ export class SnapshotReceiver {
   async #download(offer: SnapshotOffer): Promise<boolean> {
     const { store, log } = this.#options;
     const { from } = offer;
+    this.#overtaken = false;
     log(`snapshot: pulling from ${from} index=${offer.snapshot.last.index}`);
     for (let beginning = 1; beginning <= STARTS_MAX; beginning++) {
       const pull = this.#startDownload(from);
@@ -109,6 +113,8 @@ export class SnapshotReceiver {
   async #ask(from: string, request: TransferRequest): Promise<TransferAnswer> {
     for (let attempt = 1; attempt <= ATTEMPTS_MAX; attempt++) {
       const answer = await this.#options.ask(from, request);
+      if (answer !== undefined && answer.type !== "rows") this.#overtaken = true;
+      if (!this.#overtaken) await nextTurn();
       this.#throwIfSuperseded(from);
       if (answer !== undefined) return answer;
       await new Promise((resolve) => setTimeout(resolve, ATTEMPT_PAUSE_MS));

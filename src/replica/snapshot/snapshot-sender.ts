@@ -60,6 +60,7 @@ const CHUNK_CHARACTERS = 256 * 1024;
 const CHANGES_PER_CHUNK = 1_000;
 /** A receiver with more changes to download is too slow, and has to start again. */
 const CHANGES_MAX = 20_000;
+/** After each request for pinned rows: a long backlog takes longer than any fixed time. */
 const PINNED_MS = 10_000;
 const TRANSFER_TIMEOUT_MS = 30_000;
 /** An offer has failed if the receiver requests nothing for so long. */
@@ -179,6 +180,7 @@ export class SnapshotSender {
       case "live":
       case "arrivals": {
         if (transfer.pinnedAt === undefined) return { type: "moved" };
+        transfer.pinnedAt = now;
         if (step.after === 0) transfer.numbered = new RowsDigest();
         const rows =
           step.type === "live"

@@ -1,0 +1,52 @@
+/** A download of a snapshot lets clients be served, and still ends while they write. */
+import { expect, test } from "vitest";
+import type { SnapshotOffer } from "../../src/raft/index.ts";
+import { SnapshotReceiver } from "../../src/replica/snapshot/snapshot-receiver.ts";
+import type { TransferStep } from "../../src/replica/snapshot/snapshot-sender.ts";
+import { FIRST_POSITION } from "../../src/replica/storage/table-set.ts";
+import { ReplicaStorage } from "./storage-pair.ts";
+
+/** The requests of a download, with "turn" wherever a timer ran between them. */
+async function download(inTurn: (sender: ReplicaStorage) => void): Promise<string> {
+  const sender = new ReplicaStorage();
+  sender.checkpoint([[1, "first"]]);
+  const seen: string[] = [];
+  await new Promise((install, failed) => {
+    const receiver = new SnapshotReceiver({
+      store: new ReplicaStorage().store,
+      async ask(_, request) {
+        if (seen.push(request.step.type) > 100) throw new Error("the download does not end");
+        setTimeout(() => {
+          seen.push("turn");
+          inTurn(sender);
+        }, 0);
+        return sender.sending.answer("b", request, 0);
+      },
+      install,
+      failed,
+      log: () => {},
+    });
+    receiver.offered({ from: "a", term: 1, snapshot: sender.store.checkpoint } as SnapshotOffer);
+  });
+  return seen.join(" ");
+}
+
+test("other events run between the requests", async () => {
+  expect(await download(() => {})).toBe("records turn records turn pin turn live turn arrivals turn end");
+});
+
+test("a download that a checkpoint has overtaken makes no more pauses", async () => {
+  const seen = await download((sender) => sender.checkpoint([[1, "again"]]));
+  expect(seen).toBe("records turn records turn pin turn live pin live arrivals end");
+});
+
+test("the tables stay pinned while the receiver asks, and for 10 s more", () => {
+  const sender = new ReplicaStorage();
+  sender.checkpoint([[1, "first"]]);
+  const ask = (step: TransferStep, now: number) =>
+    sender.sending.answer("b", { transfer: "t", nth: now, step }, now);
+  ask({ type: "records", after: FIRST_POSITION }, 1);
+  ask({ type: "pin" }, 2);
+  ask({ type: "live", after: 0 }, 9_000);
+  expect([18_999, 19_000].map((now) => sender.sending.pinned(now))).toEqual([true, false]);
+});
