@@ -113,6 +113,20 @@ describe("the concurrency limiter", () => {
     expect(seen.finished).toEqual(["next"]);
   });
 
+  it("lets no request wait for one that was woken and is gone", async () => {
+    const limiter = new ConcurrencyLimiter(1);
+    const seen = watch();
+    void limiter.run(work(seen, "first", 1), soon());
+    // It wakes with this as its timer, which never settles.
+    const stopped = vi.spyOn(globalThis, "setTimeout").mockReturnValueOnce(new Promise(() => {}) as never);
+    void limiter.run(work(seen, "gone", 1), soon());
+    stopped.mockRestore();
+    await vi.advanceTimersByTimeAsync(5);
+    void limiter.run(work(seen, "lone", 1), soon());
+    await vi.advanceTimersByTimeAsync(5);
+    expect(seen.finished).toEqual(["first", "lone"]);
+  });
+
   it("passes a free slot on at once, in the order of arrival", async () => {
     const limiter = new ConcurrencyLimiter(1);
     const seen = watch();

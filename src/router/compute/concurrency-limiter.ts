@@ -85,7 +85,9 @@ export class ConcurrencyLimiter {
         if (this.#slots.length >= this.#max) {
           this.#slots = this.#slots.filter(({ moved_at }) => now - moved_at < ABANDONED_MS);
         }
-        const givesWay = !this.#waiting.has(waiter) && this.#waiting.size > 0 && now <= this.#polledBy;
+        const isNew = !this.#waiting.has(waiter);
+        const givesWay =
+          isNew && now <= this.#polledBy && [...this.#waiting].some(({ wake }) => wake !== undefined);
         if ((this.#slots.length < this.#max && !givesWay) || waiter.isDecided()) {
           const slot = { moved_at: now };
           this.#slots = [...this.#slots, slot];

@@ -129,9 +129,9 @@ export function batchedEquation(curve: Curve, { alpha, beta, gamma, delta, IC }:
     };
     const is = (state: Claim["state"]): boolean => claim.state === state;
     if (batch_max > 1 && waiting.size < WAITING_MAX) waiting.add(claim);
-    const isDecided = (): boolean => !is("waiting") && !is("alone");
-    yield isDecided;
-    if (!isDecided()) yield;
+    // After any other verdict there may be more to do: SP1 tries a second hash.
+    yield () => is("valid");
+    if (is("waiting") || is("alone")) yield;
     while (is("waiting")) if (takeTurn(claim) && !is("valid")) yield;
     if (claim.state instanceof Malformed) throw claim.state;
     if (is("valid")) return true;
