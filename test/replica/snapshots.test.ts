@@ -123,6 +123,20 @@ test("a follower had other events than the leader, because a checkpoint changed 
   await expectEqualRecords();
 });
 
+test("a slow download postpones no checkpoint that writes need", async () => {
+  group = await Group.founded({ variables: { ...SMALL, MAX_LOG_ENTRIES: "100" } });
+  const { platform, time } = group;
+  const [away] = group.followers;
+  await group.fault(away, "stop");
+  await applyMany(0, 100);
+  platform.fate = ({ path, text }) =>
+    path === "/peer/transfer" && text.includes('"live"') ? "kept" : "arrives";
+  await group.fault(away, "start");
+  await time.until("the tables are pinned", 20_000, () => platform.kept.length > 0);
+  for (let number = 100; number < 220; number++)
+    expect(await time.outcome(group.propose(submission(number)))).toMatchObject({ type: "applied" });
+});
+
 describe("a snapshot that was changed on its way", () => {
   const WAYS: readonly { readonly what: string; readonly garble: (text: string) => string }[] = [
     { what: "a record with another text", garble: (text) => text.replace("yyyyyyyy", "yyyyzyyy") },

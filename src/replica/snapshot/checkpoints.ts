@@ -68,7 +68,7 @@ export class Checkpoints {
       bytes >= PENDING_BYTES_MAX ||
       applier.hasSkipped;
     const bearable =
-      entries <= configuration.max_log_entries &&
+      this.entriesSinceCheckpoint < configuration.max_log_entries &&
       changes < POSTPONED_CHANGES_MAX &&
       bytes < POSTPONED_BYTES_MAX;
     if (due && bearable && this.sender.pinned(now())) return false;
