@@ -28,7 +28,12 @@ export interface Runtime {
 
 export const TEST_VARIABLES = { CLUSTER_ID: "test", REPLICAS: "3", FAULTS: "on" } as const;
 
-export async function startRuntime({ code, wasm }: WorkerBundle, options: RuntimeOptions): Promise<Runtime> {
+/** @param direct whether `url` leads past miniflare's proxy, which costs as much as most requests */
+export async function startRuntime(
+  { code, wasm }: WorkerBundle,
+  options: RuntimeOptions,
+  direct = false,
+): Promise<Runtime> {
   const compiled = Object.entries(wasm).map(
     ([name, contents]) => [name, { type: "wasm", contents }] as const,
   );
@@ -54,6 +59,7 @@ export async function startRuntime({ code, wasm }: WorkerBundle, options: Runtim
       handleStructuredLogs: ({ message }) => logs.push(message),
       workers: [
         {
+          ...(direct && { dev: { unsafeDirectSockets: [{ host: "127.0.0.1", port: 0 }] } }),
           config: {
             name: "troika",
             compatibilityDate: "2026-11-01",
@@ -77,7 +83,9 @@ export async function startRuntime({ code, wasm }: WorkerBundle, options: Runtim
     return miniflare;
   };
   let miniflare = await boot();
-  let url = (await miniflare.ready).origin;
+  const origin = async (): Promise<string> =>
+    (await (direct ? miniflare.unsafeGetDirectURL() : miniflare.ready)).origin;
+  let url = await origin();
 
   return {
     get miniflare() {
@@ -94,7 +102,7 @@ export async function startRuntime({ code, wasm }: WorkerBundle, options: Runtim
       await miniflare.dispose();
       await whileDown?.();
       miniflare = await boot();
-      url = (await miniflare.ready).origin;
+      url = await origin();
     },
     stop: async () => {
       await miniflare.dispose();

@@ -74,9 +74,9 @@ test("submit prints each status of a task until it is proved, and reports that a
 });
 
 test("submit --json prints the task with its proof; with --no-wait it prints only the submission", async () => {
-  const task = await json("submit", "merkle", '{"leaves":["0x77"]}');
-  expect(task).toMatchObject({ status: "completed", circuit: "merkle", proof: { protocol: "groth16" } });
-  const submitted = await json("submit", "merkle", '{"leaves":["0x78"]}', "--no-wait");
+  const task = await json("submit", "preimage", '{"preimage":["7","7"]}');
+  expect(task).toMatchObject({ status: "completed", circuit: "preimage", proof: { protocol: "groth16" } });
+  const submitted = await json("submit", "preimage", '{"preimage":["7","8"]}', "--no-wait");
   expect(submitted).toMatchObject({ success: true, status: "pending" });
   const watched = await json("watch", String(submitted.task_id));
   expect(watched).toMatchObject({ task_id: submitted.task_id, status: "completed" });
@@ -264,7 +264,8 @@ test("the pool exports its proofs and the resources of its process as Prometheus
     );
   expect(taken()).toBeGreaterThan(2);
   expect(value('troika_pool_leases_ended_total{outcome="taken"}')).toBe(taken());
-  expect(value('troika_pool_proving_seconds_count{circuit="merkle"}')).toBeGreaterThanOrEqual(taken());
+  const proved = (circuit: string) => value(`troika_pool_proving_seconds_count{circuit="${circuit}"}`);
+  expect(proved("merkle") + proved("preimage")).toBeGreaterThanOrEqual(taken());
   expect(value("process_resident_memory_bytes")).toBeGreaterThan(50_000_000);
   expect([value("troika_pool_slots"), value('troika_pool_leases_ended_total{outcome="failed"}')]).toEqual([
     2, 0,

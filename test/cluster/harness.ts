@@ -13,7 +13,10 @@ import { bundleWorker } from "../support/bundle.ts";
 /** Used if the variables or the environment have `PRODUCTION`: JSON with conditions of test/support/production-rules.ts. */
 const PRODUCTION_WORKER = new URL("../support/production-worker.ts", import.meta.url);
 
-export type ClusterOptions = RuntimeOptions;
+export interface ClusterOptions extends RuntimeOptions {
+  /** Behind miniflare's proxy, which normalizes paths and compresses answers. */
+  readonly proxied?: boolean;
+}
 
 export interface Reply<Body> {
   readonly status: number;
@@ -73,6 +76,7 @@ export async function startCluster(options: ClusterOptions = {}, entry?: URL): P
       ...options,
       variables: { ...(PRODUCTION && { PRODUCTION, PROFILE: "cloudflare" }), ...options.variables },
     },
+    !options.proxied,
   );
   const { directory, names, logs, variables, restart, stop } = runtime;
   const cluster: Cluster = {
@@ -137,6 +141,8 @@ export async function eventually<Result>(
 ): Promise<Result> {
   const deadline = Date.now() + timeoutMs;
   let last: unknown;
+  // Each poll takes processor time from what it waits for.
+  let pause_ms = 20;
   do {
     try {
       const result = await condition();
@@ -145,7 +151,8 @@ export async function eventually<Result>(
     } catch (error) {
       last = error;
     }
-    await new Promise((resolve) => setTimeout(resolve, 20));
+    await new Promise((resolve) => setTimeout(resolve, pause_ms));
+    pause_ms = Math.min(1.15 * pause_ms, 100);
   } while (Date.now() < deadline);
   throw new Error(`not within ${timeoutMs} ms: ${what}; last seen: ${String(last)}`);
 }

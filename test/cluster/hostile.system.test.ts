@@ -8,7 +8,7 @@ const REQUESTS = 300;
 
 let cluster: Cluster;
 beforeAll(async () => {
-  cluster = await startCluster({ variables: { FAULTS: "off", LEASE_MS: "86400000" } });
+  cluster = await startCluster({ proxied: true, variables: { FAULTS: "off", LEASE_MS: "86400000" } });
   await ready(cluster);
 });
 afterAll(() => cluster.stop());

@@ -19,7 +19,7 @@ const identities = new Map<string, string>();
 
 beforeAll(async () => {
   // The worker holds its lease without heartbeats for as long as the attacks take.
-  cluster = await startCluster({ variables: { LEASE_MS: "600000" } });
+  cluster = await startCluster({ proxied: true, variables: { LEASE_MS: "600000" } });
   await ready(cluster);
   leader = await leaderOf(cluster);
   [victim = ""] = await followersOf(cluster);

@@ -17,7 +17,7 @@ beforeAll(async () => {
     FILE_STORAGE_MB: "20000",
     INPUT_RETENTION: "until-proved",
   };
-  cluster = await startCluster({ variables });
+  cluster = await startCluster({ variables, proxied: true });
   await ready(cluster);
 });
 afterAll(() => cluster.stop());

@@ -18,6 +18,7 @@
 import { AsyncLocalStorage } from "node:async_hooks";
 import { DatabaseSync, type StatementSync } from "node:sqlite";
 import type { PeerAnswer, PeerBody, PeerMessage } from "../../src/protocol/codec.ts";
+import { ANSWER_HEADER } from "../../src/replica/peers/transport.ts";
 import {
   abortable,
   CALL_DEPTH_MAX,
@@ -79,21 +80,25 @@ export class Disk {
         Buffer.byteLength(value) > ROW_BYTES_MAX
       )
         throw new Error(`string or blob too big: SQLITE_TOOBIG (${Buffer.byteLength(value)} bytes)`);
+    const { statement, reads } = this.#prepared(query);
+    if (reads) return { rows: statement.all(...bindings), changes: 0 };
+    return { rows: [], changes: Number(statement.run(...bindings).changes) };
+  }
+
+  #prepared(query: string) {
     let prepared = this.#statements.get(query);
     if (!prepared) {
       const statement = this.database.prepare(query);
       prepared = { statement, reads: statement.columns().length > 0 };
       this.#statements.set(query, prepared);
     }
-    const { statement, reads } = prepared;
-    if (reads) return { rows: statement.all(...bindings), changes: 0 };
-    return { rows: [], changes: Number(statement.run(...bindings).changes) };
+    return prepared;
   }
 
   /** Of the pages that are in use, as the platform counts. */
   get bytes(): number {
     const pragma = (name: string): number =>
-      Number(Object.values(this.database.prepare(`PRAGMA ${name}`).get() ?? {})[0]);
+      Number(Object.values(this.#prepared(`PRAGMA ${name}`).statement.get() ?? {})[0]);
     return (pragma("page_count") - pragma("freelist_count")) * pragma("page_size");
   }
 
@@ -348,6 +353,11 @@ export class Call {
   }
 }
 
+/** In Node, the stream of a body costs more than all that a replica does with most calls. */
+function withText<Message extends Request | Response>(message: Message, text = ""): Message {
+  return Object.assign(message, { text: async () => text });
+}
+
 export interface PlatformOptions {
   readonly cluster: string;
   /** @param elsewhere the same class in another script: its objects may have the same names */
@@ -462,8 +472,14 @@ export class Platform {
   }
 
   /** The same where the answer is a stream. */
-  fetch(name: string, path: string, body: string, depth = 0, search = ""): Promise<Response> {
-    const request = new Request(`https://replica${path}${search}`, { method: "POST", body });
+  fetch(
+    name: string,
+    path: string,
+    body: string,
+    depth = 0,
+    url = `https://replica${path}`,
+  ): Promise<Response> {
+    const request = withText(new Request(url, { method: "POST" }), body);
     return this.#event(name, path, depth, (object) => object.fetch(request));
   }
 
@@ -537,19 +553,25 @@ export class Platform {
     return {
       ask: (path, text) => send(path, text, (depth) => this.ask(to, path, text, depth)),
       fetch: async (url, { body, signal }) => {
-        const { pathname, search } = new URL(url);
+        const { origin, pathname } = new URL(url);
         let status = 200;
         const text = await send(
           pathname,
           body,
           async (depth) => {
-            const response = await this.fetch(to, pathname, body, depth, this.namesDepth(from) ? search : "");
+            const response = await this.fetch(
+              to,
+              pathname,
+              body,
+              depth,
+              this.namesDepth(from) ? url : origin + pathname,
+            );
             status = response.status;
-            return response.text();
+            return response.headers.get(ANSWER_HEADER) ?? response.text();
           },
           signal,
         );
-        return new Response(text, { status });
+        return withText(new Response(null, { status }), text);
       },
     };
   }

@@ -104,7 +104,7 @@ export class StubTransport implements PeerTransport {
  */
 const ORIGIN = "https://peer.invalid";
 /** Reading the body of a response costs a third of a call. */
-const ANSWER_HEADER = "x-troika-answer";
+export const ANSWER_HEADER = "x-troika-answer";
 const HEADER_CHARACTERS_MAX = 4_096;
 /** A header keeps only these as they are. */
 const HEADER_TEXT = /^[!-~](?:[ -~]*[!-~])?$/;
