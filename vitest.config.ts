@@ -9,7 +9,7 @@ process.env.NODE_COMPILE_CACHE ??= fileURLToPath(new URL("node_modules/.cache/no
 
 /** Their tests leave nothing in modules that another file could notice, unless they replace a module. */
 const SHARING =
-  /^test\/(raft|state-machine|proofs|api|dashboard|simulation|replica|cluster|cli|client|files|upgrade|docs)\//;
+  /^test\/(raft|state-machine|proofs|api|dashboard|simulation|replica|cluster|cli|client|files|upgrade|docs)\/|^test\/router\/.*\.cluster\./;
 const REPLACES_A_MODULE = /\bvi\.(mock|doMock)\(|\b(sharedThread|installPoseidon)\b/;
 
 /** The files of a project `…-shared` share their processes, which saves most of a second for each. */

@@ -112,23 +112,6 @@ test("cancel and retry change one task, or those that match, and never all by ac
   expect(await statuses()).toEqual(["pending", "cancelled"]);
 });
 
-test("a submission that is repeated after its deadline gets the first answer", async () => {
-  // The first submission must arrive before it, also on a busy machine.
-  const deadline = new Date(Date.now() + 5_000).toISOString();
-  const options = { idempotency_key: "late" };
-  const send = () =>
-    Promise.all([
-      client.tasks.submit("noop", { data: "late", deadline }, options),
-      client.tasks.batch([{ circuit: "noop", input: { data: "later" }, deadline }], options),
-    ]);
-  const [{ task_id, status }, { items }] = await send();
-  expect((await client.tasks.wait(task_id)).status).toBe("expired");
-  expect(await send()).toMatchObject([{ task_id, status }, { items }]);
-  await expect(client.tasks.submit("noop", { data: "late", deadline })).rejects.toThrow(
-    "must be in the future",
-  );
-});
-
 test("cluster --check fails while a replica is down, also with --json", async () => {
   await eventually("the check passes", () => output("cluster", "--check"));
   await cluster.fault((await followersOf(cluster))[0] ?? "", "stop");

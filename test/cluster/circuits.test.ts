@@ -7,17 +7,17 @@ import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import type { BuiltInCircuit } from "../../src/api/circuits.ts";
 import type { LeaseOffer } from "../../src/api/workers.ts";
 import { circuits } from "../../src/proofs/index.ts";
-import { createProver, type Proved } from "../../worker-sim/prover/index.ts";
+import type { Proved } from "../../worker-sim/prover/index.ts";
 import type { SnarkjsProof } from "../proofs/fixture.ts";
 import { forgeries } from "../proofs/forged.ts";
 import { sampleOf } from "../proofs/samples.ts";
 import { startSnarkjs } from "../worker-sim/snarkjs.ts";
 import { type Cluster, ready, startCluster } from "./harness.ts";
 import { prove, TestProver, taskOf } from "./provers.ts";
+import { prover } from "./shared-prover.ts";
 
 let cluster: Cluster;
 let worker: TestProver;
-const prover = createProver({ threads: 1 });
 
 beforeAll(async () => {
   cluster = await startCluster();
@@ -27,10 +27,7 @@ beforeAll(async () => {
   const { status } = await worker.register({ circuits: prover.circuits });
   if (status !== 201) throw new Error(`not registered: ${status}`);
 });
-afterAll(async () => {
-  await prover.close();
-  await cluster.stop();
-});
+afterAll(() => cluster.stop());
 
 /** A fresh task of this circuit, and the lease of it. */
 async function lease(circuit: string, input: object = sampleOf(circuit)): Promise<LeaseOffer> {

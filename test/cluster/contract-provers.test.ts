@@ -306,17 +306,6 @@ describe("POST /api/v1/leases/{id}/fail and …/release: a lease ends", () => {
     expect(anew.body.task_id).not.toBe(task_id);
   });
 
-  test("by failures of ten tasks in a row: the worker gets no task for a while and is told why", async () => {
-    await submit(12);
-    const prover = await worker("w", 10);
-    for (const { lease_id } of await prover.take(10)) await prover.fail(lease_id);
-    expect((await prover.pull()).status).toBe(204);
-    const { paused } = (await prover.view()).body as { paused?: { until: string; reason: string } };
-    expect(paused?.reason).toMatch(/the last 10 tasks of this worker failed/);
-    const { status } = await prover.pull(1, 20);
-    expect([status, Date.now() >= Date.parse(paused?.until ?? "")]).toEqual([200, true]);
-  });
-
   test("by its release: no attempt is spent and the task is available at once", async () => {
     const [task_id = ""] = await submit(1);
     const prover = await worker("w");

@@ -1,6 +1,6 @@
 /**
  * The part of the HTTP contract about tasks, on real workerd. The validation of merkle submissions is tested in
- * submissions.test.ts, the routes for provers in contract-provers.test.ts.
+ * submissions.test.ts, the routes for provers in contract-provers.test.ts, expiry in deadlines.test.ts.
  *
  * The file is long because each row of the contract has a test, and all of them share one running cluster.
  */
@@ -71,21 +71,6 @@ describe("POST /api/v1/tasks/{circuit}: optional fields of every submission", ()
     const task_id = await submitTask(cluster, { delay_ms: 800 });
     const { status, body } = await prover.pull(1, 20);
     expect([status, body.leases?.map((lease) => lease.task_id)]).toEqual([200, [task_id]]);
-  });
-
-  test("deadline: the task expires, and its prover is told to stop", async () => {
-    // On a busy machine these requests may take seconds, and the deadline must not pass before the last one.
-    const deadline = inMs(5_000);
-    const working = await submitTask(cluster, { deadline });
-    const { lease_id } = await prover.takeOne();
-    const waiting = await submitTask(cluster, { deadline, delay_ms: 100 });
-    expect((await taskOf(cluster, waiting)).deadline).toBe(deadline);
-    for (const task_id of [working, waiting]) {
-      const { body } = await cluster.json(`/api/v1/tasks/${task_id}?wait=25`);
-      expect(body).toMatchObject({ status: "expired", error: `expired: no proof before ${deadline}` });
-    }
-    expect(await attemptsOf(cluster, working)).toMatchObject([{ outcome: "expired" }]);
-    expect((await prover.heartbeat([lease_id])).body.leases).toEqual([{ lease_id, directive: "cancel" }]);
   });
 
   test.each<[string, object, RegExp]>([

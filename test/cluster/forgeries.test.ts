@@ -5,17 +5,17 @@
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from "vitest";
 import type { LeaseOffer } from "../../src/api/workers.ts";
 import { FIELD_ORDER } from "../../src/proofs/field.ts";
-import { createProver, type Proved } from "../../worker-sim/prover/index.ts";
+import type { Proved } from "../../worker-sim/prover/index.ts";
 import { merkleFixture } from "../proofs/fixture.ts";
 import { allHealthy, type Cluster, ready, startCluster } from "./harness.ts";
 import { attemptsOf, prove, submitTask, TestProver, taskOf } from "./provers.ts";
+import { prover } from "./shared-prover.ts";
 
 const SLOTS = 40;
 
 let cluster: Cluster;
 let forger: TestProver;
 let bystander: TestProver;
-const prover = createProver({ threads: 1 });
 
 beforeAll(async () => {
   cluster = await startCluster();
@@ -29,10 +29,7 @@ beforeEach(async () => {
   forger.boot_id = crypto.randomUUID();
   await forger.register();
 });
-afterAll(async () => {
-  await prover.close();
-  await cluster.stop();
-});
+afterAll(() => cluster.stop());
 
 interface Submission {
   readonly proof: unknown;

@@ -1,6 +1,5 @@
 /** Groups of one and of five replicas. */
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
-import { createProver } from "../../worker-sim/prover/index.ts";
 import {
   acknowledged,
   allHealthy,
@@ -13,6 +12,7 @@ import {
   startCluster,
 } from "./harness.ts";
 import { prove, submitTask, TestProver, taskOf } from "./provers.ts";
+import { prover } from "./shared-prover.ts";
 
 async function eventsAt(cluster: Cluster, prefix = ""): Promise<unknown> {
   return (await cluster.json(`${prefix}/events`)).body;
@@ -41,18 +41,13 @@ describe("a single replica", () => {
   });
 
   test("completes a task", async () => {
-    const prover = createProver({ threads: 1 });
-    try {
-      const task_id = await submitTask(cluster);
-      const worker = new TestProver(cluster, "w");
-      expect((await worker.register()).status).toBe(201);
-      const lease = await worker.takeOne();
-      const { status } = await worker.complete(lease.lease_id, await prove(prover, lease));
-      expect(status).toBe(200);
-      expect(await taskOf(cluster, task_id)).toMatchObject({ status: "completed", attempt: 1 });
-    } finally {
-      await prover.close();
-    }
+    const task_id = await submitTask(cluster);
+    const worker = new TestProver(cluster, "w");
+    expect((await worker.register()).status).toBe(201);
+    const lease = await worker.takeOne();
+    const { status } = await worker.complete(lease.lease_id, await prove(prover, lease));
+    expect(status).toBe(200);
+    expect(await taskOf(cluster, task_id)).toMatchObject({ status: "completed", attempt: 1 });
   });
 
   test("has all acknowledged writes after a restart", async () => {

@@ -5,9 +5,9 @@
 import { readFile } from "node:fs/promises";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { taskStatuses } from "../../src/api/constants.ts";
-import { createProver, type Prover } from "../../worker-sim/prover/index.ts";
 import { allHealthy, type Cluster, leaderOf, ready, settled, startCluster } from "./harness.ts";
 import { prove, submitTask, TestProver } from "./provers.ts";
+import { prover } from "./shared-prover.ts";
 
 const ALERTS = new URL("../../deploy/alerts.yml", import.meta.url);
 const DASHBOARD = new URL("../../deploy/grafana.json", import.meta.url);
@@ -74,12 +74,10 @@ async function dashboardExpressions(): Promise<readonly string[]> {
 }
 
 let cluster: Cluster;
-let prover: Prover;
 let leaders: ReadonlyMap<string, Family>;
 
 beforeAll(async () => {
   cluster = await startCluster({ variables: { SLEEP_AFTER_MS: "1000" } });
-  prover = createProver({ threads: 1 });
   await ready(cluster);
   await allHealthy(cluster);
   const worker = new TestProver(cluster, "measured", 2);
@@ -95,10 +93,7 @@ beforeAll(async () => {
   await settled(cluster);
   leaders = families(await (await cluster.fetch("/metrics")).text());
 });
-afterAll(async () => {
-  await prover.close();
-  await cluster.stop();
-});
+afterAll(() => cluster.stop());
 
 function count(from: ReadonlyMap<string, Family>, family: string, labels = ""): number | undefined {
   return from.get(family)?.samples.get(`${family}_count${labels}`);

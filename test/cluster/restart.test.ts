@@ -1,22 +1,19 @@
 /** A group has everything that it acknowledged after all its processes were killed at once. */
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import type { History } from "../../src/api/history.ts";
-import { createProver, type Proved } from "../../worker-sim/prover/index.ts";
+import type { Proved } from "../../worker-sim/prover/index.ts";
 import { type Cluster, event, leaderOf, ready, settled, startCluster } from "./harness.ts";
 import { prove, submitTask, TestProver, taskOf } from "./provers.ts";
+import { prover } from "./shared-prover.ts";
 
 let cluster: Cluster;
 let worker: TestProver;
-const prover = createProver({ threads: 1 });
 
 beforeAll(async () => {
   cluster = await startCluster();
   await ready(cluster);
 });
-afterAll(async () => {
-  await prover.close();
-  await cluster.stop();
-});
+afterAll(() => cluster.stop());
 
 async function everything(prefix: string): Promise<unknown> {
   const read = async (path: string) => {

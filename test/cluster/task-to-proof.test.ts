@@ -5,10 +5,11 @@
 import { groth16 } from "snarkjs";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import type { LeaseOffer } from "../../src/api/workers.ts";
-import { createProver, type Proved } from "../../worker-sim/prover/index.ts";
+import type { Proved } from "../../worker-sim/prover/index.ts";
 import { startSnarkjs } from "../worker-sim/snarkjs.ts";
 import { type Cluster, eventually, healthyAnswer, leaderOf, ready, startCluster } from "./harness.ts";
 import { attemptsOf, prove, submitTask, TestProver, taskOf } from "./provers.ts";
+import { prover } from "./shared-prover.ts";
 
 const UUID = /^[0-9a-f]{8}-[0-9a-f]{4}-[1-8][0-9a-f]{3}-[89ab][0-9a-f]{3}-[0-9a-f]{12}$/;
 const LEAVES = [
@@ -18,7 +19,6 @@ const LEAVES = [
 
 let cluster: Cluster;
 let worker: TestProver;
-const prover = createProver({ threads: 1 });
 
 /** The task that the first test submits and the later tests use. */
 let task_id: string;
@@ -31,10 +31,7 @@ beforeAll(async () => {
   worker = new TestProver(cluster, "prover-1", 2);
   await startSnarkjs();
 });
-afterAll(async () => {
-  await prover.close();
-  await cluster.stop();
-});
+afterAll(() => cluster.stop());
 
 describe("from a task to an accepted proof", () => {
   test("a task with two leaves is accepted with 202 and is pending", async () => {

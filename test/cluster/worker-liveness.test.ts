@@ -1,15 +1,12 @@
 /** Workers that stop sending heartbeats, and their leases, with short periods. Late proofs are real. */
-import { afterAll, describe, expect, test } from "vitest";
-import { createProver } from "../../worker-sim/prover/index.ts";
+import { describe, expect, test } from "vitest";
 import { type Cluster, eventually, leaderOf, ownCluster } from "./harness.ts";
 import { attemptsOf, prove, submitTask, TestProver, taskOf } from "./provers.ts";
+import { prover } from "./shared-prover.ts";
 
 /** For so long a silent worker is suspect. A test that is held up for less still sees that, and heartbeats in time. */
 const LEASE_MS = 2_000;
 const OPTIONS = { variables: { LEASE_MS: String(LEASE_MS) } };
-
-const prover = createProver({ threads: 1 });
-afterAll(() => prover.close());
 
 async function worker(cluster: Cluster, id: string): Promise<TestProver> {
   const made = new TestProver(cluster, id);

@@ -4,23 +4,18 @@
  */
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { circuits } from "../../src/proofs/index.ts";
-import { createProver, type Prover } from "../../worker-sim/prover/index.ts";
 import { allHealthy, type Cluster, eventually, leaderOf, ready, startCluster } from "../cluster/harness.ts";
 import { prove, submitTask, TestProver, taskOf } from "../cluster/provers.ts";
+import { prover } from "../cluster/shared-prover.ts";
 import { sampleOf } from "../proofs/samples.ts";
 
 let cluster: Cluster;
-let prover: Prover;
 beforeAll(async () => {
   cluster = await startCluster();
-  prover = createProver({ threads: 1 });
   await ready(cluster);
   await allHealthy(cluster);
 });
-afterAll(async () => {
-  await prover.close();
-  await cluster.stop();
-});
+afterAll(() => cluster.stop());
 
 describe("a completion that a client without a lease repeats", () => {
   it("returns none of the worker's leases, and grants no new ones", async () => {

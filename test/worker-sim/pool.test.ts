@@ -30,7 +30,7 @@ const LEASE_MS = 3_000;
 
 let cluster: Cluster;
 let contents = 0;
-const prover = createProver({ threads: 1 });
+const prover = createProver({ threads: 1, cores: 1 });
 
 interface Running {
   readonly pool: Pool;

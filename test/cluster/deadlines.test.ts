@@ -1,0 +1,58 @@
+/** Deadlines of tasks and pauses of workers. They take seconds of real time, so the tests wait side by side. */
+import { expect, test } from "vitest";
+import { createClient } from "../../src/client/index.ts";
+import { ownCluster } from "./harness.ts";
+import { attemptsOf, submitTask, TestProver, taskOf } from "./provers.ts";
+
+/** The provers here send no heartbeats. */
+const variables = { BENCH: "on", LEASE_MS: "600000" };
+
+test.concurrent("deadline: the task expires, and its prover is told to stop", async (context) => {
+  const cluster = await ownCluster(context, { variables });
+  const prover = new TestProver(cluster, "prover", 10);
+  await prover.register();
+  // On a busy machine these requests may take seconds, and the deadline must not pass before the last one.
+  const deadline = new Date(Date.now() + 5_000).toISOString();
+  const working = await submitTask(cluster, { deadline });
+  const { lease_id } = await prover.takeOne();
+  const waiting = await submitTask(cluster, { deadline, delay_ms: 100 });
+  expect((await taskOf(cluster, waiting)).deadline).toBe(deadline);
+  for (const task_id of [working, waiting]) {
+    const { body } = await cluster.json(`/api/v1/tasks/${task_id}?wait=25`);
+    expect(body).toMatchObject({ status: "expired", error: `expired: no proof before ${deadline}` });
+  }
+  expect(await attemptsOf(cluster, working)).toMatchObject([{ outcome: "expired" }]);
+  expect((await prover.heartbeat([lease_id])).body.leases).toEqual([{ lease_id, directive: "cancel" }]);
+});
+
+test.concurrent("a submission that is repeated after its deadline gets the first answer", async (context) => {
+  const cluster = await ownCluster(context, { variables });
+  const client = createClient({ url: cluster.url });
+  // The first submission must arrive before it, also on a busy machine.
+  const deadline = new Date(Date.now() + 5_000).toISOString();
+  const options = { idempotency_key: "late" };
+  const send = () =>
+    Promise.all([
+      client.tasks.submit("noop", { data: "late", deadline }, options),
+      client.tasks.batch([{ circuit: "noop", input: { data: "later" }, deadline }], options),
+    ]);
+  const [{ task_id, status }, { items }] = await send();
+  expect((await client.tasks.wait(task_id)).status).toBe("expired");
+  expect(await send()).toMatchObject([{ task_id, status }, { items }]);
+  await expect(client.tasks.submit("noop", { data: "late", deadline })).rejects.toThrow(
+    "must be in the future",
+  );
+});
+
+test.concurrent("after failures of ten tasks in a row: the worker gets no task for a while and is told why", async (context) => {
+  const cluster = await ownCluster(context, { variables });
+  const prover = new TestProver(cluster, "prover", 10);
+  await prover.register();
+  await Promise.all(Array.from({ length: 12 }, () => submitTask(cluster)));
+  for (const { lease_id } of await prover.take(10)) await prover.fail(lease_id);
+  expect((await prover.pull()).status).toBe(204);
+  const { paused } = (await prover.view()).body as { paused?: { until: string; reason: string } };
+  expect(paused?.reason).toMatch(/the last 10 tasks of this worker failed/);
+  const { status } = await prover.pull(1, 20);
+  expect([status, Date.now() >= Date.parse(paused?.until ?? "")]).toEqual([200, true]);
+});
