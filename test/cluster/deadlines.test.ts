@@ -26,7 +26,7 @@ test.concurrent("deadline: the task expires, and its prover is told to stop", as
 });
 
 test.concurrent("a submission that is repeated after its deadline gets the first answer", async (context) => {
-  const cluster = await ownCluster(context, { variables });
+  const cluster = await ownCluster(context, { variables: { ...variables, SLEEP_AFTER_MS: "500" } });
   const client = createClient({ url: cluster.url });
   // The first submission must arrive before it, also on a busy machine.
   const deadline = new Date(Date.now() + 5_000).toISOString();
