@@ -36,6 +36,23 @@ const REPLICA_LAYERS = [
   ["replica.ts"],
 ];
 
+/** The same rule holds among the folders and files of `src/state-machine`. */
+const STATE_MACHINE_LAYERS = [
+  ["rules.ts", "owners.ts", "task-status.ts", "graph-records.ts", "page-builder.ts", "shortened.ts"],
+  ["file-records.ts"],
+  ["records.ts"],
+  ["record-store.ts", "export-format.ts", "outcomes.ts"],
+  ["commands.ts", "outcome-digest.ts"],
+  ["views.ts", "versions.ts"],
+  ["scheduling"],
+  ["state"],
+  ["file-access.ts", "graphs", "legacy"],
+  ["apply"],
+  ["queries", "apply-command.ts"],
+  ["state-machine.ts"],
+  ["index.ts"],
+];
+
 type Imports = ReadonlyMap<string, readonly string[]>;
 
 function partOf(file: string): string {
@@ -96,13 +113,16 @@ test("every file is in a layer, and imports only its own part and lower layers",
   expect(againstDirection(imports)).toEqual([]);
 });
 
-test("the parts of the replica import only lower parts", () => {
-  const isInside = (file: string) => partOf(file) === "src/replica";
+test.each([
+  ["src/replica", REPLICA_LAYERS],
+  ["src/state-machine", STATE_MACHINE_LAYERS],
+])("the parts of %s import only lower parts", (folder, layers) => {
+  const isInside = (file: string) => partOf(file) === folder;
   const inside = new Map(
     [...imports].filter(([file]) => isInside(file)).map(([file, names]) => [file, names.filter(isInside)]),
   );
   expect(inside.size).toBeGreaterThan(50);
-  expect(againstDirection(inside, REPLICA_LAYERS, (file) => file.split("/")[2] ?? "")).toEqual([]);
+  expect(againstDirection(inside, layers, (file) => file.split("/")[2] ?? "")).toEqual([]);
 });
 
 test("there are no import cycles outside the tests", () => {

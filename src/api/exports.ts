@@ -3,8 +3,8 @@
 import { z } from "zod";
 import { SIGNALS_MAX } from "../proofs/systems/catalog.ts";
 import type { ExportedRecords } from "../state-machine/export-format.ts";
-import { type FileRecord, NAMED_TASKS_MAX, PARTS_MAX } from "../state-machine/files/records.ts";
-import { PARENTS_MAX } from "../state-machine/graphs/records.ts";
+import { type FileRecord, NAMED_TASKS_MAX, PARTS_MAX } from "../state-machine/file-records.ts";
+import { PARENTS_MAX } from "../state-machine/graph-records.ts";
 import type {
   AttemptRecord,
   EventRecord,

@@ -1,7 +1,7 @@
 /** Schemas for files. */
 import { z } from "zod";
 import { fileExtension, namedFiles } from "../proofs/systems/fields.ts";
-import { NAMED_TASKS_MAX, type NamedFiles } from "../state-machine/files/records.ts";
+import { NAMED_TASKS_MAX, type NamedFiles } from "../state-machine/file-records.ts";
 import { consistencyParameter, limitParameter, listOf } from "./fields.ts";
 
 export const FILE_BYTES_MAX = 64_000_000_000;

@@ -1,7 +1,7 @@
 /** Schemas for tasks that wait for others. */
 import { z } from "zod";
 import { countedFirst, FILE_NAME } from "../proofs/systems/fields.ts";
-import { PARENTS_MAX, type Parents } from "../state-machine/graphs/records.ts";
+import { PARENTS_MAX, type Parents } from "../state-machine/graph-records.ts";
 import { taskStatuses } from "./constants.ts";
 import { consistencyParameter, limitParameter, taskId } from "./fields.ts";
 import { storedFile } from "./files.ts";

@@ -4,7 +4,7 @@
  */
 import { _SHA256 } from "@noble/hashes/sha2.js";
 import { bytesToHex } from "@noble/hashes/utils.js";
-import type { CheckProgress, CheckResult, FileRecord } from "../state-machine/files/records.ts";
+import type { CheckProgress, CheckResult, FileRecord } from "../state-machine/file-records.ts";
 import { PartLost, type StoredFile } from "./parts.ts";
 import { chunksOf } from "./reading.ts";
 import type { FileStore } from "./store.ts";

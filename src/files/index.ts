@@ -1,4 +1,4 @@
-/** The bytes of files, which are outside the log. Their records are in `state-machine/files`. */
+/** The bytes of files, which are outside the log. Their records are in `state-machine/file-records.ts`. */
 import type { Configuration } from "../config/configuration.ts";
 import type { StoreSettings } from "../config/file-store.ts";
 import { type Bucket, r2Store } from "./r2.ts";

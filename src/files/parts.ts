@@ -2,7 +2,7 @@
  * A file in the store is one object for each part. Every upload of a part gets a key of its own, with a random tag, and counts only
  * once the log has that tag. So an upload that ends late cannot replace bytes that were checked.
  */
-import { type FileRecord, PART_MS_MAX, partLength } from "../state-machine/files/records.ts";
+import { type FileRecord, PART_MS_MAX, partLength } from "../state-machine/file-records.ts";
 import { type ByteRange, type Bytes, type FileStore, KEYS_MAX } from "./store.ts";
 
 /** workerd provides this stream, whose length it knows in advance. It breaks if it gets more or fewer bytes. */

@@ -2,6 +2,7 @@
 
 import { pauseCircuit, putCircuit, retireCircuit } from "./apply/circuits.ts";
 import { appendEvent, forgetEvents } from "./apply/events.ts";
+import { checkFile, deleteFile, openFile, putFilePart, releaseFile, sweepFiles } from "./apply/files.ts";
 import { importLine, refusalDuringImport } from "./apply/import.ts";
 import {
   completeLease,
@@ -26,7 +27,6 @@ import {
 } from "./apply/tasks.ts";
 import { drainWorker, registerWorker, removeWorker, setWorkerState } from "./apply/workers.ts";
 import type { Command, EntryPlace } from "./commands.ts";
-import { checkFile, deleteFile, openFile, putFilePart, releaseFile, sweepFiles } from "./files/apply.ts";
 import type { Outcome } from "./outcomes.ts";
 import type { State } from "./state/state.ts";
 

@@ -5,7 +5,7 @@
  */
 
 import type { ExportLine } from "./export-format.ts";
-import type { FileCommandBody, NamedFiles } from "./files/records.ts";
+import type { FileCommandBody, NamedFiles } from "./file-records.ts";
 import type { WithCaller } from "./owners.ts";
 import type {
   CircuitDefinition,

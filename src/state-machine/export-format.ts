@@ -1,5 +1,5 @@
 /** The format of an export: JSON lines with the records as they are stored. */
-import type { FileRecord } from "./files/records.ts";
+import type { FileRecord } from "./file-records.ts";
 import type {
   CircuitDefinition,
   CircuitRecord,

@@ -1,5 +1,5 @@
 /** The results of commands. Refusals have the codes of the HTTP API. */
-import type { FileOutcome, LeaseFiles } from "./files/records.ts";
+import type { FileOutcome, LeaseFiles } from "./file-records.ts";
 import type { AttemptRecord, Instant, OperationRecord, TaskRecord, ValuesCondition } from "./records.ts";
 
 /** A lease with the data that its worker needs for the proof. */

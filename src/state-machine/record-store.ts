@@ -3,8 +3,8 @@
  * which records are in memory and which only on disk.
  */
 
-import type { FilePointer, FileRecord } from "./files/records.ts";
-import type { ChildrenRecord, GraphStep } from "./graphs/records.ts";
+import type { FilePointer, FileRecord } from "./file-records.ts";
+import type { ChildrenRecord, GraphStep } from "./graph-records.ts";
 import type {
   AddressRecord,
   AnswerRecord,

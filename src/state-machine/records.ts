@@ -1,7 +1,7 @@
 /** The records of the replicated state machine. Each is an immutable JSON value; a change replaces it. */
 
-import type { FileUsage, NamedFiles } from "./files/records.ts";
-import type { GraphProgress, Parents } from "./graphs/records.ts";
+import type { FileUsage, NamedFiles } from "./file-records.ts";
+import type { GraphProgress, Parents } from "./graph-records.ts";
 import type { Owned } from "./owners.ts";
 import type { EndedStatus, TaskStatus } from "./task-status.ts";
 

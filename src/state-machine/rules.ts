@@ -13,7 +13,8 @@ export const RULES_VERSION = 9;
 
 /**
  * The version from which each rule holds. Code compares with these names, as in `rules >= RULE.resumesLeases`. What only older
- * rules need is in `legacy/`. `test/state-machine/old-logs.test.ts` checks that no released number changes.
+ * rules need is in `legacy/` and `scheduling/strict-priority.ts`.
+ * `test/state-machine/old-logs.test.ts` checks that no released number changes.
  */
 export const RULE = {
   /** Waiting tasks grow older, so priorities starve none. */

@@ -1,7 +1,7 @@
 /** Queries of the state machine and the types of their results. */
 
 import type { ClientKey, TaskAction } from "./commands.ts";
-import type { FileRecord, FileView, StoredReference } from "./files/records.ts";
+import type { FileRecord, FileView, StoredReference } from "./file-records.ts";
 import type { BatchOutcome, Outcome, Refused } from "./outcomes.ts";
 import type { WithCaller } from "./owners.ts";
 import type {

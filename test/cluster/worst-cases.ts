@@ -12,7 +12,7 @@
 
 import { pathToFileURL } from "node:url";
 import type { Command } from "../../src/state-machine/commands.ts";
-import { PARTS_MAX } from "../../src/state-machine/files/records.ts";
+import { PARTS_MAX } from "../../src/state-machine/file-records.ts";
 import { sha256Of } from "../files/support.ts";
 import { startMemoryBucket } from "../support/memory-bucket.ts";
 import { untilReady } from "../support/troika.ts";

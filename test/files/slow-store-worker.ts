@@ -1,7 +1,7 @@
 /** Checks a file of zeros to its end, and answers with the steps. */
 import { checkStep } from "../../src/files/check.ts";
 import type { FileStore } from "../../src/files/store.ts";
-import type { CheckProgress } from "../../src/state-machine/files/records.ts";
+import type { CheckProgress } from "../../src/state-machine/file-records.ts";
 
 /** The runtime's configuration names this class. */
 export class Replica {}

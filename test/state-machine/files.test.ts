@@ -1,8 +1,8 @@
 /** What a cluster cannot be made to show at a chosen moment: the order of commands, a store that fails, and long times. */
 import { expect, test } from "vitest";
 import { exportLine } from "../../src/api/exports.ts";
-import { SETTLED_AFTER_MS, SWEEP_AGAIN_MS } from "../../src/state-machine/files/apply.ts";
-import type { StoredReference } from "../../src/state-machine/files/records.ts";
+import { SETTLED_AFTER_MS, SWEEP_AGAIN_MS } from "../../src/state-machine/apply/files.ts";
+import type { StoredReference } from "../../src/state-machine/file-records.ts";
 import type { ExportLine, Outcome } from "../../src/state-machine/index.ts";
 import { LEASED_STATEMENT_BYTES } from "../../src/state-machine/state/statement-bytes.ts";
 import { commandOf } from "../../src/state-machine/versions.ts";

@@ -4,7 +4,7 @@
 import { describe, expect, test } from "vitest";
 import { FAILURE_MS, OPERATION_BYTES_MAX } from "../../src/state-machine/apply/operations.ts";
 import { type Outcome, type QueryAnswers, RULES_VERSION } from "../../src/state-machine/index.ts";
-import { PAGE_BYTES_MAX } from "../../src/state-machine/queries/page-builder.ts";
+import { PAGE_BYTES_MAX } from "../../src/state-machine/page-builder.ts";
 import fc from "../support/properties.ts";
 import { histories, type Step, take } from "./histories.ts";
 import { Machine, putOperation } from "./machine.ts";

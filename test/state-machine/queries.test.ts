@@ -5,7 +5,7 @@
 import { describe, expect, test } from "vitest";
 import { renderTask } from "../../src/api/render.ts";
 import type { Page, Query, TaskRecord, TaskSummary, WorkerView } from "../../src/state-machine/index.ts";
-import { PAGE_BYTES_MAX } from "../../src/state-machine/queries/page-builder.ts";
+import { PAGE_BYTES_MAX } from "../../src/state-machine/page-builder.ts";
 import { READ_BYTES_MAX } from "../../src/state-machine/queries/task-pages.ts";
 import { createMemoryRecords } from "../support/memory-records.ts";
 import { Machine } from "./machine.ts";

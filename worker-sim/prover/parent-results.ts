@@ -3,7 +3,7 @@
 import { writeFile } from "node:fs/promises";
 import type { StoredFile } from "../../src/api/files.ts";
 import { ClientError } from "../../src/client/errors.ts";
-import type { Parents } from "../../src/state-machine/graphs/records.ts";
+import type { Parents } from "../../src/state-machine/graph-records.ts";
 import type { Store } from "../artifacts/stored.ts";
 import { ProverError } from "./prover-error.ts";
 import type { ProofJob } from "./witness.ts";

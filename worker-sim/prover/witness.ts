@@ -6,8 +6,8 @@ import type { Sealed } from "../../src/api/sealed.ts";
 import { taskContext } from "../../src/proofs/context.ts";
 import { parseDecimal } from "../../src/proofs/field.ts";
 import { circuitsOf, type WitnessInput } from "../../src/proofs/index.ts";
-import type { FileReference } from "../../src/state-machine/files/records.ts";
-import type { ParentResult } from "../../src/state-machine/graphs/records.ts";
+import type { FileReference } from "../../src/state-machine/file-records.ts";
+import type { ParentResult } from "../../src/state-machine/graph-records.ts";
 import { ProverError } from "./prover-error.ts";
 
 export interface ProofJob {

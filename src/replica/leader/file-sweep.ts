@@ -5,7 +5,7 @@
 import { NO_STORE } from "../../files/index.ts";
 import { deleteParts } from "../../files/parts.ts";
 import type { FileStore } from "../../files/store.ts";
-import type { FileCommandBody, FileRecord } from "../../state-machine/files/records.ts";
+import type { FileCommandBody, FileRecord } from "../../state-machine/file-records.ts";
 import { log } from "../../telemetry/log.ts";
 
 export const SWEPT_FILES_MAX = 20;

@@ -1,7 +1,7 @@
 /** Metrics and warnings about the file store. */
 import type { Configuration } from "../../config/configuration.ts";
-import type { FileUsage } from "../../state-machine/files/records.ts";
-import { unfinishedOf } from "../../state-machine/files/usage.ts";
+import type { FileUsage } from "../../state-machine/file-records.ts";
+import { unfinishedOf } from "../../state-machine/state/file-usage.ts";
 import { family } from "../../telemetry/prometheus.ts";
 
 export function fileMetrics(

@@ -5,7 +5,7 @@ import { NO_STORE } from "../../files/index.ts";
 import type { CircuitDefinition } from "../../proofs/registered/index.ts";
 import { isVerified } from "../../proofs/systems/catalog.ts";
 import { isDownloadable } from "../../proofs/systems/fields.ts";
-import { type FileContent, storedIds } from "../../state-machine/files/records.ts";
+import { type FileContent, storedIds } from "../../state-machine/file-records.ts";
 import type { RequestContext } from "../route.ts";
 import { canonicalJson, sha256Hex } from "./digest.ts";
 import type { NewTask } from "./new-task.ts";

@@ -20,7 +20,7 @@ import { type Circuit, circuitsOf } from "../../proofs/index.ts";
 import { checkInSteps, circuitDefinition, immutablePart, vkHash } from "../../proofs/registered/index.ts";
 import { isVerified } from "../../proofs/systems/catalog.ts";
 import { systemNamed, systemOf } from "../../proofs/systems/index.ts";
-import { storedIds } from "../../state-machine/files/records.ts";
+import { storedIds } from "../../state-machine/file-records.ts";
 import type { CircuitView } from "../../state-machine/views.ts";
 import { circuitNamed } from "../compute/circuits.ts";
 import { proofChecks, statements, tooBusy } from "../compute/concurrency-limiter.ts";

@@ -4,8 +4,8 @@ import { fileId, fileList, fileListParameters, fileRelease } from "../../api/fil
 import { type Problem, problem } from "../../api/problem.ts";
 import { withoutUndefined } from "../../api/render.ts";
 import { NO_STORE } from "../../files/index.ts";
-import { fileNotFound } from "../../state-machine/files/access.ts";
-import type { FileView } from "../../state-machine/files/records.ts";
+import { fileNotFound } from "../../state-machine/file-access.ts";
+import type { FileView } from "../../state-machine/file-records.ts";
 import { json, NO_CONTENT } from "../reply.ts";
 import { createRoute, READ_HEADERS, READ_PROBLEMS, type Route, WRITE_PROBLEMS } from "../route.ts";
 import { clientKey, propose, readHeaders, refusal } from "./requests.ts";

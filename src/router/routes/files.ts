@@ -24,13 +24,13 @@ import {
 import type { ByteRange, Bytes, FileStore } from "../../files/store.ts";
 import { newNonce } from "../../protocol/rpc.ts";
 import type { ClientKey } from "../../state-machine/commands.ts";
-import { fileNotFound } from "../../state-machine/files/access.ts";
+import { fileNotFound } from "../../state-machine/file-access.ts";
 import {
   type FileContent,
   type FileRecord,
   PARTS_MAX,
   partLength,
-} from "../../state-machine/files/records.ts";
+} from "../../state-machine/file-records.ts";
 import { log } from "../../telemetry/log.ts";
 import { FORWARD_MS } from "../cluster-client/cluster-client.ts";
 import { json } from "../reply.ts";

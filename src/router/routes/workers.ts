@@ -18,7 +18,7 @@ import {
   workerParameters,
 } from "../../api/workers.ts";
 import { circuitsOf } from "../../proofs/index.ts";
-import { PARENTS_CAPABILITY } from "../../state-machine/graphs/records.ts";
+import { PARENTS_CAPABILITY } from "../../state-machine/graph-records.ts";
 import { ITEM_BYTES_MAX } from "../middleware/request-body.ts";
 import { json, NO_CONTENT } from "../reply.ts";
 import { createRoute, READ_HEADERS, READ_PROBLEMS, type Route, WRITE_PROBLEMS } from "../route.ts";

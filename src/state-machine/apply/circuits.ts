@@ -2,12 +2,12 @@
 
 import type { PauseCircuit, PutCircuit, RetireCircuit, SubmitTask } from "../commands.ts";
 import type { ExportedRecords } from "../export-format.ts";
-import { namingRefusal } from "../files/access.ts";
-import { storedIds } from "../files/records.ts";
-import { CIRCUITS } from "../files/register.ts";
+import { namingRefusal } from "../file-access.ts";
+import { storedIds } from "../file-records.ts";
 import type { Outcome, Refused } from "../outcomes.ts";
 import { refused } from "../outcomes.ts";
 import { RULE } from "../rules.ts";
+import { CIRCUITS } from "../state/file-register.ts";
 import type { State } from "../state/state.ts";
 import { giveBackIfHalted } from "./prefetching.ts";
 

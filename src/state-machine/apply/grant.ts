@@ -4,11 +4,11 @@ import type { ChangeCosts, GrantLeases } from "../commands.ts";
 import type { LeaseGrant } from "../outcomes.ts";
 import type { Instant, TaskRecord, WorkerRecord } from "../records.ts";
 import { RULE } from "../rules.ts";
-import { Candidates } from "../scheduling/candidates.ts";
 import type { Round } from "../scheduling/fair-share.ts";
 import type { State } from "../state/state.ts";
 import { assign, currentAttempt, leaseGrant } from "../state/task-lifecycle.ts";
 import type { LeaseView } from "../views.ts";
+import { Candidates } from "./candidates.ts";
 import { mayHold, recall, recallable } from "./prefetching.ts";
 import { assignableSlots, recordGrant } from "./worker-pauses.ts";
 

@@ -6,18 +6,18 @@
 
 import type { Command, EntryPlace, ImportLine } from "../commands.ts";
 import type { ExportLine } from "../export-format.ts";
-import { restoreFile } from "../files/apply.ts";
-import { referencesOf } from "../files/register.ts";
+import { parentIds } from "../graph-records.ts";
 import { afterParents } from "../graphs/blocking.ts";
-import { parentIds } from "../graphs/records.ts";
 import type { Outcome, Refused } from "../outcomes.ts";
 import { refused } from "../outcomes.ts";
 import type { EventRecord, HistoryRecord, ImportRecord, TaskRecord, WorkerRecord } from "../records.ts";
 import { RULE } from "../rules.ts";
+import { referencesOf } from "../state/file-register.ts";
 import type { State } from "../state/state.ts";
 import { currentAttempt, endAttempt, taskOfLease } from "../state/task-lifecycle.ts";
 import { hasEnded, isLeased } from "../task-status.ts";
 import { restoreCircuit } from "./circuits.ts";
+import { restoreFile } from "./files.ts";
 import type { Operations } from "./operations.ts";
 
 /** After a pause of this length, clients can create records again. */

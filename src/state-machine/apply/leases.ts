@@ -12,8 +12,8 @@ import type {
   ReleaseLease,
   StartLeases,
 } from "../commands.ts";
-import { resultNamed } from "../files/access.ts";
-import { excuseByRules8 } from "../legacy/excuses.ts";
+import { resultNamed } from "../file-access.ts";
+import { excuseByRules8 } from "../legacy/uncounted-failures.ts";
 import { recordFailureByRules8 } from "../legacy/worker-pauses.ts";
 import type { LeaseGrant, Outcome, Refused } from "../outcomes.ts";
 import { bootSuperseded, refused, workerUnknown } from "../outcomes.ts";

@@ -8,12 +8,12 @@ import { RingOrder } from "../legacy/ring-order.ts";
 import type { Outcome } from "../outcomes.ts";
 import { notOwner, refused } from "../outcomes.ts";
 import { type Caller, maySee, ownedBy } from "../owners.ts";
-import { PageBuilder } from "../queries/page-builder.ts";
+import { PageBuilder } from "../page-builder.ts";
 import type { MetaRecord, OperationEntry, OperationRecord } from "../records.ts";
 import { RULE } from "../rules.ts";
+import { type OperationOrder, QueueOrder } from "../state/operation-order.ts";
 import type { State } from "../state/state.ts";
 import type { OperationSpace, OperationsPage, OperationView, Query } from "../views.ts";
-import { type OperationOrder, QueueOrder } from "./operation-order.ts";
 
 const OPERATIONS_MAX = 1_000_000;
 export const OPERATION_BYTES_MAX = 512 * 1024 * 1024;

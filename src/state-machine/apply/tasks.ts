@@ -15,8 +15,8 @@ import type {
   SubmitTask,
   TaskAction,
 } from "../commands.ts";
-import { namingRefusal } from "../files/access.ts";
-import { storedIds } from "../files/records.ts";
+import { namingRefusal } from "../file-access.ts";
+import { storedIds } from "../file-records.ts";
 import { addChild, deletionRefusal, parentRefusal } from "../graphs/blocking.ts";
 import { retryChild } from "../graphs/retrying.ts";
 import { advanceGraphs } from "../graphs/steps.ts";

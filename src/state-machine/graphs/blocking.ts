@@ -2,15 +2,16 @@
  * How the status of a child follows its parents. A blocked task lists the parents that it awaits, and each change only compares that
  * list with the parents as they are now. So a step that is repeated, or that comes late, does no harm.
  */
+
+import { CHILDREN_MAX, type Parents, parentIds } from "../graph-records.ts";
 import { type Refused, refused } from "../outcomes.ts";
 import type { Caller } from "../owners.ts";
 import type { TaskRecord } from "../records.ts";
+import { RELATIVE_BYTES } from "../state/graph-register.ts";
 import type { State } from "../state/state.ts";
 import { statementBytes } from "../state/statement-bytes.ts";
 import { taskEnd } from "../state/task-lifecycle.ts";
 import { hasEnded } from "../task-status.ts";
-import { CHILDREN_MAX, type Parents, parentIds } from "./records.ts";
-import { RELATIVE_BYTES } from "./register.ts";
 
 const NAMED_CHILDREN_MAX = 10;
 const SEARCHED_CHILDREN_MAX = 1_000;

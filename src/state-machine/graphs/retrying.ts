@@ -1,13 +1,14 @@
 /** A retry also retries the ancestors that ended without a result. The nearest are retried at once, and the others in slices. */
+
+import { parentIds } from "../graph-records.ts";
 import type { Refused } from "../outcomes.ts";
 import { refused } from "../outcomes.ts";
 import type { TaskRecord } from "../records.ts";
+import { RELATIVE_BYTES } from "../state/graph-register.ts";
 import type { State } from "../state/state.ts";
 import { CHANGED_STATEMENT_BYTES } from "../state/statement-bytes.ts";
 import { retry } from "../state/task-lifecycle.ts";
 import { afterParents, failedThrough, failedWith, lacksResult, relative } from "./blocking.ts";
-import { parentIds } from "./records.ts";
-import { RELATIVE_BYTES } from "./register.ts";
 
 /** Tasks whose parents one slice looks at. */
 const SLICE_TASKS = 200;

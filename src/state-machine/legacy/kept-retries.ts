@@ -7,7 +7,7 @@ import { RULE } from "../rules.ts";
 import type { Waiting } from "../scheduling/task-queue.ts";
 import type { State } from "../state/state.ts";
 import { isWorking } from "../state/worker-capacity.ts";
-import { failedOn } from "./excuses.ts";
+import { failedOn } from "./uncounted-failures.ts";
 
 /** After this time, the worker that failed a task can receive it again, although others have free slots. */
 const RETRY_ELSEWHERE_MS = 10_000;

@@ -1,6 +1,7 @@
 /** The order of operations before version 4 of the rules: an operation is deleted only after all earlier ones. */
-import { type OperationOrder, operationOf } from "../apply/operation-order.ts";
+
 import type { Instant, OperationEntry, OperationRecord, RingPosition } from "../records.ts";
+import { type OperationOrder, operationOf } from "../state/operation-order.ts";
 import { bucketsOf, Ring } from "../state/ring-log.ts";
 import type { State } from "../state/state.ts";
 

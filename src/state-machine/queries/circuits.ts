@@ -1,8 +1,9 @@
 /** Registered circuits, as they may be shown to everyone. */
+
+import { PageBuilder } from "../page-builder.ts";
 import { type CircuitRecord, signalCount } from "../records.ts";
 import type { State } from "../state/state.ts";
 import type { CircuitView, Page, Query } from "../views.ts";
-import { PageBuilder } from "./page-builder.ts";
 
 /** A page has no keys, but it reads them: those of so many signals have up to 4 MB. */
 const SIGNALS_READ_MAX = 16_384;

@@ -1,10 +1,10 @@
 /** Which of many tasks have ended. The open ones are in memory, so only the tasks in the answer are read from disk. */
 import { maySee } from "../owners.ts";
+import { PageBuilder } from "../page-builder.ts";
 import { isWhole } from "../record-store.ts";
 import type { State } from "../state/state.ts";
 import { hasEnded } from "../task-status.ts";
 import type { EndedTasks, Query, TaskView } from "../views.ts";
-import { PageBuilder } from "./page-builder.ts";
 import { taskView } from "./tasks-and-workers.ts";
 
 type EndedQuery = Extract<Query, { readonly type: "ended-tasks" }>;

@@ -5,12 +5,12 @@
  */
 
 import { type Caller, mayChange, maySee, type WithCaller } from "../owners.ts";
+import { PageBuilder } from "../page-builder.ts";
 import { type Arrival, isWhole, type OpenTask } from "../record-store.ts";
 import type { EndedEntry, TaskRecord } from "../records.ts";
 import type { State } from "../state/state.ts";
 import { allows, hasEnded, statusesIn, TASK_STATUSES } from "../task-status.ts";
 import type { ChangeablePage, Page, Query, TaskFilter, TaskSummary } from "../views.ts";
-import { PageBuilder } from "./page-builder.ts";
 import { withoutHidden } from "./tasks-and-workers.ts";
 import { holdsIn } from "./waiting.ts";
 

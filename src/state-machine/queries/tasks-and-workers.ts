@@ -1,11 +1,11 @@
 /** Tasks and workers without the fields that the caller may not see. */
-import { shownFiles } from "../files/access.ts";
+import { shownFiles } from "../file-access.ts";
 import { type Caller, mayChange, maySee } from "../owners.ts";
+import { PageBuilder } from "../page-builder.ts";
 import type { AttemptRecord, TaskRecord, WorkerRecord } from "../records.ts";
 import type { State } from "../state/state.ts";
 import { grantNumber, leaseName } from "../state/task-lifecycle.ts";
 import type { AttemptView, LeaseStanding, LeaseView, Page, Query, TaskView, WorkerView } from "../views.ts";
-import { PageBuilder } from "./page-builder.ts";
 
 type WorkersQuery = Omit<Extract<Query, { readonly type: "workers" }>, "type">;
 

@@ -2,7 +2,7 @@
  * What a task needs of a worker. Labels and capabilities are both traits, and a worker can take a task if it has every trait that
  * the task needs. A trait is a line of text, and the needs of a task are its traits in sorted order, so equal needs are equal texts.
  */
-import { PARENTS_CAPABILITY } from "../graphs/records.ts";
+import { PARENTS_CAPABILITY } from "../graph-records.ts";
 import { isWhole, type OpenTask } from "../record-store.ts";
 import type { WorkerRecord } from "../records.ts";
 

@@ -3,7 +3,6 @@
  * records and the stored line of tenants, and not on the time when a task was added.
  */
 
-import { higherBefore } from "../legacy/strict-priority.ts";
 import type { Avoiding, OpenTask } from "../record-store.ts";
 import type { Instant, MetaRecord, WorkerRecord } from "../records.ts";
 import { RULE } from "../rules.ts";
@@ -12,6 +11,7 @@ import { Heap } from "./heap.ts";
 import { type Lane, Lanes } from "./lanes.ts";
 import { needsOf, type Traited } from "./needs.ts";
 import { Retries, type RetryGroup } from "./retries.ts";
+import { higherBefore } from "./strict-priority.ts";
 import { Tally } from "./tally.ts";
 
 export interface Waiting {

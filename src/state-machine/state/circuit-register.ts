@@ -3,10 +3,10 @@
  * version of a circuit. Its index entry is in memory; the definition, with its key, is only in its table.
  */
 
-import { CIRCUITS, type FileRegister } from "../files/register.ts";
 import type { RecordTypes, Table } from "../record-store.ts";
 import type { CircuitDefinition, CircuitRecord } from "../records.ts";
 import { RULE } from "../rules.ts";
+import { CIRCUITS, type FileRegister } from "./file-register.ts";
 
 type CircuitTable = Extract<Table, "circuits" | "circuit_definitions">;
 

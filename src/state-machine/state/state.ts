@@ -4,8 +4,6 @@
  */
 
 import type { ChangeCosts, EntryPlace } from "../commands.ts";
-import { FileRegister } from "../files/register.ts";
-import { GraphRegister } from "../graphs/register.ts";
 import { digestWith } from "../outcome-digest.ts";
 import type { Outcome } from "../outcomes.ts";
 import type { Owned } from "../owners.ts";
@@ -30,6 +28,8 @@ import { BucketQueue } from "./bucket-queue.ts";
 import { ChangedRecords } from "./change-tracker.ts";
 import { CircuitRegister } from "./circuit-register.ts";
 import { Erasures } from "./erasures.ts";
+import { FileRegister } from "./file-register.ts";
+import { GraphRegister } from "./graph-register.ts";
 import { FRESH, isSame, META, NO_RING, unknownRules } from "./meta.ts";
 import type { ReadSnapshot } from "./read-snapshot.ts";
 import { bucketsOf } from "./ring-log.ts";

@@ -5,7 +5,7 @@ export const files: readonly Mutation[] = [
   {
     id: "file-changed-during-check",
     fault: "a part that is replaced while the hash is checked counts as checked",
-    file: "src/state-machine/files/apply.ts",
+    file: "src/state-machine/apply/files.ts",
     before: "file.revision !== revision || ",
     after: "",
     killer: test("test/state-machine/files.test.ts", "a check counts only for the parts that it has read"),
@@ -13,7 +13,7 @@ export const files: readonly Mutation[] = [
   {
     id: "file-read-without-lease",
     fault: "every prover can read every input and result",
-    file: "src/state-machine/files/access.ts",
+    file: "src/state-machine/file-access.ts",
     before: "prover && (ofCircuit || holdsLeaseFor(state, file_id, by) || isLeasedResult(state, file, by))",
     after: "prover",
     killer: test("test/state-machine/files.test.ts", "a prover reads an input only while it has the lease"),

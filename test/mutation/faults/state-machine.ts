@@ -258,7 +258,7 @@ export const stateMachine: readonly Mutation[] = [
   {
     id: "passed-deadline",
     fault: "a worker is given a task whose deadline is over",
-    file: "src/state-machine/scheduling/candidates.ts",
+    file: "src/state-machine/apply/candidates.ts",
     before: "entry.deadline > this.#now",
     after: "entry.deadline + 3_600_000 > this.#now",
     killer: test(

@@ -1,12 +1,12 @@
 /** Files are announced, get their parts, are checked, and at last are swept from the store. */
 import type { Command } from "../commands.ts";
+import { fileNotFound, managedBy, uploadedBy } from "../file-access.ts";
+import { type FileOutcome, type FileRecord, PART_MS_MAX } from "../file-records.ts";
 import { type Outcome, refused } from "../outcomes.ts";
 import { ownedBy } from "../owners.ts";
 import { RULE } from "../rules.ts";
+import { limitRefusal } from "../state/file-usage.ts";
 import type { State } from "../state/state.ts";
-import { fileNotFound, managedBy, uploadedBy } from "./access.ts";
-import { type FileOutcome, type FileRecord, PART_MS_MAX } from "./records.ts";
-import { limitRefusal } from "./usage.ts";
 
 type Of<Type extends Command["type"]> = Extract<Command, { readonly type: Type }>;
 

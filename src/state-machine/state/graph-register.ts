@@ -2,12 +2,13 @@
  * The children of each parent, and the queue of steps that are still to be done. The end of a task only adds a step, so it takes the
  * same time with any number of children. None of the records is kept in memory.
  */
+
+import { type ChildrenRecord, type GraphProgress, type GraphStep, parentIds } from "../graph-records.ts";
 import type { Records } from "../record-store.ts";
 import type { EndedEntry, Instant, TaskRecord } from "../records.ts";
-import { BucketQueue } from "../state/bucket-queue.ts";
-import { bucketsOf } from "../state/ring-log.ts";
 import { hasEnded } from "../task-status.ts";
-import { type ChildrenRecord, type GraphProgress, type GraphStep, parentIds } from "./records.ts";
+import { BucketQueue } from "./bucket-queue.ts";
+import { bucketsOf } from "./ring-log.ts";
 
 const PAGE_IDS = 64;
 /** Memory of a changed record of children. It also stands for the time that reading a relative takes. */

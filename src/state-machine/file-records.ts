@@ -1,6 +1,6 @@
 /** Records and commands of files. The bytes are in a store outside the log (`src/files`). Times are those of log entries. */
-import type { ParentResult } from "../graphs/records.ts";
-import type { Owned } from "../owners.ts";
+import type { ParentResult } from "./graph-records.ts";
+import type { Owned } from "./owners.ts";
 
 /** The router breaks off the upload of a part after this time. */
 export const PART_MS_MAX = 15 * 60_000;

@@ -1,11 +1,10 @@
 /** The relatives of a task, and who may fetch the result of a parent. */
-import type { FileRecord } from "../files/records.ts";
-import { resultOf } from "../files/register.ts";
+import { leasedParents } from "../file-access.ts";
 import { type Caller, maySee } from "../owners.ts";
 import type { OpenTask } from "../record-store.ts";
+import { resultOf } from "../state/file-register.ts";
 import type { State } from "../state/state.ts";
 import type { Relative, Relatives, TaskResult } from "../views.ts";
-import { parentIds } from "./records.ts";
 
 function relativeOf(task_id: string, task: OpenTask | undefined): Relative {
   return task === undefined ? { task_id } : { task_id, status: task.status, circuit: task.circuit };
@@ -31,24 +30,6 @@ export function relativesOf(
   const { total, open } = state.graphs.childCounts(task_id);
   const next = Number(cursor) + ids.length;
   return { parents, children, open_children: open, ...(next < total && { next_cursor: String(next) }) };
-}
-
-/** The parents of the tasks that the caller's workers hold. */
-function leasedParents(state: State, { owner }: Caller): ReadonlySet<string> {
-  const ids = new Set<string>();
-  for (const worker of state.workers.all()) {
-    if (worker.owner !== owner) continue;
-    for (const { task } of state.leasesOf(worker.worker_id)) for (const id of parentIds(task)) ids.add(id);
-  }
-  return ids;
-}
-
-/** Whether the file is the result of one of these parents. */
-export function isLeasedResult(state: State, file: FileRecord, by: Caller): boolean {
-  const parents = leasedParents(state, by);
-  const named = (file.tasks ?? []).map(([task_id]) => task_id).filter((task_id) => parents.has(task_id));
-  // A file names only its newest tasks. They come first, because that saves reading the other parents.
-  return [...named, ...parents].some((task_id) => resultOf(state.task(task_id))?.file_id === file.file_id);
 }
 
 /** For the owner and operators, and for a prover that holds a child of the task. */

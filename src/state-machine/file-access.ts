@@ -1,19 +1,20 @@
 /** Who may use a file. `TENANTS` makes no difference, and a file that a caller may not use is like one that does not exist. */
-import { isLeasedResult } from "../graphs/queries.ts";
-import { type Refused, refused } from "../outcomes.ts";
-import type { Caller } from "../owners.ts";
-import type { TaskRecord } from "../records.ts";
-import { RULE } from "../rules.ts";
-import type { State } from "../state/state.ts";
-import type { ShownFile, TaskView } from "../views.ts";
+
 import {
   type FileRecord,
   type FileReference,
   type NamedFiles,
   type StoredReference,
   storedIds,
-} from "./records.ts";
-import { CIRCUITS, resultOf } from "./register.ts";
+} from "./file-records.ts";
+import { parentIds } from "./graph-records.ts";
+import { type Refused, refused } from "./outcomes.ts";
+import type { Caller } from "./owners.ts";
+import type { TaskRecord } from "./records.ts";
+import { RULE } from "./rules.ts";
+import { CIRCUITS, resultOf } from "./state/file-register.ts";
+import type { State } from "./state/state.ts";
+import type { ShownFile, TaskView } from "./views.ts";
 
 /** @param name of the file in the request */
 export function fileNotFound(file_id: string, name?: string): Refused {
@@ -35,6 +36,24 @@ function holdsLeaseFor(state: State, file_id: string, { owner }: Caller): boolea
       return true;
   }
   return false;
+}
+
+/** Returns the parents of the tasks that are leased to the caller's workers. */
+export function leasedParents(state: State, { owner }: Caller): ReadonlySet<string> {
+  const ids = new Set<string>();
+  for (const worker of state.workers.all()) {
+    if (worker.owner !== owner) continue;
+    for (const { task } of state.leasesOf(worker.worker_id)) for (const id of parentIds(task)) ids.add(id);
+  }
+  return ids;
+}
+
+/** Tells whether the file is the result of one of these parents. */
+function isLeasedResult(state: State, file: FileRecord, by: Caller): boolean {
+  const parents = leasedParents(state, by);
+  const named = (file.tasks ?? []).map(([task_id]) => task_id).filter((task_id) => parents.has(task_id));
+  // A file names only its newest tasks. They come first, because that saves reading the other parents.
+  return [...named, ...parents].some((task_id) => resultOf(state.task(task_id))?.file_id === file.file_id);
 }
 
 export function uploadedBy(state: State, file_id: string, by: Caller | undefined): FileRecord | undefined {

@@ -7,10 +7,10 @@
  * moved into the queues in small steps, by the commands that follow.
  */
 import type { Instant, MetaRecord, OperationEntry, OperationRecord, RingPosition } from "../records.ts";
-import { BucketQueue } from "../state/bucket-queue.ts";
-import { NO_RING } from "../state/meta.ts";
-import { BUCKET_ENTRIES, bucketsOf } from "../state/ring-log.ts";
-import type { State } from "../state/state.ts";
+import { BucketQueue } from "./bucket-queue.ts";
+import { NO_RING } from "./meta.ts";
+import { BUCKET_ENTRIES, bucketsOf } from "./ring-log.ts";
+import type { State } from "./state.ts";
 
 export interface OperationOrder {
   /** Number of entries, including stale and expired ones. */

@@ -3,9 +3,9 @@
 import { firstByRules8 } from "../legacy/kept-retries.ts";
 import type { Instant, TaskRecord, WorkerRecord } from "../records.ts";
 import { RULE } from "../rules.ts";
+import type { Waiting } from "../scheduling/task-queue.ts";
 import type { State } from "../state/state.ts";
 import { LEASED_STATEMENT_BYTES, statementBytes } from "../state/statement-bytes.ts";
-import type { Waiting } from "./task-queue.ts";
 
 /** Tasks past their deadline that one grant skips. The next `advance-tasks` command removes them. */
 const EXPIRED_MAX = 500;

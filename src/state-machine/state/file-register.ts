@@ -2,17 +2,18 @@
  * The records of files, their two indexes, and the one rule of their life: a file that has neither a hold nor a reference at the end
  * of a log entry is deleted. None of the records is kept in memory.
  */
-import type { RecordTypes, Table } from "../record-store.ts";
-import type { Instant, TaskRecord } from "../records.ts";
-import { RULE } from "../rules.ts";
+
 import {
   type FileRecord,
   type FileUsage,
   NAMED_TASKS_MAX,
   type StoredReference,
   storedIds,
-} from "./records.ts";
-import { usageAfter } from "./usage.ts";
+} from "../file-records.ts";
+import type { RecordTypes, Table } from "../record-store.ts";
+import type { Instant, TaskRecord } from "../records.ts";
+import { RULE } from "../rules.ts";
+import { usageAfter } from "./file-usage.ts";
 
 /** Referrers that are no names of tokens. */
 export const CIRCUITS = "(circuits)";

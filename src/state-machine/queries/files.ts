@@ -1,10 +1,11 @@
 /** The files that a caller owns, with what keeps each of them. */
+
+import { managedBy } from "../file-access.ts";
+import { type FileRecord, type FileView, partLength } from "../file-records.ts";
 import type { Caller } from "../owners.ts";
+import { CIRCUITS } from "../state/file-register.ts";
 import type { State } from "../state/state.ts";
 import type { Page } from "../views.ts";
-import { managedBy } from "./access.ts";
-import { type FileRecord, type FileView, partLength } from "./records.ts";
-import { CIRCUITS } from "./register.ts";
 
 /** Records that one page reads. They may all belong to other tokens. */
 const READ_MAX = 2_000;

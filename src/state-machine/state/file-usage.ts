@@ -1,6 +1,7 @@
 /** What all files take together, and the limits on it. */
+
+import type { FileAmount, FileRecord, FileUsage } from "../file-records.ts";
 import { type Refused, refused } from "../outcomes.ts";
-import type { FileAmount, FileRecord, FileUsage } from "./records.ts";
 
 /**
  * Unfinished uploads of other tokens leave a token its room, up to this multiple of the limit: it is the most that one token can
