@@ -11,6 +11,7 @@
  * PROFILE. Every count ends with a checkpoint, so that nothing is left unwritten. Loopback only.
  */
 
+import { setTimeout as pause } from "node:timers/promises";
 import { fileURLToPath } from "node:url";
 import { parseArgs } from "node:util";
 import { unstable_readConfig } from "wrangler";
@@ -58,7 +59,6 @@ const { values: flags } = parseArgs({
 const seconds = Number(flags.seconds);
 const wanted = new Set(flags.only.split(","));
 
-const pause = (ms: number) => new Promise((resolve) => setTimeout(resolve, ms));
 const sum = (counts: Readonly<Record<string, number>>): number =>
   Object.values(counts).reduce((all, count) => all + count, 0);
 

@@ -34,11 +34,6 @@ export function median(values: readonly number[]): number {
   return middle.reduce((sum, value) => sum + value, 0) / middle.length;
 }
 
-export function quantile(values: readonly number[], share: number): number {
-  const sorted = values.toSorted((a, b) => a - b);
-  return sorted[Math.min(sorted.length - 1, Math.floor(share * sorted.length))] ?? Number.NaN;
-}
-
 export const rounded = (value: number): number => Number(value.toPrecision(3));
 
 export function jsonOf({ name, unit, better, must, goal, samples }: Figure): string {

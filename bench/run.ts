@@ -17,31 +17,13 @@ import { POOL_ROWS } from "./against/pool-rows.ts";
 import { ROWS } from "./against/rows.ts";
 import { figuresOf, jsonOf, lineOf, type Section } from "./figure.ts";
 import { batch } from "./sections/batch.ts";
-import { failover } from "./sections/failover.ts";
 import { fleet } from "./sections/fleet.ts";
-import { idle } from "./sections/idle.ts";
-import { proofs } from "./sections/proofs.ts";
-import { rows } from "./sections/rows.ts";
 import { latency, single } from "./sections/single-writes.ts";
-import { startUp } from "./sections/start-up.ts";
 import { life } from "./sections/task-lifecycle.ts";
 import { verified } from "./sections/verified.ts";
 import { wrangler } from "./sections/wrangler.ts";
 
-const SECTIONS: readonly Section[] = [
-  verified,
-  fleet,
-  single,
-  latency,
-  batch,
-  life,
-  proofs,
-  failover,
-  rows,
-  idle,
-  startUp,
-  wrangler,
-];
+const SECTIONS: readonly Section[] = [verified, fleet, single, latency, batch, life, wrangler];
 
 const { values: flags } = parseArgs({
   options: {

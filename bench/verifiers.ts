@@ -5,15 +5,20 @@
 import { bls12_381 } from "@noble/curves/bls12-381.js";
 import { bn254 as noble } from "@noble/curves/bn254.js";
 import { createClient } from "../src/client/index.ts";
+import { bbWasm } from "../src/dashboard/build.ts";
 import type { Verdict } from "../src/proofs/circuit.ts";
 import { bls12381 } from "../src/proofs/curves/bls12-381.ts";
 import { bn254 } from "../src/proofs/curves/bn254.ts";
+import { compiled } from "../src/proofs/poseidon/poseidon.ts";
+import { circuitDefinition, registeredVerifier } from "../src/proofs/registered/index.ts";
 import type { Steps } from "../src/proofs/steps.ts";
 import { SIGNALS_MAX } from "../src/proofs/systems/catalog.ts";
 import { keyVerifier } from "../src/proofs/systems/circom/protocol.ts";
+import { installBb } from "../src/proofs/systems/noir/bb-wasm.ts";
 import { protocols } from "../src/proofs/systems/protocols.ts";
 import { type Recorded, recorded, SCHEMES } from "../test/circuits/index.ts";
 import { mcl, together } from "../test/proofs/agreement.ts";
+import { recorded as recordedNoir } from "../test/proofs/noir/recorded.ts";
 import { seeded } from "../test/proofs/random.ts";
 import { trapdoor } from "../test/proofs/trapdoor.ts";
 import { freePort } from "../test/support/ports.ts";
@@ -61,6 +66,23 @@ for (const scheme of SCHEMES) {
     }
   }
 }
+
+const rssWithoutNoir = process.memoryUsage.rss();
+installBb(compiled(await bbWasm()));
+for (const target of ["evm", "noir-recursive"] as const) {
+  const { definition, proof, public_inputs } = recordedNoir(target);
+  const verify = registeredVerifier(circuitDefinition.parse(definition));
+  const times = Array.from({ length: ROUNDS }, () => {
+    const began = performance.now();
+    if (!verify({ public_inputs }, { proof, public_inputs }).valid)
+      throw new Error("a valid proof was refused");
+    return performance.now() - began;
+  });
+  console.log(
+    `noir, ${target}: ${rounded(median(times))} ms a proof, the first ${rounded(times[0] ?? 0)} ms`,
+  );
+}
+console.log(`noir: the process grew by ${rounded((process.memoryUsage.rss() - rssWithoutNoir) / 1e6)} MB`);
 
 const inspector = await freePort();
 const troika = await startTroika({ SLEEP_AFTER_MS: "0" }, [`--inspector-addr=127.0.0.1:${inspector}`]);

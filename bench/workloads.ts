@@ -20,13 +20,6 @@ export const submitNoop =
     await http.post("/api/v1/tasks/noop", { data: name() });
   };
 
-export const submitMerkle =
-  (http: Http): Send =>
-  async () => {
-    const leaf = (count++).toString(16).padStart(16, "0");
-    await http.post("/api/v1/tasks/merkle", { leaves: [`0x${leaf}`, "0xabcdef"], leaf_index: 0 });
-  };
-
 export const submitBatch =
   (http: Http, size: number): Send =>
   async () => {

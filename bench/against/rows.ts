@@ -7,14 +7,12 @@ import { burst, type Http, httpTo, type Send } from "../../test/support/generato
 import { Group, REPLICAS } from "../../test/support/group.ts";
 import type { Workerd } from "../../test/support/workerd.ts";
 import type { Figure } from "../figure.ts";
-import { ASLEEP_MS } from "../idle.ts";
-import { stopLeaders } from "../sections/failover.ts";
-import { liveAndCountRows } from "../sections/rows.ts";
-import { restart, submitWaiting } from "../sections/start-up.ts";
-import { vkHash } from "../sections/task-lifecycle.ts";
+import { checkpoint, rowsWritten, vkHash } from "../sections/task-lifecycle.ts";
 import { verifiedLoad, WORKERS } from "../verified.ts";
 import { processorMs } from "../vitals.ts";
 import { appendEvent, firstWrite, live, putOperation, submitBatch, submitNoop } from "../workloads.ts";
+import { stopLeaders } from "./failover.ts";
+import { restart, submitWaiting } from "./start-up.ts";
 
 /** One measurement. The figure is the sum of all amounts divided by the sum of all counts. */
 export interface Reading extends Pick<Figure, "name" | "unit" | "better"> {
@@ -50,6 +48,8 @@ export interface Row {
 /** Short, so that the load of other programs changes little between two versions' turns. */
 const BURST_S = 0.25;
 const WAITING_TASKS = 30_000;
+/** The group becomes idle after five seconds. The platform evicts an object after ten seconds without events. */
+const ASLEEP_MS = 25_000;
 
 /**
  * Requests per second, and the processor time that workerd took for each: other programs on the machine disturb it
@@ -107,22 +107,19 @@ const life: Row = {
     const http = httpTo(cluster.url, 64);
     const vk_hash = await vkHash(cluster.url);
     const options = { provers: 4, slots: 12, vk_hash, queue: 200, seconds: 0.5, warmup_seconds: 0 };
-    let ms = 0;
-    // Without the checkpoints and metrics that count the rows.
-    const timed: typeof live = async (...parameters) => {
-      const before = processorMs(cluster.pid);
-      const lives = await live(...parameters);
-      ms = processorMs(cluster.pid) - before;
-      return lives;
-    };
     return {
       async measure() {
-        const { lives, lives_seconds, rows_per_task } = await liveAndCountRows(http, options, timed);
+        await checkpoint(http.url);
+        const [rowsBefore, msBefore] = [await rowsWritten(http.url), processorMs(cluster.pid)];
+        const { lives, lives_seconds } = await live(http, options);
+        const ms = processorMs(cluster.pid) - msBefore;
+        await checkpoint(http.url);
+        const rows = (await rowsWritten(http.url)) - rowsBefore;
         const name = "whole lives of tasks";
         return [
           { name, unit: "/s", better: "higher", amount: lives, per: lives_seconds },
           { name: `${name}: processor time`, unit: "ms", better: "lower", amount: ms, per: lives },
-          { name: "rows written per task", unit: "", better: "lower", amount: rows_per_task, per: 1 },
+          { name: "rows written per task", unit: "", better: "lower", amount: rows, per: lives },
         ];
       },
       async close() {

@@ -1,18 +1,13 @@
 /**
- * Start-up with 100,000 tasks that wait: the process is killed with `kill -9` and started again on its storage. The figure
- * is the time to load: from the first request to when all three replicas, which share a thread here, have answered from
- * what they have read, which needs no leader. Beside it the whole group's: from the start of the process to a write that
- * is acknowledged, an election included.
+ * Measures a start with waiting tasks, after `kill -9`. The time to load runs from the first request until all three replicas
+ * have answered a stale read, which needs no leader. The time to the first write includes the process's start and an election.
  */
 
 import { httpTo } from "../../test/support/generator.ts";
 import { REPLICAS } from "../../test/support/group.ts";
-import { startTroika } from "../../test/support/troika.ts";
 import type { Workerd } from "../../test/support/workerd.ts";
-import type { Section } from "../figure.ts";
 import { firstWrite, submitBatch, whenNotTooBusy } from "../workloads.ts";
 
-const TASKS = 100_000;
 const SIZE = 500;
 const AT_ONCE = 4;
 
@@ -45,26 +40,3 @@ export async function restart(
   await firstWrite(troika.url);
   return { load_ms, first_write_ms: performance.now() - started };
 }
-
-export const startUp: Section = {
-  name: "start-up",
-  async run(bench) {
-    const troika = await bench.keep(startTroika());
-    await submitWaiting(troika.url, TASKS);
-    const loads: number[] = [];
-    const writes: number[] = [];
-    for (let round = 0; round < bench.rounds; round++) {
-      const { load_ms, first_write_ms } = await restart(troika);
-      loads.push(load_ms);
-      writes.push(first_write_ms);
-      const response = await fetch(`${troika.url}/metrics`);
-      const waiting = /^troika_tasks\{status="pending"\} (\d+)/m.exec(await response.text())?.[1];
-      if (Number(waiting) !== TASKS + round + 1) throw new Error(`${waiting} tasks wait`);
-    }
-    const name = "start-up with 100,000 live tasks";
-    return [
-      { name, unit: "ms", better: "lower", must: 2_000, goal: 500, samples: loads },
-      { name: `${name}: process started → first write`, unit: "ms", better: "lower", samples: writes },
-    ];
-  },
-};

@@ -1,14 +1,11 @@
-/** The leader is stopped: from then to the first acknowledgement of a write that was sent afterwards, by any of four clients. */
+/** Measures the time from stopping the leader until one of four clients has a write acknowledged that it sent afterwards. */
 
+import { setTimeout as pause } from "node:timers/promises";
 import { httpTo } from "../../test/support/generator.ts";
 import { Group } from "../../test/support/group.ts";
-import { startTroika } from "../../test/support/troika.ts";
-import { quantile, type Section } from "../figure.ts";
 
 const WRITERS = 4;
 const RECOVERY_MS = 30_000;
-
-const pause = (ms: number) => new Promise((resolve) => setTimeout(resolve, ms));
 
 interface Acknowledged {
   readonly sent_at: number;
@@ -52,7 +49,7 @@ export async function stopLeaders(url: string, rounds: number): Promise<readonly
       await group.fault(leader, { action: "stop" });
       const stopped_at = performance.now();
       first_after = stopped_at;
-      const at = await Promise.race([next, pause(RECOVERY_MS).then(() => Number.POSITIVE_INFINITY)]);
+      const at = await Promise.race([next, pause(RECOVERY_MS, Number.POSITIVE_INFINITY, { ref: false })]);
       times.push(at - stopped_at);
       recovered = undefined;
       await group.fault(leader, { action: "start" });
@@ -65,24 +62,3 @@ export async function stopLeaders(url: string, rounds: number): Promise<readonly
   }
   return times;
 }
-
-export const failover: Section = {
-  name: "failover",
-  async run(bench) {
-    const troika = await bench.keep(startTroika());
-    const rounds = bench.quick ? 20 : 200;
-    const times = await stopLeaders(troika.url, rounds);
-    const name = `leader stopped → next acknowledged write, ${rounds} rounds`;
-    return [
-      {
-        name: `${name}, p99`,
-        unit: "ms",
-        better: "lower",
-        must: 700,
-        goal: 300,
-        samples: [quantile(times, 0.99)],
-      },
-      { name: `${name}, p50`, unit: "ms", better: "lower", samples: [...times] },
-    ];
-  },
-};
