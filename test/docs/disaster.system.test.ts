@@ -15,7 +15,7 @@ import { type Produce, runPool } from "../../worker-sim/pool/library.ts";
 import { allHealthy, type Cluster, eventually, ready, startCluster } from "../cluster/harness.ts";
 import { loseStorage } from "../cluster/storage.ts";
 import { bytesOf, hashOfStored, sha256Of } from "../files/support.ts";
-import { follow, npmInCheckout, openShell, parseGuide } from "./guide.ts";
+import { checkoutCommands, follow, openShell, parseGuide } from "./guide.ts";
 
 const TOKEN = "of-the-operator-in-a-disaster";
 const TROIKA_TOKENS = JSON.stringify([
@@ -131,7 +131,7 @@ test("no proof is computed twice and no file is lost when two storages are lost"
     );
   }
 
-  await shell.run(npmInCheckout());
+  await shell.run(checkoutCommands());
   for (const step of parseGuide(await readFile(new URL("../../docs/disaster.md", import.meta.url), "utf8"))
     .steps) {
     if (step.type === "harness") await act(step.words);

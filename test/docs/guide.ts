@@ -6,7 +6,6 @@
  */
 
 import { spawn } from "node:child_process";
-import { readFileSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
 import { fileURLToPath } from "node:url";
 
@@ -132,7 +131,7 @@ export function openShell(cwd: string, environment: Readonly<Record<string, stri
 /** Reading changes nothing, so a command that only reads is repeated until its output matches. */
 function reads(command: string): boolean {
   if (/ -(d|X|T)\b|--data/.test(command)) return false;
-  return /^(ask|curl|(npm run -s troika --|troika) (cluster|tasks|workers))\b/.test(command);
+  return /^(ask|curl|troika (cluster|tasks|workers))\b/.test(command);
 }
 
 /** Some commands show a proof, which takes half a minute on a busy machine. */
@@ -160,21 +159,8 @@ export async function follow(
 
 const ROOT = fileURLToPath(new URL("../..", import.meta.url)).replace(/\/$/, "");
 
-/** `npx`, and `npm run -s` as the checkout's package.json has it, without the second of CPU that npm itself takes. */
-export function npmInCheckout(): string {
-  const manifest = readFileSync(`${ROOT}/package.json`, "utf8");
-  const { scripts } = JSON.parse(manifest) as { readonly scripts: Readonly<Record<string, string>> };
-  const known = Object.entries(scripts).map(([name, script]) => `${name}) ${script} "$@" $CLUSTER_FLAGS ;;`);
+/** Shell functions for `troika` and `npx` that run this checkout's programs, without the second that npm itself takes. */
+export function checkoutCommands(): string {
   return `troika() ( "${process.execPath}" --no-warnings "${ROOT}/cli/troika.js" "$@" $CLUSTER_FLAGS )
-npx() ( PATH="${ROOT}"/node_modules/.bin:$PATH; "$@" )
-npm() (
-  [ "$1 $2" = "run -s" ] || { echo "npm $*: not in a guide"; exit 2; }
-  name=$3; shift 3; [ "$1" != -- ] || shift
-  export INIT_CWD=$PWD
-  cd "${ROOT}" && PATH="${ROOT}"/node_modules/.bin:$PATH || exit 2
-  case $name in
-    ${known.join("\n    ")}
-    *) echo "Missing script: $name"; exit 1 ;;
-  esac
-)`;
+npx() ( PATH="${ROOT}"/node_modules/.bin:$PATH; "$@" )`;
 }

@@ -15,7 +15,7 @@ import { readProversFile } from "../../worker-sim/commands/provers-file.ts";
 import { allHealthy, type Cluster, eventually, ready, startCluster } from "../cluster/harness.ts";
 import { loseStorage } from "../cluster/storage.ts";
 import { freeClusterPort } from "../support/cluster-port.ts";
-import { follow, npmInCheckout, openShell, parseGuide, patternOf, type Shell } from "./guide.ts";
+import { checkoutCommands, follow, openShell, parseGuide, patternOf, type Shell } from "./guide.ts";
 import { GuideHosts } from "./guide-hosts.ts";
 
 const ROOT = fileURLToPath(new URL("../..", import.meta.url)).replace(/\/$/, "");
@@ -164,7 +164,7 @@ describe("every line of a guide", () => {
       const shell = openShell(scratch, await environment.start(name, scratch));
       try {
         // Commands run in the checkout, but the files that they create are written to another directory.
-        await shell.run(npmInCheckout());
+        await shell.run(checkoutCommands());
         const { steps } = parseGuide(textOf(name));
         for (const step of steps) {
           const wrong =
@@ -183,7 +183,7 @@ describe("every line of a guide", () => {
 
 test("only commands that need an account, keep running or prepare an example are not run", () => {
   const needs =
-    /^(export |git clone |npm install$|sudo |cd |journalctl |scp |troika (serve|pool|deploy|token|hosts init)\b|npx wrangler |npm run deploy |npm run troika -- (serve|pool|token)|TROIKA_TOKEN=|PROVERS_FILE=|RAPIDSNARK=)/;
+    /^(export |git clone |npm install$|sudo |cd |journalctl |scp |troika (serve|pool|deploy|token|hosts init)\b|npx wrangler |TROIKA_TOKEN=|PROVERS_FILE=|RAPIDSNARK=)/;
   for (const name of GUIDES) {
     // test/package runs that section, which needs the installed package.
     const text = textOf(name).replace(/^## In containers.*?(?=^## )/ms, (section) =>
