@@ -336,7 +336,7 @@ export class Leadership<Command> {
     }
   }
 
-  /** For a peer that needs entries which were deleted. Without a snapshot that covers them it has to wait. */
+  /** Offers a snapshot to a peer that needs entries which were deleted. Without a snapshot that covers them it has to wait. */
   #offerSnapshot(to: ReplicaId, peer: PeerProgress, now: Millis, send: Send<Command>): void {
     const { id: from, term } = this.#context;
     const snapshot = this.#context.snapshot();
@@ -387,7 +387,7 @@ export class Leadership<Command> {
     peer.commitSent = Math.max(peer.commitSent, commit);
   }
 
-  /** Once the successor holds the whole log, and again after each heartbeat interval: the message may be lost. */
+  /** Asks the successor to campaign once it holds the whole log, and again after each heartbeat interval: the message may be lost. */
   #askSuccessor(now: Millis, send: Send<Command>): void {
     const { id: from, term, log, timing } = this.#context;
     const transfer = this.#transfer;

@@ -33,7 +33,7 @@ export interface LogPosition {
 /** The two lists are disjoint, and `voters` is not empty. */
 export interface Membership {
   readonly voters: readonly ReplicaId[];
-  /** Receive the log but have no vote. */
+  /** Learners receive the log but have no vote. */
   readonly learners: readonly ReplicaId[];
 }
 

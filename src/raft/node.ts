@@ -136,7 +136,7 @@ class Node<Command> implements Raft<Command> {
     }
   }
 
-  /** For requests, all of which end quiescence. */
+  /** Returns the state for a request. Every request ends quiescence. */
   #wake(): ReplicaState<Command> {
     this.#state.wake();
     return this.#state;

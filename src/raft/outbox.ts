@@ -18,12 +18,12 @@ export class Outbox<Command> {
     this.#handedOut = stored;
   }
 
-  /** For messages that do not depend on this replica's disk. */
+  /** Queues a message that does not depend on this replica's disk. */
   sendNow(message: Message<Command>): void {
     this.#sendNow.push(message);
   }
 
-  /** For messages that must still be true after a crash. */
+  /** Queues a message that must still be true after a crash. */
   sendAfterPersist(message: Message<Command>): void {
     this.#sendAfterPersist.push(message);
   }

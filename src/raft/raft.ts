@@ -124,7 +124,7 @@ export interface Raft<Command> {
   /** The time that an entry would get if it were appended now. Never earlier than that of the last entry. */
   readonly entryTime: Millis;
 
-  /** Cheap: costs no more than the size of the membership. */
+  /** Reading the status is cheap: it costs no more than the size of the membership. */
   readonly status: Status;
 }
 

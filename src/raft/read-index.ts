@@ -21,7 +21,7 @@ export class PendingReads {
     this.#waiting.push(id);
   }
 
-  /** For a read that needs no round. */
+  /** Adds a read that needs no round. */
   addGranted(id: ReadId, index: LogIndex): void {
     this.#granted.push({ type: "granted", id, index });
   }

@@ -176,8 +176,8 @@ export class ReplicaState<Command> {
   // Roles
 
   /**
-   * For a message that only a leader sends. Adopts a newer term; true if the sender leads the current term
-   * as far as this replica can know.
+   * Handles the sender of a message that only a leader sends. Adopts a newer term, and returns true if the sender leads the
+   * current term as far as this replica can know.
    */
   acceptLeader(from: ReplicaId, term: Term, round: Round = 0): boolean {
     if (term < this.term) return false;

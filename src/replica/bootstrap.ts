@@ -28,7 +28,7 @@ export interface Introduction {
 }
 
 export type BootstrapStep =
-  /** Store this configuration first, then tell the others. */
+  /** This replica founds the group: it stores this configuration first, and then tells the others. */
   | { readonly type: "found"; readonly members: Founding["members"] }
   | { readonly type: "adopt"; readonly founding: Founding }
   | { readonly type: "lost"; readonly founding_id: string; readonly known_as: string }

@@ -225,7 +225,7 @@ export class Engine {
     quiescence.update(status);
     if (this.#leader && !quiescence.quiesced) {
       this.#leader.tick();
-      // Not after a write of this event: the appends would be held back until it is durable.
+      // No batch is appended after this event has written, because its messages would be held back until that write is durable.
       if (!wrote && !proposals.flushing) {
         proposals.append();
         wrote = this.#readyLoop.processReady();
@@ -234,7 +234,7 @@ export class Engine {
     this.agreement.update(status);
     wrote = checkpoints.update() || wrote;
     const durable = wrote ? this.adaptiveTimeout.wrote() : undefined;
-    // The platform holds a follower's answers back until then.
+    // Only a leader flushes. The platform holds a follower's answers back until its writes are durable.
     if (wrote && status.role === "leader") proposals.flush(durable);
     if (quiescence.quiesced) {
       this.metrics.save();
@@ -247,7 +247,7 @@ export class Engine {
     this.#armTimer();
   }
 
-  /** At least once per heartbeat, so that the clock notices soon that this replica was held up. */
+  /** The timer fires at least once per heartbeat, so that the clock notices soon that this replica was held up. */
   #armTimer(): void {
     const now = this.#clock.read();
     const { wakeAt, entryTime } = this.raft;
@@ -275,7 +275,7 @@ export class Engine {
     return this.#leader?.isBusy === true || this.membership.changing || this.checkpoints.sender.active;
   }
 
-  /** Otherwise the core refuses a command, or the command wakes the group. */
+  /** Only an active leader waits for its peers' clocks. Otherwise the core refuses a command, or the command wakes the group. */
   get #waitsForAnswers(): boolean {
     const { role, quiesced } = this.raft.status;
     return role === "leader" && !quiesced;
@@ -326,19 +326,22 @@ export class Engine {
     return result;
   }
 
-  /** Operations include those that are in the log and not applied yet. */
+  /** Answers a query. Answers about operations include those that are in the log and not applied yet. */
   query(query: Query): QueryAnswers[Query["type"]] {
     const answer = answerWithPending(this.stateMachine, this.pendingOperations, query);
     return this.#leader?.withLiveness(query, answer) ?? answer;
   }
 
-  /** It may use the storage that is reserved for a snapshot from another replica: such a snapshot ends the export anyway. */
+  /**
+   * An export may use the storage that is reserved for a snapshot from another replica, because such a snapshot ends the
+   * export anyway.
+   */
   overflowOf(export_id: string): ExportOverflow {
     const { store, configuration } = this.#options;
     return store.overflowOf(export_id, 2 * recordLimits(configuration).database_bytes);
   }
 
-  /** The platform's alarm: tasks fall due or leases expire, also in an idle group. */
+  /** Handles the platform's alarm, which fires when tasks fall due or leases expire, also in an idle group. */
   async alarm(): Promise<void> {
     this.invocationTimer.entered(this.#options.now());
     const hasUnapplied = this.raft.status.lastLog.index > this.appliedIndex;
@@ -357,7 +360,7 @@ export class Engine {
     });
   }
 
-  /** @param answer to requests that wait and had no effect */
+  /** @param answer is given to the waiting requests that had no effect */
   close(answer: Declined): void {
     this.#closed = true;
     this.invocationTimer.stop();
@@ -377,7 +380,7 @@ export class Engine {
     try {
       this.close({ type: "outcome-unknown", detail: "the replica failed and starts anew" });
     } finally {
-      // Also if closing fails: an instance that is closed and not ended would take part in nothing forever.
+      // The instance ends even if closing fails, because it would otherwise stay alive and take part in nothing.
       this.#options.failed(text);
     }
   }
@@ -413,7 +416,8 @@ export class Engine {
     return new SnapshotReceiver({
       store,
       log,
-      // The call would wait for the last chunk's write anyway, and its depth may change meanwhile.
+      // The call waits for the last chunk's write here. The platform would hold it back anyway, and its depth could change
+      // meanwhile.
       ask: (sender, request) => sync().then(() => this.peers.transfer(sender, request)),
       install: (offer) => {
         this.event(() => this.raft.step(offer));

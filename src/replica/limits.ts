@@ -24,22 +24,25 @@ export const COMMAND_BYTES_MAX = ROW_BYTES_MAX;
 /** A batch has one row of the log. Only a batch of one command may be larger. */
 export const BATCH_BYTES_MAX = MB;
 
-/** Commands that wait for the next batch. */
+/** The limit for the commands that wait for the next batch. */
 export const QUEUE_BYTES_MAX = 8 * MB;
-/** Log entries in memory. */
+/** The limit for the log entries in memory. */
 export const LOG_CACHE_BYTES_MAX = 2 * MB;
-/** Log entries that are applied and in no checkpoint. Memory holds the records that they changed, and a start applies them again. */
+/**
+ * The limit for log entries that are applied and in no checkpoint. Memory holds the records that they changed, and a start
+ * applies them again.
+ */
 export const PENDING_BYTES_MAX = 4 * MB;
-/** The same while a snapshot is being sent, which postpones checkpoints. */
+/** The limit for such entries while a snapshot is being sent, which postpones checkpoints. */
 export const POSTPONED_BYTES_MAX = 8 * MB;
-/** Log entries that are in a checkpoint and kept for followers. */
+/** The limit for the log entries that are in a checkpoint and kept for followers. */
 export const LOG_TAIL_BYTES_MAX = 32 * MB;
 
 /** Memory for everything but records, of all replicas together. */
 const OTHER_MEMORY_MB = 44;
 /** Commands that create records are refused when this share of the memory for records is used. */
 const MEMORY_SHARE = 0.75;
-/** The same for storage: a snapshot from another replica is stored beside the tables in use, and needs as much again. */
+/** They are also refused at this share of the storage, because a snapshot from another replica is stored beside the tables in use. */
 const STORAGE_SHARE = 0.45;
 
 export interface RecordLimits {

@@ -43,7 +43,7 @@ type MemberPath = Exclude<keyof PeerCalls, AnyReplicaPath>;
 
 const v = VERSIONS.messages.newest;
 
-/** Also a replica without a group answers these. */
+/** Any replica answers these calls, even one without a group. */
 const ANY_REPLICA: {
   readonly [Path in AnyReplicaPath]: (
     request: PeerCalls[Path]["request"],
@@ -68,7 +68,7 @@ interface MemberCallContext extends PeerCallContext {
   readonly engine: Engine;
 }
 
-/** A message reaches these only if it was sent by a member of the group to this member of it. */
+/** These calls are answered only if a member of the group sent them to this member. */
 const MEMBER: {
   readonly [Path in MemberPath]: (
     request: PeerCalls[Path]["request"],
@@ -192,6 +192,6 @@ function answerMember<Path extends MemberPath>(
     context.misaddressed(request, detail);
     return { v, type: "mismatch", detail };
   }
-  if (engine.stateMachine.member(from)?.role === "removed") return { v, type: "removed" };
+  if (engine.stateMachine.members.get(from)?.role === "removed") return { v, type: "removed" };
   return MEMBER[path](request, { ...context, engine });
 }

@@ -58,7 +58,7 @@ export class ReadyLoop {
     };
   }
 
-  /** Until the core asks for nothing more. Whether anything was written. */
+  /** Carries out batches until the core asks for nothing more. Returns whether anything was written. */
   processReady(): boolean {
     const { raft, checkpoints } = this.#options;
     let wrote = this.#writeSent();
@@ -106,7 +106,10 @@ export class ReadyLoop {
     return wrote;
   }
 
-  /** At once, because of the output gate. Only a candidate needs the true instant: its timer begins then. */
+  /**
+   * Reports a batch as durable at once, which the output gate makes safe. Only a candidate waits for the write, because its
+   * election timer begins then.
+   */
   #reportDurable({ sequence, sendAfterPersist }: Ready<Command>): void {
     const { raft, sync, event } = this.#options;
     const report = (): void => raft.advance({ persisted: sequence });
@@ -134,7 +137,7 @@ export class ReadyLoop {
     );
   }
 
-  /** Before anything else, because batches are written in their order. */
+  /** Writes the entries that were sent early. This comes before any other write, because batches are written in their order. */
   #writeSent(): boolean {
     const unwritten = this.#unwritten;
     if (unwritten === undefined) return false;

@@ -34,7 +34,7 @@ import { addRequests } from "./storage/stored-metrics.ts";
 
 export interface Env {
   readonly REPLICA: DurableObjectNamespace<Replica>;
-  /** Only where the replicas are on several hosts. */
+  /** This binding exists only where the replicas are on several hosts. */
   readonly HOST_NETWORK?: HostNetwork;
 }
 
@@ -49,7 +49,7 @@ const DRAINING = {
 } as const satisfies Declined;
 /** How long an instance that failed may take to store the reason. */
 const ENDING_MS_MAX = 1000;
-/** By then an instance that is reset has ended. */
+/** An instance that is reset has ended within this time. */
 const RESET_MS = 250;
 
 function textOf(answer: string | object | undefined): string | undefined {
@@ -70,7 +70,7 @@ export class Replica extends DurableObject<Env> {
   #isErased = false;
   #store: Store;
   #failures: FailureRecord;
-  /** Outlives the engine: event streams go on while the replica is stopped and started. */
+  /** The observations outlive the engine, because event streams go on while the replica is stopped and started. */
   readonly #observations = new Observations();
   readonly #notifier = new WorkNotifier();
   readonly #arrivals: ArrivalOrder;
@@ -181,7 +181,7 @@ export class Replica extends DurableObject<Env> {
     };
   }
 
-  /** An event has come in: the engine that takes it, if there is one. */
+  /** Called for every incoming request. Returns the engine that takes it, if there is one. */
   #onRequest(): Engine | undefined {
     const engine = this.#getOrStartEngine();
     engine?.invocationTimer.entered(this.#now());
@@ -219,7 +219,7 @@ export class Replica extends DurableObject<Env> {
     this.ctx.acceptWebSocket(socket);
     socket.serializeAttachment(listener);
     this.#notifier.connected(listener, socket);
-    // Also while the group is idle: the worker's pull will wake it.
+    // Workers are notified even while the group is idle, because their pulls will wake it.
     this.#notifier.notify(engine.stateMachine, engine.raft.entryTime);
     return new Response(null, { status: 101, webSocket: client } as ResponseInit);
   }
@@ -236,7 +236,7 @@ export class Replica extends DurableObject<Env> {
     const { cluster_id } = this.#configuration;
     if ((this.#ownClusterId ?? cluster_id) === cluster_id)
       throw new Error(`${cluster_id} is still deployed here`);
-    // The instance may get the repetition of a request.
+    // A request to erase this replica may be repeated at the same instance.
     if (this.#isErased) return { members: [], bytes: 0 };
     const answer = describeRetired(this.#store);
     if (!erase) return answer;
@@ -268,7 +268,10 @@ export class Replica extends DurableObject<Env> {
     return this.#clock.read();
   }
 
-  /** Pending timers would be late by as much. A new instance has none, and the alarm starts it even if no request does. */
+  /**
+   * Restarts this instance, because its pending timers would be late by as much. The alarm starts the new one even if no
+   * request does.
+   */
   #clockWentBack(ms: number): void {
     this.#log(`clock: went back by ${Math.round(ms / 1_000)} s; this instance starts anew`);
     this.#reset("the clock went back", Date.now() + RESET_MS);
@@ -296,7 +299,10 @@ export class Replica extends DurableObject<Env> {
     log({ replica: this.#name, ...fields, message: text });
   }
 
-  /** From the id under which it was addressed: cluster id, slash, name. The platform may forget that name; the storage has it, too. */
+  /**
+   * The name is the end of the id under which this object was addressed: cluster id, slash, name. The platform may forget that
+   * id, so the storage has the name too.
+   */
   get #name(): string {
     const name = this.ctx.id.name?.split("/").at(-1) ?? this.#store.state("identity")?.name;
     if (!name) throw new Error("a replica is addressed by name: cluster id, slash, coordinator-N");
@@ -306,9 +312,9 @@ export class Replica extends DurableObject<Env> {
   /** Where a member is reached; undefined: where the configuration says. */
   #addressOf(member: string): string | undefined {
     const engine = this.#engine;
-    // If it has failed, it may have no state.
+    // An engine that has failed may have no state.
     if (engine === undefined || engine.closed) return undefined;
-    return engine.stateMachine.address(member) ?? engine.peers.addressOf(member);
+    return engine.stateMachine.members.address(member) ?? engine.peers.addressOf(member);
   }
 
   #getIdentity(): Identity {
@@ -390,7 +396,7 @@ export class Replica extends DurableObject<Env> {
     try {
       this.#failures.add(this.#engine?.appliedIndex ?? this.#store.checkpoint?.last.index ?? 0, error);
       this.ctx.storage.sync().then(end, end);
-      // Until then it answers calls and takes part in nothing.
+      // The wait for the flush is limited, because meanwhile this instance takes calls and takes part in nothing.
       setTimeout(end, ENDING_MS_MAX);
     } catch {
       // The storage is what failed, or another instance has taken over.

@@ -35,7 +35,7 @@ export interface CallContext {
 
 interface Calls extends ReplicaCalls, ReplicaStreams {}
 
-/** The replica itself handles the others, because it answers them in more states. */
+/** The replica itself handles the excluded calls, because it also answers them without an engine. */
 type HandledPath = Exclude<keyof Calls, "/observe" | "/fault" | "/membership">;
 
 type Reply<Path extends HandledPath> =
@@ -120,7 +120,7 @@ export async function refusalOfListener(
 ): Promise<Refused | Declined | undefined> {
   const { leadership, quiescence, id } = context.engine;
   if (listenerRefusal(listener, context.engine.stateMachine) === undefined) return undefined;
-  // The worker would register and wake the group as well.
+  // Waking the group costs nothing extra here, because the worker's registration would wake it too.
   await quiescence.wake();
   const declined = await refusalOf("linearizable", context);
   if (declined !== undefined) return declined;

@@ -10,7 +10,7 @@ const PIECE_EVENTS = 500;
 /** A piece is closed when it is longer; an event has at most 1 MiB. */
 const PIECE_CHARACTERS = 128 * 1024;
 const PIECE_OPERATIONS = 100;
-/** A longer answer has no `ids` and `times`: they are in memory until its end. */
+/** An answer with more events has no `ids` and `times`, because these stay in memory until its end. */
 const IDS_MAX = 1_000;
 /** An export keeps inputs that were erased meanwhile, so a reader that hangs must not keep it open for good. */
 const EXPORT_PAUSE_MS_MAX = 600_000;
@@ -25,7 +25,7 @@ function streamed(
   const encoder = new TextEncoder();
   const body = new ReadableStream<Uint8Array>({
     async pull(controller) {
-      // A pull that gives nothing is not followed by another one.
+      // The stream does not pull again after a pull that gave nothing, so empty pieces are skipped here.
       let piece = next();
       while (piece.text === "" && !piece.done) {
         await nextTurn();

@@ -1,7 +1,7 @@
 /** Calls the function that applies a command, by the command's type. */
 
 import { pauseCircuit, putCircuit, retireCircuit } from "./apply/circuits.ts";
-import { appendEvent, forgetEvents } from "./apply/events.ts";
+import { appendEvent, pruneEvents } from "./apply/events.ts";
 import { checkFile, deleteFile, openFile, putFilePart, releaseFile, sweepFiles } from "./apply/files.ts";
 import { importLine, refusalDuringImport } from "./apply/import.ts";
 import {
@@ -20,7 +20,7 @@ import {
   cancelTask,
   changeTasks,
   deleteTask,
-  forgetTasks,
+  pruneTasks,
   retryTask,
   submitBatch,
   submitTask,
@@ -52,7 +52,7 @@ export function applyCommand(
     case "change-tasks":
       return changeTasks(state, command);
     case "forget-tasks":
-      return forgetTasks(state, command);
+      return pruneTasks(state, command);
     case "cancel-task":
       return cancelTask(state, command);
     case "retry-task":
@@ -91,7 +91,7 @@ export function applyCommand(
     case "append-event":
       return appendEvent(state, command, place);
     case "forget-events":
-      return forgetEvents(state, command);
+      return pruneEvents(state, command);
     case "put-operation":
       return operations.put(command, place);
     case "put-circuit":

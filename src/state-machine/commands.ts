@@ -41,7 +41,7 @@ export interface ClientKey {
 }
 
 interface Submission extends CommandBase {
-  /** Not part of the task, so that rules before version 8 disregard it and tasks are accepted during a deployment. */
+  /** This field is outside the task, so that rules before version 8 ignore it and tasks are accepted during a deployment. */
   readonly input_retention?: "until-proved";
 }
 
@@ -87,7 +87,7 @@ export interface ChangeTasks extends CommandBase {
   readonly task_ids: readonly string[];
 }
 /** Proposed by the leader. Deletes up to `limit` tasks that ended before `ended_before`. */
-export interface ForgetTasks extends CommandBase {
+export interface PruneTasks extends CommandBase {
   readonly type: "forget-tasks";
   readonly ended_before: Instant;
   readonly limit: number;
@@ -139,7 +139,7 @@ export interface CompleteLease extends CommandBase {
   readonly worker_id: string;
   readonly proof: unknown;
   readonly proof_digest: string;
-  /** All of them, where the prover determined some. */
+  /** All public signals of the proof. They are present only if the prover determined some of them. */
   readonly public_inputs?: readonly string[];
   readonly public_values?: string;
   /** How long the proof took, as the worker says. */
@@ -166,7 +166,7 @@ export interface FailLease extends CommandBase {
   readonly error_code: string;
   readonly message: string;
   readonly retryable: boolean;
-  /** Absent: the task's. */
+  /** Whose fault the failure was; absent: the task's. */
   readonly cause?: FailureCause | undefined;
   readonly lacks?: "memory" | undefined;
   /** The router's `MACHINE_FAULT_WAIT_MS`; absent: the default. */
@@ -208,7 +208,7 @@ export interface AppendEvent extends CommandBase {
   readonly client_key?: ClientKey;
 }
 /** Proposed by the leader. Deletes all events but the newest `retain`. */
-export interface ForgetEvents extends CommandBase {
+export interface PruneEvents extends CommandBase {
   readonly type: "forget-events";
   readonly retain: number;
 }
@@ -216,11 +216,11 @@ export interface ForgetEvents extends CommandBase {
 export interface ImportLine extends CommandBase {
   readonly type: "import-line";
   readonly export_id: string;
-  /** Counted from 1. */
+  /** The number of the line, counted from 1. */
   readonly line: number;
   readonly item: ExportLine;
 }
-/** The same again changes nothing; URLs and texts may change, and nothing else. */
+/** Registers a circuit. A repeat may change the URLs and texts of its definition, and nothing else. */
 export interface PutCircuit extends CommandBase {
   readonly type: "put-circuit";
   readonly circuit: Required<Pick<CircuitRecord, "name" | "vk_hash" | "digest">> &
@@ -229,7 +229,7 @@ export interface PutCircuit extends CommandBase {
   /** The artifacts, if some are in the store. */
   readonly files?: NamedFiles;
 }
-/** It takes no new tasks from then on; open ones are finished. */
+/** Retires a circuit: it takes no new tasks from then on, and its open ones are finished. */
 export interface RetireCircuit extends CommandBase {
   readonly type: "retire-circuit";
   readonly name: string;
@@ -273,7 +273,7 @@ export type Command =
   | SubmitTask
   | SubmitBatch
   | ChangeTasks
-  | ForgetTasks
+  | PruneTasks
   | CancelTask
   | RetryTask
   | DeleteTask
@@ -292,7 +292,7 @@ export type Command =
   | DrainWorker
   | RemoveWorker
   | AppendEvent
-  | ForgetEvents
+  | PruneEvents
   | PutOperation
   | PutCircuit
   | RetireCircuit

@@ -16,10 +16,10 @@ import type {
  * read (`queries/export.ts`), validated (`api/exports.ts`) and imported (`apply/import.ts`).
  */
 export interface ExportedRecords {
-  /** With its definition, where that is kept. */
+  /** A circuit is exported with its definition, if that is still stored. */
   circuit: CircuitRecord & { readonly definition?: CircuitDefinition };
   event: EventRecord;
-  /** Without its bytes. */
+  /** The record of a file is exported without the file's bytes. */
   file: FileRecord;
   history: HistoryRecord;
   operation: OperationRecord;

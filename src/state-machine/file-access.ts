@@ -16,7 +16,7 @@ import { CIRCUITS, resultOf } from "./state/file-register.ts";
 import type { State } from "./state/state.ts";
 import type { ShownFile, TaskView } from "./views.ts";
 
-/** @param name of the file in the request */
+/** @param name the name that the request gives the file */
 export function fileNotFound(file_id: string, name?: string): Refused {
   const detail = `${name === undefined ? "" : `file ${name}: `}there is no file ${file_id} that this token may use: it may be incomplete, or deleted because nothing referred to it`;
   return refused("file-not-found", detail);
@@ -29,7 +29,7 @@ function owns({ owner, references }: FileRecord, by: Caller | undefined): boolea
   return ofTasks.length === 0 ? owner === by.owner : ofTasks.some(([referrer]) => referrer === by.owner);
 }
 
-function holdsLeaseFor(state: State, file_id: string, { owner }: Caller): boolean {
+function hasLeaseFor(state: State, file_id: string, { owner }: Caller): boolean {
   for (const worker of state.workers.all()) {
     if (worker.owner !== owner) continue;
     if (state.leasesOf(worker.worker_id).some(({ task }) => storedIds(task.files).includes(file_id)))
@@ -67,7 +67,7 @@ export function managedBy(state: State, file_id: string, by: Caller | undefined)
   return file !== undefined && (by?.operator === true || owns(file, by)) ? file : undefined;
 }
 
-/** @param prover the caller's token has this role */
+/** Returns the file if the caller may download it. @param prover whether the caller's token has the prover role */
 export function readableBy(
   state: State,
   file_id: string,
@@ -78,7 +78,7 @@ export function readableBy(
   if (file?.state !== "complete") return undefined;
   if (by === undefined || by.operator || owns(file, by)) return file;
   const ofCircuit = file.references.some(([referrer]) => referrer === CIRCUITS);
-  return prover && (ofCircuit || holdsLeaseFor(state, file_id, by) || isLeasedResult(state, file, by))
+  return prover && (ofCircuit || hasLeaseFor(state, file_id, by) || isLeasedResult(state, file, by))
     ? file
     : undefined;
 }
@@ -119,7 +119,10 @@ export function resultNamed(state: State, proof: unknown, by: Caller | undefined
     : fileNotFound(file_id);
 }
 
-/** URLs can contain credentials, and with the hash of a secret one can test guesses. */
+/**
+ * Hides the URLs and hashes of a task's files from other tokens: a URL can contain credentials, and a hash lets one test
+ * guesses of a secret.
+ */
 export function shownFiles(task: TaskRecord, by: Caller | undefined): Pick<TaskView, "files" | "proof"> {
   const isOwn = by === undefined || by.operator || task.owner === by.owner;
   const shown = (file: FileReference): ShownFile => {

@@ -18,7 +18,7 @@ export interface StoredReference extends FileContent {
 
 /** A file in the cluster's store, or one that provers download from elsewhere. */
 export type FileReference = (StoredReference | (FileContent & { readonly url: string })) & {
-  /** For provers only: the state machine stores it and hands it out. */
+  /** The file name extension for the prover. The state machine only stores it and hands it out. */
   readonly extension?: string | undefined;
 };
 
@@ -33,7 +33,7 @@ export interface CheckProgress {
 
 export type CheckResult = CheckProgress | "matches" | "differs";
 
-/** `owner` has uploaded it. */
+/** A file in the cluster's store. Its `owner` is the token that uploaded it. */
 export interface FileRecord extends StoredReference, Owned {
   readonly v: 1;
   /** The record of a deleted file stays until the store certainly has no object of it. */
@@ -44,19 +44,22 @@ export interface FileRecord extends StoredReference, Owned {
   /** Rises with every change of `parts` or `checked`. A check counts only for the revision that it has read. */
   readonly revision: number;
   readonly checked?: CheckProgress;
-  /** Times that the file was announced and not named since. All holds end at `due`. */
+  /** A hold keeps a file that no task or circuit names yet. Each announcement adds one, and all holds end at `due`. */
   readonly holds: number;
-  /** By the owner of the tasks that refer to it. The same bytes can be the result of tasks of several owners. */
+  /**
+   * The references to the file, counted by the owner of the referring tasks. The same bytes can be the result of tasks of
+   * several owners.
+   */
   readonly references: readonly (readonly [referrer: string, count: number])[];
   /** When its holds end or, once it is deleted, when the leader removes its objects. */
   readonly due: number;
-  /** Since when no upload of a part can begin. */
+  /** From this time on, no upload of a part can begin. */
   readonly closed_at?: number;
   /** The newest of the tasks that refer to it, so that a refusal can name them. Older rules noted none. */
   readonly tasks?: readonly (readonly [task_id: string, referrer: string])[];
-  /** It is being uploaded, and counts only against the room of its owner. */
+  /** The file is being uploaded, and counts only against the quota of its owner. */
   readonly unfinished?: true;
-  /** It is deleted, and the store has failed to remove its objects. */
+  /** The file is deleted, but the store has failed to remove its objects. */
   readonly undeleted?: true;
 }
 
@@ -88,13 +91,13 @@ export interface FileAmount {
 export interface FileUsage extends FileAmount {
   /** The part of it that is still being uploaded, by token. */
   readonly unfinished?: readonly (FileAmount & { readonly owner: string })[];
-  /** Number of the records with this mark, and the last error of the store. */
+  /** The number of files that are marked `undeleted`. `error` is the store's last error for them. */
   readonly undeleted?: number;
   readonly error?: string;
 }
 
 export type FileCommandBody =
-  /** Holds the caller's file with this content, which gets `file_id` if it is new. */
+  /** Adds a hold on the caller's file with this content. A new file gets the id `file_id`. */
   | {
       readonly type: "open-file";
       readonly file: StoredReference & Pick<FileRecord, "part_bytes">;
@@ -103,7 +106,7 @@ export type FileCommandBody =
       /** A file with this content whose bytes the store has lost. */
       readonly instead_of?: string;
     }
-  /** The object with this tag is in the store. */
+  /** Records that the store has the object of a part, under this tag. */
   | { readonly type: "put-file-part"; readonly file_id: string; readonly part: number; readonly tag: string }
   | {
       readonly type: "check-file";
@@ -123,7 +126,7 @@ export type FileCommandBody =
         readonly emptied: boolean;
         readonly failed?: true;
       }[];
-      /** The last one of the store, for those that have `failed`. */
+      /** The store's last error for the files that have `failed`. */
       readonly error?: string;
     };
 
@@ -144,7 +147,7 @@ export function partLength(
   return Math.min(part_bytes, bytes - part * part_bytes);
 }
 
-/** The ids of those that are in the cluster's store, each once. */
+/** Returns the ids of the files that are in the cluster's store, each once. */
 export function storedIds(files: Readonly<Record<string, object>> = {}): readonly string[] {
   return [
     ...new Set(Object.values(files).flatMap((file) => ("file_id" in file ? String(file.file_id) : []))),

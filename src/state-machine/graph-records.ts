@@ -3,13 +3,13 @@
 export const PARENTS_MAX = 256;
 /** Bounds the records that go when a parent is deleted. */
 export const CHILDREN_MAX = 100_000;
-/** What a worker needs for a task with parents. */
+/** The capability that a worker needs for a task with parents. */
 export const PARENTS_CAPABILITY = "after";
 
 /** Task ids by the name of the file that has their result. */
 export type Parents = Readonly<Record<string, string>>;
 
-/** In a lease: a file that is the result of a parent. */
+/** A file of a lease that stands for the result of a parent. */
 export interface ParentResult {
   readonly parent: string;
 }
@@ -17,10 +17,10 @@ export interface ParentResult {
 /** The first children of a parent, and its counts. Further children are in pages that have only `ids`. */
 export interface ChildrenRecord {
   readonly v: 1;
-  /** In order of arrival. A deleted child stays listed. */
+  /** The ids of the children in order of arrival. A deleted child stays listed. */
   readonly ids: readonly string[];
   readonly total?: number;
-  /** Children that have not ended. They keep the parent. */
+  /** The number of children that have not ended. They keep the parent from being deleted. */
   readonly open?: number;
   /** The parent has outlasted its retention, and has left the queue of ended tasks. */
   readonly overdue?: true;
@@ -38,11 +38,11 @@ export interface GraphStep {
 export interface GraphProgress {
   readonly oldest: number;
   readonly next: number;
-  /** Children that the first step has reached. */
+  /** The number of children that the first step has already updated. */
   readonly reached: number;
 }
 
-/** Each id once. */
+/** Returns the ids of a task's parents, each once. */
 export function parentIds({ after }: { readonly after?: Parents }): readonly string[] {
   return after === undefined ? [] : [...new Set(Object.values(after))];
 }

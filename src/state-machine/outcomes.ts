@@ -13,7 +13,7 @@ export interface LeaseGrant {
   readonly files?: LeaseFiles;
   readonly sealed_to?: string;
   readonly blinding: string;
-  /** Null where the prover determines it. */
+  /** The public signals of the statement. A signal is null where the prover determines it. */
   readonly public_inputs: readonly (string | null)[];
   readonly context?: string;
   readonly expected_values?: ValuesCondition;
@@ -65,7 +65,7 @@ export interface BatchOutcome {
     readonly cached: boolean;
     readonly status: TaskRecord["status"];
   }[];
-  /** Those that were not submitted; absent: none. */
+  /** The items that were refused; absent: none. */
   readonly refused?: readonly ({ readonly index: number } & Pick<Refused, "code" | "detail">)[];
 }
 
@@ -88,7 +88,7 @@ export type Outcome =
       /** The optional parts of the worker protocol that the rules in force have; absent: none. */
       readonly features?: readonly string[];
     }
-  /** Without leases if there is no task or no free slot, or if the worker is draining. */
+  /** `leases` is empty if there is no task or no free slot, or if the worker is draining. */
   | { readonly type: "granted"; readonly leases: readonly LeaseGrant[] }
   | {
       readonly type: "completed";
@@ -133,7 +133,7 @@ export function workerUnknown(worker_id: string): Refused {
   return refused("worker-unknown", `worker ${worker_id} is not registered: register it (again)`);
 }
 
-/** Does not name the owner. `instead`: an alternative for the caller. */
+/** The message does not name the owner. @param instead an alternative for the caller */
 export function notOwner(what: string, instead = ""): Refused {
   return refused("not-owner", `${what} belongs to another token: ${instead}use that token or an operator's`);
 }

@@ -7,9 +7,9 @@
 export interface Caller {
   /** Name of the token. */
   readonly owner: string;
-  /** May change records of other owners. */
+  /** The caller may change records of other owners. */
   readonly operator?: true;
-  /** Does not see records of other owners. */
+  /** The caller does not see records of other owners. */
   readonly separate?: true;
 }
 

@@ -48,28 +48,28 @@ export interface RecordTypes {
   operation_order: BucketRecord<OperationEntry>;
   /** Buckets of {@link SystemEventEntry}, by number. */
   system_events: BucketRecord<SystemEventEntry>;
-  /** By place in the ring of its pages. */
+  /** Pages of the work history, by their place in its ring. */
   history: HistoryRecord;
   /** Buckets of command ids with their answers, kept 60 s, by number. */
   commands: BucketRecord<CommandAnswer>;
-  /** Registered ones, by name. */
+  /** Registered circuits, by name. */
   circuits: CircuitRecord;
-  /** By name of the circuit: keys are large, and not kept in memory. */
+  /** Definitions by the name of their circuit. They have their own table, because keys are too large to keep in memory. */
   circuit_definitions: CircuitDefinitionRecord;
   files: FileRecord;
-  /** By hash, size and owner. */
+  /** An index of files by hash, size and owner. */
   file_contents: FilePointer;
-  /** By the instant at which a file is due, and its id. */
+  /** An index of files by the instant at which they are due, and their id. */
   file_dues: FilePointer;
-  /** By id of the parent; further pages by that id, a space and their number. */
+  /** Lists of children by the id of their parent. A further page has that id, a space and its number as key. */
   children: ChildrenRecord;
   /** Buckets of {@link GraphStep}, by number. */
   graph_steps: BucketRecord<GraphStep>;
-  /** By replica id. */
+  /** Current and former members, by replica id. */
   members: MemberRecord;
-  /** By replica id. Most replicas have none: they are where the configuration says. */
+  /** Addresses by replica id. Most replicas have none, because they are where the configuration says. */
   addresses: AddressRecord;
-  /** By node id. */
+  /** Location hints by node id. */
   locations: LocationRecord;
   /** One record, `meta`. Written by `takeChanges`, not by every command. */
   meta: MetaRecord;
@@ -96,7 +96,7 @@ export interface Arrival {
 
 /** What scheduling needs of a task's `avoids`. */
 export interface Avoiding {
-  /** Equal for tasks that the same workers may take. */
+  /** The key is equal for tasks that the same workers may take. */
   readonly key: string;
   /** When the key changes. */
   readonly step_at?: number;
@@ -121,7 +121,7 @@ export interface TaskIndexEntry
     | "takes_turns"
   > {
   readonly status: StatusIn<"waiting">;
-  /** See `scheduling/needs.ts`; absent: none. */
+  /** What the task needs of a worker (`scheduling/needs.ts`); absent: nothing. */
   readonly needs?: string;
   /** See `scheduling/avoidance.ts`; absent: the task avoids no worker. */
   readonly avoiding?: Avoiding;
@@ -139,7 +139,7 @@ export function isWhole(task: OpenTask): task is TaskRecord {
 /** What a search needs. The tasks that it rules out may be given like deleted ones, which saves reading or parsing them. */
 export interface TaskSearch<Place = ArrivalPlace> {
   readonly wanted?: (place: Place) => boolean;
-  /** Is given the record as JSON text. */
+  /** Tells from the JSON text of a record whether it can match. */
   readonly mayMatch?: (json: string) => boolean;
 }
 

@@ -45,7 +45,7 @@ export interface AttemptRecord {
   readonly earlier_outcome?: AttemptOutcome;
   /** Why this failure spent no attempt; absent if it did. */
   readonly cause?: Exclude<FailureCause, "task">;
-  /** Only for a worker that reports phases, the last one. `granted`: it has reported none yet. */
+  /** The phase that the worker reported last, or `granted` before its first report. Absent if it does not report phases. */
   readonly phase?: LeasePhase | "granted";
   /** Why the phase does not end, as the worker says. */
   readonly note?: string;
@@ -77,20 +77,20 @@ export interface FailedWorker {
 
 /** Which workers a task avoids after failures (`scheduling/avoidance.ts`). `advance-tasks` removes each time when it has passed. */
 export interface Avoidance {
-  /** In order of their ids. */
+  /** The workers on which the task has failed, in order of their ids. */
   readonly workers: readonly FailedWorker[];
-  /** Until then, none of them gets the task. */
+  /** Until then, none of these workers gets the task. */
   readonly backoff_until?: Instant;
-  /** Until then, only those marked `earlier` do. */
+  /** Until then, the task goes to such a worker only if it is marked `earlier`. */
   readonly rest_until?: Instant;
   /**
-   * They leave the task to a better worker that is `idle`, or also to one that is `busy`. `trusted` is for the last attempt: any worker
-   * whose last task failed also leaves it to one whose last task did not.
+   * These workers leave the task to one whose turn comes before theirs: if that one is `idle`, or even if it is `busy`.
+   * `trusted` is for the last attempt: any worker whose last task failed also leaves it to one whose last task did not.
    */
   readonly awaits?: "idle" | "busy" | "trusted";
   /** When `awaits` ends; absent: never. */
   readonly awaits_until?: Instant;
-  /** The first failure that was not the task's own. */
+  /** The time of the first failure that was not the task's own. */
   readonly first_fault_at?: Instant;
   /** The wait for machines is over. The task ends when all its workers have tried it since. */
   readonly last_round?: true;
@@ -102,7 +102,7 @@ export interface Avoidance {
 export interface SubmittedTask {
   readonly task_id: string;
   readonly circuit: string;
-  /** Registered by an operator, and not part of the code. */
+  /** The circuit was registered by an operator, and is not part of the code. */
   readonly registered?: true;
   readonly circuit_type: string;
   /**
@@ -114,13 +114,13 @@ export interface SubmittedTask {
   readonly input_bytes?: number;
   /** Large inputs. They are erased together with `input`. */
   readonly files?: NamedFiles;
-  /** The recipient of its envelope, which is part of `input`. Only a worker with this among its capabilities gets the task. */
+  /** The recipient of the sealed envelope in `input`. Only a worker with this among its capabilities gets the task. */
   readonly sealed_to?: string;
   /** The tasks whose results it waits for. */
   readonly after?: Parents;
   /** Troika does not verify the proof, which is a file. */
   readonly verified?: false;
-  /** Only the lease holder receives it. */
+  /** A secret random number that keeps others from guessing the input. Only the lease holder receives it. */
   readonly blinding: string;
   /** Hash of circuit and canonical input. In a record with an owner, a space and the owner follow. */
   readonly content_hash: string;
@@ -154,14 +154,14 @@ export interface TaskRecord extends SubmittedTask, Owned {
   /** The order of arrival: at least the log index of the submission, and more for the later ones of a batch. */
   readonly sequence: number;
   readonly status: TaskStatus;
-  /** Its owner is a separate tenant, and takes turns with the others. */
+  /** The task's owner is a separate tenant, and takes turns with the other tenants. */
   readonly takes_turns?: true;
   /** Input and blinding are erased when the task is completed; absent: they stay as long as the task. */
   readonly input_retention?: "until-proved";
   readonly created_at: Instant;
   /** Log index of the submission; absent in tasks that are older than version 5 of the rules. */
   readonly created_index?: number;
-  /** Not assigned before this instant, because of a delay or a retry's backoff. */
+  /** The task is not assigned before this instant, because of a delay or a retry's backoff. */
   readonly not_before?: Instant;
   /** When the current lease, or the one that ended the task, was granted. */
   readonly started_at?: Instant;
@@ -175,11 +175,11 @@ export interface TaskRecord extends SubmittedTask, Owned {
   readonly losses: number;
   /** The task fails at this many losses; absent: at the default number. */
   readonly losses_max?: number;
-  /** Absent if the task has not failed since it was submitted or retried. */
+  /** The workers that the task avoids; absent if it has not failed since it was submitted or retried. */
   readonly avoids?: Avoidance;
-  /** While it is blocked: the ids of the parents that are not known to be completed. */
+  /** While the task is blocked, these are the ids of the parents that are not known to be completed. */
   readonly awaits?: readonly string[];
-  /** While it is blocked: the ids of the parents that a step of a retry has yet to reach. */
+  /** While the task is blocked, these are the ids of the parents that a step of a retry has yet to reach. */
   readonly retries_parents?: readonly string[];
   /** The first ancestor that ended without a result, if the task has failed for that reason. */
   readonly failed_parent?: string;
@@ -202,12 +202,12 @@ export type ValuesCondition = { readonly sha256: string } | { readonly prefix: s
 export type WorkerState = "active" | "suspect" | "dead";
 
 /**
- * A worker without a sign of life (heartbeat, pull or open socket) is `suspect` after one lease period and `dead` after so
+ * A worker without a sign of life (heartbeat, pull or open socket) is `suspect` after one lease period and `dead` after this
  * many. Its leases end then, and so does a lease that heartbeats leave out. `worker-liveness.ts` applies the rule.
  */
 export const LEASE_PERIODS_UNTIL_DEAD = 2;
 
-/** Leases that one worker can hold. */
+/** The most leases that one worker can hold. */
 export const LEASES_MAX = 1_000;
 
 export interface WorkerRecord extends Owned {
@@ -265,7 +265,7 @@ export interface FeedPosition {
 export interface SystemEventEntry extends FeedPosition, Owned {
   readonly name: string;
   readonly body: Readonly<Record<string, string | number | boolean>>;
-  /** Absent in events that are older than version 5 of the rules. */
+  /** The time of the log entry; absent in events that are older than version 5 of the rules. */
   readonly at?: Instant;
 }
 
@@ -286,7 +286,7 @@ export interface OperationRecord extends Owned {
   readonly digest: string;
   readonly schema_version: number;
   readonly daemon_id?: string;
-  /** As the client sent it. */
+  /** The client's own timestamp, as it was sent. */
   readonly timestamp?: number | string;
   readonly log_index: number;
   readonly term: number;
@@ -327,17 +327,17 @@ export interface CircuitRecord {
   readonly digest?: string;
   /** The time limit for tasks that have none of their own. */
   readonly max_runtime_ms?: number;
-  /** What a worker must announce to get its tasks. */
+  /** The capability that a worker must announce to get the circuit's tasks. */
   readonly capability?: string;
   /** Ids of its artifacts in the store, until its last task has ended. */
   readonly files?: readonly string[];
-  /** Takes no new tasks. */
+  /** The circuit takes no new tasks. */
   readonly retired?: true;
-  /** Only a retired circuit has this count. Provers serve it until these tasks have ended. */
+  /** The number of open tasks of a retired circuit. Provers serve it until these tasks have ended. */
   readonly open_tasks?: number;
 }
 
-/** As it was registered, with what the check of its key has found. The state machine looks at none of it. */
+/** A definition as it was registered, with what the check of its key has found. */
 export type CircuitDefinition = Readonly<Record<string, unknown>>;
 
 export interface CircuitDefinitionRecord {
@@ -373,14 +373,14 @@ export interface AnswerRecord {
   /** Hash of the request. */
   readonly digest: string;
   readonly index: number;
-  /** As {@link CommandAnswer.outcome}. */
+  /** The outcome is stored like {@link CommandAnswer.outcome}. */
   readonly outcome: unknown;
 }
 
 /** The first outcome under a command id. */
 export interface CommandAnswer {
   readonly id: string;
-  /** Contains only the ids of leases. Their inputs are in the tasks. */
+  /** The stored outcome has only the ids of its leases. Their inputs are in the tasks. */
   readonly outcome: unknown;
   /** The outcome was itself a repeat, by an idempotency key. */
   readonly replayed?: true;
@@ -403,8 +403,8 @@ export interface ImportRecord {
   /** `given-up`: a client created records after a long pause, so the import cannot continue. */
   readonly state: "begun" | "done" | "given-up";
   /**
-   * Added to log indexes where clients use them as cursors: in new operations and in the ids of events. So these follow all cursors
-   * of the other group. Absent before rules 8, which gave imported operations new indexes.
+   * This number is added to log indexes where clients use them as cursors: in new operations and in the ids of events. So
+   * these follow all cursors of the other group. Absent before rules 8, which gave imported operations new indexes.
    */
   readonly offset?: number;
 }
@@ -448,15 +448,15 @@ export interface MetaRecord {
   readonly rules?: number;
   /** The highest `sequence` of a task; absent: no more than the index of the last entry. */
   readonly last_sequence?: number;
-  /** By circuit; absent before version 3. */
+  /** The worker time that each circuit has received; absent before version 3 of the rules. */
   readonly shares?: Readonly<Record<string, CircuitShare>>;
-  /** Positions are entries, not buckets. */
+  /** The queue of ended tasks. Its positions count entries, not buckets. */
   readonly ended?: RingPosition;
   readonly command_answers: RingPosition;
   readonly key_order: RingPosition;
-  /** Used before version 4 of the rules. `operation_queues` replaced it. */
+  /** The ring log of operations before version 4 of the rules. `operation_queues` replaced it. */
   readonly operation_order: RingPosition;
-  /** By lifetime, see `apply/operation-order.ts`. Positions are entries, not buckets. */
+  /** The queues of operations by lifetime (`state/operation-order.ts`). Their positions count entries, not buckets. */
   readonly operation_queues?: Readonly<Record<string, RingPosition>>;
   readonly system_events: RingPosition;
   /** The newest system event that was deleted. */
@@ -466,15 +466,15 @@ export interface MetaRecord {
   /** Size of all stored payloads. */
   readonly operation_bytes: number;
   readonly imported?: ImportRecord;
-  /** Absent if there never was a file. */
+  /** What all files take together; absent if there never was a file. */
   readonly files?: FileUsage;
-  /** Absent if no task ever had parents. */
+  /** The queue of steps for relatives; absent if no task ever had parents. */
   readonly graphs?: GraphProgress;
   /** Circuits whose tasks are not handed out; absent: none. */
   readonly paused?: readonly string[];
   /** For circuits in which several tenants wait: the order of their turns. */
   readonly turns?: readonly (readonly [circuit: string, tenants: readonly string[]])[];
-  /** Oldest first; absent: none. See `state/erasures.ts`. */
+  /** The erasures whose copies are not purged yet, oldest first (`state/erasures.ts`); absent: none. */
   readonly erasures?: readonly ErasurePeriod[];
   /** Replicas keep no copies of what was erased up to this log index. */
   readonly purged_index?: number;
@@ -491,7 +491,7 @@ export interface EndedEntry {
   readonly task_id: string;
   readonly at: Instant;
   readonly status: EndedStatus;
-  /** The end of a task that its children have kept beyond its retention. `at` is then the end of the last child. */
+  /** When the task really ended, if its children have kept it beyond its retention. `at` is then the end of the last child. */
   readonly ended_at?: Instant;
 }
 
@@ -507,9 +507,9 @@ export interface BucketRecord<Entry> {
 export interface HistoryRecord {
   readonly v: 1;
   readonly step: "minute" | "hour";
-  /** Counted since 1970. */
+  /** The number of the page, counted since 1970. */
   readonly page: number;
-  /** Those with tasks, oldest first. */
+  /** The minutes or hours that had tasks, oldest first. */
   readonly steps: readonly HistoryStep[];
 }
 

@@ -13,8 +13,8 @@ export const RULES_VERSION = 9;
 
 /**
  * The version from which each rule holds. Code compares with these names, as in `rules >= RULE.resumesLeases`. What only older
- * rules need is in `legacy/` and `scheduling/strict-priority.ts`.
- * `test/state-machine/old-logs.test.ts` checks that no released number changes.
+ * rules need is in `legacy/` and `scheduling/strict-priority.ts`. `test/state-machine/old-logs.test.ts` checks that no
+ * released number changes.
  */
 export const RULE = {
   /** Waiting tasks grow older, so priorities starve none. */
@@ -22,7 +22,7 @@ export const RULE = {
   fairShare: 3,
 
   keepsFirstAndLastAttempts: 4,
-  boundsForgetting: 4,
+  boundsPruning: 4,
   owners: 4,
   operationQueues: 4,
   pausesWorkers: 4,
@@ -66,9 +66,9 @@ export const RULE = {
   duplicatesAddTags: 9,
   /** The event of a task whose attempt has ended without a proof says why. */
   eventsNameFailures: 9,
-  /** Routers of older versions would hand such an input to its prover letter by letter. */
+  /** An input can be stored as JSON text. Routers of older versions would hand it to its prover letter by letter. */
   inputsAsText: 9,
-  /** A file knows its newest tasks, and a refusal has its name in the task. */
+  /** A file lists the newest tasks that refer to it, and a refusal gives the name that the file has in the task. */
   namesFileUsers: 9,
   /** Routers of older versions cannot read a definition with a newer system or field, and would fail its tasks. */
   newerDefinitions: 9,

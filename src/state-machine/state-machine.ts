@@ -26,9 +26,9 @@ import { LeaseQueries } from "./queries/leases.ts";
 import { relativesOf, resultFor } from "./queries/relatives.ts";
 import { changeablePage, tasksPage } from "./queries/task-pages.ts";
 import { leaseStanding, taskView, workersPage, workerView } from "./queries/tasks-and-workers.ts";
-import { holdsIn } from "./queries/waiting.ts";
+import { waitDetailsIn } from "./queries/waiting.ts";
 import type { RecordKey, Records } from "./record-store.ts";
-import type { EventRecord, Instant, MemberRecord, TaskRecord, WorkerRecord } from "./records.ts";
+import type { EventRecord, Instant, TaskRecord, WorkerRecord } from "./records.ts";
 import { RULE } from "./rules.ts";
 import type { Demand } from "./scheduling/task-queue.ts";
 import { CountsOf } from "./state/counts.ts";
@@ -66,7 +66,7 @@ export interface StateMachine {
   takeChanges(): readonly RecordKey[];
   /** Number of keys that `takeChanges` would return, without those of the counters and the history. */
   readonly changes: number;
-  /** Memory of the large records among them. A small entry can change many. */
+  /** The memory of the large records among the changed ones. A small entry can change many. */
   readonly changedBytes: number;
 
   /** Answers a query with the fields that the caller may see. Null if the record does not exist. */
@@ -74,19 +74,9 @@ export interface StateMachine {
   task(task_id: string): TaskRecord | undefined;
   lease(lease_id: string): LeaseView | undefined;
   worker(worker_id: string, by?: Caller): WorkerView | undefined;
-  /** In order of their names. */
+  /** Returns the workers in order of their names. */
   workers(): readonly WorkerView[];
-  /** Current and former members. */
-  members(): readonly MemberRecord[];
-  member(replica_id: string): MemberRecord | undefined;
-  /** Log index of the newest configuration. */
-  readonly configuredIndex: number;
-  /** Log index of the newest change of members or their addresses. */
-  readonly membersIndex: number;
-  /** The location hint with which a replica was added. */
-  location(node_id: string): string | undefined;
-  /** Where a replica is reached, if that was recorded. */
-  address(replica_id: string): string | undefined;
+  readonly members: Pick<MemberRegister, "all" | "get" | "index" | "changedIndex" | "location" | "address">;
   /** Up to `limit` Critical events with a `seq` after `after`, oldest first. */
   events(after: number, limit: number): readonly EventRecord[];
   /** Number of stored Critical events. */
@@ -125,7 +115,7 @@ export interface StateMachine {
   dueTasks(circuit: string, now: Instant, worker?: WorkerRecord): number;
   /** Names of the registered circuits that take tasks or have open ones. */
   servedCircuits(): readonly string[];
-  /** By circuit. */
+  /** Returns the due tasks of each circuit. */
   demand(now: Instant): ReadonlyMap<string, Demand>;
   /** An estimate of the queue's memory beyond what each task takes. */
   readonly queueBytes: number;
@@ -141,7 +131,7 @@ export interface StateMachine {
    * `grantable` again at that time.
    */
   readonly nextDue: Instant | undefined;
-  /** When time changes the first waiting task, a deadline passes, or a task has relatives to tell: see `advance-tasks`. */
+  /** When `advance-tasks` is next needed: a delay or deadline passes, or the relatives of a task must be updated. */
   readonly nextAdvance: Instant | undefined;
   /** When the oldest ended task ended: see `forget-tasks`. */
   readonly firstEnded: Instant | undefined;
@@ -154,10 +144,6 @@ export interface StateMachine {
   export(place: ExportPlace): Export;
   /** Registrations since this object was built. The leader compares it to notice new workers. */
   readonly registrations: number;
-  /** Current leases that have exceeded their task's `max_runtime_ms`. */
-  overdueLeases(now: Instant): readonly string[];
-  /** When the next lease after `now` will exceed its `max_runtime_ms`. */
-  nextOverdue(now: Instant): Instant | undefined;
 }
 
 export function createStateMachine({ records }: { readonly records: Records }): StateMachine {
@@ -189,7 +175,7 @@ export function createStateMachine({ records }: { readonly records: Records }): 
       check(command, place);
       state.advance(place);
       state.adoptRules(command.v);
-      // The entry has the input even if it creates no task, as a repeat after the proof does.
+      // The log entry contains the input even if it creates no task, as when a completed task is submitted again.
       if ("input_retention" in command) state.erasures.note(state);
       answers.expire();
       operations.expire();
@@ -233,7 +219,7 @@ export function createStateMachine({ records }: { readonly records: Records }): 
           const task = state.task(query.task_id);
           return task === undefined || !maySee(task, query.by)
             ? null
-            : { ...taskView(task, query.by), ...holdsIn(state)(task) };
+            : { ...taskView(task, query.by), ...waitDetailsIn(state)(task) };
         }
         case "relatives":
           return relativesOf(state, query);
@@ -292,16 +278,7 @@ export function createStateMachine({ records }: { readonly records: Records }): 
       return worker && maySee(worker, by) ? workerView(state, worker, by) : undefined;
     },
     workers: () => state.workers.sorted().map((worker) => workerView(state, worker, undefined)),
-    members: () => register.all(),
-    member: (replica_id) => register.get(replica_id),
-    get configuredIndex() {
-      return register.index;
-    },
-    get membersIndex() {
-      return register.changedIndex;
-    },
-    location: (node_id) => register.location(node_id),
-    address: (replica_id) => register.address(replica_id),
+    members: register,
     events: (after, limit) => eventsAfter(state, after, limit),
     get idempotencyKeyMs() {
       return answers.key_ms;
@@ -382,8 +359,6 @@ export function createStateMachine({ records }: { readonly records: Records }): 
     get registrations() {
       return state.workers.registrations;
     },
-    overdueLeases: (now) => state.tasks.deadlines.overdue(now),
-    nextOverdue: (now) => state.tasks.deadlines.nextAfter(now),
   };
 }
 

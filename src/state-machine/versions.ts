@@ -41,7 +41,7 @@ const TASK_FIELDS: { readonly [Field in keyof SubmitTask["task"]]-?: number } = 
   after: RULE.after,
 };
 
-/** The same for the fields that only an imported task has. */
+/** The oldest rules for each field that only an imported task has. */
 const RECORD_FIELDS: { readonly [Field in Exclude<keyof TaskRecord, keyof SubmittedTask>]-?: number } = {
   v: 1,
   owner: 1,
@@ -105,13 +105,13 @@ function isDefinitionOf9({
   );
 }
 
-/** Older code would give it to any worker, or could not verify its proofs. */
+/** Tells whether a circuit needs rules 8. Older code would give its tasks to any worker, or could not verify its proofs. */
 function isCircuitOf8(
   { capability }: Pick<CircuitRecord, "capability">,
   definition: CircuitDefinition = {},
 ): boolean {
   const { signals } = definition;
-  // A field in a list of buses, such as p[0].x.
+  // Such a name is that of a field in a list of buses, such as p[0].x.
   if (Array.isArray(signals) && signals.some((signal) => String(signal?.name).includes("["))) return true;
   return capability !== undefined || signalCount(definition) > 256;
 }

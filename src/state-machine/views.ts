@@ -56,16 +56,16 @@ export type Query = WithCaller & Question;
 type Question =
   | { readonly type: "task"; readonly task_id: string }
   | { readonly type: "relatives"; readonly task_id: string; readonly limit: number; readonly cursor?: string }
-  /** `prover`: the caller's token has this role. */
+  /** Reads the result of a task. `prover` says whether the caller's token has the prover role. */
   | { readonly type: "result"; readonly task_id: string; readonly prover: boolean }
   /** Up to `limit` of these tasks that have ended or do not exist. */
   | { readonly type: "ended-tasks"; readonly task_ids: readonly string[]; readonly limit: number }
-  /** Newest first. */
+  /** Lists tasks, the newest first. */
   | (TaskFilter & {
       readonly type: "tasks";
       readonly limit: number;
       readonly cursor?: string;
-      /** See `idMatcher`. */
+      /** A part of the task's id: see `idMatcher`. */
       readonly id?: string;
       readonly unmatched?: boolean;
     })
@@ -79,25 +79,25 @@ type Question =
   | { readonly type: "lease"; readonly lease_id: string }
   /** The outcome of a batch or a single submission with this idempotency key. Checked before the statements of a repeat are computed. */
   | { readonly type: "batch"; readonly client_key: ClientKey }
-  /** In order of their ids. */
+  /** Lists workers in order of their ids. */
   | (WorkerFilter & { readonly type: "workers"; readonly limit: number; readonly cursor?: string })
   | { readonly type: "worker"; readonly worker_id: string }
-  /** If the caller has uploaded it, or may read it. `prover`: the caller's token has this role. */
+  /** Reads a file that the caller has uploaded or may read. `prover` says whether the caller's token has the prover role. */
   | {
       readonly type: "file";
       readonly file_id: string;
       readonly use: "upload" | "read";
       readonly prover: boolean;
     }
-  /** Those that the caller may delete, in order of their ids. */
+  /** Lists the files that the caller may delete, in order of their ids. */
   | { readonly type: "files"; readonly limit: number; readonly cursor?: string }
   | { readonly type: "file-view"; readonly file_id: string }
-  /** Those of these that the caller's tasks and circuits may refer to. */
+  /** Selects the files that the caller's tasks and circuits may refer to. */
   | { readonly type: "nameable-files"; readonly file_ids: readonly string[] }
-  /** A registered one. */
+  /** Reads a registered circuit. */
   | { readonly type: "circuit"; readonly name: string }
   | { readonly type: "circuits"; readonly limit: number; readonly cursor?: string }
-  /** Hashes of the keys of those of these circuits that are registered and need no other capability; absent: none. */
+  /** Reads the key hashes of registered circuits. A circuit that needs a capability outside `capabilities` is left out. */
   | {
       readonly type: "circuit-keys";
       readonly names: readonly string[];
@@ -111,7 +111,7 @@ type Question =
       readonly to: Instant;
     }
   | { readonly type: "operation"; readonly operation_id: string }
-  /** In log order, from the first one after log index `after`. */
+  /** Lists operations in log order, from the first one after log index `after`. */
   | {
       readonly type: "operations";
       readonly state?: OperationState;
@@ -156,7 +156,7 @@ export interface Page<Item> {
 
 export interface Relative {
   readonly task_id: string;
-  /** Both are absent if the task was deleted. */
+  /** `status` and `circuit` are absent if the task was deleted. */
   readonly status?: TaskStatus;
   readonly circuit?: string;
 }
@@ -174,7 +174,7 @@ export type TaskResult = Pick<TaskRecord, "task_id" | "circuit"> &
 export interface EndedTasks {
   readonly ended: readonly TaskView[];
   readonly not_found: readonly string[];
-  /** Others have ended too, or do not exist. */
+  /** More of the tasks have ended or do not exist than the answer lists. */
   readonly more: boolean;
 }
 
@@ -200,15 +200,15 @@ type HiddenOfTask =
 
 /** A task in a list, without its large fields. */
 export type TaskSummary = Without<TaskRecord, HiddenOfTask | "files" | "proof" | "public_values"> &
-  Holds &
+  WaitDetails &
   Progress & {
     /** With the filter `worker_id`: how the last attempt of this worker ended. Absent while it lasts. */
     readonly worker_outcome?: AttemptOutcome;
   };
 
-/** Why a waiting task is not handed out. */
-export interface Holds {
-  /** Its circuit is. */
+/** The fields of an open task's view that are derived from the queue, the workers and its circuit. */
+export interface WaitDetails {
+  /** The task's circuit is paused. */
   readonly paused?: true;
   /** No worker of its circuit has what it needs. */
   readonly unmatched?: true;
@@ -242,7 +242,7 @@ export interface Wait {
   readonly parents?: readonly string[];
   /** When the task is tried next, where a time decides that. */
   readonly until?: Instant;
-  /** The last attempt failed, and that spent nothing. */
+  /** The last attempt failed for this cause, and did not count. */
   readonly fault?: { readonly worker_id: string; readonly cause: NonNullable<AttemptRecord["cause"]> };
   /** What the worker that holds the task says. */
   readonly note?: string;
@@ -257,7 +257,7 @@ interface Progress {
 
 /** A task without its secret fields. */
 export type TaskView = Without<Omit<TaskRecord, "files">, HiddenOfTask> &
-  Holds &
+  WaitDetails &
   Progress & {
     readonly history: readonly AttemptView[];
     readonly files?: Readonly<Record<string, ShownFile>>;
@@ -270,10 +270,10 @@ export type AttemptView = Without<AttemptRecord, "lease_id" | "boot_id"> & {
   readonly attempt: number;
 };
 
-/** In lists without the key. */
+/** A registered circuit. In lists, its definition lacks the key. */
 export type CircuitView = Pick<CircuitRecord, "name" | "vk_hash" | "retired"> & {
   readonly paused?: true;
-  /** Absent where only the name is left. */
+  /** Absent for a retired circuit whose definition is no longer stored. */
   readonly definition?: CircuitDefinition;
 };
 
@@ -281,7 +281,7 @@ type Column = readonly number[];
 
 /** Each column has a number for each step, or is empty. */
 export interface CircuitHistory {
-  /** Absent: all others. */
+  /** Absent in the columns that sum all other circuits. */
   readonly circuit?: string;
   readonly submitted: Column;
   readonly completed: Column;
@@ -294,7 +294,7 @@ export interface CircuitHistory {
 
 export interface HistoryView {
   readonly step: HistoryRecord["step"];
-  /** Begin of each step, in seconds since 1970. */
+  /** The start of each step, in seconds since 1970. */
   readonly times: Column;
   readonly bounds_ms: Column;
   readonly circuits: readonly CircuitHistory[];
@@ -313,7 +313,7 @@ export interface LeaseStanding {
   readonly outcome?: AttemptOutcome;
 }
 
-/** Contains secrets. Only for use inside the coordinator. */
+/** A lease with its task. It contains secrets, so it must not leave the coordinator. */
 export interface LeaseView {
   readonly task: TaskRecord;
   readonly attempt: AttemptRecord;
@@ -329,9 +329,9 @@ export type WorkerView = Without<
   readonly leases: readonly string[];
   /** The worker receives no tasks until then, because this many in a row failed. */
   readonly paused?: { readonly until: Instant; readonly failures: number };
-  /** Only the leader knows these two. */
+  /** Only the leader knows `heard_ms_ago` and `progress`. */
   readonly heard_ms_ago?: number;
-  /** By lease, from 0 to 1. */
+  /** The progress of each lease, from 0 to 1. */
   readonly progress?: Readonly<Record<string, number>>;
 };
 
@@ -357,7 +357,7 @@ export type OperationView = Pick<
   readonly expires_at?: number;
 };
 export interface OperationsPage extends Page<OperationView> {
-  /** Only after an import: the cursor that stands for the applied index. */
+  /** The cursor that stands for the applied index. It is present only after an import. */
   readonly complete_to?: number;
 }
 
@@ -382,7 +382,7 @@ export interface Limits extends Backlog {
 
 export interface CircuitCounts {
   readonly name: string;
-  /** Including delayed tasks. */
+  /** The number of waiting tasks, including delayed ones. */
   readonly waiting: number;
   readonly leased: number;
   /** Workers that are neither dead nor draining. */

@@ -82,8 +82,12 @@ test("the same commands give the same state, with any checkpoints and restarts i
       expect(other.machine.coordinator.counts.capacity).toEqual(machine.coordinator.counts.capacity);
       expect(other.machine.coordinator.workers()).toEqual(machine.coordinator.workers());
       const now = machine.time;
-      expect(other.machine.coordinator.overdueLeases(now)).toEqual(machine.coordinator.overdueLeases(now));
-      expect(other.machine.coordinator.nextOverdue(now)).toEqual(machine.coordinator.nextOverdue(now));
+      expect(other.machine.coordinator.leases.deadlines.overdue(now)).toEqual(
+        machine.coordinator.leases.deadlines.overdue(now),
+      );
+      expect(other.machine.coordinator.leases.deadlines.nextAfter(now)).toEqual(
+        machine.coordinator.leases.deadlines.nextAfter(now),
+      );
       expect(other.machine.coordinator.firstEnded).toEqual(machine.coordinator.firstEnded);
       expect(other.machine.coordinator.nextAdvance).toEqual(machine.coordinator.nextAdvance);
     }),
@@ -106,7 +110,7 @@ test("queries do not change the state", () => {
         }
         coordinator.query({ type: "workers", limit: 5 });
         coordinator.query({ type: "tasks", limit: 5 });
-        coordinator.overdueLeases(place.time + ahead);
+        coordinator.leases.deadlines.overdue(place.time + ahead);
         return copy(coordinator.apply(command, place));
       });
       expect(others).toEqual(answers);

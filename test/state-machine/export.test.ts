@@ -155,9 +155,9 @@ describe("an import", () => {
     const machine = new Machine();
     machine.time += 3_600_000;
     takeIn(machine, linesOf(read(exported(old.coordinator))));
-    expect(machine.coordinator.overdueLeases(machine.time)).toEqual([]);
+    expect(machine.coordinator.leases.deadlines.overdue(machine.time)).toEqual([]);
     machine.apply({ type: "start-leases", lease_ids: ["t.1"] });
-    expect(machine.coordinator.overdueLeases(machine.time)).toEqual(["t.1"]);
+    expect(machine.coordinator.leases.deadlines.overdue(machine.time)).toEqual(["t.1"]);
   });
 
   test("gives an empty state machine the exported state, and further commands work as usual", () => {

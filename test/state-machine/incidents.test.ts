@@ -45,7 +45,7 @@ describe("a lost lease", () => {
     machine.time += 4_000;
     expect(resumes(machine)).toBe(true);
     expect(machine.task("t")).toMatchObject({ status: "in_progress", worker_id: "a", losses: 0 });
-    expect([...machine.coordinator.overdueLeases(machine.time + 1_001)]).toEqual(["t.1"]);
+    expect([...machine.coordinator.leases.deadlines.overdue(machine.time + 1_001)]).toEqual(["t.1"]);
     expect(machine.grant("b", 1)).toEqual([]);
   });
 
@@ -95,7 +95,7 @@ describe("a failure", () => {
     expect(machine.task("t")).toMatchObject({ status: "pending", grants: 10 });
   });
 
-  test("is not excused by older rules, and loses its end", () => {
+  test("spends an attempt by older rules, and loses its end", () => {
     const machine = withBusyLarge(7);
     failsOn(machine, "small", "machine", `${"x".repeat(1_500)}cause`);
     expect(machine.task("t")).toMatchObject({ status: "failed", error: "e: ".padEnd(1_000, "x") });

@@ -24,15 +24,15 @@ describe("the members of the group", () => {
       { type: "promoted", node_id: "c", replica_id: "c.1" },
       { type: "removed", node_id: "b", replica_id: "b.1" },
     ]);
-    expect(machine.member("b.1")).toEqual({
+    expect(machine.members.get("b.1")).toEqual({
       v: 1,
       node_id: "b",
       replica_id: "b.1",
       role: "removed",
       log_index: 9,
     });
-    expect(machine.member("b.2")).toBeUndefined();
-    expect(machine.configuredIndex).toBe(9);
+    expect(machine.members.get("b.2")).toBeUndefined();
+    expect(machine.members.index).toBe(9);
   });
 
   test("have unique ids: a replica that returns without its storage is a new member", () => {
@@ -54,8 +54,8 @@ describe("the members of the group", () => {
     const after = createStateMachine({ records });
     expect(after.configure([voter("a"), voter("b")], 0)).toEqual([]);
     expect(after.configure([voter("a")], 5)).toEqual([]);
-    expect(after.members()).toEqual(before.members());
-    expect(after.configuredIndex).toBe(5);
+    expect(after.members.all()).toEqual(before.members.all());
+    expect(after.members.index).toBe(5);
   });
 
   test("and new leaders are in the log that is read afterwards; a replica that is replaced was not removed", () => {
@@ -87,7 +87,7 @@ describe("the members of the group", () => {
     const machine = createStateMachine({ records: createMemoryRecords() });
     const command = { v: 1, id: "x", type: "describe-member", node_id: "d", location_hint: "weur" } as const;
     expect(machine.apply(command, { index: 1, term: 1, time: 1 }).outcome).toEqual({ type: "done" });
-    expect([machine.location("d"), machine.location("e")]).toEqual(["weur", undefined]);
+    expect([machine.members.location("d"), machine.members.location("e")]).toEqual(["weur", undefined]);
   });
 
   test("have an address each, also after a restart", () => {
@@ -98,7 +98,7 @@ describe("the members of the group", () => {
     expect(before.apply(command, { index: 4, term: 1, time: 1 }).outcome).toEqual({ type: "done" });
     before.takeChanges();
     const after = createStateMachine({ records });
-    expect([after.address("b.1"), after.address("b.2")]).toEqual([undefined, "REPLICA_2"]);
-    expect([after.configuredIndex, after.membersIndex]).toEqual([3, 4]);
+    expect([after.members.address("b.1"), after.members.address("b.2")]).toEqual([undefined, "REPLICA_2"]);
+    expect([after.members.index, after.members.changedIndex]).toEqual([3, 4]);
   });
 });

@@ -4,7 +4,7 @@ import { OpenContents } from "../../src/state-machine/state/open-contents.ts";
 
 test("a task holds its content until it ends", () => {
   const contents = new OpenContents();
-  contents.hold("content", "a");
+  contents.add("content", "a");
   expect([contents.holder("content"), contents.holder("other")]).toEqual(["a", undefined]);
   contents.release("content", "a");
   expect(contents.holder("content")).toBeUndefined();
@@ -14,7 +14,7 @@ test.each([{ order: ["a", "b", "c"] }, { order: ["c", "a", "b"] }, { order: ["b"
   "of several tasks the lowest id holds the content, in any order of arrival: $order",
   ({ order }) => {
     const contents = new OpenContents();
-    for (const task_id of order) contents.hold("content", task_id);
+    for (const task_id of order) contents.add("content", task_id);
     expect(contents.holder("content")).toBe("a");
     contents.release("content", "a");
     expect(contents.holder("content")).toBe("b");

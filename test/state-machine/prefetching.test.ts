@@ -40,7 +40,9 @@ test("the time limit runs only while a task is proved", () => {
   report(machine, "a.1", "delivering", "the store is full");
   report(machine, "b.1", "proving");
   expect(shown(machine, "a").waiting).toEqual({ for: "delivery", note: "the store is full" });
-  const overdue = [32_999, 33_000].map((ms) => machine.coordinator.overdueLeases(machine.time + ms));
+  const overdue = [32_999, 33_000].map((ms) =>
+    machine.coordinator.leases.deadlines.overdue(machine.time + ms),
+  );
   expect(overdue).toEqual([[], ["b.1"]]);
 });
 
@@ -137,7 +139,7 @@ test("a task without a limit of its own follows its circuit's, also while it run
   machine.submit({ task_id: "own", circuit: "r", registered: true, max_runtime_ms: 2_000 });
   machine.grant("w", 2);
   limit(5_000);
-  expect(machine.coordinator.overdueLeases(machine.time + 4_999)).toEqual(["own.1"]);
+  expect(machine.coordinator.leases.deadlines.overdue(machine.time + 4_999)).toEqual(["own.1"]);
   expect(shown(machine, "follows").max_runtime_ms).toBe(5_000);
 });
 

@@ -6,14 +6,17 @@
 import { quorumReached, type Status } from "../../raft/index.ts";
 
 export const ADAPTIVE_TIMEOUT_MS_MAX = 10_000;
-/** An answer may wait for a write of each side. The third one is the margin. */
+/** The timeout allows for three writes: an answer may wait for a write on each side, and the third is the margin. */
 const WRITES = 3;
 const CALLS = 2;
 const SAMPLES = 5;
-/** A single long duration counts for this multiple of itself. */
+/** A single long duration stays in force for this multiple of its own length. */
 const PEAK_HOLD = 4;
 
-/** The median of the last durations, or a longer one that has just ended. One hiccup does not slow the next failover down. */
+/**
+ * Estimates a duration by the median of the last ones, or by a longer one that has just ended. So one slow write does not
+ * delay a later failover.
+ */
 class Durations {
   readonly #last: number[] = [];
   #median_ms = 0;
@@ -35,7 +38,10 @@ class Durations {
 
 export interface AdaptiveTimeoutOptions {
   readonly leader_stickiness_ms: number;
-  /** False on a host of one's own, where a pause of its process would count as a slow write or call, and delay the next failover. */
+  /**
+   * Whether durations are measured. On a host of one's own they are not, because a pause of the process would count as a slow
+   * write or call, and delay the next failover.
+   */
   readonly measures: boolean;
   readonly now: () => number;
   /** Resolves when everything written so far is durable. */
@@ -82,7 +88,7 @@ export class AdaptiveTimeout {
     return Math.max(this.ms, Math.min(CALLS * call_ms, ADAPTIVE_TIMEOUT_MS_MAX));
   }
 
-  /** This event has written something. If that is measured, returns its confirmation. */
+  /** Called when an event has written something. If the write is measured, returns the promise of its confirmation. */
   wrote(): Promise<void> | undefined {
     if (!this.#options.measures || this.#writingSince !== undefined) return undefined;
     const { now, sync } = this.#options;

@@ -7,7 +7,7 @@
 import type { Configuration } from "../../config/configuration.ts";
 import type { StateMachine } from "../../state-machine/index.ts";
 
-/** What the leader has left overdue must not make the alarm come without a pause. */
+/** A job that the leader has left overdue sets the alarm this far ahead, so that the alarm does not fire in a loop. */
 const OVERDUE_AGAIN_MS = 1_000;
 
 export interface WakeAlarmOptions extends Pick<Configuration, "lease_ms" | "log_tail_ms"> {
@@ -27,7 +27,7 @@ export class WakeAlarm {
   }
 
   /**
-   * The alarm has come. Whether the group has to wake.
+   * Called when the alarm fires. Returns whether the group has to wake.
    *
    * @param hasUnapplied there are log entries that may be committed and grant a lease
    */
@@ -66,14 +66,14 @@ export class WakeAlarm {
   }
 
   /**
-   * For a follower on a host, when the group becomes idle: the leader's alarm is late if its clock is set back. What is overdue by
-   * this replica's clock is left to the others, because that clock may be the wrong one.
+   * Sets a follower's alarm when the group becomes idle on hosts, because the leader's alarm is late if its clock is set back.
+   * A job that is overdue by this replica's clock is left to the others, because that clock may be the wrong one.
    */
   setAsReserve(stateMachine: StateMachine, now: number): void {
     if ((this.#options.nextJobAt(stateMachine) ?? now) > now) this.setForTasks(stateMachine, now);
   }
 
-  /** No timer runs from now on. */
+  /** Sets the alarm for the next timed job. It is called when the replica's timer stops. */
   setForTasks(stateMachine: StateMachine, now: number): void {
     const next = this.#options.nextJobAt(stateMachine);
     const due = next !== undefined && next <= now ? now + OVERDUE_AGAIN_MS : next;

@@ -21,7 +21,7 @@ import type { Store } from "../storage/store.ts";
 import { RecentDigests } from "./recent-digests.ts";
 import { WorkTimes } from "./work-times.ts";
 
-/** Read from the log at once when the state is rebuilt. */
+/** So many bytes of the log are read at once when the state is rebuilt. */
 const REPLAY_BYTES = 1024 * 1024;
 
 export interface ApplyEvents {
@@ -88,7 +88,7 @@ export class Applier {
 
   /** Returns to the state of the store's checkpoint, which may be another replica's by now. */
   restart(): void {
-    // There is no memory for two states.
+    // The old state is released first, because there is no memory for two.
     this.#stateMachine = undefined;
     this.#stateMachine = createStateMachine({ records: this.#store.openRecords() });
     this.#stateMachine.configure(rolesOf(this.#founded), 0);
@@ -173,7 +173,7 @@ export class Applier {
     this.digests.add(index, this.stateMachine.digest);
   }
 
-  /** The error if the state machine itself threw it, as all replicas will; others are thrown on. */
+  /** Returns the error if the state machine itself threw it, as it will on all replicas. Any other error is thrown again. */
   #stateMachineError(error: unknown): Error {
     if (!(error instanceof Error) || error instanceof UnknownCommand) throw error;
     if (this.#store.records.threw(error) || isOfMemoryOrStack(error)) throw error;

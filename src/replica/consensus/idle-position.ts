@@ -31,8 +31,8 @@ export class IdlePosition {
   }
 
   /**
-   * Writes a row, but none if there were only reads since the last time. A replica that was restarted is quiescent too, although
-   * the end of its log may not be committed.
+   * Stores the end of the log, unless it is stored already or is not committed. The latter happens in a replica that was
+   * restarted, which is quiescent too.
    */
   set(status: Status): void {
     const { term, lastLog, commit } = status;

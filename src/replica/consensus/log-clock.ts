@@ -30,7 +30,7 @@ export interface LogClockOptions {
 interface Reading {
   /** The peer's clock at {@link at}; this replica's if the two agreed, or the peer did not say. */
   readonly time: number;
-  /** On the steady clock. */
+  /** When the reading was taken, on the steady clock. */
   readonly at: number;
 }
 
@@ -74,7 +74,7 @@ export class LogClock {
   }
 
   /**
-   * Before every event. Returns the time of entries.
+   * Must be called before every event. Returns the time for new entries.
    *
    * @param floor the time of the last entry
    * @param configuration undefined if this replica does not lead or campaign

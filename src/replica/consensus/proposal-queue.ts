@@ -73,13 +73,13 @@ export class ProposalQueue {
   readonly appendLatency = new Histogram();
   /** Measures the time from appending an entry to applying it. */
   readonly commitLatency = new Histogram();
-  /** Since this instance started: batches appended as leader, and the commands in them. */
+  /** The number of batches that this instance has appended as leader, and of the commands in them. */
   batches = 0;
   commands = 0;
   readonly #options: ProposalQueueOptions;
   #queue: QueuedCommand[] = [];
   #queuedBytes = 0;
-  /** In order of index. The first `#answered` of them are done. */
+  /** The appended commands in order of index. The first `#answered` of them are done. */
   #appended: AppendedCommand[] = [];
   #answered = 0;
   #flush: Promise<void> | undefined;
@@ -97,12 +97,12 @@ export class ProposalQueue {
     return this.#queue.length;
   }
 
-  /** What was written before is not durable yet. */
+  /** Whether an earlier write is not durable yet. */
   get flushing(): boolean {
     return this.#flush !== undefined;
   }
 
-  /** Queued or appended, and not yet answered. */
+  /** The number of commands that are queued or appended, and not yet answered. */
   get pending(): number {
     return this.#queue.length + this.#appended.length - this.#answered;
   }
@@ -126,7 +126,7 @@ export class ProposalQueue {
     return result;
   }
 
-  /** For a caller that is in an event of the replica already: the command is appended at its end. */
+  /** Queues a command for a caller that is already in an event of the replica. It is appended at the end of that event. */
   enqueue(proposed: Command, { wait_ms, expires_in_ms }: ProposeTimeouts = {}): Promise<ProposeAnswer> {
     const command = this.#options.versioned(proposed);
     if (!("id" in command)) return Promise.resolve(command);
@@ -229,7 +229,7 @@ export class ProposalQueue {
     for (const { answer } of queue) answer(declined);
   }
 
-  /** As many commands as a batch may have, but at least one. */
+  /** Takes as many commands from the queue as a batch may have, but at least one. */
   #takeBatch(): readonly QueuedCommand[] {
     this.#dropExpired();
     const { max_batch_entries } = this.#options;
@@ -244,7 +244,7 @@ export class ProposalQueue {
     return this.#queue.splice(0, count);
   }
 
-  /** Commands wait in the order in which they came, and about equally long. */
+  /** Looks only at the head of the queue, because commands wait in the order of their arrival, and about equally long. */
   #dropExpired(): void {
     const now = this.#options.now();
     let count = 0;

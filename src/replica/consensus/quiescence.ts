@@ -11,7 +11,7 @@ import { IdlePosition } from "./idle-position.ts";
 import type { LeadershipState } from "./leadership.ts";
 
 /**
- * In heartbeat intervals. A leader that was interrupted may fail again, so it waits this long for another leader before it
+ * A leader that was interrupted may fail again, so it waits this many heartbeat intervals for another leader before it
  * campaigns. The others notice its silence after 1.5 intervals.
  */
 const PAUSE_AFTER_INTERRUPTION = 3;
@@ -50,12 +50,12 @@ export class Quiescence {
     this.#position = new IdlePosition(options.store);
   }
 
-  /** No timer runs here, and nothing is sent, until something arrives. */
+  /** Whether the timers are stopped. Nothing is sent then until something arrives. */
   get quiesced(): boolean {
     return this.#since !== undefined;
   }
 
-  /** Timeouts of other replicas are measured with it: they stop while the group is quiescent. */
+  /** A clock that stops while the group is quiescent. The silence of other replicas is measured with it. */
   get activeTime(): number {
     return this.#since ?? this.#options.now();
   }
@@ -95,7 +95,7 @@ export class Quiescence {
     await this.#waking;
   }
 
-  /** Another replica wakes this one. Whether this one leads, or is about to campaign. */
+  /** Called when another replica wakes this one. Returns whether this one leads, or is about to campaign. */
   wokenByPeer(): boolean {
     void this.wake();
     const { role } = this.#options.raft.status;
@@ -159,7 +159,7 @@ export class Quiescence {
     return leader !== undefined && leader !== id;
   }
 
-  /** By this instance: one that has just started is quiescent although it agreed to nothing. */
+  /** Whether this instance has heard a leader. One that has just started is quiescent although it agreed to nothing. */
   #hasHeardLeader({ role, leader }: Status): boolean {
     return role === "leader" || (leader !== undefined && this.#options.peers.heardAt(leader) > 0);
   }

@@ -10,7 +10,7 @@ export interface RaftClockOptions {
   readonly now: () => number;
   /** When the replica's timer is due; undefined if it is not set. */
   readonly due: () => number | undefined;
-  /** A timer may be late by as much without counting as held up. */
+  /** A timer may be late by this much before the replica counts as held up. */
   readonly tolerance_ms: number;
 }
 

@@ -85,7 +85,7 @@ export function startCore(options: {
   });
 }
 
-/** The command had no effect. */
+/** Translates a refusal of the core into the answer for the router. The command had no effect. */
 export function declinedBy(refusal: Refusal, notLeader: Declined): Declined {
   const retry_after_ms = 1000;
   switch (refusal.type) {

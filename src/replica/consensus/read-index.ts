@@ -90,7 +90,7 @@ export class ReadIndex {
     }
   }
 
-  /** Also counts reads that were granted: a read asks for an index before it waits for entries. */
+  /** Reads that were granted count too, because a read first asks for an index and then waits for entries. */
   get #isFull(): boolean {
     return this.#rounds.size + this.#asking + this.#waiting.length >= READS_WAITING_MAX;
   }

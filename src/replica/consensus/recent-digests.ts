@@ -3,13 +3,13 @@
 import type { OutcomePoint } from "../../protocol/codec.ts";
 import type { LogIndex } from "../../raft/index.ts";
 
-/** A replica that lacks more entries is compared after it has caught up. */
+/** So many digests are kept. A replica that lacks more entries is compared after it has caught up. */
 const KEPT = 4_096;
 
 export class RecentDigests {
   readonly #digests = new Uint32Array(KEPT);
   #first = 0;
-  /** Less than `#first` if there is none. */
+  /** The index of the newest digest. It is less than `#first` if there is none. */
   #last = -1;
 
   get newest(): OutcomePoint | undefined {
@@ -22,7 +22,7 @@ export class RecentDigests {
     return known ? this.#digests[index % KEPT] : undefined;
   }
 
-  /** @param digest undefined where outcomes have none yet */
+  /** @param digest undefined under rules that keep no digest */
   add(index: LogIndex, digest: number | undefined): void {
     if (index !== this.#last + 1 || digest === undefined) this.#first = index;
     this.#last = digest === undefined ? index - 1 : index;

@@ -12,7 +12,7 @@ export interface InvocationLimits {
   readonly subrequests: number;
 }
 
-/** Incoming events set the timer again at most this often, because it takes time. */
+/** Incoming events set the timer again at most this often, because setting it takes time. */
 const RENEW_AFTER_MS_MAX = 1000;
 const RENEW_AFTER_SUBREQUESTS_MAX = 250;
 /** The time that must pass before the alarm is set again. */

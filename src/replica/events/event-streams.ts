@@ -78,7 +78,7 @@ export class EventStreams {
     for (const stream of this.#streams) stream.show(index);
   }
 
-  /** To streams that include system events. */
+  /** Sends an observation to the streams that include system events. */
   observed(observation: Observation): void {
     const { type, ...body } = observation;
     this.#report(type, body);
@@ -163,7 +163,7 @@ class EventStream {
   #liveCharacters = 0;
   #ended: StreamEnd | undefined;
   #wake: (() => void) | undefined;
-  /** Sent first. */
+  /** The text with which the stream begins. */
   #greeting: string;
 
   constructor(
@@ -242,7 +242,7 @@ class EventStream {
     }
   }
 
-  /** All that can be sent now, up to the size of a piece. */
+  /** Returns all that can be sent now, up to the size of a piece. */
   #next(): string {
     let text = this.#greeting;
     this.#greeting = "";
@@ -261,7 +261,7 @@ class EventStream {
     return `${text}event: end\ndata: {"code":"${this.#ended}","retryable":true}\n\n`;
   }
 
-  /** False if a heartbeat is due first. */
+  /** Waits until there is something to send. Resolves with false if a heartbeat is due first. */
   #somethingNew(): Promise<boolean> {
     return new Promise((resolve) => {
       const finish = (something: boolean): void => {

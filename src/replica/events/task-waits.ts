@@ -8,8 +8,8 @@ import { type ClientSlots, noFreeSlot, type WaitEnd } from "./client-slots.ts";
 
 /** The ids of all waiting reads are in memory, here and in their routers: together about 250 bytes each. */
 export const WATCHED_IDS_MAX = 40_000;
-/** Beyond that number a read returns after this time, and its client asks again. */
-const CROWDED_WAIT_MS = 1_000;
+/** When too many ids are watched, a read returns after this time, and its client asks again. */
+const WAIT_AT_CAPACITY_MS = 1_000;
 
 interface Waiting {
   readonly task_ids: ReadonlySet<string>;
@@ -32,7 +32,7 @@ export class TaskWaits {
   wait(task_ids: readonly string[], owner: string | undefined, wait_ms: number): Promise<WaitEnd> {
     this.#watch();
     if (task_ids.length > 1 && this.#ids + task_ids.length > WATCHED_IDS_MAX)
-      return this.#slots.wait(owner, Math.min(wait_ms, CROWDED_WAIT_MS), () => () => {});
+      return this.#slots.wait(owner, Math.min(wait_ms, WAIT_AT_CAPACITY_MS), () => () => {});
     return this.#slots.wait(owner, wait_ms, (wake) => {
       const waiting = { task_ids: new Set(task_ids), wake };
       this.#waiting.add(waiting);

@@ -38,9 +38,9 @@ import { SLICE_TASKS, TIMED_JOBS, type TimedJob } from "./timed-jobs.ts";
 import type { WorkNotifier } from "./work-notifications.ts";
 import { WorkerLiveness } from "./worker-liveness.ts";
 
-/** No retry of a task waits longer. */
+/** The longest backoff of a task, with its jitter. */
 const RETRY_MS_MAX = 1.2 * BACKOFF_MAX_MS;
-/** After the state machine failed to apply a maintenance command: the next one would fail as well. */
+/** A maintenance command pauses this long after the state machine failed to apply it, because the next one would fail too. */
 const FAILED_PAUSE_MS = 60_000;
 const MAKE_ROOM_EVERY_MS = 1_000;
 /** Later jobs are left to the alarm, because a timer keeps the replica in memory. */
@@ -97,7 +97,7 @@ export class Leader {
     });
   }
 
-  /** A worker proves or waits: the group must not become idle. Nor while one is suspect, or it would stay so for good. */
+  /** The group must not become idle while a worker proves or waits, or while one is suspect, which it would then stay forever. */
   get isBusy(): boolean {
     const { counts } = this.#options.applier.stateMachine;
     return (
@@ -146,7 +146,10 @@ export class Leader {
     return answer.result;
   }
 
-  /** Undefined if the heartbeat starts no prefetched task. Otherwise it is answered after this. */
+  /**
+   * Proposes the start of the prefetched tasks that a heartbeat lists; undefined if there are none. The heartbeat is answered
+   * afterwards.
+   */
   startProofs(heartbeat: WorkerHeartbeat): Promise<ProposeAnswer> | undefined {
     const command = this.#liveness.starts(heartbeat);
     return command && this.#proposeBody(command);
@@ -283,7 +286,7 @@ export class Leader {
     }
   }
 
-  /** The state is full. Every entry forgets what has expired, so one is appended. */
+  /** Appends an entry because the state is full: applying any entry deletes the records that have expired. */
   #makeRoom(): void {
     const now = this.#options.now();
     if (now < this.#madeRoomAt + MAKE_ROOM_EVERY_MS) return;

@@ -13,11 +13,11 @@ import type { ProposeAnswer } from "../consensus/proposal-queue.ts";
 import { type WaitingPull, WaitingPulls } from "./waiting-pulls.ts";
 
 const PULLS_WAITING_MAX = 10_000;
-/** Workers that one event may try without success for a circuit whose tasks are due. */
+/** One event offers the due tasks of a circuit to at most so many workers that do not take one. */
 const FAILED_OFFERS_MAX = 16;
 
 export interface PullsOptions {
-  /** The leader's. */
+  /** The term in which this replica leads. */
   readonly term: number;
   /** A task is due by the time of entries: it may be ahead of this replica's clock. */
   readonly raft: Pick<Raft<Command>, "entryTime">;
@@ -34,10 +34,10 @@ export class Pulls {
   #changed = new Set<string>();
   /** Grants that are proposed and not yet applied. */
   #granting = 0;
-  /** Upper bound of the inputs that these will read, and the grants that wait for memory. */
+  /** An upper bound of the inputs that the proposed grants will read. `#deferred` has the grants that wait for memory. */
   #granting_bytes = 0;
   readonly #deferred: (() => void)[] = [];
-  /** Tasks of each circuit that these may take. */
+  /** The number of tasks of each circuit that the proposed grants may take. */
   readonly #reserved = new Map<string, number>();
   #closed_with: Declined | undefined;
   /** The state that reports changed workers. */
@@ -67,7 +67,7 @@ export class Pulls {
     return new Promise((answer) => this.#offer({ pull, until: now + wait_ms, answer }, now));
   }
 
-  /** After entries were applied or time has passed: grants tasks to waiting pulls, and ends those that have timed out. */
+  /** Grants tasks to waiting pulls, and ends those that have timed out. Called after entries were applied or time has passed. */
   offerAll(now: number): void {
     if (this.#waiting.size === 0) return;
     this.#watchWorkers();
@@ -106,12 +106,12 @@ export class Pulls {
       this.#offerAmong(this.#waiting.workersFor(circuit), circuit, now);
   }
 
-  /** False if it gave up before it had tried all of them. */
+  /** Offers tasks to these workers in turn. Returns false if it gave up before it had tried all of them. */
   #offerAmong(workers: Iterable<string>, circuit: string, now: number): boolean {
     let failed_offers = 0;
     let first: string | undefined;
     for (const worker_id of workers) {
-      // A worker that waits on is put at the end, and would be visited again.
+      // A worker that keeps waiting is put at the end of the list, and would be visited again.
       if (worker_id === first || this.#allReserved(circuit)) return true;
       if (failed_offers === FAILED_OFFERS_MAX) return false;
       if (this.#offerTo(worker_id, now)) continue;
@@ -121,7 +121,10 @@ export class Pulls {
     return true;
   }
 
-  /** To the newest pull of a worker: the client of an older one may be gone. False if it waits on. */
+  /**
+   * Offers tasks to the newest pull of a worker, because the client of an older one may be gone. Returns false if it keeps
+   * waiting.
+   */
   #offerTo(worker_id: string, now: number): boolean {
     const newest = this.#waiting.of(worker_id).at(-1);
     return newest === undefined || this.#offer(newest, now);

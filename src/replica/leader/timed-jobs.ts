@@ -7,13 +7,13 @@ import { fileStoreOf } from "../../files/index.ts";
 import type { CommandBody, StateMachine } from "../../state-machine/index.ts";
 import { SWEPT_FILES_MAX, sweep } from "./file-sweep.ts";
 
-/** Tasks that one entry advances or forgets. */
+/** The most tasks that one entry advances or deletes. */
 export const SLICE_TASKS = 200;
-/** Old tasks wait for others, so that a group does not wake for each. */
-const FORGET_LATE_MS_MAX = 180_000;
+/** A task may outlast its retention by this much, so that an idle group wakes for many tasks at once and not for each. */
+const PRUNE_LATE_MS_MAX = 180_000;
 const NEVER = Number.POSITIVE_INFINITY;
 
-/** Times are those of log entries. */
+/** A job that the leader runs when it is due. Its times are those of log entries. */
 export interface TimedJob {
   readonly type: CommandBody["type"];
   /** When the job must run, even if the group has to wake for it. */
@@ -33,7 +33,7 @@ export const TIMED_JOBS: readonly TimedJob[] = [
   {
     type: "forget-tasks",
     dueAt: ({ firstEnded = NEVER }, { retention_ms }) =>
-      firstEnded + retention_ms + Math.min(Math.ceil(retention_ms / 10), FORGET_LATE_MS_MAX),
+      firstEnded + retention_ms + Math.min(Math.ceil(retention_ms / 10), PRUNE_LATE_MS_MAX),
     mayRun: ({ firstEnded = NEVER }, { retention_ms }, time) => firstEnded < time - retention_ms,
     run: (_, { retention_ms }, time) => ({
       type: "forget-tasks",

@@ -14,9 +14,9 @@ export interface WaitingPull {
 }
 
 interface WaitingWorker {
-  /** The newest last. */
+  /** The worker's pulls, the newest last. */
   pulls: readonly WaitingPull[];
-  /** Circuits of which it could take a task. */
+  /** The circuits of which the worker could take a task. */
   circuits: readonly string[];
 }
 
@@ -48,19 +48,19 @@ export class WaitingPulls {
     return [...this.#by_circuit.keys()];
   }
 
-  /** Those that were not offered a task for the longest time come first. */
+  /** Returns the workers that wait for a circuit. Those that were not offered a task for the longest time come first. */
   workersFor(circuit: string): Iterable<string> {
     return this.#by_circuit.get(circuit) ?? [];
   }
 
-  /** Those that have its key and files come first. Undefined if no worker says that. */
+  /** Returns these workers with those first that have the circuit's key and files; undefined if no worker states its costs. */
   cheapestFor(circuit: string): Iterable<string> | undefined {
     if (this.#stating_costs === 0) return undefined;
     const costOf = (worker_id: string): number => this.of(worker_id).at(-1)?.pull.change_ms?.[circuit] ?? 0;
     return [...this.workersFor(circuit)].sort((a, b) => costOf(a) - costOf(b));
   }
 
-  /** The newest last. */
+  /** Returns the pulls of a worker, the newest last. */
   of(worker_id: string): readonly WaitingPull[] {
     return this.#workers.get(worker_id)?.pulls ?? [];
   }

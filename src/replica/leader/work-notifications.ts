@@ -33,7 +33,7 @@ interface Connection extends Listener {
 
 export const WORK = JSON.stringify({ type: "work" });
 export const CIRCUITS = JSON.stringify({ type: "circuits" });
-/** Sent before closing: runtimes report a closed socket only when its connection has ended, which takes seconds. */
+/** This message precedes the closing, because runtimes report a closed socket only when its connection ends, seconds later. */
 export const OVER = JSON.stringify({ type: "over" });
 /** This close code asks the worker to open its socket again, elsewhere or later. */
 const TRY_AGAIN = 1013;
@@ -106,7 +106,7 @@ export class WorkNotifier {
     }
   }
 
-  /** By what it costs each worker to turn to one of its circuits that have tasks. */
+  /** Orders the workers by what it costs each to change to one of its circuits that have tasks. */
   #cheapestFirst(
     stateMachine: StateMachine,
     now: number,

@@ -29,7 +29,7 @@ interface WatchedWorker {
   heartbeat_at: Instant;
   /** Current leases that heartbeats leave out, and since when. */
   readonly omitted: Map<string, Instant>;
-  /** By lease, as the last heartbeat reported it. */
+  /** The progress of each lease, as the last heartbeat reported it. */
   progress: ReadonlyMap<string, number>;
   proposed: { readonly state: WorkerState; readonly at: Instant } | undefined;
   /** When to check this worker next. Earlier entries of the agenda no longer count. */
@@ -58,7 +58,7 @@ interface StateOfSilence {
 export class WorkerLiveness {
   readonly #stateMachine: StateMachine;
   readonly #lease_ms: number;
-  /** So long without a sign of life, and a worker is dead. */
+  /** A worker is dead after this time without a sign of life. */
   readonly #dead_ms: number;
   readonly #repeat_ms: number;
   readonly #startedAt: Instant;
@@ -176,7 +176,7 @@ export class WorkerLiveness {
       next.watched.check_at = undefined;
       propose.push(...this.#check(next.watched, now));
     }
-    for (const lease_id of this.#stateMachine.overdueLeases(now)) {
+    for (const lease_id of this.#stateMachine.leases.deadlines.overdue(now)) {
       if (this.#timeOutAt(lease_id, now) <= now)
         propose.push(...this.#proposeExpiry(lease_id, "timed-out", now));
     }
@@ -194,10 +194,10 @@ export class WorkerLiveness {
   get nextDue(): Instant | undefined {
     const stateMachine = this.#stateMachine;
     const times: Instant[] = [];
-    for (const lease_id of stateMachine.overdueLeases(this.#checkedAt)) {
+    for (const lease_id of stateMachine.leases.deadlines.overdue(this.#checkedAt)) {
       if (!this.#proposed_leases.has(lease_id)) times.push(this.#timeOutAt(lease_id, this.#checkedAt));
     }
-    const overdue = stateMachine.nextOverdue(this.#checkedAt);
+    const overdue = stateMachine.leases.deadlines.nextAfter(this.#checkedAt);
     if (overdue !== undefined) times.push(overdue);
     const imported = stateMachine.leases.imported.first;
     if (imported !== undefined && !this.#proposed_leases.has(imported.key))
@@ -372,7 +372,10 @@ function lastHeartbeatFor({ heartbeat_at }: WatchedWorker, { attempt }: LeaseVie
   return Math.max(heartbeat_at, Math.min(attempt.granted_at, now));
 }
 
-/** What the log does not know yet. A worker that has announced phases and names none is proving. */
+/**
+ * Returns what a heartbeat says of a lease that the log does not know yet. A worker that has announced phases and names none
+ * is proving.
+ */
 function reportOf(
   { attempt }: LeaseView,
   { lease_id, phase = "proving", note }: Heartbeat["leases"][number],

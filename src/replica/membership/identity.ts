@@ -19,7 +19,7 @@ export interface IdentityOptions {
   readonly name: string;
   readonly configuration: Configuration;
   readonly store: Store;
-  /** That of this object. */
+  /** The jurisdiction of this object. */
   readonly jurisdiction: string | undefined;
   /** Why no group of this name may be founded here. Rejects if that cannot be found out now. */
   readonly claim: () => Promise<string | undefined>;
@@ -111,7 +111,7 @@ export class Identity {
     const names = replicaNames(configuration);
     const others = names.filter((other) => other !== name);
     const answers = await Promise.all(others.map((other) => this.#introductionOf(other)));
-    // Null: it is not known yet.
+    // The refusal is null if the claim could not be checked.
     const refusal = name === names[0] ? await this.#options.claim().catch(() => null) : undefined;
     this.#discovering = false;
     // Another replica may have sent the founding meanwhile.
@@ -202,7 +202,7 @@ export class Identity {
           members: decision.members,
           rules: Math.min(RULES_VERSION, ...answers.map(({ rules = 1 }) => rules)),
         };
-        // Stored first: the platform delays the messages to the others until the write is durable.
+        // The founding is stored first: the platform then delays the messages to the others until the write is durable.
         this.#adopt(founding, "founded");
         for (const member of decision.members) {
           if (member.name !== name) void this.inform(idOf(member), member.incarnation);

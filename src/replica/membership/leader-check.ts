@@ -37,7 +37,7 @@ export class LeaderCheck {
     const { role, leader, term } = raft.status;
     if (this.#asking || role !== "follower" || leader === undefined) return;
     const heardAt = peers.heardAt(leader);
-    // If it was never heard, this replica has just started, and wakes the leader itself.
+    // If the leader was never heard, this replica has just started, and wakes the leader itself.
     if (heardAt > 0 && now() - heardAt >= SILENCE * heartbeat_ms + adaptiveTimeout.slack_ms / 2)
       void this.#check(leader, term);
   }
@@ -46,7 +46,7 @@ export class LeaderCheck {
     const { raft, peers, event, log } = this.#options;
     this.#asking = true;
     const heardAt = peers.heardAt(leader);
-    // Twice, because a connection can also break because the leader has just closed it.
+    // The leader is asked twice, because a connection can also break when a living leader has just closed it.
     const isGone = (await this.#leads(leader)) === false && (await this.#leads(leader)) === false;
     this.#asking = false;
     if (!isGone || peers.heardAt(leader) > heardAt) return;

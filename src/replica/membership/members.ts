@@ -48,7 +48,7 @@ export class Members {
   readonly #leaderCheck: LeaderCheck;
   readonly #stalledMembers: StalledMembers;
   readonly #ownStall: StalledMembers;
-  /** The leader that says that this replica stores nothing although it lacks entries. */
+  /** The leader that has reported that this replica lacks entries and stores none. */
   #stalledFor: string | undefined;
   #updatedAt = 0;
   #wasClockWrong = false;

@@ -40,7 +40,7 @@ export const WORK_MS_MAX = 30_000;
 const CHANGE_MS_MAX = WORK_MS_MAX + 10_000;
 const ASK_MS = 2_000;
 /** How long the remaining voters may take to store all committed entries. */
-const HOLD_MS_MAX = 2_000;
+const STORE_MS_MAX = 2_000;
 const POLL_MS = 20;
 
 export interface MembershipOptions extends LeadershipTransferOptions {
@@ -182,7 +182,7 @@ export class Membership {
     ]);
   }
 
-  /** Has a former member forget the group, and returns its new incarnation. */
+  /** Tells a former member to forget the group, and returns its new incarnation. */
   async #renewed(
     node_id: ReplicaName,
     incarnation: string,
@@ -243,7 +243,7 @@ export class Membership {
       { type: "promote", replica: learner },
       ...replaced.map((replica) => ({ type: "remove", replica }) as const),
     ]);
-    // It was replaced because it moves, not because it was lost.
+    // A replaced replica that can still be reached has moved and was not lost, so it is told to leave.
     const running = answer.type === "changed" ? replaced.filter((id) => members.reaches(id)) : [];
     for (const id of running) await this.#command(id, "leave");
     return answer;
@@ -254,7 +254,7 @@ export class Membership {
     const leaving = this.#named(node_id);
     if (leaving.length === 0) {
       const before = stateMachine()
-        .members()
+        .members.all()
         .filter((member) => member.node_id === node_id);
       const last = before.at(-1);
       if (last === undefined) return refused("member-unknown", `${node_id} is no member`);
@@ -291,7 +291,7 @@ export class Membership {
     if (rest.length === 0) return "no voter would remain";
     const needed = majorityOf(rest.length);
     const { commit } = raft.status;
-    for (const until = now() + HOLD_MS_MAX; ; await sleep(POLL_MS)) {
+    for (const until = now() + STORE_MS_MAX; ; await sleep(POLL_MS)) {
       const { status } = raft;
       if (status.role !== "leader") return "the leader changed meanwhile";
       const reached = rest.filter((id) => members.reaches(id));
@@ -302,7 +302,7 @@ export class Membership {
     }
   }
 
-  /** Has these replicas accept no more requests, and waits until they have finished the others, do not answer, or time is up. */
+  /** Tells these replicas to accept no more requests. Waits until they have finished their work or do not answer, or time is up. */
   async #finished(leaving: readonly string[], until: number): Promise<void> {
     const { now, members } = this.#options;
     for (const id of leaving) {
@@ -368,7 +368,7 @@ export class Membership {
 
   /** Nothing has to be changed. The answer names the entry of the earlier change. */
   #already(id: string): ChangeAnswer {
-    const log_index = this.#options.stateMachine().member(id)?.log_index ?? 0;
+    const log_index = this.#options.stateMachine().members.get(id)?.log_index ?? 0;
     return { type: "changed", node_id: nameOf(id), log_index };
   }
 
@@ -405,20 +405,20 @@ interface Description {
 
 /** Where the last replica of this name was. */
 function lastAddressOf(machine: StateMachine, node_id: ReplicaName): string | undefined {
-  const last = machine.members().findLast((member) => member.node_id === node_id);
-  return last && machine.address(last.replica_id);
+  const last = machine.members.all().findLast((member) => member.node_id === node_id);
+  return last && machine.members.address(last.replica_id);
 }
 
-/** Records what is new. Returns why it could not. */
+/** Records the replica's location and address if they have changed. Returns the reason if that fails. */
 async function describeMember(
   { stateMachine, proposals }: MembershipOptions,
   replica_id: string,
   { node_id, location_hint, address }: Description,
 ): Promise<Declined | undefined> {
   const commands: CommandBody[] = [];
-  if (location_hint !== undefined && stateMachine().location(node_id) !== location_hint)
+  if (location_hint !== undefined && stateMachine().members.location(node_id) !== location_hint)
     commands.push({ type: "describe-member", node_id, location_hint });
-  if (address !== undefined && stateMachine().address(replica_id) !== address)
+  if (address !== undefined && stateMachine().members.address(replica_id) !== address)
     commands.push({ type: "put-address", replica_id, address });
   for (const body of commands) {
     const command = commandOf(body, crypto.randomUUID());

@@ -39,8 +39,9 @@ export function retirementOf(
 }
 
 /**
- * Each jurisdiction has its own objects of the same names. So before a founding, the founder's namesake outside all jurisdictions is
- * asked, which runs this. It stores the first jurisdiction and nothing else. Returns why the group must not be founded.
+ * Each jurisdiction has its own objects of the same names. So before a founding, the founder asks the object of its name
+ * outside all jurisdictions, which runs this function. That object stores the first jurisdiction and nothing else. Returns why
+ * the group must not be founded.
  */
 export function claimJurisdiction(store: Store, { cluster_id, jurisdiction }: Home): string | undefined {
   const wasMember = (store.state("founding") ?? store.state("former")) !== undefined;

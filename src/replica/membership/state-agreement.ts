@@ -15,7 +15,7 @@ import type { SnapshotReceiver } from "../snapshot/snapshot-receiver.ts";
 import type { Store } from "../storage/store.ts";
 import type { Members } from "./members.ts";
 
-/** Between attempts to replace the tables. */
+/** The pause between attempts to replace the tables. */
 const RETRY_MS = 10_000;
 /** If no majority agrees on a state, the difference is reported after so long. */
 const UNDECIDED_MS = 1_000;
@@ -80,7 +80,7 @@ export class StateAgreement {
       : undefined;
   }
 
-  /** Something has happened. */
+  /** Must be called after every event. */
   update({ role }: Status): void {
     const { members, store, now } = this.#options;
     if (role === "leader") this.#checkMembers();
@@ -122,7 +122,7 @@ export class StateAgreement {
     const successor = majority.find((id) => members.reaches(id)) ?? "";
     void transferLeadership(successor).then((done) => {
       this.#transferring = false;
-      // The next instance does not campaign.
+      // Ending this instance gives up the leadership too, because the next one does not campaign.
       if (!done) fail(new Error(`its state differs from the majority's, and ${successor} did not take over`));
     });
   }
@@ -152,7 +152,7 @@ export class StateAgreement {
     await peers.checkpoint(from);
     const { index } = applier;
     const snapshot = raft.describeSnapshot(index, store.handle(index));
-    // Term 0: the sender need not lead, and an offer of a leader has priority.
+    // The offer has term 0, because the sender need not lead, and a leader's offer must take priority.
     snapshotReceiver.offered({ type: "snapshot-offer", from, to: id, term: 0, round: 0, snapshot });
   }
 

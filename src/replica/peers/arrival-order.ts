@@ -66,7 +66,10 @@ class Series {
     this.#timer = undefined;
   }
 
-  /** What is missing before a request that has waited long enough counts as lost. After a partition that is much. */
+  /**
+   * Takes the requests that have waited long enough. All that are missing before them count as lost at once, because a
+   * partition loses many.
+   */
   #takeOverdue(): void {
     this.#timer = undefined;
     const now = Date.now();
@@ -84,7 +87,7 @@ class Series {
 
 export class ArrivalOrder {
   readonly #gap_timeout_ms: number;
-  /** In the order in which they began. */
+  /** The series of requests, in the order in which they began. */
   readonly #series = new Map<string, Series>();
 
   /** @param gap_timeout_ms how long a request that was lost on its way holds up those that were sent after it */

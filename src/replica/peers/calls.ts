@@ -19,7 +19,7 @@ export interface PeerCalls {
     readonly request: PeerBody & { readonly term?: Term; readonly commit?: number };
     readonly response: Grant | PeerRefusal;
   };
-  /** The group is wanted, or the leader is silent. Whether this replica leads, or is about to campaign. */
+  /** Wakes an idle group, or probes a silent leader. The answer says whether this replica leads, or is about to campaign. */
   readonly "/peer/rouse": {
     readonly request: PeerBody;
     readonly response: { readonly v: number; readonly roused: boolean } | PeerRefusal;
@@ -53,7 +53,7 @@ export interface FoundingMessage extends Founding {
 export interface MemberCommand {
   readonly v: number;
   readonly founding: Founding;
-  /** Whom it is for. */
+  /** The incarnation for which the command is meant. */
   readonly incarnation: string;
   readonly action: "join" | "retire" | "resume" | "leave";
 }
@@ -62,7 +62,7 @@ export type MemberCommandAnswer =
   | {
       readonly v: number;
       readonly type: "done";
-      /** Requests of clients that it still works on. */
+      /** The number of clients' requests that the replica still works on. */
       readonly in_flight: number;
     }
   | { readonly v: number; readonly type: "mismatch"; readonly detail: string };

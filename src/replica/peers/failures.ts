@@ -1,13 +1,13 @@
 /** Why a call to another replica failed. */
 
-/** The peer takes no messages. */
-export class Unwilling extends Error {
-  /** It will never take them. */
-  readonly forGood: boolean;
+/** The peer has answered that it takes no messages. */
+export class PeerRefusalError extends Error {
+  /** The peer will never take messages. */
+  readonly permanent: boolean;
 
-  constructor(detail: string, forGood: boolean) {
+  constructor(detail: string, permanent: boolean) {
     super(detail);
-    this.forGood = forGood;
+    this.permanent = permanent;
   }
 }
 

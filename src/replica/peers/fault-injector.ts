@@ -13,7 +13,7 @@ export class FaultInjector {
     return this.#fault().isolated;
   }
 
-  /** Whether {@link passes} must be called. Without a fault no message may wait, not even for a promise. */
+  /** Whether {@link passes} must be called. Without a fault it is skipped, so that no message waits even for a promise. */
   get degraded(): boolean {
     const { delay_ms, drop_rate } = this.#fault();
     return delay_ms > 0 || drop_rate > 0;

@@ -24,7 +24,7 @@ import type { Grant } from "../consensus/read-index.ts";
 import type { InvocationTimer } from "../consensus/timer.ts";
 import type { TransferAnswer, TransferRequest } from "../snapshot/snapshot-sender.ts";
 import type { PeerCalls } from "./calls.ts";
-import { NoConnection, Unwilling } from "./failures.ts";
+import { NoConnection, PeerRefusalError } from "./failures.ts";
 import type { FaultInjector } from "./fault-injector.ts";
 import type { PeerTransport } from "./transport.ts";
 
@@ -34,12 +34,15 @@ const FAILURES_BEFORE_PAUSE = 3;
 const EVENTS_WAITING_MAX = 1_000;
 const EVENTS_AT_ONCE_MAX = 100;
 const EVENT_CHARACTERS_AT_ONCE = 4 * 1_048_576;
-/** To one peer: the platform lets six calls wait for a response. A peer whose last call failed gets one at a time. */
+/**
+ * The limit for calls to one peer, because the platform lets only six calls wait for a response. A peer whose last call failed
+ * gets one at a time.
+ */
 const CALLS_AT_ONCE_MAX = 3;
 const EXPECTATION_MS = 5_000;
 const CALL_TIMEOUT_MS_MIN = 1000;
 const TRANSFER_TIMEOUT_MS = 5_000;
-/** Between attempts to reach a replica that was replaced by another one of the same name. */
+/** The pause between attempts to reach a replica that was replaced by another one of the same name. */
 const GONE_RETRY_MS = 10_000;
 
 export interface PeersOptions {
@@ -97,7 +100,7 @@ function atOnce(events: readonly EphemeralEvent[]): number {
 interface PeerState {
   /** Calls with Raft messages that are under way. */
   calls: number;
-  /** They share the next call. The core limits the entries among them, and the timeout of a call the rest. */
+  /** These messages share the next call. The core limits the entries among them, and the timeout of a call limits the rest. */
   waiting: PeerMessage[];
   failures: number;
   failedAt: number;
@@ -105,9 +108,9 @@ interface PeerState {
   heardAt: number;
   /** Clients of this peer listen to Ephemeral events, according to its last answer. */
   listening: boolean;
-  /** Where it says that it is reached. */
+  /** The address at which the peer says that it is reached. */
   address: string | undefined;
-  /** The newest rules of the state machine that it knows, according to its last answer. */
+  /** The newest rules of the state machine that the peer knows, according to its last answer. */
   rules: number;
   /** Ephemeral events that wait until the last call has ended. */
   events: EphemeralEvent[];
@@ -130,7 +133,7 @@ export class Peers {
     return this.#options.configuration.heartbeat_ms;
   }
 
-  /** While a deployment changes the profile, the leader keeps the pace of the follower that expects most. */
+  /** The heartbeat interval. While a deployment changes the profile, the leader keeps the shortest one that a follower expects. */
   get heartbeat_ms(): number {
     return Math.min(this.ownHeartbeat_ms, this.#expected.heartbeat_ms);
   }
@@ -262,13 +265,13 @@ export class Peers {
       if (given.type === "blank") {
         invocationTimer.countSubrequest();
         this.#options.blank(to, given.incarnation);
-        throw new Unwilling("it has no configuration", given.incarnation !== incarnationOf(to));
+        throw new PeerRefusalError("it has no configuration", given.incarnation !== incarnationOf(to));
       }
       if (given.type === "removed") {
         this.#options.removed();
         return;
       }
-      throw new Unwilling(given.detail, true);
+      throw new PeerRefusalError(given.detail, true);
     } catch (error) {
       // Appends that follow a lost one would be refused, and the newest other message stands for the rest.
       state.waiting = state.waiting.filter(({ type }) => type !== "append-request").slice(-1);
@@ -278,7 +281,7 @@ export class Peers {
         state.failures++;
         state.failedAt = now();
       }
-      if (error instanceof Unwilling && error.forGood) state.retryAt = now() + GONE_RETRY_MS;
+      if (error instanceof PeerRefusalError && error.permanent) state.retryAt = now() + GONE_RETRY_MS;
       else if (state.failures >= FAILURES_BEFORE_PAUSE) state.retryAt = now() + this.#pause;
       if (again && state.failures === FAILURES_BEFORE_PAUSE) {
         adaptiveTimeout.lost(to);
@@ -291,7 +294,10 @@ export class Peers {
     }
   }
 
-  /** Between attempts to reach a lost peer. Shorter than the leader stickiness period, so that a returning leader is heard in time. */
+  /**
+   * The pause between attempts to reach a lost peer. It is below the leader stickiness period, so that a returning leader is
+   * heard in time.
+   */
   get #pause(): number {
     const { recovery_retry_ms, leader_stickiness_ms, heartbeat_ms } = this.#options.configuration;
     return Math.min(recovery_retry_ms, Math.max(heartbeat_ms, (leader_stickiness_ms - heartbeat_ms) / 2));
@@ -354,7 +360,7 @@ export class Peers {
     }
   }
 
-  /** Has a peer write a checkpoint. Resolves also if it did not. */
+  /** Asks a peer to write a checkpoint. Resolves even if it did not. */
   async checkpoint(peer: string): Promise<void> {
     await this.#ask(peer, "/peer/checkpoint", this.#empty(peer), TRANSFER_TIMEOUT_MS);
   }
@@ -383,7 +389,7 @@ export class Peers {
     return this.#ask(to, path, encode(request), timeout_ms, address);
   }
 
-  /** Undefined without an answer: the caller decides whether to ask again, and whom. */
+  /** Resolves with undefined if there is no answer. The caller decides whether to ask again, and whom. */
   #ask<Path extends keyof PeerCalls>(
     to: string,
     path: Path,

@@ -37,7 +37,7 @@ interface Channel {
 export class StubTransport implements PeerTransport {
   readonly #getStub: GetStub<ReplicaStub>;
   readonly #depth: CallDepth;
-  /** One for each replica, because only calls on the same stub arrive in order. It is replaced when a call fails. */
+  /** Each replica has one channel, because only calls on the same stub arrive in order. It is replaced when a call fails. */
   readonly #channels = new Map<ReplicaName, Channel>();
   readonly #overloaded = new Map<ReplicaName, { readonly pause_ms: number; readonly until: number }>();
   readonly #timeouts = new Timeouts();
@@ -68,7 +68,7 @@ export class StubTransport implements PeerTransport {
       this.#overloaded.delete(name);
       return answer as JsonText<PeerCalls[Path]["response"]>;
     } catch (error) {
-      // Otherwise it would go on using one of the six connections that may wait for a response.
+      // The call is aborted, or it would go on using one of the six connections that may wait for a response.
       controller.abort(error);
       if (this.#channels.get(name) === channel) this.#channels.delete(name);
       this.#depth.failed(error);
@@ -103,10 +103,10 @@ export class StubTransport implements PeerTransport {
  * bodies. No host can have this name (RFC 2606).
  */
 const ORIGIN = "https://peer.invalid";
-/** Reading the body of a response costs a third of a call. */
+/** Short answers travel in this header, because reading the body of a response costs a third of a call. */
 export const ANSWER_HEADER = "x-troika-answer";
 const HEADER_CHARACTERS_MAX = 4_096;
-/** A header keeps only these as they are. */
+/** Only such texts pass through a header unchanged. */
 const HEADER_TEXT = /^[!-~](?:[ -~]*[!-~])?$/;
 
 /** The depth is the query of the URL, which costs less than a header. */

@@ -16,7 +16,7 @@ import { SnapshotSender } from "./snapshot-sender.ts";
 
 /** A snapshot being sent postpones checkpoints up to this limit: writing more records at once would take too long. */
 const POSTPONED_CHANGES_MAX = 20_000;
-/** Rows of the log that one event deletes. */
+/** The most rows of the log that one event deletes. */
 const COMPACTED_ROWS_MAX = 32;
 /** A checkpoint that failed is repeated in so many parts, and so is each part that fails. */
 const PIECES = 8;
@@ -36,7 +36,7 @@ export interface CheckpointsOptions {
 }
 
 export class Checkpoints {
-  /** Written since this instance started. */
+  /** The number of checkpoints written since this instance started. */
   count = 0;
 
   readonly sender: SnapshotSender;
@@ -57,7 +57,7 @@ export class Checkpoints {
     return this.#options.store.checkpoint?.last.index ?? 0;
   }
 
-  /** After every event: writes a checkpoint or compacts the log if that is due. Whether anything was written. */
+  /** Writes a checkpoint or compacts the log if that is due. Called after every event. Returns whether anything was written. */
   update(): boolean {
     const { applier, configuration, now } = this.#options;
     const entries = applier.index - this.index;
@@ -76,7 +76,7 @@ export class Checkpoints {
     return this.#purge.step(() => this.#options.raft.wakeAt === undefined) || wrote;
   }
 
-  /** While an event applies many entries: writes a checkpoint if memory does not allow to wait for the end of the event. */
+  /** Writes a checkpoint in the middle of an event that applies many entries, if memory does not allow waiting for its end. */
   takeIfLarge(): boolean {
     const bytes = this.pendingBytes;
     if (bytes < PENDING_BYTES_MAX && !this.#options.applier.hasSkipped) return false;
@@ -106,8 +106,8 @@ export class Checkpoints {
   }
 
   /**
-   * After a checkpoint that failed: rebuilds the state from the checkpoint before it, and writes checkpoints after fewer entries.
-   * Throws if that fails for a single entry.
+   * Recovers from a checkpoint that failed: rebuilds the state from the checkpoint before it, and writes checkpoints after
+   * fewer entries. Throws if that fails for a single entry.
    */
   #writeInPieces(error: unknown): void {
     const { applier, log } = this.#options;
@@ -172,7 +172,7 @@ export class Checkpoints {
     return Math.min(tail, this.index);
   }
 
-  /** Deleting writes as many rows, and one more in `state`: it waits until there are enough. */
+  /** Compaction waits until it frees enough rows, because each run writes one more row in `state`. */
   get #worthCompacting(): boolean {
     const { store, configuration } = this.#options;
     const rows = store.log.rowsThrough(this.#lastCompactable);

@@ -15,10 +15,10 @@ export class Purge {
   readonly #downloading: () => boolean;
   /** Staged tables outlive purges up to this entry: after a start, their download may go on. */
   #stagedKeptThrough: number | undefined;
-  /** For the records in use: up to which entry the log is purged, and the segments that are left. */
+  /** For the records in use, this has the entry up to which the log is purged, and the segments that are left. */
   readonly #progress = new WeakMap<object, { readonly index: number; readonly segments: number[] }>();
 
-  /** @param checkpoint writes one, unless that has to wait */
+  /** @param checkpoint writes a checkpoint, unless that has to wait */
   constructor(store: Store, applier: Applier, checkpoint: () => boolean, downloading: () => boolean) {
     this.#store = store;
     this.#applier = applier;
@@ -26,7 +26,11 @@ export class Purge {
     this.#downloading = downloading;
   }
 
-  /** Whether anything was written. @param isLast whether no timer runs, so no event may follow */
+  /**
+   * Does the next part of a purge. Returns whether anything was written.
+   *
+   * @param isLast whether no timer runs, so that no event may follow
+   */
   step(isLast: () => boolean): boolean {
     const store = this.#store;
     const { rowsWritten } = store;

@@ -5,7 +5,7 @@
  */
 import type { TableRow } from "../storage/table-set.ts";
 
-/** As sent to other replicas. */
+/** The form in which a digest is sent to other replicas. */
 export interface RowsCheck {
   readonly count: number;
   readonly digest: string;
@@ -54,7 +54,7 @@ export class RowsDigest {
   }
 }
 
-/** Two lanes of multiply and shift over all columns, each mixed with the other at the end (as in MurmurHash3). */
+/** Computes two multiply-and-shift hashes over all columns, and mixes each with the other at the end (as in MurmurHash3). */
 function hash(row: TableRow): readonly [high: number, low: number] {
   let high = 0x9e3779b9;
   let low = 0x85ebca6b;

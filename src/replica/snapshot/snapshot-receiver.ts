@@ -14,12 +14,12 @@ import type { TransferAnswer, TransferRequest } from "./snapshot-sender.ts";
 
 const ATTEMPTS_MAX = 20;
 const ATTEMPT_PAUSE_MS = 100;
-/** Downloads for one offer. A download starts again if the sender was restarted, or its tables change too fast. */
+/** The most downloads for one offer. A download starts again if the sender was restarted, or its tables change too fast. */
 const STARTS_MAX = 3;
 
 export interface SnapshotReceiverOptions {
   readonly store: Store;
-  /** Undefined where the sender could not be reached. */
+  /** Resolves with undefined if the sender could not be reached. */
   readonly ask: (sender: string, request: TransferRequest) => Promise<TransferAnswer | undefined>;
   /** The staged tables are complete: the core decides whether they replace those in use. */
   readonly install: (offer: SnapshotOffer) => void;

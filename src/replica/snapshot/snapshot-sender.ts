@@ -26,14 +26,14 @@ export type TransferStep =
     }
   /** Records that checkpoints have changed since the last request. */
   | { readonly type: "changes" }
-  /** The same, and checkpoints wait from now on. */
+  /** Asks for the changes too, and makes checkpoints wait from now on. */
   | { readonly type: "pin" }
   | { readonly type: "live"; readonly after: number }
   | { readonly type: "arrivals"; readonly after: number }
   | { readonly type: "end"; readonly result: "delivered" | "failed" };
 
 export interface TransferRequest {
-  /** Chosen by the receiver. */
+  /** The id of the download, which the receiver chooses. */
   readonly transfer: string;
   /** Number of the request. A repeated one gets the same answer again, because the first may have been lost. */
   readonly nth: number;
@@ -48,9 +48,9 @@ export type TransferAnswer =
       readonly done: boolean;
       /** The receiver's rows are the same as here. */
       readonly same?: true;
-      /** After `pin`, if there are no more changes: the checkpoint that the tables hold. */
+      /** The checkpoint that the tables hold. It answers `pin` once there are no more changes. */
       readonly snapshot?: SnapshotDescriptor;
-      /** After the last rows: of all records, of all live rows, or of all arrivals. */
+      /** The digest of all records, all live rows or all arrivals. It comes with the last of them. */
       readonly check?: RowsCheck;
     }
   /** `unknown`: the download has to start again. `moved`: there was a checkpoint, the tables have to be pinned again. */
@@ -60,7 +60,7 @@ const CHUNK_CHARACTERS = 256 * 1024;
 const CHANGES_PER_CHUNK = 1_000;
 /** A receiver with more changes to download is too slow, and has to start again. */
 const CHANGES_MAX = 20_000;
-/** After each request for pinned rows: a long backlog takes longer than any fixed time. */
+/** The tables stay pinned this long after each request, because a long backlog would outlast any fixed time. */
 const PINNED_MS = 10_000;
 const TRANSFER_TIMEOUT_MS = 30_000;
 /** An offer has failed if the receiver requests nothing for so long. */
@@ -71,7 +71,7 @@ interface Transfer {
   readonly changes: Map<string, readonly [table: StoredTable, key: string]>;
   /** Records up to here were sent or are among the changes; undefined once that is true of all. */
   after: RecordPosition | undefined;
-  /** Digest of the records up to there, as they are here. */
+  /** The digest of the records up to `after`, as they are here. */
   readonly records: RowsDigest;
   /** Digest of the live rows or arrivals sent so far. */
   numbered: RowsDigest;
@@ -123,7 +123,7 @@ export class SnapshotSender {
   recordChanging(table: StoredTable, key: string, body: string | null): void {
     const place = rowKey(table, key);
     for (const [peer, transfer] of this.#transfers) {
-      // It will be sent later, as it is then.
+      // The download has not reached this record yet, and will get it as it is then.
       if (transfer.after !== undefined && isAfter([table, place], transfer.after)) continue;
       const before = this.#store.records.tableSet.record(table, key);
       if (before !== undefined) transfer.records.remove(["records", table, key, before]);

@@ -15,7 +15,7 @@ type MemberView = {
   readonly role: "leader" | "follower" | "learner";
   /** The location hint given to the platform; null without one. */
   readonly region: string | null;
-  /** Where it is reached; null: where the configuration says. */
+  /** The address of the member; null if it is where the configuration says. */
   readonly address: string | null;
   /** Up to where its log is known to match the leader's; null where this replica cannot know. */
   readonly match_index: number | null;
@@ -25,7 +25,7 @@ type MemberView = {
   readonly reachable: boolean | null;
 };
 
-/** Less than this is caught up within seconds. */
+/** A log whose time is ahead by less than this needs no warning, because the clocks catch up within seconds. */
 const LOG_AHEAD_MS_MIN = 5_000;
 
 export function clusterOf(view: ReplicaView): ClusterView {
@@ -52,12 +52,12 @@ export function clusterOf(view: ReplicaView): ClusterView {
     commit_index: status.commit,
     applied_index: engine.appliedIndex,
     configuration: now.type,
-    configuration_index: engine.stateMachine.configuredIndex,
+    configuration_index: engine.stateMachine.members.index,
     voters: voters.length,
     quorum: Math.max(...groups.map((group) => majorityOf(group.length))),
     /** Failures of voters that the group tolerates while all of them can be reached. */
     failure_tolerance: Math.min(...groups.map((group) => group.length - majorityOf(group.length))),
-    /** The same with those that can be reached now; negative without a quorum. */
+    /** This counts only the voters that can be reached now, and is negative without a quorum. */
     failures_tolerated_now: leads
       ? Math.min(...groups.map((group) => reached(group) - majorityOf(group.length)))
       : null,
@@ -87,7 +87,7 @@ export function leadershipOf({ name, engine }: ReplicaView): Leadership {
     leads: role === "leader",
     ready,
     members: [...new Set(members.ids.map(nameOf))],
-    members_index: stateMachine.membersIndex,
+    members_index: stateMachine.members.changedIndex,
     ...addressesOf(engine),
     ...(quiescence.idle ? { asleep: true } : {}),
   };
@@ -99,7 +99,7 @@ function addressesOf({ members, stateMachine }: Engine): Pick<Leadership, "addre
   const addresses: Record<string, string> = {};
   for (const id of ids) {
     const name = nameOf(id);
-    const address = stateMachine.address(id);
+    const address = stateMachine.members.address(id);
     const replaced =
       !isVoter(configuration, id) && ids.some((other) => other !== id && nameOf(other) === name);
     if (address !== undefined && !replaced) addresses[name] = address;
@@ -135,8 +135,8 @@ function memberView(view: ReplicaView, engine: Engine, id: string): MemberView {
         : isVoter(engine.members.configuration, id)
           ? "follower"
           : "learner",
-    region: engine.stateMachine.location(node_id) ?? named ?? null,
-    address: engine.stateMachine.address(id) ?? configuration.addresses.get(node_id) ?? null,
+    region: engine.stateMachine.members.location(node_id) ?? named ?? null,
+    address: engine.stateMachine.members.address(id) ?? configuration.addresses.get(node_id) ?? null,
     match_index: own ? view.store.log.lastIndex : (progress?.matched ?? null),
     last_contact_ms_ago: own || heardAt === 0 ? null : now - heardAt,
     reachable: known ? own || since - heardAt <= configuration.partition_detection_ms : null,

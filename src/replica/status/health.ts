@@ -17,10 +17,10 @@ export interface ReplicaView {
   readonly engine: Engine | undefined;
   /** Why this replica takes no part in the group. */
   readonly declined: Unavailable | undefined;
-  /** It has failed several times in a row, and is not started now. */
+  /** The replica has failed several times in a row, and is not started now. */
   readonly failed: boolean;
   readonly fault: FaultState;
-  /** On the steady clock. */
+  /** The time on the steady clock. */
   readonly now: number;
 }
 

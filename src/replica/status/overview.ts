@@ -8,7 +8,7 @@ import type { Engine } from "../engine.ts";
 import { clusterOf, leadershipOf } from "./cluster-view.ts";
 import { partitionState, type ReplicaView, reasonOf } from "./health.ts";
 
-/** An entry needs at most 320 bytes. */
+/** Bounds the size of the overview, in which a circuit needs at most 320 bytes. */
 const CIRCUITS_MAX = 200;
 const FAILING_WORKERS_MAX = 10;
 
@@ -20,7 +20,7 @@ const ROLES = {
   "pre-candidate": "candidate",
 } as const;
 
-/** @param engine the view's: only a replica that takes part in the cluster can report */
+/** @param engine the engine of `view`. Only a replica that takes part in the cluster can report */
 export function reportOf(view: ReplicaView, engine: Engine): ReplicaReport {
   const { voters, quorum, failures_tolerated_now, warnings, members } = clusterOf(view);
   const region = members.find(({ node_id }) => node_id === view.name)?.region;
@@ -52,7 +52,7 @@ function replicaOf(view: ReplicaView, engine: Engine): ReplicaReport["replica"] 
   return {
     node_id: name,
     version: configuration.version,
-    address: engine.stateMachine.address(engine.id) ?? configuration.addresses.get(name),
+    address: engine.stateMachine.members.address(engine.id) ?? configuration.addresses.get(name),
     certificate_expires:
       certificate_expires === undefined ? undefined : new Date(certificate_expires * 1_000).toISOString(),
     role: ROLES[role],

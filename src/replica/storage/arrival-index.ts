@@ -24,7 +24,7 @@ interface Bucket {
 export class ArrivalIndex {
   readonly #sql: SqlStorage;
   readonly #name: string;
-  /** Oldest first, without the newest one. */
+  /** The full buckets, oldest first. The newest bucket is not among them. */
   readonly #full: Bucket[] = [];
   #newest: Arrival[] = [];
   #number = 1;

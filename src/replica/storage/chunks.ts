@@ -3,7 +3,7 @@ import { ROW_BYTES_MAX } from "../limits.ts";
 
 interface Selection {
   readonly columns: string;
-  /** From `FROM` on, in the order in which they are to come. */
+  /** The SQL text from `FROM` on, including the order of the rows. */
   readonly from: string;
   readonly bindings: readonly (string | number)[];
 }

@@ -77,7 +77,7 @@ export class ExportOverflow implements Overflow {
     try {
       this.#sql.exec("DELETE FROM export_overflow WHERE export_id = ?", this.#export_id);
     } catch {
-      // The replica was removed, or another instance has taken over. Both drop the table.
+      // This fails if the replica was removed, or another instance has taken over. Both drop the table.
     }
   }
 }

@@ -15,7 +15,7 @@ const PAUSE_MS = 60_000;
 const FORGOTTEN_MS = 600_000;
 const REASON_CHARACTERS_MAX = 300;
 
-/** Failures of other versions do not count. */
+/** Identifies this version of the code, because failures of other versions do not count. */
 const CODE = `${VERSION}, rules ${RULES_VERSION}`;
 
 export class FailureRecord {

@@ -15,7 +15,7 @@ const FREE_ROW_BYTES_MAX = 8 * 1024;
 const FREE_ROWS_MAX = 4_000;
 
 interface Row {
-  /** Its key. */
+  /** The primary key of the row. */
   readonly place: number;
   readonly first: number;
   readonly last: number;
@@ -245,7 +245,7 @@ export class LogStore implements LogReader<Command> {
     this.#uncacheWhile(() => this.#cacheBytes > LOG_CACHE_BYTES_MAX / 2);
   }
 
-  /** From the oldest row on. The newest row stays in memory. */
+  /** Removes rows from memory, from the oldest on. The newest row always stays. */
   #uncacheWhile(droppable: (row: Row) => boolean): void {
     const from = this.#cachedFrom;
     for (;;) {
@@ -326,14 +326,14 @@ export class LogStore implements LogReader<Command> {
     return this.#firstRow(({ last }) => last >= index);
   }
 
-  /** Position of the first row for which `holds` is true: it is for all rows after it. */
-  #firstRow(holds: (row: CountedRow) => boolean): number {
+  /** Finds the position of the first row that `matches`. All later rows must match too. */
+  #firstRow(matches: (row: CountedRow) => boolean): number {
     let low = 0;
     let high = this.#rows.length;
     while (low < high) {
       const middle = (low + high) >>> 1;
       const row = this.#rows[middle];
-      if (row === undefined || holds(row)) high = middle;
+      if (row === undefined || matches(row)) high = middle;
       else low = middle + 1;
     }
     return low;

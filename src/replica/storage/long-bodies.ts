@@ -1,7 +1,7 @@
 /**
  * Bodies of records that are larger than a row may be. They are stored in parts in a table of their own, and the record's row
- * has an empty body. All bounds on the size of a record are far below that of a row. This is for a bound that was forgotten: a
- * write that fails for its size would fail on every replica and at every start.
+ * has an empty body. All bounds on the size of a record are far below that of a row, so this is a safety net for a missing
+ * bound: a write that fails for its size would fail on every replica and at every start.
  */
 
 import { utf8Length } from "../../proofs/utf8.ts";
@@ -64,13 +64,13 @@ export class LongBodies {
     return parts.map(({ body }) => body).join("");
   }
 
-  /** Rows written. */
+  /** Returns the number of rows written. */
   delete(owner: string): number {
     if (!this.#owners.delete(owner)) return 0;
     return this.#sql.exec(`DELETE FROM ${this.#name} WHERE owner = ?`, owner).rowsWritten;
   }
 
-  /** Deletes the bodies of these owners. Rows written. */
+  /** Deletes the bodies of these owners. Returns the number of rows written. */
   deleteWhere(isMeant: (owner: string) => boolean): number {
     let rows = 0;
     for (const owner of [...this.#owners]) if (isMeant(owner)) rows += this.delete(owner);
@@ -82,7 +82,7 @@ function fitsRow(body: string): boolean {
   return body.length <= PART_CHARACTERS || utf8Length(body) <= ROW_BYTES_MAX;
 }
 
-/** Not between the two units of a surrogate pair: SQLite cannot store one of them alone. */
+/** A part must not end between the two units of a surrogate pair, because SQLite cannot store one of them alone. */
 function endOfPart(body: string, at: number): number {
   const end = Math.min(at + PART_CHARACTERS, body.length);
   const last = body.charCodeAt(end - 1);

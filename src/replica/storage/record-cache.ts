@@ -38,11 +38,11 @@ interface Segment {
   readonly characters: number;
 }
 
-/** Outdated copies on disk, in addition to as many as there are live records. */
+/** The disk may have this many outdated copies, in addition to as many as there are live records. */
 const OUTDATED_MAX = 2_000;
-/** The same in characters: some records are large, and change often. */
+/** This limits outdated copies in characters, because some records are large and change often. */
 const OUTDATED_CHARACTERS_MAX = 4 * 1024 * 1024;
-/** Segments in memory: tasks are read more or less in the order in which they came. */
+/** A few segments stay in memory, because tasks are read more or less in the order in which they came. */
 const BODIES_MAX = 4;
 /** Records of old segments that one checkpoint handles. */
 const CLEANED_MAX = 2_000;
@@ -60,7 +60,7 @@ const DELETED: Content = { text: "" };
 export class RecordCache {
   readonly #tableSet: TableSet;
   readonly #tables = new Map<Table, Map<string, CachedRecord>>();
-  /** Oldest first. */
+  /** The segments, oldest first. */
   readonly #segments: Segment[] = [];
   /** Deleted records that segments still hold. */
   readonly #deleted = new Map<Table, Set<string>>();

@@ -15,7 +15,7 @@ import { unknownRules } from "../../state-machine/state/meta.ts";
 import { isWaiting } from "../../state-machine/task-status.ts";
 import { checkKind } from "./record-kinds.ts";
 
-/** A single record may be longer. To read one waiting task, a whole segment is read. */
+/** Segments are short, because reading one waiting task reads a whole segment. A single record may be longer. */
 const SEGMENT_CHARACTERS = 128 * 1024;
 
 /** A record as it is stored in a segment. */
@@ -55,13 +55,13 @@ type StoredIndexEntry = readonly [
   not_before: number | null,
   deadline: number | null,
   tags: readonly string[] | null,
-  /** Those that have had a lease on it. */
+  /** The workers that have had a lease of the task. */
   workers: readonly string[] | null,
   owner?: string | null,
-  /** This and the next since version 4. */
+  /** `needs` and `takes_turns` exist since version 4 of the pages. */
   needs?: string,
   takes_turns?: boolean,
-  /** Since version 5. */
+  /** `avoiding` exists since version 5. */
   avoiding?: Avoiding,
 ];
 type Listed = readonly [table: Table, key: string, length: number, indexEntry?: StoredIndexEntry];

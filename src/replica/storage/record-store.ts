@@ -197,7 +197,7 @@ export class RecordStore implements Records {
   /**
    * Writes the records that have changed since the last call, inside a transaction of the caller. Returns the rows written.
    *
-   * @param changed all of them
+   * @param changed must list every such record
    */
   write(changed: readonly RecordKey[], storing: Storing = () => {}): number {
     let rows = this.#live.write(changed);

@@ -84,7 +84,7 @@ export class RecordTable {
     return this.#whole(this.#recordsIn(this.#rowsOf(keys, COLUMNS)));
   }
 
-  /** The same by key, in bounded memory: null stands for a body of more than `bytesMax`, which {@link record} reads. */
+  /** Reads the bodies of these records in bounded memory: null stands for one of more than `bytesMax`, which {@link record} reads. */
   shortBodies(keys: readonly string[], bytesMax: number): ReadonlyMap<string, string | null> {
     const body = `CASE WHEN key = '${SHARED}' OR octet_length(body) <= ${bytesMax} THEN body ELSE '${LONG}' END`;
     const records = this.#recordsIn(this.#rowsOf(keys, `${KEY}, ${body} AS body`));
@@ -107,19 +107,19 @@ export class RecordTable {
     );
   }
 
-  /** Only for a table whose row keys are texts. */
+  /** Works only for a table whose row keys are texts. */
   keysAfter(after: string, limit: number): readonly string[] {
     const query = `SELECT place FROM ${this.#name} WHERE place > ? ORDER BY place LIMIT ?`;
     return Array.from(this.#sql.exec<{ place: string }>(query, after, limit), ({ place }) => place);
   }
 
-  /** "" where there is none. */
+  /** The highest row key; "" if the table is empty. */
   get lastRowKey(): string {
     const query = `SELECT CAST(max(place) AS TEXT) AS place FROM ${this.#name}`;
     return this.#sql.exec<{ place: string | null }>(query).toArray()[0]?.place ?? "";
   }
 
-  /** Rows written. */
+  /** Returns the number of rows written. */
   put(key: string, body: string): number {
     const { text, rows } = this.#long.split(this.#ownerOf(key), body);
     return rows + this.#put(key, text);
@@ -131,7 +131,7 @@ export class RecordTable {
     return rowsWritten > 0 ? rowsWritten : this.#putBeside(place, { key, body: text });
   }
 
-  /** Rows written. */
+  /** Returns the number of rows written. */
   putAll(records: readonly (readonly [key: string, body: string])[]): number {
     let rows = 0;
     const whole = records.length - (records.length % RECORDS_AT_ONCE);
@@ -149,7 +149,7 @@ export class RecordTable {
       }
       const { rowsWritten } = this.#sql.exec(this.#insertMany, ...values);
       rows += rowsWritten;
-      // Some of them share rows.
+      // Fewer rows were written than records, so some of the records share rows.
       if (rowsWritten < together.length) for (const [key, text] of texts) rows += this.#put(key, text);
     }
     for (const [key, body] of records.slice(whole)) rows += this.put(key, body);
@@ -157,8 +157,9 @@ export class RecordTable {
   }
 
   /**
-   * Texts are at any place, so each row changes another page. SQLite saves these pages first if it may have to undo half a
-   * statement. It never has to with `OR IGNORE`, which takes a third less time, and most rows are new. Returns the rows written.
+   * Inserts rows with text keys. These lie anywhere in the table, so each row changes another page. SQLite saves these pages
+   * first if it may have to undo half a statement. It never has to with `OR IGNORE`, which takes a third less time, and most
+   * rows are new. Returns the rows written.
    */
   #putAnywhere(values: readonly (string | null)[], count: number): number {
     const { rowsWritten } = this.#sql.exec(this.#insertNew, ...values);
@@ -166,7 +167,7 @@ export class RecordTable {
     return rowsWritten + this.#sql.exec(this.#replaceChanged, ...values).rowsWritten;
   }
 
-  /** Rows written. */
+  /** Returns the number of rows written. */
   delete(key: string): number {
     const long = this.#long.delete(this.#ownerOf(key));
     const place = rowKey(this.#table, key);
@@ -180,7 +181,7 @@ export class RecordTable {
     return rowsWritten + this.#sql.exec(query, this.#ownerOf(key)).rowsWritten + this.#list(place, others);
   }
 
-  /** Rows written. */
+  /** Returns the number of rows written. */
   clear(range: RowKeyRange): number {
     const { where, bindings } = conditions(range);
     let rows = this.#long.deleteWhere((owner) => this.#isOwnerIn(range, owner));
@@ -219,7 +220,7 @@ export class RecordTable {
     });
   }
 
-  /** Other records have this row key. */
+  /** Stores a record whose row key other records have too. */
   #putBeside(place: string, record: StoredRecord): number {
     const row = this.#row(place);
     if (row === undefined) throw new Error(`nothing is at ${place} of ${this.#name}`);

@@ -6,7 +6,7 @@
  */
 import { RECORD_KINDS, type StoredTable } from "./record-kinds.ts";
 
-/** Otherwise row keys are integers below 2^63, in decimal digits. */
+/** Whether the row keys of a table are texts. Otherwise they are integers below 2^63, in decimal digits. */
 export function hasTextRowKeys(table: StoredTable): boolean {
   return RECORD_KINDS[table] === "text";
 }
@@ -28,7 +28,7 @@ function timeRowKey(id: string): string {
   return String((BigInt.asUintN(MS_BITS, BigInt(msOf(id))) << BigInt(HASH_BITS)) | BigInt(hashOf(id)));
 }
 
-/** The milliseconds in a UUID of version 7; of other versions, which an import may bring, any number. */
+/** Returns the milliseconds in a UUID of version 7. For other versions, which an import may bring, any number will do. */
 function msOf(id: string): number {
   return UUID.test(id) ? Number.parseInt(id.slice(0, 8) + id.slice(9, 13), 16) : 0;
 }
@@ -47,7 +47,7 @@ export function isTaskAfter(id: string, row_key: string): boolean {
   return Math.abs(difference) > 1 ? difference > 0 : isRowKeyAfter("tasks", timeRowKey(id), row_key);
 }
 
-/** In SQLite's order. Every row key comes after "". */
+/** Compares two row keys in SQLite's order. Every row key comes after "". */
 export function isRowKeyAfter(table: StoredTable, one: string, other: string): boolean {
   if (hasTextRowKeys(table)) return compareUtf8(one, other) > 0;
   return one.length === other.length ? one > other : one.length > other.length;

@@ -24,7 +24,7 @@ import type { Storing } from "./record-store.ts";
 import { checkTables, hasTables, TableSet } from "./table-set.ts";
 import { TrackedRecords } from "./tracked-records.ts";
 
-/** Stored, because an injected fault must outlive the instance until an operator ends it. */
+/** A fault that an operator has injected. It is stored, because it must outlive the instance until the operator ends it. */
 export interface FaultState {
   readonly stopped: boolean;
   readonly isolated: boolean;
@@ -68,14 +68,14 @@ export type StoredIdlePosition =
   | { readonly tried_at: number };
 
 interface StateValues {
-  /** Its `v` is the version of the tables. */
+  /** The `v` of the identity is the version of the tables. */
   identity: {
     readonly v: number;
     readonly name: string;
     readonly incarnation: string;
     readonly jurisdiction?: string;
   };
-  /** In an object outside all jurisdictions: the cluster of this name is in one. See membership/retirement.ts. */
+  /** Only an object outside all jurisdictions has this: the jurisdiction of the cluster of its name (membership/retirement.ts). */
   jurisdiction: { readonly v: number; readonly name: string };
   founding: Founding;
   vote: { readonly v: number; readonly term: Term; readonly vote?: string; readonly leader?: string };
@@ -87,7 +87,7 @@ interface StateValues {
   differs: { readonly v: number; readonly index: LogIndex };
   failure: Failure & { readonly v: number };
   log_start: LogPosition & { readonly v: number };
-  /** See status/stored-metrics.ts. They include the entries up to `index`. */
+  /** The counters of stored-metrics.ts. They include the entries up to `index`. */
   metrics: {
     readonly v: number;
     readonly series: readonly Series[];
@@ -112,7 +112,10 @@ export class Store {
   /** What exports keep while they are read. */
   #overflowBytes = 0;
   rowsWritten = 0;
-  /** Without what exports keep, which is no reason to refuse a task. The current size would cost a query. */
+  /**
+   * The size of the database at the last checkpoint, because the current size would cost a query. It leaves out what exports
+   * keep, which is no reason to refuse a task.
+   */
   bytesAtCheckpoint: number;
   /** Calls of {@link write}. */
   writes = 0;
@@ -170,7 +173,10 @@ export class Store {
     return JSON.parse(row.body) as StateValues[Key];
   }
 
-  /** False if that fails: metrics are needed most when the database is full. The row is not counted, which would change them again. */
+  /**
+   * Returns false instead of throwing, because metrics are needed most when the database is full. The row is not counted,
+   * because that would change the metrics again.
+   */
   setMetrics<Key extends "metrics" | "requests">(key: Key, value: Omit<StateValues[Key], "v">): boolean {
     const { rowsWritten } = this;
     try {
@@ -217,7 +223,7 @@ export class Store {
     this.log.commitHint = hardState.commit;
   }
 
-  /** Atomic. */
+  /** Writes a batch atomically. */
   write(persist: Persist<Command>): void {
     const { snapshot, entries, hardState } = persist;
     const voted = hardState !== undefined && this.#isNew(hardState);
@@ -258,7 +264,7 @@ export class Store {
 
   /** The records as of the checkpoint, for a state machine that begins there. */
   openRecords(): TrackedRecords {
-    // There is no memory for two.
+    // The old records are released first, because there is no memory for two sets.
     this.#tables = undefined;
     this.#tables = new TrackedRecords(this.#sql, this.#generation);
     return this.#tables;

@@ -84,7 +84,7 @@ export class TableSet {
     for (const name of [this.#sharing, this.live, this.arrivals]) this.#sql.exec(`DROP TABLE ${name}`);
   }
 
-  /** Rows written. */
+  /** Returns the number of rows written. */
   put(row: TableRow): number {
     switch (row[0]) {
       case "records": {
@@ -106,20 +106,20 @@ export class TableSet {
     }
   }
 
-  /** Rows written. */
+  /** Returns the number of rows written. */
   clearNumbered(table: "live" | "arrivals"): number {
     const long = table === "live" ? this.#long.deleteWhere((owner) => owner.startsWith(liveOwner(""))) : 0;
     return long + this.#sql.exec(`DELETE FROM ${this[table]}`).rowsWritten;
   }
 
-  /** Rows written. */
+  /** Returns the number of rows written. */
   putLive(number: number, body: string): number {
     const { text, rows } = this.#long.split(liveOwner(number), body);
     const query = `INSERT OR REPLACE INTO ${this.live} (number, body) VALUES (?, ?)`;
     return rows + this.#sql.exec(query, number, text).rowsWritten;
   }
 
-  /** Rows written. */
+  /** Returns the number of rows written. */
   deleteLive(number: number): number {
     const long = this.#long.delete(liveOwner(number));
     return long + this.#sql.exec(`DELETE FROM ${this.live} WHERE number = ?`, number).rowsWritten;
@@ -148,7 +148,7 @@ export class TableSet {
     return [];
   }
 
-  /** Deletes the records after `after`, up to and including `through` or to the end. Rows written. */
+  /** Deletes the records after `after`, up to and including `through` or to the end. Returns the number of rows written. */
   clearRecords(after: RecordPosition, through: RecordPosition | undefined): number {
     let rows = 0;
     for (const [table, records] of this.#tables) {
@@ -166,7 +166,7 @@ export class TableSet {
     return this.#of(table).keysAfter(after, limit);
   }
 
-  /** "" where there is none. */
+  /** Returns the highest row key of a table; "" if it is empty. */
   lastRowKey(table: StoredTable): string {
     return this.#of(table).lastRowKey;
   }
@@ -176,7 +176,7 @@ export class TableSet {
     return this.#of(table).recordsOf(keys);
   }
 
-  /** The same by key; null stands for a body of more than `bytesMax`. */
+  /** Reads the bodies of these records by key; null stands for a body of more than `bytesMax`. */
   shortBodies(
     table: StoredTable,
     keys: readonly string[],
@@ -185,7 +185,7 @@ export class TableSet {
     return keys.length === 0 ? new Map() : this.#of(table).shortBodies(keys, bytesMax);
   }
 
-  /** Rows written. */
+  /** Returns the number of rows written. */
   putRecords(table: StoredTable, records: readonly (readonly [key: string, body: string])[]): number {
     return this.#of(table).putAll(records);
   }

@@ -2,7 +2,7 @@
 import type { TaskRecord } from "../records.ts";
 import type { State } from "../state/state.ts";
 
-/** As many as one submission may have. The oldest give way, because the newest run is the one that someone looks for. */
+/** A task keeps as many tags as one submission may have. The oldest are dropped, because users look for the newest run. */
 const TAGS_MAX = 16;
 
 export function addTags(state: State, task_id: string, given: TaskRecord["tags"]): void {

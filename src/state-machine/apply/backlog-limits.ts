@@ -49,7 +49,7 @@ function grows(command: Command): boolean {
   }
 }
 
-/** Some workers may always register, because only they can reduce a full backlog. */
+/** A few workers may register even while the storage is full, because only workers can reduce a full backlog. */
 function workerBacklogRefusal(
   state: State,
   { worker }: RegisterWorker,

@@ -11,9 +11,9 @@ import { CIRCUITS } from "../state/file-register.ts";
 import type { State } from "../state/state.ts";
 import { giveBackIfHalted } from "./prefetching.ts";
 
-/** Circuits that take tasks or have open ones. */
+/** The limit for circuits that take tasks or have open ones. */
 export const CIRCUITS_MAX = 1_000;
-/** With those that are retired: of each, memory holds some 500 bytes forever. */
+/** This limit includes retired circuits, because each of them keeps about 500 bytes of memory forever. */
 export const CIRCUIT_NAMES_MAX = 10_000;
 
 export function putCircuit(state: State, { circuit, definition, files, by }: PutCircuit): Outcome {
@@ -51,7 +51,7 @@ function refusalIfFull(known: ReturnType<State["circuits"]["all"]>): string | un
   return `${CIRCUITS_MAX} circuits are registered or have open tasks, and no more are allowed: retire one that is not needed`;
 }
 
-/** Retiring what is retired changes nothing. */
+/** Retires a circuit. A circuit that is already retired stays as it is. */
 export function retireCircuit(state: State, { name }: RetireCircuit): Outcome {
   const circuit = state.circuits.get(name);
   if (circuit === undefined) return refused("circuit-unknown", `no circuit ${name} is registered`);
@@ -62,7 +62,7 @@ export function retireCircuit(state: State, { name }: RetireCircuit): Outcome {
   return { type: "done" };
 }
 
-/** Tasks are still accepted, and proofs that have begun run to their end. */
+/** A paused circuit still accepts tasks, and proofs that have begun run to their end. */
 export function pauseCircuit(state: State, { name, registered, paused }: PauseCircuit): Outcome {
   const is_served = !registered || state.circuits.get(name)?.digest !== undefined;
   const refusal = is_served ? undefined : circuitRefusal(state, { circuit: name, registered: true });
@@ -73,7 +73,7 @@ export function pauseCircuit(state: State, { name, registered, paused }: PauseCi
   return { type: "done" };
 }
 
-/** Why a circuit takes no task now. A router may know less than the log: it remembers definitions, which never change. */
+/** Returns why a circuit takes no task now. The router's check is not enough, because it caches definitions. */
 export function circuitRefusal(
   { circuits }: State,
   { circuit: name, registered }: Pick<SubmitTask["task"], "circuit" | "registered">,
@@ -85,7 +85,7 @@ export function circuitRefusal(
   return refused("circuit-retired", `circuit ${name} was retired and takes no new tasks`);
 }
 
-/** One of another group. Says what is wrong with it: then nothing has changed. */
+/** Imports a circuit of another group. If the record is invalid, returns the reason and changes nothing. */
 export function restoreCircuit(
   { circuits, files, rules }: State,
   record: ExportedRecords["circuit"],

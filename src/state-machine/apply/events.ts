@@ -1,6 +1,6 @@
 /** The Critical events, in order. Old ones are deleted. */
 
-import type { AppendEvent, EntryPlace, ForgetEvents } from "../commands.ts";
+import type { AppendEvent, EntryPlace, PruneEvents } from "../commands.ts";
 import type { Outcome } from "../outcomes.ts";
 import { ownedBy } from "../owners.ts";
 import type { EventRecord } from "../records.ts";
@@ -8,9 +8,9 @@ import { RULE } from "../rules.ts";
 import type { State } from "../state/state.ts";
 
 /** Events that one log entry may delete. After the retention was reduced, several entries are needed. */
-const FORGOTTEN_AT_ONCE_MAX = 100;
-/** An event is read before it is deleted, and can have 1 MB. */
-const FORGOTTEN_CHARACTERS_MAX = 4_000_000;
+const PRUNED_AT_ONCE_MAX = 100;
+/** Bounds the text that one entry deletes, because an event is read before it is deleted and can have 1 MB. */
+const PRUNED_CHARACTERS_MAX = 4_000_000;
 
 export function appendEvent(
   state: State,
@@ -28,22 +28,21 @@ export function appendEvent(
     body,
     ...ownedBy(by),
   });
-  if (retain !== undefined) forgetUpTo(state, seq - retain);
+  if (retain !== undefined) pruneUpTo(state, seq - retain);
   return { type: "event-appended", seq, log_index: index };
 }
 
-/** Proposed by the leader, because appending, which also deletes old events, is refused while the storage is full. */
-export function forgetEvents(state: State, { retain }: ForgetEvents): Outcome {
-  forgetUpTo(state, state.event_count - retain);
+/** Appending also deletes old events, but it is refused while the storage is full. So the leader proposes this command. */
+export function pruneEvents(state: State, { retain }: PruneEvents): Outcome {
+  pruneUpTo(state, state.event_count - retain);
   return { type: "done" };
 }
 
-function forgetUpTo(state: State, last: number): void {
+function pruneUpTo(state: State, last: number): void {
   const first = state.events_forgotten.seq + 1;
-  const characters_max =
-    state.rules >= RULE.boundsForgetting ? FORGOTTEN_CHARACTERS_MAX : Number.POSITIVE_INFINITY;
+  const characters_max = state.rules >= RULE.boundsPruning ? PRUNED_CHARACTERS_MAX : Number.POSITIVE_INFINITY;
   let characters = 0;
-  for (let seq = first; seq <= last && seq < first + FORGOTTEN_AT_ONCE_MAX; seq++) {
+  for (let seq = first; seq <= last && seq < first + PRUNED_AT_ONCE_MAX; seq++) {
     if (characters >= characters_max) return;
     const event = state.get("events", String(seq));
     if (event === undefined) throw new Error(`event ${seq} is missing of ${state.event_count}`);

@@ -19,20 +19,23 @@ import { PAUSE_MAX_MS } from "./worker-pauses.ts";
 export const FAULT_WAIT_MS_DEFAULT = 24 * 3_600_000;
 /** An idle worker that has not asked for the task within this time is probably gone. */
 export const AWAITS_IDLE_MS = 10_000;
-/** A worker rests from a task for this multiple of its last try, so that the task takes a tenth of its time. */
+/** A worker may take a task again after this multiple of its last attempt, so the task takes at most a tenth of its time. */
 const REST_FACTOR = 9;
-/** Workers that a task remembers. */
+/** The number of failed workers that a task remembers. */
 const FAILED_WORKERS_MAX = 128;
-/** Memory for the lists of all waiting tasks. A whole backlog can fail on a whole fleet, and nobody can refuse a failure. */
+/**
+ * Bounds the lists of failed workers of all waiting tasks. A whole backlog can fail on a whole fleet, and the report of a
+ * failure cannot be refused.
+ */
 export const AVOIDANCE_BYTES_MAX = 16_000_000;
 
 export interface Fault {
-  /** Too little memory, which neither a restart nor a proof of another task changes. */
+  /** The machine has too little memory, which neither a restart nor a proof of another task changes. */
   readonly lacks_memory?: boolean;
   readonly fault_wait_ms?: number | undefined;
 }
 
-/** @param task waits again after `attempt`, its last one, has failed */
+/** Decides which workers a task avoids, or ends it. @param task is pending again, because its last `attempt` has failed */
 export function afterFailure(
   state: State,
   task: TaskRecord,
@@ -99,16 +102,19 @@ export function afterFailure(
   return { ...task, avoids: avoidanceAt(avoids, now) };
 }
 
-/** A worker's second try follows its first without a rest, so the rest after it is for both. */
+/**
+ * Returns how long the worker must leave the task alone. Its second attempt follows the first without a rest, so the rest
+ * after the second is doubled.
+ */
 function restMs({ attempts }: TaskRecord, attempt: AttemptRecord, now: Instant): number {
-  // The worker has spent this time on other proofs.
+  // The task was only prefetched, so the worker has spent this time on other proofs.
   if (attempt.phase === "waiting") return 0;
   const tries = attempts.filter((one) => one.worker_id === attempt.worker_id && spends(one)).length;
   const tried_ms = now - (attempt.proving_at ?? attempt.granted_at);
   return (tries <= 2 ? 2 : 1) * REST_FACTOR * tried_ms;
 }
 
-/** Adds a failure. A recovery of the worker helps once. */
+/** Adds the worker to those on which the task has failed. Its recovery earns it an early turn only once. */
 function failedWorkers(
   before: readonly FailedWorker[],
   worker: WorkerRecord | undefined,
@@ -134,7 +140,10 @@ function failedWorkers(
   return [...others, failed].sort((a, b) => (a.worker_id < b.worker_id ? -1 : 1));
 }
 
-/** Workers that came after the wait do not count, or machines with ever new ids would keep the task alive for good. */
+/**
+ * Tells whether every worker has had its turn. Workers that registered after the wait do not count, because machines with ever
+ * new ids would keep the task open forever.
+ */
 function allHaveTried(
   failed: readonly FailedWorker[],
   serving: readonly WorkerRecord[],

@@ -10,7 +10,7 @@ import type { State } from "../state/state.ts";
 
 type Of<Type extends Command["type"]> = Extract<Command, { readonly type: Type }>;
 
-/** So long after a file was closed, no upload of a part is under way, even if clocks differ and the store is slow. */
+/** This long after a file was closed, no upload of a part is under way, even if clocks differ and the store is slow. */
 export const SETTLED_AFTER_MS = 2 * PART_MS_MAX;
 export const SWEEP_AGAIN_MS = 60_000;
 
@@ -111,7 +111,7 @@ export function sweepFiles(state: State, { began, files, error }: Of<"sweep-file
   return { type: "done" };
 }
 
-/** One of another group, with its references. Says what is wrong with it: then nothing has changed. */
+/** Imports a file of another group with its references. If the record is invalid, returns the reason and changes nothing. */
 export function restoreFile(state: State, file: FileRecord): string | undefined {
   const { file_id, bytes, part_bytes, parts } = file;
   if (state.get("files", file_id) !== undefined) return `file ${file_id} was already imported`;

@@ -9,7 +9,7 @@ import type { State } from "../state/state.ts";
 import { assign, currentAttempt, leaseGrant } from "../state/task-lifecycle.ts";
 import type { LeaseView } from "../views.ts";
 import { Candidates } from "./candidates.ts";
-import { mayHold, recall, recallable } from "./prefetching.ts";
+import { mayLease, recall, recallable } from "./prefetching.ts";
 import { assignableSlots, recordGrant } from "./worker-pauses.ts";
 
 const GRANT_MAX = 500;
@@ -20,7 +20,7 @@ function grantBytes({ rules }: State): number {
   return rules >= RULE.boundsGrants ? GRANT_BYTES : Number.POSITIVE_INFINITY;
 }
 
-/** The last of these leases, as many as fit into an answer. */
+/** Returns the newest of these leases, as many as fit into an answer. */
 export function newestThatFit(state: State, leases: readonly LeaseView[]): readonly LeaseView[] {
   let from = leases.length;
   for (let bytes = 0; from > 0 && bytes < grantBytes(state); from--)
@@ -78,7 +78,7 @@ export function previewGrant(state: State, worker: WorkerRecord, max: number, no
   if (!(Math.min(max, free) > 0)) return "no-slot";
   if (assignableSlots(state, worker, now) === 0) return "no-task";
   const has_task = worker.circuits.some((circuit) => {
-    if (!mayHold(state, worker, circuit, [])) return false;
+    if (!mayLease(state, worker, circuit, [])) return false;
     const candidates = new Candidates(state, worker, now, [circuit]);
     candidates.restore();
     return candidates.first() !== undefined;
@@ -104,7 +104,7 @@ function select(
   const candidates = new Candidates(state, worker, state.now);
   let bytes = 0;
   while (tasks.length < most && bytes < grantBytes(state)) {
-    const allowed = candidates.all().filter(({ circuit }) => mayHold(state, worker, circuit, tasks));
+    const allowed = candidates.all().filter(({ circuit }) => mayLease(state, worker, circuit, tasks));
     const first = round === undefined ? candidates.first() : round.next(allowed, candidates.before);
     if (first === undefined) break;
     tasks.push(first.task);

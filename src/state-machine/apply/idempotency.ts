@@ -53,14 +53,14 @@ export class IdempotencyCache {
 
   /** How long idempotency keys are currently kept. */
   get key_ms(): number {
-    const { crowdedSince } = this.#key_ring;
-    return crowdedSince === undefined ? KEY_MS : Math.min(KEY_MS, this.#state.now - crowdedSince);
+    const { oldestTimeIfFull } = this.#key_ring;
+    return oldestTimeIfFull === undefined ? KEY_MS : Math.min(KEY_MS, this.#state.now - oldestTimeIfFull);
   }
 
   /** Deletes old outcomes, by the time of the current log entry. After a long pause, several entries are needed. */
   expire(): void {
     const { now, rules } = this.#state;
-    const buckets_max = rules >= RULE.boundsForgetting ? EXPIRED_BUCKETS_MAX : Number.POSITIVE_INFINITY;
+    const buckets_max = rules >= RULE.boundsPruning ? EXPIRED_BUCKETS_MAX : Number.POSITIVE_INFINITY;
     this.#command_ring.expire(now - COMMAND_MS, ({ id }) => this.#commands.delete(id), buckets_max);
     const forget = ({ key, index }: KeyEntry): void => {
       if (this.#state.get("keys", key)?.index === index) this.#state.delete("keys", key);

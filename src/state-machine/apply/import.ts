@@ -24,8 +24,8 @@ import type { Operations } from "./operations.ts";
 export const IMPORT_PAUSE_MS = 600_000;
 
 /**
- * More log entries than a group can write. An offset that grows so with time is also above the cursors that the other group gave out
- * after its export, of which the export knows nothing.
+ * No group writes this many log entries in a millisecond. So an offset that grows at this rate also exceeds the cursors that
+ * the other group gave out after its export.
  */
 const OFFSET_PER_MS = 100;
 
@@ -232,8 +232,8 @@ function followParents(state: State, task: TaskRecord): void {
 }
 
 /**
- * The worker may still be proving, so its lease stays until the leader has waited for its heartbeat. Older rules end the lease here.
- * A proof for it is accepted in both cases.
+ * The worker may still be proving, so its lease stays until the leader has waited for a heartbeat. Older rules end the lease
+ * here. Both accept a proof for it.
  */
 function withImportedLease(state: State, task: TaskRecord): TaskRecord {
   if (state.rules < RULE.keepsImportedLeases) return endAttempt(task, { outcome: "released" }, state);
@@ -243,7 +243,7 @@ function withImportedLease(state: State, task: TaskRecord): TaskRecord {
   return { ...task, status: "in_progress", attempts };
 }
 
-/** Log indexes of the other group say nothing here. */
+/** Removes the task's log indexes, because they refer to the log of the other group. */
 function withoutIndexes(record: TaskRecord): TaskRecord {
   const { created_index: _c, ended_index: _e, ...task } = record;
   const attempts = task.attempts.map(({ granted_index: _g, ended_index: _i, ...attempt }) => attempt);

@@ -13,7 +13,7 @@ import type {
   StartLeases,
 } from "../commands.ts";
 import { resultNamed } from "../file-access.ts";
-import { excuseByRules8 } from "../legacy/uncounted-failures.ts";
+import { uncountedByRules8 } from "../legacy/uncounted-failures.ts";
 import { recordFailureByRules8 } from "../legacy/worker-pauses.ts";
 import type { LeaseGrant, Outcome, Refused } from "../outcomes.ts";
 import { bootSuperseded, refused, workerUnknown } from "../outcomes.ts";
@@ -105,7 +105,7 @@ export function completeLease(state: State, command: CompleteLease): Outcome {
   return { ...accepted, duplicate: false, accepted_late: !current, leases: next() };
 }
 
-/** A failed task still takes one, unless another task has its content by now. */
+/** Tells whether a result can complete the task. A failed task still takes one, unless another task has its content by now. */
 export function takesResult(state: State, task: TaskRecord): boolean {
   if (!hasEnded(task.status)) return true;
   return state.rules >= RULE.lateResults && task.status === "failed" && holderOf(state, task) === undefined;
@@ -125,23 +125,28 @@ export function failLease(state: State, command: FailLease): Outcome {
   if (!lease.current) return endedAs(lease, "failed");
   const { error_code, message, retryable, lacks, fault_wait_ms } = command;
   const reported = retryable ? command.cause : "task";
-  const excuse =
-    state.rules >= RULE.avoidsWorkers ? excuseOf(lease, reported) : excuseByRules8(state, lease, reported);
+  const uncounted =
+    state.rules >= RULE.avoidsWorkers
+      ? uncountedFailure(lease, reported)
+      : uncountedByRules8(state, lease, reported);
   const end = {
     outcome: "failed",
     error: `${error_code}: ${message}`,
-    excuse,
-    final: !excuse && !retryable,
+    uncounted,
+    final: !uncounted && !retryable,
   } as const;
   const lacks_memory = lacks === "memory" || MEMORY_CODES.includes(error_code);
   return endLease(state, lease, end, { lacks_memory, fault_wait_ms });
 }
 
-/** Released pools say in no other way that memory was the fault. */
+/** Pools of earlier releases report a lack of memory only through these error codes. */
 const MEMORY_CODES: readonly string[] = ["out-of-memory", "killed-SIGKILL", "exit-137"];
 
-/** An attempt with a URL that was renewed since says nothing about the task. */
-function excuseOf({ task, attempt }: LeaseView, reported: FailureCause = "task"): AttemptEnd["excuse"] {
+/** Returns the cause of a failure that spends no attempt. An attempt whose URL was renewed since says nothing about the task. */
+function uncountedFailure(
+  { task, attempt }: LeaseView,
+  reported: FailureCause = "task",
+): AttemptEnd["uncounted"] {
   const cause = attempt.outdated ? "transient" : reported;
   return cause === "task" ? undefined : { cause, delay_ms: backoff(task.task_id, 1) };
 }
@@ -188,7 +193,7 @@ function grantTo(state: State, worker_id: string, asked: Asked): readonly LeaseG
 function endLease(state: State, lease: LeaseView, given: AttemptEnd, fault: Fault = {}): Outcome {
   const { task } = lease;
   const { worker_id } = lease.attempt;
-  // Such a proof cannot begin without consent, so the task did not cause the loss, and there is nothing to resume.
+  // A prefetched task cannot start without the leader's consent, so it did not cause the loss, and there is nothing to resume.
   const end =
     lease.attempt.phase === "waiting" && mayGoOn(given) ? ({ outcome: "released" } as const) : given;
   let next = endAttempt(task, end, state);

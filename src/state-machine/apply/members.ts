@@ -85,6 +85,7 @@ export class MemberRegister {
     return { type: "done" };
   }
 
+  /** Returns the location hint with which a replica was added. */
   location(node_id: string): string | undefined {
     return this.#state.get("locations", node_id)?.location_hint;
   }
@@ -96,7 +97,7 @@ export class MemberRegister {
     return { type: "done" };
   }
 
-  /** Undefined: where the configuration says. */
+  /** Returns undefined for a replica that is reached where the configuration says. */
   address(replica_id: string): string | undefined {
     return this.#addresses.get(replica_id)?.address;
   }

@@ -21,7 +21,7 @@ export const OPERATION_BYTES_MAX = 512 * 1024 * 1024;
 export const FAILURE_MS = 3_600_000;
 /** How often expired operations are deleted to make room for a new one. Each step deletes a limited number. */
 const TURNS_FOR_ROOM_MAX = 8;
-/** Operations read for one page. */
+/** The most operations that are read for one page. */
 const EXAMINED_MAX = 20_000;
 
 export class Operations {

@@ -9,14 +9,14 @@ import type { State } from "../state/state.ts";
 import { currentAttempt, endAttempt, isPrefetched } from "../state/task-lifecycle.ts";
 import { isWorking } from "../state/worker-capacity.ts";
 
-/** A task does not go back and forth for good between workers that ask for it and then let it wait. */
+/** Keeps a task from moving forever between workers that ask for it and then let it wait. */
 const LEASES_PER_WORKER_MAX = 8;
 
 /**
  * Whether the worker may get one more task of the circuit. It prefetches only tasks that idle workers leave over.
  * @param taken the tasks that it gets with the same grant
  */
-export function mayHold(
+export function mayLease(
   state: State,
   worker: WorkerRecord,
   circuit: string,
@@ -54,7 +54,7 @@ export function recallable(state: State, worker: WorkerRecord, max: number): Tas
   return oldest;
 }
 
-/** Takes that task from its worker. */
+/** Takes the task that {@link recallable} finds away from its worker. */
 export function recall(state: State, worker: WorkerRecord, max: number): TaskRecord | undefined {
   const task = recallable(state, worker, max);
   return task && giveBack(state, task);

@@ -14,13 +14,13 @@ export function renewUrls(
   { input, input_bytes = 0, files }: SubmittedTask,
 ): void {
   const of_input = urlOf(input) !== undefined && urlOf(input) !== urlOf(state.inputOf(open));
-  // Stored files stay: the holder of a lease may be reading them.
+  // Stored files are not replaced, because the holder of a lease may be reading them.
   const of_files = Object.entries(files ?? {}).filter(([name, file]) => {
     const before = open.files?.[name];
     return before !== undefined && !("file_id" in before) && before.url !== urlOf(file);
   });
   if (!of_input && of_files.length === 0) return;
-  // The old URL may have been the cause of its failures.
+  // The old URL may have caused the task's failures, so the task no longer avoids any worker.
   const { avoids: _, ...unfailed } = open;
   const task: TaskRecord = {
     ...unfailed,

@@ -1,6 +1,4 @@
-/**
- * Tasks from outside their leases: submitted, one per task id and per content; due, expired, cancelled, retried.
- */
+/** Changes of tasks that need no lease: submission (one task per id and per content), delays, deadlines, cancellation and retry. */
 
 import type {
   AdvanceTasks,
@@ -9,7 +7,7 @@ import type {
   Command,
   DeleteTask,
   EntryPlace,
-  ForgetTasks,
+  PruneTasks,
   RetryTask,
   SubmitBatch,
   SubmitTask,
@@ -35,11 +33,11 @@ import { circuitRefusal } from "./circuits.ts";
 import { keepsImportedTasks } from "./import.ts";
 import { renewUrls } from "./renewed-urls.ts";
 
-/** Tasks that one command may change. */
+/** The most tasks that one command may change. */
 const CHANGED_MAX = 500;
 /** Limit for the inputs of the tasks that one command deletes, because deleting reads them. */
-const FORGOTTEN_BYTES_MAX = 4 * 1024 * 1024;
-/** Of a child in the list of its parent. */
+const PRUNED_BYTES_MAX = 4 * 1024 * 1024;
+/** The memory that a child takes in the list of its parent. */
 const CHILD_BYTES = 40;
 
 type Submitted = Extract<Outcome, { readonly type: "submitted" }>;
@@ -153,7 +151,7 @@ export function deleteTask(state: State, { task_id, by }: DeleteTask): Outcome {
   return (is_kept && deletionRefusal(state, task_id, true)) || outcomeOf(done);
 }
 
-/** If the records are large, it ends early: the rest is neither `changed` nor `skipped`. */
+/** Stops early if the records are large. The remaining tasks are then listed neither as `changed` nor as `skipped`. */
 export function changeTasks(state: State, { action, task_ids, by }: ChangeTasks): Outcome {
   const bytes_max = state.changed_statement_bytes + CHANGED_STATEMENT_BYTES;
   let changed = 0;
@@ -230,10 +228,10 @@ function retryRefusal(state: State, task: TaskRecord): Refused | undefined {
 }
 
 /** Deletes the tasks that ended first. Entries of tasks that were retried since are skipped. */
-export function forgetTasks(state: State, { ended_before, limit }: ForgetTasks): Outcome {
+export function pruneTasks(state: State, { ended_before, limit }: PruneTasks): Outcome {
   if (keepsImportedTasks(state)) return { type: "done" };
   let bytes = 0;
-  for (let left = Math.min(limit, CHANGED_MAX); left > 0 && bytes < FORGOTTEN_BYTES_MAX; left--) {
+  for (let left = Math.min(limit, CHANGED_MAX); left > 0 && bytes < PRUNED_BYTES_MAX; left--) {
     const { first } = state.ended;
     if (first === undefined || first.at >= ended_before) break;
     state.ended.dropFirst();
@@ -248,7 +246,10 @@ export function forgetTasks(state: State, { ended_before, limit }: ForgetTasks):
   return { type: "done" };
 }
 
-/** Applies deadlines and ends of delays that have passed, the earliest first. Then it tells relatives of tasks that have changed. */
+/**
+ * Applies the deadlines and ends of delays that have passed, the earliest first. Then it updates the relatives of tasks that
+ * have ended or were retried.
+ */
 export function advanceTasks(state: State, { limit }: AdvanceTasks): Outcome {
   const bytes_max = state.changed_statement_bytes + CHANGED_STATEMENT_BYTES;
   let left = Math.min(limit, CHANGED_MAX);

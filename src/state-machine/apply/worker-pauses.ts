@@ -17,7 +17,11 @@ function pauseMs(failures: number, most_ms: number): number {
   return Math.min(most_ms, SECOND_MS * Math.floor((failures * PAUSE_STEP_MS) / SECOND_MS));
 }
 
-/** @param suspect whether the machine may be broken. If the failure says more about its task, the pause only limits the rate */
+/**
+ * Counts a failure of the worker, and pauses it.
+ *
+ * @param suspect whether the machine may be broken. If the task is the likelier cause, the pause only limits the rate
+ */
 export function recordFailure(state: State, worker_id: string, suspect: boolean): void {
   const worker = state.workers.get(worker_id);
   if (worker === undefined) return;
@@ -31,7 +35,7 @@ export function recordFailure(state: State, worker_id: string, suspect: boolean)
   else state.workers.putSilently(next);
 }
 
-/** A worker that has been paused gets its next task after another pause, also if this one lasts. */
+/** A worker that was paused gets one task for each pause, so a grant starts the next pause at once. */
 export function recordGrant(state: State, worker_id: string): void {
   const worker = state.workers.get(worker_id);
   if (worker?.paused_until === undefined || state.rules < RULE.avoidsWorkers) return;
@@ -46,7 +50,7 @@ export function clearFailures(state: State, worker_id: string): void {
   state.workers.put({ ...trusted, ...recovery(state, worker) });
 }
 
-/** The time differs from the last one, because tasks compare it for equality. */
+/** Marks the worker as recovered. The time always differs from the last one, because tasks compare it for equality. */
 export function recovery(
   { now, rules }: State,
   before: WorkerRecord | undefined,

@@ -22,7 +22,7 @@ export function registerWorker(state: State, { worker, by }: RegisterWorker): Ou
   if (before !== undefined && !mayChange(before, by))
     return notOwner(`worker ${worker_id}`, "choose another worker_id, or ");
   const same_process = before?.boot_id === boot_id;
-  if (before === undefined) forgetDead(state);
+  if (before === undefined) pruneDeadWorkers(state);
   // A new process means that the old one crashed or was stopped, so its leases end.
   else if (!same_process)
     endLeasesOf(state, worker_id, "worker-lost", `worker-lost: ${worker_id} was started anew`);
@@ -66,12 +66,12 @@ export function setWorkerState(state: State, command: SetWorkerState): Outcome {
       `worker-lost: ${worker.worker_id} was not heard of any more`,
     );
   }
-  // Its counts may have changed.
+  // Ending the worker's leases may have changed its counts.
   state.workers.put({ ...worker, ...leaseCounts(state.workers.get(worker.worker_id)), state: command.state });
   return { type: "done" };
 }
 
-/** Counted over all registrations under the same name. */
+/** Returns the counts of a worker's leases, which carry over to its next registration. */
 function leaseCounts({
   leases_granted,
   leases_completed,
@@ -124,7 +124,7 @@ export function removeWorker(state: State, { worker_id, by }: RemoveWorker): Out
   return { type: "done" };
 }
 
-function forgetDead(state: State): void {
+function pruneDeadWorkers(state: State): void {
   if (state.capacity.workers.total < WORKERS_MAX) return;
   const dead = state.workers.sorted().filter((worker) => worker.state === "dead");
   dead.sort((a, b) => a.registered_at - b.registered_at || (a.worker_id < b.worker_id ? -1 : 1));

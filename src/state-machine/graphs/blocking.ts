@@ -27,7 +27,10 @@ export function relative(state: State, task_id: string): TaskRecord | undefined 
   return task;
 }
 
-/** A submission can be answered with a task from before there were tokens. Its proof is no secret, but its file may be. */
+/**
+ * Tells whether the caller may name this task as a parent. A submission can be answered with a task from before there were
+ * tokens, which has no owner. Its proof is no secret, but its result file may be.
+ */
 function mayFollow({ owner, verified }: TaskRecord, by: Caller | undefined): boolean {
   return by === undefined || owner === by.owner || (owner === undefined && verified !== false);
 }
@@ -44,7 +47,7 @@ export function parentRefusal(state: State, after: Parents, by: Caller | undefin
   return undefined;
 }
 
-/** @param names whether the refusal looks for the children, which takes time */
+/** Refuses to delete a task with open children. @param names whether to list some of them, which takes time */
 export function deletionRefusal(state: State, task_id: string, names: boolean): Refused | undefined {
   const { total, open } = state.graphs.childCounts(task_id);
   if (open === 0) return undefined;
@@ -80,7 +83,7 @@ function awaiting(state: State, task: TaskRecord, parent_ids: readonly string[])
   return { ...rest, status, not_before: Math.max(not_before, state.now) };
 }
 
-/** The open task as its parents, which exist, allow it to be: queued, blocked or failed. */
+/** Returns the open task with the status that its parents allow: queued, blocked or failed. The parents must exist. */
 export function afterParents(state: State, task: TaskRecord): TaskRecord {
   const awaits: string[] = [];
   for (const parent_id of parentIds(task)) {
@@ -109,7 +112,7 @@ export function tellChild(state: State, child_id: string, parent: TaskRecord): v
   if (child?.status !== "blocked" || !child.awaits?.includes(parent.task_id)) return;
   const others = child.awaits.filter((task_id) => task_id !== parent.task_id);
   if (parent.status === "completed") state.putTask(awaiting(state, child, others), child);
-  // Otherwise the parent is about to be retried for this child.
+  // A parent that is about to be retried for this child does not fail it.
   else if (!child.retries_parents?.includes(parent.task_id))
     state.putTask(failedWith(state, child, parent), child);
 }

@@ -10,7 +10,7 @@ import { CHANGED_STATEMENT_BYTES } from "../state/statement-bytes.ts";
 import { retry } from "../state/task-lifecycle.ts";
 import { afterParents, failedThrough, failedWith, lacksResult, relative } from "./blocking.ts";
 
-/** Tasks whose parents one slice looks at. */
+/** The most tasks whose parents one slice reads. */
 const SLICE_TASKS = 200;
 
 /** Why a task that has ended cannot be opened again; undefined if it can. */
@@ -24,7 +24,7 @@ interface Obstacle {
 interface Plan {
   /** The task and its nearest ancestors to retry. Their parents are among them or in `later`, or are open or completed. */
   readonly tasks: readonly TaskRecord[];
-  /** Only ids, because the records of 256 parents can fill the memory. */
+  /** The ancestors that a later slice retries. Only ids are kept, because the records of 256 parents can fill the memory. */
   readonly later: ReadonlySet<string>;
 }
 
@@ -52,9 +52,9 @@ function parentsToRetry(
   return parents;
 }
 
-/** Changes no record. */
+/** Finds the ancestors to retry, without changing any record. */
 function planFor(state: State, task: TaskRecord, refusalOf: RetryRefusal): Plan | Obstacle {
-  // Carrying the plan out takes as much again.
+  // Carrying out the plan takes as many bytes again as making it.
   const bytes_max = state.changed_statement_bytes + CHANGED_STATEMENT_BYTES / 2;
   const tasks: TaskRecord[] = [];
   const later = new Set([task.task_id]);
@@ -99,7 +99,7 @@ function carryOut(state: State, { tasks, later }: Plan): void {
   }
 }
 
-/** For a task with parents that is blocked, or has ended without a result. Nothing has changed after a refusal. */
+/** Retries a task with parents that is blocked, or has ended without a result. A refusal changes nothing. */
 export function retryChild(state: State, task: TaskRecord, refusalOf: RetryRefusal): Refused | undefined {
   const plan = planFor(state, task, refusalOf);
   if ("detail" in plan) {
@@ -110,7 +110,7 @@ export function retryChild(state: State, task: TaskRecord, refusalOf: RetryRefus
   return undefined;
 }
 
-/** The next slice of a retry. Its caller has had its answer, so an obstacle fails the tasks again. */
+/** Carries out the next slice of a retry. The client has had its answer, so an obstacle fails the tasks again. */
 export function retryFurther(state: State, task_id: string, refusalOf: RetryRefusal): void {
   const task = relative(state, task_id);
   if (task?.status !== "blocked" || task.retries_parents === undefined) return;

@@ -11,11 +11,11 @@ import { failedOn } from "./uncounted-failures.ts";
 
 /** After this time, the worker that failed a task can receive it again, although others have free slots. */
 const RETRY_ELSEWHERE_MS = 10_000;
-/** The same for the second half of the attempts and after a machine's fault, if others are busy. */
+/** The same wait while the other workers are busy. It applies to the second half of the attempts, and after a machine's fault. */
 const WAIT_FOR_BUSY_MS = 3_600_000;
-/** Records of a circuit that one grant reads. */
+/** The most records of a circuit that one grant reads. */
 const READ_MAX = 64;
-/** Tasks of a circuit that one grant skips. */
+/** The most tasks of a circuit that one grant skips. */
 const PASSED_OVER_MAX = 1_000;
 
 interface Failures {
@@ -47,7 +47,7 @@ export function firstByRules8(
     }
     passed_over.push(entry);
   }
-  // So many are kept for others that this worker would get nothing.
+  // So many tasks are kept for other workers that this one would get nothing, so it gets the first of them.
   if (state.rules < RULE.awaitsBusyWorkers || kept === undefined) return undefined;
   passed_over.splice(passed_over.indexOf(kept), 1);
   return kept;

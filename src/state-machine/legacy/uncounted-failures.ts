@@ -1,6 +1,6 @@
 /**
- * Failures that spend no attempt by the rules of version 8. A machine's fault is excused while there is a worker that has not failed
- * the task. A transient one is excused a few times.
+ * Failures that spend no attempt by the rules of version 8. A machine's fault does not count while there is a worker that has
+ * not failed the task. The first few transient failures do not count either.
  */
 import type { AttemptRecord, FailureCause, TaskRecord } from "../records.ts";
 import { RULE } from "../rules.ts";
@@ -10,8 +10,8 @@ import { type AttemptEnd, backoff, spends } from "../state/task-lifecycle.ts";
 import type { LeaseView } from "../views.ts";
 
 const TRANSIENT_MAX = 5;
-/** Nothing is excused after so many leases, because workers with new ids can come for ever. */
-const EXCUSED_GRANTS_MAX = 200;
+/** After so many leases every failure counts, because workers with new ids can come forever. */
+const UNCOUNTED_GRANTS_MAX = 200;
 
 /** The workers that would probably fail the task again. */
 export function failedOn({ attempts }: Pick<TaskRecord, "attempts">): Set<string> {
@@ -19,24 +19,24 @@ export function failedOn({ attempts }: Pick<TaskRecord, "attempts">): Set<string
   return new Set(failures.map(({ worker_id }) => worker_id));
 }
 
-export function excuseByRules8(
+export function uncountedByRules8(
   state: State,
   lease: LeaseView,
   reported: FailureCause | undefined,
-): AttemptEnd["excuse"] {
+): AttemptEnd["uncounted"] {
   const { task, attempt } = lease;
   const cause =
-    (attempt.outdated && excuseFor(state, lease, "transient")) ?? excuseFor(state, lease, reported);
+    (attempt.outdated && uncountedCause(state, lease, "transient")) ?? uncountedCause(state, lease, reported);
   const repeats = task.attempts.filter((one) => one.cause && one.worker_id === attempt.worker_id).length;
   return cause && { cause, delay_ms: backoff(task.task_id, repeats + 1) };
 }
 
-function excuseFor(
+function uncountedCause(
   state: State,
   { task, attempt }: LeaseView,
   cause: FailureCause | undefined,
 ): AttemptRecord["cause"] {
-  if (state.rules < RULE.failureCauses || task.grants > EXCUSED_GRANTS_MAX) return undefined;
+  if (state.rules < RULE.failureCauses || task.grants > UNCOUNTED_GRANTS_MAX) return undefined;
   if (cause === "transient")
     return task.attempts.filter((one) => one.cause === cause).length < TRANSIENT_MAX ? cause : undefined;
   if (cause !== "machine") return undefined;

@@ -5,7 +5,7 @@ import { type CircuitRecord, signalCount } from "../records.ts";
 import type { State } from "../state/state.ts";
 import type { CircuitView, Page, Query } from "../views.ts";
 
-/** A page has no keys, but it reads them: those of so many signals have up to 4 MB. */
+/** Bounds the keys that one page reads, although it shows none. Keys with this many signals have up to 4 MB together. */
 const SIGNALS_READ_MAX = 16_384;
 
 export function circuitView({ circuits, tasks }: State, name: string): CircuitView | null {
@@ -16,8 +16,8 @@ export function circuitView({ circuits, tasks }: State, name: string): CircuitVi
 }
 
 /**
- * Those that provers serve, without their keys, in order of their names; the cursor is the last one's. Provers ask for
- * this list every few seconds.
+ * Lists the circuits that provers serve, without their keys, in order of their names. The cursor is the last name. Provers ask
+ * for this list every few seconds.
  */
 export function circuitsPage(
   { circuits }: State,

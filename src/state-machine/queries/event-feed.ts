@@ -23,7 +23,7 @@ export interface FeedCursor {
   readonly read_up_to?: FeedPosition;
   /** {@link Feed.offset} when the reader gave that position. */
   readonly offset?: number;
-  /** The reader. */
+  /** The token of the reader. */
   readonly by?: Caller;
 }
 
@@ -88,7 +88,7 @@ export class Feed {
     });
   }
 
-  /** What cursors have more than the log index: see `ImportRecord`. */
+  /** The amount by which cursors exceed log indexes after an import: see `ImportRecord`. */
   get offset(): number {
     return this.#state.imported?.offset ?? 0;
   }

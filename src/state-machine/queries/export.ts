@@ -25,7 +25,7 @@ export interface Export {
 
 type Exported = "tasks" | "events" | "operations";
 const TABLES = ["tasks", "inputs", "events", "operations", "circuit_definitions", "files"] as const;
-/** Keys that are read at a time. */
+/** The number of keys that are read at a time. */
 const PLACES = 256;
 
 /** Position of a record in the order of its table. */
@@ -112,7 +112,7 @@ function linesOf(
     }
   }
 
-  /** In the order in which an import needs them. */
+  /** The kinds of records stand in the order in which an import needs them. */
   const records: { readonly [Type in RecordType]: Iterable<ExportedRecords[Type]> } = {
     file: filesOf(state, snapshot),
     circuit: wholeCircuits(),
@@ -151,7 +151,7 @@ function inputOf(snapshot: ReadSnapshot, { task_id }: TaskRecord): Pick<TaskReco
   return { input: kept.input };
 }
 
-/** In order of their ids, found like the records of {@link inOrder}. */
+/** Yields the files at the time of the snapshot, in order of their ids. It finds them as {@link inOrder} does. */
 function* filesOf(state: State, snapshot: ReadSnapshot): Generator<ExportedRecords["file"]> {
   for (let after: string | undefined = ""; after !== undefined; ) {
     const current: readonly string[] = state.keys("files", after, PLACES);

@@ -7,7 +7,7 @@ import { CIRCUITS } from "../state/file-register.ts";
 import type { State } from "../state/state.ts";
 import type { Page } from "../views.ts";
 
-/** Records that one page reads. They may all belong to other tokens. */
+/** The most records that one page reads. They may all belong to other tokens, so a page can be empty. */
 const READ_MAX = 2_000;
 
 function viewOf(state: State, file: FileRecord, by: Caller | undefined): FileView {

@@ -3,7 +3,7 @@ import type { State } from "../state/state.ts";
 import { busiest, COUNTED, DURATION_BOUNDS_MS, SCALES, tasksIn } from "../state/work-history.ts";
 import type { CircuitHistory, HistoryView, Query } from "../views.ts";
 
-/** Circuits with columns of their own, so that the answer stays below a megabyte. */
+/** Only so many circuits get columns of their own, so that the answer stays below a megabyte. */
 export const COLUMNS_CIRCUITS_MAX = 8;
 
 type HistoryQuery = Omit<Extract<Query, { readonly type: "history" }>, "type">;

@@ -18,6 +18,11 @@ export class LeaseQueries {
     this.#state = state;
   }
 
+  /** The current leases by the end of their task's `max_runtime_ms`. */
+  get deadlines(): Pick<Deadlines, "overdue" | "nextAfter"> {
+    return this.#state.tasks.deadlines;
+  }
+
   /** Leases that came with an import and that no heartbeat has listed, by the time of the import. */
   get imported(): Pick<Deadlines, "first" | "overdue"> {
     return this.#state.tasks.imported;
@@ -40,7 +45,7 @@ export class LeaseQueries {
     return takesResult(this.#state, task);
   }
 
-  /** The function is for one query. A task that waits behind another proof does not run. */
+  /** Returns a function that is valid for one query. A task that waits behind another proof does not count as running. */
   running(): (circuit: string) => Running {
     const oldest = new Map<string, Instant>();
     for (const { task, attempt } of this.#state.leases()) {

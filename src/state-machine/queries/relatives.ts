@@ -10,7 +10,7 @@ function relativeOf(task_id: string, task: OpenTask | undefined): Relative {
   return task === undefined ? { task_id } : { task_id, status: task.status, circuit: task.circuit };
 }
 
-/** The cursor is a position among the children. */
+/** Lists the parents of a task and a page of its children. The cursor is a position among the children. */
 export function relativesOf(
   state: State,
   query: { readonly task_id: string; readonly limit: number; readonly cursor?: string; readonly by?: Caller },
@@ -32,7 +32,7 @@ export function relativesOf(
   return { parents, children, open_children: open, ...(next < total && { next_cursor: String(next) }) };
 }
 
-/** For the owner and operators, and for a prover that holds a child of the task. */
+/** Shows the result of a task to its owner, to operators, and to a prover that has the lease of one of its children. */
 export function resultFor(
   state: State,
   { task_id, by, prover }: { readonly task_id: string; readonly by?: Caller; readonly prover: boolean },

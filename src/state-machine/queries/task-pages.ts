@@ -12,7 +12,7 @@ import type { State } from "../state/state.ts";
 import { allows, hasEnded, statusesIn, TASK_STATUSES } from "../task-status.ts";
 import type { ChangeablePage, Page, Query, TaskFilter, TaskSummary } from "../views.ts";
 import { withoutHidden } from "./tasks-and-workers.ts";
-import { holdsIn } from "./waiting.ts";
+import { waitDetailsIn } from "./waiting.ts";
 
 type TasksQuery = Omit<Extract<Query, { readonly type: "tasks" }>, "type">;
 type ChangeableQuery = Omit<Extract<Query, { readonly type: "changeable" }>, "type">;
@@ -37,15 +37,18 @@ export function idMatcher(id = ""): (task_id: string) => boolean {
     last === undefined ? task_id.includes(first) : task_id.startsWith(first) && task_id.endsWith(last);
 }
 
-/** Newest first. The cursor is the sequence of the last task that was read. */
+/** Lists tasks, the newest first. The cursor is the sequence of the last task that was read. */
 export function tasksPage(state: State, query: TasksQuery): Page<TaskSummary> {
   const { limit, cursor, statuses, worker_id, id, unmatched } = query;
   const before = cursor === undefined ? undefined : Number(cursor);
-  const holds = holdsIn(state);
-  const shown = (task: TaskRecord): TaskSummary => ({ ...taskSummary(task, worker_id), ...holds(task) });
+  const waitDetails = waitDetailsIn(state);
+  const shown = (task: TaskRecord): TaskSummary => ({
+    ...taskSummary(task, worker_id),
+    ...waitDetails(task),
+  });
   const hasId = idMatcher(id);
   const wanted = (task: OpenTask): boolean =>
-    hasId(task.task_id) && matches(task, query) && (!unmatched || holds(task).unmatched === true);
+    hasId(task.task_id) && matches(task, query) && (!unmatched || waitDetails(task).unmatched === true);
   const arrivals: Iterable<Arrival> =
     unmatched || statuses?.every((status) => OPEN.has(status)) === true
       ? newestOpen(state, before, limit, wanted).map((task) => ({ sequence: task.sequence, task }))

@@ -9,7 +9,7 @@ import type { AttemptView, LeaseStanding, LeaseView, Page, Query, TaskView, Work
 
 type WorkersQuery = Omit<Extract<Query, { readonly type: "workers" }>, "type">;
 
-/** In order of their ids. The cursor is the last id. */
+/** Lists workers in order of their ids. The cursor is the last id. */
 export function workersPage(
   state: State,
   { limit, cursor, by, states, circuit }: WorkersQuery,
@@ -26,7 +26,7 @@ export function workersPage(
   return { items: page.items };
 }
 
-/** Without secrets, and without what only the state machine and routers need. */
+/** Removes a task's secrets, and the fields that only the state machine and routers need. */
 export function withoutHidden(task: TaskRecord) {
   const {
     registered: _,

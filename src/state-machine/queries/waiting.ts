@@ -6,7 +6,7 @@ import { needsOf } from "../scheduling/needs.ts";
 import type { State } from "../state/state.ts";
 import { currentAttempt, spends } from "../state/task-lifecycle.ts";
 import { hasEnded, isQueued } from "../task-status.ts";
-import type { Holds, Wait } from "../views.ts";
+import type { Wait, WaitDetails } from "../views.ts";
 
 const OF_PHASE = {
   granted: "proof",
@@ -16,11 +16,14 @@ const OF_PHASE = {
   delivering: "delivery",
 } as const satisfies Record<NonNullable<AttemptRecord["phase"]>, Wait["for"]>;
 
-/** The function is for one query: it looks at the workers once for each circuit. Only a whole record gets its reason and limit. */
-export function holdsIn(state: State): (task: OpenTask) => Holds {
+/**
+ * Returns a function that is valid for one query, because it looks at the workers only once for each circuit. An index entry
+ * gets only the flags; a whole record also gets its reason for waiting and its time limit.
+ */
+export function waitDetailsIn(state: State): (task: OpenTask) => WaitDetails {
   const { queue } = state.tasks;
   const by_circuit = new Map<string, ReadonlySet<string>>();
-  const flagsOf = (task: OpenTask): Holds => {
+  const flagsOf = (task: OpenTask): WaitDetails => {
     const { circuit } = task;
     const met = by_circuit.get(circuit) ?? queue.matching(circuit, state.capacity.serving(circuit, "")).met;
     by_circuit.set(circuit, met);
@@ -97,7 +100,7 @@ function isEarlier({ avoids }: TaskRecord, { worker_id }: WorkerRecord): boolean
   return avoids?.workers.some((one) => one.worker_id === worker_id && one.earlier) === true;
 }
 
-/** With what a worker that cannot prove the circuit says about it. */
+/** The task waits for a worker. If a worker has said that it cannot prove the circuit, the answer names it. */
 function noWorker({ workers }: State, circuit: string): Wait {
   for (const { worker_id, state, problems } of workers.all()) {
     const problem =

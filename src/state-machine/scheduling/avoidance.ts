@@ -8,7 +8,7 @@
 import { type Avoiding, isWhole, type OpenTask } from "../record-store.ts";
 import type { Avoidance, FailedWorker, Instant, WorkerRecord } from "../records.ts";
 
-/** Lower ones go first. */
+/** The turn of a worker at a task that has failed. Workers with a lower number go first. */
 export const TURN = { untried: 0, earlier: 1, latest: 2 } as const;
 type Turn = (typeof TURN)[keyof typeof TURN];
 
@@ -19,7 +19,7 @@ export function turnOf(failed: FailedWorker | undefined, { recovered_at = 0 }: W
 
 /** The workers of one circuit that could take a task. */
 export interface Rivals {
-  /** Those that are active and do not fail all their tasks. */
+  /** Yields the workers that are active and do not fail all their tasks. */
   working(): Iterable<WorkerRecord>;
   isIdle(worker: WorkerRecord): boolean;
 }
@@ -30,7 +30,7 @@ type StoredKey = readonly [
   ...workers: (readonly [worker_id: string, earlier: number, recovered_at?: Instant])[],
 ];
 
-/** Undefined if any worker may take the task in its usual order. */
+/** Returns what the queue needs of a task's `avoids`; undefined if any worker may take the task in its usual order. */
 export function avoidingOf(task: OpenTask): Avoiding | undefined {
   if (!isWhole(task)) return task.avoiding;
   if (task.avoids === undefined) return undefined;
@@ -47,7 +47,7 @@ export function avoidingOf(task: OpenTask): Avoiding | undefined {
   };
 }
 
-/** Without the times that have passed. */
+/** Returns `avoids` without the times that have passed. */
 export function avoidanceAt(avoids: Avoidance, now: Instant): Avoidance {
   const { backoff_until = now, rest_until = now, awaits, awaits_until, ...lasting } = avoids;
   return {
@@ -59,7 +59,7 @@ export function avoidanceAt(avoids: Avoidance, now: Instant): Avoidance {
   };
 }
 
-/** A key that was read. */
+/** The parsed form of a key of {@link avoidingOf}. */
 export class Avoided {
   readonly awaits: StoredKey[1];
   readonly #barred: StoredKey[0];
@@ -90,7 +90,10 @@ export class Avoided {
     return undefined;
   }
 
-  /** Lower ones go first. Two broken machines would otherwise spend a task's attempts between them. */
+  /**
+   * Workers with a lower place go first. Those that keep failing come later, because two broken machines would otherwise spend
+   * a task's attempts between them.
+   */
   #placeOf(worker: WorkerRecord): number {
     const is_doubted = this.awaits === "trusted" && worker.failures !== undefined;
     return 2 * turnOf(this.#failed.get(worker.worker_id), worker) + Number(is_doubted);

@@ -14,9 +14,9 @@ import type { CircuitShare, Instant } from "../records.ts";
 export const PRIORITY_RUN_MS = 1_000;
 /** Limit for the time that a circuit can be owed. It is more than priorities can delay a circuit. */
 export const CREDIT_MS_MAX = 300_000;
-/** Changes of the circuit then take at most a twentieth of a worker's time, because each side leads in turn. */
+/** With this factor, changing circuits takes at most a twentieth of a worker's time, because each circuit leads in turn. */
 export const LEAD_FACTOR = 10;
-/** A worker can state any cost. */
+/** Limits the cost of a change, because a worker can state any cost. */
 export const CHANGE_MS_MAX = 3_600_000;
 /** Assumed run time until the first attempt has ended. */
 const RUN_MS_FIRST = 1_000;

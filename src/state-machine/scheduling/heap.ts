@@ -11,7 +11,7 @@ export class Heap<Item> {
     return this.#items.length;
   }
 
-  /** In heap order. */
+  /** Returns the items in the order of the heap, which is not sorted. */
   get items(): readonly Item[] {
     return this.#items;
   }

@@ -10,17 +10,17 @@ import { Tally } from "./tally.ts";
 
 export interface Lane<Entry> {
   readonly needs: string;
-  /** Empty for tasks that take no turns of their own. */
+  /** The tenant is empty for tasks that take no turns of their own. */
   readonly tenant: string;
   /** The tasks that are due, and stale entries. */
   readonly ready: Heap<Entry>;
-  /** Including delayed ones. */
+  /** The number of tasks, including delayed ones. */
   tasks: number;
-  /** Those of its tasks that avoid some workers, which are not in `ready`; absent: none. */
+  /** The lane's tasks that avoid some workers. They are not in `ready`. Absent: none. */
   retries?: Retries<Entry> | undefined;
 }
 
-/** Memory of a lane with its heap and its places in the maps, and of one beginning of its needs without the text. */
+/** The memory of a lane with its heap and its map entries, and that of one prefix of its needs without the text. */
 const LANE_BYTES = 600;
 const PREFIX_BYTES = 100;
 const NO_NEEDS: readonly string[] = [""];
@@ -30,9 +30,9 @@ export class Lanes<Entry> {
   bytes = 0;
   /** Number of tasks that have needs. */
   demanding = 0;
-  /** By needs, then by tenant. */
+  /** The lanes by needs, then by tenant. */
   readonly #lanes = new Map<string, Map<string, Lane<Entry>>>();
-  /** The beginnings of the lanes' needs. They form a tree, of which a worker visits only the branches that it meets. */
+  /** The prefixes of the lanes' needs. They form a tree, of which a worker visits only the branches that it meets. */
   readonly #prefixes = new Tally();
   /** Number of lanes by tenant, in the order of their turns. */
   readonly #line: Map<string, number>;

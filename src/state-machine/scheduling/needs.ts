@@ -13,7 +13,7 @@ function sortedTraits({ labels, capabilities = [] }: Traited): readonly string[]
   return traits.map((trait) => `\n${JSON.stringify(trait)}`).sort();
 }
 
-/** Empty if any worker of the circuit can take the task. Index entries store this text. */
+/** Returns the needs of a task, which index entries store. The text is empty if any worker of the circuit can take the task. */
 export function needsOf(task: OpenTask): string {
   if (!isWhole(task)) return task.needs ?? "";
   const { requires } = task;
@@ -26,7 +26,7 @@ export function needsOf(task: OpenTask): string {
 
 const known = new WeakMap<Traited, readonly string[]>();
 
-/** In sorted order. */
+/** Returns the traits of a worker in sorted order. */
 export function traitsOf(worker: Traited): readonly string[] {
   let traits = known.get(worker);
   if (traits === undefined) {

@@ -11,12 +11,12 @@ export interface RetryGroup<Entry> {
   readonly avoided: Avoided;
   /** The tasks that are due, and stale entries. */
   readonly ready: Heap<Entry>;
-  /** Including delayed ones. */
+  /** The number of tasks, including delayed ones. */
   tasks: number;
 }
 
 const GROUP_BYTES = 500;
-/** For the key and for what was read from it. */
+/** The estimate covers the key and its parsed form. */
 const BYTES_PER_KEY_CHARACTER = 6;
 
 export class Retries<Entry> {

@@ -88,11 +88,11 @@ type StoredQueue = Pick<MetaRecord, "paused" | "turns">;
 
 export class WaitingQueue {
   readonly #waiting = new Map<string, Waiting>();
-  /** By circuit. */
+  /** The lanes of each circuit. */
   readonly #lanes = new Map<string, Lanes<Waiting>>();
   readonly #delayed = new Heap<Waiting>(dueBefore);
   readonly #delayed_by_circuit = new Tally();
-  /** By circuit, for {@link demand}. The first entry of each is never stale. */
+  /** The tasks of each circuit by age, for {@link demand}. The first entry of a heap is never stale. */
   readonly #by_age = new Map<string, Heap<Waiting>>();
   /** Tasks that wait, by circuit, including delayed ones. */
   readonly by_circuit = new Tally();
@@ -116,7 +116,7 @@ export class WaitingQueue {
     for (const [circuit, line] of turns) this.#lanes.set(circuit, new Lanes(this.#order, line));
   }
 
-  /** What cannot be derived from the tasks. */
+  /** The part of the queue that is stored, because it cannot be derived from the tasks. */
   get stored(): StoredQueue {
     const turns = Array.from(this.#lanes, ([circuit, { line }]) => [circuit, [...line]] as const)
       .filter(([, line]) => line.length > 1)
@@ -251,7 +251,7 @@ export class WaitingQueue {
       (first.group ?? first.lane).ready.pop();
       first.queued = false;
       if (first.not_before <= now) return first;
-      // An earlier call with a later `now` made it ready.
+      // An earlier call with a later `now` made this task ready, although it is not due yet.
       this.restore(first, now);
     }
   }
@@ -290,7 +290,7 @@ export class WaitingQueue {
     this.#lanes.get(circuit)?.served(lane.tenant);
   }
 
-  /** By circuit. Looks only at tasks whose delay has ended since the last grant. */
+  /** Returns the due tasks of each circuit. It looks only at tasks whose delay has ended since the last grant. */
   demand(now: Instant): ReadonlyMap<string, Demand> {
     const fallen_due = new Tally();
     this.#delayed.walk((entry) => {

@@ -4,7 +4,7 @@ import { BUCKET_ENTRIES, type BucketStore } from "./ring-log.ts";
 
 export class BucketQueue<Entry> {
   readonly #store: BucketStore<Entry>;
-  /** Both are positions of entries, not of buckets. */
+  /** `#oldest` and `#next` are positions of entries, not of buckets. */
   #oldest: number;
   #next: number;
   /** The bucket with the first entry. It is cached, because the leader reads the first entry at every event. */

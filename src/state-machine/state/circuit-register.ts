@@ -34,7 +34,7 @@ export class CircuitRegister {
     return this.#records.get("circuits", name);
   }
 
-  /** In order of their names, retired ones among them. */
+  /** Returns all circuits in order of their names, including retired ones. */
   all(): readonly CircuitRecord[] {
     return Array.from(this.#live(), ([, circuit]) => circuit).sort((a, b) => (a.name < b.name ? -1 : 1));
   }

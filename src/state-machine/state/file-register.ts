@@ -15,7 +15,7 @@ import type { Instant, TaskRecord } from "../records.ts";
 import { RULE } from "../rules.ts";
 import { usageAfter } from "./file-usage.ts";
 
-/** Referrers that are no names of tokens. */
+/** These two referrers stand for circuits and for tasks without an owner. No token can have such a name. */
 export const CIRCUITS = "(circuits)";
 const NOBODY = "";
 /** Memory of a changed record with its entries in the indexes. The limit on all files bounds the tags of their parts. */
@@ -37,7 +37,7 @@ function contentKey({ sha256, bytes, owner = NOBODY }: Content): string {
   return `${sha256} ${bytes} ${owner}`;
 }
 
-/** In order of time. Nothing falls due for a file with references. */
+/** The keys sort by time. A file with references has none, because nothing falls due for it. */
 function dueKey(file: FileRecord | undefined): string | undefined {
   if (file === undefined || file.references.length > 0) return undefined;
   return `${String(file.due).padStart(16, "0")} ${file.file_id}`;
@@ -54,13 +54,16 @@ export function referencesOf(task: TaskRecord | undefined): readonly string[] {
 }
 
 export class FileRegister {
-  /** An estimate, since the last checkpoint. One small entry that deletes tasks can change thousands of files. */
+  /**
+   * An estimate of the memory of the records changed since the last checkpoint. One small entry that deletes tasks can change
+   * thousands of files.
+   */
   changed_bytes = 0;
   readonly #tables: FileTables;
   /** Files that the current entry may have left unused. */
   readonly #released = new Set<string>();
   #usage: FileUsage | undefined;
-  /** The leader asks after every event. */
+  /** Caches when the first file is due, because the leader asks after every event. */
   #first: { readonly due: Instant | undefined } | undefined;
 
   constructor(tables: FileTables, usage: FileUsage | undefined) {
@@ -68,12 +71,12 @@ export class FileRegister {
     this.#usage = usage;
   }
 
-  /** Without deleted files; undefined if there never was a file. */
+  /** What the files that are not deleted take together; undefined if there never was a file. */
   get usage(): FileUsage | undefined {
     return this.#usage;
   }
 
-  /** Undefined also for a deleted file. */
+  /** Returns undefined for a deleted file too. */
   get(file_id: string): FileRecord | undefined {
     const file = this.#tables.get("files", file_id);
     return file?.state === "deleted" ? undefined : file;
@@ -110,7 +113,7 @@ export class FileRegister {
     this.#usage = usageAfter(this.#usage, file, undefined);
   }
 
-  /** Why the store has failed to remove the objects of a deleted file. */
+  /** Records why the store has failed to remove the objects of a deleted file. */
   noteError(error: string): void {
     if (this.#usage?.undeleted !== undefined) this.#usage = { ...this.#usage, error };
   }
@@ -138,7 +141,7 @@ export class FileRegister {
     this.refer(owner, referencesOf(before), referencesOf(task), named);
   }
 
-  /** A task or circuit that referred to the files `before` refers to those `after`. */
+  /** Moves the references of a task or circuit from the files `before` to the files `after`. */
   refer(
     referrer: string,
     before: readonly string[] = [],
@@ -163,7 +166,10 @@ export class FileRegister {
     }
   }
 
-  /** At the end of each entry, so that one item of a batch cannot take a file from the next. */
+  /**
+   * Deletes the files without holds and references. It runs at the end of each entry, so that one item of a batch cannot
+   * delete a file that the next one names.
+   */
   deleteUnused(): void {
     if (this.#released.size === 0) return;
     const { now } = this.#tables;

@@ -4,8 +4,8 @@ import type { FileAmount, FileRecord, FileUsage } from "../file-records.ts";
 import { type Refused, refused } from "../outcomes.ts";
 
 /**
- * Unfinished uploads of other tokens leave a token its room, up to this multiple of the limit: it is the most that one token can
- * announce. What is beyond counts, so that many tokens cannot fill the replicas with records.
+ * Unfinished uploads of other tokens do not count against a token's room, up to this multiple of the limit, which is the most
+ * that one token can announce. The excess counts, so that many tokens cannot fill the replicas with records.
  */
 const DISREGARDED_MAX = 1.25;
 
@@ -14,7 +14,7 @@ const isLive = (file: FileRecord | undefined): number =>
 const isUnfinished = (file: FileRecord | undefined): number => Number(file?.unfinished === true);
 const isUndeleted = (file: FileRecord | undefined): number => Number(file?.undeleted === true);
 
-/** After the record `before` has become `after`. Undefined: there is no record. */
+/** Returns the usage after the record `before` has become `after`. Either is undefined if there is no such record. */
 export function usageAfter(
   usage: FileUsage | undefined,
   before: FileRecord | undefined,

@@ -26,7 +26,7 @@ function pageKey(parent_id: string, position: number): string {
 }
 
 export class GraphRegister {
-  /** Children that the first step has reached. */
+  /** The number of children that the first step has already updated. */
   reached: number;
   readonly #tables: GraphTables;
   readonly #steps: BucketQueue<GraphStep>;
@@ -58,7 +58,7 @@ export class GraphRegister {
     this.reached = 0;
   }
 
-  /** All that the task has had, and those that have not ended. */
+  /** Counts all children that the task has had, and those that have not ended. */
   childCounts(task_id: string): { readonly total: number; readonly open: number } {
     const { total = 0, open = 0 } = this.#head(task_id) ?? {};
     return { total, open };
@@ -76,7 +76,7 @@ export class GraphRegister {
     return ids;
   }
 
-  /** Lists a new task with these of its parents, which exist. */
+  /** Lists a new task as a child of these parents, which must exist. */
   adopt({ task_id, status }: TaskRecord, parent_ids: readonly string[]): void {
     this.#used = true;
     for (const parent_id of parent_ids) {
@@ -121,7 +121,7 @@ export class GraphRegister {
     this.#put(parent_id, { ...(open === 0 ? rest : head), open });
     const parent = open === 0 && overdue ? this.#tables.get("tasks", parent_id) : undefined;
     if (parent?.completed_at === undefined || !hasEnded(parent.status)) return;
-    // It goes together with its last child, so that a retry of the child still finds it.
+    // The parent is deleted together with its last child, so that a retry of the child still finds it.
     const { now, ended } = this.#tables;
     ended.append({ task_id: parent_id, at: now, status: parent.status, ended_at: parent.completed_at }, now);
   }

@@ -5,7 +5,7 @@
 export class OpenContents {
   readonly #holders = new Map<string, string | readonly string[]>();
 
-  hold(content_hash: string, task_id: string): void {
+  add(content_hash: string, task_id: string): void {
     const others = this.#holders.get(content_hash);
     this.#holders.set(content_hash, others === undefined ? task_id : [others, task_id].flat().sort());
   }

@@ -17,9 +17,9 @@ export interface Overflow {
 }
 
 interface OldValue {
-  /** In the order of its table, if that has one. */
+  /** The place of the record in the order of its table, if the table has an order. */
   readonly position: number;
-  /** As JSON, or its number in the overflow; undefined if there was no record. */
+  /** The old record as JSON, or its number in the overflow; undefined if there was no record. */
   readonly value: string | number | undefined;
 }
 

@@ -50,7 +50,7 @@ export class Ring<Entry> {
     const ordinal = this.#next;
     const number = Math.floor(this.#next / BUCKET_ENTRIES);
     const key = String(number);
-    // The first entry of a bucket finds none.
+    // There is no record yet for the first entry of a bucket.
     const open = this.#next % BUCKET_ENTRIES === 0 ? undefined : this.#store.get(key);
     for (const [role, known] of this.#read) if (known.number === number) this.#read.delete(role);
     this.#store.put(key, {
@@ -80,7 +80,7 @@ export class Ring<Entry> {
   }
 
   /** Time of the oldest entries if the limit for their number has been reached; otherwise undefined. */
-  get crowdedSince(): Instant | undefined {
+  get oldestTimeIfFull(): Instant | undefined {
     const kept = this.#next - this.#oldest * BUCKET_ENTRIES - this.#unused;
     if (kept + BUCKET_ENTRIES <= this.#entries_max) return undefined;
     return this.#bucket(this.#oldest, "oldest").time;

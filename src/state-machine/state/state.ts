@@ -54,7 +54,7 @@ export class State {
   readonly graphs: GraphRegister;
   readonly history: WorkHistory;
   readonly erasures: Erasures;
-  /** Counts the tasks changed since the last checkpoint. Only its growth during a command is the same on all replicas. */
+  /** The memory of the tasks changed since the last checkpoint. Only its growth during a command is the same on all replicas. */
   changed_statement_bytes = 0;
   /** The counters as read at start. The current values are in the other fields; `takeChanges` stores them. */
   readonly stored: MetaRecord;
@@ -214,7 +214,7 @@ export class State {
     this.#taskChanged(undefined, task);
   }
 
-  /** As {@link putTask}, for a record with another `input`. */
+  /** Works like {@link putTask}, for a record with another `input`. */
   replaceInput(task: TaskRecord, before: TaskRecord): void {
     if (before.input === undefined) this.delete("inputs", task.task_id);
     this.putTask(this.#withoutLargeInput(task), before);
@@ -239,7 +239,7 @@ export class State {
     this.delete("tasks", task_id);
   }
 
-  /** The task without its secrets. Every task passes here before it is removed, also one that has passed before. */
+  /** Erases the secrets of a task. It runs before every deletion, so the secrets may be erased already. */
   #dropInputs(task: TaskRecord): TaskRecord {
     if (task.input === null) return task;
     if (task.input === undefined) this.delete("inputs", task.task_id);
@@ -342,7 +342,7 @@ export class State {
     return this.#last_sequence;
   }
 
-  /** For a task submitted by the entry with this index. */
+  /** Returns the `sequence` for a task that the entry with this index submits. */
   nextSequence(index: number): number {
     this.#last_sequence = Math.max(index, this.#last_sequence + 1);
     return this.#last_sequence;
@@ -363,7 +363,7 @@ export class State {
     return this.#records.arrivals(after, limit);
   }
 
-  /** In any order, from memory. */
+  /** Returns the open tasks from memory, in any order. */
   openTasks(): Iterable<OpenTask> {
     return this.#records.openTasks();
   }

@@ -1,12 +1,12 @@
 /** A task with thousands of public signals has a record of up to 330 kB. Limits on the number of tasks do not bound these. */
 import type { TaskRecord } from "../records.ts";
 
-/** Only circuits of rules 8 have more, so older logs never meet the limits below. */
+/** Only circuits of rules 8 and later have more signals, so older logs never meet the limits below. */
 const ORDINARY_SIGNALS_MAX = 256;
 const STRING_BYTES = 24;
-/** Name, id and hash. Files are also new in rules 8. */
+/** The memory of a file's name, id and hash. Tasks have files only since rules 8. */
 const FILE_BYTES = 250;
-/** Name and id. */
+/** The memory of a parent's name and id. */
 export const PARENT_BYTES = 150;
 
 /** The limit for the tasks that one command changes. */

@@ -22,7 +22,7 @@ export class TaskIndex {
   readonly deadlines = new Deadlines();
   /** Leases that came with an import and that no heartbeat has listed, by the time of the import. */
   readonly imported = new Deadlines();
-  /** By circuit: the leased tasks that wait behind another proof. */
+  /** The leased tasks that wait behind another proof, by circuit. */
   readonly prefetched = new Map<string, Set<string>>();
   /** Waiting tasks by the time of their next change: the end of a delay, or of one of the times in `avoids`. */
   readonly scheduled = new Deadlines();
@@ -44,7 +44,7 @@ export class TaskIndex {
   constructor(options: {
     readonly rules: number;
     readonly capacity: WorkerCapacity;
-    /** Open tasks are counted when they are added. */
+    /** These counts lack the open tasks, which are counted when they are added. */
     readonly stored: Pick<MetaRecord, "tasks_ended" | "paused" | "turns">;
     readonly ended: (entry: EndedEntry) => void;
     readonly limitOf: (task: TaskRecord) => number | undefined;
@@ -92,7 +92,7 @@ export class TaskIndex {
     const grown = was_open && change === 0 ? (after.input_bytes ?? 0) - (before.input_bytes ?? 0) : 0;
     if (grown !== 0) this.#backlog = { ...this.#backlog, bytes: this.#backlog.bytes + grown };
     if (change === 0) return;
-    if (change > 0) this.contents.hold(after.content_hash, after.task_id);
+    if (change > 0) this.contents.add(after.content_hash, after.task_id);
     else this.contents.release(after.content_hash, after.task_id);
     const { tasks, bytes } = this.#backlog;
     this.#backlog = { tasks: tasks + change, bytes: bytes + change * (after.input_bytes ?? 0) };
@@ -123,15 +123,15 @@ export class TaskIndex {
   }
 
   #lease(before: TaskRecord | undefined, after: OpenTask): void {
-    const held = before && currentAttempt(before);
-    const holds = isWhole(after) ? currentAttempt(after) : undefined;
-    if (before && held) this.leased_statement_bytes -= statementBytes(before);
-    if (isWhole(after) && holds) this.leased_statement_bytes += statementBytes(after);
-    this.leased.add(after.circuit, Number(holds !== undefined) - Number(held !== undefined));
-    if (held?.lease_id !== holds?.lease_id) this.#replaceLease(held, holds);
-    if (held?.phase === "waiting") this.#unlistPrefetched(after);
-    if (holds === undefined || !isWhole(after)) return;
-    const { worker_id, lease_id, phase, imported_at } = holds;
+    const previous = before && currentAttempt(before);
+    const current = isWhole(after) ? currentAttempt(after) : undefined;
+    if (before && previous) this.leased_statement_bytes -= statementBytes(before);
+    if (isWhole(after) && current) this.leased_statement_bytes += statementBytes(after);
+    this.leased.add(after.circuit, Number(current !== undefined) - Number(previous !== undefined));
+    if (previous?.lease_id !== current?.lease_id) this.#replaceLease(previous, current);
+    if (previous?.phase === "waiting") this.#unlistPrefetched(after);
+    if (current === undefined || !isWhole(after)) return;
+    const { worker_id, lease_id, phase, imported_at } = current;
     if (after.status === "in_progress")
       this.#capacity.startLease(worker_id, lease_id, phase === "delivering");
     if (phase === "waiting")
@@ -141,10 +141,10 @@ export class TaskIndex {
       );
     if (imported_at === undefined) this.imported.remove(lease_id);
     else this.imported.add(lease_id, imported_at);
-    this.setTimeLimit(after, holds);
+    this.setTimeLimit(after, current);
   }
 
-  /** Call it also when the limit of a leased task's circuit has changed. */
+  /** Sets when the attempt times out. It must also be called when the limit of the task's circuit has changed. */
   setTimeLimit(task: TaskRecord, attempt: AttemptRecord): void {
     const since = provingSince(attempt);
     const limit_ms = this.#limitOf(task);
@@ -158,12 +158,12 @@ export class TaskIndex {
     if (tasks?.size === 0) this.prefetched.delete(circuit);
   }
 
-  #replaceLease(held: AttemptRecord | undefined, holds: AttemptRecord | undefined): void {
-    if (held !== undefined) {
-      this.#capacity.removeLease(held.worker_id, held.lease_id);
-      this.deadlines.remove(held.lease_id);
-      this.imported.remove(held.lease_id);
+  #replaceLease(previous: AttemptRecord | undefined, current: AttemptRecord | undefined): void {
+    if (previous !== undefined) {
+      this.#capacity.removeLease(previous.worker_id, previous.lease_id);
+      this.deadlines.remove(previous.lease_id);
+      this.imported.remove(previous.lease_id);
     }
-    if (holds !== undefined) this.#capacity.addLease(holds.worker_id, holds.lease_id);
+    if (current !== undefined) this.#capacity.addLease(current.worker_id, current.lease_id);
   }
 }

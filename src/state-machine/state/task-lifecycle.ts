@@ -245,7 +245,7 @@ export interface AttemptEnd {
   readonly error?: string;
   readonly final?: boolean;
   /** The failure spends no attempt, and no worker gets the task for `delay_ms`. */
-  readonly excuse?:
+  readonly uncounted?:
     | { readonly cause: NonNullable<AttemptRecord["cause"]>; readonly delay_ms: number }
     | undefined;
 }
@@ -262,7 +262,7 @@ export function endAttempt(task: TaskRecord, end: AttemptEnd, moment: Moment): T
     moment.rules >= RULE.errorsKeepTheirEnd
       ? end.error && shortened(end.error, ERROR_CHARACTERS_MAX)
       : end.error?.slice(0, ERROR_CHARACTERS_MAX);
-  const cause = end.excuse?.cause;
+  const cause = end.uncounted?.cause;
   const attempts = [
     ...task.attempts.slice(0, -1),
     {
@@ -283,7 +283,8 @@ export function endAttempt(task: TaskRecord, end: AttemptEnd, moment: Moment): T
     return { ...next, status: "failed", ...taskEnd(moment), error: lost };
   }
   const { started_at: _started, worker_id: _worker, ...waiting } = next;
-  if (end.excuse) return { ...waiting, status: "pending", not_before: moment.now + end.excuse.delay_ms };
+  if (end.uncounted)
+    return { ...waiting, status: "pending", not_before: moment.now + end.uncounted.delay_ms };
   if (attempts_spent === task.attempts_spent) return { ...waiting, status: "pending" };
   return { ...waiting, status: "pending", not_before: moment.now + backoff(task.task_id, attempts_spent) };
 }
@@ -356,7 +357,7 @@ function hash(text: string): number {
   return (h ^ (h >>> 16)) >>> 0;
 }
 
-/** Removes what has held a waiting task back until now. */
+/** Makes a waiting task pending, and removes the times in its `avoids` that have passed. */
 export function endDelay(task: TaskRecord, now: Instant): TaskRecord {
   return { ...task, status: "pending", ...(task.avoids && { avoids: avoidanceAt(task.avoids, now) }) };
 }

@@ -7,7 +7,7 @@
 import type { Records } from "../record-store.ts";
 import type { HistoryRecord, HistoryStep, Instant, TaskRecord } from "../records.ts";
 
-/** From a tenth of a second to an hour. Records have one count for each bound, and one for longer times. */
+/** The bounds reach from a tenth of a second to an hour. Records have one count for each bound, and one for longer times. */
 export const DURATION_BOUNDS_MS = [
   100, 250, 500, 1_000, 2_500, 5_000, 10_000, 30_000, 60_000, 120_000, 300_000, 900_000, 3_600_000,
 ] as const;
@@ -19,7 +19,7 @@ export const COUNTED = {
   completed: 1,
   failed: 2,
   lost: 3,
-  /** The first of a histogram. */
+  /** `waiting` and `proving` are the positions of the first bin of a histogram. */
   waiting: 4,
   proving: 4 + BINS,
   end: 4 + 2 * BINS,
@@ -27,14 +27,14 @@ export const COUNTED = {
 
 /** Stands for all circuits that have no counts of their own. */
 export const OTHERS = "";
-/** Circuits of a step that has ended. The others are counted together, because a page is written again and again. */
+/** A step that has ended keeps so many circuits. The others are counted together, because a page is written again and again. */
 export const CIRCUITS_MAX = 16;
-/** The same while the step lasts. */
+/** The current step counts so many circuits separately. */
 const CURRENT_CIRCUITS_MAX = 1_000;
 
 interface Scale {
   readonly step_ms: number;
-  /** Steps that can be read. */
+  /** The number of steps that can be read. */
   readonly kept: number;
   readonly page_steps: number;
   /** Key of the first page's place. */
@@ -121,7 +121,7 @@ class Series {
     return String(first_key + (page % (kept / page_steps + 1)));
   }
 
-  /** Undefined if the place has another page. */
+  /** Returns a stored page; undefined if another page has its place in the ring. */
   #stored(page: number): HistoryRecord | undefined {
     const record = this.#records.get("history", this.#key(page));
     return record?.page === page ? record : undefined;

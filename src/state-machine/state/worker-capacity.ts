@@ -18,7 +18,7 @@ interface WorkerUsage {
   /** Circuits for which this worker takes tasks when it has a free slot. */
   served: readonly string[];
   places: number;
-  /** The places without those for prefetching. */
+  /** The number of proofs that the worker runs at once. Places for prefetching do not count. */
   slots: number;
 }
 
@@ -37,10 +37,10 @@ export class WorkerCapacity {
   revision = 0;
   readonly #usage_by_worker = new Map<string, WorkerUsage>();
   readonly #serving = new Map<string, Set<WorkerUsage>>();
-  /** By circuit: the workers that are neither dead nor draining, and their slots. */
+  /** The number of workers that are neither dead nor draining, and their slots, by circuit. */
   readonly provers = new Tally();
   readonly slots_by_circuit = new Tally();
-  /** By circuit: the working workers that could start a proof now. */
+  /** The number of working workers that could start a proof now, by circuit. */
   readonly idle = new Tally();
   /** Workers that failed too many tasks in a row, with the end of their pause. */
   readonly #failing = new Map<string, Instant>();
@@ -100,7 +100,7 @@ export class WorkerCapacity {
   free(worker: WorkerRecord): number {
     const usage = this.#usage_by_worker.get(worker.worker_id);
     const taken = usage === undefined ? 0 : usage.leases.size - usage.delivering.size;
-    // A heartbeat lists no more leases.
+    // A worker gets no more leases than one heartbeat can list.
     const room = Math.max(LEASES_MAX, worker.max_concurrent_tasks) - (usage?.leases.size ?? 0);
     return Math.max(0, Math.min(worker.max_concurrent_tasks - taken, room));
   }
@@ -210,7 +210,10 @@ export class WorkerCapacity {
   }
 }
 
-/** A registration replaces the list of circuits together with the labels and capabilities. */
+/**
+ * Tells whether a change of the worker leaves failed tasks unaffected. `capabilities` need no comparison, because a
+ * registration replaces them together with `circuits` and `labels`.
+ */
 function isSameRival(before: WorkerRecord | undefined, after: WorkerRecord | undefined): boolean {
   if (before === undefined || after === undefined) return before === after;
   return (

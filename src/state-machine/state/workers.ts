@@ -42,12 +42,12 @@ export class Workers {
     return this.#workers.get(worker_id);
   }
 
-  /** In any order. */
+  /** Returns the workers in any order. */
   all(): Iterable<WorkerRecord> {
     return this.#workers.values();
   }
 
-  /** In order of their ids. */
+  /** Returns the workers in order of their ids. */
   sorted(): readonly WorkerRecord[] {
     return Array.from(this.#workers.values()).sort((a, b) => (a.worker_id < b.worker_id ? -1 : 1));
   }

@@ -147,7 +147,7 @@ export const tasks: readonly Mutation[] = [
     id: "final-failure-retried",
     fault: "a task that can never succeed is tried again and again",
     file: "src/state-machine/apply/leases.ts",
-    before: "final: !excuse && !retryable",
+    before: "final: !uncounted && !retryable",
     after: "final: false",
     killer: test("test/state-machine/tasks.test.ts", "a failure that is not retryable ends the task at once"),
   },
