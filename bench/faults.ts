@@ -15,7 +15,7 @@
  */
 import { parseArgs } from "node:util";
 import { longestGap, REPLICAS, recovery } from "../test/support/group.ts";
-import { answerOf, PATIENCE_MS, pause, READ_MS } from "../test/support/load/clients.ts";
+import { answerOf, pause, READ_MS, TIMEOUT_MS } from "../test/support/load/clients.ts";
 import { type Findings, startLoad } from "../test/support/load/load.ts";
 import { oneProcess, threeProcesses } from "./failing-cluster.ts";
 import { startRealProofs } from "./real-proofs.ts";
@@ -56,12 +56,12 @@ async function caughtUp(router: string, replica: string): Promise<number> {
   const last = load.acknowledged.at(-1);
   if (last === undefined) throw new Error("nothing was acknowledged");
   const url = `${router}/replicas/${replica}/events?after=${last.seq - 1}&limit=1&consistency=stale`;
-  for (; performance.now() - since < PATIENCE_MS; await pause(10)) {
+  for (; performance.now() - since < TIMEOUT_MS; await pause(10)) {
     const answer = await answerOf(url, {}, READ_MS);
     if (answer?.status === 200 && JSON.stringify(answer.body).includes(`"${last.key}"`))
       return performance.now() - since;
   }
-  throw new Error(`${replica} has not caught up within ${PATIENCE_MS} ms`);
+  throw new Error(`${replica} has not caught up within ${TIMEOUT_MS} ms`);
 }
 
 console.log(`cluster on workerd at ${url}; ${rounds} rounds of each of ${kinds.join(", ")}`);

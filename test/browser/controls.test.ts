@@ -138,7 +138,7 @@ describe.skipIf(browserMissing() !== undefined)("the controls of the dashboard",
     await note.waitFor({ state: "detached" });
   });
 
-  test("the timeline excuses a machine's failure, and the chart has the task that fails", async () => {
+  test("the timeline does not count a machine's failure, and the chart has the task that fails", async () => {
     await connect("one", "noop");
     await connect("two", "noop");
     const task_id = await submit("fails", { max_attempts: 1 });

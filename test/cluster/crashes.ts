@@ -20,7 +20,7 @@ const PHASES = ["checkpoint", "send", "receive"] as const;
 const STEPS: Readonly<Record<(typeof PHASES)[number], number>> = { checkpoint: 12, send: 20, receive: 40 };
 /** A replica that lacks this many entries before the leader's checkpoint needs a snapshot. */
 const ENTRIES_MISSING = 90;
-const PATIENCE_MS = 30_000;
+const TIMEOUT_MS = 30_000;
 
 const { values: flags } = parseArgs({
   options: {
@@ -47,7 +47,7 @@ async function post(path: string, body: object): Promise<void> {
   await response.body?.cancel();
 }
 
-async function condition(what: string, holds: () => Promise<boolean>, ms = PATIENCE_MS): Promise<boolean> {
+async function condition(what: string, holds: () => Promise<boolean>, ms = TIMEOUT_MS): Promise<boolean> {
   for (const deadline = Date.now() + ms; Date.now() < deadline; await pause(20)) {
     if (await holds().catch(() => false)) return true;
   }

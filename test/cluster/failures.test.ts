@@ -16,7 +16,7 @@ import {
 } from "./harness.ts";
 
 /** A busy machine takes its time, and how long the group takes is not the question here. */
-const PATIENCE_MS = 30_000;
+const TIMEOUT_MS = 30_000;
 
 let cluster: Cluster;
 beforeAll(async () => {
@@ -44,11 +44,11 @@ async function survives(
   });
   let findings: Findings;
   try {
-    await eventually("the load runs", async () => load.acknowledged.length > 20, PATIENCE_MS);
+    await eventually("the load runs", async () => load.acknowledged.length > 20, TIMEOUT_MS);
     await failure();
     const failed_at = performance.now();
     const goesOn = async () => load.acknowledged.some(({ sent_at }) => sent_at > failed_at);
-    await eventually("writes go on", goesOn, PATIENCE_MS);
+    await eventually("writes go on", goesOn, TIMEOUT_MS);
   } finally {
     await cure();
     await allHealthy(cluster);

@@ -10,7 +10,7 @@ import { type Cluster, eventually, followersOf, leaderOf, ownCluster } from "./h
 const TREE = Number(process.env.TREE ?? 40);
 const EDGES = Number(process.env.EDGES ?? 300);
 const FAN_IN = 3;
-const PATIENCE_MS = 60_000 + 400 * TREE + 40 * EDGES;
+const TIMEOUT_MS = 60_000 + 400 * TREE + 40 * EDGES;
 
 async function counts(client: Client): Promise<Readonly<Record<string, number>>> {
   return (await client.overview()).tasks ?? {};
@@ -18,7 +18,7 @@ async function counts(client: Client): Promise<Readonly<Record<string, number>>>
 
 function until(client: Client, status: string, number: number): Promise<boolean> {
   const reached = async () => ((await counts(client))[status] ?? 0) >= number;
-  return eventually(`${number} tasks are ${status}`, reached, PATIENCE_MS);
+  return eventually(`${number} tasks are ${status}`, reached, TIMEOUT_MS);
 }
 
 /** Each task adds its own number to the results of its parents. Returns the function that stops the pool. */
@@ -41,7 +41,7 @@ function startPool({ url }: Cluster): () => Promise<void> {
 }
 
 test("a tree completes without its submitter, through leader failures, a snapshot, and an export and import", {
-  timeout: PATIENCE_MS,
+  timeout: TIMEOUT_MS,
 }, async (context) => {
   const variables = {
     CHECKPOINT_ENTRIES: String(Math.ceil(TREE / 2)),
@@ -91,13 +91,13 @@ test("a tree completes without its submitter, through leader failures, a snapsho
   startPool(second);
   await until(restored, "completed", 0.8 * TREE);
   await second.fault(await leaderOf(second), "stop");
-  const root = await restored.tasks.wait(ids[0] ?? "", { timeout_ms: PATIENCE_MS });
+  const root = await restored.tasks.wait(ids[0] ?? "", { timeout_ms: TIMEOUT_MS });
   const result = await second.fetch(`/api/v1/files/${(root.proof as StoredFile).file_id}`);
   expect(Number(await result.text())).toBe((TREE * (TREE - 1)) / 2);
 });
 
 test("many children and a long chain fail, are retried and are released without an election", {
-  timeout: PATIENCE_MS,
+  timeout: TIMEOUT_MS,
 }, async (context) => {
   const cluster = await ownCluster(context);
   const client = createClient({ url: cluster.url });

@@ -20,7 +20,7 @@ import { loseStorage, recordsIn } from "./storage.ts";
 const CHECKPOINT_ENTRIES = 40;
 const COMPACTIONS = 3;
 const MEMBERS = "/api/v1/cluster/members";
-const PATIENCE_MS = 50_000;
+const TIMEOUT_MS = 50_000;
 
 let cluster: Cluster;
 beforeAll(async () => {
@@ -96,7 +96,7 @@ async function caughtUp(name: string): Promise<void> {
   await eventually(
     `${name} has applied ${applied}`,
     async () => (await indexesOf(name)).applied >= applied,
-    PATIENCE_MS,
+    TIMEOUT_MS,
   );
 }
 
@@ -142,10 +142,10 @@ async function missesCompactions(away: string, compactions: number): Promise<voi
       const checkpoint = before.checkpoint + compactions * CHECKPOINT_ENTRIES;
       return cuts >= compactions && now.checkpoint > checkpoint && first > mine.applied + 1;
     },
-    PATIENCE_MS,
+    TIMEOUT_MS,
   );
   await cluster.fault(away, "start");
-  await eventually("a snapshot was taken in", async () => snapshotsOf(away) > taken, PATIENCE_MS);
+  await eventually("a snapshot was taken in", async () => snapshotsOf(away) > taken, TIMEOUT_MS);
   await caughtUp(away);
 }
 
@@ -183,15 +183,15 @@ describe("under load, a snapshot brings a replica to the same records as the lea
         const { status, text } = await cluster.post(MEMBERS, { node_id: lost });
         return status < 300 ? text : undefined;
       },
-      PATIENCE_MS,
+      TIMEOUT_MS,
     );
     expect(added).toContain(lost);
-    await eventually("a snapshot was taken in", async () => snapshotsOf(lost) > taken, PATIENCE_MS);
+    await eventually("a snapshot was taken in", async () => snapshotsOf(lost) > taken, TIMEOUT_MS);
     await caughtUp(lost);
     await eventually(
       `${lost} votes`,
       async () => (await cluster.post(`${MEMBERS}/${lost}/promote`, {})).status < 300,
-      PATIENCE_MS,
+      TIMEOUT_MS,
     );
     const { refused } = await stop();
     expect(refused).toEqual([]);

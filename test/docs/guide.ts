@@ -135,7 +135,7 @@ function reads(command: string): boolean {
 }
 
 /** Some commands show a proof, which takes half a minute on a busy machine. */
-const PATIENCE_MS = 100_000;
+const TIMEOUT_MS = 100_000;
 const PAUSE_MS = 200;
 /** A command prints such a line for every ten seconds that it takes. */
 const PROGRESS = /^.* \(\d+ s\)\n/gm;
@@ -146,7 +146,7 @@ export async function follow(
   { command, expected }: { readonly command: string; readonly expected: string },
 ): Promise<string | undefined> {
   const pattern = patternOf(expected);
-  for (const deadline = Date.now() + PATIENCE_MS; ; ) {
+  for (const deadline = Date.now() + TIMEOUT_MS; ; ) {
     const { status, output: printed } = await shell.run(command);
     const output = printed.replaceAll(PROGRESS, "");
     if (status === 0 && pattern.test(output === "" ? "\n" : `${output.trimEnd()}\n`)) return undefined;

@@ -9,7 +9,7 @@ import { linksMissing } from "../support/links.ts";
 import { type Findings, startLoad } from "../support/load/load.ts";
 
 /** A busy machine takes its time, and how long the group takes is not the question here. */
-const PATIENCE_MS = 30_000;
+const TIMEOUT_MS = 30_000;
 
 let cluster: Hosts;
 beforeAll(async () => {
@@ -34,11 +34,11 @@ async function survives(
   let findings: Findings;
   try {
     // Each writer repeats its tenth event at another host, and would wait there for long if that host is frozen just then.
-    await eventually("the load runs", async () => load.acknowledged.length > 25, PATIENCE_MS);
+    await eventually("the load runs", async () => load.acknowledged.length > 25, TIMEOUT_MS);
     await failure(leader);
     const failed_at = performance.now();
     const goesOn = async () => load.acknowledged.some(({ sent_at }) => sent_at > failed_at);
-    await eventually("writes go on", goesOn, PATIENCE_MS);
+    await eventually("writes go on", goesOn, TIMEOUT_MS);
   } finally {
     await cure(leader);
     await cluster.group.ready();
@@ -98,7 +98,7 @@ test("the leader loses its directory, and is replaced under its name", () =>
       await eventually(
         "the loss is noticed",
         async () => String((await client.health(replica)).reason).startsWith("storage lost"),
-        PATIENCE_MS,
+        TIMEOUT_MS,
       );
       await client.cluster.add({ node_id: replica });
       await client.cluster.promote(replica);

@@ -5,7 +5,7 @@ import { ArrivalOrder, Numbering, ORDER_HEADER } from "../../src/replica/peers/a
 beforeEach(() => void vi.useFakeTimers());
 afterEach(() => void vi.useRealTimers());
 
-const PATIENCE_MS = 100;
+const GAP_TIMEOUT_MS = 100;
 
 /** Requests that were sent, and can arrive in any order. */
 class Sender {
@@ -33,7 +33,7 @@ class Sender {
 }
 
 function receiver(sender: Sender) {
-  const order = new ArrivalOrder(PATIENCE_MS);
+  const order = new ArrivalOrder(GAP_TIMEOUT_MS);
   const taken: number[] = [];
   const arrive = async (...requests: readonly number[]): Promise<void> => {
     for (const request of requests)
@@ -69,7 +69,7 @@ test("lost requests hold up the others once, not once for each gap, and then all
   for (let count = 0; count < 12; count++) sender.send();
   const { taken, arrive } = receiver(sender);
   await arrive(9, 5, 7, 2);
-  await vi.advanceTimersByTimeAsync(PATIENCE_MS - 1);
+  await vi.advanceTimersByTimeAsync(GAP_TIMEOUT_MS - 1);
   expect(taken).toEqual([]);
   await vi.advanceTimersByTimeAsync(1);
   expect(taken).toEqual([2, 5, 7, 9]);
@@ -83,7 +83,7 @@ test("requests that still arrive do not prolong the waiting for a lost one", asy
   const { taken, arrive } = receiver(sender);
   for (let request = 0; request < 20; request += 2) {
     await arrive(request);
-    await vi.advanceTimersByTimeAsync(PATIENCE_MS / 5);
+    await vi.advanceTimersByTimeAsync(GAP_TIMEOUT_MS / 5);
   }
   expect(taken).toEqual([0, 2, 4, 6, 8, 10, 12, 14, 16, 18].slice(0, taken.length));
   expect(taken.length).toBeGreaterThan(5);

@@ -12,7 +12,7 @@ const SHORT_LOG = { CHECKPOINT_ENTRIES: "40", LOG_TAIL_ENTRIES: "10", MAX_BATCH_
 const POOL = ["coordinator-1", "coordinator-2", "coordinator-3", "coordinator-4", "coordinator-5"] as const;
 const CHANGES = 10;
 /** A replica that was destroyed during the call does not respond. */
-const PATIENCE_MS = 2_500;
+const TIMEOUT_MS = 2_500;
 const ATTEMPTS_MAX = 40;
 const ANSWERED: ReadonlySet<ChangeAnswer["type"]> = new Set(["changed", "transferred", "change-refused"]);
 
@@ -40,7 +40,7 @@ function randomChange(): Change {
 /** Repeats the call until a leader gives a definite response. */
 async function make(change: Change): Promise<ChangeAnswer> {
   for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {
-    const timeout = new Promise<undefined>((resolve) => setTimeout(() => resolve(undefined), PATIENCE_MS));
+    const timeout = new Promise<undefined>((resolve) => setTimeout(() => resolve(undefined), TIMEOUT_MS));
     const asked = async () => group.call<ChangeAnswer>(group.leader, "/membership", change);
     const answer = await Promise.race([asked().catch(() => undefined), timeout]);
     if (answer !== undefined && ANSWERED.has(answer.type)) return answer;

@@ -1,7 +1,7 @@
 /** Controls the three replicas under test: finds the leader, checks their health and causes failures. */
 import type { FaultAction } from "../../src/api/cluster.ts";
 import { type Client, createClient } from "../../src/client/index.ts";
-import { PATIENCE_MS, pause } from "./load/clients.ts";
+import { pause, TIMEOUT_MS } from "./load/clients.ts";
 import type { AcknowledgedEvent } from "./load/ledger.ts";
 
 export const REPLICAS = ["coordinator-1", "coordinator-2", "coordinator-3"] as const;
@@ -19,7 +19,7 @@ export class Group {
 
   constructor(url: string) {
     this.url = url;
-    this.client = createClient({ url, retry_for_ms: PATIENCE_MS });
+    this.client = createClient({ url, retry_for_ms: TIMEOUT_MS });
   }
 
   /** Resolves when every replica is healthy and a write could commit. */
@@ -39,7 +39,7 @@ export class Group {
 
   async leader(): Promise<string> {
     for (;;) {
-      const { current_leader } = await this.client.status(undefined, { retry_for_ms: PATIENCE_MS });
+      const { current_leader } = await this.client.status(undefined, { retry_for_ms: TIMEOUT_MS });
       if (typeof current_leader === "string") return current_leader;
       await pause(25);
     }

@@ -8,7 +8,7 @@ import { noop } from "../../../src/proofs/noop/circuit.ts";
 import type { HandlerLedger, Ledger, StreamLedger } from "./ledger.ts";
 
 /** Longer than any failure lasts. */
-export const PATIENCE_MS = 60_000;
+export const TIMEOUT_MS = 60_000;
 const RETRY_PAUSE_MS = 10;
 const SLOTS = 4;
 const BATCH_PAUSES = 10;
@@ -35,7 +35,7 @@ export interface Work {
 }
 
 function clientAt(...urls: readonly string[]): Client {
-  return createClient({ urls, retry_for_ms: PATIENCE_MS });
+  return createClient({ urls, retry_for_ms: TIMEOUT_MS });
 }
 
 /** All addresses, starting with the nth, so that a repeated request goes to the next replica if one is down. */
@@ -71,7 +71,7 @@ export async function writeEvents(
 async function append(ledger: Ledger, urls: readonly string[], key: string) {
   const body = JSON.stringify({ event: { Critical: { Written: { key } } } });
   const headers = { "idempotency-key": key };
-  const deadline = performance.now() + PATIENCE_MS;
+  const deadline = performance.now() + TIMEOUT_MS;
   for (let nth = 0; performance.now() < deadline; nth++) {
     const sent_at = performance.now();
     const answer = await answerOf(`${urls[nth % urls.length]}/events`, { method: "POST", body, headers });
@@ -87,7 +87,7 @@ async function append(ledger: Ledger, urls: readonly string[], key: string) {
     ledger.again.set(status, (ledger.again.get(status) ?? 0) + 1);
     await pause(RETRY_PAUSE_MS);
   }
-  ledger.broken.push(`event ${key} was not acknowledged within ${PATIENCE_MS} ms`);
+  ledger.broken.push(`event ${key} was not acknowledged within ${TIMEOUT_MS} ms`);
   return undefined;
 }
 

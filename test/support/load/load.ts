@@ -9,13 +9,13 @@ import {
   followEvents,
   handleOperations,
   nameOf,
-  PATIENCE_MS,
   pause,
   proveTasks,
   putOperations,
   readBack,
   submitBatches,
   submitTasks,
+  TIMEOUT_MS,
   type Work,
   writeEvents,
 } from "./clients.ts";
@@ -81,7 +81,7 @@ export interface Load {
 
 export async function startLoad(options: LoadOptions): Promise<Load> {
   const { url, others = [], replicas, name, writers, readers, pause_ms } = options;
-  const client = createClient({ url, retry_for_ms: PATIENCE_MS });
+  const client = createClient({ url, retry_for_ms: TIMEOUT_MS });
   const ledger = new Ledger();
   const reading = new AbortController();
   let stopping = false;
@@ -170,10 +170,10 @@ class Checks {
 
   async tasks(): Promise<void> {
     const ledger = this.#ledger;
-    const { tasks } = createClient({ url: this.#url, retry_for_ms: PATIENCE_MS });
+    const { tasks } = createClient({ url: this.#url, retry_for_ms: TIMEOUT_MS });
     const ids = [...ledger.tasks.values()];
     ledger.expect(new Set(ids).size === ids.length, () => "two submissions share a task");
-    const deadline = Date.now() + PATIENCE_MS;
+    const deadline = Date.now() + TIMEOUT_MS;
     const check = async (task_id: string): Promise<void> => {
       const { status } = await tasks.wait(task_id, { timeout_ms: Math.max(0, deadline - Date.now()) });
       ledger.expect(status === "completed", () => `task ${task_id} is ${status}`);
@@ -246,7 +246,7 @@ class Checks {
 
   /** What is answered there, asked for until it is. */
   async #shown(address: string): Promise<string> {
-    for (const deadline = Date.now() + PATIENCE_MS; ; await pause(100)) {
+    for (const deadline = Date.now() + TIMEOUT_MS; ; await pause(100)) {
       try {
         const response = await fetch(address);
         const text = await response.text();
@@ -260,7 +260,7 @@ class Checks {
 }
 
 async function eventually(condition: () => boolean): Promise<boolean> {
-  for (const deadline = Date.now() + PATIENCE_MS; Date.now() < deadline; await pause(20))
+  for (const deadline = Date.now() + TIMEOUT_MS; Date.now() < deadline; await pause(20))
     if (condition()) return true;
   return condition();
 }

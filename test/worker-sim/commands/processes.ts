@@ -3,7 +3,7 @@ import { readdirSync, readFileSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
 
 /** On a busy machine, the first proof of a thread can take half a minute. */
-const PATIENCE_MS = 45_000;
+const TIMEOUT_MS = 45_000;
 
 /** Zombies have no command line. */
 export function remainingProcesses(mark: string): readonly number[] {
@@ -20,7 +20,7 @@ export function remainingProcesses(mark: string): readonly number[] {
 export async function until(what: string, holds: () => boolean): Promise<void> {
   const began = Date.now();
   while (!holds()) {
-    if (Date.now() - began > PATIENCE_MS) throw new Error(`not within ${PATIENCE_MS} ms: ${what}`);
+    if (Date.now() - began > TIMEOUT_MS) throw new Error(`not within ${TIMEOUT_MS} ms: ${what}`);
     await sleep(20);
   }
 }
