@@ -87,6 +87,11 @@ export const ANY_OBJECT = { type: "object", additionalProperties: true } as cons
 /** RFC 3339, UTC, with milliseconds. */
 export const time = z.iso.datetime({ precision: 3 });
 
+export const warnings = z
+  .array(z.string())
+  .optional()
+  .describe("What is doubtful in the request, such as unknown fields.");
+
 /** The body of every error. */
 export const problemSchema = z
   .looseObject({

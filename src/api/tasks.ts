@@ -16,6 +16,7 @@ import {
   time,
   waitParameter,
   waitSeconds,
+  warnings,
   wordsParameter,
 } from "./fields.ts";
 import { shownFiles, submittedFiles } from "./files.ts";
@@ -108,11 +109,6 @@ export interface MerkleSubmission extends SubmissionOptions {
   /** Zero-based; 0 by default. */
   readonly leaf_index?: number;
 }
-
-const warnings = z
-  .array(z.string())
-  .optional()
-  .describe("What is doubtful in the request, such as unknown fields.");
 
 export const submission = z
   .object({

@@ -124,10 +124,28 @@ export function validate<Schema extends z.ZodType>(
   return { ok: false, problem: of.pointer === undefined ? wrong : { ...wrong, ...(errors && { errors }) } };
 }
 
-/** The same for JSON that another program wrote, in which `null` means absent. */
+/** Validates JSON that another program wrote, in which `null` means absent. */
 export function validateBody<Schema extends z.ZodType>(
   schema: Schema,
   value: unknown,
 ): Result<z.output<Schema>> {
   return validate(schema, tidied(value, schema));
+}
+
+/** Maps the names of fields to functions that replace an invalid value. A function that returns undefined drops the field. */
+export type Repairs = Readonly<Record<string, (invalid: unknown) => unknown>>;
+
+/** Replaces the invalid values that `repairs` knows, in place, and returns a warning for each. */
+export function repairFields(schema: z.ZodType, body: unknown, repairs: Repairs): readonly string[] {
+  const issues = tryParse(schema, tidied(body, schema))?.error?.issues ?? [];
+  return issues.flatMap((issue) => {
+    const depth = issue.path.findIndex((step) => Object.hasOwn(repairs, step));
+    if (depth < 0) return [];
+    const name = String(issue.path[depth]);
+    let fields = body as Record<PropertyKey, unknown>;
+    for (const step of issue.path.slice(0, depth)) fields = fields[step] as typeof fields;
+    fields[name] = repairs[name]?.(fields[name]);
+    const field = fieldName(issue.path.slice(0, depth + 1));
+    return `${sentence(issue, BODY)}, so ${field} was ${fields[name] === undefined ? "ignored" : "corrected"}`;
+  });
 }

@@ -19,11 +19,13 @@ import {
   type SchemasOf,
   time,
   waitSeconds,
+  warnings,
   wordsParameter,
   workerCursorParameter,
 } from "./fields.ts";
 import { offeredFiles } from "./files.ts";
 import { RECIPIENTS_MAX, recipient, sealed } from "./sealed.ts";
+import type { Repairs } from "./validation.ts";
 
 const workerStates = ["active", "suspect", "dead"] as const;
 
@@ -209,6 +211,7 @@ export const heartbeatAnswer = z.object({
     .describe(
       "Changes when the cluster is founded anew for a restore. A `lost` from another founding than the lease's is not final.",
     ),
+  warnings,
   request_id: z.string(),
 });
 export type HeartbeatAnswer = z.output<typeof heartbeatAnswer>;
@@ -252,6 +255,7 @@ export const completed = z.object({
   duplicate: z.literal(true).optional().describe("The same proof was already accepted."),
   accepted_late: z.literal(true).optional().describe("The lease had expired, but the task was still open."),
   leases: z.array(leaseOffer),
+  warnings,
   request_id: z.string(),
 });
 export type Completed = z.output<typeof completed>;
@@ -267,21 +271,42 @@ export const failure = z.object({
     .default("")
     .describe("A long message is cut in the middle. Leave secret inputs out of it."),
   retryable: z.boolean().default(true),
-  // Clients may have sent a field of this name before it had a meaning.
   cause: z
     .enum(FAILURE_CAUSES)
     .optional()
-    .catch(undefined)
     .describe(
       "Whose fault it was; `task` if absent. `machine` and `transient` spend no attempt. After `machine`, the task waits for other workers even if they are busy.",
     ),
   lacks: z
     .literal("memory")
     .optional()
-    .catch(undefined)
     .describe("Beside the cause `machine`, if the machine has too little memory for this task."),
 });
 export type FailureRequest = z.input<typeof failure>;
+
+const dropped = (): undefined => undefined;
+
+function errorCodeLike(given: unknown): string {
+  const text = typeof given === "string" || typeof given === "number" ? String(given) : "";
+  const words = text.slice(0, 128).match(/[A-Za-z0-9][A-Za-z0-9._:-]*/g);
+  return words?.join("-") ?? "unknown";
+}
+
+/**
+ * A refused heartbeat, completion or failure can cost hours of proving. So the fields that only describe the work, or ask for more
+ * of it, are repaired if they are invalid.
+ */
+export const reportRepairs: Repairs = {
+  progress: (given) => (typeof given === "number" ? Math.min(Math.max(given, 0), 1) : undefined),
+  phase: dropped,
+  note: dropped,
+  duration_ms: dropped,
+  next: dropped,
+  error_code: errorCodeLike,
+  message: dropped,
+  cause: dropped,
+  lacks: dropped,
+};
 
 export const release = z.object({ worker_id: identifier });
 
@@ -295,6 +320,7 @@ export const leaseEnded = z
   .object({
     task_id: z.uuid(),
     status: z.string(),
+    warnings,
     request_id: z.string(),
   })
   .meta({ id: "LeaseEnded" });

@@ -6,7 +6,7 @@ import { z } from "zod";
 import { identifier, taskId } from "../api/fields.ts";
 import { operationId } from "../api/operations.ts";
 import type { Problem, ProblemCode, Reply, Result } from "../api/problem.ts";
-import { pathPart, validate, validateBody } from "../api/validation.ts";
+import { pathPart, type Repairs, repairFields, validate, validateBody } from "../api/validation.ts";
 import type { Configuration, Role } from "../config/configuration.ts";
 import type { RetiredObjects } from "../protocol/retired.ts";
 import type { ReplicaName } from "../protocol/rpc.ts";
@@ -159,6 +159,8 @@ interface RouteOptions<Path extends string, Query extends z.ZodObject, Body exte
   readonly bodyDefault?: object;
   /** `null` in the body is an error. Elsewhere it means absent. */
   readonly refusesNull?: true;
+  /** An invalid value in one of these fields of the body causes a warning and not a refusal. */
+  readonly repairs?: Repairs;
   readonly handle: (
     context: RequestContext,
     input: Input<Path, Query, Body>,
@@ -190,6 +192,7 @@ async function validateRequest<Path extends string, Query extends z.ZodObject, B
     bodyBytesMax,
     bodyDefault,
     refusesNull,
+    repairs,
   }: RouteOptions<Path, Query, Body>,
 ): Promise<Result<Input<Path, Query, Body>>> {
   const params = validatePath(context.params);
@@ -202,7 +205,12 @@ async function validateRequest<Path extends string, Query extends z.ZodObject, B
     context.warnings.checkQuery(context.query, querySchema, bodySchema) ??
     (bodySchema && context.warnings.checkFields(received?.value.value, [bodySchema]));
   if (misspelt !== undefined) return { ok: false, problem: misspelt };
-  const body = bodySchema && (refusesNull ? validate : validateBody)(bodySchema, received?.value.value);
+  let body = bodySchema && (refusesNull ? validate : validateBody)(bodySchema, received?.value.value);
+  if (body?.ok === false && bodySchema !== undefined && repairs !== undefined) {
+    for (const warning of repairFields(bodySchema, received?.value.value, repairs))
+      context.warnings.add(warning);
+    body = validateBody(bodySchema, received?.value.value);
+  }
   if (body?.ok === false) return body;
   const input = { params: params.value, query: query?.value, body: body?.value, received: received?.value };
   // A part without a schema has the type never, so handlers cannot use it.

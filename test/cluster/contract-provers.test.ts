@@ -249,7 +249,6 @@ describe("POST /api/v1/workers/{id}/heartbeat", () => {
       expect((await beat(progress)).status).toBe(200);
       await eventually("it is shown", async () => (await taskOf(cluster, task_id)).progress === progress);
     }
-    expect((await beat(1.5)).status).toBe(400);
     await prover.release(lease_id);
     expect(await taskOf(cluster, task_id)).not.toHaveProperty("progress");
   });

@@ -13,7 +13,7 @@ import { createPoolGroup } from "../../worker-sim/pool/pool-group.ts";
 import { troika } from "../cli/in-process.ts";
 import { exactValueOf, jsonTexts } from "../support/json-texts.ts";
 import fc from "../support/properties.ts";
-import { type Cluster, ownCluster, ready, startCluster } from "./harness.ts";
+import { type Cluster, eventually, ownCluster, ready, startCluster } from "./harness.ts";
 
 const BATCH = "/api/v1/tasks/batch";
 const FILE = { url: "https://files.example/trace", bytes: 1, sha256: "2d".repeat(32) };
@@ -24,7 +24,7 @@ const client = (): Client => createClient({ url: cluster.url });
 const submit = (circuit: string, body: unknown) => cluster.post(`/api/v1/tasks/${circuit}`, body);
 
 beforeAll(async () => {
-  cluster = await startCluster();
+  cluster = await startCluster({ variables: { BENCH: "on" } });
   await ready(cluster);
   for (const name of ["copy", "function", "raw"]) await client().circuits.put(name, { system: "external" });
   await client().circuits.put("program", { system: "risc0", image_id: `0x${"11".repeat(32)}` });
@@ -234,6 +234,51 @@ test("a worker may write null, is told of a wrong key, and can report a failure 
   const failure = { worker_id: "go", error_code: "failed", message, retryable: null, cause: null };
   expect((await cluster.post(`/api/v1/leases/${lease?.lease_id}/fail`, failure)).body.status).toBe("pending");
   expect((await client().tasks.get(String(task.task_id))).error).toMatch(/Traceback.* … .*the reason$/s);
+});
+
+test("an invalid field that only describes the work costs no lease, no failure report and no proof", async () => {
+  const { vk_hash } = await client().circuits.get("noop");
+  const { task_id } = await client().tasks.submit("noop", { data: "described" });
+  const worker = { worker_id: "python", boot_id: "1" };
+  await client().workers.register({
+    ...worker,
+    max_concurrent_tasks: 1,
+    circuits: [{ name: "noop", vk_hash }],
+  });
+  const take = async () => (await client().workers.pull("python", { boot_id: "1", wait: 10 }))[0];
+  const lease_id = (await take())?.lease_id;
+  const beat = (fields: object) =>
+    cluster.post("/api/v1/workers/python/heartbeat", { boot_id: "1", leases: [{ lease_id, ...fields }] });
+  for (const [fields, warning, progress] of [
+    [{ progress: 1.0000001 }, "leases[0].progress must be at most 1, so leases[0].progress was corrected", 1],
+    [{ progress: -1 }, "progress was corrected", 0],
+    [{ progress: 50 }, "progress was corrected", 1],
+    [{ progress: "50%" }, "progress was ignored", undefined],
+    [{ phase: "witness", progress: 0.5 }, "phase was ignored", 0.5],
+    [{ note: { text: "slow" }, progress: 0.25 }, "note was ignored", 0.25],
+  ] as const) {
+    const renewed = { leases: [{ directive: "continue" }], warnings: [expect.stringContaining(warning)] };
+    expect((await beat(fields)).body).toMatchObject(renewed);
+    if (progress !== undefined)
+      await eventually("it is shown", async () => (await client().tasks.get(task_id)).progress === progress);
+  }
+  expect((await beat({ progress: 2, lease_id: 7 })).body.errors).toMatchObject([
+    { pointer: "/leases/0/lease_id" },
+  ]);
+
+  const failure = { worker_id: "python", error_code: "<Out of GPU>", message: ["a"], cause: "gpu", lacks: 1 };
+  const failed = await cluster.post(`/api/v1/leases/${lease_id}/fail`, failure);
+  expect(failed.body).toMatchObject({ status: "pending", warnings: { length: 4 } });
+  expect((await client().tasks.get(task_id)).error).toMatch(/^Out-of-GPU:/);
+
+  const lease = await take();
+  const proof = { worker_id: "python", proof: {}, public_inputs: lease?.public_inputs };
+  const described = { duration_ms: -0.5, next: { max: "all" } };
+  const completed = await cluster.post(`/api/v1/leases/${lease?.lease_id}/complete`, {
+    ...proof,
+    ...described,
+  });
+  expect(completed.body).toMatchObject({ status: "completed", warnings: { length: 2 } });
 });
 
 test("counts are checked before contents", async () => {

@@ -15,6 +15,7 @@ import {
   failure,
   leaseEnded,
   release,
+  reportRepairs,
 } from "../../api/workers.ts";
 import { isVerified } from "../../proofs/systems/catalog.ts";
 import { type LeaseStanding, newNonce } from "../../protocol/rpc.ts";
@@ -154,8 +155,9 @@ export const leaseRoutes: readonly Route[] = [
     tag: "Provers",
     summary: "Complete a task with its proof",
     description:
-      "The proof is verified against the coordinator's own key and the statement that was computed when the task was submitted. Sending the same proof again returns 200 with `duplicate`. A proof for an expired lease is accepted while the task is open, or has failed and was not submitted anew, with `accepted_late`. The problem `lease-unknown` has a `founding_id`: keep the proof if heartbeats named another one for this lease, because a restored cluster may yet import it.",
+      "The proof is verified against the coordinator's own key and the statement that was computed when the task was submitted. Sending the same proof again returns 200 with `duplicate`. A proof for an expired lease is accepted while the task is open, or has failed and was not submitted anew, with `accepted_late`. The problem `lease-unknown` has a `founding_id`: keep the proof if heartbeats named another one for this lease, because a restored cluster may yet import it. An invalid `duration_ms` or `next` is ignored, and named in `warnings`.",
     body: completion,
+    repairs: reportRepairs,
     bodyBytesMax: BODY_BYTES_MAX,
     responses: {
       200: {
@@ -232,7 +234,10 @@ export const leaseRoutes: readonly Route[] = [
     operationId: "failLease",
     tag: "Provers",
     summary: "Report a failed attempt",
+    description:
+      "An invalid `error_code`, `message`, `cause` or `lacks` does not fail the request: it is corrected or ignored, and named in `warnings`.",
     body: failure,
+    repairs: reportRepairs,
     bodyBytesMax: BODY_BYTES_MAX,
     responses: { 200: { description: "The task and its new status.", body: leaseEnded } },
     problems: ["lease-unknown", "lease-superseded", ...WRITE_PROBLEMS],

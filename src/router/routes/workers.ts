@@ -12,6 +12,7 @@ import {
   pulled,
   registered,
   registration,
+  reportRepairs,
   workerAnswer,
   workerList,
   workerListParameters,
@@ -216,9 +217,10 @@ export const workerRoutes: readonly Route[] = [
     tag: "Provers",
     summary: "Extend leases",
     description:
-      "List every lease that the worker works on. Stop the work on a lease with the directive `cancel` or `lost`. After 404 `worker-unknown`, register again and go on listing the leases: they are resumed unless another worker has their tasks.",
+      "List every lease that the worker works on. Stop the work on a lease with the directive `cancel` or `lost`. After 404 `worker-unknown`, register again and go on listing the leases: they are resumed unless another worker has their tasks. An invalid `progress`, `phase` or `note` does not fail the request: it is corrected or ignored, and named in `warnings`.",
     body: heartbeat,
-    // Each of a thousand results can have a note that the store refuses it.
+    repairs: reportRepairs,
+    // Each of a thousand leases can have a note, for example that the store refuses its result.
     bodyBytesMax: ITEM_BYTES_MAX,
     responses: { 200: { description: "A directive for each lease.", body: heartbeatAnswer } },
     problems: ["worker-unknown", "boot-superseded", ...WRITE_PROBLEMS],
