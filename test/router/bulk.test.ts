@@ -1,8 +1,9 @@
-/** `POST /api/v1/tasks/bulk` and the command line's loop around it, with a history of any length and a fake clock. */
+/** `POST /api/v1/tasks/bulk` and the loops of the command line and the dashboard around it, with a history of any length and a fake clock. */
 import { afterEach, beforeEach, expect, it, vi } from "vitest";
 import { changeAll } from "../../cli/commands/change-all.ts";
 import type { BulkDone, BulkRequest } from "../../src/api/tasks.ts";
 import { type Client, ClientError } from "../../src/client/index.ts";
+import { changeExactly, countMatches } from "../../src/dashboard/model/tasks/bulk.ts";
 import { BulkPace } from "../../src/router/routes/bulk-pace.ts";
 import { answer } from "./answer.ts";
 import { fakeGroup, NAMES } from "./fake-group.ts";
@@ -97,6 +98,18 @@ it("a history that is too long to count is named as such, and the command line g
   expect(left.size).toBe(20);
   const done = await all({ ...CANCEL, expected_count: 20 });
   expect([done, left.size]).toMatchObject([{ dry_run: false, matched: 20, changed: 20, remaining: 0 }, 0]);
+});
+
+it("the dashboard counts and changes a long history in parts, and only the number that was confirmed", async () => {
+  const { bulk, left } = history(100_000, 5_000, 300);
+  const stopping = new AbortController();
+  const change = (total: number, onChanged = () => {}, signal = new AbortController().signal) =>
+    changeExactly(bulk, CANCEL, total, { signal, onChanged });
+  expect(await countMatches(bulk, CANCEL)).toBe(20);
+  expect([await change(19), left.size]).toEqual([{ changed: 0, differs: true }, 20]);
+  const stopped = await change(20, () => stopping.abort(), stopping.signal);
+  expect([stopped, left.size]).toEqual([{ changed: 1, differs: false }, 19]);
+  expect([await change(19), left.size]).toEqual([{ changed: 19, differs: false }, 0]);
 });
 
 it("entries grow if the replicas are so far apart that small ones would not end in time", async () => {

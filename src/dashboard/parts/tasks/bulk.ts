@@ -1,13 +1,13 @@
 /** Retries, cancels or deletes many tasks. */
 import { signal } from "@preact/signals";
-import type { BulkDone, TaskView } from "../../../api/tasks.ts";
-import { ClientError } from "../../../client/index.ts";
+import type { TaskView } from "../../../api/tasks.ts";
 import { allows, type TaskAction } from "../../../state-machine/task-status.ts";
 import { act, notify } from "../../live/actions.ts";
 import { refresh } from "../../live/overview.ts";
 import { client, noteError } from "../../live/session.ts";
 import { count, plural } from "../../model/format.ts";
 import { actions } from "../../model/tasks/actions.ts";
+import { changeExactly, countMatches } from "../../model/tasks/bulk.ts";
 import { bulkFilter, type Filter } from "../../model/tasks/filter.ts";
 import { confirm } from "../dialog.tsx";
 
@@ -70,18 +70,24 @@ export async function changeSelected(action: TaskAction, selected: readonly Task
 export async function changeAll(action: TaskAction, filter: Filter): Promise<void> {
   let before = "";
   let changed = 0;
+  const selection = { action, filter: bulkFilter(filter) };
   for (;;) {
-    const request = { action, filter: bulkFilter(filter) };
-    const found = await act(actions[action].verb, () =>
-      client.peek().tasks.bulk({ ...request, dry_run: true }),
-    );
-    if (found === undefined) return;
-    if (found.matched === 0) {
+    const total = await act(actions[action].verb, () => countMatches(client.peek().tasks.bulk, selection));
+    if (total === undefined) return;
+    if (total === 0) {
       notify(changed === 0 ? `No task that matches can be ${actions[action].done}` : result(action, changed));
       return;
     }
-    if (!(await ask(action, found.matched, before))) return;
-    const ended = await act(actions[action].verb, () => changeExactly(action, filter, found.matched));
+    if (!(await ask(action, total, before))) return;
+    const stopping = new AbortController();
+    const onChanged = (done: number): void => {
+      progress.value = { action, changed: done, total, stop: () => stopping.abort() };
+    };
+    onChanged(0);
+    const ended = await act(actions[action].verb, () =>
+      changeExactly(client.peek().tasks.bulk, selection, total, { signal: stopping.signal, onChanged }),
+    );
+    progress.value = undefined;
     if (ended === undefined) return;
     changed += ended.changed;
     if (!ended.differs) {
@@ -94,34 +100,4 @@ export async function changeAll(action: TaskAction, filter: Filter): Promise<voi
 
 function result(action: TaskAction, changed: number): string {
   return `${plural(changed, "task")} ${changed === 1 ? "was" : "were"} ${actions[action].done}`;
-}
-
-/** One request changes at most 10,000 tasks, so it is repeated while any remain. */
-async function changeExactly(
-  action: TaskAction,
-  filter: Filter,
-  total: number,
-): Promise<{ readonly changed: number; readonly differs: boolean }> {
-  let changed = 0;
-  let stopped = false;
-  const stop = (): void => {
-    stopped = true;
-  };
-  try {
-    for (let expected_count = total; expected_count > 0 && !stopped; ) {
-      progress.value = { action, changed, total, stop };
-      const answer: BulkDone = await client
-        .peek()
-        // Not repeated by itself: if only the answer was lost, the number would differ.
-        .tasks.bulk({ action, filter: bulkFilter(filter), expected_count }, { retry_for_ms: 0 });
-      changed += answer.changed;
-      expected_count = answer.remaining;
-    }
-    return { changed, differs: false };
-  } catch (error) {
-    if (error instanceof ClientError && error.code === "count-mismatch") return { changed, differs: true };
-    throw error;
-  } finally {
-    progress.value = undefined;
-  }
 }
