@@ -431,6 +431,19 @@ describe("a replica's own routes", () => {
     expect(result).toMatchObject({ type: "unavailable", code: "no-leader" });
   });
 
+  it.each([
+    [notLeader("coordinator-1"), "no answer from a leader"],
+    [{ ...noLeader, detail: "this replica has applied 3 of the 9 entries" }, "has applied 3 of the 9"],
+  ])("say that the replica may be behind, and not that the group has no leader", async (declined, reason) => {
+    const fake = fakeGroup("coordinator-1");
+    fake.behave("coordinator-2", () => declined);
+    const { result } = await fake.forward({ ...own, only: true, writes: false });
+    const detail = expect.stringMatching(
+      `^coordinator-2 cannot confirm .*${reason}.*may still have a leader`,
+    );
+    expect(result).toMatchObject({ code: "no-leader", detail });
+  });
+
   it("report at once that the replica has lost its storage", async () => {
     const fake = fakeGroup("coordinator-1");
     const lost = { type: "unavailable", code: "storage-lost", detail: "gone", retry_after_ms: 500 } as const;

@@ -339,6 +339,12 @@ export class Forwarding<Value> {
       const detail = refusal?.detail ?? `${this.#last} did not answer in time`;
       return { type: "unavailable", code: "overloaded", detail, retry_after_ms: 1_000 };
     }
+    // The router has asked no other replica, so it cannot know whether the group has a leader.
+    if (only === true) {
+      const reason = refusal?.detail ?? "it got no answer from a leader";
+      const detail = `${this.#last} cannot confirm that its state is current (${reason}); the group may still have a leader, so try another replica`;
+      return { type: "unavailable", code: "no-leader", detail, retry_after_ms: 1_000 };
+    }
     const detail = "no leader with a majority was found in time";
     return refusal ?? { type: "unavailable", code: "no-leader", detail, retry_after_ms: 1_000 };
   }
