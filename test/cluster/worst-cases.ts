@@ -48,8 +48,15 @@ const MIB = 1_048_576;
 
 interface Answer {
   readonly status: number;
-  // biome-ignore lint/suspicious/noExplicitAny: answers of many routes
-  readonly body: any;
+  /** The fields that the scenarios read. A refusal has none of them. */
+  readonly body: {
+    readonly task_id?: string;
+    readonly file_id?: string;
+    readonly vk_hash?: string;
+    readonly checkpoint_index?: number;
+    readonly items?: readonly { readonly task_id?: string }[];
+    readonly leases?: readonly Lease[];
+  };
 }
 
 class Client {
@@ -81,7 +88,7 @@ class Client {
     // A refusal for want of room is an answer; anything else of the server's own is a finding.
     if (status >= 500 && !/"code":"(overloaded|no-leader|commit-outcome-unknown)"/.test(text))
       throw new Error(`${method} ${path.slice(0, 80)}: ${status} ${text.slice(0, 300)}`);
-    return { status, body: text === "" ? undefined : JSON.parse(text) };
+    return { status, body: text === "" ? {} : JSON.parse(text) };
   }
 
   post(path: string, body: unknown, headers?: Record<string, string>): Promise<Answer> {
@@ -102,7 +109,7 @@ async function submitted(client: Client, more: object = {}): Promise<string> {
 async function submittedMany(client: Client): Promise<readonly string[]> {
   const items = Array.from({ length: 500 }, () => ({ circuit: "noop", input: noop(), ...options }));
   const { body } = await client.post("/api/v1/tasks/batch", { items }, key());
-  return (body.items ?? []).flatMap((item: { task_id?: string }) => item.task_id ?? []);
+  return (body.items ?? []).flatMap((item) => item.task_id ?? []);
 }
 
 interface Lease {
@@ -137,7 +144,7 @@ async function leased(
   for (let task = 0; task < max; task++) await submitted(client);
   const { boot_id } = worker;
   const { body } = await client.post(`/api/v1/workers/${worker.worker_id}/pull`, { boot_id, max });
-  return { worker, leases: body?.leases ?? [] };
+  return { worker, leases: body.leases ?? [] };
 }
 
 /** With as many files as are allowed, under the longest URLs. */
