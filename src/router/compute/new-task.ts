@@ -1,7 +1,7 @@
 /** Turns a submission into a task. The statement of the task is computed here, once. */
 
 import type { z } from "zod";
-import type { FieldError, Result } from "../../api/problem.ts";
+import type { Result } from "../../api/problem.ts";
 import { withoutUndefined } from "../../api/render.ts";
 import type { Sealed, SealedInput } from "../../api/sealed.ts";
 import type { submissionOptions } from "../../api/tasks.ts";
@@ -15,7 +15,7 @@ import { statementBytes, type TaskCircuit, type TaskStatement } from "./circuits
 import { type Computed, statements } from "./concurrency-limiter.ts";
 import { canonicalJson, sha256Hex } from "./digest.ts";
 
-type Options = z.output<typeof submissionOptions>;
+export type Options = z.output<typeof submissionOptions>;
 export type NewTask = SubmitTask["task"];
 
 /** A valid submission, before its statement is computed. */
@@ -32,49 +32,6 @@ export interface TaskWithStatement extends TaskRequest {
   readonly blinding: string;
   readonly statement: TaskStatement;
   readonly warnings: readonly string[];
-}
-
-function deadlineError({ deadline, delay_ms = 0 }: Options): FieldError | undefined {
-  if (deadline === undefined || Date.now() + delay_ms < deadline) return undefined;
-  const detail =
-    delay_ms > 0 ? "deadline must be later than the end of delay_ms" : "deadline must be in the future";
-  return { pointer: "/deadline", detail };
-}
-
-function parentsError({ registered }: TaskCircuit, { after, files = {} }: Options): FieldError | undefined {
-  if (after === undefined) return undefined;
-  if (!registered) return { pointer: "/after", detail: "after is only for registered circuits" };
-  const twice = Object.keys(after).find((name) => Object.hasOwn(files, name));
-  if (twice === undefined) return undefined;
-  return { pointer: `/after/${twice}`, detail: `after.${twice} has the name of one of the files` };
-}
-
-/** Combines the errors of input and options. `pointer` is the position of the input in the request body. */
-export function taskRequest(
-  circuit: TaskCircuit,
-  input: Result<CanonicalInput>,
-  options: Result<Options>,
-  pointer = "",
-): Result<TaskRequest> {
-  if (!input.ok || !options.ok) {
-    const inputErrors = input.ok ? [] : (input.problem.errors ?? []);
-    const optionErrors = options.ok ? [] : (options.problem.errors ?? []);
-    const errors = [
-      ...inputErrors.map((e) => ({ ...e, pointer: `${pointer}${e.pointer}` })),
-      ...optionErrors,
-    ];
-    const distinct = errors.filter((error, i) => errors.findIndex((e) => e.detail === error.detail) === i);
-    return { ok: false, problem: invalid(distinct) };
-  }
-  const error = deadlineError(options.value) ?? parentsError(circuit, options.value);
-  if (error !== undefined) return { ok: false, problem: invalid([error]) };
-  if (options.value.files !== undefined && !circuit.registered)
-    return {
-      ok: false,
-      problem: invalid([{ pointer: "/files", detail: "files are only for registered circuits" }]),
-    };
-  const value = { circuit, input: input.value, options: options.value, pointer };
-  return { ok: true, value };
 }
 
 /** Does not wait for other computations if the first step is the only one, as for small inputs. */

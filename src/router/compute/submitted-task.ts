@@ -1,22 +1,36 @@
-/** Reads one task of a request: the body of a single submission, or an item of a batch. */
+/** Validates one task of a request: the body of a single submission, or an item of a batch. */
 import { z } from "zod";
-import type { Problem, Result } from "../../api/problem.ts";
+import type { FieldError, Problem, Result } from "../../api/problem.ts";
 import { batchItem, registeredSubmission, submissionOptions } from "../../api/tasks.ts";
 import { unwrapped } from "../../api/tidy.ts";
-import { invalid, validate, validateBody } from "../../api/validation.ts";
+import { fieldName, invalid, validate, validateBody } from "../../api/validation.ts";
 import { factsOf } from "../../proofs/systems/catalog.ts";
 import type { Warnings } from "../warnings.ts";
 import type { TaskCircuit } from "./circuits.ts";
-import { type TaskRequest, taskRequest } from "./new-task.ts";
+import type { Options, TaskRequest } from "./new-task.ts";
 
 type Fields = Readonly<Record<string, unknown>>;
 
 export interface SubmittedTask {
   readonly value: unknown;
-  /** The same with exact numbers, which only the input of a registered circuit may have. */
+  /** `value` with exact numbers, which only the input of a registered circuit may have. */
   readonly exact: unknown;
   readonly warnings: Warnings;
 }
+
+/** Where the parts of a task are in the request. */
+interface Layout {
+  /** The place of the task in the body, for the names of unknown fields. */
+  readonly path: readonly (string | number)[];
+  /** The schemas that together have all fields of the task. */
+  readonly schemas: readonly z.ZodType[];
+  /** The value of `input`, if a built-in circuit has its fields there and not beside the options. */
+  readonly nested: { readonly input: unknown } | undefined;
+  readonly options: Result<Options>;
+}
+
+/** The group's time decides when a task expires. The router's clock may be this far ahead of it, as in a wrong time zone. */
+const CLOCK_ERROR_MS_MAX = 86_400_000;
 
 const builtInItem = batchItem.omit({ expect: true, sealed: true });
 const builtInBody = builtInItem.omit({ circuit: true });
@@ -28,7 +42,7 @@ function isObject(value: unknown): value is Fields {
 
 const refused = (problem: Problem): Result<never> => ({ ok: false, problem });
 
-/** Why this task cannot have the envelope that it has. */
+/** Returns a problem if the task has an envelope although it cannot be sealed. */
 function sealingProblem(circuit: TaskCircuit, value: unknown): Problem | undefined {
   const { sealed = null, after = null } = isObject(value) ? value : ({} as Fields);
   if (sealed === null || (circuit.registered && after === null)) return undefined;
@@ -45,7 +59,10 @@ function withDefaultInput(value: unknown): unknown {
     : value;
 }
 
-/** A program's output has one condition of three, so a struct has two that are null. A signal that is null is a mistake. */
+/**
+ * Drops the conditions on a program's output that are null, because a typed client sends all three and sets one. A signal that is
+ * null stays, because it is a mistake.
+ */
 function expectOf({ circuit_type }: TaskCircuit, expect: unknown): unknown {
   if (!isObject(expect) || factsOf(circuit_type)?.states !== "public-values") return expect ?? undefined;
   return Object.fromEntries(Object.entries(expect).filter(([, condition]) => condition !== null));
@@ -68,20 +85,69 @@ function isWrapped(circuit: TaskCircuit, value: unknown): value is Fields {
   return own instanceof z.ZodObject && !Object.keys(own.shape).some((name) => Object.hasOwn(value, name));
 }
 
-export function singleTask(circuit: TaskCircuit, submitted: SubmittedTask): Result<TaskRequest> {
+function deadlineError({ deadline, delay_ms = 0 }: Options, now: number): FieldError | undefined {
+  if (deadline === undefined || now + delay_ms < deadline) return undefined;
+  const detail =
+    delay_ms > 0 ? "deadline must be later than the end of delay_ms" : "deadline must be in the future";
+  return { pointer: "/deadline", detail };
+}
+
+function dependencyError({ registered }: TaskCircuit, { after, files }: Options): FieldError | undefined {
+  if (!registered && after !== undefined)
+    return { pointer: "/after", detail: "after is only for registered circuits" };
+  if (!registered && files !== undefined)
+    return { pointer: "/files", detail: "files are only for registered circuits" };
+  if (after === undefined || files === undefined) return undefined;
+  const twice = Object.keys(after).find((name) => Object.hasOwn(files, name));
+  if (twice === undefined) return undefined;
+  return { pointer: `/after/${twice}`, detail: `after.${twice} has the name of one of the files` };
+}
+
+function errorsOf(result: Result<unknown>, pointer = ""): readonly FieldError[] {
+  const errors = result.ok ? [] : (result.problem.errors ?? []);
+  return errors.map((error) => ({ ...error, pointer: `${pointer}${error.pointer}` }));
+}
+
+function validTask(
+  circuit: TaskCircuit,
+  submitted: SubmittedTask,
+  { path, schemas, nested, options }: Layout,
+): Result<TaskRequest> {
   const { value, warnings } = submitted;
-  const unsealable = sealingProblem(circuit, value);
-  if (unsealable !== undefined) return refused(unsealable);
-  const wrapped = !circuit.registered && isWrapped(circuit, value);
-  const misspelt = wrapped
-    ? (warnings.checkFields(value, [builtInBody]) ??
-      warnings.checkFields(value.input, [circuit.input], ["input"]))
-    : warnings.checkFields(value, circuit.registered ? [registeredBody] : [circuit.input, submissionOptions]);
-  if (misspelt !== undefined) return refused(misspelt);
-  const options = validateBody(submissionOptions, value);
-  if (circuit.registered) return taskRequest(circuit, registeredInput(circuit, submitted), options);
-  const input = validateBody(circuit.input, wrapped ? value.input : value);
-  return taskRequest(circuit, input, options, wrapped ? "/input" : "");
+  const problem =
+    sealingProblem(circuit, value) ??
+    warnings.checkFields(value, schemas, path) ??
+    (nested && warnings.checkFields(nested.input, [circuit.input], [...path, "input"]));
+  if (problem !== undefined) return refused(problem);
+  const pointer = nested ? "/input" : "";
+  const input = circuit.registered
+    ? registeredInput(circuit, submitted)
+    : validateBody(circuit.input, nested ? nested.input : value);
+  if (!input.ok || !options.ok) {
+    const errors = [...errorsOf(input, pointer), ...errorsOf(options)];
+    return refused(invalid(errors.filter((a, i) => errors.findIndex((b) => a.detail === b.detail) === i)));
+  }
+  const now = Date.now();
+  const error =
+    deadlineError(options.value, now - CLOCK_ERROR_MS_MAX) ?? dependencyError(circuit, options.value);
+  if (error !== undefined) return refused(invalid([error]));
+  if (deadlineError(options.value, now) !== undefined)
+    warnings.add(
+      `by the router's clock, the task expires before it can start: see ${fieldName([...path, "deadline"])}`,
+    );
+  return { ok: true, value: { circuit, input: input.value, options: options.value, pointer } };
+}
+
+export function singleTask(circuit: TaskCircuit, submitted: SubmittedTask): Result<TaskRequest> {
+  const { value } = submitted;
+  const nested = !circuit.registered && isWrapped(circuit, value) ? { input: value.input } : undefined;
+  const builtIn = nested ? [builtInBody] : [circuit.input, submissionOptions];
+  return validTask(circuit, submitted, {
+    path: [],
+    schemas: circuit.registered ? [registeredBody] : builtIn,
+    nested,
+    options: validateBody(submissionOptions, value),
+  });
 }
 
 export function taskOfBatch(
@@ -89,23 +155,17 @@ export function taskOfBatch(
   submitted: SubmittedTask,
   index: number,
 ): Result<TaskRequest> {
-  const { value, warnings } = submitted;
-  const item = validateBody(batchItem, withDefaultInput(value));
+  const item = validateBody(batchItem, withDefaultInput(submitted.value));
   if (!item.ok) return item;
-  const { circuit: name, input, expect: _, sealed: _s, ...given } = item.value;
-  const found = circuits.get(name);
-  if (found === undefined) throw new Error(`circuit ${name} of a batch was not looked up`);
-  if (!found.ok) return found;
-  const circuit = found.value;
-  const unsealable = sealingProblem(circuit, value);
-  if (unsealable !== undefined) return refused(unsealable);
-  const misspelt = circuit.registered
-    ? warnings.checkFields(value, [batchItem], ["items", index])
-    : (warnings.checkFields(value, [builtInItem], ["items", index]) ??
-      warnings.checkFields(input, [circuit.input], ["items", index, "input"]));
-  if (misspelt !== undefined) return refused(misspelt);
-  const options = { ok: true, value: given } as const;
-  return circuit.registered
-    ? taskRequest(circuit, registeredInput(circuit, submitted), options)
-    : taskRequest(circuit, validateBody(circuit.input, input), options, "/input");
+  const { circuit: name, input, expect: _, sealed: _s, ...options } = item.value;
+  const circuit = circuits.get(name);
+  if (circuit === undefined) throw new Error(`circuit ${name} of a batch was not looked up`);
+  if (!circuit.ok) return circuit;
+  const { registered } = circuit.value;
+  return validTask(circuit.value, submitted, {
+    path: ["items", index],
+    schemas: [registered ? batchItem : builtInItem],
+    nested: registered ? undefined : { input },
+    options: { ok: true, value: options },
+  });
 }

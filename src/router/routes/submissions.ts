@@ -239,7 +239,7 @@ function submittedReply(
   return json(context, 202, { success: true, task_id, status, message: "task accepted" }, headers);
 }
 
-/** A request that was accepted can be invalid when it is repeated: its deadline has passed, or its circuit is retired. */
+/** A request that was accepted can be invalid when it is repeated, for example because its circuit was retired. */
 async function firstAnswerOr(
   failure: Problem,
   context: RequestContext,
