@@ -4,7 +4,6 @@
  */
 
 import { backlogRefusal } from "./apply/backlog-limits.ts";
-import { eventsAfter } from "./apply/events.ts";
 import { type GrantPreview, previewGrant } from "./apply/grant.ts";
 import { type Applied, IdempotencyCache } from "./apply/idempotency.ts";
 import { keepsImportedTasks } from "./apply/import.ts";
@@ -28,7 +27,7 @@ import { changeablePage, tasksPage } from "./queries/task-pages.ts";
 import { leaseStanding, taskView, workersPage, workerView } from "./queries/tasks-and-workers.ts";
 import { waitDetailsIn } from "./queries/waiting.ts";
 import type { RecordKey, Records } from "./record-store.ts";
-import type { EventRecord, Instant, TaskRecord, WorkerRecord } from "./records.ts";
+import type { Instant, TaskRecord, WorkerRecord } from "./records.ts";
 import { RULE } from "./rules.ts";
 import type { Demand } from "./scheduling/task-queue.ts";
 import { CountsOf } from "./state/counts.ts";
@@ -77,8 +76,6 @@ export interface StateMachine {
   /** Returns the workers in order of their names. */
   workers(): readonly WorkerView[];
   readonly members: Pick<MemberRegister, "all" | "get" | "index" | "changedIndex" | "location" | "address">;
-  /** Up to `limit` Critical events with a `seq` after `after`, oldest first. */
-  events(after: number, limit: number): readonly EventRecord[];
   /** Number of stored Critical events. */
   readonly eventCount: number;
   /** The time of the last applied entry; 0 before the first one. */
@@ -279,7 +276,6 @@ export function createStateMachine({ records }: { readonly records: Records }): 
     },
     workers: () => state.workers.sorted().map((worker) => workerView(state, worker, undefined)),
     members: register,
-    events: (after, limit) => eventsAfter(state, after, limit),
     get idempotencyKeyMs() {
       return answers.key_ms;
     },

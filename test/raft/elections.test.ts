@@ -455,7 +455,7 @@ describe("pre-votes", () => {
     expect(b.status).toMatchObject({ role: "leader", term: 2 });
   });
 
-  test("trap 13: the same holds for a candidate without pre-votes", () => {
+  test("trap 13: a candidate without pre-votes forgets its leader, and votes for a rival in a newer term", () => {
     const b = new Replica("b", {}, { preVote: false });
     b.step(heartbeat(["a", "b", 1]));
     b.raft.campaign();

@@ -136,7 +136,7 @@ test("without INPUT_RETENTION an input goes when its task is deleted or too old,
   expect(NAMES.flatMap((name) => group.platform.instance(name).disk.alarm ?? [])).toEqual([]);
 });
 
-test("a single replica, which has no heartbeats, forgets and purges too", async () => {
+test("a single replica, which has no heartbeats, deletes old tasks and purges too", async () => {
   group = new Group({ variables: { REPLICAS: "1", RETENTION_MS: "60000" } });
   group.seen.leader = NAMES[0];
   await group.time.outcome(group.call(group.leader, "/observe", { what: "leadership" }));

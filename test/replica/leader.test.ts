@@ -171,7 +171,7 @@ test("other events get a turn between slices of maintenance, also when a commit 
   expect(entriesPerTurn.filter((entries) => entries > 0)).toEqual([1, 1, 1, 1, 1]);
 });
 
-test("all events beyond a lowered EVENT_RETENTION are forgotten without further writes", async () => {
+test("all events beyond a lowered EVENT_RETENTION are deleted without further writes", async () => {
   group = await Group.founded({ variables: { EVENT_RETENTION: "5" } });
   const entries = await entriesDuring(async () => {
     // These commands name no retention, as if they were from before it was set.

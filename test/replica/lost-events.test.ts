@@ -27,7 +27,7 @@ async function eventsAt(name: string): Promise<readonly unknown[]> {
   return ((await response.json()) as { readonly events: readonly unknown[] }).events;
 }
 
-test("a stream showed an event that only one follower had stored and that the group then lost", async () => {
+test("a stream does not show an event that only one follower has stored, which the group can still lose", async () => {
   group = await Group.founded();
   const { leader, platform, time } = group;
   const [holder, other] = group.followers;

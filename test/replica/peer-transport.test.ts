@@ -1,4 +1,4 @@
-/** The transports between replicas, each at the same tests. */
+/** Runs the same tests on each transport between replicas. */
 import { afterEach, describe, expect, test, vi } from "vitest";
 import { parseConfiguration } from "../../src/config/configuration.ts";
 import { stubsOf } from "../../src/protocol/stubs.ts";

@@ -48,7 +48,7 @@ describe("a name", () => {
     );
   });
 
-  test("is refused beyond the limits, which retired circuits leave in part", () => {
+  test("is refused beyond the limits for circuits and for names, and retiring a circuit frees no name", () => {
     const machine = new Machine();
     const fill = (from: number, to: number, retire: boolean): void => {
       for (let at = from; at < to; at++) {

@@ -164,8 +164,8 @@ describe("retention", () => {
     for (let n = 1; n <= 10; n++) append(machine, n, 4);
     const { coordinator } = machine;
     expect(coordinator.eventCount).toBe(4);
-    expect(coordinator.events(0, 100).map(({ seq }) => seq)).toEqual([7, 8, 9, 10]);
-    expect(Array.from(machine.records.live("events"))).toHaveLength(4);
+    const stored = Array.from(machine.records.live("events"), ([, { seq }]) => seq);
+    expect(stored.sort((a, b) => a - b)).toEqual([7, 8, 9, 10]);
     for (const [after, reports] of [
       ["5", false],
       ["0", true],

@@ -1,4 +1,4 @@
-/** What a cluster cannot be made to show at a chosen moment: the order of commands, a store that fails, and long times. */
+/** Files in the cases that a real cluster cannot produce on demand: a given order of commands, a failing store, and long times. */
 import { expect, test } from "vitest";
 import { exportLine } from "../../src/api/exports.ts";
 import { SETTLED_AFTER_MS, SWEEP_AGAIN_MS } from "../../src/state-machine/apply/files.ts";

@@ -299,7 +299,7 @@ test("a grant leases exactly the first tasks that are due, and grantable predict
 /** Lets time pass, and gives the time that the machine believes in afterwards. */
 function tick(machine: Machine, pause: number): number {
   take(machine, { do: "event", pause, body: 0 });
-  return machine.coordinator.events(machine.coordinator.eventCount - 1, 1)[0]?.time ?? 0;
+  return machine.coordinator.time;
 }
 
 test("when all workers disappear every lease ends, and one new worker can complete every task", () => {

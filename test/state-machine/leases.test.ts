@@ -55,7 +55,7 @@ describe("a lease", () => {
     expect(machine.task("b")).not.toHaveProperty("ended_index");
   });
 
-  test("has none of them by the rules of older code, whose replicas would not store them", () => {
+  test("has no log indexes and durations by the rules of older code, whose replicas would not store them", () => {
     const older = new Machine();
     older.v = 4;
     older.register("w");

@@ -190,7 +190,7 @@ describe("a result that waited offline", () => {
   const leaseOf = (machine: Machine) =>
     machine.task("t").attempts.find(({ outcome }) => outcome === "worker-lost")?.lease_id ?? "";
 
-  test("completes a task that has failed on another worker, and is forgotten by its new end", () => {
+  test("completes a task that has failed on another worker, whose retention then counts from the new end", () => {
     const machine = failedMeanwhile();
     machine.pass(HOUR);
     expect(machine.complete(leaseOf(machine), "away")).toMatchObject({

@@ -147,7 +147,7 @@ describe("the same content", () => {
     expect(submit(again, OPERATOR, { task_id: "o", ...same })).toMatchObject({ cached: false });
   });
 
-  test("of a task without an owner is found by all submitters, as before", () => {
+  test("of a task without an owner is found by all submitters", () => {
     const machine = new Machine();
     submit(machine, NO_OWNER, { task_id: "old", ...same });
     for (const by of [ANN, BEN, OPERATOR, NO_OWNER])

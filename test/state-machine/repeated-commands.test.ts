@@ -231,12 +231,9 @@ describe("events", () => {
       const { outcome } = machine.apply(event(`{"big":9007199254740993${at}}`));
       expect(outcome).toEqual({ type: "event-appended", seq: at, log_index: at + 1 });
     }
-    expect(machine.coordinator.events(0, 10).map(({ seq }) => seq)).toEqual([1, 2, 3, 4, 5]);
-    expect(machine.coordinator.events(2, 2)).toMatchObject([
-      { seq: 3, kind: "PlayerJoin", body: `{"big":90071992547409933}` },
-      { seq: 4 },
-    ]);
-    expect(machine.coordinator.events(5, 10)).toEqual([]);
+    const stored = [1, 2, 3, 4, 5, 6].map((seq) => machine.records.get("events", String(seq)));
+    expect(stored.map((record) => record?.seq)).toEqual([1, 2, 3, 4, 5, undefined]);
+    expect(stored[2]).toMatchObject({ kind: "PlayerJoin", body: `{"big":90071992547409933}` });
   });
 });
 

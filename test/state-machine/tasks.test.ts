@@ -196,7 +196,7 @@ describe("retries", () => {
   });
 });
 
-describe("forgetting tasks that have ended", () => {
+describe("pruning tasks that have ended", () => {
   const forget = (machine: Machine, ended_before: number) =>
     machine.apply({ type: "forget-tasks", ended_before, limit: 10 });
 

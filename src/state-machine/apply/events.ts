@@ -3,7 +3,6 @@
 import type { AppendEvent, EntryPlace, PruneEvents } from "../commands.ts";
 import type { Outcome } from "../outcomes.ts";
 import { ownedBy } from "../owners.ts";
-import type { EventRecord } from "../records.ts";
 import { RULE } from "../rules.ts";
 import type { State } from "../state/state.ts";
 
@@ -50,15 +49,4 @@ function pruneUpTo(state: State, last: number): void {
     characters += event.body.length;
     state.events_forgotten = { seq, log_index: event.log_index };
   }
-}
-
-/** Up to `limit` events with a `seq` after `after`, oldest first. */
-export function eventsAfter(state: State, after: number, limit: number): readonly EventRecord[] {
-  const events: EventRecord[] = [];
-  const first = Math.max(after, state.events_forgotten.seq) + 1;
-  for (let seq = first; seq <= state.event_count && events.length < limit; seq++) {
-    const event = state.get("events", String(seq));
-    if (event !== undefined) events.push(event);
-  }
-  return events;
 }

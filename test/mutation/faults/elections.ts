@@ -313,7 +313,10 @@ export const elections: readonly Mutation[] = [
     file: "src/raft/replica-state.ts",
     before: "    this.leader = undefined;\n    this.#enterTerm(this.term + 1);",
     after: "    this.#enterTerm(this.term + 1);",
-    killer: test(TESTS, "trap 13: the same holds for a candidate without pre-votes"),
+    killer: test(
+      TESTS,
+      "trap 13: a candidate without pre-votes forgets its leader, and votes for a rival in a newer term",
+    ),
   },
   {
     id: "no-new-timeout",
