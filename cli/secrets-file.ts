@@ -1,5 +1,6 @@
 /** The JSON file with the secrets of a deployment, among them the hashes of the tokens. */
-import { existsSync, writeFileSync } from "node:fs";
+
+import { existsSync } from "node:fs";
 import { parseEnv } from "node:util";
 import { Problem } from "../process/problem.ts";
 import {
@@ -10,6 +11,7 @@ import {
 } from "../src/config/configuration.ts";
 import { MORE_TOKENS } from "../src/config/variables.ts";
 import { readJson, readText } from "./read-json.ts";
+import { writeWhole } from "./write-whole.ts";
 
 type Secrets = Readonly<Record<string, unknown>>;
 
@@ -40,7 +42,7 @@ export function readTokens(file: string, secrets: Secrets = secretsIn(file)): re
 }
 
 /** Spreads the tokens over as many secrets as they need. Other secrets stay. */
-export function writeTokens(file: string, tokens: readonly TokenEntry[]): void {
+export async function writeTokens(file: string, tokens: readonly TokenEntry[]): Promise<void> {
   const parts: TokenEntry[][] = [];
   for (const token of tokens) {
     const last = parts.at(-1);
@@ -55,7 +57,7 @@ export function writeTokens(file: string, tokens: readonly TokenEntry[]): void {
   for (const [at, part] of parts.entries())
     secrets[at === 0 ? FIRST : `${FIRST}_${at + 1}`] = JSON.stringify(part);
   try {
-    writeFileSync(file, `${JSON.stringify(secrets, undefined, 2)}\n`, { mode: 0o600 });
+    await writeWhole(new Map([[file, `${JSON.stringify(secrets, undefined, 2)}\n`]]), 0o600);
   } catch (error) {
     throw new Problem(`${file} cannot be written: ${(error as Error).message}.`);
   }

@@ -26,7 +26,10 @@ export function namedPath(text: string, before: NamedPaths = {}): NamedPaths {
   return { ...before, [name]: path };
 }
 
-/** @throws {ClientError} or a {@link Problem} of this machine */
+/** A file on this machine cannot be read or written. */
+export class DiskProblem extends Problem {}
+
+/** @throws {ClientError} or a {@link DiskProblem} */
 export async function transfer(
   path: string,
   work: (options: UploadOptions) => Promise<StoredFile>,
@@ -41,7 +44,7 @@ export async function transfer(
     noteUpload(file.file_id);
     return file;
   } catch (error) {
-    throw error instanceof ClientError ? error : new Problem(`${path}: ${(error as Error).message}.`);
+    throw error instanceof ClientError ? error : new DiskProblem(`${path}: ${(error as Error).message}.`);
   }
 }
 

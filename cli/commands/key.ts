@@ -1,6 +1,6 @@
 /** `key`: makes the key pair for sealed tasks. */
 import { existsSync } from "node:fs";
-import { writeFile } from "node:fs/promises";
+import { rm, writeFile } from "node:fs/promises";
 import type { Command } from "commander";
 import { Problem } from "../../process/problem.ts";
 import { newIdentity } from "../../src/client/age.ts";
@@ -12,9 +12,13 @@ async function key(file: string, { json }: { readonly json: boolean }): Promise<
   if (created) {
     const { identity, recipient } = await newIdentity();
     const content = `# created: ${new Date().toISOString()}\n# public key: ${recipient}\n${identity}\n`;
-    await writeFile(file, content, { flag: "wx", mode: 0o600, flush: true }).catch((error: Error) => {
-      throw new Problem(`${file} cannot be written: ${error.message}.`);
-    });
+    await writeFile(file, content, { flag: "wx", mode: 0o600, flush: true }).catch(
+      async (error: NodeJS.ErrnoException) => {
+        // The next call would take an empty file for an existing key.
+        if (error.syscall !== "open") await rm(file, { force: true });
+        throw new Problem(`${file} cannot be written: ${error.message}.`);
+      },
+    );
   }
   const recipients = [...(await readIdentityFile("The argument", file)).keys()];
   if (json) return printJson({ file, created, recipients });

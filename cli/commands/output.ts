@@ -30,6 +30,11 @@ export function linesOf(text: string): readonly string[] {
   return text.trimEnd().replaceAll("\t", "    ").split(/\r?\n/).map(printable);
 }
 
+/** Quotes a text where necessary, for a command that the user is told to run. */
+export function shellWord(text: string): string {
+  return /^[\w./:,-]+$/.test(text) ? text : `'${text.replaceAll("'", "'\\''")}'`;
+}
+
 export function warn(text: string): void {
   console.error(`troika: warning: ${printable(text)}`);
 }

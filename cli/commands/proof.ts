@@ -3,7 +3,7 @@
 import { type Command, Option } from "commander";
 import { Problem } from "../../process/problem.ts";
 import { type TargetFlags, withTarget } from "../flags.ts";
-import { saveResult } from "../submit/result.ts";
+import { saveOrExplain } from "../submit/result.ts";
 import { type IdentityFlag, withIdentity } from "../submit/sealing.ts";
 import { print, printJson, warn } from "./output.ts";
 import { clientFor, orProblem } from "./target.ts";
@@ -26,7 +26,7 @@ async function showProof(id: string, flags: ProofFlags): Promise<void> {
   }
   if (task.verified === false) warn("This result is not verified: its system is external.");
   if (flags.out === undefined) return printJson(task.proof);
-  const files = await orProblem("The proof cannot be saved", saveResult(client, task, flags.out, flags));
+  const files = await saveOrExplain(client, task, flags.out, flags);
   if (flags.json) printJson({ task_id, files });
   else for (const file of files) print(file);
 }

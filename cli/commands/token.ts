@@ -8,7 +8,7 @@ import { Problem, UsageProblem } from "../../process/problem.ts";
 import type { Role, TokenEntry } from "../../src/config/configuration.ts";
 import { DAY_MS, ROLES, TOKEN_NAME } from "../../src/config/variables.ts";
 import { readTokens, writeTokens } from "../secrets-file.ts";
-import { print, printJson, protectOutput } from "./output.ts";
+import { print, printJson, protectOutput, shellWord } from "./output.ts";
 
 export interface TokenOptions {
   readonly name: string;
@@ -38,7 +38,7 @@ const outlasts = ({ expires }: TokenEntry, time: number): boolean =>
 function stepsFor(file: string): string {
   if (existsSync(join(dirname(file), "host.json")))
     return "This host follows its file within two seconds. Copy the file to all other hosts too; none needs a restart.";
-  const quoted = /^[\w./-]+$/.test(file) ? file : `'${file.replaceAll("'", "'\\''")}'`;
+  const quoted = shellWord(file);
   return [
     "On Cloudflare:",
     `  npx wrangler secret bulk ${quoted}`,
@@ -49,14 +49,14 @@ function stepsFor(file: string): string {
   ].join("\n");
 }
 
-export function makeToken({
+export async function makeToken({
   name,
   role: given,
   file,
   json,
   rotate = false,
   overlap = DAY_MS,
-}: TokenOptions): void {
+}: TokenOptions): Promise<void> {
   if (!TOKEN_NAME.test(name))
     throw new Problem(
       `The name is "${name}", but it must be 1 to 64 letters, digits, dots, dashes or underscores.`,
@@ -77,7 +77,10 @@ export function makeToken({
     .map((entry) => (entry.name === name && outlasts(entry, now + overlap) ? { ...entry, expires } : entry))
     .filter((entry) => outlasts(entry, now));
   const token = randomBytes(TOKEN_BYTES).toString("base64url");
-  writeTokens(file, [...kept, { name, role, sha256: createHash("sha256").update(token).digest("hex") }]);
+  await writeTokens(file, [
+    ...kept,
+    { name, role, sha256: createHash("sha256").update(token).digest("hex") },
+  ]);
   protectOutput();
   if (json) {
     printJson({ name, role, token, file, ...(rotate && { old_expires: expires }) });
@@ -93,12 +96,12 @@ export function makeToken({
     );
 }
 
-function revokeToken({ name, file, json }: TokenOptions): void {
+async function revokeToken({ name, file, json }: TokenOptions): Promise<void> {
   const entries = readTokens(file);
   const kept = entries.filter((entry) => entry.name !== name);
   if (kept.length === entries.length) throw new Problem(`${file} has no token ${name}.`);
   if (kept.length === 0) throw new Problem(`${name} is the last token in ${file}: create another one first.`);
-  writeTokens(file, kept);
+  await writeTokens(file, kept);
   if (json) printJson({ name, revoked: true, file });
   else print(`${name} is removed from ${file}. It works until the cluster gets this file.`);
   console.error(stepsFor(file));
@@ -126,8 +129,7 @@ export function tokenCommand(command: Command): void {
       ) => {
         if (flags.overlap !== undefined && !flags.rotate)
           throw new UsageProblem("--overlap works only with --rotate.");
-        if (flags.revoke) revokeToken({ ...flags, name, role });
-        else makeToken({ ...flags, name, role });
+        return (flags.revoke ? revokeToken : makeToken)({ ...flags, name, role });
       },
     );
 }

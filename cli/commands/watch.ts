@@ -11,8 +11,8 @@ import type { Client, StoredFile } from "../../src/client/index.ts";
 import { stateRootOf } from "../directories.ts";
 import { type TargetFlags, withTarget, withTimeout } from "../flags.ts";
 import { fileSize } from "../progress.ts";
-import { saveResult } from "../submit/result.ts";
-import { type IdentityFlag, withIdentity } from "../submit/sealing.ts";
+import { commandFor, type ResultFlags, saveOrExplain } from "../submit/result.ts";
+import { withIdentity } from "../submit/sealing.ts";
 import { linesOf, print, printJson, short } from "./output.ts";
 import { clientFor, orProblem, type Target } from "./target.ts";
 import { TASK_ARGUMENT, wholeId } from "./task-id.ts";
@@ -24,12 +24,10 @@ const ANSWER_MS = 5_000;
 /** A pool needs up to ten seconds to see a new circuit. */
 export const WORKER_MISSING_MS = 12_000;
 
-export interface WatchOptions extends IdentityFlag {
+export interface WatchOptions extends ResultFlags {
   readonly task_id: string;
   readonly json: boolean;
   readonly timeout_ms: number;
-  /** Where the result is saved. */
-  readonly out?: string;
 }
 
 /** Prints nothing with `--json`. */
@@ -99,30 +97,22 @@ export async function follow(client: Client, options: WatchOptions): Promise<voi
       if (advice !== undefined) say("pending", advice);
     }
     if (Date.now() >= deadline) {
-      const out = options.out === undefined ? "" : ` --out ${options.out}`;
-      const identity = options.identity === undefined ? "" : ` --identity ${options.identity}`;
       throw new Problem(
-        `Task ${task_id} is still ${task.status} after ${timeout_ms / 1_000} s: continue with \`npm run troika -- watch ${task_id}${out}${identity}\`.`,
+        `Task ${task_id} is still ${task.status} after ${timeout_ms / 1_000} s: continue with \`${commandFor("watch", task_id, options)}\`.`,
       );
     }
   }
 }
 
-async function conclude(
-  client: Client,
-  task: TaskAnswer,
-  { json, out, ...keys }: WatchOptions,
-): Promise<void> {
+async function conclude(client: Client, task: TaskAnswer, options: WatchOptions): Promise<void> {
+  const { json, out } = options;
   const { task_id, status, error } = task;
   if (json) printJson(task);
   if (status !== "completed") {
     const reason = error === undefined ? "" : `: ${linesOf(error).join("\n  ")}`;
     throw new Problem(`Task ${task_id} ended as ${status}${reason}.`);
   }
-  const saved =
-    out === undefined
-      ? undefined
-      : await orProblem(`The result of task ${task_id} cannot be saved`, saveResult(client, task, out, keys));
+  const saved = out === undefined ? undefined : await saveOrExplain(client, task, out, options);
   if (json) return;
   console.log();
   for (const [name, value] of summary(task, saved)) print(`        ${name.padEnd(14)}${value}`);

@@ -1,14 +1,17 @@
 /** Writes the result of one task, with what a verifier needs beside it. */
 
-import { mkdir, rm, stat, writeFile } from "node:fs/promises";
+import { mkdir, rm, stat } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import { Problem } from "../../process/problem.ts";
 import type { TaskView } from "../../src/api/tasks.ts";
 import { type Client, ClientError, type StoredFile } from "../../src/client/index.ts";
 import { openFile } from "../../src/client/sealed-files.ts";
 import { bbFiles } from "../../src/proofs/systems/noir/format.ts";
-import { warn } from "../commands/output.ts";
-import { transfer } from "../transfers.ts";
+import { shellWord, warn } from "../commands/output.ts";
+import { orProblem } from "../commands/target.ts";
+import type { TargetFlags } from "../flags.ts";
+import { DiskProblem, transfer } from "../transfers.ts";
+import { writeWhole } from "../write-whole.ts";
 import { type IdentityFlag, identitiesOf } from "./sealing.ts";
 
 const asJson = (value: unknown): string | undefined =>
@@ -48,7 +51,7 @@ async function saveExternal(
     return saved;
   }
   await openFile(saved, path, identities).catch((error: Error) => {
-    if ("syscall" in error) throw new Problem(`${path}: ${error.message}.`);
+    if ("syscall" in error) throw new DiskProblem(`${path}: ${error.message}.`);
     throw new ResultUnopened(`${saved} cannot be opened: it is sealed to another key, or was changed.`);
   });
   await rm(saved);
@@ -71,11 +74,41 @@ export async function saveResult(
     "public_values.bin": task.public_values && Buffer.from(task.public_values.replace(/^0x/, ""), "hex"),
   };
   await mkdir(directory, { recursive: true });
-  const paths: string[] = [];
-  for (const [name, content] of Object.entries(contents)) {
-    if (content === undefined) continue;
-    await writeFile(join(directory, name), content);
-    paths.push(join(directory, name));
-  }
-  return paths;
+  const files = new Map<string, string | Uint8Array>();
+  for (const [name, content] of Object.entries(contents))
+    if (content !== undefined) files.set(join(directory, name), content);
+  await writeWhole(files);
+  return [...files.keys()];
+}
+
+export interface ResultFlags extends IdentityFlag, Partial<Pick<TargetFlags, "url" | "state">> {
+  readonly out?: string | undefined;
+}
+
+/** Returns a command for this task that reaches the same cluster, and saves the result in the same way. */
+export function commandFor(verb: "proof" | "watch", task_id: string, flags: ResultFlags): string {
+  const repeated = (["out", "identity", "url", "state"] as const).flatMap((name) => {
+    const value = flags[name];
+    return value === undefined ? [] : [`--${name}`, shellWord(value)];
+  });
+  return ["npm run troika --", verb, task_id, ...repeated].join(" ");
+}
+
+/** Saves like {@link saveResult}. If the disk fails, the error says how to fetch the result again, so that nobody proves it twice. */
+export function saveOrExplain(
+  client: Client,
+  task: TaskView,
+  out: string,
+  flags: ResultFlags,
+): Promise<readonly string[]> {
+  const failure = `The result of task ${task.task_id} cannot be saved`;
+  const saving = saveResult(client, task, out, flags).catch((error: Error) => {
+    if (!(error instanceof DiskProblem || "syscall" in error)) throw error;
+    const again = commandFor("proof", task.task_id, flags);
+    const reason = error.message.replace(/\.$/, "");
+    throw new Problem(
+      `${failure}: ${reason}.\nThe cluster still has it. Correct this, and run \`${again}\`.`,
+    );
+  });
+  return orProblem(failure, saving);
 }

@@ -1,0 +1,49 @@
+/** Writes files so that a full disk or a crash leaves none of them half written, and destroys no earlier version. */
+import { chmod, chown, realpath, rename, rm, stat, writeFile } from "node:fs/promises";
+import { basename, dirname, join } from "node:path";
+
+type Content = string | Uint8Array;
+
+/** A file can be writable although it cannot be replaced: it is mounted into a container, or it or its folder is another user's. */
+const NOT_REPLACEABLE: readonly unknown[] = ["EACCES", "EBUSY", "EPERM", "EROFS"];
+
+function unlessNotReplaceable(error: NodeJS.ErrnoException): false {
+  if (NOT_REPLACEABLE.includes(error.code)) return false;
+  throw error;
+}
+
+/** Writes the next version of `path` to `partial`, with the same owner and mode. Returns false if `path` cannot be replaced. */
+async function stage(path: string, partial: string, content: Content, mode: number): Promise<boolean> {
+  const old = await stat(path).catch(() => undefined);
+  if (old?.isFile() === false) return false;
+  await rm(partial, { force: true });
+  await writeFile(partial, content, { flag: "wx", mode: old === undefined ? mode : 0o600, flush: true });
+  if (old === undefined) return true;
+  await chown(partial, old.uid, old.gid);
+  await chmod(partial, old.mode);
+  return true;
+}
+
+/**
+ * No file changes until all contents are on the disk, so that a new proof never lies beside old public inputs.
+ * @param files the contents by path. A symbolic link stays, and its target is replaced.
+ * @param mode applies to files that do not exist yet
+ */
+export async function writeWhole(files: ReadonlyMap<string, Content>, mode = 0o666): Promise<void> {
+  const writes = await Promise.all(
+    Array.from(files, async ([given, content]) => {
+      const path = await realpath(given).catch(() => given);
+      return { path, content, partial: join(dirname(path), `.${basename(path)}.partial`), staged: false };
+    }),
+  );
+  try {
+    for (const write of writes)
+      write.staged = await stage(write.path, write.partial, write.content, mode).catch(unlessNotReplaceable);
+    for (const { path, partial, content, staged } of writes) {
+      const replaced = staged && (await rename(partial, path).then(() => true, unlessNotReplaceable));
+      if (!replaced) await writeFile(path, content, { mode });
+    }
+  } finally {
+    for (const { partial } of writes) await rm(partial, { force: true }).catch(() => {});
+  }
+}
