@@ -243,16 +243,53 @@ describe.concurrent("a result is kept until the cluster has it, or its task cann
     const refusal = { code: "not-available", detail: "the store is over its quota", retryable: true };
     const refusing: typeof fetch = async (url, init) =>
       refuses && init?.method === "PUT" ? Response.json(refusal, { status: 503 }) : fetch(url, init);
-    const courier = {
+    const sender = {
       client: createClient({ url: cluster.url, fetch: refusing }),
       log() {},
       signal: context.signal,
     };
-    const delivered = deliverSpool(courier, spool);
+    const delivered = deliverSpool(sender, spool);
     await until("one result is deleted", () => readdirSync(join(directory, "spool")).length === 2);
     refuses = false;
     await delivered;
     expect(await shop.ended(wanted)).toMatchObject(UNHARMED);
+  });
+
+  test("a pool takes tasks while the store refuses a result of an earlier pool, and does not prove that one again", async (context) => {
+    const shop = await open(context);
+    const { client, name } = shop;
+    const task_id = await shop.submit(name);
+    const worker = { worker_id: `gone-${name}`, boot_id: "1" };
+    await client.workers.register({
+      ...worker,
+      circuits: [await client.circuits.get(name)],
+      max_concurrent_tasks: 1,
+      capabilities: [...systemCapabilities, "files"],
+    });
+    const [{ lease_id = "" } = {}] = await client.workers.pull(worker.worker_id, { boot_id: "1" });
+    await client.workers.remove(worker.worker_id);
+    const directory = directoryFor(context);
+    const [output, SPOOL_DIR] = [join(directory, "result"), join(directory, "spool")];
+    writeFileSync(output, task_id);
+    const result = { ...worker, task_id, lease_id, proof: {}, public_inputs: [], duration_ms: 1, output };
+    await openSpool(SPOOL_DIR, [cluster.url], () => {}).put(result);
+    let refuses = true;
+    const refusal = { code: "not-available", detail: "the store is over its quota", retryable: true };
+    const refusing: typeof fetch = async (url, init) =>
+      refuses && init?.method === "PUT" ? Response.json(refusal, { status: 503 }) : fetch(url, init);
+    const pool = await shop.pool({ [name]: script(PROVE) }, { env: { SPOOL_DIR }, fetch: refusing });
+    await shows(shop, task_id, "The result of an earlier attempt");
+    const others = [await shop.submit(name), await shop.submit(name)];
+    const proved = () => pool.log.filter((line) => line.startsWith("proved "));
+    await until("the other tasks are proved", () => proved().length === 2);
+    refuses = false;
+    for (const other of others) expect(await shop.ended(other)).toMatchObject(UNHARMED);
+    expect(await shop.ended(task_id)).toMatchObject({
+      status: "completed",
+      proof: { bytes: task_id.length },
+    });
+    expect(proved().join()).not.toContain(task_id);
+    await until("the spool is empty", () => readdirSync(SPOOL_DIR).length === 0);
   });
 
   test("a result of 0 bytes is no proof, unless the entry allows it", async (context) => {

@@ -2,11 +2,13 @@
  * Delivers results to the coordinator. Each request is repeated until the coordinator accepts or refuses it, also while there is
  * no leader or no network: the proof may have cost hours. Repetitions have no effect, because of the lease.
  */
+
 import { createHash } from "node:crypto";
 import { stat } from "node:fs/promises";
 import { setTimeout as sleep } from "node:timers/promises";
 import type { Completed, CompletionRequest, FailureRequest, LeaseOffer } from "../../src/api/workers.ts";
 import { backoff } from "../../src/client/backoff.ts";
+import { deferred } from "../../src/client/deferred.ts";
 import { askedPause } from "../../src/client/errors.ts";
 import { type Client, ClientError, type StoredFile, type TransferOptions } from "../../src/client/index.ts";
 import { tarOf } from "../prover/tar.ts";
@@ -144,22 +146,30 @@ export async function deliverProof(
   }
 }
 
-/** Delivers a result whose lease no pool holds. Never rejects: what gets no answer stays for the next start. */
-async function deliverLeft(sender: Sender, spool: Spool, result: Left): Promise<void> {
+/**
+ * Delivers a result whose lease no pool holds, and returns whether that has completed its task. It never rejects: a result that gets
+ * no answer stays for the next start.
+ */
+async function deliverLeft(sender: Sender, spool: Spool, result: Left): Promise<boolean> {
   const { log, signal } = sender;
   const { task_id, lease_id } = result;
   try {
-    if (result.foreign && !(await knowsLease(sender, result))) return;
+    if (result.foreign && !(await knowsLease(sender, result))) return false;
     const delivered = await deliverProof(sender, result);
-    if (delivered.type === "kept") return keep(sender, spool, result);
+    if (delivered.type === "kept") {
+      keep(sender, spool, result);
+      return false;
+    }
     // For example with a token that no header can carry.
     if (delivered.type === "refused" && !delivered.sent) throw new Error(delivered.message);
     await spool.remove(result);
     const fields = { task_id, lease_id, spooled: "yes" };
     if (delivered.type === "completed") log("completed", fields);
     else log("proof not taken", { ...fields, code: delivered.code, error: delivered.message });
+    return delivered.type === "completed";
   } catch (error) {
     if (!signal.aborted) log("spooled proof not delivered", { task_id, error: String(error) }, "warn");
+    return false;
   }
 }
 
@@ -181,7 +191,8 @@ export function keep(sender: Sender, spool: Spool, result: Finished): void {
       if (spool.kept.get(task_id) !== kept) return;
       if (!known) continue;
       spool.kept.delete(task_id);
-      return deliverLeft(sender, spool, kept);
+      await deliverLeft(sender, spool, kept);
+      return;
     }
     spool.kept.delete(task_id);
     await spool.remove(kept);
@@ -194,10 +205,20 @@ export function keep(sender: Sender, spool: Spool, result: Finished): void {
 export async function deliverSpool(sender: Sender, spool: Spool): Promise<void> {
   const { signal } = sender;
   const under_way = new Set<Promise<void>>();
+  const { redeliveries } = spool;
   await spool.sweep(signal);
+  // All are listed before the first is sent, so that the pool also proves no task whose result waits for its turn.
+  const starts: (() => Promise<void>)[] = [];
   for await (const result of spool.left()) {
-    if (signal.aborted) break;
-    const delivering = deliverLeft(sender, spool, result).finally(() => under_way.delete(delivering));
+    const { promise: completed, resolve } = deferred<boolean>();
+    redeliveries.set(result.task_id, { result, completed });
+    starts.push(async () => {
+      resolve(!signal.aborted && (await deliverLeft(sender, spool, result)));
+      if (redeliveries.get(result.task_id)?.result === result) redeliveries.delete(result.task_id);
+    });
+  }
+  for (const start of starts) {
+    const delivering = start().finally(() => under_way.delete(delivering));
     under_way.add(delivering);
     if (under_way.size >= SPOOLED_AT_ONCE) await Promise.race(under_way);
   }

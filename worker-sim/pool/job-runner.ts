@@ -3,6 +3,7 @@
  * the transfers of some tasks overlap the proofs of others.
  */
 
+import { once } from "node:events";
 import { setTimeout as sleep } from "node:timers/promises";
 import type { HeartbeatAnswer, LeaseOffer, PullRequest } from "../../src/api/workers.ts";
 import type { Proved, Prover } from "../prover/index.ts";
@@ -19,7 +20,7 @@ import type { Machine } from "./machine.ts";
 import type { PoolMetrics } from "./metrics.ts";
 import { type Listing, reportPhases } from "./phases.ts";
 import { Progress } from "./progress.ts";
-import type { Finished, Spool } from "./spool.ts";
+import type { Finished, Redelivery, Spool } from "./spool.ts";
 
 /** A signal for all processes of a service can reach the prover a moment before the pool. */
 const SIGNAL_MS = 1_000;
@@ -179,6 +180,13 @@ export function createJobRunner(options: JobRunnerOptions): JobRunner {
       job.note = undefined;
       setStalled(job, undefined);
     }
+    function end(): void {
+      endDownloads();
+      leave?.();
+      leave = undefined;
+      seated.delete(job);
+      jobs.wake();
+    }
     async function slot(): Promise<void> {
       if (seated.has(job)) return;
       job.state = "waiting";
@@ -223,17 +231,12 @@ export function createJobRunner(options: JobRunnerOptions): JobRunner {
         setStalled(job, by);
       },
       proved() {
+        end();
         job.state = "delivering";
         job.cancel.signal.addEventListener("abort", () => job.abort.abort());
       },
       limit: () => job.lease.max_runtime_ms,
-      end() {
-        endDownloads();
-        leave?.();
-        leave = undefined;
-        seated.delete(job);
-        jobs.wake();
-      },
+      end,
     };
   }
 
@@ -335,6 +338,17 @@ export function createJobRunner(options: JobRunnerOptions): JobRunner {
     jobs.remove(job);
   }
 
+  /** Keeps the lease of a task whose result an earlier pool has left, so that no worker proves it again while the store refuses it. */
+  async function awaitRedelivery(job: Job, { result, completed }: Redelivery): Promise<void> {
+    job.state = "delivering";
+    job.note = "The result of an earlier attempt is not delivered yet.";
+    results.set(job, result);
+    report();
+    const cancelled = once(job.cancel.signal, "abort").then(() => true);
+    if (await Promise.race([completed, cancelled])) jobs.remove(job);
+    else giveUp(job);
+  }
+
   async function reportFailure({ lease }: Job, error: ProverError): Promise<void> {
     const { task_id, lease_id } = lease;
     const { code, fault: cause, lacks, retryable } = error;
@@ -362,7 +376,9 @@ export function createJobRunner(options: JobRunnerOptions): JobRunner {
       log("assigned", { task_id, lease_id, attempt });
       const kept = spool?.kept.get(task_id);
       spool?.kept.delete(task_id);
-      track(kept === undefined ? proveAndDeliver(job) : deliver(job, kept));
+      const redelivery = spool?.redeliveries.get(task_id);
+      if (kept !== undefined) track(deliver(job, kept));
+      else track(redelivery === undefined ? proveAndDeliver(job) : awaitRedelivery(job, redelivery));
     }
     return fresh;
   }

@@ -25,8 +25,8 @@ import type { Spool } from "./spool.ts";
 
 const PREFETCH_DEFAULT = 1;
 const PULL_WAIT_S = 20;
-/** Pulls wait so long for the results of earlier pools, whose tasks would otherwise be proved again. */
-const RECOVERY_MS = 60_000;
+/** The first pull waits so long for the results of earlier pools, so that their tasks usually need no further lease. */
+const RECOVERY_MS = 2_000;
 /** For the last requests: proofs that were finished in time, releases, removal. */
 const CLOSING_MS = 5_000;
 /** The answer to a heartbeat can overtake the one that brings a lease. */

@@ -55,6 +55,13 @@ export interface Left extends Finished {
   readonly foreign: boolean;
 }
 
+/** The delivery of a result that an earlier pool has left. */
+export interface Redelivery {
+  readonly result: Left;
+  /** Resolves when the delivery has ended, with true if it has completed the task. */
+  readonly completed: Promise<boolean>;
+}
+
 export interface Spool {
   /**
    * Takes over the file `output`. Resolves when all would survive a power failure. If the disk fails, it resolves after a warning,
@@ -65,6 +72,8 @@ export interface Spool {
   holds(result: Finished): boolean;
   /** By task: results whose lease the cluster does not know since it was founded anew. A new lease of the task takes one. */
   readonly kept: Map<string, Finished>;
+  /** The redeliveries that have not ended, by task. A new lease of the task waits for its redelivery. */
+  readonly redeliveries: Map<string, Redelivery>;
   /** Cuts short the pauses between those tries, which can outlast a pool that is ending. */
   retryNow(): void;
   remove(result: Finished): Promise<void>;
@@ -174,6 +183,7 @@ export function openSpool(directory: string, urls: readonly string[], log: PoolL
     },
     holds: ({ lease_id }) => !unwritten.has(lease_id),
     kept: new Map(),
+    redeliveries: new Map(),
     retryNow() {
       pauses.abort();
       pauses = new AbortController();

@@ -6,7 +6,7 @@ export interface Turn {
   begin(): Promise<void>;
   /** Frees the slot before the prover has cleaned up. Otherwise the pool does that afterwards. */
   end(): void;
-  /** The result exists, and only has to be prepared for its delivery. Ends the time limit. */
+  /** The result exists, and only has to be prepared for its delivery. This ends the time limit and frees the slot. */
   proved(): void;
   /** A download waits for its server or for room; without arguments, it goes on. Throws if the pool will not wait for it. */
   stalled(reason?: string, by?: "server" | "room"): void;
