@@ -170,6 +170,31 @@ describe("a running pool", () => {
     await completed(task_id);
   });
 
+  test("shows why a result waits to be sealed, and gives its slot to the next task meanwhile", async () => {
+    const room = deferred<void>();
+    onTestFinished(() => room.resolve());
+    const waiting = await submitShort();
+    const sealing: Prover = {
+      ...prover,
+      takesTurn: () => true,
+      async prove(job, { turn } = {}) {
+        await turn?.begin();
+        const proved = await prover.prove(job);
+        if (job.task_id !== waiting) return proved;
+        turn?.proved();
+        turn?.stalled("The result waits for room.", "room");
+        return room.promise.then(() => proved);
+      },
+    };
+    startPool({ prover: sealing });
+    await eventually("the task shows the reason", async () =>
+      JSON.stringify(await taskOf(cluster, waiting)).includes("The result waits for room."),
+    );
+    await completed(await submitShort());
+    room.resolve();
+    await completed(waiting);
+  });
+
   test("reports a failure of its prover, which spends an attempt, and the task is retried", async () => {
     let failures = 0;
     const failing: Prover = {
@@ -189,7 +214,13 @@ describe("a running pool", () => {
 
   test("logs that it receives no work if its keys differ from the coordinator's", async () => {
     const foreign: Prover = { ...prover, circuits: [{ name: "merkle", vk_hash: "00" }] };
-    await logged(startPool({ prover: foreign }), "no work will come");
+    await logged(startPool({ prover: foreign }), "no work will come", "its vk_hash is wrong");
+  });
+
+  test("logs that its circuit is not registered if the cluster is empty, and blames no key", async () => {
+    const started = startPool({ prover: { ...prover, circuits: [{ name: "age-v1", vk_hash: "00" }] } });
+    await logged(started, "no work will come", "age-v1: there is no such circuit");
+    expect(started.log.join()).not.toMatch(/other keys|vk_hash/);
   });
 
   test("stops the proof of a cancelled task, and the thread takes the next task", async () => {

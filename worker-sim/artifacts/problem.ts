@@ -31,7 +31,7 @@ export class ArtifactProblem extends Error {
 
 /**
  * The message of a problem with a task's file, as every token may read it. The path of a URL can be a secret, and with a hash one
- * can test guesses of the content.
+ * can test guesses of the content. The name replaces the whole key of an object, because a key with the name in it does not exist.
  */
 export function withName(
   message: string,
@@ -41,7 +41,7 @@ export function withName(
   return message
     .replace(/^(?:\w+:\S*|file \S+): /, `file ${name}: `)
     .replaceAll(sha256, "the one in the task")
-    .replaceAll(file_id ?? sha256, name);
+    .replace(/[\w/-]+/g, (word) => (word.includes(file_id ?? sha256) ? name : word));
 }
 
 /** A presigned URL has its signature in the query, and a log must not show it. */

@@ -5,6 +5,9 @@ import { ArtifactProblem } from "./problem.ts";
 
 export type Store = Pick<FileCalls, "read"> & Partial<Pick<FileCalls, "result">>;
 
+/** The cluster's own message names an object of the bucket, which the user has never seen. */
+const LOST = "the cluster's store has lost this file. Restore it from a backup, or upload it again.";
+
 export function downloadStored(
   store: Store | undefined,
   file_id: string,
@@ -19,9 +22,9 @@ export function downloadStored(
     } catch (cause) {
       if (!(cause instanceof ClientError)) throw cause;
       const { code, message, retry_after_ms } = cause;
-      // Also a refusal: the lease may have lapsed until the next heartbeat, or the token is being replaced.
-      const fault = code === "file-lost" ? "task" : "transient";
-      throw new ArtifactProblem(what, `${message}.`, { fault, retry_after_ms, cause });
+      if (code === "file-lost") throw new ArtifactProblem(what, LOST, { fault: "task", cause });
+      // Even a refusal can pass: the lease may have lapsed until the next heartbeat, or the token is being replaced.
+      throw new ArtifactProblem(what, `${message}.`, { fault: "transient", retry_after_ms, cause });
     }
   }
   return { start, chunks: chunks() };

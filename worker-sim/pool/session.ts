@@ -108,11 +108,10 @@ export function createSession(options: SessionOptions): Session {
           circuits: circuits.join(","),
         });
         if (circuits.length === 0 && offer.circuits.length > 0) {
-          log(
-            "no work will come: the coordinator verifies with other keys than this pool proves with",
-            {},
-            "warn",
-          );
+          // Only the cluster knows whether a key differs or a circuit is not registered, as before the import of a backup.
+          const reason =
+            registered.warnings?.join(". ") ?? "they are not registered there, or have other keys";
+          log("no work will come: the coordinator accepts none of this pool's circuits", { reason }, "warn");
         }
         options.onRegistered(registered, offer);
         return registered;

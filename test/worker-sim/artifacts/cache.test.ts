@@ -1,4 +1,5 @@
 /** Downloads from a real server into a real directory: cut, changed, shared, and limited. */
+
 import { createHash, randomBytes } from "node:crypto";
 import { chmodSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
 import disk from "node:fs/promises";
@@ -7,6 +8,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { gzipSync } from "node:zlib";
 import { afterEach, beforeEach, expect, onTestFinished, test, vi } from "vitest";
+import { createClient } from "../../../src/client/index.ts";
 import { type Artifact, type ArtifactCache, openArtifactCache } from "../../../worker-sim/artifacts/cache.ts";
 import { type FileServer, startFileServer } from "./file-server.ts";
 
@@ -240,4 +242,28 @@ test.each([
   const taken = (await cacheOf()).take({ ...file, url: `${file.url}?X-Amz-Signature=secret` });
   await expect(taken).rejects.toThrow(sentence);
   await expect(taken).rejects.not.toThrow("secret");
+});
+
+test.each([
+  ["file-lost", "the store has no object KEY", "the cluster's store has lost this file. Restore it"],
+  ["store-failed", "the file store failed: no answer for KEY", "the file store failed: no answer for trace."],
+])("a stored input that fails with %s is called by its name in the task", async (code, detail, expected) => {
+  const file_id = "019b5f3a-0000-4000-8000-00000000c41d";
+  const problem = { code, detail: detail.replace("KEY", `files/${file_id}/0-ab12`), retryable: false };
+  const { files } = createClient({
+    url: server.url,
+    fetch: async () => Response.json(problem, { status: 410 }),
+  });
+  const cache = await openArtifactCache({
+    directory,
+    bytes_max: MB,
+    rules: { hosts: {}, loopback: true },
+    store: files,
+  });
+  caches.push(cache);
+  const file = { url: "file trace", file_id, sha256: "0".repeat(64), bytes: 1 };
+  const placing = cache.place(file, join(directory, "trace"), new AbortController().signal, (reason) => {
+    throw new Error(reason);
+  });
+  await expect(placing).rejects.toThrow(`file trace: ${expected}`);
 });
