@@ -106,10 +106,16 @@ export class Machine {
   }
 
   filesWith(text: string): readonly string[] {
-    return readdirSync(this.home, { recursive: true, withFileTypes: true })
-      .filter((entry) => entry.isFile())
-      .map(({ parentPath, name }) => join(parentPath, name))
-      .filter((path) => readFileSync(path).includes(text));
+    try {
+      return readdirSync(this.home, { recursive: true, withFileTypes: true })
+        .filter((entry) => entry.isFile())
+        .map(({ parentPath, name }) => join(parentPath, name))
+        .filter((path) => readFileSync(path).includes(text));
+    } catch (error) {
+      // The directory of a killed pool is removed while this looks at it, and then the listing is out of date.
+      if ((error as NodeJS.ErrnoException).code !== "ENOENT" || !existsSync(this.home)) throw error;
+      return this.filesWith(text);
+    }
   }
 
   /** The tasks whose proofs are in the spool. */

@@ -15,6 +15,7 @@ import { chmod, cp, link, mkdtemp, rename, rm, utimes, writeFile } from "node:fs
 import { join, parse, sep } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { hasExited, THIS_PROCESS } from "../../process/proc.ts";
+import { removeAfterExit } from "../../process/remove-after-exit.ts";
 import { type Artifact, type FetchOptions, fetchFile, hashOf } from "./fetch-file.ts";
 import type { DownloadRules } from "./hosts.ts";
 import { ArtifactProblem, withName } from "./problem.ts";
@@ -93,6 +94,7 @@ export async function openArtifactCache(options: ArtifactCacheOptions): Promise<
   const owner = `${THIS_PROCESS}.${randomUUID().slice(0, 6)}`;
   const held = join(directory, "held", owner);
   in_use.add(held);
+  const cancelRemoval = removeAfterExit(held);
   const over = new AbortController();
   /** Hashed by this process, and not changed since. */
   const verified = new Set<string>();
@@ -111,7 +113,7 @@ export async function openArtifactCache(options: ArtifactCacheOptions): Promise<
     void removeStale(directory).catch(() => {});
   }, TOUCH_MS);
   touching.unref();
-  // A pool that was killed has left its inputs.
+  // A pool that ended together with its machine or container has left its inputs.
   await removeStale(directory).catch(() => {});
 
   /** Only when they are needed: a pool for the built-in circuits runs on a read-only disk. */
@@ -223,6 +225,11 @@ export async function openArtifactCache(options: ArtifactCacheOptions): Promise<
         await sleep(WAIT_MS, undefined, { signal: over.signal });
         continue;
       }
+      // Another pool may have finished its download since this one looked for the file.
+      if ((await statOf(file)) !== undefined) {
+        await rm(part, { force: true });
+        continue;
+      }
       own_parts.add(part);
       try {
         await fetchCircuitFile(artifact, part);
@@ -309,6 +316,7 @@ export async function openArtifactCache(options: ArtifactCacheOptions): Promise<
       // The next pool removes what is left.
       await rm(held, { recursive: true, force: true }).catch(() => {});
       in_use.delete(held);
+      cancelRemoval();
     },
   };
 }

@@ -1,8 +1,8 @@
-/** A pool that is killed leaves no process, whether its guards live on or were killed with it. */
+/** A pool that is killed leaves no input, and no process, whether its guards live on or were killed with it. */
 import { spawn } from "node:child_process";
 import { randomUUID } from "node:crypto";
 import { once } from "node:events";
-import { mkdtempSync, rmSync } from "node:fs";
+import { existsSync, mkdtempSync, readdirSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { fileURLToPath } from "node:url";
 import { afterEach, beforeEach, describe, expect, test } from "vitest";
@@ -10,6 +10,7 @@ import { killOrphansOfDeadPools } from "../../../worker-sim/commands/orphans.ts"
 import { remainingProcesses, until } from "./processes.ts";
 
 const RUN_COMMAND = fileURLToPath(new URL("../../../worker-sim/commands/run-command.ts", import.meta.url));
+const CACHE = new URL("../../../worker-sim/artifacts/cache.ts", import.meta.url).href;
 
 let mark: string;
 let directory: string;
@@ -47,6 +48,25 @@ describe.runIf(process.platform === "linux")("after kill -9", () => {
     await until("the guard has ended the group", () => remainingProcesses(mark).length <= 1);
     await killOrphansOfDeadPools();
     expect(remainingProcesses(mark)).toEqual([]);
+  });
+
+  test("the inputs of a pool are removed although no other pool starts, and its spool stays", async () => {
+    const cache = `${directory}/it's a $cache`;
+    const script = `import { mkdirSync, writeFileSync } from "node:fs";
+      import { openArtifactCache } from ${JSON.stringify(CACHE)};
+      const cache = await openArtifactCache({ directory: process.argv[1], bytes_max: 1, rules: {} });
+      await cache.attempt(async (place) => {
+        mkdirSync(process.argv[1] + "/spool");
+        writeFileSync(place + "/input.json", "secret");
+        console.log(place + "/input.json");
+        await new Promise((resolve) => setTimeout(resolve, 60_000));
+      });`;
+    const pool = spawn(process.execPath, ["--no-warnings", "--input-type=module", "-e", script, cache, mark]);
+    const input = String(await once(pool.stdout, "data")).trim();
+    expect(existsSync(input)).toBe(true);
+    pool.kill("SIGKILL");
+    await until("the pool's directory is removed", () => readdirSync(`${cache}/held`).length === 0);
+    expect(readdirSync(cache)).toContain("spool");
   });
 
   test("of pool and guards together, the next pool ends everything", async () => {
