@@ -1,6 +1,6 @@
 /** `npm run pack:client [FOLDER]`: packs `troika-client`, which is `troika/client` without the rest of the package. */
 import { execFileSync } from "node:child_process";
-import { cpSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { cpSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { dirname, join, resolve } from "node:path";
 import { build } from "esbuild";
@@ -10,9 +10,9 @@ const ROOT = join(import.meta.dirname, "..");
 const TSC = join(ROOT, "node_modules/typescript/bin/tsc");
 const ENTRY = "src/client/index";
 const SEALED = "src/client/sealed";
-/** Only those who seal tasks install it. */
+/** Only users who seal tasks need this library, so it is an optional peer dependency. */
 const AGE = "age-encryption";
-/** The types of requests and answers are derived from their schemas. No code of it is loaded. */
+/** The types of requests and answers are derived from zod schemas. The client loads none of zod's code. */
 const dependencies = { zod: manifest.dependencies.zod };
 
 const README = `# troika-client
@@ -32,22 +32,16 @@ Its reference is docs/client.md in Troika's repository.
 
 const IMPORTED = /\b(?:from |import\()"([^"]+)"/g;
 
-/** The schemas of circuits stand beside verifiers, whose libraries the client's types name but never use. */
-function withoutLibraries(line: string): string {
-  const names = Array.from(line.matchAll(IMPORTED), ([, name = ""]) => name);
-  const isMissing = names.some((name) => /^[@a-z]/.test(name) && !/^zod\b/.test(name));
-  return isMissing ? `// @ts-ignore: not installed with this package\n${line}` : line;
-}
-
 /** Copies the declarations that the entry imports. */
 function copyDeclarations(from: string, to: string): void {
   const files = new Set([`${ENTRY}.d.ts`, `${SEALED}.d.ts`]);
   for (const file of files) {
-    const text = readFileSync(join(from, file), "utf8");
-    for (const [, name = ""] of text.matchAll(IMPORTED))
+    for (const [, name = ""] of readFileSync(join(from, file), "utf8").matchAll(IMPORTED)) {
       if (name.startsWith(".")) files.add(join(dirname(file), name.replace(/\.[jt]s$/, ".d.ts")));
-    mkdirSync(dirname(join(to, file)), { recursive: true });
-    writeFileSync(join(to, file), text.split("\n").map(withoutLibraries).join("\n"));
+      else if (!/^zod\b/.test(name))
+        throw new Error(`${file} imports ${name}, which the client does not install`);
+    }
+    cpSync(join(from, file), join(to, file));
   }
 }
 

@@ -7,7 +7,7 @@ import { buildDashboard } from "../src/dashboard/build.ts";
 import { notices } from "./notices.ts";
 
 const TSC = "node_modules/typescript/bin/tsc";
-/** Read by their paths, so the compiler does not copy them. */
+/** The programs read these files by their paths, so the compiler does not copy them. */
 const ASSETS = "src/**/*.wasm";
 
 /** Cloudflare's types are left out, because they clash with those of Node in the user's project. */
@@ -21,7 +21,7 @@ export default router;
 `;
 
 process.chdir(join(import.meta.dirname, ".."));
-// For a wrangler.toml without a [build] section.
+// A wrangler.toml without a [build] section needs the dashboard to be built already.
 await buildDashboard();
 
 rmSync("dist/package", { recursive: true, force: true });

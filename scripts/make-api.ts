@@ -244,7 +244,7 @@ export function apiPage(): string {
     const own = routes.filter((route) => route.tag === tag);
     return [`## ${tag}\n\n${meaning}`, ...own.map((route) => operationSection(document, route))];
   });
-  // These are shown with their routes.
+  // The schemas of requests are shown with their routes.
   const requests = Object.values(document.paths)
     .flatMap((methods) => Object.values(methods))
     .flatMap(({ requestBody }) => Object.values(requestBody?.content ?? {}))

@@ -27,7 +27,7 @@ const builtInCircuit = z.object({
 });
 export type BuiltInCircuit = z.output<typeof builtInCircuit>;
 
-/** What else a definition has depends on its system. */
+/** The other fields of a definition depend on its proof system. */
 const registeredCircuit = z.looseObject({
   source: z.literal("registered"),
   name,

@@ -17,5 +17,5 @@ export const endedStatuses: ReadonlySet<string> = new Set(statusesIn("ended"));
 
 /** More time for a request that verifies a proof: several times what a public signal costs on the slowest curve. */
 export const MS_PER_SIGNAL = 5;
-/** The same for the check of a verifying key, which can have thousands of points. */
+/** More time for a request that checks a verifying key, which can have thousands of points. */
 export const KEY_CHECK_MS_MAX = 30_000;

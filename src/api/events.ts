@@ -24,7 +24,7 @@ const kindName = /^[A-Za-z_][A-Za-z0-9_]{0,63}$/;
 
 const body = z.record(z.string(), z.unknown());
 
-/** `{Kind:{…}}`, with exactly one kind. */
+/** Returns the schema of `{Kind:{…}}`, which has exactly one kind. */
 const oneOf = (known: Readonly<Record<string, z.ZodType>>) =>
   z.record(z.string(), z.unknown()).superRefine((kinds, context) => {
     const names = Object.keys(kinds);

@@ -7,7 +7,7 @@ function cut(line: string, length: number): string {
   return characters.length <= length ? line : `${characters.slice(0, length - 1).join("")}…`;
 }
 
-/** Rust and Node name the cause in the first line, and Python in the last, so both stay. */
+/** Keeps the first and the last line, because Rust and Node name the cause in the first, and Python in the last. */
 export function headline(error: string, length = LENGTH_MAX): string {
   const [first = "", ...rest] = error.trim().split(/\s*[\r\n]\s*/);
   const last = rest.at(-1);

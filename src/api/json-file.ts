@@ -22,12 +22,12 @@ export function decodeText(bytes: Uint8Array): string {
   }
 }
 
-/** The content of a file. @throws {SyntaxError} */
+/** Parses the content of a JSON file. @throws {SyntaxError} */
 export function parseJson(source: Uint8Array | string): ReturnType<typeof JSON.parse> {
   return parseJsonText(jsonTextOf(source));
 }
 
-/** The same for a task's input: a number that a double would change is an `ExactNumber`. @throws {SyntaxError} */
+/** Parses a task's input. A number that a double would change becomes an `ExactNumber`. @throws {SyntaxError} */
 export function parseExactJson(source: Uint8Array | string): ReturnType<typeof JSON.parse> {
   const text = jsonTextOf(source);
   return withExactNumbers({ value: parseJsonText(text), text });

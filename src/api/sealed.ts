@@ -1,7 +1,7 @@
 /** Schemas for sealed tasks, whose secret inputs the cluster cannot read. */
 import { z } from "zod";
 
-/** So many keys a worker can announce. */
+/** The largest number of keys that a worker can announce. */
 export const RECIPIENTS_MAX = 16;
 
 export const recipient = z
@@ -25,9 +25,9 @@ export type Sealed = z.output<typeof sealed>;
 
 /** What a sealed task stores as its input, so that the envelope is counted, kept and erased like any other input. */
 export interface SealedInput {
-  /** A router of an older version hands out this whole object as the input. A pool knows it by this name. */
+  /** A router of an older version hands out the whole object as the input, so a pool recognises a sealed task by this field's name. */
   readonly troika_envelope: string;
-  /** The public inputs, as an input is stored. */
+  /** The public inputs, in the form in which any input is stored. */
   readonly input: unknown;
   readonly expect?: unknown;
 }

@@ -179,7 +179,7 @@ export interface BatchSubmitted {
   readonly request_id: string;
 }
 
-/** Strict, because a condition that is ignored selects more tasks. */
+/** The filter refuses unknown fields, because a condition that is ignored selects more tasks. */
 const condition = z.strictObject({
   status: z.union([taskStatus, z.array(taskStatus).min(1)]).optional(),
   circuit: identifier.optional(),

@@ -18,7 +18,7 @@ export function unwrapped(schema: Schema): Schema {
 
 const accepts = (schema: Schema, value: unknown): boolean => (schema as z.ZodType).safeParse(value).success;
 
-/** Does not change `value`. */
+/** Returns `value` without the nulls that mean absent. The original is not changed. */
 export function tidied(value: unknown, schema: Schema): unknown {
   if (typeof value !== "object" || value === null) return value;
   const def = defOf(unwrapped(schema));

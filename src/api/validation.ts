@@ -23,7 +23,7 @@ export function header(name: string): Subject {
 
 type Issue = z.core.$ZodIssue;
 
-/** `leases[3].lease_id` */
+/** Writes a path like `leases[3].lease_id`. */
 export function fieldName(path: readonly PropertyKey[]): string {
   return path
     .map((step, i) => (typeof step === "number" ? `[${step}]` : `${i === 0 ? "" : "."}${String(step)}`))
@@ -101,7 +101,7 @@ const TOO_MUCH: FieldError = {
   detail: "the body is nested too deeply or has too many invalid fields; send a smaller or simpler one",
 };
 
-/** Undefined if zod exceeds the stack, because of deep nesting or many errors. */
+/** Returns undefined if zod exceeds the stack, because of deep nesting or many errors. */
 function tryParse<Schema extends z.ZodType>(schema: Schema, value: unknown) {
   try {
     return schema.safeParse(value);

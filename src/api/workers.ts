@@ -218,7 +218,7 @@ export type HeartbeatAnswer = z.output<typeof heartbeatAnswer>;
 
 export const completion = z.object({
   worker_id: identifier,
-  // Not validated here: anything that is not a proof counts as a failed attempt.
+  // The proof is not validated here, because anything that is not a proof must count as a failed attempt.
   proof: z
     .unknown()
     .nonoptional()

@@ -38,7 +38,10 @@ export async function parseIdentities(content: string | Uint8Array): Promise<Ide
   return identities;
 }
 
-/** Also checks its checksum. The errors of the library would quote a secret key that was given by mistake. */
+/**
+ * Whether the text is a recipient with a valid checksum. The errors of the library are dropped, because they would quote a
+ * secret key that was given by mistake.
+ */
 export async function isRecipient(text: string): Promise<boolean> {
   if (!/^age1[a-z0-9]{58}$/.test(text)) return false;
   return encryptText("", text).then(
@@ -71,7 +74,7 @@ export async function encryptStream(plain: Bytes, recipient: string): Promise<By
   return (await encrypterFor(recipient)).encrypt(plain);
 }
 
-/** The stream fails where the file was changed or cut, so nothing of it counts before its end. */
+/** The stream fails where the file was changed or cut, so the caller must not use its bytes before it has ended. */
 export async function decryptStream(sealed: Bytes, identities: Iterable<string>): Promise<Bytes> {
   return (await decrypterFor(identities)).decrypt(sealed);
 }

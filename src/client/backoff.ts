@@ -7,8 +7,8 @@ export interface Backoff {
 }
 
 /**
- * Doubles with each earlier failure in a row. With jitter, so that those who lost the same server do not all return at the same
- * time.
+ * Returns a pause that doubles with each failure in a row. It has jitter, so that clients who lost the same server do not
+ * all return at the same time.
  */
 export function backoff(
   failures: number,
@@ -18,7 +18,7 @@ export function backoff(
   return Math.max(own_ms, retry_after_ms * (1 + Math.random() / 4));
 }
 
-/** A proxy can ask for days. */
+/** The pause has a limit, because a proxy can ask for days. */
 const RETRY_AFTER_MS_MAX = 3_600_000;
 
 /** The header `Retry-After`, which has seconds or a date. */

@@ -21,12 +21,12 @@ export interface ClientOptions {
 }
 
 export const RETRY_FOR_MS = 15_000;
-/** Longer than the timeout of the router, so that its response arrives. */
+/** The client waits longer than the router's own timeout, so that the router's response arrives. */
 const ANSWER_MS = 10_000;
 
 export interface Call {
   readonly method: "GET" | "POST" | "PUT" | "DELETE";
-  /** Includes the query. A function is asked for each attempt. */
+  /** The path includes the query. If it is a function, it is called for each attempt. */
   readonly path: string | (() => string);
   readonly body?: unknown;
   /** A body that is not JSON. */
@@ -173,7 +173,7 @@ export function createChannel(options: ClientOptions): Channel {
   return async (call) => {
     const request = { ...requestOf(call), ...(call.bytes && { body: call.bytes }) };
     const { retry_for_ms = options.retry_for_ms ?? RETRY_FOR_MS } = call;
-    // Counts from the first failure, because a long poll or an upload can fail after any time.
+    // The time for repeats counts from the first failure, because a long poll or an upload can fail after any time.
     let deadline: number | undefined;
     for (let failures = 0; ; failures++) {
       const result = await round(call, request);

@@ -75,7 +75,7 @@ export interface ReadOptions extends CallOptions {
 }
 
 export interface WriteOptions extends CallOptions {
-  /** Random by default, so that automatic repeats create nothing twice. */
+  /** The key is random by default, so that automatic repeats create nothing twice. */
   readonly idempotency_key?: string;
 }
 
@@ -249,17 +249,17 @@ export interface OperationCalls {
 }
 
 export interface CircuitCalls {
-  /** Up to 100 registered circuits at a time, after the circuits of this version. */
+  /** Lists the built-in circuits, and then up to 100 registered circuits at a time. */
   list(
     options?: ReadOptions & { readonly limit?: number; readonly cursor?: string },
   ): Promise<List<CircuitView>>;
-  /** Includes the verifying key. */
+  /** Returns a circuit with its verifying key. */
   get(circuit: string, options?: ReadOptions): Promise<CircuitAnswer>;
   /** Registers a circuit. Needs a token with the role operator. */
   put(circuit: string, definition: CircuitDefinition, options?: CallOptions): Promise<CircuitAnswer>;
   /** The circuit takes no new tasks, and its name cannot be used again. */
   retire(circuit: string, options?: CallOptions): Promise<void>;
-  /** Its tasks are accepted, but not handed out until `resume`. Both need a token with the role operator. */
+  /** Tasks of a paused circuit are accepted, but not handed out until `resume`. Both calls need a token with the role operator. */
   pause(circuit: string, options?: CallOptions): Promise<CircuitPaused>;
   resume(circuit: string, options?: CallOptions): Promise<CircuitPaused>;
   verify(check: ProofCheck, options?: CallOptions): Promise<Verified>;
@@ -305,7 +305,7 @@ export interface Client {
   status(replica?: string, options?: CallOptions): Promise<Status>;
   /** Whether the cluster accepts writes. */
   ready(options?: CallOptions): Promise<boolean>;
-  /** Prometheus text. */
+  /** Returns the metrics in the text format of Prometheus. */
   metrics(replica?: string, options?: CallOptions): Promise<string>;
   /** `delay_ms` and `drop_rate` are for `degrade`. */
   fault(

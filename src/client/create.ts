@@ -15,7 +15,7 @@ import { at, json, query } from "./paths.ts";
 import { submitting } from "./submitting.ts";
 import { waitForTask, waitForTasks } from "./task-waits.ts";
 
-/** The member finishes its pending requests first. */
+/** A removal takes long, because the member finishes its pending requests first. */
 const REMOVAL_MS = 40_000;
 /** For 10,000 tasks, the server takes up to this much longer than for other requests. */
 const BULK_MS = 20_000;

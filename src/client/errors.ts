@@ -13,7 +13,7 @@ export class ClientError extends Error {
   readonly request_id: string | undefined;
   readonly errors: readonly FieldError[];
   readonly retry_after_ms: number | undefined;
-  /** With `lease-unknown`: the founding of the cluster that does not know the lease. */
+  /** With `lease-unknown`, this is the `founding_id` of the cluster that does not know the lease. */
   readonly founding_id: string | undefined;
 
   constructor(fields: {
@@ -51,7 +51,10 @@ const CONNECTION_ERRORS: Readonly<Record<string, string>> = {
   ENOTFOUND: "there is no such name",
 };
 
-/** Whether the certificate of the server is from an unknown authority. This process learns of no other authority. */
+/**
+ * Whether the server's certificate is from an unknown authority. A repeat cannot help, because a running process learns of
+ * no new authority.
+ */
 export function isUntrusted(error: unknown): boolean {
   return UNKNOWN_AUTHORITY.has(connectionError(error).code);
 }
@@ -76,7 +79,7 @@ export function unreachable(url: string, cause: unknown): ClientError {
   return new ClientError({ code: "unreachable", status: 0, message, retryable: true, cause });
 }
 
-/** Whether Troika itself has said no. An answer of a proxy in front of it says nothing about the request. */
+/** Whether Troika itself has refused the request. An answer of a proxy in front of it says nothing about the request. */
 export function isRefusal({ code, retryable, status }: ClientError): boolean {
   return code !== "unexpected-answer" && !retryable && status < 500;
 }

@@ -75,7 +75,7 @@ const KEEP_MS = 10 * 60_000;
 /** An upload that broke off can be resumed for as long as its hold would have lasted. */
 const RESUMABLE_MS = 86_400_000;
 const PARTS_AT_ONCE = 4;
-/** As long as the router waits for a part. A step of the check takes less. */
+/** The client waits as long as the router waits for a part. A step of the check takes less time. */
 const REQUEST_MS = 15 * 60_000;
 const SILENCE_MS = 40_000;
 const HASHED_BYTES = 4 * 2 ** 20;
@@ -103,7 +103,7 @@ export interface OpenFile {
   close(): Promise<void>;
 }
 
-/** What is used of Node. It is not imported, so that the client can be bundled for browsers and Workers. */
+/** The functions of Node that the client uses. They are not imported, so that the client can be bundled for browsers and Workers. */
 interface NodeModules {
   readonly crypto: { createHash(name: "sha256"): Hash };
   readonly os: { tmpdir(): string };
@@ -233,7 +233,7 @@ export function fileCalls(channel: Channel, default_retry_ms = RETRY_FOR_MS): Fi
     try {
       await finish(source, opened, options);
     } catch (error) {
-      // Without a key, the call that resumes puts a hold of its own on the file.
+      // Without an idempotency key, the call that resumes the upload puts a hold of its own on the file.
       if (options.idempotency_key === undefined && (error as ClientError | undefined)?.code !== "unreachable")
         await endHold(file_id, { keep_ms: RESUMABLE_MS, retry_for_ms: 0 }).catch(() => undefined);
       throw error;

@@ -46,7 +46,7 @@ export class WorkHints {
     this.#path = at`/api/v1/workers/${worker_id}/hints` + query({ boot_id });
     this.#signal = signal;
     signal.addEventListener("abort", () => this.#tell(), { once: true });
-    // Node 20 has none.
+    // Node 20 has no global `WebSocket`.
     if (typeof Socket === "function") void this.#keep();
   }
 

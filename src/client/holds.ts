@@ -36,19 +36,22 @@ export async function releaseHolds(file_ids: Iterable<string>, keep_ms?: number)
   }
 }
 
-/** @param files by name, as a request has them */
+/** Returns the ids of the files that a request names. @param files the request's files by name */
 export function idsOf(files: unknown): readonly string[] {
   if (holds.size === 0) return [];
   const ids = Object.values(Object(files)).map((file) => Object(file).file_id);
   return [...new Set(ids.filter((file_id) => typeof file_id === "string"))];
 }
 
-/** One hold of each file has ended, as when the cluster accepts a request that names it. */
+/** Forgets one hold of each file, because the cluster has accepted a request that names it. */
 export function holdsTaken(file_ids: readonly string[]): void {
   for (const file_id of file_ids) take(file_id);
 }
 
-/** The answer to a request that names these files. An error that can pass leaves the holds to the request's repeat. */
+/**
+ * Awaits the answer to a request that names these files, and settles their holds. After a retryable error they stay for
+ * the repeat.
+ */
 export async function naming<Answer>(file_ids: readonly string[], request: Promise<Answer>): Promise<Answer> {
   try {
     const answer = await request;
@@ -64,7 +67,7 @@ async function releaseIfRefused(file_ids: readonly string[], error: unknown): Pr
   if (error instanceof ClientError && !error.retryable) await releaseHolds(file_ids);
 }
 
-/** The same for a batch, whose items are accepted or refused one by one. */
+/** Like {@link naming} for a batch, whose items are accepted or refused one by one. */
 export async function namingEach<
   Answer extends {
     readonly items: readonly {

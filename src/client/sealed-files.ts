@@ -16,7 +16,7 @@ import {
 
 /** A file that is encrypted to a key of its own. Many tasks can share it. */
 export interface SealedFile {
-  /** Call it once for each task, and give the result to `seal`. */
+  /** Uploads the encrypted file. Call it once for each task, and give the result to `seal`. */
   upload(client: Pick<Client, "files">, options?: UploadOptions): Promise<SealedUpload>;
   /** Frees the room of the encrypted copy. */
   close(): Promise<void>;
@@ -25,7 +25,7 @@ export interface SealedFile {
 export interface SealedUpload extends StoredFile {
   /** How the file's path ends for its prover, like `.json`. */
   readonly extension?: string;
-  /** A function, so that neither a request nor a log gets the key by mistake. */
+  /** The key is behind a function, so that neither a request nor a log gets it by mistake. */
   key(): string;
 }
 
@@ -42,7 +42,7 @@ export async function writeStream(stream: Bytes, file: OpenFile): Promise<number
   return position;
 }
 
-/** An upload needs the hash first, and encryption never gives the same bytes twice. */
+/** Stores the encrypted bytes, because an upload needs their hash first, and encryption never gives the same bytes twice. */
 async function copyOf(stream: Bytes): Promise<Copy> {
   const [fs, os] = [ofNode("fs/promises"), ofNode("os")];
   if (fs === undefined || os === undefined)
@@ -50,7 +50,7 @@ async function copyOf(stream: Bytes): Promise<Copy> {
   const path = `${os.tmpdir()}/troika-${crypto.randomUUID()}.age`;
   const file = await fs.open(path, "wx+", 0o600);
   try {
-    // Without a name, the file goes with the process, however that ends.
+    // The file is unlinked at once, so that it disappears with the process, however that ends.
     await fs.rm(path);
     await writeStream(stream, file);
     return { source: await sourceOf(file, path), close: () => file.close() };
@@ -129,7 +129,7 @@ export async function downloadResult(
   await (ofNode("fs/promises") ?? needsNode()).rm(sealed);
 }
 
-/** The same as a stream, also outside Node. It fails where the result was changed or cut. */
+/** Returns the decrypted result as a stream, also outside Node. The stream fails where the result was changed or cut. */
 export function readResult(
   { files }: Pick<Client, "files">,
   file_id: string,

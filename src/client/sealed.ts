@@ -36,7 +36,7 @@ export interface SealedBody extends Omit<SealedRequest, "files"> {
   readonly sealed: { readonly recipient: string; readonly envelope: string };
 }
 
-/** Any other field could be a secret in the wrong place. */
+/** Only these options are sent in the clear, because any other field could be a secret in the wrong place. */
 const CLEAR_OPTIONS: ReadonlySet<string> = new Set([
   "priority",
   "max_attempts",
@@ -52,7 +52,7 @@ function mapFiles<To>(files: SealedRequest["files"], to: (file: SealedUpload) =>
   return named.length === 0 ? undefined : Object.fromEntries(named.map(([name, file]) => [name, to(file)]));
 }
 
-/** `p.x.` for `p[0].x`: the items of a list are all public or all secret. */
+/** Turns `p[0].x` into `p.x.`, because the items of a list are all public or all secret. */
 const pathOf = (name: string): string => `${name}.`.replaceAll(/\[\d+\]|\.\d+(?=[.[])/g, "");
 
 /** A structure of gnark can have public and secret fields. A key can also be a whole path, as in `p.x` and `a[0]`. */

@@ -17,7 +17,10 @@ const WAIT_TIMEOUT_MS = 60_000;
 const LONG_POLLS_MAX = 3;
 /** One more connection takes turns with the tasks that the long polls do not cover. */
 const SHORT_WAIT_S = 1;
-/** Before a request, more ids can arrive. The pause grows with their number, which limits the traffic to about 800 kB/s. */
+/**
+ * The client pauses before a request, so that more ids can arrive. The pause grows with their number, which limits the
+ * traffic to about 800 kB/s.
+ */
 const GATHER_MS = 20;
 const GATHER_MS_PER_ID = 0.05;
 
@@ -50,12 +53,12 @@ export async function waitForTask(
 class ManyWaits {
   readonly #channel: Channel;
   readonly #options: WaitOptions & { readonly signal: AbortSignal };
-  /** Given, and not known to have ended. */
+  /** The ids that the caller has given, and whose tasks are not known to have ended. */
   readonly #awaited = new Set<string>();
-  /** Those of them that are in no long poll, in the order of their turns. */
+  /** The awaited ids that are in no long poll, in the order of their turns. */
   readonly #uncovered = new Set<string>();
   #ended: EndedTask[] = [];
-  /** Is 1 for a cluster of an older release, which answers about one task at a time. */
+  /** This becomes 1 for a cluster of an older release, which answers about one task at a time. */
   #idsPerRequest = WAITED_TASKS_MAX;
   #longPolls = 0;
   #shortPolls = 0;
@@ -119,7 +122,7 @@ class ManyWaits {
       this.#longPolls--;
       for (const task_id of task_ids) if (this.#awaited.has(task_id)) this.#uncovered.add(task_id);
     } else {
-      // They stay uncovered, so that the next long poll takes them over and the short ones can stop.
+      // The ids stay uncovered, so that the next long poll takes them over and the short polls can stop.
       for (const task_id of task_ids) this.#uncovered.add(task_id);
       this.#shortPolls++;
       await this.#ask(task_ids, SHORT_WAIT_S);

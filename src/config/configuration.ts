@@ -33,16 +33,16 @@ export interface TokenEntry {
   readonly expires?: string;
 }
 
-/** At `troika start`, a person waits for the answer. */
+/** The wait is short in a local cluster, because a person is watching `troika start`. */
 const LOCAL_FAULT_WAIT_MS = 600_000;
 
 type Profile = Variables["PROFILE"];
 
-/** What a process knows that reaches replicas on other hosts. */
+/** The settings of a process that reaches replicas on other hosts. */
 export interface Hosts {
-  /** The only replica of this process. Absent: it has several, which are about to move to hosts. */
+  /** The only replica of this process. It is absent if the process has several, which are about to move to hosts. */
   readonly own?: string;
-  /** The secret that only the processes of these two replicas know, the first of which is here. */
+  /** Returns the secret that only the processes of these two replicas know. `own` is in this process. */
   readonly keyOf: (own: string, other: string) => string | undefined;
   /** When the first of this host's certificates ends, in seconds since 1970. Absent: the hosts do without TLS. */
   readonly certificate_expires?: number;
@@ -54,7 +54,7 @@ export interface Configuration {
   readonly cluster_id: string;
   /** Number of replicas in a new group. Later changes go through the API. */
   readonly replicas: 1 | 3 | 5 | 7;
-  /** One for each replica, in order, or none. */
+  /** The hints are in the order of the replicas. The list is empty if none are set. */
   readonly location_hints: readonly string[];
   /** Where the objects must stay. Only Cloudflare has jurisdictions. */
   readonly jurisdiction: Jurisdiction | undefined;
@@ -82,14 +82,14 @@ export interface Configuration {
   readonly memory_mb: number;
   /** Size limit of a replica's database. */
   readonly storage_mb: number;
-  /** Absent: the routes for files refuse. */
+  /** Without a store, the routes for files refuse every request. */
   readonly file_store?: StoreSettings;
   readonly max_files: number;
   readonly file_storage_mb: number;
   /** Files with too many parts of this size get larger ones. */
   readonly file_part_kib: number;
   readonly file_hold_ms: number;
-  /** Faults of machines end a task only so long after its first. */
+  /** Faults of machines end a task only when this time has passed since its first such fault. */
   readonly machine_fault_wait_ms: number;
   readonly retention_ms: number;
   /** How long new tasks keep their input and blinding. */
@@ -119,7 +119,7 @@ export interface Configuration {
   readonly addresses: ReadonlyMap<string, string>;
   /** Absent: this Worker can reach no replicas on hosts. */
   readonly hosts?: Hosts;
-  /** Tells a rolling deployment which replicas run its code. */
+  /** This id tells a rolling deployment which replicas run its code. */
   readonly deployment?: string;
   /** Local port of coordinator-1. The other replicas have the next ones. Absent in a deployment. */
   readonly local_port_base?: number;
@@ -152,7 +152,7 @@ type Knobs = Pick<
 const balanced: Knobs = {
   heartbeat_ms: 75,
   leader_stickiness_ms: 300,
-  // Narrow, because replicas that campaign at the same time do not split the votes.
+  // The range is narrow, because replicas that campaign at the same time do not split the votes.
   election_ms: [300, 400],
   partition_detection_ms: 3_000,
   recovery_retry_ms: 500,
@@ -178,7 +178,7 @@ const knobsOf: Readonly<Record<Profile, Knobs>> = {
     checkpoint_entries: 1_000,
     max_log_entries: 20_000,
   },
-  // Each heartbeat is a billed request.
+  // Heartbeats are rare in this profile, because each one is a billed request.
   cloudflare: {
     ...balanced,
     heartbeat_ms: 250,
@@ -197,7 +197,10 @@ const knobsOf: Readonly<Record<Profile, Knobs>> = {
   },
 };
 
-/** What replicas of older releases expect. They lack the profile `cloudflare`, and were deployed with `balanced`. */
+/**
+ * Returns the heartbeat interval that replicas of older releases expect. They lack the profile `cloudflare`, and were
+ * deployed with `balanced`.
+ */
 export function olderHeartbeatMs({ profile, heartbeat_ms }: Configuration): number {
   return profile === "cloudflare" ? balanced.heartbeat_ms : heartbeat_ms;
 }
@@ -210,13 +213,13 @@ function keysFrom({ PEER_KEYS, PEER_SECRET }: Variables): Hosts["keyOf"] {
   return (own, other) => {
     const pair = `${own} ${other}`;
     const key = known.get(pair) ?? sharedKey(PEER_SECRET, own, other);
-    // Callers without a key can name any replica.
+    // The cache is bounded, because callers without a key can name any replica.
     if (known.size < KEYS_KEPT_MAX) known.set(pair, key);
     return key;
   };
 }
 
-/** A fifth of the storage. The leader lets 45 % fill up, so more than half of that is left for ended tasks. */
+/** The backlog may take a fifth of the storage. The leader lets 45 % fill up, so more than half of that is left for ended tasks. */
 const BACKLOG_BYTES_PER_MB = 200_000;
 
 function withDefaults(given: Variables): Configuration {

@@ -7,7 +7,7 @@ export interface S3Settings {
   readonly region: string;
   readonly accessKeyId: string;
   readonly secretAccessKey: string;
-  /** The global `fetch` of plain workerd reaches no private addresses. */
+  /** Sends the requests to the store, because the global `fetch` of plain workerd reaches no private addresses. */
   readonly network: { fetch(url: string, init: object): Promise<Response> } | undefined;
 }
 
@@ -23,7 +23,7 @@ function regionOf(url: string): string {
   return named.exec(new URL(url).hostname)?.[1] ?? "us-east-1";
 }
 
-/** @param env has the bindings */
+/** @param env the Worker's environment, which has the bindings */
 export function storeSettings(given: Variables, env: Record<string, unknown>): StoreSettings | undefined {
   const { S3_URL: url, S3_ACCESS_KEY_ID: accessKeyId, S3_SECRET_ACCESS_KEY: secretAccessKey } = given;
   if (url !== undefined && accessKeyId !== undefined && secretAccessKey !== undefined) {

@@ -1,6 +1,6 @@
 /** Finds the name that was probably meant, for fields, variables and commands. */
 
-/** So many letters may be added at the end, as in `expected` for `expect`. So many must remain of a name that is cut. */
+/** A near miss may have this many more letters at its end, as in `expected` for `expect`. A name that is cut must keep as many. */
 const ENDING = 3;
 /** From this length on, two neighbouring letters may be wrong. */
 const LONG = 8;

@@ -16,7 +16,7 @@ const MAY_END_UP_IN: Readonly<Record<string, readonly string[]>> = {
   apac: ["apac-ne", "apac-se"],
 };
 
-/** Two hints whose objects may be in the same region; undefined if all are apart. */
+/** Returns two hints whose objects may be in the same region, or undefined if there are none. */
 export function overlappingHints(hints: readonly string[]): readonly [string, string] | undefined {
   const regionsOf = (hint: string): readonly string[] => MAY_END_UP_IN[hint] ?? [hint];
   for (const [at, one] of hints.entries()) {

@@ -124,7 +124,7 @@ const launcherSecret = z
   .regex(/^[A-Za-z0-9-]{16,128}$/, launcherSecretAllowed)
   .optional();
 
-/** `coordinator-1=…,coordinator-2=…` */
+/** Returns the schema of a list like `coordinator-1=…,coordinator-2=…`. */
 function perReplica(value: RegExp, allowed: string) {
   return z
     .string({ error: allowed })

@@ -31,7 +31,7 @@ export async function dashboardFiles(): Promise<Readonly<Record<string, string>>
   } satisfies BuildOptions;
   const builds = await Promise.all([
     build({ ...options, entryPoints: ["main.tsx", "style.css"].map(here), splitting: true }),
-    // Apart, because a Web Worker shares no loaded code with the page.
+    // The verifier is a bundle of its own, because a Web Worker shares no loaded code with the page.
     build({ ...options, entryPoints: [here("verify.ts")] }),
   ]);
   const outputFiles = builds.flatMap((built) => built.outputFiles);

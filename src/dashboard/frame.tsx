@@ -15,7 +15,7 @@ import { findPlace } from "./search.ts";
 import { switchTheme, theme } from "./theme.ts";
 import { View } from "./view.tsx";
 
-/** Set by build.ts. */
+/** build.ts defines this constant. */
 declare const VERSION: string;
 
 interface Entry {
@@ -112,7 +112,7 @@ function Liveness() {
   );
 }
 
-/** Above every view but the overview, which says more. */
+/** Shows the state of the cluster above every view except the overview, which says more. */
 function State() {
   const { mood, headline, detail } = verdict.value;
   if (place.value.view === "overview" || mood === "good") return null;

@@ -43,7 +43,7 @@ export function listenToKeys(): void {
     if (!enabled.peek() || ctrlKey || metaKey || altKey || isTyping(target)) return;
     if (document.querySelector("dialog[open]") !== null) return;
     const sequence = Date.now() - firstAt < SEQUENCE_MS ? `${first} ${key}` : key;
-    // `g t` before `t`, and the shortcuts of the view before those of the frame.
+    // `g t` has precedence over `t`, and the shortcuts of the view over those of the frame.
     const found =
       shortcuts.peek().findLast(({ keys }) => keys === sequence) ??
       shortcuts.peek().findLast(({ keys }) => keys === key);

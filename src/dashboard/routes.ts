@@ -19,7 +19,7 @@ export type ViewName = (typeof views)[number];
 
 export interface Place {
   readonly view: ViewName;
-  /** Such as the id of a task, or the name of a circuit. */
+  /** The thing that the view shows, such as the id of a task or the name of a circuit. */
   readonly id: string | undefined;
   readonly query: Readonly<Record<string, string>>;
 }
@@ -39,7 +39,7 @@ export function placeOf(fragment: string): Place {
   };
 }
 
-/** As it is, if it has invalid percent-encoding: then nothing has this id. */
+/** Returns a text with invalid percent-encoding unchanged, so that the view finds nothing with this id. */
 function decoded(text: string): string {
   try {
     return decodeURIComponent(text);

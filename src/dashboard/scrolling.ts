@@ -6,10 +6,10 @@ interface Place {
   readonly id: string | undefined;
 }
 
-// The browser would do it before the view is there.
+// The browser would restore the position before the view is drawn.
 history.scrollRestoration = "manual";
 
-/** By the id that this module gives to each entry of the browser's history. */
+/** The scroll positions, by the id that this module gives to each entry of the browser's history. */
 const positions = new Map<string, number>();
 let entry = entryOf(history.state) ?? newEntry();
 /** Where the next view begins; undefined: the page stays where it is. */
@@ -30,7 +30,7 @@ export function notePosition(from: Place, to: Place): void {
   positions.set(entry, scrollY);
   const known = entryOf(history.state);
   entry = known ?? newEntry();
-  // Another filter of the same view moves nothing.
+  // A change of the filter within a view keeps the scroll position.
   const isSame = from.view === to.view && from.id === to.id;
   wanted = known === undefined ? (isSame ? undefined : 0) : (positions.get(known) ?? 0);
 }

@@ -4,7 +4,7 @@ import { client } from "./live/session.ts";
 import { href } from "./routes.ts";
 
 const UUID = /^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$/i;
-/** As lists show an id, or any part of one. */
+/** Matches a short id as lists show it, or any part of an id. */
 const PART_OF_ID = /^[0-9a-f-]{4,36}((…|\.{3})[0-9a-f-]{0,32})?$/i;
 const FILTERS = new Set(["id", "status", "circuit", "tag", "worker_id"]);
 /** Words of the page for fields of the API. */

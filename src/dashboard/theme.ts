@@ -1,4 +1,4 @@
-/** Dark or light: as the system has it, until the user chooses. */
+/** The dark or light theme. It follows the system until the user chooses one. */
 import { effect, signal } from "@preact/signals";
 
 const SETTING = "troika.theme";

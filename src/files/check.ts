@@ -9,10 +9,13 @@ import { PartLost, type StoredFile } from "./parts.ts";
 import { chunksOf } from "./reading.ts";
 import type { FileStore } from "./store.ts";
 
-/** Parts count too, because each costs a round trip to the store. */
+/** The number of parts is limited too, because each part costs a round trip to the store. */
 const ONE_STEP = { bytes: 2 ** 31, parts: 256 };
 const STEP = { bytes: 2 ** 29, parts: 64 };
-/** Clients and proxies give up on an answer that takes minutes, and its repeat would begin again. */
+/**
+ * A step ends after this time, because clients and proxies give up on an answer that takes minutes, and the repeat would
+ * begin again.
+ */
 const STEP_MS = 45_000;
 /** After this time, the speed of the store tells whether one step is enough. */
 const TRIAL_MS = 5_000;
@@ -40,7 +43,7 @@ class ResumedHash extends _SHA256 {
 
 type Upload = StoredFile & Pick<FileRecord, "sha256" | "checked">;
 
-/** Undefined if the store is too slow for one step. */
+/** Returns undefined if the store is too slow for one step. */
 async function wholeHash(store: FileStore, file: Upload, now: Clock): Promise<Uint8Array | undefined> {
   const began = now();
   const hash = new crypto.DigestStream("SHA-256");
@@ -58,7 +61,7 @@ async function wholeHash(store: FileStore, file: Upload, now: Clock): Promise<Ui
   return new Uint8Array(await hash.digest);
 }
 
-/** Ends after a part when its time is over. If the store keeps failing, the parts before count. */
+/** Stops after a part when its time is over. If the store keeps failing, the parts that were hashed before still count. */
 async function partialHash(
   store: FileStore,
   file: Upload,

@@ -38,7 +38,10 @@ export async function putPart(
   if (stored.status === "rejected") throw stored.reason;
 }
 
-/** For a body without `Content-Length`. Its bytes are counted, because a wrong number looks like a failure of the store. */
+/**
+ * Stores a body that has no `Content-Length`. Its bytes are counted, because a wrong number would look like a failure of
+ * the store.
+ */
 export async function putCountedPart(
   store: FileStore,
   key: string,
@@ -120,7 +123,7 @@ export async function lacksPart(store: FileStore, { file_id, parts }: StoredFile
   return found === undefined;
 }
 
-/** Deletes objects of a file, also those that no record names: at most {@link KEYS_MAX}. Whether none is left. */
+/** Deletes at most {@link KEYS_MAX} objects of a file, including those that no record names. Returns whether none is left. */
 export async function deleteParts(store: FileStore, file_id: string): Promise<boolean> {
   const prefix = `files/${file_id}/`;
   const keys = await store.list(prefix);

@@ -1,7 +1,7 @@
 /** A bucket of R2, through its binding. */
 import { type ByteRange, type Bytes, type FileStore, KEYS_MAX } from "./store.ts";
 
-/** What is used of the platform's `R2Bucket`. */
+/** The methods of the platform's `R2Bucket` that the store uses. */
 export interface Bucket {
   put(key: string, body: Bytes): Promise<unknown>;
   get(key: string, options?: { readonly range: ByteRange }): Promise<{ readonly body: Bytes } | null>;

@@ -4,7 +4,7 @@ import type { ByteRange, FileStore } from "./store.ts";
 
 /** On a host, the replica has the same thread, and waits while a chunk is hashed. */
 const CHUNK_BYTES = 2 ** 18;
-/** Before each further try, while no byte comes. */
+/** The pauses before each further try, as long as no byte arrives. */
 const PAUSES_MS = [100, 500, 2_000];
 const CHUNK_MS_MAX = 60_000;
 

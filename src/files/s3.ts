@@ -3,9 +3,9 @@ import { AwsV4Signer } from "aws4fetch";
 import type { S3Settings } from "../config/file-store.ts";
 import type { Bytes, FileStore } from "./store.ts";
 
-/** Until the answer to a request without a body begins. */
+/** How long the store may take to begin its answer to a request without a body. */
 const ANSWER_MS = 30_000;
-/** Services disagree on the checksum that deleting several objects in one request needs. */
+/** Objects are deleted singly, because services disagree on the checksum that a request for several objects needs. */
 const DELETES_AT_ONCE = 2;
 
 interface S3Request {
@@ -27,7 +27,7 @@ export function s3Store({ url, region, accessKeyId, secretAccessKey, network }: 
     cache: new Map<string, ArrayBuffer>(),
   };
 
-  /** Undefined if there is no such object. */
+  /** Returns undefined if there is no such object. */
   async function send(path: string, { body, ...request }: S3Request): Promise<Response | undefined> {
     const { method, headers } = await new AwsV4Signer({ ...signing, ...request, url: url + path }).sign();
     const late = new AbortController();
@@ -38,7 +38,7 @@ export function s3Store({ url, region, accessKeyId, secretAccessKey, network }: 
     const init = { method, headers, body: body ?? null, redirect: "manual", signal: late.signal } as const;
     const response = await (network ?? globalThis).fetch(url + path, init).finally(() => clearTimeout(timer));
     if (response.ok) return response;
-    // The rest of an error can quote the access key.
+    // Only the code of an error is passed on, because the rest can quote the access key.
     const [code = ""] = elements(await response.text(), "Code");
     if (code === "NoSuchKey" && method !== "PUT") return undefined;
     throw new Error(`S3 answered ${method} with ${response.status} ${code.slice(0, 64)}`);

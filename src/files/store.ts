@@ -7,7 +7,7 @@ export type Bytes = ReadableStream<Uint8Array>;
 
 export interface ByteRange {
   readonly offset: number;
-  /** At least 1. */
+  /** The length is at least 1. */
   readonly length: number;
 }
 
@@ -15,13 +15,13 @@ export interface ByteRange {
 export interface FileStore {
   /** The runtime must know the length of `body`. If the stream breaks, nothing is stored. */
   put(key: string, body: Bytes): Promise<void>;
-  /** Undefined if there is no such object. */
+  /** Returns undefined if there is no such object. */
   get(key: string, range?: ByteRange): Promise<Bytes | undefined>;
-  /** Up to {@link KEYS_MAX} keys; none only if there are none. */
+  /** Returns up to {@link KEYS_MAX} keys. The list is empty only if no key has the prefix. */
   list(prefix: string): Promise<readonly string[]>;
   /** The objects need not exist. */
   delete(keys: readonly string[]): Promise<void>;
 }
 
-/** What R2 and S3 take or return in one call. */
+/** The number of keys that R2 and S3 take or return in one call. */
 export const KEYS_MAX = 1_000;

@@ -22,7 +22,7 @@ export function identityCommitment(secret: bigint): bigint {
   return poseidon(publicKeyOf(secret));
 }
 
-/** Undefined for what is not a point of the subgroup, and for the neutral point, which verifies anything. */
+/** Returns undefined for coordinates outside the subgroup, and for the neutral point, under which any signature would verify. */
 export function pointOf([x, y]: Coordinates): CurvePoint | undefined {
   try {
     const point = Point.fromAffine({ x, y });

@@ -31,7 +31,7 @@ export type WitnessInput = Readonly<Record<string, bigint | readonly bigint[]>>;
 export interface Contradiction {
   /** The field of the submission that is wrong. */
   readonly field: string;
-  /** Continues the field's name: "is not …". Must not contain values, because inputs are private. */
+  /** The text continues the field's name, as in "is not …". It must not contain values, because inputs are private. */
   readonly detail: string;
 }
 
@@ -44,7 +44,7 @@ export interface Circuit<Input extends CanonicalInput = CanonicalInput> {
   readonly description: string;
   /** SHA-256 of the verifying key's canonical JSON, 64 hex digits. Workers send it when they register. */
   readonly vk_hash: string;
-  /** In the format of snarkjs. */
+  /** The key is in the format of snarkjs. */
   readonly verifying_key: unknown;
   /** How the keys were generated. With "dev-single-party", the person who generated them can forge proofs. */
   readonly setup: string;
@@ -54,7 +54,7 @@ export interface Circuit<Input extends CanonicalInput = CanonicalInput> {
   readonly input: z.ZodType<Input>;
   /** The statement takes microseconds. Others need Poseidon hashes, which take milliseconds. */
   readonly quick?: true;
-  /** Checks that take milliseconds and are therefore not part of `input`; undefined where a proof exists. */
+  /** Runs the checks that take milliseconds and are therefore not part of `input`. Returns undefined if the input has a proof. */
   contradiction(input: Input): Steps<Contradiction | undefined>;
   /**
    * The public statement of one task, computed once, at submission; for a large input that takes a few hundred

@@ -6,7 +6,7 @@ const NUMBER = /^-?(?:0|[1-9]\d*)(?:\.\d+)?(?:[eE][+-]?\d+)?$/;
 const DOUBTFUL = /\d[.eE]|\d{16}|-0/;
 
 const PARTS_MAX = 4_096;
-/** A text can have a million numbers this short, so equal ones share an object. */
+/** Equal numbers up to this length share an object, because a text can have a million of them. */
 const SHORT_LENGTH = 6;
 
 const { rawJSON } = JSON as { readonly rawJSON?: (text: string) => unknown };
@@ -16,7 +16,7 @@ let writing: { mark?: string; readonly texts: string[] } | undefined;
 
 function markFor(text: string): string {
   if (writing === undefined) throw new TypeError("this value can be written only by writeExactJson");
-  // Random, so that no string of the value equals it.
+  // The mark is random, so that no string of the value equals it.
   writing.mark ??= `n${crypto.getRandomValues(new BigUint64Array(1))[0]?.toString(36)}`;
   writing.texts.push(text);
   return writing.mark;

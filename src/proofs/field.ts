@@ -24,7 +24,7 @@ export function fieldToHex(element: bigint): string {
   return `0x${element.toString(16).padStart(64, "0")}`;
 }
 
-/** The longest are the coordinates of BLS12-381. */
+/** The pattern allows 115 digits, because the coordinates of BLS12-381 are that long. */
 const CANONICAL_DECIMAL = /^(?:0|[1-9][0-9]{0,114})$/;
 
 /** The number that a canonical decimal below `bound` stands for; undefined for anything else ("00", "+1", hex, 7). */
@@ -34,7 +34,7 @@ export function parseDecimal(text: unknown, bound: bigint): bigint | undefined {
   return value < bound ? value : undefined;
 }
 
-/** Big-endian. With more than `ELEMENT_BYTES`, the result can exceed the field's order. */
+/** Reads bytes as a big-endian number. With more than `ELEMENT_BYTES`, the result can exceed the field's order. */
 export function bytesToField(bytes: Uint8Array): bigint {
   return BigInt(`0x${bytesToHex(bytes)}`);
 }

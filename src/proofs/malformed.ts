@@ -1,4 +1,4 @@
-// Refusals are thrown inside this folder, and leave it as values.
+// Code in this folder throws `Malformed`, and the functions that others call return it as a value.
 
 import type { Steps } from "./steps.ts";
 

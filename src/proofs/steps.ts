@@ -5,7 +5,7 @@ export type IsDecided = () => boolean;
 
 export type Steps<Result> = Generator<IsDecided | undefined, Result, undefined>;
 
-/** One long step. Pauses before it. */
+/** Pauses, and then runs one long step. */
 export function* inItsOwnTurn<Result>(compute: () => Result): Steps<Result> {
   yield;
   return compute();

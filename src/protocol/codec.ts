@@ -97,11 +97,11 @@ export interface PeerHeader {
   readonly address?: string;
   /** The answers come in the response. Replicas of older releases need to be told so. */
   readonly answer: "response";
-  /** From a leader to a replica whose state differs from the majority's: the digest that it should have. */
+  /** A leader sends this to a replica whose state differs from the majority's. It is the digest that the replica should have. */
   readonly differs?: OutcomePoint;
-  /** From a leader: the addressee lacks entries and has stored none for the detection period. */
+  /** A leader sets this if the addressee lacks entries and has stored none for the detection period. */
   readonly stalled?: true;
-  /** From a leader whose writes or calls are slow: how long to wait for its next message. */
+  /** The adaptive election timeout. A leader whose writes or calls are slow says how long to wait for its next message. */
   readonly patience_ms?: number;
 }
 
@@ -145,7 +145,7 @@ interface PeerMessages {
   readonly messages: readonly PeerMessage[];
   /** Clients of this peer listen to Ephemeral events. */
   readonly listening?: true;
-  /** On the peer's clock; absent in answers of older code. */
+  /** The time on the peer's clock. It is absent in answers of older code. */
   readonly time?: number;
   /** How far the peer has applied the log, and a digest of the outcomes. */
   readonly outcomes?: OutcomePoint;
@@ -157,7 +157,7 @@ interface PeerMessages {
 
 /** Why a peer took no message. */
 export type PeerRefusal =
-  /** It has no configuration: not yet, or not any more. */
+  /** The peer has no configuration: it has not joined yet, or has lost it. */
   | { readonly v: number; readonly type: "blank"; readonly incarnation: string }
   /** The sender was removed from the group, for good. */
   | { readonly v: number; readonly type: "removed" }

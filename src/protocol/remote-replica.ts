@@ -11,10 +11,10 @@ export const ADDRESSEE_HEADER = "x-troika-addressee";
 /** The replica that the caller speaks for. */
 export const SENDER_HEADER = "x-troika-sender";
 export const KEY_HEADER = "x-troika-key";
-/** Before the path of a call that is answered by text, as {@link ReplicaStub.ask} does. */
+/** This prefix marks the path of a call that is answered by text, as {@link ReplicaStub.ask} does. */
 export const ASK_PREFIX = "/ask";
 
-/** No call of the router takes longer. It ends earlier with the request that needs it. */
+/** No call of the router takes longer than this. A call ends earlier if its request does. */
 const ASK_MS_MAX = 60_000;
 
 /** Sends requests to other hosts, with the certificate of this one. */
@@ -22,7 +22,7 @@ export interface HostNetwork {
   fetch(url: string, init: object): Promise<Response>;
 }
 
-/** Undefined in a Worker that reaches no hosts. */
+/** What a Worker needs to reach replicas on hosts. The fields are undefined in a Worker that reaches none. */
 export interface HostAccess {
   readonly network: HostNetwork | undefined;
   readonly hosts: Hosts | undefined;

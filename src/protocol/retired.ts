@@ -11,9 +11,9 @@ export interface RetiredRequest {
 }
 
 export interface RetiredReplica {
-  /** Names of the replicas that it knows of. */
+  /** The names of the replicas that the object knows. */
   readonly members: readonly ReplicaName[];
-  /** 0 if it is a member of no group. */
+  /** The size is 0 if the object is a member of no group. */
   readonly bytes: number;
 }
 

@@ -20,7 +20,7 @@ export type ReplicaName = string;
 
 /** Calls with one JSON text as request and one as response. The response to any of them may also be {@link Declined}. */
 export interface ReplicaCalls {
-  /** {@link Appended} only with `wait_ms`. */
+  /** The response is {@link Appended} only if the request has `wait_ms`. */
   readonly "/propose": { readonly request: Propose; readonly response: Applied | Appended };
   /** Proposals of several requests. Each has an answer of its own. */
   readonly "/proposals": {
@@ -47,12 +47,12 @@ export interface ReplicaCalls {
   };
   /** The outcome of the last line, or of the first that was refused. */
   readonly "/import": { readonly request: ImportLines; readonly response: Applied | Appended };
-  /** Never waits for a leader, and does not wake an idle group. */
+  /** This call never waits for a leader, and does not wake an idle group. */
   readonly "/observe": {
     readonly request: Observe;
     readonly response: Answer<Observations[keyof Observations]>;
   };
-  /** Works also while the replica is stopped. */
+  /** This call also works while the replica is stopped. */
   readonly "/fault": { readonly request: Fault; readonly response: Answer<object> };
 }
 
@@ -70,12 +70,12 @@ export interface ReplicaStreams {
 
 /** A replica as its callers reach it. */
 export interface ReplicaStub {
-  /** Undefined: a peer asked, and a fault keeps this replica from hearing its peers. */
+  /** Resolves with undefined if the caller is a peer, and an injected fault keeps this replica from hearing its peers. */
   ask(path: string, text: string, request_id?: string): Promise<string | undefined>;
   fetch(url: string, init: object): Promise<Response>;
 }
 
-/** For a command that grants leases. The proposer makes it, because the state machine has no randomness. */
+/** Makes the nonce for a command that grants leases. The proposer does this, because the state machine has no randomness. */
 export function newNonce(): Nonce {
   // Both ends of a UUID are random. A buffer for `getRandomValues` costs more.
   const uuid = crypto.randomUUID();
@@ -84,9 +84,12 @@ export function newNonce(): Nonce {
 
 export interface Propose {
   readonly command: Command;
-  /** Answer with {@link Appended} if the command is not applied after so long. Absent: wait until it is applied. */
+  /**
+   * The replica answers with {@link Appended} if the command is not applied after this time. Without it, the replica waits
+   * until it is.
+   */
   readonly wait_ms?: number;
-  /** The router gives up after so long. A command that is not in the log by then is dropped. */
+  /** The router gives up after this time. A command that is not in the log by then is dropped. */
   readonly expires_in_ms?: number;
 }
 
@@ -94,10 +97,10 @@ export interface Propose {
 export interface Appended {
   readonly type: "appended";
   readonly index: number;
-  /** After an import: what the log index of an operation has more than `index`. */
+  /** After an import, the log index of an operation is `index` plus this offset. */
   readonly offset?: number;
   readonly term: number;
-  /** Held by a majority, as far as the leader knows. */
+  /** Whether a majority has stored the entry, as far as the leader knows. */
   readonly replicated?: boolean;
 }
 
@@ -133,8 +136,9 @@ export type {
 } from "../state-machine/views.ts";
 
 /**
- * `linearizable`: after a read grant, from this replica's own applied state. `leader`: from the state of a replica
- * that believes it leads, without a round: for what is checked again on apply. `stale`: as it stands here.
+ * A `linearizable` read waits for a read grant, and then uses this replica's applied state. A `leader` read uses the state
+ * of a replica that believes it leads, without a round, which is enough for what is checked again on apply. A `stale` read
+ * uses the state as it is.
  */
 export type Consistency = "linearizable" | "leader" | "stale";
 
@@ -183,7 +187,7 @@ export interface ImportLines {
   readonly export_id: string;
   /** Number of the first line. */
   readonly first: number;
-  /** At least one. */
+  /** A call has at least one line. */
   readonly items: readonly ExportLine[];
 }
 
@@ -191,7 +195,7 @@ export interface ImportLines {
 export interface Observations {
   readonly health: Health;
   readonly status: Status;
-  /** In Prometheus text. */
+  /** The metrics in the text format of Prometheus. */
   readonly metrics: string;
   readonly leadership: Leadership;
   readonly cluster: ClusterView;
@@ -274,7 +278,10 @@ export interface Leadership {
   readonly term: number;
   readonly leader?: ReplicaName;
   readonly leads: boolean;
-  /** A write could commit now: leads, term established, heard from a majority within the leader stickiness period. */
+  /**
+   * Whether a write could commit now: this replica leads, its term is established, and it has heard from a majority within
+   * the leader stickiness period.
+   */
   readonly ready: boolean;
   /** The members since the entry `members_index`, as far as this replica has applied the log. */
   readonly members?: readonly ReplicaName[];
@@ -294,29 +301,33 @@ export interface Fault {
 export interface Applied {
   readonly type: "applied";
   readonly index: number;
-  /** After an import: what the log index of an operation has more than `index`. */
+  /** After an import, the log index of an operation is `index` plus this offset. */
   readonly offset?: number;
   readonly term: number;
   readonly outcome: Outcome;
-  /** The first answer, given again because the client repeated its idempotency key. */
+  /** Whether this is the stored first answer, because the client repeated its idempotency key. */
   readonly replayed: boolean;
 }
 
 export interface Answer<Result = unknown> {
   readonly type: "answer";
   readonly applied_index: number;
-  /** Only in answers about leases, so that a worker can tell a restored cluster from the one that granted its lease. */
+  /** Only answers about leases have this, so that a worker can tell a restored cluster from the one that granted its lease. */
   readonly founding_id?: string | undefined;
   readonly result: Result;
 }
 
-/** Nothing happened. */
+/** The replica cannot serve the call now, and the call has had no effect. */
 export type Unavailable = Extract<Declined, { readonly type: "unavailable" }>;
 
+/**
+ * A replica has not served a call, and another replica or a later call may. {@link Refused} is different: there the state machine
+ * has judged the request itself.
+ */
 export type Declined =
-  /** Ask `leader`. Nothing happened here. */
+  /** The call has had no effect, and the caller should ask `leader`. */
   | { readonly type: "not-leader"; readonly leader?: ReplicaName; readonly term: number }
-  /** Nothing happened. */
+  /** The replica cannot serve the call now, and the call has had no effect. */
   | {
       readonly type: "unavailable";
       readonly code:
@@ -332,7 +343,10 @@ export type Declined =
       readonly detail: string;
       readonly retry_after_ms: number;
     }
-  /** Appended, but leadership was lost before it was committed: it may commit later. Repeat under the same id. */
+  /**
+   * The command was appended, but leadership was lost before the commit, so it may commit later. The caller repeats it
+   * under the same id.
+   */
   | {
       readonly type: "outcome-unknown";
       readonly detail: string;

@@ -8,14 +8,17 @@ import { type HostNetwork, RemoteReplica } from "./remote-replica.ts";
 import { nameOf } from "./replica-id.ts";
 import type { ReplicaName, ReplicaStub } from "./rpc.ts";
 
-/** What is needed of a `DurableObjectNamespace`. */
+/** The methods of a `DurableObjectNamespace` that are used here. */
 export interface ReplicaNamespace<Id, Stub> {
   idFromName(name: string): Id;
   get(id: Id, options?: object): Stub;
   jurisdiction?(jurisdiction: Jurisdiction): ReplicaNamespace<Id, Stub>;
 }
 
-/** Undefined without a jurisdiction, and on workerd, which has none: a local cluster runs with the variables of a deployed one. */
+/**
+ * Returns undefined without a jurisdiction, and on workerd, which has none, because a local cluster runs with the
+ * variables of a deployed one.
+ */
 export function within<Id, Stub>(
   namespace: ReplicaNamespace<Id, Stub>,
   jurisdiction: Jurisdiction | undefined,

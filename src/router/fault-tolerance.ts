@@ -4,12 +4,12 @@
  */
 import type { Overview, ReplicaOverview } from "../api/overview.ts";
 
-/** A follower that has heard nothing from the leader for so long is worth a word. */
+/** A follower that has heard nothing from the leader for this time is reported. */
 const SILENT_MS = 5_000;
 
 export interface GroupView
   extends Pick<Overview, "asleep" | "voters" | "quorum" | "failures_tolerated_now" | "warnings"> {
-  /** One for each member. */
+  /** The list has one entry for each member. */
   readonly replicas: readonly ReplicaOverview[];
   /** Number of replicas in the configuration of the deployment. */
   readonly configured: number;

@@ -9,13 +9,13 @@ import { family, histograms, type Labels } from "../telemetry/prometheus.ts";
 import { type Series, Totals } from "../telemetry/totals.ts";
 import { isRecent } from "./recent.ts";
 
-/** Well within the 30 s for which the platform lets a request go on after its response. */
+/** The delay is well within the 30 s for which the platform lets a request go on after its response. */
 const REPORT_AFTER_MS = 10_000;
 
 /** Gives counts to a replica. Returns all that this one has, or undefined if it did not take them. */
 type Deliver = (added: readonly Series[]) => Promise<readonly Series[] | undefined>;
 
-/** Since the last {@link collect}. To count a request must be cheap. */
+/** The counts since the last {@link collect}. They are kept separately, because counting a request must be cheap. */
 const fresh = new Map<
   string,
   { readonly name: string; readonly labels: Labels; readonly times: Histogram }
@@ -67,7 +67,10 @@ async function report(deliver: Deliver): ReturnType<Deliver> {
   return totals;
 }
 
-/** After a request to `route`. Returns what it must stay alive for, unless an earlier request will report its count. */
+/**
+ * Schedules a report after a request to `route`. Returns the promise that the request must stay alive for, unless an
+ * earlier request will report its count.
+ */
 export function reportSoon(route: string, deliver: Deliver): Promise<unknown> | undefined {
   if (isRecent(scheduledAt, REPORT_AFTER_MS) || isScrape(route)) return undefined;
   scheduledAt = Date.now();

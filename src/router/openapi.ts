@@ -148,7 +148,7 @@ function problemObjects(components: Components, route: Route): Json {
   );
 }
 
-/** Merges the two for a status that has both, like the 503 of `GET /health`. */
+/** Merges responses and problems, because a status can have both, like the 503 of `GET /health`. */
 function withProblems(responses: Json, problems: Json): Json {
   const both = Object.keys(responses).filter((status) => status in problems);
   const merged = both.map((status) => {

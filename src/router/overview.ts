@@ -5,9 +5,9 @@ import type { Reported } from "./cluster-client/cluster-client.ts";
 import { type FaultTolerance, faultToleranceOf } from "./fault-tolerance.ts";
 import type { RequestContext } from "./route.ts";
 
-/** Enough for an object that has to be loaded, far from the viewer. */
+/** The timeout is long enough for an object that has to be loaded, far from the viewer. */
 export const ANSWER_MS = 2_000;
-/** So long before the certificate of a host expires, there is a warning. */
+/** The overview warns this long before the certificate of a host expires. */
 const CERTIFICATE_WARNING_MS = 30 * 86_400_000;
 
 export async function readOverview({

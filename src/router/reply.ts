@@ -24,7 +24,7 @@ export function jsonWithoutId(status: number, body: unknown, headers: HeaderFiel
   return jsonReply(status, JSON.stringify(body), headers);
 }
 
-/** Adds the same fields to the JSON text of an object with at least one field. */
+/** Adds `request_id` and `warnings` to the JSON text of an object with at least one field. */
 export function jsonText(
   { request_id, warnings }: Pick<RequestContext, "request_id" | "warnings">,
   text: string,

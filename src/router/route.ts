@@ -155,7 +155,7 @@ interface RouteOptions<Path extends string, Query extends z.ZodObject, Body exte
   readonly body?: Body;
   /** 256 KiB by default. */
   readonly bodyBytesMax?: number;
-  /** Used for an empty body. Without it, an empty body is an error. */
+  /** This value stands in for an empty body. Without it, an empty body is an error. */
   readonly bodyDefault?: object;
   /** `null` in the body is an error. Elsewhere it means absent. */
   readonly refusesNull?: true;

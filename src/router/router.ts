@@ -121,7 +121,7 @@ async function dispatch(
   });
 
   const client = clientNetwork(request);
-  // Checked before authentication, so that it also limits attempts to guess a token.
+  // The address is checked before authentication, so that the limit also slows attempts to guess a token.
   const tooFast =
     client === undefined ? undefined : rateProblem({ request, configuration }, "address", client);
   const early = tooFast ?? originProblem(request, configuration);
@@ -193,7 +193,7 @@ function unexpected(error: unknown, request_id: string): Problem {
   );
 }
 
-/** Undefined if the configuration is invalid. Then `dispatch` returns the problem. */
+/** Returns undefined if the configuration is invalid. Then `dispatch` returns the problem. */
 function validConfiguration({ env }: RouterOptions): Configuration | undefined {
   try {
     return parseConfiguration(env);

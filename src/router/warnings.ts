@@ -10,7 +10,7 @@ import { lettersOf, nearMiss } from "../config/near-miss.ts";
 
 const WARNINGS_MAX = 20;
 const NAME_LENGTH_MAX = 64;
-/** Each is compared with the known names, which takes time. */
+/** The number of unknown fields is limited, because each is compared with the known names, which takes time. */
 const UNKNOWN_FIELDS_MAX = 20_000;
 
 /** Fields that prevent harm. A request in which one is misspelt would do that harm. */
@@ -27,7 +27,10 @@ type Schema = z.core.$ZodType;
 
 const objectSchemas = new WeakMap<Schema, z.ZodObject | null>();
 
-/** Null for a schema of anything else. Remembered, because zod's `instanceof` is slow, and a batch asks for each item. */
+/**
+ * Returns null if the schema is not that of an object. The result is cached, because zod's `instanceof` is slow, and a
+ * batch asks for each item.
+ */
 function objectOf(schema: Schema): z.ZodObject | null {
   let object = objectSchemas.get(schema);
   if (object === undefined) {
@@ -44,7 +47,10 @@ function safeguardLike(name: string, objects: readonly z.ZodObject[]): string | 
   return nearMiss(WORDS_FOR_EXPECT.test(lettersOf(name)) ? "expect" : name, safeguards);
 }
 
-/** Not if the object has the right field too, or if the value is what its absence means: then nothing is lost. */
+/**
+ * Returns the content field that `name` probably means. Returns undefined if nothing is lost: the object has the right
+ * field too, or the value equals the default.
+ */
 function contentLike(name: string, fields: object, objects: readonly z.ZodObject[]): string | undefined {
   const given = fields as Readonly<Record<string, unknown>>;
   const has = (field: string): boolean => objects.some(({ shape }) => field in shape);

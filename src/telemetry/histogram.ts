@@ -19,7 +19,7 @@ export class Histogram {
     this.#sum_ms = sum_ms;
   }
 
-  /** As the constructor takes them. Those of two histograms can be added. */
+  /** The values in the form that the constructor takes. Those of two histograms can be added. */
   get values(): readonly number[] {
     return [this.#count, this.#sum_ms, ...this.#counts];
   }

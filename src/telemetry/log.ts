@@ -34,7 +34,10 @@ export function logLine(event: LogEvent, now: number): string {
 export type LogFormat = "text" | "json";
 let format: LogFormat = "text";
 
-/** For the whole isolate. Workers Logs indexes only the fields of objects, and takes the level from the method of `console`. */
+/**
+ * Sets the format for the whole isolate. Workers Logs indexes only the fields of objects, and takes the level from the
+ * method of `console`.
+ */
 export function setLogFormat(chosen: LogFormat): void {
   format = chosen;
 }

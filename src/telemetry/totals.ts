@@ -5,7 +5,7 @@ import type { Labels } from "./prometheus.ts";
 /** A counter has one value, a histogram has {@link Histogram.values}. */
 export type Series = readonly [name: string, labels: Labels, values: readonly number[]];
 
-/** At most 400 bytes each, so that all fit into one row. Those that have not grown for the longest time make room. */
+/** A series takes at most 400 bytes, so this many fit into one row. Those that have not grown for the longest time make room. */
 const SERIES_MAX = 1_000;
 
 export class Totals {

@@ -32,9 +32,9 @@ describe("the timeline of a task", () => {
       completed_at: at(1_855),
       ended_index: 48_131,
     } as const;
-    const { length_ms, lanes } = timelineOf(task, [lost, proved], START + 60_000);
+    const { length_ms, rows } = timelineOf(task, [lost, proved], START + 60_000);
     expect(length_ms).toBe(1_855);
-    expect(lanes.map(({ title, tone, bars, entry }) => [title, tone, bars, entry])).toEqual([
+    expect(rows.map(({ title, tone, bars, entry }) => [title, tone, bars, entry])).toEqual([
       ["Submitted", "accent", [{ from_ms: 0, to_ms: 0 }], 48_120],
       [
         "Waited",
@@ -50,7 +50,7 @@ describe("the timeline of a task", () => {
       ["Verified", "done", [{ from_ms: 1_838, to_ms: 1_855 }], undefined],
       ["Completed", "accent", [{ from_ms: 1_855, to_ms: 1_855 }], 48_131],
     ]);
-    expect(lanes.map(({ text }) => text)).toEqual([
+    expect(rows.map(({ text }) => text)).toEqual([
       "",
       "210 ms, later 10 ms more",
       "was lost after 380 ms; this costs no attempt",
@@ -60,29 +60,29 @@ describe("the timeline of a task", () => {
     ]);
   });
 
-  test("while a prover has the task, its lane ends at the time of the last refresh", () => {
+  test("while a prover has the task, its row ends at the time of the last refresh", () => {
     const { granted_at, attempt, worker_id } = proved;
     const running = { attempt, worker_id, granted_at };
     const task = { status: "in_progress", created_at: at(0) } as const;
-    const { length_ms, lanes } = timelineOf(task, [lost, running], START + 5_000);
+    const { length_ms, rows } = timelineOf(task, [lost, running], START + 5_000);
     expect(length_ms).toBe(5_000);
-    expect(lanes.at(-1)).toMatchObject({
+    expect(rows.at(-1)).toMatchObject({
       bars: [{ from_ms: 600, to_ms: 5_000 }],
       open: true,
       tone: "running",
     });
-    expect(lanes[1]).toMatchObject({ title: "Waited", open: false });
+    expect(rows[1]).toMatchObject({ title: "Waited", open: false });
   });
 
   test("a task that waits again after an attempt", () => {
     const task = { status: "pending", created_at: at(0) } as const;
-    const { lanes } = timelineOf(task, [lost], START + 1_000);
-    expect(lanes[1]).toMatchObject({ open: true, text: "210 ms, later 410 ms more" });
+    const { rows } = timelineOf(task, [lost], START + 1_000);
+    expect(rows[1]).toMatchObject({ open: true, text: "210 ms, later 410 ms more" });
   });
 
   test.each([1_238, 1_237, 1_300])("%i ms of computing are no part of an attempt of 1.24 s", (proved_ms) => {
     const task = { status: "completed", created_at: at(0), completed_at: at(1_855) } as const;
-    expect(timelineOf(task, [{ ...proved, proved_ms }], START).lanes[2]?.text).toBe("proved in 1.24 s");
+    expect(timelineOf(task, [{ ...proved, proved_ms }], START).rows[2]?.text).toBe("proved in 1.24 s");
   });
 
   test.each([
@@ -91,14 +91,14 @@ describe("the timeline of a task", () => {
     ["transient", "failed after 380 ms because of a temporary fault; this costs no attempt"],
   ])("a failure with the cause %s", (cause, text) => {
     const task = { status: "pending", created_at: at(0) } as const;
-    expect(timelineOf(task, [{ ...lost, outcome: "failed", cause }], START).lanes[2]?.text).toBe(text);
+    expect(timelineOf(task, [{ ...lost, outcome: "failed", cause }], START).rows[2]?.text).toBe(text);
   });
 
   test("an attempt that is resumed after another one keeps its place, and its time is no wait", () => {
     const resumed = { attempt: 1, worker_id: "pool-a", granted_at: at(100) };
     const task = { status: "in_progress", created_at: at(0) } as const;
-    const { lanes } = timelineOf(task, [{ ...lost, attempt: 2 }, resumed], START + 900);
-    expect(lanes.slice(1).map(({ title, text }) => `${title}: ${text}`)).toEqual([
+    const { rows } = timelineOf(task, [{ ...lost, attempt: 2 }, resumed], START + 900);
+    expect(rows.slice(1).map(({ title, text }) => `${title}: ${text}`)).toEqual([
       "Waited: 100 ms",
       "Attempt 1: proving for 800 ms",
       "Attempt 2: was lost after 380 ms; this costs no attempt",
@@ -107,15 +107,15 @@ describe("the timeline of a task", () => {
 
   test("a refresh that is older than the task gives no negative lengths", () => {
     const task = { status: "pending", created_at: at(0) } as const;
-    const { length_ms, lanes } = timelineOf(task, [], START - 1_000);
+    const { length_ms, rows } = timelineOf(task, [], START - 1_000);
     expect(length_ms).toBe(0);
-    expect(lanes[1]).toMatchObject({ bars: [{ from_ms: 0, to_ms: 0 }], open: true });
+    expect(rows[1]).toMatchObject({ bars: [{ from_ms: 0, to_ms: 0 }], open: true });
   });
 
   test("a task that was cancelled before a prover had it waited until then", () => {
     const task = { status: "cancelled", created_at: at(0), completed_at: at(900), ended_index: 7 } as const;
-    const { lanes } = timelineOf(task, [], START + 5_000);
-    expect(lanes.map(({ title, text, tone }) => [title, text, tone])).toEqual([
+    const { rows } = timelineOf(task, [], START + 5_000);
+    expect(rows.map(({ title, text, tone }) => [title, text, tone])).toEqual([
       ["Submitted", "", "accent"],
       ["Waited", "900 ms", "waiting"],
       ["Cancelled", "", "muted"],

@@ -45,7 +45,7 @@ it("while POST /api/v1/proofs/verify is busy, other checks wait and completions 
   expect(await busy).toEqual({ type: "too-busy" });
 });
 
-it("reports no negative duration of a verification if the clock is set back: an export with one could not be imported", async () => {
+it("reports no negative duration of a verification if the clock is set back, so that exports stay valid", async () => {
   const fake = fakeGroup("coordinator-1");
   const lease = { task_id: TASK, circuit: "noop", public_inputs: ["1"], worker_id: "w", status: "assigned" };
   const completed = { type: "completed", task_id: TASK, duplicate: false, accepted_late: false, leases: [] };

@@ -205,7 +205,7 @@ describe("a call", () => {
     expect(calls.slice(2).map(({ ids }) => ids)).toEqual([["4", "5", "6"]]);
   });
 
-  it("fails for all in it. For ten seconds each travels alone: the replica may be of the release before", async () => {
+  it("fails for all its proposals, which are then sent singly for ten seconds, in case the replica is older", async () => {
     const { calls, propose } = leader();
     void propose(1);
     const failing = [propose(2), propose(3)].map((answer) => answer.catch(({ message }: Error) => message));

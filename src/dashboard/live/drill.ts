@@ -14,11 +14,11 @@ import { client, clientOf } from "./session.ts";
 
 const WRITABLE_MS_MAX = 15_000;
 const PAUSE_MS = 10;
-/** How long the proofs that were being made are awaited. */
+/** How long the drill waits for the proofs that were under way. */
 const PROOFS_MS_MAX = 120_000;
 const PROOFS_MAX = 100;
 
-/** The last one of this page. */
+/** The last drill that was started from this page. */
 export const drill = signal<Drill | undefined>(undefined);
 let watching = new AbortController();
 
@@ -52,7 +52,8 @@ function endWhenProved(): void {
 }
 
 /**
- * Calls `use` with a client of `replica`. The local port of another replica has no route for it: then with the client of the page.
+ * Calls `use` with a client of `replica`. The local port of another replica has no route for it, so there the page's own
+ * client is used.
  */
 function asking<Result>(replica: string, use: (of: Client) => Promise<Result>): Promise<Result> {
   return use(clientOf(replica)).catch((error: unknown) => {
@@ -97,7 +98,7 @@ async function forgetEarlier(replica: string): Promise<void> {
   }));
 }
 
-/** For when the election was not seen on a stream. */
+/** Notes the new leader if the election was not seen on a stream. */
 async function noteLeader({ at_ms }: NonNullable<Drill["writable"]>): Promise<void> {
   const { leader: now, term } = await clientOf().overview();
   note(({ leader, next }) =>
@@ -108,7 +109,7 @@ async function noteLeader({ at_ms }: NonNullable<Drill["writable"]>): Promise<vo
 }
 
 export async function startDrill(kind: Drill["kind"]): Promise<void> {
-  // The page can have the view of one replica alone.
+  // The page may show the view of a single replica, so the whole cluster is asked.
   const seen = await clientOf()
     .overview()
     .catch(() => overview.peek());
@@ -126,7 +127,7 @@ export async function startDrill(kind: Drill["kind"]): Promise<void> {
   const relax = watchClosely();
   const started = performance.now();
   drill.value = { kind, leader, proving, accepted: new Set() };
-  // Without the stream, `/readyz` and the overview remain.
+  // If the stream fails, the drill still has `/readyz` and the overview.
   listen(witness, started, drilled.signal).catch(() => undefined);
   const done = await act(what, async () => {
     if (kind === "stop") await clientOf().fault(leader, "stop");

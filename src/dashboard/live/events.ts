@@ -10,7 +10,7 @@ import { client, noteError } from "./session.ts";
 const PER_SECOND_MAX = 200;
 
 export interface SystemEvent {
-  /** Its place in the log; undefined for what was not stored. */
+  /** The event's place in the log. It is undefined for an event that was not stored. */
   readonly id: string | undefined;
   readonly name: string;
   readonly body: Readonly<Record<string, unknown>>;
@@ -31,7 +31,7 @@ export function follow(listener: Listener): () => void {
   };
 }
 
-/** Undefined for an event that a client has appended. */
+/** Returns undefined for an event that a client has appended. */
 export function systemEvent({ id, event }: StreamedEvent): SystemEvent | undefined {
   if (!("System" in event)) return undefined;
   const [entry] = Object.entries(event.System as Readonly<Record<string, SystemEvent["body"]>>);

@@ -22,7 +22,7 @@ export const refreshedAt = signal<number | undefined>(undefined);
 export const failure = signal<ClientError | undefined>(undefined);
 export const paused = signal(false);
 const hidden = signal(document.hidden);
-/** Views that need a refresh every 250 ms, for some seconds. */
+/** The number of views that need a refresh every 250 ms. */
 const watchers = signal(0);
 
 /** Whether anything may be asked without a user's action. */

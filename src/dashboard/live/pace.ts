@@ -7,7 +7,7 @@ const PAUSE_MS = 2_000;
 
 type Read = () => Promise<unknown>;
 
-/** In the order in which they were added. */
+/** The reads that wait, in the order in which they were added. */
 const due = new Set<Read>();
 let timer: ReturnType<typeof setTimeout> | undefined;
 /** When the next read may begin. */

@@ -8,7 +8,7 @@ import { client, noteError } from "./session.ts";
 
 export type Role = NonNullable<Session["role"]>;
 
-/** Undefined until the first answer. */
+/** The session is undefined until the server has answered. */
 export const session = signal<Pick<Session, "role" | "faults"> | undefined>(undefined);
 
 export function mayAct(needed: Role): boolean {

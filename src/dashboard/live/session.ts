@@ -11,7 +11,7 @@ export const token = signal(sessionStorage.getItem(KEY) ?? localStorage.getItem(
 /** The API has refused a request because it had no valid token. */
 export const tokenRefused = signal(false);
 
-/** @param remembered on this machine; otherwise for this tab alone */
+/** @param remembered whether the browser keeps the token; otherwise only this tab has it */
 export function setToken(text: string | undefined, remembered = false): void {
   sessionStorage.removeItem(KEY);
   localStorage.removeItem(KEY);

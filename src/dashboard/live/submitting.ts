@@ -21,7 +21,7 @@ function useIdempotencyKey(): (body: string) => string {
   };
 }
 
-/** The input of this task is the same as that of the new one. */
+/** Describes the earlier task that has the same input as the new one. */
 async function describeEarlier(task_id: string): Promise<string> {
   const { status, completed_at } = await client.peek().tasks.get(task_id);
   return status === "completed" && completed_at !== undefined

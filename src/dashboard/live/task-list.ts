@@ -11,7 +11,7 @@ import { client } from "./session.ts";
 
 const PAGE = 100;
 const ROWS_MAX = 500;
-/** For one search that the user has asked for. One request examines about a thousand ended tasks. */
+/** One search sends at most this many requests. Each examines about a thousand ended tasks. */
 const REQUESTS_MAX = 5;
 
 export interface TaskRows extends List<TaskView> {
@@ -23,7 +23,7 @@ export interface TaskList {
   readonly answer: Answer<TaskRows>;
   /** The list does not begin with the newest task. */
   readonly isOlder: boolean;
-  /** Undefined at the end of the list. */
+  /** This is undefined at the end of the list. */
   readonly more: { readonly title: string; readonly run: () => Promise<void> } | undefined;
   readonly showNewest: () => Promise<void>;
   readonly reload: () => Promise<void>;
@@ -49,7 +49,7 @@ function notAfter(time: string, { created_before }: Filter): string {
   return new Date(Math.min(bound, given)).toISOString();
 }
 
-/** Use a new component for another filter. */
+/** The filter must not change, so callers make a new component for another filter. */
 export function useTaskList(filter: Filter): TaskList {
   const wanted = useSignal(PAGE);
   const start = useSignal<string | undefined>(undefined);

@@ -14,9 +14,9 @@ export interface FailureGroup {
   readonly count: number;
   /** When the newest one failed. */
   readonly last: string | undefined;
-  /** What its prover has written about it, in one line. */
+  /** The prover's message about the failure, in one line. */
   readonly message: string | undefined;
-  /** Whether all have this message. */
+  /** Whether all tasks of the group have this message. */
   readonly alike: boolean;
 }
 
@@ -31,7 +31,7 @@ function messageOf({ error = "" }: Failed): string | undefined {
   return headline(error.slice(error.indexOf(":") + 1)) || undefined;
 }
 
-/** The largest groups first. */
+/** Groups the tasks by their reasons, with the largest group first. */
 export function failureGroups(tasks: readonly Failed[]): readonly FailureGroup[] {
   const groups = new Map<string, FailureGroup>();
   for (const task of tasks) {
@@ -47,7 +47,7 @@ export function failureGroups(tasks: readonly Failed[]): readonly FailureGroup[]
   return [...groups.values()].sort((one, other) => other.count - one.count);
 }
 
-/** A message that only some tasks have does not pass for that of all. */
+/** Shows a message as that of the whole group only if all its tasks have it. */
 export function detailOf({ worker_id, reason, message, alike }: FailureGroup): string {
   const what = `${worker_id ?? "A prover"} ${reason}`;
   if (message === undefined) return what;

@@ -9,7 +9,7 @@ export interface CircuitRow {
   readonly paused: boolean;
   readonly retired: boolean;
   readonly warnings: readonly string[];
-  /** Undefined if the overview does not tell: to a tenant, or of very many circuits. */
+  /** This is undefined if the overview leaves the circuit out, as it does for a tenant or when there are very many circuits. */
   readonly load: CircuitOverview | undefined;
 }
 

@@ -10,7 +10,7 @@ export interface Drill {
   readonly writable?: { readonly at_ms: number; readonly resolution_ms: number };
   /** Tasks that provers had at that time. */
   readonly proving: ReadonlySet<string>;
-  /** Those whose proofs the new leader has accepted. */
+  /** The tasks of `proving` whose proofs the new leader has accepted. */
   readonly accepted: ReadonlySet<string>;
   readonly failure?: string;
   /** The stopped replica was started again from this page. */
@@ -38,7 +38,7 @@ export function drillSteps({ kind, leader, next, writable }: Drill): readonly Dr
   return steps.sort((one, other) => one.at_ms - other.at_ms);
 }
 
-/** Undefined if nothing was being proved. */
+/** Returns undefined if nothing was being proved. */
 export function provingSentence({ proving, accepted }: Drill): string | undefined {
   if (proving.size === 0) return undefined;
   const arrived = [...proving].filter((task_id) => accepted.has(task_id)).length;

@@ -97,9 +97,9 @@ function textOf({ kind }: InputField, value: Json | undefined): string {
 }
 
 export interface Reading {
-  /** Undefined if it is left out. */
+  /** The value is undefined if the field is left out. */
   readonly value: Json | undefined;
-  /** Only for texts that cannot be sent. The server checks everything else, and its sentences are better. */
+  /** Errors are reported only for texts that cannot be sent. The server checks everything else, and its sentences are better. */
   readonly errors: readonly FieldError[];
 }
 
@@ -126,7 +126,7 @@ export function read(draft: Draft, masked = false, at: Position = BODY): Reading
   if (draft.kind === "input" && masked && draft.field.secret) return { value: HIDDEN, errors: [] };
   if (draft.kind === "input") return readInput(draft.field, draft.text, at);
   if (draft.kind === "list") {
-    // Empty items at the end are not meant. Those before others are, so that errors name the right item.
+    // Empty items at the end are dropped. Those before other items stay, so that errors name the right item.
     const length = Math.max(draft.field.min, draft.items.findLastIndex(isFilled) + 1);
     const items = draft.items.slice(0, length).map((item, i) => read(item, masked, below(at, i, true)));
     return { value: items.map(({ value = "" }) => value), errors: items.flatMap(({ errors }) => errors) };
@@ -191,7 +191,7 @@ const EXPECTED: Readonly<Record<InputField["kind"], string>> = {
   json: "JSON",
 };
 
-/** Undefined for a text that has no such value. */
+/** Returns undefined if the text is no value of the field's kind. */
 function parse({ kind }: InputField, text: string): Json | undefined {
   switch (kind) {
     case "text":

@@ -7,7 +7,7 @@ export function count(value: number): string {
   return number.format(value);
 }
 
-/** `12.3K`, for where a long number has no room. */
+/** Writes a number like `12.3K`, where a long one has no room. */
 export function shortCount(value: number): string {
   return value < 10_000 ? count(value) : compact.format(value);
 }
@@ -33,7 +33,7 @@ export function duration(ms: number): string {
   return `${Math.floor(hours / 24)} days`;
 }
 
-/** `12 s`, `3 min`, `2 h`, `4 days`: for what grows while it is shown. */
+/** Writes a duration like `12 s`, `3 min`, `2 h` or `4 days`. It is rough, because it grows while it is shown. */
 export function roughDuration(ms: number): string {
   const seconds = ms / 1_000;
   if (seconds < 60) return `${Math.floor(seconds)} s`;
@@ -52,7 +52,7 @@ export function age(time: number, now: number): string {
   return shortDay(time);
 }
 
-/** `just started`, `for 12 s`, `for 3 min`: for what has begun and not ended. */
+/** Writes how long something has been running, like `just started`, `for 12 s` or `for 3 min`. */
 export function runningTime(start: number, now: number): string {
   const ms = now - start;
   return ms < 5_000 ? "just started" : `for ${roughDuration(ms)}`;
@@ -69,11 +69,11 @@ export const shortDay = formatter({ day: "numeric", month: "short" });
 export const day = formatter({ dateStyle: "medium" });
 /** `8:04 PM` or `20:04` */
 export const shortClock = formatter({ timeStyle: "short" });
-/** With seconds. */
+/** Writes the time of day with seconds. */
 export const clock = formatter({ timeStyle: "medium" });
 /** `Dec 4, 2026, 8:04 PM` */
 export const dayAndClock = formatter({ dateStyle: "medium", timeStyle: "short" });
-/** With seconds. */
+/** Writes the date and the time of day with seconds. */
 export const exactTime = formatter({ dateStyle: "medium", timeStyle: "medium" });
 
 /** The clock, and the day if it is not that of `now`. */

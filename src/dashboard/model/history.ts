@@ -49,7 +49,7 @@ export function together(circuits: readonly Work[], bounds: Column): Work {
   };
 }
 
-/** The same history in longer steps. */
+/** Returns the history in longer steps. */
 export function inSteps(history: History, seconds: number): History {
   const starts = history.times.map((time) => Math.floor(time / seconds) * seconds);
   const times = [...new Set(starts)];

@@ -7,7 +7,7 @@ import { endingOf } from "./tasks/timeline.ts";
 export type Word = string | { readonly task: string } | { readonly prover: string };
 
 export interface LogLine {
-  /** Its place in the log. Undefined for what a replica observed itself: that is in no log. */
+  /** The line's place in the log. It is undefined for what a replica observed itself, which is in no log. */
   readonly id: string | undefined;
   readonly at: string | undefined;
   /** `task.completed`, or the kind of an event that a client has written. */
@@ -55,7 +55,7 @@ const sentences: Readonly<Record<`task.${TaskStatus}`, Sentence> & Record<string
     { task: `${task_id}` },
     attempt === 1 ? "" : `, attempt ${attempt}`,
   ],
-  // Also when a prover that was lost resumes its attempt.
+  // This event also comes when a prover that was lost resumes its attempt.
   "task.in_progress": ({ task_id, worker_id }) => [
     { prover: `${worker_id}` },
     " is proving ",
@@ -98,7 +98,7 @@ const sentences: Readonly<Record<`task.${TaskStatus}`, Sentence> & Record<string
   "log.compacted": ({ entries_removed }) => [`${entries_removed} log entries in a checkpoint were deleted`],
 };
 
-/** What changes the state of a task, a prover or a replica is marked like that state; the rest is not. */
+/** An event that changes the state of a task, a prover or a replica is marked like that state. Other events have no mark. */
 const states: Readonly<Record<string, string>> = {
   ...Object.fromEntries(statusesIn("ended").map((status) => [`task.${status}`, status])),
   "circuit.paused": "paused",
@@ -134,7 +134,7 @@ export function logLine(
   };
 }
 
-/** Without the elections that are in the log meanwhile: these are said in the same words. */
+/** Drops the observed elections that the log has recorded since, because both lines have the same words. */
 export function notRecorded<Line extends LogLine>(
   observed: readonly Line[],
   recorded: readonly LogLine[],
@@ -155,15 +155,15 @@ export function positionBefore(id: string): string {
 }
 
 interface Part<Item> {
-  /** Oldest first. */
+  /** The items, with the oldest first. */
   readonly items: readonly Item[];
-  /** It begins with the oldest stored item. */
+  /** Whether the list begins with the oldest stored item. */
   readonly whole: boolean;
 }
 
 /** The newest items of a list that the API returns from the oldest on. */
 export interface Newest<Item> {
-  /** Newest first. */
+  /** The items, with the newest first. */
   readonly items: readonly Item[];
   readonly whole: boolean;
 }

@@ -30,7 +30,7 @@ export type InputField = Common &
       }
     | { readonly kind: "boolean" }
     | { readonly kind: "choice"; readonly options: readonly Json[] }
-    /** Like `10 min`; the value is in milliseconds. */
+    /** A period is entered like `10 min`, and its value is in milliseconds. */
     | { readonly kind: "period" }
     | { readonly kind: "time" }
     /** A number or a list of numbers, as circuits take them. */
@@ -57,7 +57,7 @@ export type ObjectField = Common & { readonly kind: "object"; readonly propertie
 /** An object whose names the user chooses. */
 export type RecordField = Common & {
   readonly kind: "record";
-  /** The names that it has at first. */
+  /** The names that the record has before the user adds any. */
   readonly names: readonly string[];
   readonly fieldOf: (name: string) => Field;
 };
@@ -90,7 +90,7 @@ function labelOf(name: string): string {
 const BEYOND_INPUTS = ["$ref", "allOf", "anyOf", "oneOf", "not", "if", "patternProperties", "prefixItems"];
 
 /**
- * What no rule covers is entered as JSON.
+ * A field that no rule covers is entered as JSON.
  *
  * @param within whether the field is part of a secret one
  */

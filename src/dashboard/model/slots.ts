@@ -5,7 +5,7 @@ import type { WorkerView } from "../../api/workers.ts";
 export const slotStates = ["busy", "silent", "free", "off"] as const;
 export type SlotState = (typeof slotStates)[number];
 
-/** The first that applies. The API has these facts in three fields. */
+/** A prover has the first of these states that applies. The API has these facts in three fields. */
 export const proverStates = ["dead", "suspect", "draining", "paused", "active"] as const;
 export type ProverState = (typeof proverStates)[number];
 
@@ -17,7 +17,7 @@ export function stateOf({ state, draining, paused }: WorkerView): ProverState {
 
 export type SlotCounts = Readonly<Record<SlotState, number>>;
 
-/** Places for prefetching are no slots, and the leases beyond the slots only wait or are being delivered. */
+/** Places for prefetching do not count as slots. The leases beyond the slots only wait or are being delivered. */
 export function slotUse({ leases, max_concurrent_tasks, prefetch = 0 }: WorkerView): {
   busy: number;
   slots: number;

@@ -59,7 +59,7 @@ function unfit({ replicas }: Overview): Verdict | undefined {
   return { mood: "bad", headline: `${found.node_id} cannot take part`, detail: found.detail ?? "" };
 }
 
-function founding(overview: Overview): Verdict | undefined {
+function bootstrapping(overview: Overview): Verdict | undefined {
   const { replicas } = overview;
   const waiting = replicas.filter(({ problem }) => problem === "not-founded");
   if (waiting.length < quorumOf(overview)) return undefined;
@@ -112,7 +112,7 @@ function idle(overview: Overview): Verdict | undefined {
   );
 }
 
-/** Under the address of one replica, the answer has that replica alone. */
+/** Under the address of one replica, the overview has only that replica. */
 function ownView({ replicas, voters = 1, leader }: Overview): Verdict | undefined {
   const [own, ...others] = replicas;
   if (own === undefined || others.length > 0) return undefined;
@@ -265,7 +265,7 @@ export function verdictOf(
   const { overview } = seen;
   return (
     unfit(overview) ??
-    founding(overview) ??
+    bootstrapping(overview) ??
     storageLost(overview) ??
     idle(overview) ??
     ownView(overview) ??

@@ -133,7 +133,7 @@ export function Empty({
 
 const LOADING_MS = 400;
 
-/** Only for answers that take long: a word that appears and is gone again disturbs. */
+/** Appears only if an answer takes long, because a word that flashes up is distracting. */
 export function Loading() {
   const isLate = useSignal(false);
   useEffect(() => {

@@ -41,7 +41,7 @@ function between(from: Point, to: Point): { x1: number; y1: number; x2: number; 
   return { x1: from.x + dx, y1: from.y + dy, x2: to.x - dx, y2: to.y - dy };
 }
 
-/** The same in words: for screen readers, and in place of the ring on narrow screens. */
+/** The ring's facts in words, for screen readers and for narrow screens. */
 export function ReplicaList({ overview }: { readonly overview: Overview }) {
   const leader = leaderOf(overview);
   return (

@@ -61,7 +61,7 @@ function appearanceOf(name: string): Appearance {
   return tasks[name as TaskStatus] ?? others[name] ?? { word: name, icon: "warning", tone: "muted" };
 }
 
-/** Beside a text that says the same. */
+/** The icon alone, for use beside a text that names the state. */
 export function StatusIcon({ of }: { readonly of: string | undefined }) {
   if (of === undefined) return <span class="status" />;
   const { icon, tone } = appearanceOf(of);

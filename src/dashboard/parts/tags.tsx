@@ -1,6 +1,6 @@
 import { href } from "../routes.ts";
 
-/** Inputs are secret, so tags tell tasks apart. Each leads to its run. */
+/** Shows the tags of a task, which identify it because its input is secret. Each tag links to its run. */
 export function Tags({ of = [] }: { readonly of: readonly string[] | undefined }) {
   return of.map((tag) => (
     <a key={tag} class="tag" href={href("tasks", undefined, { tag })}>

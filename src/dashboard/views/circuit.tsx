@@ -12,7 +12,7 @@ import { Icon } from "../parts/icon.tsx";
 import { Prose } from "../parts/prose.tsx";
 import { type DetailProps, href } from "../routes.ts";
 
-/** A circuit can have thousands. */
+/** Only this many signals are shown, because a circuit can have thousands. */
 const SIGNALS_SHOWN = 32;
 
 function Facts({ circuit }: { readonly circuit: CircuitAnswer }) {
@@ -76,7 +76,7 @@ export function CircuitView({ id }: DetailProps) {
   const { answer, reload } = useQuery(
     `circuit/${id}`,
     (signal) => client.peek().circuits.get(id, { consistency: "stale", signal }),
-    // The overview has what changes.
+    // The circuit is read once, because the overview has the numbers that change.
     () => true,
   );
   const { value: circuit, error } = answer.value;

@@ -9,7 +9,7 @@ import { bytes, plural } from "../model/format.ts";
 import { Failure, Loading } from "../parts/basics.tsx";
 import { CircuitTable } from "../parts/circuits/table.tsx";
 
-/** Between two reads of the definitions, which are large and seldom change. */
+/** The shortest time between two reads of the definitions, which are large and seldom change. */
 const READ_MS_MIN = 10_000;
 
 export function CircuitsView() {

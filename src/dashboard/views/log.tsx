@@ -48,7 +48,7 @@ function Lines<Item>({
   readonly wanted: number;
   readonly more: () => void;
   readonly empty: ComponentChildren;
-  /** Stands below the oldest stored item. */
+  /** The text below the oldest stored item. */
   readonly oldest: string;
   readonly number?: string;
   readonly children: ComponentChildren;

@@ -61,7 +61,7 @@ function Figure({
   );
 }
 
-/** Below the number of active provers. */
+/** Returns the note below the number of active provers. */
 function proversNote({ workers, failing_workers = [] }: Overview): string {
   const silent = workers?.suspect ?? 0;
   if (silent > 0) return `and ${shortCount(silent)} silent`;

@@ -18,7 +18,7 @@ import { type DetailProps, href } from "../routes.ts";
 const TASKS_SHOWN = 20;
 
 interface Found {
-  /** Undefined if it is not connected. Its tasks can be found all the same. */
+  /** This is undefined if the prover is not connected. Its tasks can still be found. */
   readonly prover: WorkerView | undefined;
   readonly tasks: readonly TaskView[];
 }

@@ -28,7 +28,7 @@ interface Found {
   readonly attempts: readonly AttemptView[];
 }
 
-/** What changes together with the attempts. */
+/** Returns the fields of a task that change whenever its attempts change. */
 function stageOf({ status, attempt, attempts_spent, losses }: Task): string {
   return [status, attempt, attempts_spent, losses].join();
 }

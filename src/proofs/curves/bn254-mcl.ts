@@ -14,7 +14,7 @@ const FP_BYTES = 48;
 const G1_BYTES = 3 * FP_BYTES;
 const G2_BYTES = 6 * FP_BYTES;
 const GT_BYTES = 12 * FP_BYTES;
-/** For the arguments of one operation: a sum of some 1,000 terms. */
+/** The scratch memory holds the arguments of one operation, at most a sum of some 1,000 terms. */
 const SCRATCH_BYTES = 256 * 1_024;
 
 /** The bits of the curve's parameter x after the first. */
@@ -59,7 +59,7 @@ export function bn254OnMcl(module: object): Curve {
   mcl.__wasm_call_ctors();
   if (mcl.mclBn_init(BN_SNARK1, UNIT_SIZES) !== 0)
     throw new Error("this build of mcl has other sizes than expected");
-  // With these, `isValid` checks only the equation of the curve.
+  // These settings make `isValid` check only the equation of the curve.
   mcl.mclBn_verifyOrderG1(0);
   mcl.mclBn_verifyOrderG2(0);
   const digits = mcl.malloc(FR_BYTES);
@@ -143,7 +143,7 @@ export function bn254OnMcl(module: object): Curve {
 
   return {
     ...bn254,
-    // With the three pairs of the key, twice the 16 that mcl takes at once.
+    // Together with the three pairs of the key, these are 32 pairs, twice the number that mcl takes at once.
     proofsPerStep: 29,
     g1: operation((x, y) => {
       const point = writeNumbers("Fp", [x, y, 1n]);

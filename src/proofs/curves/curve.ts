@@ -1,6 +1,5 @@
 // A pairing-friendly curve, as verifiers need it. Points are opaque, so that one curve can have several implementations.
 
-import type { IField } from "@noble/curves/abstract/modular.js";
 import { inParts, type Steps } from "../steps.ts";
 
 declare const group: unique symbol;
@@ -12,19 +11,37 @@ export type Fp2 = readonly [bigint, bigint];
 export type Term = readonly [point: G1, scalar: bigint];
 export type Pair = readonly [G1, G2];
 
+/** The part of noble's `IField` that verifiers use. It is declared here, because the client's types include this file but not noble. */
+interface PrimeField {
+  readonly ORDER: bigint;
+  /** Reduces any integer to an element. */
+  create(value: bigint): bigint;
+  neg(a: bigint): bigint;
+  inv(a: bigint): bigint;
+  add(a: bigint, b: bigint): bigint;
+  sub(a: bigint, b: bigint): bigint;
+  mul(a: bigint, b: bigint): bigint;
+  div(a: bigint, b: bigint): bigint;
+  pow(base: bigint, exponent: bigint): bigint;
+  toBytes(a: bigint): Uint8Array;
+}
+
 export interface Curve {
-  /** As snarkjs writes it. */
+  /** The curve's name as snarkjs writes it. */
   readonly name: string;
-  /** What other tools write, in lower case. */
+  /** The names that other tools write, in lower case. */
   readonly aliases: readonly string[];
   /** The field of scalars and signals. */
-  readonly Fr: IField<bigint>;
+  readonly Fr: PrimeField;
   /** The field of coordinates. */
-  readonly Fp: IField<bigint>;
+  readonly Fp: PrimeField;
   readonly generators: { readonly g1: readonly [bigint, bigint]; readonly g2: readonly [Fp2, Fp2] };
-  /** Groth16 proofs whose batch takes well below the interval of heartbeats. Counted, because a deployed clock stands still. */
+  /**
+   * How many Groth16 proofs a batch can verify in much less than a heartbeat interval. The limit is a count, because the
+   * clock of a deployed Worker stands still while it computes.
+   */
   readonly proofsPerStep: number;
-  /** Undefined off the curve. Coordinates are below the field's order, and not both 0. */
+  /** Returns undefined if the point is not on the curve. Coordinates are below the field's order, and not both 0. */
   g1(x: bigint, y: bigint): G1 | undefined;
   g2(x: Fp2, y: Fp2): G2 | undefined;
   /** Whether a point of the curve is in the subgroup of prime order. */
@@ -39,7 +56,7 @@ export interface Curve {
   pairingsCancel(pairs: readonly Pair[]): boolean;
 }
 
-/** So many multiplications or subgroup checks in G1 take about as long as a pairing check. */
+/** This many multiplications or subgroup checks in G1 take about as long as a pairing check. */
 export const POINTS_PER_STEP = 32;
 
 export function* sumInSteps(curve: Curve, terms: readonly Term[]): Steps<G1> {

@@ -15,7 +15,7 @@ export function nobleCurve(name: string, aliases: readonly string[], noble: BlsC
   const { Fr, Fp, Fp2, Fp12 } = noble.fields;
   const [P1, P2] = [noble.G1.Point, noble.G2.Point];
   const [first, second] = [P1.CURVE(), P2.CURVE()];
-  /** The points of a key come back with each proof. */
+  /** The lines are cached, because every proof needs those of the key's points. */
   const lines = new WeakMap<G2, Lines>();
   function linesOf(point: Point2): Lines {
     const found = lines.get(point) ?? noble.utils.calcPairingPrecomputes(point);

@@ -17,7 +17,7 @@ interface Path {
   readonly root: bigint;
   /** Value of the leaf. */
   readonly value: bigint;
-  /** From the leaf's sibling up. */
+  /** The siblings on the path, from the leaf up to the root. */
   readonly siblings: readonly bigint[];
 }
 

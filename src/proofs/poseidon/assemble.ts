@@ -23,7 +23,7 @@ const product = (a: Matrix, b: Matrix): Matrix => a.map((row) => row.map((_, j) 
 const identity = (size: number): Matrix =>
   Array.from({ length: size }, (_, i) => Array.from({ length: size }, (_, j) => (i === j ? 1n : 0n)));
 
-/** Gauss and Jordan. */
+/** Inverts a matrix by Gauss-Jordan elimination. */
 function inverse(m: Matrix): Matrix {
   const size = m.length;
   let rows = m.map((row, i) => [...row, ...(identity(size)[i] ?? [])]);
@@ -42,7 +42,7 @@ function inverse(m: Matrix): Matrix {
   return rows.map((row) => row.slice(size));
 }
 
-/** In the order of `sizes`. */
+/** Returns the constants of one width, in the order of `sizes`. */
 function constantsOf({ width, partial }: Width): readonly bigint[] {
   const options = { Fp: Fr, t: width, roundsFull: FULL_ROUNDS, roundsPartial: partial };
   const { roundConstants, mds } = grainGenConstants(options);

@@ -10,30 +10,30 @@ export const ELEMENT = 4 * LIMBS;
 export const FIXED = {
   /** The number 0. */
   zero: 0,
-  /** The number 1, which a multiplication by takes out of Montgomery's form. */
+  /** Multiplying by this element, 1, takes a number out of Montgomery form. */
   one: ELEMENT,
-  /** R² mod r, which a multiplication by brings into it. */
+  /** Multiplying by this element, R² mod r, brings a number into Montgomery form. */
   intoForm: 2 * ELEMENT,
 } as const;
 const FIXED_ELEMENTS = 3;
 
 export interface Width {
-  /** Inputs and the one element of capacity. */
+  /** The number of inputs, plus one element of capacity. */
   readonly width: number;
   readonly partial: number;
   /** Addresses of consecutive elements. */
   readonly at: {
-    /** By full round and lane: added before its S-boxes. */
+    /** The constants that are added before the S-boxes, by full round and lane. */
     readonly fullConstants: number;
-    /** By row and column. */
+    /** The MDS matrix, by row and column. */
     readonly matrix: number;
-    /** By partial round: added to lane 0 before its S-box. */
+    /** The constants that are added to lane 0 before its S-box, by partial round. */
     readonly partialConstants: number;
     /** By partial round and lane from 1 on: what lane 0 takes from the others. */
     readonly rows: number;
     /** By partial round and lane from 1 on: what the others take from lane 0. */
     readonly columns: number;
-    /** What brings lane 0, and the other lanes by row and column, back after the partial rounds. */
+    /** The factors that restore lane 0, and then the other lanes by row and column, after the partial rounds. */
     readonly scale: number;
     readonly others: number;
   };
@@ -74,7 +74,7 @@ function widths(list: readonly (readonly [width: number, partial: number])[]): r
   });
 }
 
-/** For one, two and five inputs. */
+/** The widths for one, two and five inputs. */
 export const WIDTHS = widths([
   [2, 56],
   [3, 57],

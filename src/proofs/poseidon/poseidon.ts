@@ -24,7 +24,7 @@ const { WebAssembly: wasm } = globalThis as unknown as {
   };
 };
 
-/** Not in workerd, which makes no code out of bytes. */
+/** This does not work in workerd, which compiles no WebAssembly at run time. */
 export function compiled(bytes: Uint8Array): WasmModule {
   return new wasm.Module(bytes);
 }
@@ -123,7 +123,7 @@ const lite: ReadonlyMap<number, Hash> = new Map([
 ]);
 let hashes = lite;
 
-/** From now on in WebAssembly. How a module is had depends on the runtime, so it comes from the entry. */
+/** Makes later hashes run in WebAssembly. The entry point passes the module in, because each runtime loads it differently. */
 export function installPoseidon(module: WasmModule): void {
   hashes = hashesOf(module);
 }

@@ -58,7 +58,7 @@ export function immutablePart(definition: CircuitDefinition): string {
     system: definition.system,
     ...systemOf(definition).identity(definition),
     artifacts: Object.fromEntries(artifacts),
-    // Routers remember a definition for ever.
+    // `sealed_only` cannot change either, because routers cache a definition forever.
     ...(definition.sealed_only && { sealed_only: true }),
   });
 }
@@ -73,7 +73,7 @@ export type StatementResult =
   /** `detail` continues the name of the field, and never shows a value. */
   | { readonly ok: false; readonly field: string; readonly detail: string };
 
-/** Takes anything for `input` and `expect`. */
+/** Accepts values of any type for `input` and `expect`. */
 export function statementOf(definition: CircuitDefinition, task: TaskRequest): StatementResult {
   try {
     const statement = systemOf(definition).statement(definition, task);

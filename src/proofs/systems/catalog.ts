@@ -61,7 +61,7 @@ export function isProvedByPool(name: string, artifacts: object): boolean {
   return needed !== false && needed.every((artifact) => artifact in artifacts);
 }
 
-/** Undefined for a system of a later version. */
+/** Returns undefined for a system of a later version. */
 export function factsOf(name: SystemName): SystemFacts;
 export function factsOf(name: string | undefined): SystemFacts | undefined;
 export function factsOf(name: string | undefined): SystemFacts | undefined {

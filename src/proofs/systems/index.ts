@@ -34,7 +34,7 @@ export function systemOf({ system }: CircuitDefinition): ProofSystem {
   return systems[system];
 }
 
-/** Undefined for a system of a later version. */
+/** Returns undefined for a system of a later version. */
 export function systemNamed(name: string): ProofSystem | undefined {
   return Object.entries(systems).find(([known]) => known === name)?.[1];
 }

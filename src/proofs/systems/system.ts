@@ -45,11 +45,11 @@ export interface Findings {
 }
 
 export interface TaskRequest {
-  /** As submitted. Circuits read the fields that their signals name; programs take anything, or a file by its URL. */
+  /** The input as it was submitted. Circuits read the fields that their signals name; programs take anything, or a file by its URL. */
   readonly input: unknown;
   /** The task's `taskContext`. */
   readonly context: string;
-  /** As submitted. Pins what the prover would determine. */
+  /** The submitted `expect`, which pins what the prover would determine. */
   readonly expect?: unknown;
 }
 
@@ -59,7 +59,7 @@ export interface RegisteredStatement {
   readonly public_inputs: readonly (string | null)[];
   /** Only for a program of a zkVM, where the task says what it expects. */
   readonly public_values?: PublicValuesCondition;
-  /** For the answer to the submission, and not stored. */
+  /** The warnings go into the answer to the submission, and are not stored. */
   readonly warnings?: readonly string[];
 }
 

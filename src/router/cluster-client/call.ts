@@ -19,7 +19,7 @@ interface Broken {
   readonly overloaded?: "shed" | "failed";
 }
 
-/** In an answer whose body is streamed to the client unchanged. */
+/** This header marks an answer whose body is streamed to the client unchanged. */
 export const STREAM_HEADER = "x-raft-applied-index";
 
 const declinedTypes: ReadonlySet<unknown> = new Set([
@@ -31,7 +31,7 @@ const declinedTypes: ReadonlySet<unknown> = new Set([
 
 export interface Attempt<Value> {
   readonly replica: ReplicaName;
-  /** Never rejects. */
+  /** The promise never rejects. */
   readonly result: Promise<AttemptResult<Value>>;
   /** Gives up on this attempt. Do not call it after an answer: it would cut the stream short. */
   abandon(): void;
@@ -48,7 +48,7 @@ function isDeclined(value: unknown): value is Declined {
   return typeof value === "object" && value !== null && "type" in value && declinedTypes.has(value.type);
 }
 
-/** `Value`: which of the call's responses are possible for this request, if not all. */
+/** Starts one call. `Value` narrows the call's responses to those that are possible for this request. */
 export function startAttempt<
   Path extends keyof ReplicaCalls,
   Value extends ReplicaCalls[Path]["response"] = ReplicaCalls[Path]["response"],
@@ -104,7 +104,7 @@ async function within<Value>(
   }
 }
 
-/** The same where the answer is a stream. An attempt that is abandoned is cut off. */
+/** Starts a call whose answer is a stream. The stream of an abandoned attempt is cut off. */
 export function startStream<Path extends keyof ReplicaStreams>(
   transport: Transport,
   replica: ReplicaName,

@@ -31,7 +31,7 @@ export class ClusterCache {
     | undefined;
   #askedAt = 0;
   #created = false;
-  /** One request creates the replicas since then. If it is cut off, another one must do it. */
+  /** When a request began to create the replicas. If that request is cut off, another one must do it. */
   #creatingSince = 0;
 
   private constructor(founders: readonly ReplicaName[]) {
@@ -50,12 +50,12 @@ export class ClusterCache {
     return this.#members?.names ?? this.#founders;
   }
 
-  /** Where a member is; undefined: where the configuration says. */
+  /** Returns the recorded address of a member, or undefined if the one in the configuration applies. */
   addressOf(name: ReplicaName): string | undefined {
     return this.#members?.addresses?.[name];
   }
 
-  /** Whether there is such a replica. Founders count always: after its removal a founder says so itself. */
+  /** Whether there is such a replica. The configured replicas always count, because one that was removed says so itself. */
   includes(name: string): boolean {
     return this.names.includes(name) || this.#founders.includes(name);
   }

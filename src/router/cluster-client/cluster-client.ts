@@ -54,7 +54,7 @@ import type { ProposalCaller } from "./proposal-coalescer.ts";
 import { observeOnce, resultOf, setFault } from "./replica-request.ts";
 import type { Transport } from "./transport.ts";
 
-/** Clients wait 5 s. The rest is for the way back. */
+/** Clients wait 5 s, and the remaining 200 ms are for the response to reach them. */
 export const FORWARD_MS = 4_800;
 /** Part of the deadline that is kept for the answer, when a write is answered before it is applied. */
 const ANSWER_SLACK_MS = 300;
@@ -77,14 +77,14 @@ export class Cluster {
   readonly #request_id: string;
   /** The replica in the path of the request, if any. */
   readonly #own: ReplicaName | undefined;
-  /** The client reads. A request that writes may need reads as well. */
+  /** Whether the client's request is a read. A request that writes may need reads as well. */
   readonly #reads: boolean;
   readonly #observations: ObservationCache | undefined;
-  /** Sent with every read whose answer depends on the caller. */
+  /** The caller is sent with every read whose answer depends on it. */
   readonly #caller: WithCaller;
   readonly #client: AbortSignal | undefined;
   readonly #waitUntil: ProposalCaller["waitUntil"];
-  /** Whether that replica has been called. */
+  /** Whether the replica in the path has been called. */
   #ownAsked = false;
   #deadline: number | undefined;
 
@@ -150,7 +150,7 @@ export class Cluster {
     return this.#deadline;
   }
 
-  /** The client allows so much more time. */
+  /** Moves the deadline, because the client waits this much longer. */
   extend(wait_ms: number): void {
     this.#deadline = this.deadline + wait_ms;
   }
@@ -168,7 +168,10 @@ export class Cluster {
     return this.#resultOf(await this.#propose<Applied>(request));
   }
 
-  /** The same, but returns {@link Appended} if the command is not applied after `wait_ms`, or shortly before the deadline. */
+  /**
+   * Like {@link propose}, but returns {@link Appended} if the command is not applied after `wait_ms`, or shortly before
+   * the deadline.
+   */
   async proposeWithin(command: Command, wait_ms: number | undefined): Promise<Result<Applied | Appended>> {
     this.extend(wait_ms ?? 0);
     const request = (left: TimeLeft): Propose => ({ command, ...left });
@@ -392,7 +395,7 @@ export class Cluster {
     });
   }
 
-  /** `Value`: which of the call's responses are possible for this request. */
+  /** `Value` narrows the call's responses to those that are possible for this request. */
   #forward<Path extends keyof ReplicaCalls, Value extends ReplicaCalls[Path]["response"]>(
     path: Path,
     request: (left: TimeLeft) => ReplicaCalls[Path]["request"],

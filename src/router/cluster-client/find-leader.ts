@@ -21,11 +21,11 @@ export interface Group {
   readonly names: readonly ReplicaName[];
   readonly transport: Transport;
   readonly leader_stickiness_ms: number;
-  /** Shared by all requests of the isolate. */
+  /** All requests of the isolate share the hint. */
   readonly hint: LeaderHint;
-  /** Shared as well: what replicas say of themselves, at most a second old. */
+  /** What replicas have said of themselves, at most a second ago. All requests of the isolate share it. */
   readonly observations: ObservationCache;
-  /** Called with every answer. */
+  /** This is called with every answer of a replica to a probe. */
   readonly learn: (seen: Leadership) => void;
   readonly log: (event: Omit<LogEvent, "replica">) => void;
 }

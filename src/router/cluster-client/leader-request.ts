@@ -16,9 +16,12 @@ const OVERDUE_SLACK_MS = 100;
 const LAST_CALL_MS = 400;
 const PROBE_MS_MIN = 250;
 const PROBE_PAUSE_MS_MAX = 5_000;
-/** Between probes until there is a leader that can commit. All requests of the isolate share them. */
+/** The pause between probes until there is a leader that can commit. All requests of the isolate share the probes. */
 const NO_LEADER_PAUSE_MS = 50;
-/** The same for reads that wait. There may be thousands, and their timers would take all the time of a busy isolate. */
+/**
+ * The pause between probes for reads that wait. There may be thousands, and their timers would take all the time of a busy
+ * isolate.
+ */
 const WAITING_PAUSE_MS = 1_000;
 const BACKOFF_MS_MIN = 20;
 const BACKOFF_MS_MAX = 80;
@@ -27,7 +30,7 @@ const BACKOFF_FACTOR_MAX = 3;
 /** With these codes a replica refuses all requests until an operator acts, or for a long time. */
 const LASTING: ReadonlySet<string> = new Set(["storage-lost", "state-differs", "replica-failed", "removed"]);
 
-/** What is left when an attempt is made. */
+/** The time that a request has left when an attempt is made. */
 export interface TimeLeft {
   /** A poll that is repeated must not start its wait again: its client would be gone before the answer comes. */
   readonly wait_ms: number;
@@ -40,11 +43,11 @@ export interface ForwardCall<Value> {
   readonly request_id: string;
   /** When the request must be answered. */
   readonly deadline: number;
-  /** It may have an effect although no answer comes. */
+  /** Whether the call may have an effect even if no answer comes. */
   readonly writes: boolean;
   /** How long the replica may wait before it answers; within the deadline. */
   readonly wait_ms?: number;
-  /** Called first. If it is stopped, that is the answer. */
+  /** This replica is called first. If it is stopped, that is the answer. */
   readonly first?: ReplicaName;
   /** Only `first` is called. */
   readonly only?: boolean;
@@ -91,7 +94,7 @@ export class Forwarding<Value> {
   #probing: Promise<Wake<Value>> | undefined;
   /** When the last probe began whose answer this request has seen. */
   #probedAt = 0;
-  #refusal: Extract<Declined, { readonly type: "unavailable" }> | undefined;
+  #declined: Extract<Declined, { readonly type: "unavailable" }> | undefined;
   #broken = "";
   /** What the last probe with an answer has shown, unless an attempt has failed since. */
   #hasLeader: boolean | undefined;
@@ -192,9 +195,9 @@ export class Forwarding<Value> {
         // The leader has refused it. Another attempt would only add to its load.
         if ((result.code === "overloaded" || result.code === "too-large") && this.#nothingHappened)
           return result;
-        // This lasts longer than a request waits.
+        // Such a refusal lasts longer than a request can wait.
         if (LASTING.has(result.code) && this.#call.only === true) return result;
-        this.#refusal = result;
+        this.#declined = result;
         break;
       case "stopped":
         if (replica === this.#call.first && this.#nothingHappened) return { type: "stopped", replica };
@@ -293,7 +296,7 @@ export class Forwarding<Value> {
     // Without an answer of the leader itself, the others may not know yet that it is gone.
     if (leader === undefined || (this.#inFlight.size === 0 && !isReady)) return;
     knowLeader(this.#group.hint, leader, found?.term ?? 0);
-    // If it has just refused the request, the pause goes on, unless it was elected again since.
+    // If the leader has just refused the request, the pause goes on, unless it was elected again since.
     if (isAwaited || (leader === this.#last && this.#group.hint.term === this.#lastTerm)) return;
     const from = [...this.#inFlight.keys()].join(",");
     this.#group.log({
@@ -329,23 +332,23 @@ export class Forwarding<Value> {
       };
     }
     const silent = this.#broken !== "" || this.#inFlight.size > 0;
-    if (only === true && first !== undefined && this.#refusal === undefined && silent) {
+    if (only === true && first !== undefined && this.#declined === undefined && silent) {
       return { type: "unreachable", replica: first, detail: this.#broken || "no answer in time" };
     }
-    const refusal = this.#refusal;
-    if (refusal !== undefined && refusal.code !== "no-leader") return refusal;
+    const declined = this.#declined;
+    if (declined !== undefined && declined.code !== "no-leader") return declined;
     // An operator who reads `no-leader` looks for a lost majority, so a timeout alone must not be reported as that.
     if (this.#hasLeader ?? this.#failures === 0) {
-      const detail = refusal?.detail ?? `${this.#last} did not answer in time`;
+      const detail = declined?.detail ?? `${this.#last} did not answer in time`;
       return { type: "unavailable", code: "overloaded", detail, retry_after_ms: 1_000 };
     }
     // The router has asked no other replica, so it cannot know whether the group has a leader.
     if (only === true) {
-      const reason = refusal?.detail ?? "it got no answer from a leader";
+      const reason = declined?.detail ?? "it got no answer from a leader";
       const detail = `${this.#last} cannot confirm that its state is current (${reason}); the group may still have a leader, so try another replica`;
       return { type: "unavailable", code: "no-leader", detail, retry_after_ms: 1_000 };
     }
     const detail = "no leader with a majority was found in time";
-    return refusal ?? { type: "unavailable", code: "no-leader", detail, retry_after_ms: 1_000 };
+    return declined ?? { type: "unavailable", code: "no-leader", detail, retry_after_ms: 1_000 };
   }
 }

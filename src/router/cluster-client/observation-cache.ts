@@ -31,7 +31,7 @@ export class ObservationCache {
   }
 
   /**
-   * The same, but only an answer to a question that was asked after `seen` counts.
+   * Like {@link get}, but only an answer to a question that was asked after `seen` counts.
    *
    * @param pause_ms between two looks for the answer of another request
    */

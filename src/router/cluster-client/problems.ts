@@ -4,7 +4,7 @@ import type { Declined, ReplicaName } from "../../protocol/rpc.ts";
 
 export type Unanswered =
   | { readonly type: "stopped"; readonly replica: ReplicaName }
-  /** Nothing happened. */
+  /** The request has had no effect. */
   | Extract<Declined, { readonly type: "unavailable" }>
   /** Only `first` was called, and it gave no answer. Nothing was written. */
   | { readonly type: "unreachable"; readonly replica: ReplicaName; readonly detail: string }

@@ -13,12 +13,15 @@ import type { CallOptions, Transport } from "./transport.ts";
 const WAIT_MS_MAX = 5;
 const BATCH_PROPOSALS_MAX = 500;
 const BATCH_CHARACTERS_MAX = 1_000_000;
-/** Proposals are sent singly for so long after a coalesced call has failed, because a replica of an older release answers only single proposals. */
+/**
+ * Proposals are sent singly for this time after a coalesced call has failed, because a replica of an older release answers
+ * only single proposals.
+ */
 const UNBATCHED_MS = 10_000;
-/** Clients choose how long a replica may wait, so there can be many. */
+/** The number of links is limited, because there is one for each waiting time, and clients choose those. */
 const LINKS_MAX = 100;
 
-/** Nothing was sent. */
+/** The answer to a proposal that was never sent, because its client had gone. */
 const CLIENT_HAS_GONE: Declined = {
   type: "unavailable",
   code: "overloaded",
@@ -27,7 +30,7 @@ const CLIENT_HAS_GONE: Declined = {
 };
 
 type ProposeAnswer = Applied | Appended | Declined;
-/** One for each proposal of a call, at least one. */
+/** A call has one answer for each of its proposals, and at least one. */
 type Answers = readonly [ProposeAnswer, ...ProposeAnswer[]];
 
 export interface Proposal {
@@ -57,7 +60,7 @@ interface Link {
   call: object | undefined;
   startedAt: number;
   unbatchedSince: number;
-  /** The first one has a timer. The invocations of all stay alive. */
+  /** The first waiting proposal has a timer. The invocations of all of them stay alive. */
   readonly waiting: Waiting[];
 }
 
@@ -79,7 +82,7 @@ export class ProposalCoalescer {
     if (link === undefined) {
       link = { replica, call: undefined, startedAt: 0, unbatchedSince: 0, waiting: [] };
       this.#links.set(key, link);
-      // Its calls and the proposals that wait for them go on without the table.
+      // The calls of a dropped link, and the proposals that wait for them, go on without the table.
       const [oldest] = this.#links.keys();
       if (oldest !== undefined && this.#links.size > LINKS_MAX) this.#links.delete(oldest);
     }
@@ -95,7 +98,7 @@ async function untilNextCall(
 ): Promise<ProposeAnswer | "call"> {
   const { promise, resolve, reject } = Promise.withResolvers<ProposeAnswer | "call">();
   const isFirst = waiting.push({ ...proposal, resolve, reject }) === 1;
-  // Any of them may have to make the next call.
+  // The invocation stays alive, because any waiting request may have to make the next call.
   waitUntil(promise.catch(() => undefined));
   if (!isFirst) return promise;
   const timer = setTimeout(() => startNext(waiting), WAIT_MS_MAX);

@@ -6,7 +6,7 @@ import type { GetStub } from "../../protocol/stubs.ts";
 
 export interface CallOptions {
   readonly request_id: string;
-  /** For a replica that is not among the configured ones. */
+  /** The hint is for a replica that is not among the configured ones. */
   readonly location_hint?: string | undefined;
   /** Where the replica is, if it is not where the group knows it. */
   readonly address?: string | undefined;

@@ -1,7 +1,7 @@
 /** A map that drops its least recently used entries above a size in bytes. */
 export class BoundedCache<Value> {
   readonly #bytes_max: number;
-  /** The least recently used first. */
+  /** The least recently used entry comes first. */
   readonly #entries = new Map<string, { readonly value: Value; readonly bytes: number }>();
   #bytes = 0;
 
@@ -30,7 +30,7 @@ export class BoundedCache<Value> {
     }
   }
 
-  /** Returns the value that it had. */
+  /** Returns the value that the key had. */
   delete(key: string): Value | undefined {
     const entry = this.#entries.get(key);
     if (entry === undefined) return undefined;

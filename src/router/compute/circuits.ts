@@ -62,9 +62,9 @@ const prepared = new BoundedCache<TaskCircuit>(8_000_000);
 /** A batch holds its circuits also after the cache has dropped them. This is room for 500 keys of 256 signals. */
 const BATCH_KEY_BYTES_MAX = 24_000_000;
 
-/** A signal in the JSON of a task. */
+/** The size of a signal in the JSON of a task. */
 const SIGNAL_BYTES = 80;
-/** Up to so many, signals count as part of the fixed size of a task. */
+/** Up to this number, signals count as part of the fixed size of a task. */
 const FEW_SIGNALS = 256;
 
 /** The room for the signals of a task. They can be far larger than its input, so limits in bytes count them with it. */
@@ -101,7 +101,7 @@ export async function circuitNamed(
   return { ok: true, value };
 }
 
-/** The same for many names, most of which may be unknown: that costs one read for all of them. */
+/** Looks up many circuits, most of which may be unknown, with one read for all of them. */
 export async function circuitsNamed(
   context: Parameters<typeof circuitNamed>[0],
   names: ReadonlySet<string>,

@@ -31,16 +31,16 @@ interface Slot {
 interface Waiter {
   readonly isDecided: IsDecided;
   readonly deadline: number;
-  /** Undefined unless it sleeps. */
+  /** This is undefined unless the waiter sleeps. */
   wake: (() => void) | undefined;
 }
 
 export class ConcurrencyLimiter {
   readonly #max: number;
   #slots: readonly Slot[] = [];
-  /** The oldest first. One that is woken in vain keeps its place. */
+  /** The oldest waiter comes first. One that is woken and finds no slot keeps its place. */
   readonly #waiting = new Set<Waiter>();
-  /** By then each of them has polled again, unless it was abandoned. */
+  /** By this time each waiter has polled again, unless it was abandoned. */
   #polledBy = 0;
 
   constructor(max: number) {

@@ -4,7 +4,7 @@ import { bytesToHex } from "@noble/hashes/utils.js";
 import { ExactNumber, writeExactJson } from "../../proofs/exact-numbers.ts";
 
 const encoder = new TextEncoder();
-/** A call of the runtime's own function costs more than hashing so few bytes here. */
+/** Up to this size, hashing in JavaScript costs less than a call of the runtime's function. */
 const FEW_BYTES = 1_024;
 
 export async function sha256Hex(data: Uint8Array | string): Promise<string> {

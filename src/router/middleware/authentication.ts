@@ -28,7 +28,7 @@ function refusalWithoutTokens(
   { launcher_secret, hosts, addresses }: Pick<Configuration, "launcher_secret" | "hosts" | "addresses">,
 ): string | undefined {
   const address = hosts?.own === undefined ? undefined : addresses.get(hosts.own);
-  // There the hostname of a request is what the client says. Cloudflare passes on only those that lead to the Worker.
+  // On a host, the hostname of a request is whatever the client says. Cloudflare passes on only hostnames that lead to the Worker.
   if (address !== undefined && !isLoopback(new URL(address).hostname))
     return "this host has no tokens, so it refuses all requests; add TROIKA_TOKENS to its variables";
   if (!isLoopback(new URL(request.url).hostname))

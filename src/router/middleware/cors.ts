@@ -43,7 +43,7 @@ export function corsHeaders(
   };
 }
 
-/** Needed in addition to the CORS headers, because browsers send a simple POST without a preflight request. */
+/** This check is needed in addition to the CORS headers, because browsers send a simple POST without a preflight request. */
 export function originProblem(
   request: Request,
   configuration: Pick<Configuration, "tokens">,

@@ -23,7 +23,7 @@ interface Bucket {
 export class RateLimit {
   readonly #per_s: number;
   readonly #burst: number;
-  /** Least recently used first. */
+  /** The least recently used bucket comes first. */
   readonly #buckets = new Map<string, Bucket>();
 
   constructor(per_s: number, burst = per_s * BURST_S) {

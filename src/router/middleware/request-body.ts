@@ -3,9 +3,9 @@ import { decodeText, encodingOf, parseJsonText } from "../../api/json-file.ts";
 import { type Problem, problem, type Result } from "../../api/problem.ts";
 
 const MIB = 1_048_576;
-/** A batch of tasks, or a proof. */
+/** The limit for a batch of tasks, or a proof. */
 export const BODY_BYTES_MAX = 5 * MIB;
-/** One input, event or operation. */
+/** The limit for one input, event or operation. */
 export const ITEM_BYTES_MAX = MIB;
 const SMALL_BODY_BYTES_MAX = 256 * 1_024;
 const DISCARD_BYTES_MAX = 100 * MIB;

@@ -6,7 +6,7 @@
 
 const TASKS_MIN = 10;
 const TASKS_MAX = 500;
-/** So many entries have the smallest size, because a single one may be slow by chance. */
+/** This many entries have the smallest size, because a single one may be slow by chance. */
 const FIRST_ENTRIES = 3;
 /** The clock has no finer steps than milliseconds. */
 const FASTEST_MS_MIN = 2;
@@ -14,7 +14,7 @@ const FASTEST_MS_MIN = 2;
 export class BulkPace {
   /** How many tasks the next entry may change. */
   tasks = TASKS_MIN;
-  /** Before the next entry: as long as the replicas have worked on the last one, which leaves them half of their time. */
+  /** The pause before the next entry is as long as the replicas have worked on the last one, which leaves them half of their time. */
   pause_ms = 0;
   #fastest_ms = Number.POSITIVE_INFINITY;
   #entries = 0;

@@ -30,7 +30,7 @@ interface Matches {
   readonly matched: number;
   /** Number of matching tasks that belong to other tokens. */
   readonly others: number;
-  /** The first {@link BULK_TASKS_MAX}. */
+  /** The ids of the first {@link BULK_TASKS_MAX} matches. */
   readonly task_ids: readonly string[];
   /** Where the tasks after these are; undefined if there are none. */
   readonly next_cursor: string | undefined;

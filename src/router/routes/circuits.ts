@@ -33,7 +33,7 @@ import { createRoute, READ_HEADERS, READ_PROBLEMS, type Route, WRITE_PROBLEMS } 
 import { propose, readHeaders } from "./requests.ts";
 
 const LIST_LIMIT_DEFAULT = 100;
-/** `POST /api/v1/tasks/…` has other meanings for them. */
+/** No circuit may have these names, because `POST /api/v1/tasks/…` has other meanings for them. */
 const RESERVED_NAMES: ReadonlySet<string> = new Set(["batch", "bulk"]);
 
 function renderBuiltIn(circuit: Circuit): BuiltInCircuit {

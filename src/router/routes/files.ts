@@ -197,7 +197,7 @@ export const fileRoutes: readonly Route[] = [
       const put = await stored(context, send(store, partKey(file_id, part, tag), body as Bytes, bytes));
       if (!put.ok) return put.problem;
       const noted = await propose(context, { type: "put-file-part", file_id, part, tag }, "file");
-      // After any other problem the log may have the tag. What remains goes with the file.
+      // After any other problem the log may have the tag, so the object stays. It is deleted with the file.
       const isRefused = !noted.ok && ["file-complete", "file-not-found"].includes(noted.problem.code);
       const unused = noted.ok ? noted.value.replaced : isRefused && tag;
       if (unused) await stored(context, store.delete([partKey(file_id, part, unused)]));
@@ -274,7 +274,7 @@ export const fileRoutes: readonly Route[] = [
       return new Response(body?.value ?? null, {
         status: range === undefined ? 200 : 206,
         headers: {
-          // The dashboard has the same origin, and a token.
+          // The type keeps browsers from running a file as a page, because the dashboard has the same origin and holds a token.
           "content-type": BYTES_TYPE,
           "content-disposition": `attachment; filename="${file_id}"`,
           "x-content-type-options": "nosniff",

@@ -65,13 +65,13 @@ function nextPull(next: CompletionRequest["next"]): Pick<CompleteLease, "next"> 
   };
 }
 
-/** Refused here, because the state machine would store its refusal together with an id of any length. */
+/** The router refuses a malformed id, because the state machine would store its refusal together with an id of any length. */
 function checkLeaseId(lease_id: string): Problem | undefined {
   if (LEASE_ID.test(lease_id)) return undefined;
   return problem("lease-unknown", "the path has no valid lease id; use the lease_id that came with the task");
 }
 
-/** With the founding that says so: a cluster that was founded anew may yet import the lease. */
+/** The problem has the `founding_id`, because a cluster that was bootstrapped again for a restore may yet import the lease. */
 async function leaseUnknown(cluster: Cluster, lease_id: string): Promise<Problem> {
   const read = await cluster.read({ type: "lease", lease_id }, "linearizable");
   if (!read.ok) return read.problem;

@@ -37,7 +37,7 @@ export const retiredRoutes: readonly Route[] = [
           "invalid-request",
           `${cluster_id} is the configured CLUSTER_ID: only an earlier cluster can be erased`,
         );
-      // It grows by the members that the replicas know of.
+      // The set grows by the members that the replicas know.
       const names = new Set(replicaNames({ ...configuration, replicas: 3 }));
       const found: { readonly node_id: string; readonly bytes: number; readonly ask: AskRetired }[] = [];
       try {

@@ -53,7 +53,7 @@ const BYTES_PER_CHARACTER = 2;
 const PARENT_CHARACTERS = 500;
 /** Characters of input whose statements are computed without a pause. They take a few milliseconds. */
 const CHARACTERS_PER_STEP = 300;
-/** The same for quick statements. */
+/** The number of characters per step for circuits whose statements are quick. */
 const QUICK_CHARACTERS_PER_STEP = 100_000;
 
 type BatchResult = BatchSubmitted["items"][number];
@@ -145,7 +145,7 @@ async function submitEntry(
   context: RequestContext,
   entry: {
     readonly tasks: ReadonlyMap<number, TaskRequest>;
-    /** For each item of the batch. */
+    /** The length of each item of the batch. */
     readonly characters: readonly number[];
     readonly client_key: ClientKey | undefined;
   },
@@ -389,8 +389,8 @@ const lenientRoutes: readonly Route[] = [
 ];
 
 /**
- * The same route under a path that older versions lack. They would ignore a newer field such as `after`, and prove another task than
- * the one that was meant.
+ * Returns a copy of the route under a path that older versions lack. They would ignore a newer field such as `after`, and
+ * prove another task than the one that was meant.
  */
 function strictRoute(route: Route): Route {
   return {

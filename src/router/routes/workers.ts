@@ -55,7 +55,8 @@ export const workerRoutes: readonly Route[] = [
       context,
       { body: { capabilities: announced, reads_parents, recipients = [], prefetch, problems, ...worker } },
     ) => {
-      // A field of its own, which an older router drops: through that router, the worker could not fetch a result.
+      // `reads_parents` is a field of its own, so that an older router drops it: through that router, the worker could not fetch a
+      // result.
       const capabilities = reads_parents ? [...new Set([...announced, PARENTS_CAPABILITY])] : announced;
       // Proofs that were made with another key would fail verification.
       const known = circuitsOf(context.configuration);

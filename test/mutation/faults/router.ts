@@ -203,7 +203,7 @@ export const router: readonly Mutation[] = [
     after: "",
     killer: test(
       "test/router/proposal-coalescer.test.ts",
-      "fails for all in it. For ten seconds each travels alone: the replica may be of the release before",
+      "fails for all its proposals, which are then sent singly for ten seconds, in case the replica is older",
     ),
   },
 ];

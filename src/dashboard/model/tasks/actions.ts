@@ -6,7 +6,7 @@ interface Words {
   readonly doing: string;
   readonly done: string;
   readonly effect: string;
-  /** It is never done without a question. */
+  /** Whether the user must confirm the action. */
   readonly dangerous: boolean;
 }
 

@@ -34,7 +34,7 @@ export function conditionsOf(filter: Filter): readonly (readonly [FilterName, st
 
 interface Tab {
   readonly title: string;
-  /** Empty: all. */
+  /** An empty list means all statuses. */
   readonly statuses: readonly TaskStatus[];
 }
 
@@ -52,7 +52,7 @@ export function isChosen({ statuses }: Tab, { status }: Filter): boolean {
   return statuses.length === 0 ? wanted.length === 0 : statuses.some((one) => wanted.includes(one));
 }
 
-/** Undefined for a tab with ended tasks: the cluster's totals include those that were deleted. */
+/** Returns undefined for a tab with ended tasks, because the cluster's totals include those that were deleted. */
 export function countOf(
   { statuses }: Tab,
   tasks: Partial<Readonly<Record<TaskStatus, number>>>,

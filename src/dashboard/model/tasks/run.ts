@@ -8,11 +8,11 @@ export interface Run {
   readonly tasks: Partial<Readonly<Record<TaskStatus, number>>>;
   readonly total: number;
   readonly ended: number;
-  /** False if older tasks were not searched. */
+  /** This is false if older tasks were not searched. */
   readonly whole: boolean;
-  /** The id of its oldest task. */
+  /** The id of the run's oldest task. */
   readonly oldest: string | undefined;
-  /** When its newest tasks ended, in order. */
+  /** When the run's newest tasks ended, in order. */
   readonly ends: readonly number[];
 }
 
@@ -50,7 +50,7 @@ export async function countRun(
   return { ...run, tasks, ends };
 }
 
-/** Undefined if nothing is being proved, or too few tasks have ended to tell. */
+/** Returns undefined if nothing is being proved, or if too few tasks have ended for an estimate. */
 export function timeLeft({ tasks, total, ended, whole, ends }: Run): number | undefined {
   const gaps = ends.slice(1).map((end, nth) => end - (ends[nth] ?? end));
   if (!whole || gaps.length < 2 || (tasks.assigned ?? 0) + (tasks.in_progress ?? 0) === 0) return undefined;

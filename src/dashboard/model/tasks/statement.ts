@@ -50,12 +50,12 @@ export interface Forgery {
   readonly to: string;
 }
 
-/** Changes the last digit of the first signal. Undefined without signals. */
+/** Changes the last digit of the first signal. Returns undefined if there are no signals. */
 export function forge(public_inputs: readonly string[]): Forgery | undefined {
   const [first, ...others] = public_inputs;
   if (first === undefined) return undefined;
   const from = first.slice(-1);
-  // The smaller digit, so that the number stays below the field's order.
+  // The digit becomes smaller where it can, so that the number stays below the field's order.
   const to = from === "0" ? "1" : String(Number(from) - 1);
   return { public_inputs: [first.slice(0, -1) + to, ...others], from, to };
 }

@@ -1,4 +1,4 @@
-/** The life of a task as lanes over one time axis, which begins when the task was created. All times are those of the log. */
+/** The life of a task as rows over one time axis, which begins when the task was created. All times are those of the log. */
 import type { ReplicaOverview } from "../../../api/overview.ts";
 import type { AttemptView, TaskView } from "../../../api/tasks.ts";
 import type { AttemptOutcome, FailureCause } from "../../../state-machine/records.ts";
@@ -22,22 +22,22 @@ export interface TimelineRow {
   readonly entry?: number | undefined;
   readonly worker_id?: string;
   readonly error?: string | undefined;
-  /** It has not ended. */
+  /** Whether the step is still going on. */
   readonly open?: boolean;
 }
 
 export interface Timeline {
   readonly length_ms: number;
-  readonly lanes: readonly TimelineRow[];
+  readonly rows: readonly TimelineRow[];
 }
 
 type Task = Pick<TaskView, "status" | "created_at" | "created_index" | "completed_at" | "ended_index">;
 
 interface Ending {
-  /** The name of the prover is the subject. */
+  /** These words continue a sentence that begins with the prover's name. */
   readonly words: string;
   readonly tone: TimelineRow["tone"];
-  /** It does not count against the maximum number of attempts. */
+  /** Such an ending does not count against the maximum number of attempts. */
   readonly free?: true;
 }
 
@@ -74,14 +74,14 @@ export function timelineOf(task: Task, recorded: readonly AttemptView[], now_ms:
   const seen = attempts.map(({ granted_at, ended_at }) => since(ended_at ?? granted_at));
   const end = ended ?? Math.max(0, now_ms - start, ...seen);
 
-  const lanes: TimelineRow[] = [
+  const rows: TimelineRow[] = [
     { title: "Submitted", tone: "accent", bars: [moment(0)], text: "", entry: task.created_index },
     waited(attempts, since, end, waits),
   ];
-  for (const attempt of attempts) lanes.push(...lanesOf(attempt, since, end));
+  for (const attempt of attempts) rows.push(...rowsOf(attempt, since, end));
   if (ended !== undefined && hasEnded(task.status))
-    lanes.push({ ...endings[task.status], bars: [moment(ended)], text: "", entry: task.ended_index });
-  return { length_ms: end, lanes };
+    rows.push({ ...endings[task.status], bars: [moment(ended)], text: "", entry: task.ended_index });
+  return { length_ms: end, rows };
 }
 
 function moment(at_ms: number): Bar {
@@ -126,25 +126,25 @@ function endOf({ outcome, cause, proved_ms }: AttemptView, took_ms: number): str
   return `${words} after ${took}${causes[cause ?? ""] ?? ""}${free ? "; this costs no attempt" : ""}`;
 }
 
-/** An accepted proof was verified before the attempt ended, and that is a lane of its own. */
-function lanesOf(attempt: AttemptView, since: (time: string) => number, end: number): readonly TimelineRow[] {
+/** An accepted proof was verified before the attempt ended, and the verification has a row of its own. */
+function rowsOf(attempt: AttemptView, since: (time: string) => number, end: number): readonly TimelineRow[] {
   const { outcome, worker_id, error, verified_ms = 0 } = attempt;
   const from_ms = since(attempt.granted_at);
   const ended_ms = attempt.ended_at === undefined ? Math.max(from_ms, end) : since(attempt.ended_at);
   const to_ms = Math.max(from_ms, ended_ms - verified_ms);
-  const lane: TimelineRow = {
+  const row: TimelineRow = {
     title: `Attempt ${attempt.attempt}`,
     tone: toneOf(outcome),
     bars: [{ from_ms, to_ms }],
     text: endOf(attempt, to_ms - from_ms),
     worker_id,
-    // The text says it already.
+    // The row's text already names the outcome.
     error: error?.replace(`${outcome}: `, ""),
     open: outcome === undefined,
   };
-  if (attempt.verified_ms === undefined) return [lane];
+  if (attempt.verified_ms === undefined) return [row];
   const text = `${duration(verified_ms)}, against the key and the statement of this task`;
-  return [lane, { title: "Verified", tone: "done", bars: [{ from_ms: to_ms, to_ms: ended_ms }], text }];
+  return [row, { title: "Verified", tone: "done", bars: [{ from_ms: to_ms, to_ms: ended_ms }], text }];
 }
 
 const SECOND = 1_000;
@@ -172,7 +172,7 @@ export function ticksOf(length_ms: number): readonly { readonly at_ms: number; r
   );
   return Array.from({ length: Math.floor(length_ms / step_ms) + 1 }, (_, i) => ({
     at_ms: i * step_ms,
-    // Not `1500 ms`.
+    // A long axis has labels like `1.5 s` and not `1500 ms`.
     label: ms === 1 && length_ms >= SECOND ? `${(i * step_ms) / SECOND} s` : `${(i * step_ms) / ms} ${name}`,
   }));
 }

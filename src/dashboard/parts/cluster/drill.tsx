@@ -59,7 +59,7 @@ export function DrillResult() {
   const { kind, leader, failure, restarted } = seen;
   const replica = overview.value?.replicas.find(({ node_id }) => node_id === leader);
   const sentence = seen.writable && provingSentence(seen);
-  // The view of another replica does not have it.
+  // The stopped replica is missing from the view of another single replica.
   const stopped = replica === undefined || replica.problem === "replica-stopped";
   return (
     <div class="drill" aria-live="polite">

@@ -23,7 +23,7 @@ function Choice({
 }: {
   readonly title: string;
   readonly effect: string;
-  /** Why it cannot be done now. */
+  /** Why the action is not possible now. */
   readonly refused?: string | undefined;
   readonly run: () => unknown;
   readonly children?: ComponentChildren;

@@ -45,7 +45,7 @@ function Problem({ replica }: { readonly replica: ReplicaOverview }) {
   return text === undefined ? null : <small class="problem">{text}</small>;
 }
 
-/** A host of one's own: where the others reach it, and until when they trust it. */
+/** Shows where the other replicas reach this host, and when its certificate expires. */
 function Host({ replica: { address, certificate_expires } }: { readonly replica: AnsweringReplica }) {
   return (
     <>
@@ -57,7 +57,7 @@ function Host({ replica: { address, certificate_expires } }: { readonly replica:
   );
 }
 
-/** On a machine of your own there are none. */
+/** Whether the replicas have regions. Those on the user's own machines have none. */
 function hasRegions({ replicas }: Overview): boolean {
   return replicas.some((replica) => hasAnswered(replica) && replica.region !== undefined);
 }

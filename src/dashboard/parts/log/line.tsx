@@ -28,11 +28,11 @@ export function Line({
   request,
   children,
 }: {
-  /** Its log index, or what stands in its place. */
+  /** The row's log index, or the text that stands in its place. */
   readonly place: string;
   readonly at: string | undefined;
   readonly json: unknown;
-  /** The request that returns it. */
+  /** The request that returns the row's JSON. */
   readonly request?: Parameters<typeof curl>[0] | undefined;
   readonly children: ComponentChildren;
 }) {

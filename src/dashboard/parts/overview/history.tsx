@@ -20,7 +20,7 @@ import { href } from "../../routes.ts";
 import { Failure, Loading, Panel } from "../basics.tsx";
 import { Plot, type PlotProps, type Series } from "./plot.tsx";
 
-/** Between two reads. Long histories are large and change slowly. */
+/** The shortest time between two reads. Long histories are large and change slowly. */
 const READ_MS_MIN = { hour: 10_000, longer: 60_000 } as const;
 const COLOURS = ["accent", "scheduled", "waiting", "running"] as const;
 
@@ -62,7 +62,7 @@ function throughput({ times, circuits, bounds_ms }: History): Omit<PlotProps, "t
 function timesOf(durations: Work["waiting"], history: History): Omit<PlotProps, "title"> {
   const { times, bounds_ms } = history;
   const words = (ms: number): string => boundWords(ms, bounds_ms);
-  // Times above the last bound have a place above it.
+  // Times above the last bound are drawn at twice that bound.
   const top = 2 * (bounds_ms.at(-1) ?? 0);
   const line = (label: string, share: number, colour: string) => {
     const total = overall(durations, bounds_ms, share);

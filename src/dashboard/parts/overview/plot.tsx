@@ -33,7 +33,7 @@ export interface PlotProps {
   readonly words?: (value: number) => string;
 }
 
-/** For each series the sums of all before it; the last ones are the sums of all. */
+/** Returns for each series the sums of all series before it. The last entry has the sums of all. */
 function sumsOf(series: readonly Series[], length: number): readonly (readonly number[])[] {
   const sums = [new Array<number>(length).fill(0)];
   for (const { values } of series) sums.push((sums.at(-1) ?? []).map((sum, at) => sum + (values[at] ?? 0)));

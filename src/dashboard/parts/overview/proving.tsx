@@ -45,7 +45,7 @@ function Tasks() {
   );
 }
 
-/** Always there, so that the page does not jump when a proof begins or ends. */
+/** This panel is shown even when it is empty, so that the page does not jump when a proof begins or ends. */
 export function BeingProved({ number }: { readonly number: number }) {
   return (
     <Panel

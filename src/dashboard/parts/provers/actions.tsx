@@ -5,7 +5,7 @@ import { plural } from "../../model/format.ts";
 import { Button } from "../basics.tsx";
 import { confirm } from "../dialog.tsx";
 
-/** Drain and remove. `changed` runs after either. */
+/** The buttons that drain and remove a prover. `changed` runs after either action. */
 export function ProverActions({
   prover: { worker_id, draining, state, leases },
   changed,

@@ -20,7 +20,7 @@ function taskOf(lease_id: string): string {
   return lease_id.split(".")[0] ?? lease_id;
 }
 
-/** Only of a silent prover: others are heard all the time. */
+/** Shows when a silent prover was last heard. Other provers are heard all the time. */
 export function Heard({ prover: { state, heard_ms_ago } }: { readonly prover: WorkerView }) {
   return state === "suspect" && heard_ms_ago !== undefined ? (
     <small>last heard {age(0, heard_ms_ago)}</small>

@@ -169,7 +169,7 @@ function ListFields({ draft, label, pointer, required, form, change }: FieldProp
 }
 
 interface ItemProps extends Omit<FieldProps, "required"> {
-  /** Takes a pasted list apart. */
+  /** Receives the items of a pasted list. */
   readonly paste?: (texts: readonly string[]) => void;
 }
 

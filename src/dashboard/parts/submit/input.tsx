@@ -13,7 +13,7 @@ interface InputProps {
   readonly onPaste?: (event: ClipboardEvent) => void;
 }
 
-/** Not `type="password"`: browsers would offer to keep the value. */
+/** The input does not have `type="password"`, because browsers would offer to keep the value. */
 export function Input({ draft, change, revealed, invalid, id, label, describedBy, onPaste }: InputProps) {
   const { field, text } = draft;
   const enter = ({ currentTarget }: { readonly currentTarget: { readonly value: string } }): void =>

@@ -6,7 +6,7 @@ import { signalsOf } from "../../model/tasks/statement.ts";
 import { Button, Copy, Id, Panel } from "../basics.tsx";
 import { Prose } from "../prose.tsx";
 
-/** A circuit can have thousands, and the check of the proof stands below them. */
+/** Only this many signals are shown at first, because a circuit can have thousands and the check of the proof stands below them. */
 const SIGNALS_FIRST = 16;
 
 /** The public inputs with their names and meanings. The private input is not shown: the API does not return it. */

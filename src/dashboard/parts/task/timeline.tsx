@@ -1,4 +1,4 @@
-/** The life of a task: one lane for each step, with the same facts as text. */
+/** The life of a task: one row for each step, with the same facts as text. */
 import type { AttemptView, TaskView } from "../../../api/tasks.ts";
 import { overview } from "../../live/overview.ts";
 import { useQuery } from "../../live/query.ts";
@@ -43,13 +43,13 @@ function UsualTime({ circuit }: { readonly circuit: string }) {
 }
 
 function RowText({
-  lane,
+  row,
   task: { progress, circuit },
 }: {
-  readonly lane: TimelineRow;
+  readonly row: TimelineRow;
   readonly task: TaskView;
 }) {
-  const { text, entry, worker_id, error, open } = lane;
+  const { text, entry, worker_id, error, open } = row;
   const isProving = open === true && worker_id !== undefined;
   return (
     <span class="text">
@@ -75,7 +75,7 @@ export function TaskTimeline({
   readonly attempts: readonly AttemptView[];
 }) {
   const now_ms = Date.parse(overview.value?.now ?? task.created_at);
-  const { lanes, length_ms } = timelineOf(task, attempts, now_ms);
+  const { rows, length_ms } = timelineOf(task, attempts, now_ms);
   const place = (ms: number): string => `${length_ms === 0 ? 0 : (100 * ms) / length_ms}%`;
   return (
     <div class="timeline">
@@ -93,19 +93,19 @@ export function TaskTimeline({
         </span>
       </div>
       <ol>
-        {lanes.map((lane, i) => (
-          <li key={`${lane.title} ${i}`} class={lane.tone}>
-            <span class="title">{lane.title}</span>
+        {rows.map((row, i) => (
+          <li key={`${row.title} ${i}`} class={row.tone}>
+            <span class="title">{row.title}</span>
             <span class="track" aria-hidden="true">
-              {lane.bars.map(({ from_ms, to_ms }) => (
+              {row.bars.map(({ from_ms, to_ms }) => (
                 <i
                   key={from_ms}
-                  class={lane.open && to_ms === length_ms ? "open" : undefined}
+                  class={row.open && to_ms === length_ms ? "open" : undefined}
                   style={{ left: `min(${place(from_ms)}, 100% - 3px)`, width: place(to_ms - from_ms) }}
                 />
               ))}
             </span>
-            <RowText lane={lane} task={task} />
+            <RowText row={row} task={task} />
           </li>
         ))}
       </ol>

@@ -49,7 +49,7 @@ function Queue({ task: { circuit } }: Props) {
   );
 }
 
-/** These have a note of their own below, or the page shows them in another way. */
+/** These reasons have a note of their own below, or the page shows them in another way. */
 const SHOWN_ELSEWHERE: readonly string[] = ["resume", "matching-worker", "start-time", "turn", "proof"];
 
 function Reason({ task: { waiting } }: Props) {

@@ -32,7 +32,7 @@ function ask(action: TaskAction, tasks: number, before = ""): Promise<boolean> {
 
 const PARALLEL = 8;
 
-/** Changes those of the tasks that allow it. */
+/** Changes those of the selected tasks whose status allows the action. */
 export async function changeSelected(action: TaskAction, selected: readonly TaskView[]): Promise<void> {
   const queue = selected.filter(({ status }) => allows(status, action)).map(({ task_id }) => task_id);
   const total = queue.length;

@@ -63,7 +63,7 @@ function shownTime(text: string): string {
   return Number.isNaN(time) ? text : dayAndClock(time);
 }
 
-/** For an input element, in the time zone of the browser. */
+/** Converts a time for an input element, which uses the time zone of the browser. */
 function localTime(time: string | undefined): string {
   if (time === undefined || Number.isNaN(Date.parse(time))) return "";
   const date = new Date(time);

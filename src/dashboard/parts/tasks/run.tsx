@@ -1,4 +1,4 @@
-/** Above the tasks of a tag: how far their run is. */
+/** Shows the progress of a run, above the tasks of its tag. */
 import { useRef } from "preact/hooks";
 import { type Query, useQuery } from "../../live/query.ts";
 import { client } from "../../live/session.ts";
@@ -10,7 +10,7 @@ import { StatusIcon, toneOf } from "../status.tsx";
 import { linkTo } from "./filters.tsx";
 
 const PAGE = 500;
-/** For each search that the user asks for. */
+/** One search reads at most this many pages. */
 const PAGES = 20;
 
 /** What has ended comes first, so that the bar fills from the left. */

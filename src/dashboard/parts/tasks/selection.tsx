@@ -66,7 +66,7 @@ export function Selection({
   );
 }
 
-/** While a change takes more than one request. */
+/** Shows the progress of a change that takes several requests. */
 export function BulkProgress() {
   if (progress.value === undefined) return null;
   const { action, changed, total, stop } = progress.value;

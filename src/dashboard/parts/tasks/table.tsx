@@ -9,10 +9,10 @@ import { Labels } from "../labels.tsx";
 import { Status } from "../status.tsx";
 import { Tags } from "../tags.tsx";
 
-/** The last ones, which include that of the newest run. The page of the task has all. */
+/** A row shows the last tags, which include that of the newest run. The page of the task has all. */
 const TAGS_SHOWN = 3;
 
-/** Until the last attempt began, or until now. */
+/** Returns how long the task waited until its last attempt began, or until now. */
 function waited({ status, created_at, started_at, completed_at }: TaskView): string {
   const waits = isWaiting(status);
   const end = waits ? overview.value?.now : (started_at ?? completed_at);
@@ -98,7 +98,7 @@ export function TaskTable({
   selectAll,
 }: {
   readonly tasks: readonly TaskView[];
-  /** All have failed, so that the reasons matter more than the times. */
+  /** All tasks of the table have failed, so the reasons matter more than the times. */
   readonly failed: boolean;
   readonly selected: ReadonlySet<string>;
   readonly select: (task_id: string) => void;

@@ -60,7 +60,7 @@ export type KeyedSchema<Name extends string> = z.ZodObject<
   z.core.$strict
 >;
 
-/** For a transformation: a refusal becomes an issue of its field. */
+/** Runs `read` inside a zod transformation, and turns a refusal into an issue of its field. */
 export function orIssue(context: z.core.$RefinementCtx, read: () => unknown): unknown {
   try {
     return read();
@@ -141,7 +141,7 @@ function isJsonUpTo(bytes: number, value: unknown): boolean {
   try {
     return utf8Length(JSON.stringify(value) ?? "") <= bytes;
   } catch {
-    // Nested too deeply for the stack.
+    // The value is nested too deeply for the stack.
     return false;
   }
 }

@@ -13,10 +13,10 @@ export type Fields = Readonly<Record<string, unknown>>;
 /** Whether the pairing equation holds. The first step only reads: the router takes it before the proof has its turn. */
 export type Equation = (proof: Fields, signals: readonly bigint[]) => Steps<boolean>;
 
-/** Its functions throw `Malformed`. */
+/** The functions of a protocol throw `Malformed`. */
 export interface Protocol<Name extends string = string> {
   readonly name: Name;
-  /** By their names in snarkjs. */
+  /** The supported curves, by their names in snarkjs. */
   readonly curves: readonly string[];
   /** The fields of a key that verification uses, besides protocol, curve and nPublic. */
   readonly keyFields: readonly string[];
@@ -74,11 +74,11 @@ export function keyVerifier(protocol: Protocol, key: object, implementation?: Cu
   const fields = key as Fields;
   const prepared = shared(function* () {
     const curve = implementation ?? curveOf(protocol, fields);
-    const holds = yield* protocol.prepare(curve, fields);
+    const equationHolds = yield* protocol.prepare(curve, fields);
     yield;
     return function* (proof: unknown, signals: unknown): Steps<object> {
       const given = proofFields(protocol, fields, curve, proof);
-      if (yield* holds(given, parseSignals(curve, signals, fields.nPublic))) return {};
+      if (yield* equationHolds(given, parseSignals(curve, signals, fields.nPublic))) return {};
       throw new Malformed("the pairing equation does not hold");
     };
   });

@@ -29,7 +29,7 @@ export const circuitInput = inputObject.superRefine((input, context) => {
   if (name !== undefined) context.addIssue({ code: "custom", path: [name], message });
 });
 
-/** Why these are not the signals of the statement; undefined where they are. Takes anything. */
+/** Returns why these are not the signals of the statement, or undefined if they are. Accepts values of any type. */
 export function signalDifference(
   signals: readonly SignalDefinition[],
   expected: RegisteredStatement["public_inputs"],

@@ -11,12 +11,12 @@ const UNBOUND =
   "No public signal comes from the input: a prover may prove another input. Use a circuit with a public input, " +
   "or pin the signals that depend on the input with `expect` in each task.";
 const NO_SETUP = "`setup` does not say who made the keys: their maker may be able to forge proofs.";
-/** Workers proved this before they announced capabilities. */
+/** This capability needs no announcement, because workers proved it before capabilities existed. */
 const IMPLIED = "groth16-bn128";
 
 function outputOf({ dialect }: Protocol): z.ZodType<ProverOutput> {
   const proof = z.record(z.string(), z.unknown());
-  // The API takes an object, so the bytes of a binary proof get one.
+  // The API takes an object, so the bytes of a binary proof are wrapped in one.
   const given = z.preprocess(
     (value) => (dialect && typeof value === "string" ? { proof: value } : value),
     proof,

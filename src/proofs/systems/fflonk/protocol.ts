@@ -12,7 +12,7 @@ import { divide, evaluateAt, parsePoints, parseScalars, parseSetup, SETUP_FIELDS
 import { challenge } from "../plonk/transcript.ts";
 
 const ROOTS = ["w3", "w4", "w8", "wr"] as const;
-// In the order of transcript and calldata.
+// The points are in the order of the transcript and the calldata.
 const POINTS = ["C1", "C2", "W1", "W2"] as const;
 const FIXED = ["ql", "qr", "qm", "qo", "qc", "s1", "s2", "s3"] as const;
 const OPENED = [...FIXED, "a", "b", "c", "z", "zw", "t1w", "t2w"] as const;
@@ -36,7 +36,7 @@ export const fflonk: Protocol<"fflonk"> = {
   },
 };
 
-/** Other verifiers use them, and clients get the key from here. */
+/** This verifier does not need the roots, but other verifiers use them, and clients get the key from here. */
 function checkRoots(curve: Curve, key: Fields): void {
   const { w, w3, w4, w8, wr } = parseScalars(curve, key, ["w", ...ROOTS]);
   const zeros = { w3: w3 ** 2n + w3 + 1n, w4: w4 ** 2n + 1n, w8: w8 ** 4n + 1n, wr: wr ** 3n - w };
@@ -62,7 +62,7 @@ function equationOf(curve: Curve, key: Fields): Equation {
     const seed = challenge(curve, [gamma, texts.C2]);
     const alpha = challenge(curve, [seed, ...OPENED.map((name) => evaluations[name])]);
     const y = challenge(curve, [alpha, texts.W1]);
-    // So that it has third, fourth and eighth roots.
+    // The seed is raised to the power 24, so that xi has third, fourth and eighth roots.
     const xi = Fr.pow(seed, 24n);
     const xiw = Fr.mul(xi, w);
     const { vanishing, first, inputs, denominator } = evaluateAt(curve, setup, xi, signals);
@@ -83,7 +83,7 @@ function equationOf(curve: Curve, key: Fields): Equation {
     // C2 is opened at xi and at xi·w: the Chinese remainder theorem joins the two remainders.
     const r2 = divide(Fr, atY(z, t1, t2) * shifted - atY(zw, t1w, t2w) * here, xi - xiw);
     const [q1, q2] = [divide(Fr, alpha * z0, z1), divide(Fr, alpha ** 2n * z0, z2)];
-    const holds = setup.opens(
+    const isValid = setup.opens(
       [[W2, 1n]],
       [
         [C0, 1n],
@@ -98,9 +98,9 @@ function equationOf(curve: Curve, key: Fields): Equation {
     // A contract does interpolate, and refuses a proof unless `inv` inverts the product of all its denominators. Those of
     // the interpolation are Z'(h)·(y - h), for each root h of the three divisors Z.
     const derivatives = -(8n ** 8n * 4n ** 4n * 3n ** 6n) * xi ** 12n * xiw ** 2n * (xi - xiw) ** 6n;
-    if (holds && Fr.create(inv * derivatives * z0 * (z1 * z2) ** 2n * vanishing * denominator) !== 1n) {
+    if (isValid && Fr.create(inv * derivatives * z0 * (z1 * z2) ** 2n * vanishing * denominator) !== 1n) {
       throw new Malformed("inv is not the inverse that contracts need");
     }
-    return holds;
+    return isValid;
   };
 }

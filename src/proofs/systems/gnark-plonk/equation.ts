@@ -21,7 +21,7 @@ function transcript(curve: Curve): (name: string, items: readonly (G1 | bigint)[
 }
 
 /** The proof has as many commitments as the key, and there are as many signals as the key has public inputs. */
-export function* holds(
+export function* equationHolds(
   curve: Curve,
   key: PlonkKey,
   proof: PlonkProof,

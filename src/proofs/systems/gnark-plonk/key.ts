@@ -21,7 +21,7 @@ import {
 } from "../gnark/json.ts";
 import { byName } from "../plonk/setup.ts";
 
-/** In the order of the transcript. */
+/** The selectors are in the order of the transcript. */
 export const SELECTORS = ["Ql", "Qr", "Qm", "Qo", "Qk"] as const;
 export const KEY_FIELDS = [
   "Size",
@@ -43,7 +43,7 @@ export type Three<Item> = readonly [Item, Item, Item];
 export interface PlonkKey {
   /** The number of gates. */
   readonly n: bigint;
-  /** Generates the domain. */
+  /** The generator of the domain. */
   readonly w: bigint;
   /** The second and third column of wires lie on the cosets u and u². */
   readonly u: bigint;
@@ -111,7 +111,7 @@ export function parseKey(curve: Curve, key: Fields): PlonkKey {
   // Otherwise two inputs share a gate, and only their sum is bound.
   if (inputs > size) throw new Malformed("NbPublicVariables is above Size, the number of gates");
   const n = BigInt(size);
-  // Before the numbers, so that a key for another curve is refused for what it is.
+  // The points are read before the numbers, so that a key for another curve is refused with that reason.
   const kzg = parseKzg(curve, fieldsOf(key.Kzg));
   const [w, u] = [
     parseElement(Fr, key.Generator, "Generator"),

@@ -18,7 +18,7 @@ export interface PlonkProof {
   readonly commitments: readonly G1[];
   /** The value of the linearised polynomial at zeta. Contracts leave it out, because it follows from the rest. */
   readonly linearised: bigint | undefined;
-  /** At zeta: l, r, o, s1, s2, and then the selector of each commitment. */
+  /** The values of l, r, o, s1 and s2 at zeta, and then that of each commitment's selector. */
   readonly values: readonly bigint[];
   readonly opening: G1;
   /** Z at w·zeta. */
@@ -97,7 +97,7 @@ export function contractWords(proof: Fields): unknown[] {
   ];
 }
 
-/** The other way. The caller has checked that there are `contractWordCount` words. */
+/** The inverse of {@link contractWords}. The caller has checked that there are `contractWordCount` words. */
 export function parseContractWords(curve: Curve, words: readonly string[], commitments: number): PlonkProof {
   let next = 0;
   const word = (): string | undefined => words[next++];

@@ -6,7 +6,7 @@ import { gnarkCalldata } from "../gnark/calldata.ts";
 import { decodedProof, keyDecoder, plonkKey, plonkProof, publicWitness } from "../gnark/files.ts";
 import { otherHash } from "../gnark/hashes.ts";
 import { witnessSignals } from "../gnark/json.ts";
-import { holds } from "./equation.ts";
+import { equationHolds } from "./equation.ts";
 import { commitmentCount, KEY_FIELDS, parseKey, storedKey } from "./key.ts";
 import { contractWords, PROOF_FIELDS, parseProof, storedProof } from "./proof.ts";
 
@@ -31,7 +31,7 @@ export const gnarkPlonk: Protocol<"gnark-plonk"> = {
       const count = key.commitments.length;
       return function* (proof, signals) {
         yield;
-        const valid = yield* holds(curve, key, parseProof(curve, proof, count), signals);
+        const valid = yield* equationHolds(curve, key, parseProof(curve, proof, count), signals);
         if (valid || count === 0) return valid;
         throw otherHash(fields.commitment_hash, "the pairing equation does not hold");
       };

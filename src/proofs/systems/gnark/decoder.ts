@@ -17,7 +17,7 @@ const LARGER_Y = 3n;
 const { Fp, Fp2 } = bn254.fields;
 const isLarger = (y: bigint): boolean => y > Fp.ORDER / 2n;
 
-/** Its methods throw `Malformed`. */
+/** The methods of a decoder throw `Malformed`. */
 export class Decoder {
   readonly #bytes: Uint8Array;
   readonly #what: string;

@@ -12,7 +12,7 @@ import { COMMITMENTS_MAX } from "./hashes.ts";
 const KEY_BYTES_MAX = 500_000;
 const PROOF_BYTES_MAX = 4_096;
 const WITNESS_BYTES_MAX = 12 + SIGNALS_MAX * WORD_BYTES;
-/** The router reads a key without a pause. So many square roots take about as long as three pairing checks. */
+/** The router reads a key without a pause. This many square roots take about as long as three pairing checks. */
 const COMPRESSED_POINTS_MAX = 128;
 /** The constant, the public inputs and the hashes of the commitments. */
 const PUBLIC_WIRES_MAX = 1 + SIGNALS_MAX + COMMITMENTS_MAX;
@@ -34,7 +34,7 @@ export function* decodedProof(proof: unknown, read: (from: Decoder) => Fields): 
   return yield* inItsOwnTurn(() => read(new Decoder(bytes, "the proof")));
 }
 
-/** Which of the two a key's file is. That of PLONK begins with a small number, and that of Groth16 with a point. */
+/** Whether a key's file is for PLONK, which begins with a small number. That of Groth16 begins with a point. */
 export function isPlonkKey(bytes: Uint8Array): boolean {
   return bytes.subarray(0, 4).every((byte) => byte === 0);
 }
@@ -56,7 +56,7 @@ export function groth16Key(from: Decoder): Fields {
   return { ...key, PublicAndCommitmentCommitted, ...commitment_keys };
 }
 
-/** Also what `MarshalSolidity` writes, which has no length before the commitments, and ends early if there are none. */
+/** Also reads what `MarshalSolidity` writes, which has no length before the commitments, and ends early if there are none. */
 export function groth16Proof(from: Decoder): Fields {
   const proof = { Ar: from.g1(), Bs: from.g2(), Krs: from.g1() };
   if (from.remaining === 0) return proof;

@@ -70,7 +70,7 @@ export function isInfinity(point: unknown): boolean {
 export const readG1 = (curve: Curve, point: unknown, name: string): G1 => parseG1(curve, g1List(point), name);
 export const readG2 = (curve: Curve, point: unknown, name: string): G2 => parseG2(curve, g2List(point), name);
 
-/** For a commitment to values that may all be 0. */
+/** Accepts infinity too, because a commitment to values that are all 0 is that point. */
 export function readG1OrInfinity(curve: Curve, point: unknown, name: string): G1 {
   return isInfinity(point) ? curve.sum([]) : readG1(curve, point, name);
 }

@@ -26,11 +26,11 @@ const WAITING_MAX = 256;
 const BATCH_MIN = 4;
 /** A batch has a fixed cost of about three proofs. So it stays open until it is full, or has not grown for so many steps. */
 const IDLE_STEPS_MAX = 16;
-/** For runtimes on which the pause after a step is long. */
+/** A batch also closes after this time, because on some runtimes the pause after a step is long. */
 const OPEN_MS_MAX = 100;
 
 interface Claim {
-  /** Negated. */
+  /** The proof's point A, negated. */
   readonly a: G1;
   readonly b: G2;
   readonly c: G1;
@@ -40,10 +40,10 @@ interface Claim {
   state: "waiting" | "alone" | "valid" | Malformed;
 }
 
-/** In a batch. Its points are in their subgroups. */
+/** A proof that is part of a batch. Its points are in their subgroups. */
 interface Weighted {
   readonly weight: bigint;
-  /** Times the weight. */
+  /** The point is multiplied by the proof's weight. */
   readonly a: G1;
 }
 
@@ -70,14 +70,14 @@ export function batchedEquation(curve: Curve, { alpha, beta, gamma, delta, IC }:
     ]);
   }
 
-  /** Weights do not replace this: a component of small order would vanish under many of them. */
+  /** Weights do not replace the subgroup checks, because a component of small order would vanish under many weights. */
   function checkSubgroups({ a, b, c }: Claim): Claim["state"] {
     if (!curve.inG1(a)) return outsideSubgroup("pi_a");
     if (!curve.inG2(b)) return outsideSubgroup("pi_b");
     return curve.inG1(c) ? "alone" : outsideSubgroup("pi_c");
   }
 
-  /** A step of its own, because it is a third of the work. */
+  /** Filling the batch is a step of its own, because it is a third of the work. */
   function fill(own: Claim): void {
     if (batch.size === 0) opened_at = Date.now();
     idle_steps++;
@@ -101,9 +101,9 @@ export function batchedEquation(curve: Curve, { alpha, beta, gamma, delta, IC }:
     idle_steps = 0;
     for (const [claim] of members) claim.state = "alone";
     if (members.length < 2) return;
-    const holds = holdTogether(members.map(([claim, weighted]) => ({ ...claim, ...weighted })));
-    if (holds) for (const [claim] of members) claim.state = "valid";
-    batch_size = Math.min(batch_max, holds ? batch_size + 1 : Math.max(BATCH_MIN, batch_size >> 1));
+    const isValid = holdTogether(members.map(([claim, weighted]) => ({ ...claim, ...weighted })));
+    if (isValid) for (const [claim] of members) claim.state = "valid";
+    batch_size = Math.min(batch_max, isValid ? batch_size + 1 : Math.max(BATCH_MIN, batch_size >> 1));
   }
 
   /** Returns whether the step went to a batch. */

@@ -11,7 +11,7 @@ import { fieldsOf, g2List, listOf, readG2 } from "../gnark/json.ts";
 
 export const COMMITMENT_KEY_FIELDS = ["PublicAndCommitmentCommitted", "CommitmentKeys", "commitment_hash"];
 
-/** The subgroup checks of so many keys take about as long as a pairing check. */
+/** The subgroup checks of this many keys take about as long as a pairing check. */
 const KEYS_PER_STEP = 2;
 
 interface CommitmentKeys {

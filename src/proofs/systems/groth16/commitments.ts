@@ -57,13 +57,13 @@ export function* committedEquation(curve: Curve, key: Fields): Steps<Equation> {
       ...IC.map((point, i): Term => [point, factors[i] ?? 0n]),
       ...pairs.map(([point]): Term => [point, 1n]),
     ]);
-    const holds = curve.pairingsCancel([
+    const isValid = curve.pairingsCancel([
       [curve.negate(a), b],
       [alpha, beta],
       [statement, gamma],
       [c, delta],
     ]);
-    if (holds) return true;
+    if (isValid) return true;
     throw otherHash(key.commitment_hash, "the pairing equation does not hold");
   };
 }

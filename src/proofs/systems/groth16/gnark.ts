@@ -72,7 +72,7 @@ export const gnark: Dialect = {
   },
 };
 
-/** In the form of gnark 0.12 and later, whichever version wrote them. */
+/** Returns the commitment fields in the form of gnark 0.12 and later, whichever version wrote them. */
 function commitmentFields({
   PublicAndCommitmentCommitted: committed,
   CommitmentKeys,

@@ -50,7 +50,7 @@ export function* parseKey(curve: Curve, key: Fields): Steps<KeyPoints> {
 export function* checkKey(curve: Curve, key: Fields): Steps<void> {
   refuseUnknownCommitments(key);
   if (commitmentCount(key) > 0) yield* parseCommitmentKeys(curve, key);
-  // Before the points are read: in such a key some of them are at infinity, which would say less.
+  // This check comes before the points are read, because such a key has points at infinity, and that error would say less.
   refuseForgeable(curve, key);
   yield* parseKey(curve, key);
   yield;

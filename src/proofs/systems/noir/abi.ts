@@ -4,7 +4,7 @@
 import { z } from "zod";
 import { isNestedUpTo } from "../fields.ts";
 
-/** Pools read the ABIs of all circuits with their list. */
+/** The length of an ABI is limited, because pools read the ABIs of all circuits in one list. */
 const ABI_LENGTH_MAX = 100_000;
 /** A level of an input takes up to three in its type. */
 const LEVELS_MAX = 100;

@@ -19,7 +19,7 @@ const IGNITION_G2 =
   "22febda3c0c0632a56475b4214e5615e11e6dd3f96e6cea2854a87d4dacc5e55" +
   "04fc6369f7110fe3d25156c1bb9a72859cf2a04641f99ba4ee413c80da6a5fe4";
 
-/** In pages of 64 KiB. */
+/** The sizes are in pages of 64 KiB. */
 const MEMORY = { initial: 37, maximum: 256 };
 /** The first state has a heap for the largest statement, because a reset cannot take back pages that were added later. */
 const HEAP_BYTES = 3 * 2 ** 20;
@@ -45,8 +45,8 @@ const { WebAssembly: wasm } = globalThis as unknown as {
 };
 const globals = globalThis as { [MODULE]?: object | undefined };
 
-/** bb gave up on its input. Any other error, such as a lack of memory, says nothing about the proof. */
-class Refusal extends Error {}
+/** bb has given up on its input. Any other error, such as a lack of memory, says nothing about the proof. */
+class BbError extends Error {}
 
 let instance: Bb | undefined;
 
@@ -69,7 +69,7 @@ class Bb {
         memory: own,
         logstr: () => {},
         throw_or_abort_impl: (at: number) => {
-          throw new Refusal(new TextDecoder().decode(this.#bytes.subarray(at, this.#bytes.indexOf(0, at))));
+          throw new BbError(new TextDecoder().decode(this.#bytes.subarray(at, this.#bytes.indexOf(0, at))));
         },
       },
       wasi_snapshot_preview1: {
@@ -126,7 +126,7 @@ class Bb {
     ];
     bbfree(from);
     bbfree(at);
-    if (kind === "ErrorResponse") throw new Refusal(String(answer.message));
+    if (kind === "ErrorResponse") throw new BbError(String(answer.message));
     return answer;
   }
 }
@@ -171,7 +171,7 @@ export function* bbVerifies({ target, key, proof, public_inputs }: Claim): Steps
     instance = bb;
     return verified === true;
   } catch (error) {
-    if (!(error instanceof Refusal)) throw error;
+    if (!(error instanceof BbError)) throw error;
     if (bb.reset()) instance = bb;
     return false;
   }

@@ -21,7 +21,7 @@ interface Flavour {
   proofWords(log_size: number): number;
 }
 
-/** By bb's `--verifier_target`. */
+/** The formats, by the values of bb's `--verifier_target`. */
 export const TARGETS = {
   evm: { hash: "keccak", zero_knowledge: true, proofWords: (log_size) => 82 + 12 * log_size },
   "evm-no-zk": { hash: "keccak", zero_knowledge: false, proofWords: (log_size) => 67 + 11 * log_size },
@@ -36,7 +36,7 @@ const HEAD_WORDS = 3;
 const KEY_POINTS = 28;
 /** The CRS of the Ignition ceremony has fewer than 2^27 points. */
 const LOG_SIZE_MAX = 26n;
-/** bb 3 and bb 4 have 1. */
+/** The row of the first public input. Keys of bb 3 and bb 4 have 1 in this place. */
 export const RESERVED_ROWS = 5;
 /** bb adds the coordinates of two points to the program's public inputs, and hands them over as part of the proof. */
 const PAIRING_WORDS = 8n;

@@ -9,7 +9,7 @@ import type { Equation, Fields, Protocol } from "../circom/protocol.ts";
 import { byName, evaluateAt, parsePoints, parseScalars, parseSetup, SETUP_FIELDS } from "./setup.ts";
 import { challenge } from "./transcript.ts";
 
-// In the order of transcript and calldata.
+// The selectors are in the order of the transcript and the calldata.
 const SELECTORS = ["Qm", "Ql", "Qr", "Qo", "Qc"] as const;
 const WIRING = ["S1", "S2", "S3"] as const;
 const POINTS = ["A", "B", "C", "Z", "T1", "T2", "T3", "Wxi", "Wxiw"] as const;

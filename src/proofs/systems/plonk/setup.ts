@@ -11,7 +11,7 @@ const POWER_MAX = 32;
 export interface Setup {
   /** The number of gates. */
   readonly n: bigint;
-  /** Generates the domain. */
+  /** The generator of the domain. */
   readonly w: bigint;
   readonly k1: bigint;
   readonly k2: bigint;
@@ -75,7 +75,7 @@ export function evaluateAt(
   signals: readonly bigint[],
 ): Evaluations {
   const vanishing = Fr.sub(Fr.pow(xi, n), 1n);
-  // One fraction, so that thousands of signals cost one inversion.
+  // The terms are summed as one fraction, so that thousands of signals cost one inversion.
   let [numerator, denominator, root] = [0n, 1n, 1n];
   for (const signal of signals.length > 0 ? signals : [0n]) {
     const below = n * (xi - root);

@@ -8,7 +8,7 @@ import { bytesToField } from "../../field.ts";
 import { Malformed } from "../../malformed.ts";
 import type { Steps } from "../../steps.ts";
 import type { Fields } from "../circom/protocol.ts";
-import { holds } from "../gnark-plonk/equation.ts";
+import { equationHolds } from "../gnark-plonk/equation.ts";
 import { type PlonkKey, parseKey } from "../gnark-plonk/key.ts";
 import { contractWordCount, parseContractWords } from "../gnark-plonk/proof.ts";
 import type { VerifyingKey } from "../groth16/key.ts";
@@ -89,7 +89,7 @@ export const plonkWrap: Wrap<Fields> = {
     const proof = parseContractWords(curve, words, COMMITMENTS);
     // The nonce is the prover's, and may be above the field's order.
     const inputs = signals.map((signal, i) => parseElement(curve.Fr, String(signal), `public signal ${i}`));
-    if (yield* holds(curve, prepared.key, proof, inputs)) return signals.map(String);
+    if (yield* equationHolds(curve, prepared.key, proof, inputs)) return signals.map(String);
     throw new Malformed("the pairing equation does not hold");
   },
 };

@@ -45,7 +45,7 @@ interface Zkvm<Schema extends z.ZodType<Program>> {
   readonly output: z.ZodType<Record<string, unknown>>;
   /** The fields that name the program, and the form of its proofs. */
   program(definition: z.output<Schema>): Readonly<Record<string, string>>;
-  /** Throws `Malformed` if they cannot name one. */
+  /** Throws `Malformed` if the definition's fields cannot name a program. */
   check?(definition: z.output<Schema>): void;
   /** Throws `Malformed` for what is not a valid proof of the program and the condition. */
   verify(

@@ -23,7 +23,7 @@ export interface WrapVersion<Key = VerifyingKey> {
   readonly key: Key;
 }
 
-/** Enough for a PLONK wrap. */
+/** The limit leaves room for a PLONK wrap. */
 const ANY_WRAP_BYTES_MAX = 1_024;
 const SELECTOR_BYTES = 4;
 export const WORD_BYTES = 32;
@@ -33,7 +33,7 @@ export const PROOF_BYTES = 8 * WORD_BYTES;
 const verifiers = new Map<VerifyingKey, KeyVerifier>();
 let replacement: ((signals: number) => VerifyingKey) | undefined;
 
-/** For the entry points of tests, which make proofs under throw-away keys. No setting and no request leads here. */
+/** Only the entry points of tests call this, to make proofs under throw-away keys. No setting and no request leads here. */
 export function unsafeReplaceWrapKeys(keyFor: (signals: number) => VerifyingKey): void {
   replacement = keyFor;
   verifiers.clear();
