@@ -7,7 +7,7 @@ function projectAround(directory: string): string | undefined {
   return dirname(directory) === directory ? undefined : projectAround(dirname(directory));
 }
 
-/** Has `wrangler.toml` and the local state: the clone, or the user's project in which the package is called. */
+/** The folder with `wrangler.toml` and the local state is the clone, or the user's project in which the package is called. */
 export const ROOT: string = PACKAGED ? (projectAround(process.cwd()) ?? process.cwd()) : INSTALLATION;
 
 /** The directory with the state of all local clusters. */

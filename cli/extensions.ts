@@ -4,7 +4,7 @@ import { type Client, ClientError } from "../src/client/index.ts";
 import { FILE_EXTENSION } from "../src/proofs/systems/fields.ts";
 import type { NamedPaths } from "./transfers.ts";
 
-/** Many uploads of one command ask once. */
+/** The answer is cached, so that a command with many uploads asks once. */
 const answers = new WeakMap<Client, Promise<boolean>>();
 
 /** An older cluster refuses a file with this field. If the cluster does not answer, the request with the file will say so. */
@@ -22,7 +22,7 @@ function takesExtensions(client: Client): Promise<boolean> {
   return answer;
 }
 
-/** The field for a reference to this file, if its name has an extension that a reference can hold. */
+/** Returns the field `extension` for a reference to this file, if the cluster accepts the extension of its name. */
 export async function extensionField(client: Client, path: string): Promise<{ readonly extension?: string }> {
   const extension = extname(path);
   return FILE_EXTENSION.test(extension) && (await takesExtensions(client)) ? { extension } : {};

@@ -6,13 +6,13 @@ import { REPLICA_COUNTS, type ReplicaCount } from "./local-cluster/layout.ts";
 
 /** Selects a local cluster. */
 export interface ClusterChoice {
-  /** Needed only if several clusters are running. */
+  /** The number of replicas selects a cluster if several are running. */
   readonly replicas: ReplicaCount | undefined;
   /** Directory of the state of all local clusters; `.troika` in the project if absent. */
   readonly state: string | undefined;
 }
 
-/** What {@link withTarget} adds. */
+/** {@link withTarget} adds these flags. */
 export interface TargetFlags extends ClusterChoice {
   readonly url: string | undefined;
   readonly json: boolean;
@@ -37,7 +37,7 @@ export function replicaCount(text: string): ReplicaCount {
   return found;
 }
 
-/** For a flag that may be given several times. */
+/** Collects the values of a flag that may be given several times. */
 export function repeated(text: string, earlier: readonly string[] = []): readonly string[] {
   return [...earlier, text];
 }

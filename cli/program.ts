@@ -7,7 +7,7 @@ import { releaseUploads } from "./uploads.ts";
 
 type Definition = (command: Command) => void;
 
-/** By heading of the help, and by name. */
+/** The commands are grouped by their heading in the help. */
 const COMMANDS: Readonly<Record<string, Readonly<Record<string, () => Promise<Definition>>>>> = {
   "Local cluster:": {
     start: async () => (await import("./commands/start.ts")).startCommand,

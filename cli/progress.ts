@@ -9,14 +9,14 @@ export function megabytes(bytes: number): string {
   return `${(bytes / 1e6).toFixed(1)} MB`;
 }
 
-/** In the unit that fits. A progress line uses {@link megabytes}, because its unit should not change. */
+/** Formats a size in the unit that fits. A progress line uses {@link megabytes}, because its unit should not change. */
 export function fileSize(bytes: number): string {
   if (bytes < 1e3) return `${bytes} B`;
   if (bytes < 1e6) return `${(bytes / 1e3).toFixed(1)} kB`;
   return bytes < 1e9 ? megabytes(bytes) : `${(bytes / 1e9).toFixed(1)} GB`;
 }
 
-/** There is one line, so work inside other work shows nothing. */
+/** There is only one progress line, so work inside other work shows nothing. */
 let isShowing = false;
 
 /** Runs `work`, which may report as often as it likes, and note lines that stay. Short work shows nothing else. */

@@ -11,7 +11,7 @@ import { noteUpload } from "./uploads.ts";
 
 export type NamedPaths = Readonly<Record<string, string>>;
 
-/** For a flag that can be repeated. A wrong path is refused before any other file is uploaded. */
+/** Parses one `name=PATH` of a flag that can be repeated. A wrong path is refused before any other file is uploaded. */
 export function namedPath(text: string, before: NamedPaths = {}): NamedPaths {
   const [, name = "", given = ""] = /^([^=]*)=(.+)$/s.exec(text) ?? [];
   if (!FILE_NAME.test(name))

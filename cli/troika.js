@@ -17,7 +17,7 @@ if (inClone && !has("../node_modules/wrangler/package.json")) {
   process.exitCode = 1;
 } else {
   await onNewEnoughNode(() => {
-    // Stripping the types and compiling is most of what a command costs: 1.7 s of CPU without, 0.8 s with it.
+    // Stripping types and compiling take most of a command's time. The cache cuts that time from 1.7 s of CPU to 0.8 s.
     module.enableCompileCache();
     return import(main);
   });

@@ -1,7 +1,7 @@
 /** A command that fails between an upload and the request that names the file must leave no hold on it. */
 import { releaseHolds } from "../src/client/holds.ts";
 
-/** The command was not refused, so its repeat may find the bytes still there. */
+/** The cluster keeps the bytes so long, so that a repeat of the command need not upload them again. */
 const KEEP_MS = 3_600_000;
 const uploaded: string[] = [];
 

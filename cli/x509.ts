@@ -4,7 +4,7 @@ import { createPrivateKey, createPublicKey, KeyObject, type webcrypto } from "no
 import { isIP } from "node:net";
 import * as x509 from "@peculiar/x509";
 
-/** Both in PEM. */
+/** Key and certificate are in PEM format. */
 export interface Identity {
   readonly key: string;
   readonly certificate: string;
@@ -16,9 +16,9 @@ interface Request {
   readonly hostnames?: readonly string[];
   readonly days: number;
   readonly now?: number;
-  /** Absent: the certificate signs itself, and is an authority. */
+  /** Without an issuer, the certificate signs itself and is an authority. */
   readonly issuer?: Identity;
-  /** In PEM, on P-256. Absent: a new one. */
+  /** The key is on P-256 and in PEM format. Without it, a new key is made. */
   readonly key?: string;
 }
 
@@ -77,7 +77,7 @@ export async function createIdentity({
   const certificate = await x509.X509CertificateGenerator.create({
     subject,
     issuer: authority?.subjectName ?? subject,
-    // The clock of another machine may be behind.
+    // The certificate is valid from yesterday, because the clock of another machine may be behind.
     notBefore: new Date(now - DAY_MS),
     notAfter: new Date(now + days * DAY_MS),
     publicKey,

@@ -9,7 +9,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { processIds, statOf } from "./proc.ts";
 
 export interface GuardOrder {
-  /** Of the program, if they are not the guard's own. */
+  /** The program's directory and environment, if they are not the guard's own. */
   readonly cwd?: string;
   readonly env?: NodeJS.ProcessEnv;
   readonly command: string;
@@ -18,7 +18,7 @@ export interface GuardOrder {
   readonly nice: number;
   /** Time between SIGTERM and SIGKILL. */
   readonly grace_ms: number;
-  /** Whether the program reads what comes to the guard. */
+  /** Whether the program reads the guard's standard input. */
   readonly stdin: boolean;
 }
 
@@ -29,7 +29,7 @@ export type GuardMessage =
   | { readonly type: "ended"; readonly code: number | null; readonly signal: string | null };
 
 const POLL_MS = 40;
-/** Shorter if the launcher has ended, because its programs have nothing left to finish. */
+/** The grace period is shorter if the launcher has ended, because its programs have nothing left to finish. */
 const ORPHAN_GRACE_MS = 1_000;
 const KILL_WAIT_MS = 2_000;
 

@@ -41,7 +41,7 @@ const GUARD_MARGIN_MS = 3_000;
 const GUARD = fileURLToPath(import.meta.url.replace(/guarded(?=\.[jt]s$)/, "guard"));
 
 function startGuard(args: readonly string[], { cwd, env, stdin }: Partial<Program>): ChildProcess {
-  // Detached, so that Ctrl-C in a terminal only reaches the launcher, which ends its programs in the right order.
+  // The guard is detached, so that Ctrl-C in a terminal reaches only the launcher, which ends its programs in the right order.
   return spawn(process.execPath, ["--no-warnings", GUARD, ...args], {
     cwd,
     env,
@@ -52,9 +52,9 @@ function startGuard(args: readonly string[], { cwd, env, stdin }: Partial<Progra
 
 /** A guard that waits for a program without `stdin`. Node takes about a tenth of a second to start, which this hides. */
 export interface SpareGuard {
-  /** Undefined if it was taken before, or has ended. */
+  /** Returns the guard, or undefined if it was taken before or has ended. */
   take(): ChildProcess | undefined;
-  /** Ends it, unless it was taken. */
+  /** Ends the guard, unless it was taken. */
   discard(): void;
 }
 
@@ -81,7 +81,7 @@ export function startGuarded(program: Program, spare?: SpareGuard): Guarded {
     stdin: program.stdin ?? false,
   };
   const waiting = order.stdin ? undefined : spare?.take();
-  // If the guard has just ended, its exit says so.
+  // An error is ignored: if the guard has just ended, its exit reports that.
   waiting?.send({ ...order, cwd: program.cwd, env: program.env } satisfies GuardOrder, () => {});
   const guard = waiting ?? startGuard([JSON.stringify(order)], program);
   const { stdin, stdout, stderr } = guard;

@@ -16,7 +16,7 @@ const lockSchema = z.object({
   router_url: z.string(),
   members: z.array(z.object({ name: z.string(), url: z.string() })),
   log_directory: z.string(),
-  /** Certificate to trust, with https. */
+  /** With https, clients must trust this certificate. */
   certificate: z.string().optional(),
 });
 
@@ -72,7 +72,7 @@ export function takeLock(directory: string, running: Running): Lock {
           `A cluster is already running on ${directory} (process ${held?.pid ?? "unknown"}, ${held?.router_url ?? "address unknown"}): end it with Ctrl-C or \`kill ${held?.pid ?? ""}\` first.`,
         );
       }
-      // Moved aside before it is removed, and put back if another launcher had replaced the stale one in between.
+      // The stale lock is moved aside before it is removed, and put back if another launcher has replaced it in between.
       try {
         renameSync(file, `${own}.stale`);
         const moved = readLock(`${own}.stale`);

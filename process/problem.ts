@@ -4,7 +4,7 @@ export class Problem extends Error {
   readonly exitCode: number;
 
   constructor(sentence: string, exitCode = 1) {
-    // It may end with the message of another error, which is a sentence already.
+    // The sentence may end with the message of another error, which has a full stop already.
     super(sentence.replace(/\.\.$/, "."));
     this.exitCode = exitCode;
   }

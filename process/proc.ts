@@ -3,7 +3,7 @@ import { createHash } from "node:crypto";
 import { readdirSync, readFileSync, readlinkSync } from "node:fs";
 import { hostname } from "node:os";
 
-/** Undefined also if the process has ended, or belongs to another user. */
+/** Returns undefined on other systems, and if the process has ended or belongs to another user. */
 function onLinux<Value>(read: () => Value): Value | undefined {
   if (process.platform !== "linux") return undefined;
   try {
@@ -27,7 +27,7 @@ export interface ProcessStat {
   readonly zombie: boolean;
   readonly parent: number;
   readonly group: number;
-  /** Clock ticks since boot. */
+  /** The start time, in clock ticks since boot. */
   readonly started: string;
 }
 
@@ -35,7 +35,7 @@ export interface ProcessStat {
 export function statOf(pid: number): ProcessStat | undefined {
   const stat = onLinux(() => readFileSync(`/proc/${pid}/stat`, "utf8"));
   if (stat === undefined) return undefined;
-  // From field 3, because the command name before it may contain spaces and brackets.
+  // The split begins at field 3, because the command name before it may contain spaces and brackets.
   const fields = stat.slice(stat.lastIndexOf(")") + 2).split(" ");
   const [state, parent, group] = fields;
   return {

@@ -9,7 +9,7 @@ import type { RegisteredCircuit } from "../src/api/circuits.ts";
 export interface CircuitFiles {
   readonly wasm?: string;
   readonly zkey?: string;
-  /** By default `NAME.sym` near the other files. */
+  /** The default is `NAME.sym` near the other files. */
   readonly sym?: string;
   readonly key?: string;
   /** Instead of `sym`: the public inputs in order of declaration, like `a,b[3]`. */
@@ -21,7 +21,7 @@ export interface CircuitFiles {
   readonly gnark?: string;
   readonly outputs?: string;
   readonly "commitment-hash"?: string;
-  /** Or a compiled Noir program, with bb's verifier target and a folder with the CRS. */
+  /** Instead of `wasm` and `zkey`: a compiled Noir program, with bb's verifier target and a folder with the CRS. */
   readonly noir?: string;
   readonly target?: string;
   readonly crs?: string;

@@ -32,7 +32,7 @@ export interface ClusterOptions {
 export interface TestCluster {
   readonly url: string;
   readonly client: Client;
-  /** `coordinator-1` and on. */
+  /** The names of the replicas, from `coordinator-1` on. */
   readonly replicas: readonly string[];
   /** The lines that the Worker and the pool have logged, oldest first. */
   readonly logs: readonly string[];
@@ -73,7 +73,7 @@ async function until<Value>(
   logs: readonly string[],
   look: () => Promise<Value | false | null | undefined>,
 ): Promise<Value> {
-  // Counted, because the test may have replaced the clock.
+  // The waiting time is counted, because the test may have replaced the clock.
   for (let waited = 0; waited < TIMEOUT_MS; waited += POLL_MS) {
     const value = await look();
     if (value) return value;
@@ -90,7 +90,7 @@ async function leaderOf(client: Client): Promise<string | undefined> {
   return status?.is_leader ? status.node_id : undefined;
 }
 
-/** Returns the function that ends it. It also ends when this process is killed. */
+/** Returns the function that ends the pool. The pool also ends when this process is killed. */
 async function startPool(variables: Variables, logs: string[]): Promise<() => Promise<void>> {
   const pool = startGuarded({
     command: process.execPath,
@@ -129,7 +129,7 @@ async function startPool(variables: Variables, logs: string[]): Promise<() => Pr
 /** Resolves when the cluster accepts writes. Each cluster has its own port and state, so several can run at once. */
 export async function startCluster(options: ClusterOptions = {}): Promise<TestCluster> {
   const { pool = false, token } = options;
-  // Names a wrong variable at once.
+  // Parsing the variables here names a wrong one at once.
   parseConfiguration({ ...TEST_VARIABLES, ...options.variables });
   bundle ??= loadBundle();
   const { url, names, logs, directory, stop } = await startRuntime(await bundle, options);

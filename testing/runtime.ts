@@ -13,7 +13,7 @@ export interface RuntimeOptions {
 }
 
 export interface Runtime {
-  /** Both are new after a restart. */
+  /** A restart replaces both the instance and its address. */
   readonly miniflare: Miniflare;
   readonly url: string;
   readonly directory: string;

@@ -72,7 +72,7 @@ async function firstPoints(crs: string, points: number, scratch: string): Promis
 
 type Setting = Omit<BbOptions, "directory">;
 
-/** Takes one input the way of a task. @throws {Problem} unless the proof is valid */
+/** Proves and verifies one input on this machine, with the steps of a real task. @throws {Problem} unless the proof is valid */
 async function tryProgram(
   { name, try: file }: NoirAddition & { readonly try: string },
   definition: ReturnType<typeof checked>,

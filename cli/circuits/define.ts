@@ -88,7 +88,7 @@ async function asRegistered(
   const circuit = await orProblem(`Circuit ${options.name} cannot be registered`, lookup);
   const stored = (circuit?.source === "registered" && circuit.signals) || [];
   if (!whole.every(({ name }, i) => name === stored[i]?.name)) return { signals: found, warnings: [] };
-  // 0.1.0 did not recognise a list of buses inside a bus as an input.
+  // Release 0.1.0 did not recognise a list of buses inside a bus as an input.
   const unbound = whole.filter(
     ({ name, from }, i) => from === "input" && !stored[i]?.from && !found.some((one) => one.name === name),
   );
@@ -101,7 +101,7 @@ async function asRegistered(
   };
 }
 
-/** As the cluster will check it, but before a long proof or upload. */
+/** Checks the definition as the cluster will, so that a mistake shows before a long proof or upload. */
 export function checked(name: string, body: unknown): ReturnType<typeof circuitDefinition.parse> {
   const refused = (reason: string) => new Problem(`Circuit ${name} cannot be registered: ${reason}.`);
   const { data, error } = circuitDefinition.safeParse(body);
@@ -121,7 +121,7 @@ function verifyingKey(
   if (!Number.isInteger(given?.nPublic)) {
     throw new Problem(`${file} is not a verifying key: create one with ${command}, or leave out --key.`);
   }
-  // A curve has several names. The points decide.
+  // A curve has several names, so keys are compared by their points alone.
   const { curve, ...rest } = verifying_key;
   if (Object.entries(rest).every(([field, value]) => isDeepStrictEqual(given[field], value)))
     return { ...given, curve };

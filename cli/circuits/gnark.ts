@@ -65,7 +65,7 @@ function jsonIn(bytes: Uint8Array): unknown {
     return parseJson(bytes);
   } catch (error) {
     if (!(error instanceof SyntaxError)) throw error;
-    // A point that begins like this would be marked as infinity, so this is no binary key.
+    // In a binary key, this first byte would mark a point as infinity. So the file is damaged JSON.
     if (bytes[0] === "{".charCodeAt(0)) throw new Malformed(error.message);
     return undefined;
   }

@@ -12,7 +12,7 @@ import { localFilesDirectory, localFileUrl } from "../local-cluster/local-files.
 import { transfer } from "../transfers.ts";
 import { isUrl, type Source } from "./source.ts";
 
-/** The second is the answer of a cluster with older code. */
+/** These codes say that the cluster stores no files. A cluster with older code answers `not-found`. */
 const NO_STORE: readonly string[] = ["no-file-store", "not-found"];
 
 /** The entry of a file in a dry run, which uploads nothing. */

@@ -11,7 +11,7 @@ export interface Signal {
   readonly from?: "input" | "context";
 }
 
-/** `m` and `[2][3]` for `m[2][3]`. The index in `p[0].x` is part of the name. */
+/** Splits a declaration such as `m[2][3]` into its name and its dimensions. The index in `p[0].x` is part of the name. */
 const DECLARATION = /^(?:main\.)?([A-Za-z_$][\w$]*(?:(?:\[\d+\])*\.[\w$]+)*)((?:\[\d+\])*)$/;
 const LINE_LENGTH_MAX = 100_000;
 
@@ -22,7 +22,7 @@ export function unnamedSignals(count: number): readonly Signal[] {
   return Array.from({ length: count }, (_, at) => ({ name: `signal_${at}`, count: 1 }));
 }
 
-/** As 0.1.0 named them: a list of buses is one signal, `p` for `p[0].x` and `p[1].x`. */
+/** Names the signals as release 0.1.0 did, for which a list of buses is one signal: `p` stands for `p[0].x` and `p[1].x`. */
 export function withWholeLists(signals: readonly Signal[]): readonly Signal[] {
   const lists = Map.groupBy(signals, ({ name }) => name.replace(/\[.*/, ""));
   return Array.from(lists, ([name, fields]) => ({ ...fields[0], name, count: sizeOf(fields) }));
@@ -132,7 +132,7 @@ export async function symbolSignals(
   for (const [name, count] of others) {
     const place = locate(name);
     if (place === undefined) break;
-    // To locate a circuit's only input runs the circuit, and then an output may be a copy of it.
+    // Locating a circuit's only input runs the circuit, and then an output may be a copy of that input.
     if (place.index !== undefined && input_size > 1) throw stale(`there the input ${name} is public`);
     named += count;
   }

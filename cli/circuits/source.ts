@@ -9,7 +9,7 @@ import { BadFile } from "../../worker-sim/prover/binary-files.ts";
 import { megabytes, withProgress } from "../progress.ts";
 
 export interface Source {
-  /** As the user wrote it. */
+  /** The path or URL as the user wrote it. */
   readonly given: string;
   /** The path of the file on this machine. */
   readonly path: string;

@@ -1,11 +1,11 @@
 import { ExactNumber } from "../../src/proofs/exact-numbers.ts";
 
-/** A circuit can also have a signal with the name `files`. */
+/** Tells the field `files` of a request from a circuit's signal with the same name. */
 function namesFiles({ files }: { readonly files?: unknown }): boolean {
   return Object.values(files ?? {}).some((file) => file?.file_id !== undefined || file?.url !== undefined);
 }
 
-/** A circuit can also have a signal with the name `sealed`. */
+/** Tells the field `sealed` of a request from a circuit's signal with the same name. */
 export function isSealed({ sealed }: { readonly sealed?: unknown }): boolean {
   return typeof Object(sealed).envelope === "string";
 }

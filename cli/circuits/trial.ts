@@ -1,4 +1,4 @@
-/** `--try`: takes one input the way of a task, from statement to verification, on this machine. */
+/** `--try`: proves and verifies one input on this machine, with the steps of a real task. */
 import { Problem } from "../../process/problem.ts";
 import { taskContext } from "../../src/proofs/context.ts";
 import {

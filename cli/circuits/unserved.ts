@@ -1,4 +1,4 @@
-/** Finds the files of circuits that the cluster has records of, but cannot serve. An export has no bytes. */
+/** Finds the files of circuits that the cluster has records of, but cannot serve. An export has the records without the bytes. */
 import { type Client, ClientError } from "../../src/client/index.ts";
 
 /** Reads the first and the last bytes. Returns the reason if that fails. */
@@ -13,7 +13,7 @@ async function failureOf({ files }: Client, file_id: string, bytes: number): Pro
   }
 }
 
-/** A sentence for each such circuit. */
+/** Yields a warning for each circuit with a file that the cluster cannot serve. */
 export async function* unservedCircuits(client: Client): AsyncGenerator<string> {
   for (let from = {}; ; ) {
     const { items, next_cursor } = await client.circuits.list(from);

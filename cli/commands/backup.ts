@@ -53,7 +53,7 @@ async function exportTo(file: string, flags: TargetFlags & { readonly stale: boo
   else print(`${file} has ${lines} lines, ${megabytes(bytes)}.`);
 }
 
-/** The lines that are not blank. PowerShell's `>` writes UTF-16. */
+/** Yields the lines that are not blank. The encoding is detected, because PowerShell's `>` writes UTF-16. */
 async function* linesIn(file: string): AsyncGenerator<string> {
   let decoder: InstanceType<typeof TextDecoder> | undefined;
   let rest = "";

@@ -6,7 +6,7 @@ import { type Client, ClientError } from "../../src/client/index.ts";
 
 type Report = (state: string) => void;
 
-/** Undefined if the history is too long for one request to count the matches. */
+/** Sends the action as one request. Returns undefined if the history is too long for one request to count the matches. */
 async function atOnce(client: Client, request: BulkRequest): Promise<BulkDone | undefined> {
   try {
     return await client.tasks.bulk(request);
@@ -16,7 +16,7 @@ async function atOnce(client: Client, request: BulkRequest): Promise<BulkDone | 
   }
 }
 
-/** What {@link atOnce} would answer if it changed no task. */
+/** Counts the matches in several requests, and answers as {@link atOnce} would if it changed no task. */
 async function countInParts(client: Client, request: BulkRequest, report: Report): Promise<BulkDone> {
   const { expected_count, dry_run = false, ...selection } = request;
   let [matched, skipped] = [0, 0];

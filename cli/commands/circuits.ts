@@ -43,7 +43,7 @@ export type CircuitsOptions = Common &
     | ({ readonly action: "noir" } & NoirAddition)
   );
 
-/** The last ones, where the inputs are. */
+/** A long list is cut to its last signals, because the inputs come last. */
 const SIGNALS_SHOWN_MAX = 20;
 
 function origin({ name, equals, from }: NonNullable<RegisteredCircuit["signals"]>[number]): string {

@@ -28,7 +28,7 @@ async function viewOf(client: Client, name: string): Promise<View> {
   }
 }
 
-/** The health of the cluster is that of its leader. An operator who stops one replica after the other must know of the others. */
+/** The cluster's health is that of its leader. The summary also names unwell replicas, for an operator who stops one after the other. */
 function summaryOf({ status, reason }: Health, { degraded }: ClusterView, views: readonly View[]): string {
   if (typeof reason === "string") return `${status}: ${reason}`;
   if (status !== "healthy") return status;
@@ -54,7 +54,7 @@ function groupRows({ members }: ClusterView, views: readonly View[]): readonly (
   });
 }
 
-/** Those that remain now. What the group tolerates when all replicas run is no help while one does not. */
+/** Says how many more failures the group tolerates now, because the figure for a complete group misleads while a replica is down. */
 function toleranceLine({ voters, quorum, failure_tolerance, failures_tolerated_now }: ClusterView): string {
   const tolerated = Math.max(0, failures_tolerated_now ?? failure_tolerance ?? 0);
   return `${voters} voters, quorum ${quorum}, tolerates ${tolerated === 0 ? "no" : tolerated} ${tolerated === 1 ? "failure" : "failures"}${tolerated < (failure_tolerance ?? 0) ? " now" : ""}`;

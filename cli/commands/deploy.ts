@@ -24,7 +24,7 @@ import { ROOT } from "../directories.ts";
 import { prepareProject, wranglerPath, wranglerProgram } from "../project/wrangler.ts";
 import { deployRolling } from "../rolling/deploy-rolling.ts";
 import { type ReadDeployed, readDeployed } from "../rolling/deployed.ts";
-import { isFounded, readLayout, requireSameJurisdiction } from "../rolling/layout.ts";
+import { isBootstrapped, readLayout, requireSameJurisdiction } from "../rolling/layout.ts";
 import { RunningGroup } from "../rolling/running-group.ts";
 import { scriptsOf } from "../rolling/scripts.ts";
 import { requireDeployable } from "../secrets-file.ts";
@@ -32,7 +32,7 @@ import { addressOf, checkRunning, checkScripts, SKIP_FLAG } from "./running-vers
 import { currentToken, orProblem } from "./target.ts";
 
 const ROLLING_FLAG = "--rolling";
-/** There is no cluster yet. */
+/** With this flag, the user states that there is no cluster yet. */
 const FIRST_FLAG = "--first";
 const SECRET = /^(?:TROIKA_TOKENS(?:_\d+)?|S3_SECRET_ACCESS_KEY)$/;
 
@@ -42,7 +42,7 @@ export type Wrangler = (args: readonly string[]) => Promise<readonly string[]>;
 export interface DeployOptions {
   /** Root directory of the project. */
   readonly root: string;
-  /** Own flags, and arguments for wrangler. */
+  /** The command's own flags, and the arguments for wrangler. */
   readonly args: readonly string[];
   readonly wrangler?: Wrangler;
   readonly deployed?: ReadDeployed;
@@ -149,7 +149,7 @@ function requireStoreKeys(given: Readonly<Record<string, unknown>>, deployed: re
     throw new Problem(`${lacking} is not set, but S3_URL needs it: put it into the --secrets-file.`);
 }
 
-/** Asked before the first script is deployed: leadership is handed over in the middle of the deployment. */
+/** Checks the token's role before the first script is deployed, because only an operator can hand leadership over in the middle. */
 async function requireOperator(client: Client): Promise<void> {
   const { role } = await client.session().catch((error: unknown) => {
     // An older version does not tell the role.
@@ -211,7 +211,7 @@ export async function deploy({
     throw new Problem(
       `Nothing was deployed, because the replicas of ${script} are in several scripts, and they would lose each other: add ${ROLLING_FLAG}.`,
     );
-  if (rolling && first && isFounded(layout, cluster_id))
+  if (rolling && first && isBootstrapped(layout, cluster_id))
     throw new Problem(`The cluster ${cluster_id} is deployed already: deploy without ${FIRST_FLAG}.`);
   const urls = new Set<string>();
   // The checks were skipped for a dry run, so the flag comes last: wrangler also reads `--dry-run false`.

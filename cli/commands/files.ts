@@ -44,7 +44,7 @@ async function listFiles(flags: TargetFlags): Promise<void> {
   print(`${items.length} ${items.length === 1 ? "file" : "files"}, ${megabytes(bytes)}`);
 }
 
-/** One file that is in use does not keep the others. */
+/** Goes on after a file that is in use, so that the others are still deleted. */
 async function deleteFiles(file_ids: readonly string[], flags: TargetFlags): Promise<void> {
   const { files } = clientFor(flags);
   const deleted: string[] = [];

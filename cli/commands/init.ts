@@ -13,7 +13,7 @@ import {
 } from "../project/wrangler.ts";
 
 const ENTRY_TEXT = 'export { default, Replica } from "troika/worker";\n';
-/** Local state has secret inputs. The last seven are the secrets that the guides write. */
+/** Git must ignore the local state, which has secret inputs, and the files with secrets that the guides write. */
 const IGNORED = [
   "node_modules/",
   ".troika/",
@@ -30,7 +30,7 @@ const IGNORED = [
 
 const textOf = (path: string): string => (existsSync(path) ? readFileSync(path, "utf8") : "");
 
-/** A file of another program that is in the way. Wrangler prefers its JSON files to `wrangler.toml`. */
+/** Finds a file of another program that is in the way. Wrangler would prefer its JSON files to `wrangler.toml`. */
 function obstacleIn(root: string): string | undefined {
   const names = [
     "wrangler.json",

@@ -64,13 +64,13 @@ export function short(text: string, length = 22): string {
   return text.length <= length ? text : `${text.slice(0, length)}…`;
 }
 
-/** With `… > FILE`, only the user of this process may read the file. */
+/** If the output is redirected to a file, makes that file readable only for the user of this process. */
 export function protectOutput(): void {
   const { fd = 1 } = process.stdout;
   if (fstatSync(fd).isFile()) fchmodSync(fd, 0o600);
 }
 
-/** Leases and slots. Those that are prefetched or being delivered follow the plus. */
+/** Formats a worker's leases and slots. Leases that are prefetched or being delivered follow a plus sign. */
 function leasesOf({ leases, max_concurrent_tasks, prefetch = 0 }: WorkerView): string {
   const slots = max_concurrent_tasks - prefetch;
   const more = prefetch > 0 ? leases.length - slots : 0;

@@ -1,4 +1,4 @@
-/** `pool`: runs a worker pool. Each of its variables has a flag, which wins. */
+/** `pool`: runs a worker pool. Each of its variables has a flag, which takes precedence. */
 import { type Command, Option } from "commander";
 import { UsageProblem } from "../../process/problem.ts";
 import { stateRootOf } from "../directories.ts";
@@ -35,7 +35,7 @@ const SETTINGS: readonly (readonly [variable: string, flag: string, meaning: str
 
 const DEFAULT_PORT = "8080";
 
-/** Undefined leaves the pool its default address, where it waits for a cluster that is started later. */
+/** Returns undefined if no local cluster runs. The pool then waits at its default address for one that is started later. */
 function localUrl(choice: ClusterChoice): string | undefined {
   const stateRoot = stateRootOf(choice);
   if (choice.state === undefined && choice.replicas === undefined) {

@@ -59,8 +59,7 @@ function requireOneScript(url: string, members: Members): void {
 }
 
 /**
- * What remains to be checked of a cluster whose versions are not. There may be none at `url` yet, or it does not answer.
- *
+ * Checks the scripts of a cluster whose versions are not compared. There may be no cluster at `url` yet, or it may not answer.
  * @throws {Problem} if this deployment would separate the replicas
  */
 export async function checkScripts(url: string, token = ""): Promise<void> {

@@ -12,11 +12,11 @@ const IDLE_MS_MAX = 30_000;
 const BALANCED_MS = 100;
 const CLOUDFLARE_MS = 500;
 
-/** Milliseconds are without the round trip between this machine and the router. A step that was not possible leaves no field. */
+/** The times exclude the round trip between this machine and the router. A step that was not possible leaves no field. */
 export interface Timings {
   round_trip_ms: number;
   commit_ms?: number;
-  /** Under either leader. */
+  /** The slowest commit, before or after the transfer of leadership. */
   commit_ms_max: number;
   transfer_ms?: number;
   waking_ms?: number;
@@ -70,7 +70,7 @@ async function transfer({ client, timings }: Measuring): Promise<string> {
   timings.transfer_ms = await timed(handOver, 2 * timings.round_trip_ms);
   const slowest = Math.max(...(await series(() => commit(client), timings.round_trip_ms)));
   timings.commit_ms_max = Math.max(timings.commit_ms_max, slowest);
-  // The operator may have chosen the leader.
+  // Leadership goes back, because the operator may have chosen the leader.
   await client.cluster.transferLeadership(leader ?? undefined);
   return `${timings.transfer_ms} ms until another leader had committed; its slowest commit took ${slowest} ms`;
 }
@@ -84,7 +84,7 @@ async function waking({ client, options, timings }: Measuring): Promise<string> 
   }
   // Even a request that wakes nothing would keep the objects in memory.
   await sleep(options.idle * 1_000);
-  // The router answers this alone. It opens the connection again, which is no part of waking.
+  // The router answers this request alone. It reopens the connection, whose time must not count as waking.
   await client.service();
   timings.waking_ms = await timed(() => commit(client), timings.round_trip_ms);
   return `${timings.waking_ms} ms for the first commit after ${options.idle} idle seconds`;

@@ -38,7 +38,7 @@ const STORE_MS = 10_000;
 const CIRCUIT = "merkle";
 
 interface Deployment {
-  /** Without slashes at the end. */
+  /** The addresses have no slash at the end. */
   readonly urls: readonly string[];
   readonly token: string | undefined;
   readonly client: Client;
@@ -151,7 +151,10 @@ const file: Check = async ({ client: { files }, options }) => {
   return "a file was stored, read and deleted";
 };
 
-/** Any other failure is left to the steps. A cluster with older code cannot list files, nor delete the one of this test. */
+/**
+ * Says whether the file step can run, and leaves other failures to the steps. A cluster with older code can neither list files nor
+ * delete the one of this test.
+ */
 async function hasStore({ files }: Client): Promise<boolean> {
   return files.list({ limit: 1 }).then(
     () => true,
@@ -174,7 +177,7 @@ const proof: Check = async ({ client, options }) => {
       `Task ${task_id} is ${task.status} after ${options.timeout_ms / 1_000} s${task.error === undefined ? "" : `: ${task.error}`}.`,
     );
   }
-  // Verified with the key of this checkout, so that the result does not depend on the deployment.
+  // The proof is verified with the key of this checkout, so that the result does not depend on the deployment.
   const inputs = (task.public_inputs ?? []).map(String);
   const { circuits } = await import("../../src/proofs/index.ts");
   const verdict = circuits.get(CIRCUIT)?.verify(task.proof, inputs, inputs);

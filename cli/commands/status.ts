@@ -49,7 +49,7 @@ function replicaRow(report: ReplicaReport, all: readonly Health[]): readonly str
   ];
 }
 
-/** Replicas of a cluster elsewhere. The addresses on which they reach each other are not for clients. */
+/** Lists the replicas of a remote cluster. Clients cannot use the addresses at which these reach each other. */
 async function membersOf(
   client: Client,
 ): Promise<readonly { readonly name: string; readonly url: string }[]> {

@@ -10,7 +10,7 @@ import { type SealFlags, sealingOf, uploadSealed, withSealFlags } from "../submi
 import { uploadAll } from "../transfers.ts";
 import { printJson } from "./output.ts";
 import { clientFor, orProblem, type Target } from "./target.ts";
-import { follow, patientClient } from "./watch.ts";
+import { follow, waitingClient } from "./watch.ts";
 
 export interface SubmitOptions extends Target, TaskFlags, SealFlags {
   readonly circuit: string;
@@ -25,7 +25,7 @@ export interface SubmitOptions extends Target, TaskFlags, SealFlags {
 export async function submit(stateRoot: string, options: SubmitOptions): Promise<void> {
   const { json, wait } = options;
   const given = readInput(options.input);
-  const client = patientClient(options, stateRoot);
+  const client = waitingClient(options, stateRoot);
   const circuit = await orProblem("The circuit cannot be read", client.circuits.get(options.circuit));
   const sealing = await sealingOf(options, circuit);
   const request = requestBody(given, {

@@ -14,17 +14,17 @@ export interface Target extends ClusterChoice {
   readonly url: string | undefined;
 }
 
-/** The addresses, separated by commas. Undefined for the running local cluster. */
+/** Returns the addresses, separated by commas, or undefined for the running local cluster. */
 export function urlOf({ url }: Target): string | undefined {
   if (url !== undefined) return url;
   const { TROIKA_URL } = process.env;
   return TROIKA_URL ? addresses("TROIKA_URL", TROIKA_URL).join(",") : undefined;
 }
 
-/** Many inputs cause the same warning many times. */
+/** Each warning is shown once, because many inputs can cause the same one. */
 const warned = new Set<string>();
 
-/** In answers to other methods, `warnings` describes a circuit or the cluster, and their commands show it. */
+/** Prints the warnings in answers to POST. In other answers, `warnings` describes a circuit or the cluster, and their commands show it. */
 const fetchAndWarn: typeof fetch = async (url, init) => {
   const response = await fetch(url, init);
   if (init?.method === "POST") {
@@ -50,7 +50,7 @@ export function explained({ code, message }: ClientError): string {
     : "the cluster needs a token: set TROIKA_TOKEN";
 }
 
-/** Each is opened once, because it may be a pipe. */
+/** Each token file is opened once, because it may be a pipe. */
 const tokenFiles = new Map<string, () => string>();
 
 /** The token comes only from the environment, because arguments are visible in the process list. */

@@ -2,10 +2,10 @@
 import type { Relatives } from "../../src/api/graphs.ts";
 import { type Client, ClientError } from "../../src/client/index.ts";
 
-/** Each line costs a request. */
+/** The tree is cut after so many lines, because each one costs a request. */
 const LINES_MAX = 60;
 
-/** Undefined if the task was deleted meanwhile, or if the cluster is too old to have parents. */
+/** Returns undefined if the task was deleted meanwhile, or if the cluster is too old to have parents. */
 export async function relativesOf(client: Client, task_id: string): Promise<Relatives | undefined> {
   try {
     return await client.tasks.relatives(task_id, { limit: LINES_MAX });

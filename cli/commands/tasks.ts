@@ -11,7 +11,7 @@ import { clientFor, orProblem } from "./target.ts";
 import { TASK_ARGUMENT, wholeId } from "./task-id.ts";
 import { relativesOf, treeRows } from "./task-tree.ts";
 
-/** `tasks TASK_ID` shows the whole error. */
+/** The list cuts errors to this length. `tasks TASK_ID` shows the whole error. */
 const ERROR_LENGTH_MAX = 100;
 const LIMIT = 20;
 const LIMIT_MAX = 500;
@@ -26,7 +26,7 @@ interface TasksFlags extends TargetFlags {
   readonly limit: number;
 }
 
-/** A page can be short or empty although older tasks match. */
+/** Reads pages until it has enough tasks, because a page can be short or empty although older tasks match. */
 async function newest(
   client: Client,
   filter: TaskFilter & { readonly limit: number },

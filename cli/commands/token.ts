@@ -34,7 +34,7 @@ function duration(text: string): number {
 const outlasts = ({ expires }: TokenEntry, time: number): boolean =>
   expires === undefined || Date.parse(expires) > time;
 
-/** How the cluster gets the file. Each host has a copy of its own, and Cloudflare has secrets. */
+/** Says how to give the file to the cluster: each host has a copy of its own, and Cloudflare has secrets. */
 function stepsFor(file: string): string {
   if (existsSync(join(dirname(file), "host.json")))
     return "This host follows its file within two seconds. Copy the file to all other hosts too; none needs a restart.";

@@ -118,7 +118,7 @@ async function conclude(client: Client, task: TaskAnswer, options: WatchOptions)
   for (const [name, value] of summary(task, saved)) print(`        ${name.padEnd(14)}${value}`);
 }
 
-/** Undefined if a worker proves the circuit. Pools prove one without files only with a command, and do not log that they have none. */
+/** Returns advice if no worker proves the circuit. A circuit without files needs a command, and pools do not log that they lack one. */
 export async function missingWorker(client: Client, name: string): Promise<string | undefined> {
   const query = { circuit: name, state: "active" } as const;
   const { items } = await orProblem("The workers cannot be listed", client.workers.list(query));
@@ -152,7 +152,7 @@ function summary(task: TaskAnswer, saved: readonly string[] | undefined): readon
 }
 
 /** Without a majority, a call is repeated only as long as its last answer arrives within the time that the user wants to wait. */
-export function patientClient(options: Target & { readonly timeout_ms: number }, stateRoot: string): Client {
+export function waitingClient(options: Target & { readonly timeout_ms: number }, stateRoot: string): Client {
   return clientFor(options, stateRoot, Math.min(RETRY_FOR_MS, Math.max(0, options.timeout_ms - ANSWER_MS)));
 }
 
@@ -163,7 +163,7 @@ export function watchCommand(command: Command): void {
     .option("--out <dir>", "save the result there, as `proof --out` does")
     .action(async (id: string, flags: TargetFlags & { readonly timeout: number }) => {
       const options = { ...flags, timeout_ms: flags.timeout * 1_000 };
-      const client = patientClient(options, stateRootOf(flags));
+      const client = waitingClient(options, stateRootOf(flags));
       await follow(client, { ...options, task_id: await wholeId(client, id) });
     });
 }

@@ -4,9 +4,9 @@ import { join } from "node:path";
 import { build, type Format, type Plugin, stop } from "esbuild";
 import { bbWasm, dashboardFiles, mclWasm } from "../../src/dashboard/build.ts";
 
-/** In the root of the project: the entry for processes with one replica each. */
+/** This entry is for processes with one replica each. The path is relative to the root of the project. */
 export const HOST_WORKER = "src/host-worker.ts";
-/** In the root of the project: the module that turns Noir on. */
+/** This module turns Noir on. The path is relative to the root of the project. */
 export const NOIR_SWITCH = "src/noir.ts";
 
 export function bundling(format: Format) {

@@ -9,7 +9,7 @@ import { createIdentity, type Identity } from "../x509.ts";
 
 const AUTHORITY_DAYS = 3_650;
 const HOST_DAYS = 825;
-/** RFC 5280, `ub-common-name`. */
+/** RFC 5280 sets this limit as `ub-common-name`. */
 const NAME_LENGTH_MAX = 64;
 
 function write(directory: string, name: string, { key, certificate }: Identity): void {

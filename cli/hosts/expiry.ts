@@ -1,4 +1,4 @@
-/** When the certificates end that a host uses. */
+/** Finds out when the certificates of a host expire. */
 import { X509Certificate } from "node:crypto";
 import { Problem } from "../../process/problem.ts";
 import { DAY_MS } from "../../src/config/variables.ts";
@@ -6,7 +6,7 @@ import { readText } from "../read-json.ts";
 
 const WARNING_MS = 30 * DAY_MS;
 
-/** In milliseconds since 1970. Of a chain, the certificate counts that ends first. */
+/** Returns milliseconds since 1970. In a chain, the certificate that expires first counts. */
 export function expiryOf(path: string): number {
   const chain = readText(path).match(/-----BEGIN CERTIFICATE-----[^-]*-----END CERTIFICATE-----/g) ?? [""];
   try {

@@ -19,12 +19,12 @@ export interface HostOptions {
   readonly worker: string;
   readonly wasm: readonly string[];
   readonly variables: Readonly<Record<string, string>>;
-  /** See `watchTokens`. Absent: the tokens are those of `variables`. */
+  /** The folder into which `watchTokens` writes. Without it, the tokens are those of `variables`. */
   readonly tokens?: string;
 }
 
 interface HostProcessOptions extends HostOptions {
-  /** Between asking the process to end and killing it. */
+  /** The time between asking the process to end and killing it. */
   readonly grace_ms: number;
   readonly attach: (process: Guarded) => void;
   readonly say: (line: string) => void;
@@ -81,7 +81,7 @@ export function certificatesOf(options: HostOptions): readonly string[] {
   return [...new Set(used)].map((path) => join(options.worker, path));
 }
 
-/** When the first of them ends, in seconds since 1970; empty without a certificate. */
+/** Returns when the host's first certificate expires, in seconds since 1970, or an empty text if it has none. */
 function certificateExpires(options: HostOptions): string {
   const ends = certificatesOf(options).map(expiryOf);
   return ends.length === 0 ? "" : String(Math.max(0, Math.floor(Math.min(...ends) / 1_000)));
@@ -93,8 +93,8 @@ function perReplica(values: Readonly<Record<string, string>>): string {
     .join(",");
 }
 
-/** The number of replicas that found the group. It is odd: with an even number of hosts, one was added later through the API. */
-function founders(members: number): number {
+/** The number of replicas that bootstrap the group. It is odd: with an even number of hosts, one was added later through the API. */
+function initialVoters(members: number): number {
   return members % 2 === 0 ? members - 1 : members;
 }
 
@@ -115,7 +115,7 @@ export function writeConfiguration(options: HostOptions): string {
       REQUEST_LOG: "failed",
       ...variables,
       CLUSTER_ID: cluster_id,
-      REPLICAS: String(founders(Object.keys(peers).length)),
+      REPLICAS: String(initialVoters(Object.keys(peers).length)),
       HOST_REPLICA: replica,
       PEERS: perReplica(Object.fromEntries(places)),
       PEER_KEYS: perReplica(keys),

@@ -13,11 +13,11 @@ import { systemdUnit } from "./systemd-unit.ts";
 
 export interface InitOptions {
   readonly directory: string;
-  /** By default that of the earlier call, or `troika`. */
+  /** The default is the id of the earlier call, or `troika`. */
   readonly cluster_id: string | undefined;
   /** Address of each replica's host for the other hosts. An earlier call has given those that are missing. */
   readonly peers: Readonly<Record<string, string>>;
-  /** Clients reach every host at this port. By default that of the earlier call, or 8443. */
+  /** Clients reach every host at this port. The default is the port of the earlier call, or 8443. */
   readonly publicPort: number | undefined;
   /** File with variables, among them the tokens. */
   readonly variables: string | undefined;
@@ -36,8 +36,8 @@ export function hostnameOf(url: string): string {
   return new URL(url).hostname.replace(/^\[(.*)\]$/, "$1");
 }
 
-/** The first replica founds the group when it knows all others, so a new cluster needs their usual names. */
-function requireFounders(names: readonly string[]): void {
+/** The first replica bootstraps the group when it knows all others, so a new cluster needs their usual names. */
+function requireInitialMembers(names: readonly string[]): void {
   const usual = names.map((_, index) => `coordinator-${index + 1}`);
   if (![1, 3, 5, 7].includes(names.length) || usual.some((name) => !names.includes(name)))
     throw new UsageProblem(
@@ -83,7 +83,7 @@ function earlierSettings(directory: string): readonly HostSettings[] {
     .map((name) => readSettings(join(directory, name)));
 }
 
-/** With another id, the replicas would not find their data, and found a new cluster. */
+/** With another id, the replicas would not find their data, and bootstrap a new cluster. */
 function clusterIdOf(given: string | undefined, earlier: HostSettings | undefined): string {
   if (earlier === undefined || given === undefined || given === earlier.cluster_id)
     return given ?? earlier?.cluster_id ?? CLUSTER_ID;
@@ -93,7 +93,7 @@ function clusterIdOf(given: string | undefined, earlier: HostSettings | undefine
 }
 
 /**
- * Keeps what an earlier call has written, and changes only what is given. A host that does not know all others could found a cluster
+ * Keeps what an earlier call has written, and changes only what is given. A host that does not know all others could bootstrap a cluster
  * of its own.
  */
 export async function initHosts(options: InitOptions): Promise<void> {
@@ -117,9 +117,9 @@ export async function initHosts(options: InitOptions): Promise<void> {
       `${taken} has the port for clients, ${publicPort}: use another port between hosts, or choose --public-port.`,
     );
   const authority = join(directory, "authority");
-  if (earlier.length === 0) requireFounders(names);
+  if (earlier.length === 0) requireInitialMembers(names);
   const existing = names.map((name) => join(directory, name, "variables.json")).find(existsSync);
-  // An existing cluster keeps its choice.
+  // An existing cluster keeps its retention of inputs.
   const { INPUT_RETENTION } =
     existing === undefined ? { INPUT_RETENTION: "until-proved" } : readVariables(existing);
   const given = checkedVariables(

@@ -35,7 +35,7 @@ async function requireFreeAddresses({ public: url, peers, replica }: HostSetting
   }
 }
 
-/** A replica that has been asked for the first time looks for the others, until they have founded the group. */
+/** Waits for the replica's first answer. The request also makes a new replica look for the others, to bootstrap the group. */
 async function untilAnswered(own: OwnReplica, signal: AbortSignal): Promise<void> {
   while (!signal.aborted) {
     try {

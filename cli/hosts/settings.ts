@@ -23,9 +23,9 @@ const settings = z.object({
 
 export type HostSettings = z.output<typeof settings>;
 
-/** In `tls`: for other hosts, and also for clients if there is no {@link PUBLIC_CERTIFICATE}. */
+/** The host shows this certificate in `tls` to other hosts, and also to clients if there is no {@link PUBLIC_CERTIFICATE}. */
 export const HOST_CERTIFICATE = { key: "host.key", certificate: "host.pem" } as const;
-/** In `tls`, put there by the operator: a certificate that clients trust already. */
+/** The operator can put a certificate that clients already trust into `tls` under these names. */
 export const PUBLIC_CERTIFICATE = { key: "public.key", certificate: "public.pem" } as const;
 
 /** @throws {Problem} */

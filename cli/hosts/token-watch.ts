@@ -9,9 +9,8 @@ import { readVariables } from "./settings.ts";
 const POLL_MS = 500;
 
 /**
- * Polls, because tools replace a file in ways that end a watch on it. Returns the function that stops.
- *
- * @param folder which the router reads
+ * Polls the file, because tools replace it in ways that end a watch on it. Returns the function that stops the polling.
+ * @param folder the router reads the tokens from it
  */
 export function watchTokens(file: string, folder: string, say: (line: string) => void): () => void {
   const path = join(folder, TOKENS_FILE);

@@ -1,6 +1,6 @@
 /** The configuration of a workerd process that runs the Worker with its replicas. File names are relative to its own file. */
 
-/** PEM files. */
+/** The names of files in PEM format. */
 export interface TlsFiles {
   readonly key: string;
   readonly certificate: string;
@@ -10,7 +10,7 @@ export interface TlsFiles {
 
 export interface WorkerdSocket {
   readonly name: string;
-  /** Like `127.0.0.1:8080`. */
+  /** The address has the form `127.0.0.1:8080`. */
   readonly address: string;
   /** The exported class that answers; by default the router. */
   readonly entrypoint?: string;
@@ -27,7 +27,7 @@ export interface WorkerdOptions {
   /** Directory with the tokens, if they can change while the process runs. */
   readonly tokens?: string | undefined;
   readonly v8Flags?: readonly string[];
-  /** For calls to other hosts. Absent: the Worker calls none. */
+  /** The network for calls to other hosts. Without it, the Worker calls none. */
   readonly hostNetwork?: { readonly tls?: TlsFiles | undefined };
 }
 
@@ -68,7 +68,7 @@ export function workerdConfiguration(options: WorkerdOptions): string {
     bindings.push(`( name = "TOKEN_FOLDER", service = "tokens" )`);
   }
   if (variables.S3_URL) {
-    // Not the network of the hosts, which trusts only the cluster's authority.
+    // Other requests get a network of their own, because that of the hosts trusts only the cluster's authority.
     services.push(
       `( name = "s3", network = ( allow = [ "private", "public" ], tlsOptions = ( trustBrowserCas = true ) ) )`,
     );

@@ -15,7 +15,7 @@ export interface KeptRunning {
   restart(reason: string): void;
   /** Ends the program's tree of processes for good. */
   end(): Promise<void>;
-  /** The same, but without waiting for the processes to end. */
+  /** Kills the program's tree of processes for good, and does not wait for them to end. */
   kill(): void;
 }
 

@@ -16,7 +16,7 @@ export function localFileUrl(routerUrl: string, sha256: string): string {
   return `${routerUrl}${PREFIX}${sha256}`;
 }
 
-/** Whether the request was for such a file. An interrupted download can continue at a later byte. */
+/** Serves such a file, and returns whether the request was for one. An interrupted download can continue at a later byte. */
 export function serveLocalFile(
   directory: string,
   { url = "", headers }: IncomingMessage,

@@ -24,7 +24,7 @@ export interface LocalPoolOptions {
   readonly layout: Layout;
   readonly logs: Logs;
   readonly threads: number;
-  /** To trust, with https. */
+  /** With https, the pool trusts this certificate. */
   readonly certificateFile?: string;
   readonly say: (line: string) => void;
 }
@@ -50,7 +50,7 @@ export function startPool({
         // The user's token is for another cluster: this one has none.
         TROIKA_TOKEN: "",
         TROIKA_TOKEN_FILE: "",
-        // The pool runs in another directory.
+        // The path is made absolute, because the pool runs in another directory.
         TROIKA_IDENTITY_FILE: process.env.TROIKA_IDENTITY_FILE && resolve(process.env.TROIKA_IDENTITY_FILE),
         CONCURRENCY: String(threads),
         DRAIN_MS: String(DRAIN_MS),

@@ -123,7 +123,7 @@ export async function openLocalProxy(options: LocalProxyOptions): Promise<LocalP
     });
     outgoing.on("close", () => {
       if (outgoing.writableFinished) return;
-      // The client has given up. The process may hang.
+      // The client has given up before an answer came, so the runtime's process may hang.
       if (!outgoing.headersSent) avoid(target.port);
       upstream.destroy();
     });
@@ -135,7 +135,7 @@ export async function openLocalProxy(options: LocalProxyOptions): Promise<LocalP
     passOn(incoming, outgoing);
   };
 
-  /** A WebSocket: after the headers, bytes are forwarded unchanged in both directions. */
+  /** Upgrades to a WebSocket. After the headers, bytes are forwarded unchanged in both directions. */
   const upgrade = (incoming: IncomingMessage, client: Duplex, first: Buffer): void => {
     const { method, path, headers } = passedOn(incoming);
     const upstream = connect(runtimePort(), HOST);

@@ -8,7 +8,7 @@ const POLL_MS = 100;
 
 type PortState = "free" | "in-use" | "forbidden" | "no-such-address";
 
-/** @param host `*`: all addresses of this machine */
+/** @param host `*` stands for all addresses of this machine */
 export function portState(port: number, host = HOST): Promise<PortState> {
   return new Promise((resolve, reject) => {
     const probe = createServer();
@@ -23,7 +23,7 @@ export function portState(port: number, host = HOST): Promise<PortState> {
   });
 }
 
-/** What still keeps the port from being used at `deadline`, or "free" before. */
+/** Waits until the port is free, and otherwise returns what keeps it from being used at `deadline`. */
 export async function portStateBy(deadline: number, port: number, host: string): Promise<PortState> {
   for (;;) {
     const state = await portState(port, host);

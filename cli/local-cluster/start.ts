@@ -8,7 +8,7 @@ import { getCACertificates, setDefaultCACertificates } from "node:tls";
 import { worded } from "../../process/installation.ts";
 import { type Lock, takeLock } from "../../process/lock.ts";
 import { Problem } from "../../process/problem.ts";
-import { startApart } from "../hosts/apart.ts";
+import { startSeparateProcesses } from "../hosts/separate-processes.ts";
 import { localConfiguration } from "../project/wrangler.ts";
 import { type CertificateFiles, ensureCertificate } from "./certificate.ts";
 import type { KeptRunning } from "./kept-running.ts";
@@ -38,7 +38,7 @@ export interface StartOptions {
   readonly apart: boolean;
   /** Proving threads of the pool. */
   readonly threads: number;
-  /** Stop after the sample task. */
+  /** Whether the cluster stops after the sample task. */
   readonly demo: boolean;
 }
 
@@ -48,7 +48,7 @@ const READY_POLL_MS = 100;
 const TAKEOVER_TIMEOUT_MS = 8_000;
 const SHOWN_LOG_LINES = 15;
 
-/** @throws {Problem} if a variable is wrong, which no waiting cures */
+/** @throws {Problem} if a variable is wrong, because waiting would not help */
 async function isReady(url: string): Promise<boolean> {
   const answer = (await fetch(`${url}/readyz`, { signal: AbortSignal.timeout(2_000) })
     .then((response) => response.json())
@@ -120,7 +120,7 @@ async function run(
   await requireFreePorts(layout, parts.lock.takenOver ? TAKEOVER_TIMEOUT_MS : 0);
   const config = await localConfiguration(options.root, join(layout.directory, "project"));
   if (options.fresh) emptyState(layout);
-  const { founded, foundedAt } = openState(layout);
+  const { created, createdAt } = openState(layout);
   if (options.https) {
     tls = await ensureCertificate(layout.tlsDirectory, Date.now());
     trust(tls.certificate);
@@ -132,7 +132,7 @@ async function run(
   const count = layout.replicas === 1 ? "one replica (single-node mode)" : `${layout.replicas} replicas`;
   terminal.step(
     "starting",
-    `cluster ${layout.clusterId}, ${count}, ${founded ? "new state" : `state from ${foundedAt}`} in ${layout.directory}`,
+    `cluster ${layout.clusterId}, ${count}, ${created ? "new state" : `state from ${createdAt}`} in ${layout.directory}`,
   );
   const secret = randomUUID();
   const how = {
@@ -143,11 +143,11 @@ async function run(
     say: (line: string) => terminal.step("runtime", line),
   };
   const port = await freePort();
-  const apart = options.apart ? await startApart(how) : undefined;
-  const runtime = apart ?? startRuntime({ ...how, config, port });
+  const separate = options.apart ? await startSeparateProcesses(how) : undefined;
+  const runtime = separate ?? startRuntime({ ...how, config, port });
   parts.runtime = runtime;
   const proxied = { secret, ...(tls === undefined ? {} : { tls }) };
-  const runtimePorts = apart?.ports ?? [port];
+  const runtimePorts = separate?.ports ?? [port];
   parts.ports.push(
     await openLocalProxy({
       port: layout.routerPort,
@@ -157,11 +157,11 @@ async function run(
     }),
   );
   for (const [at, { name, port }] of layout.members.entries()) {
-    const own = apart?.ports.slice(at, at + 1) ?? runtimePorts;
+    const own = separate?.ports.slice(at, at + 1) ?? runtimePorts;
     parts.ports.push(await openLocalProxy({ replica: name, port, runtimePorts: own, ...proxied }));
   }
   if (options.pool) {
-    // Started before the cluster is ready, because the pool needs time to load its keys.
+    // The pool starts before the cluster is ready, because it needs time to load its keys.
     parts.pool = startPool({
       root: options.root,
       layout,

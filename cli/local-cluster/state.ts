@@ -28,7 +28,7 @@ const clusterSchema = z.object({
   v: z.number().int(),
   cluster_id: z.string(),
   replicas: z.number().int(),
-  /** RFC 3339. */
+  /** The time has the format of RFC 3339. */
   founded_at: z.iso.datetime(),
 });
 
@@ -72,10 +72,10 @@ export function emptyState(layout: Layout): void {
 }
 
 /**
- * Checks the stored state, or creates the description of a new cluster. `founded` is true for a new cluster.
+ * Checks the stored state, or creates the description of a new cluster. `created` is true for a new cluster.
  * @throws {Problem} if the state is damaged or belongs to another cluster
  */
-export function openState(layout: Layout): { readonly founded: boolean; readonly foundedAt: string } {
+export function openState(layout: Layout): { readonly created: boolean; readonly createdAt: string } {
   const file = join(layout.directory, "cluster.json");
   if (!existsSync(file)) {
     if (existsSync(layout.persistDirectory)) {
@@ -83,9 +83,9 @@ export function openState(layout: Layout): { readonly founded: boolean; readonly
         `The state in ${layout.directory} has lost its cluster.json, so it is not known which cluster it belongs to: ${wayOut(layout)}.`,
       );
     }
-    const foundedAt = new Date().toISOString();
-    write(file, { cluster_id: layout.clusterId, replicas: layout.replicas, founded_at: foundedAt });
-    return { founded: true, foundedAt };
+    const createdAt = new Date().toISOString();
+    write(file, { cluster_id: layout.clusterId, replicas: layout.replicas, founded_at: createdAt });
+    return { created: true, createdAt };
   }
   let parsed: z.output<typeof clusterSchema>;
   try {
@@ -114,7 +114,7 @@ export function openState(layout: Layout): { readonly founded: boolean; readonly
   }
   // The replicas upgrade their tables, so older code must refuse the state from now on.
   if (parsed.v !== CLUSTER_VERSION) write(file, parsed);
-  return { founded: false, foundedAt: parsed.founded_at };
+  return { created: false, createdAt: parsed.founded_at };
 }
 
 function write(file: string, description: Omit<z.output<typeof clusterSchema>, "v">): void {

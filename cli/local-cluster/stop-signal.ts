@@ -15,13 +15,13 @@ export class Stopped extends Error {
   override readonly name = "Stopped";
 }
 
-/** `script` is the name of the npm script. `impatient` is called for a second signal. */
-export function listenForStop(script: string, impatient: () => void): StopSignal {
+/** `script` is the name of the npm script. */
+export function listenForStop(script: string, onSecondSignal: () => void): StopSignal {
   const controller = new AbortController();
   const stop = (name?: NodeJS.Signals) => {
     if (!controller.signal.aborted) controller.abort(new Stopped("stopped by a signal"));
-    // A terminal that closes can send two.
-    else if (name !== "SIGHUP") impatient();
+    // A terminal that closes can send SIGHUP twice.
+    else if (name !== "SIGHUP") onSecondSignal();
   };
   for (const name of SIGNALS) process.on(name, stop);
 

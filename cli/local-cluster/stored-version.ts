@@ -2,10 +2,10 @@
 import { existsSync, readdirSync } from "node:fs";
 import { join } from "node:path";
 
-/** The oldest of all replicas; undefined if none has stored anything. */
+/** Returns the oldest version of all replicas, or undefined if none has stored anything. */
 export function storedVersion(persistDirectory: string): number | undefined {
   if (!existsSync(persistDirectory)) return undefined;
-  // Loaded only here: every command would take longer.
+  // SQLite is loaded only here, because an import would slow every command down.
   const { DatabaseSync } = process.getBuiltinModule("node:sqlite");
   const files = readdirSync(persistDirectory, { recursive: true, encoding: "utf8" });
   const versions = files

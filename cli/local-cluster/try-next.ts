@@ -2,7 +2,7 @@
 import { type Layout, memberUrl, routerUrl } from "./layout.ts";
 import { SAMPLE_LEAVES } from "./sample.ts";
 
-/** `choice`: flags that select this cluster; empty for the default state directory. */
+/** @param choice the flags that select this cluster; empty for the default state directory */
 export function tryNext(layout: Layout, certificateFile: string | undefined, choice: string): string {
   const curl = certificateFile === undefined ? "curl -s" : `curl -s --cacert ${certificateFile}`;
   const router = routerUrl(layout);

@@ -23,7 +23,7 @@ export async function writeWorker(outdir: string): Promise<readonly string[]> {
   const wasm = PACKAGED
     ? copyPackaged(outdir)
     : await (await import("../hosts/build-worker.ts")).buildHostWorker(INSTALLATION, outdir);
-  // It is one import and one statement, so workerd still gets a single script.
+  // The switch is one import and one statement. It is appended, so that workerd still gets a single script.
   appendFileSync(join(outdir, "worker.js"), readFileSync(join(outdir, "noir.js")));
   rmSync(join(outdir, "noir.js"));
   return wasm;

@@ -8,7 +8,7 @@ import { Problem } from "../../process/problem.ts";
 import { NOIR_MODULE, writeWorker } from "./worker.ts";
 
 export const CONFIGURATION = "wrangler.toml";
-/** The same in a clone and in a user's project, so that a configuration can move from one to the other. */
+/** The entry has the same path in a clone and in a user's project, so that a configuration can move from one to the other. */
 export const ENTRY = "src/worker.ts";
 const LOCAL_ENTRY = ".local.wrangler.js";
 const BUILD_SCRIPT = "src/dashboard/build.ts";
@@ -22,7 +22,7 @@ export function wranglerPath(): string | undefined {
   return PACKAGED ? process.env.PATH : [dirname(process.execPath), process.env.PATH].join(delimiter);
 }
 
-/** Without lines of comments; empty if there is no file. */
+/** Returns the configuration without its comment lines, or an empty text if there is no file. */
 function settingsIn(root: string): string {
   const path = join(root, CONFIGURATION);
   const text = existsSync(path) ? readFileSync(path, "utf8") : "";
@@ -30,7 +30,7 @@ function settingsIn(root: string): string {
   return text.replaceAll(/^\s*#.*/gm, "");
 }
 
-/** `wrangler dev` only logs such an error, and goes on waiting. It reads the file with the same library. */
+/** Checks the syntax with wrangler's own library, because `wrangler dev` only logs such an error and goes on waiting. */
 function requireToml(path: string): void {
   try {
     parse(readFileSync(path, "utf8").replace(/^\uFEFF/, ""));
@@ -92,7 +92,7 @@ export async function localConfiguration(root: string, scratch: string): Promise
   return localCopy(join(scratch, CONFIGURATION), projectConfiguration().replace(`"${ENTRY}"`, '"worker.js"'));
 }
 
-/** Another local cluster may be reading the file. */
+/** Replaces the file in one step, because another local cluster may be reading it. */
 function replaceFile(path: string, text: string): void {
   writeFileSync(`${path}.${process.pid}`, text);
   renameSync(`${path}.${process.pid}`, path);

@@ -15,7 +15,7 @@ export interface RollingOptions extends Layout {
   readonly raw: RawConfig;
   readonly path: string;
   readonly cluster_id: string;
-  /** Undefined: the group does not exist yet. */
+  /** The group is undefined if it does not exist yet. */
   readonly group: RunningGroup | undefined;
   /** Nothing is deployed: wrangler only checks the configurations. */
   readonly dry: boolean;
@@ -33,7 +33,7 @@ export async function deployRolling(options: RollingOptions): Promise<void> {
   // A script can be bound to another one only when that exists. One that exists keeps its bindings.
   const missing = scripts.filter(({ name }) => !options.existing.get(name)?.replicas.length);
   if (group === undefined) {
-    // Also a script that cannot call the others yet must know where they are: it would found a group of its own.
+    // Also a script that cannot call the others yet must know where they are: it would bootstrap a group of its own.
     const usual = peersOf(new Map(scripts.map(({ binding }, at) => [`coordinator-${at + 1}`, binding])));
     const vars = { PEERS: deployedPeers(options, options.cluster_id) ?? usual };
     if (!dry) for (const script of missing) await send(options, script, [script], vars);
@@ -90,10 +90,10 @@ async function spread(
   for (const [at, { name, binding }] of scripts.entries()) {
     const places = [...(await placesOf(group))];
     if (places.some(([, address]) => address === binding)) continue;
-    const crowded = places.filter(
+    const colocated = places.filter(
       ([, address], nth) => places.findIndex(([, other]) => other === address) !== nth,
     );
-    const [replica] = crowded.find(([member]) => member === `coordinator-${at + 1}`) ?? crowded[0] ?? [];
+    const [replica] = colocated.find(([member]) => member === `coordinator-${at + 1}`) ?? colocated[0] ?? [];
     if (replica === undefined) continue;
     await group.move(replica, binding);
     await group.healthy();
@@ -109,7 +109,7 @@ async function send(
   reached: readonly Script[],
   vars: Readonly<Record<string, string>>,
 ): Promise<void> {
-  // Beside `wrangler.toml`, because paths in it are relative to its directory.
+  // The file lies beside `wrangler.toml`, because paths in it are relative to its directory.
   const file = join(dirname(path), `.${script.name}.wrangler.json`);
   writeFileSync(file, JSON.stringify(configurationOf(raw, script, reached, vars), undefined, 2));
   try {

@@ -9,11 +9,11 @@ export interface Deployed {
   /** Names of the bindings to the replicas' class. */
   readonly replicas: readonly string[];
   readonly vars: Readonly<Record<string, string>>;
-  /** Only their names. */
+  /** The names of the script's secrets. */
   readonly secrets: readonly string[];
 }
 
-/** Undefined if there is no such script. */
+/** Resolves undefined if there is no such script. */
 export type ReadDeployed = (script: string) => Promise<Deployed | undefined>;
 
 const deployment = z.object({ versions: z.array(z.object({ version_id: z.string() })) });

@@ -32,7 +32,7 @@ export function deployedPeers({ existing }: Layout, cluster_id: string): string 
  * Whether the cluster is whole, in one script or in all. Otherwise `--first` may run: it creates the cluster, continues where it
  * was interrupted, or restores bindings that `wrangler deploy` has removed.
  */
-export function isFounded(layout: Layout, cluster_id: string): boolean {
+export function isBootstrapped(layout: Layout, cluster_id: string): boolean {
   const own = scriptsWith(layout.existing, cluster_id);
   if (deployedPeers(layout, cluster_id) === undefined) return own.length > 0;
   return own.filter(({ replicas }) => replicas.length >= layout.replicas).length === layout.replicas;

@@ -1,4 +1,4 @@
-/** What a rolling deployment asks of the running group, and has it do. */
+/** Queries and controls the running group during a rolling deployment. */
 import { setTimeout as sleep } from "node:timers/promises";
 import { Problem } from "../../process/problem.ts";
 import type { ClusterView } from "../../src/api/members.ts";
@@ -7,10 +7,10 @@ import { type Client, ClientError } from "../../src/client/index.ts";
 const POLL_MS = 100;
 /** A replica that starts reads its tables first. One that is moved receives all data. */
 const WAIT_MS_MAX = 300_000;
-/** The token is wrong, or its role. */
+/** These statuses mean that the token or its role is wrong. */
 const REFUSED: ReadonlySet<number> = new Set([401, 403]);
 
-/** Calls `look` until it returns nothing. What it returned last is the problem. */
+/** Calls `look` until it reports no problem. If the time runs out, its last report becomes the error. */
 async function untilNothing(look: () => Promise<string | undefined>): Promise<void> {
   for (const deadline = Date.now() + WAIT_MS_MAX; ; await sleep(POLL_MS)) {
     let found: string | undefined;

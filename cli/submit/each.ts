@@ -17,7 +17,7 @@ import { missingWorker, WORKER_MISSING_MS } from "../commands/watch.ts";
 import { megabytes, withProgress } from "../progress.ts";
 import type { NamedPaths } from "../transfers.ts";
 import { noteUpload } from "../uploads.ts";
-import { Journal, OF_THE_INPUT, type Sent } from "./journal.ts";
+import { INPUT_REFUSALS, Journal, type Sent } from "./journal.ts";
 import { type Input, type Plan, planRun } from "./plan.ts";
 import { progressBar } from "./progress-bar.ts";
 import { requestBody, requireFits, type TaskFlags } from "./request.ts";
@@ -29,17 +29,17 @@ export interface EachOptions extends Target, TaskFlags, SealFlags {
   readonly circuit: string;
   /** A file with one input on each line, or a folder. */
   readonly each: string;
-  /** May be absent only without `wait`. */
+  /** The folder for the results is required with `wait`. */
   readonly out?: string;
   readonly wait: boolean;
   readonly json: boolean;
-  /** Absent for no limit. */
+  /** Without a timeout, the run waits as long as it takes. */
   readonly timeout_ms: number | undefined;
 }
 
 interface Failure {
   readonly input: string;
-  /** Absent if the cluster has refused the input. */
+  /** An input that the cluster has refused has no task. */
   readonly task_id?: string;
   readonly error: string;
 }
@@ -56,7 +56,7 @@ interface RunParts {
   readonly signal: AbortSignal;
 }
 
-/** Enough for the leader to write several submissions together. */
+/** So many submissions are enough for the leader to write several together. */
 const SUBMISSIONS_AT_ONCE = 8;
 const PAUSE_MS = { first_ms: 250, max_ms: 10_000 };
 
@@ -98,14 +98,14 @@ class Run {
   report: (state: string) => void = () => undefined;
   note: (line: string) => void = () => undefined;
   readonly #parts: RunParts;
-  /** By task. Equal inputs share one. */
+  /** The inputs that wait for a result, by task. Equal inputs share a task. */
   readonly #awaited = new Map<string, Omit<Input, "given">[]>();
   readonly #noted = new Set<string>();
   readonly #began = Date.now();
   #pace = { tasks: 0, ms: 0 };
   /** The uploads of `--file` take turns, so that only the first sends the bytes. */
   #uploading: Promise<unknown> = Promise.resolve();
-  /** They are encrypted once, for all tasks of the run. */
+  /** The files of `--file` are encrypted once, for all tasks of the run. */
   #sealed_files: Readonly<Record<string, SealedFile>> | undefined;
 
   constructor(parts: RunParts) {
@@ -170,7 +170,7 @@ class Run {
       if (task_id !== undefined) yield task_id;
   }
 
-  /** Undefined if the input is refused. */
+  /** Returns the id of the task, or undefined if the input is refused. */
   async #submit({ given, ...input }: Input): Promise<string | undefined> {
     try {
       const task_id = await this.#taskOf(given, input.digest);
@@ -180,7 +180,7 @@ class Run {
       this.#show();
       return task_id;
     } catch (error) {
-      if (!(error instanceof ClientError && OF_THE_INPUT.includes(error.code))) throw error;
+      if (!(error instanceof ClientError && INPUT_REFUSALS.includes(error.code))) throw error;
       this.failures.push({ input: input.place, error: error.message });
       this.#show();
       return undefined;
@@ -212,7 +212,7 @@ class Run {
     return journal?.taskOf(digest, { prepare, send, isAlive }) ?? send(await prepare());
   }
 
-  /** Once the cluster has the bytes, each file takes one request. */
+  /** Takes a hold on each file for one task. Once the cluster has the bytes, that costs one request for each file. */
   #hold(paths: NamedPaths): Promise<Files> {
     const { client, plan, sealing, signal } = this.#parts;
     const held = this.#uploading.then(async () => {
@@ -237,7 +237,7 @@ class Run {
     return held;
   }
 
-  /** Waits out a full backlog and an outage, and says why once for each kind. */
+  /** Waits out a full backlog or an outage, and prints each kind of reason once. */
   async #persist<Result>(call: () => Promise<Result>): Promise<Result> {
     for (let failures = 0; ; failures++) {
       try {
@@ -258,7 +258,7 @@ class Run {
   }
 }
 
-/** Returns the function that calls it off. */
+/** Prints advice later if no worker proves the circuit. Returns the function that cancels this. */
 function adviseOnWaiting(client: Client, circuit: CircuitAnswer, note: (line: string) => void): () => void {
   if (circuit.paused) note(`The tasks wait until the circuit ${circuit.name} is resumed.`);
   const timer = setTimeout(async () => {

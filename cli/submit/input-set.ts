@@ -9,7 +9,7 @@ import { warn } from "../commands/output.ts";
 export interface Unparsed {
   /** The name of its result: the number of the line, or the name of the file without its extension. */
   readonly name: string;
-  /** For messages: `inputs.jsonl:7`, or the path of the file. */
+  /** Names the input in messages, as `inputs.jsonl:7` or as the path of its file. */
   readonly place: string;
   readonly content: Uint8Array | string;
 }

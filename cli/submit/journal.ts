@@ -10,8 +10,8 @@ import { ClientError } from "../../src/client/index.ts";
 import type { Sealing } from "../../src/client/sealed.ts";
 import { canonicalJson, sha256Hex } from "../../src/router/compute/digest.ts";
 
-/** Refusals that concern one input. Any other would meet all that follow. */
-export const OF_THE_INPUT: readonly string[] = ["invalid-request", "too-large", "file-not-found"];
+/** These refusals concern one input. Any other refusal would also meet all inputs that follow. */
+export const INPUT_REFUSALS: readonly string[] = ["invalid-request", "too-large", "file-not-found"];
 
 export interface Sent {
   readonly body: object;
@@ -67,9 +67,9 @@ export class Journal {
   }
 }
 
-/** The files of an earlier body may be gone, or its options may have been wrong. */
+/** Ignores the refusal of an earlier body, whose files may be gone or whose options may have been wrong. */
 function unlessRefused(error: unknown): undefined {
-  if (!(error instanceof ClientError && OF_THE_INPUT.includes(error.code))) throw error;
+  if (!(error instanceof ClientError && INPUT_REFUSALS.includes(error.code))) throw error;
 }
 
 async function read(path: string): Promise<Entry | undefined> {

@@ -19,7 +19,7 @@ export interface Input extends Omit<Unparsed, "content"> {
 
 export interface Plan {
   readonly total: number;
-  /** Inputs whose result an earlier run has saved. */
+  /** The number of inputs whose result an earlier run has saved. */
   readonly saved: number;
   /** SHA-256 of each file of `--file`, by its name. */
   readonly hashes: Readonly<Record<string, string>>;
@@ -31,7 +31,7 @@ interface PlanOptions {
   readonly each: string;
   readonly circuit: CircuitAnswer;
   readonly file: NamedPaths | undefined;
-  /** Of `--after`. */
+  /** The parents that `--after` names. */
   readonly parents?: object | undefined;
   readonly results: ResultFolder | undefined;
 }
@@ -70,8 +70,8 @@ export async function planRun({ each, circuit, file = {}, parents, results }: Pl
       return { mistake: `${place} ${error.message}${adviceFor(unparsed, each)}` };
     }
     const digest = await sha256Hex(text);
-    const held = await results?.holds(name, digest);
-    if (held !== "other") return held === "result" ? "saved" : { name, place, given, digest };
+    const found = await results?.contentOf(name, digest);
+    if (found !== "other") return found === "result" ? "saved" : { name, place, given, digest };
     return {
       mistake: `${results?.pathOf(name)} is not the result of ${place} as it is now: move it away, or choose another --out`,
     };

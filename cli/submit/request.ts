@@ -16,16 +16,16 @@ import { type NamedPaths, namedPath } from "../transfers.ts";
 
 type Labels = Readonly<Record<string, string>>;
 
-/** What {@link withTaskFlags} adds. */
+/** {@link withTaskFlags} adds these flags. */
 export interface TaskFlags {
   readonly file?: NamedPaths;
-  /** Ids or short ids, by name. */
+  /** The ids or short ids of the parents, by name. */
   readonly after?: Labels;
   readonly requires?: Labels;
   readonly tag?: readonly string[];
   readonly priority?: number;
   readonly maxAttempts?: number;
-  /** In seconds, like `delay`. */
+  /** The time limit is in seconds, like `delay`. */
   readonly maxRuntime?: number;
   readonly delay?: number;
   readonly deadline?: string;
@@ -35,7 +35,7 @@ export interface RequestParts {
   readonly client: Client;
   readonly circuit: CircuitAnswer;
   readonly flags: TaskFlags;
-  /** With it, `upload` must upload sealed files. */
+  /** If the task is sealed, `upload` must upload sealed files. */
   readonly sealing: Sealing | undefined;
   /** Uploads the files of `--file`. The cluster holds a file for one task, so each request calls it. */
   readonly upload: (paths: NamedPaths) => Promise<Readonly<Record<string, StoredFile>>>;
@@ -106,7 +106,7 @@ export function withTaskFlags(command: Command): Command {
 
 const warned = new Set<string>();
 
-/** A circuit may have an input called `priority` or `deadline`, so this is no error. */
+/** Only warns of an option inside a bare input, because a circuit may have an input called `priority` or `deadline`. */
 function warnOfOptions(input: object, circuit: CircuitAnswer): void {
   const signals = (circuit.source === "registered" && circuit.signals) || [];
   for (const name of Object.keys(submissionOptions.shape)) {

@@ -5,7 +5,7 @@
 import { mkdir, open, readdir, readFile, rename, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 
-/** Only the user may read it: the hash of a secret input confirms a guess. */
+/** Only the user may read this folder, because the hash of a secret input confirms a guess. */
 const RECORDS = ".troika-each";
 
 function unlessMissing(error: NodeJS.ErrnoException): undefined {
@@ -23,19 +23,19 @@ export class ResultFolder {
     return join(this.#path, name);
   }
 
-  /** For what later runs need to know. */
+  /** The folder in which a run notes what later runs need to know. */
   get records(): string {
     return join(this.#path, RECORDS);
   }
 
-  /** Shows before the first proof whether results can be written. */
+  /** Creates the folder, which shows before the first proof whether results can be written. */
   async create(): Promise<void> {
     await mkdir(this.#path, { recursive: true });
     await mkdir(join(this.#path, RECORDS), { recursive: true, mode: 0o700 });
   }
 
-  /** `other` if something else than the result of the input with this digest has its name. */
-  async holds(name: string, digest: string): Promise<"nothing" | "result" | "other"> {
+  /** Says what lies under this name: nothing, the result of the input with this digest, or something else. */
+  async contentOf(name: string, digest: string): Promise<"nothing" | "result" | "other"> {
     const files = await readdir(this.pathOf(name)).catch(unlessMissing);
     if (files === undefined || files.length === 0) return "nothing";
     const saved = await readFile(this.#record(name), "utf8").catch(unlessMissing);

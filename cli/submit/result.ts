@@ -17,7 +17,7 @@ import { type IdentityFlag, identitiesOf } from "./sealing.ts";
 const asJson = (value: unknown): string | undefined =>
   value === undefined ? undefined : `${JSON.stringify(value, undefined, 2)}\n`;
 
-/** Undefined for a program, which has no key of its own. */
+/** Returns the verifying key, or undefined for a program, which has no key of its own. */
 async function keyOf(client: Client, task_id: string): Promise<unknown> {
   try {
     return await client.tasks.proof(task_id, { file: "verification_key" });

@@ -12,12 +12,12 @@ import { megabytes, withProgress } from "../progress.ts";
 import { type NamedPaths, transfer } from "../transfers.ts";
 import { publicNames } from "./public-names.ts";
 
-/** What {@link withIdentity} adds. */
+/** {@link withIdentity} adds this flag. */
 export interface IdentityFlag {
   readonly identity?: string;
 }
 
-/** What {@link withSealFlags} adds. */
+/** {@link withSealFlags} adds these flags. */
 export interface SealFlags extends IdentityFlag {
   readonly seal?: string;
   readonly public?: string;
@@ -54,7 +54,7 @@ export async function identitiesOf({ identity }: IdentityFlag): Promise<Identiti
   return path ? readIdentityFile("TROIKA_IDENTITY_FILE", path) : undefined;
 }
 
-/** Undefined for a task in the clear. Refuses what must not be sent, before anything is. */
+/** Returns undefined for a task that is not sealed. It refuses what must not be sent before anything is sent. */
 export async function sealingOf(
   flags: SealFlags & { readonly circuit: string },
   circuit: CircuitAnswer,
@@ -73,7 +73,7 @@ export async function sealingOf(
     throw new UsageProblem(
       `--seal is only for registered circuits: the cluster must read the input of ${name}.`,
     );
-  // The name goes into the envelope.
+  // The name goes into the envelope, so the cluster must not choose it.
   if (circuit.name !== name) throw new Problem(`The cluster has answered with another circuit than ${name}.`);
   const [own] = (await identitiesOf(flags))?.keys() ?? [];
   return {

@@ -136,12 +136,12 @@ describe("npm run deploy", () => {
     });
   });
 
-  const apart = {
+  const separate = {
     members: [{ node_id: "coordinator-1" }, { node_id: "coordinator-2", address: "REPLICA_2" }],
   };
   const unauthorized = { code: "unauthorized", detail: "this deployment needs a token" };
   test.each([
-    ["in several scripts", 200, apart, /are in several scripts.*: add --rolling/],
+    ["in several scripts", 200, separate, /are in several scripts.*: add --rolling/],
     ["that needs a token", 401, unauthorized, /there is a cluster at .*: set TROIKA_TOKEN/],
   ])(`-- ${SKIP_FLAG} does not separate the replicas of a cluster %s`, async (_, status, body, problem) => {
     const refused = { asked: ["/api/v1/cluster"], sent: 0, problem: expect.stringMatching(problem) };

@@ -42,8 +42,8 @@ const VALID = {
 describe("a state directory", () => {
   test("is initialized if it is empty, and recognized at the next start", () => {
     const first = openState(layout);
-    expect(first.founded).toBe(true);
-    expect(openState(layout)).toEqual({ founded: false, foundedAt: first.foundedAt });
+    expect(first.created).toBe(true);
+    expect(openState(layout)).toEqual({ created: false, createdAt: first.createdAt });
   });
 
   test("has a separate subdirectory and cluster id for each number of replicas", () => {
@@ -97,13 +97,13 @@ describe("a state directory", () => {
     test("is continued if its tables can be read, and older code refuses it from then on", async () => {
       await unpackStorage("30744aa", layout.persistDirectory);
       describeCluster({ ...VALID, v: 1 });
-      expect(openState(layout)).toEqual({ founded: false, foundedAt: VALID.founded_at });
+      expect(openState(layout)).toEqual({ created: false, createdAt: VALID.founded_at });
       expect(JSON.parse(readFileSync(join(layout.directory, "cluster.json"), "utf8"))).toEqual(VALID);
     });
 
     test("is continued if nothing was stored yet", () => {
       describeCluster({ ...VALID, v: 1 });
-      expect(openState(layout).founded).toBe(false);
+      expect(openState(layout).created).toBe(false);
     });
   });
 
@@ -124,7 +124,7 @@ describe("a state directory", () => {
     mkdirSync(layout.logDirectory);
     emptyState(layout);
     expect(existsSync(layout.persistDirectory)).toBe(false);
-    expect(openState(layout).founded).toBe(true);
+    expect(openState(layout).created).toBe(true);
   });
 });
 

@@ -44,7 +44,7 @@ test("exit code 65 is final whatever stderr says", () => {
   expect(blame("invalid-input", "malloc failed")).toEqual({ cause: "task", retryable: false });
 });
 
-test("only the founding that granted a lease can say that it is unknown or lost", () => {
+test("only the cluster that granted a lease can say that it is unknown or lost", () => {
   expect([true, false].map((same) => afterRefusal("lease-unknown", same))).toEqual(["drop", "keep"]);
   expect([true, false].map((same) => afterDirective("lost", same))).toEqual(["stop", "go-on"]);
   expect([afterRefusal("lease-superseded", false), afterDirective("cancel", false)]).toEqual([

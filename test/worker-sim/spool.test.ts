@@ -134,7 +134,7 @@ test("the spool of the release ffbbf97 is read whole", async () => {
   );
 });
 
-test("a result that an earlier pool left is kept for another founding, and dropped for its own", async () => {
+test("a result that an earlier pool left is kept if a restored cluster lacks its lease, and dropped if its own does", async () => {
   const answer = (founding_id: string): ClientOptions & { readonly url: string } => ({
     url: "http://localhost",
     fetch: async () => Response.json({ code: "lease-unknown", detail: "", founding_id }, { status: 404 }),

@@ -38,7 +38,7 @@ export type { Artifact };
 type OnStall = FetchOptions["onStall"];
 
 export interface ArtifactCache {
-  /** For temporary files of this pool. It is removed with the pool, also after a crash. */
+  /** The directory for temporary files of this pool. It is removed when the pool ends, also after a crash. */
   readonly scratch: string;
   readonly store?: Store | undefined;
   /**
@@ -54,7 +54,7 @@ export interface ArtifactCache {
   attempt<Result extends object>(use: (directory: string) => Promise<Result>): Promise<Result>;
   /** Downloads an input to `path`, and keeps no copy. Rejects with an `AbortError` after `signal`. */
   place(artifact: Artifact, path: string, signal: AbortSignal, onStall?: OnStall): Promise<void>;
-  /** Why no attempt could write its files now, if that is so. */
+  /** Returns the reason if no attempt could write its files now. */
   diskProblem(): Promise<string | undefined>;
   /** Ends downloads, which can be resumed, and releases all files. */
   close(): Promise<void>;
@@ -62,14 +62,14 @@ export interface ArtifactCache {
 
 export interface ArtifactCacheOptions {
   readonly directory: string;
-  /** What all files of circuits together may take. */
+  /** The limit for all files of circuits together. */
   readonly bytes_max: number;
   readonly rules: DownloadRules;
   readonly store?: Store | undefined;
 }
 
 const WAIT_MS = 300;
-/** One block. File systems keep a smaller file in its inode, also when they are full. */
+/** The probe fills a block, because file systems keep a smaller file in its inode even when they are full. */
 const PROBE_BYTES = 4_096;
 /** An attempt waits so long for a server that fails. Files of circuits are tried again by those who ask for them. */
 const INPUT_RETRY_FOR_MS = 300_000;
@@ -90,18 +90,18 @@ process.on("exit", () => {
 
 export async function openArtifactCache(options: ArtifactCacheOptions): Promise<ArtifactCache> {
   const { directory, bytes_max, rules, store } = options;
-  // Short, because it is part of the commands' TMPDIR, and the path of a socket has at most 107 bytes.
+  // The name is short, because it is part of the commands' TMPDIR, and the path of a socket has at most 107 bytes.
   const owner = `${THIS_PROCESS}.${randomUUID().slice(0, 6)}`;
   const held = join(directory, "held", owner);
   in_use.add(held);
   const cancelRemoval = removeAfterExit(held);
   const over = new AbortController();
-  /** Hashed by this process, and not changed since. */
+  /** This process has hashed these files, and they have not changed since. */
   const verified = new Set<string>();
   const taking = new Map<string, Promise<string>>();
   /** Downloads of this pool that must not look abandoned. */
   const own_parts = new Set<string>();
-  /** By path, in the order in which they began: the bytes that downloads have yet to write. */
+  /** The bytes that each download has yet to write, by path and in the order in which the downloads began. */
   const unwritten = new Map<string, number>();
   /** The directories of attempts, oldest first. */
   const attempts = new Set<string>();
@@ -116,7 +116,7 @@ export async function openArtifactCache(options: ArtifactCacheOptions): Promise<
   // A pool that ended together with its machine or container has left its inputs.
   await removeStale(directory).catch(() => {});
 
-  /** Only when they are needed: a pool for the built-in circuits runs on a read-only disk. */
+  /** The directories are made only when they are needed, so that a pool for the built-in circuits runs on a read-only disk. */
   async function makeDirectories(): Promise<void> {
     for (const needed of [files, parts, join(directory, "held"), held]) await privateDirectory(needed);
   }
@@ -175,7 +175,7 @@ export async function openArtifactCache(options: ArtifactCacheOptions): Promise<
   }
 
   /** Makes a hard link from `files` to this pool's own directory. */
-  function hold(sha256: string): Promise<boolean> {
+  function pin(sha256: string): Promise<boolean> {
     return link(join(files, sha256), join(held, sha256)).then(() => true, isMissing);
   }
 
@@ -201,7 +201,7 @@ export async function openArtifactCache(options: ArtifactCacheOptions): Promise<
     return undefined;
   }
 
-  /** Another download may resume it at once. */
+  /** Marks a part as abandoned, so that another download may resume it at once. */
   async function abandon(part: string): Promise<void> {
     own_parts.delete(part);
     await utimes(part, UNCHANGED, UNCHANGED).catch(isMissing);
@@ -216,7 +216,7 @@ export async function openArtifactCache(options: ArtifactCacheOptions): Promise<
       over.signal.throwIfAborted();
       if (await isIntact(artifact)) return path;
       await rm(path, { force: true });
-      if (await hold(sha256)) {
+      if (await pin(sha256)) {
         if (await isIntact(artifact)) return path;
         for (const changed of [path, file]) await rm(changed, { force: true });
       }

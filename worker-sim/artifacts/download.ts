@@ -1,4 +1,4 @@
-/** One answer to a GET of an artefact: redirects are followed, and each address is checked. */
+/** Sends one GET request for an artefact. It follows redirects, and checks each address. */
 import type { IncomingMessage } from "node:http";
 import * as http from "node:http";
 import * as https from "node:https";
@@ -20,7 +20,7 @@ const LASTING = /ENOTFOUND|CERT|UNABLE_TO_VERIFY/;
 export interface Download {
   /** Throws an {@link ArtifactProblem} when the connection breaks. */
   readonly chunks: AsyncIterable<Uint8Array>;
-  /** The first byte that `chunks` have: 0 where the server does not resume. */
+  /** The offset at which `chunks` begin. It is 0 if the server does not resume. */
   readonly start: number;
   /** The length of the whole file, if the server states it. */
   readonly length?: number | undefined;
@@ -54,7 +54,7 @@ export async function download(
       return { ...body, start: from };
     if (CREDENTIALS_REFUSED.includes(status)) throw await refused(url, route, response);
     response.destroy();
-    // The file there is shorter than what is here: it is another one.
+    // The server's file is shorter than the part on disk, so it is another file, and the download starts again.
     if (status === 416 && from > 0) return download(registered, 0, { rules, signal });
     if (status < 300 || status >= 400 || !URL.canParse(location, url.href)) throw unexpected(url, response);
     url = new URL(location, url);
@@ -82,7 +82,7 @@ async function get(url: URL, from: number, route: Route, signal: AbortSignal): P
   };
   const { proxy, lookup } = route;
   const tunnel = proxy && (await tunnelTo(url, { proxy, lookup, signal, timeout: IDLE_MS }));
-  // Never the global agent: with NODE_USE_ENV_PROXY it would pass `lookup` by.
+  // The global agent is never used, because with NODE_USE_ENV_PROXY it would bypass `lookup`.
   const connection = tunnel
     ? { createConnection: () => tunnel }
     : { agent: false, ...(lookup && { lookup }) };
@@ -94,7 +94,7 @@ async function get(url: URL, from: number, route: Route, signal: AbortSignal): P
   });
 }
 
-/** S3 refuses a request with two signatures. */
+/** Returns no key for a presigned URL, because S3 refuses a request with two signatures. */
 function keyFor({ search }: URL, { s3 }: Route): Route["s3"] {
   return /[?&](?:X-Amz-)?Signature=/i.test(search) ? undefined : s3;
 }

@@ -15,7 +15,7 @@ export interface Artifact {
   readonly file_id?: string | undefined;
   readonly sha256: string;
   readonly bytes: number;
-  /** How the path ends that a prover gets. */
+  /** The extension of the path that a prover gets. */
   readonly extension?: string | undefined;
 }
 
@@ -30,7 +30,7 @@ export interface FetchOptions extends DownloadOptions {
 }
 
 const READ_BYTES = 1 << 20;
-/** How much is written between two looks at the limit. */
+/** The room on the disk is checked again after so many bytes. */
 const ROOM_EVERY_BYTES = 32 << 20;
 const TRIES_MIN = 3;
 const PAUSES = { first_ms: 150, max_ms: 10_000 };
@@ -90,7 +90,7 @@ async function receive(
   try {
     size = answer?.start ?? size;
     await file.truncate(size);
-    // To read gigabytes now would let the connection time out.
+    // A resumed file is hashed at the end, because reading gigabytes now would let the connection time out.
     const whole = size === 0 ? createHash("sha256") : undefined;
     let looked_at = size;
     for await (const chunk of answer?.chunks ?? []) {

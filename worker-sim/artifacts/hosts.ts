@@ -13,12 +13,12 @@ export interface S3Credentials {
   readonly access_key_id: string;
   readonly secret_access_key: string;
   readonly session_token?: string | undefined;
-  /** Needed if the name of the host does not show it. */
+  /** The region is needed if the name of the host does not show it. */
   readonly region?: string | undefined;
 }
 
 export interface HostRule {
-  /** Sent to this host alone, for example the credentials of a private bucket. */
+  /** These headers go to this host alone, for example the credentials of a private bucket. */
   readonly headers?: Readonly<Record<string, string>>;
   /** Requests to this host are signed with them. */
   readonly s3?: S3Credentials | undefined;
@@ -66,7 +66,7 @@ export function isPublicAddress(address: string): boolean {
   return family !== 0 && !reserved.check(address, family === 6 ? "ipv6" : "ipv4");
 }
 
-/** How a request to a URL is made: undefined `lookup` is the system's own. */
+/** Describes how a request to a URL is made. Without `lookup`, the system resolves the name. */
 export interface Route extends HostRule {
   readonly proxy?: URL | undefined;
   readonly headers: Readonly<Record<string, string>>;

@@ -1,7 +1,7 @@
 import type { FailureCause } from "../../src/state-machine/records.ts";
 
 export interface ProblemOptions {
-  /** `machine` if absent. */
+  /** The default is `machine`. */
   readonly fault?: FailureCause;
   readonly gone?: boolean;
   readonly of_disk?: boolean;

@@ -22,11 +22,11 @@ export function readProxy(env: NodeJS.ProcessEnv): ProxySettings | undefined {
   // The value is not shown, because it can have a password.
   if (!URL.canParse(text)) throw new UsageProblem("HTTPS_PROXY must be a URL, such as http://proxy:3128.");
   const except = (env.no_proxy || env.NO_PROXY || "").toLowerCase().match(/[^\s,]+/g) ?? [];
-  // Other programs on the machine may use a SOCKS proxy.
+  // Other schemes are ignored, because other programs on the machine may use a SOCKS proxy.
   return /^https?:/i.test(text) ? { url: new URL(text), except } : undefined;
 }
 
-/** Without the brackets of an IPv6 address. */
+/** Returns the host without the brackets of an IPv6 address. */
 export function bareHost({ hostname }: URL): string {
   return hostname.replace(/^\[|\]$/g, "");
 }
@@ -37,7 +37,7 @@ export function proxyFor(url: URL, proxy: ProxySettings | undefined): URL | unde
     : undefined;
 }
 
-/** `*`, a network, or a host with its subdomains and perhaps a port. */
+/** An entry of `NO_PROXY` is `*`, a network, or a host with its subdomains and perhaps a port. */
 function matches(url: URL, entry: string): boolean {
   const host = bareHost(url);
   const [, network = "", bits] = /^(.+)\/(\d+)$/.exec(entry) ?? [];
@@ -56,7 +56,7 @@ function matches(url: URL, entry: string): boolean {
 
 export interface TunnelOptions {
   readonly proxy: URL;
-  /** If given, the proxy is told the address that this has checked: for the name, it could get another answer. */
+  /** If given, the proxy gets the address that this function has checked, because the name could resolve differently there. */
   readonly lookup?: LookupFunction | undefined;
   readonly signal: AbortSignal;
   readonly timeout: number;
@@ -103,7 +103,7 @@ function serverName(url: URL): string {
 
 function addressOf(host: string, lookup: LookupFunction): Promise<string> {
   return new Promise((resolve, reject) => {
-    // Many proxies have no IPv6.
+    // IPv4 comes first, because many proxies have no IPv6.
     lookup(host, { verbatim: false }, (error, address) => (error ? reject(error) : resolve(String(address))));
   });
 }

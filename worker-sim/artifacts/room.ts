@@ -1,4 +1,7 @@
-/** Room for downloads on the disk, and below the limit of an artefact cache: the least recently used files go first, never one in use. */
+/**
+ * Makes room for downloads, on the disk and below the cache's limit. The least recently used files go first, and a file in use never
+ * does.
+ */
 import type { Stats } from "node:fs";
 import { chmod, mkdir, readdir, rm, stat, statfs } from "node:fs/promises";
 import { join } from "node:path";
@@ -7,7 +10,7 @@ import { ArtifactProblem } from "./problem.ts";
 
 /** How often a pool shows that it still uses its files and downloads. */
 export const TOUCH_MS = 10_000;
-/** Enough for a process that was stopped for a moment. */
+/** The limit is long enough for a process that was stopped for a moment. */
 const STALE_MS = 90_000;
 
 export interface Entry {
@@ -16,7 +19,7 @@ export interface Entry {
   readonly size: number;
   readonly mtimeMs: number;
   readonly atimeMs: number;
-  /** More than one: a pool holds the file. */
+  /** A file with more than one link is in use by a pool. */
   readonly nlink: number;
 }
 
@@ -29,7 +32,7 @@ export async function statOf(path: string): Promise<Stats | undefined> {
   }
 }
 
-/** Only this user can look into it, also if it was there before. */
+/** Makes a directory that only this user can look into, also if it was there before. */
 export async function privateDirectory(path: string): Promise<void> {
   await mkdir(path, { recursive: true, mode: 0o700 });
   await chmod(path, 0o700).catch((error: NodeJS.ErrnoException) => {
@@ -52,12 +55,12 @@ export async function entries(directory: string, names?: RegExp): Promise<Entry[
   return found;
 }
 
-/** Whether the pool that this belongs to has ended. */
+/** Whether the pool that owns this file or directory has stopped touching it, and so has ended. */
 export function isStale({ mtimeMs }: Pick<Entry, "mtimeMs">): boolean {
   return Date.now() - mtimeMs > STALE_MS;
 }
 
-/** What pools have left that ended without a chance to tidy up. */
+/** Removes the directories of pools that ended without a chance to tidy up. */
 export async function removeStale(directory: string): Promise<void> {
   for (const holder of await entries(join(directory, "held"))) {
     if (hasExited(holder.name) ?? isStale(holder))
@@ -65,7 +68,7 @@ export async function removeStale(directory: string): Promise<void> {
   }
 }
 
-/** What may be written to the disk of this directory. */
+/** Returns how many bytes may still be written to the disk of this directory. */
 async function freeBytes(directory: string): Promise<number> {
   const disk = await statfs(directory).catch(() => undefined);
   // Some network and FUSE file systems report no size at all.
@@ -84,7 +87,7 @@ const shown = (bytes: number): string =>
 export interface Need {
   readonly url: string;
   readonly bytes: number;
-  /** What other downloads have yet to write. */
+  /** The bytes that other downloads have yet to write. */
   readonly promised: number;
   /** The limit for the files of circuits. An input has none. */
   readonly bytes_max: number;

@@ -41,7 +41,7 @@ import { createSlots, type Slot } from "./slots.ts";
 import { notStarted, obstacleTo } from "./startable.ts";
 
 const INPUT_HAS_NO_PROOF = 65;
-/** After a start has failed for a reason that cannot be seen beforehand, such as a missing loader. */
+/** A circuit is not announced for so long after its command failed to start for a hidden reason, such as a missing loader. */
 const NOT_STARTED_MS = 30_000;
 const MAY_QUOTE_SECRETS = "The reason is withheld, because the same program has proved sealed tasks.";
 
@@ -50,12 +50,12 @@ export interface CommandProverOptions {
   readonly cache: ArtifactCache;
   /** Computes witnesses for commands that ask for `{witness}`. */
   readonly threads: Pick<ThreadProver, "writeWitness">;
-  /** The pool's own, without its token. */
+  /** The pool's own environment, without its token. */
   readonly env: NodeJS.ProcessEnv;
 }
 
 export interface CommandProver extends OpenProver {
-  /** Proofs at the same time. */
+  /** The number of proofs that run at the same time. */
   readonly slots: number;
   /** Why commands cannot run on this machine now. */
   findProblems(): Promise<readonly WorkerProblem[]>;
@@ -87,7 +87,7 @@ export function createCommandProver(options: CommandProverOptions): CommandProve
   const timings = new Map<string, Timings>();
   const not_started = new Map<string, { readonly reason: string; readonly until: number }>();
 
-  /** The program of the slot, started if it does not run. */
+  /** Returns the resident program of the slot, and starts it if it does not run. */
   async function residentIn(slot: Slot, circuit: string, launch: Omit<Launch, "directory">, done?: string) {
     if (slot.resident === undefined) {
       const directory = await mkdtemp(join(cache.scratch, "program-"));
@@ -203,7 +203,7 @@ export function createCommandProver(options: CommandProverOptions): CommandProve
     return { ...result, duration_ms: Math.round(performance.now() - began_ms) };
   }
 
-  /** Ends a program that stays if it seems broken, so that the next proof starts a new one. */
+  /** Ends a resident program that seems broken, so that the next proof starts a new one. */
   async function afterFailure({ resident }: Slot, circuit: string, error: ProverError): Promise<void> {
     if (error.code === "not-started")
       not_started.set(circuit, { reason: error.message, until: Date.now() + NOT_STARTED_MS });
@@ -257,7 +257,7 @@ export function createCommandProver(options: CommandProverOptions): CommandProve
       const [program] = group.commands[circuit]?.[field] ?? [];
       const obstacle = program && (await obstacleTo(program, env.PATH));
       if (!obstacle) continue;
-      // Now the repair can be seen.
+      // This obstacle can be checked, so the circuit returns as soon as it is gone.
       not_started.delete(circuit);
       return notStarted(program, obstacle, field);
     }

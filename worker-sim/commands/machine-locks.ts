@@ -23,7 +23,7 @@ export async function lockGpu(device: string, signal: AbortSignal): Promise<() =
 export async function lockOneOf(names: readonly string[], signal: AbortSignal): Promise<() => void> {
   if (process.platform !== "linux") return () => {};
   const paths = names.map((name) => `\0troika-${name}`);
-  // Otherwise a pool that always has another proof would keep the lock.
+  // The pause lets the waiting pool in. Otherwise a pool that always has another proof would keep the lock.
   if (paths.filter((path) => wanted.delete(path)).length > 0) await sleep(2 * POLL_MS, undefined, { signal });
   for (;;) {
     signal.throwIfAborted();
@@ -39,12 +39,12 @@ export async function lockOneOf(names: readonly string[], signal: AbortSignal): 
 /** Tells the process that has the lock that another one waits. */
 function askFor(path: string): void {
   const socket = connect({ path }, () => socket.destroy());
-  // It may have been released meanwhile.
+  // The lock may have been released meanwhile.
   socket.on("error", () => {});
   socket.unref();
 }
 
-/** Undefined if another process listens there. */
+/** Takes the lock, or returns undefined if another process listens there. */
 function listen(path: string): Promise<(() => void) | undefined> {
   return new Promise((resolve, reject) => {
     const server = createServer((socket) => {

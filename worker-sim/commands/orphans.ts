@@ -34,7 +34,7 @@ async function killMarked(isWanted: (mark: string) => boolean): Promise<number> 
       try {
         process.kill(pid, "SIGKILL");
       } catch {
-        // It has ended.
+        // The process has ended already.
       }
     }
     await sleep(ROUND_MS);
@@ -47,7 +47,7 @@ export function killOrphansOf(mark: string): Promise<number> {
   return killMarked((found) => found === mark);
 }
 
-/** What pools on this machine left that were killed together with their guards. */
+/** Kills the processes of pools on this machine that were killed together with their guards. */
 export function killOrphansOfDeadPools(): Promise<number> {
   return killMarked(ofDeadPool);
 }

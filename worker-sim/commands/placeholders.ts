@@ -21,7 +21,7 @@ export function taskFileValues(paths: Readonly<Record<string, string>>): Readonl
   return Object.fromEntries(Object.entries(paths).map(([name, path]) => [OF_TASK + name, path]));
 }
 
-/** Which files a circuit has to have for its command. */
+/** Returns the files that the command needs and the circuit lacks. */
 export function missingFiles(command: Command, { artifacts, system }: RegisteredCircuit): readonly string[] {
   const names = placeholdersOf(command).filter((name) => !name.startsWith(OF_TASK));
   const known = new Set([...Object.keys(artifacts), ...ALWAYS, ...(isVerified(system) ? [] : ["output"])]);

@@ -79,7 +79,7 @@ const file = z.strictObject({
 
 /** Commands that share their slots, and so are one worker for the coordinator. */
 export interface CommandGroup {
-  /** An entry is named after the first of its circuits. */
+  /** A group is named after the first of its circuits. */
   readonly name: string;
   readonly commands: Readonly<Record<string, Command>>;
 }

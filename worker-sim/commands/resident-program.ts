@@ -1,6 +1,6 @@
 /**
- * A program that stays, with its keys loaded, and proves one task after the other: for each it gets a line on stdin, and
- * writes one to stdout when it is done.
+ * A resident program keeps running with its keys loaded, and proves one task after the other. For each task it gets a line on stdin,
+ * and writes one to stdout when it is done.
  */
 
 import { z } from "zod";
@@ -24,9 +24,9 @@ export interface ResidentJob extends Limits {
 }
 
 export interface ResidentProgram {
-  /** False when it has ended: then the next job needs a new one. */
+  /** Whether the program still runs. If not, the next job needs a new one. */
   readonly runs: boolean;
-  /** One job at a time. Resolves as for a command that ran for this job alone. */
+  /** Proves one job at a time, and resolves as for a command that ran for this job alone. */
   prove(job: ResidentJob): Promise<CommandEnded>;
   /** Resolves when no process is left. */
   end(): Promise<void>;
@@ -102,7 +102,7 @@ function failureIn(line: string): z.output<typeof failure> | undefined {
   try {
     return failure.safeParse(JSON.parse(line)).data;
   } catch {
-    // Then it is no proof either, which is found out where proofs are read.
+    // A line that is not JSON is no proof either, which the reader of proofs reports.
     return undefined;
   }
 }

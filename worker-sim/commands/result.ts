@@ -1,4 +1,4 @@
-/** What a command hands over: the files that snarkjs, rapidsnark and gnark write, or a JSON object among the lines on stdout. */
+/** Reads the result of a command: the files that snarkjs, rapidsnark and gnark write, or a JSON object among the lines on stdout. */
 
 import { isUtf8 } from "node:buffer";
 import { open } from "node:fs/promises";
@@ -52,7 +52,7 @@ function fromStdout(schema: z.ZodType, stdout: string): unknown {
   return found;
 }
 
-/** Undefined when there is no such file. With `binary`, a file that is no text becomes "0x" and its bytes. */
+/** Returns undefined if there is no such file. With `binary`, a file that is not text becomes "0x" and its bytes. */
 async function readContent(path: string, binary: boolean): Promise<unknown> {
   const file = await open(path).catch((error: NodeJS.ErrnoException) => {
     if (error.code === "ENOENT") return undefined;

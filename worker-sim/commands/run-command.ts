@@ -1,4 +1,4 @@
-/** Programs of the pool's operator: started without a shell, watched, stopped with everything that they started. */
+/** Runs the programs of the pool's operator without a shell, watches them, and stops them with everything that they have started. */
 import { randomUUID } from "node:crypto";
 import { lstat, readdir } from "node:fs/promises";
 import { join } from "node:path";
@@ -8,7 +8,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { type Ended, type Guarded, type SpareGuard, startGuarded } from "../../process/guarded.ts";
 import { killOrphansOf, MARK, markOf } from "./orphans.ts";
 
-/** A proof and its public signals, or the output of a program. */
+/** The limit applies to a proof with its public signals, or to the output of a program. */
 export const RESULT_BYTES_MAX = 4_000_000;
 const MESSAGE_BYTES_MAX = 2_000;
 const LINE_LENGTH_MAX = 200;
@@ -21,18 +21,18 @@ const PIPE_MS = 2_000;
 
 export interface Launch {
   readonly run: readonly [program: string, ...args: string[]];
-  /** Also the directory for temporary files. */
+  /** The working directory is also the one for temporary files. */
   readonly directory: string;
   readonly env: NodeJS.ProcessEnv;
   readonly grace_ms: number;
   readonly spare?: SpareGuard | undefined;
 }
 
-/** When a program is stopped. */
+/** A program is stopped when it reaches one of these limits. */
 export interface Limits {
-  /** What may be in the directories together. */
+  /** The limit applies to all directories of the program together. */
   readonly disk_bytes_max: number;
-  /** Asked again and again, because the limit can change. */
+  /** The function is called repeatedly, because the limit can change. */
   readonly runtimeLimit?: () => number | undefined;
   /** Stops the program. */
   readonly signal: AbortSignal;
@@ -47,7 +47,7 @@ export interface CommandRun extends Launch, Limits {
 export interface CommandEnded extends Ended {
   /** Why the command was stopped. */
   readonly stopped?: "timed-out" | "disk-limit" | "aborted";
-  /** At least its first and its last {@link RESULT_BYTES_MAX} bytes. */
+  /** The output has at least its first and its last {@link RESULT_BYTES_MAX} bytes. */
   readonly stdout: string;
   /** The end of what was written to stderr. */
   readonly stderr: string;
@@ -144,7 +144,7 @@ interface Tail {
   text(): string;
 }
 
-/** The end of a text. Lines `progress 0.4` are for the coordinator, and not part of it. */
+/** Keeps the end of a text. Lines like `progress 0.4` are for the coordinator, and are left out. */
 export function createTail(onProgress: OnProgress): Tail {
   let text = "";
   let line = "";
@@ -182,7 +182,7 @@ async function watchDisk(
   }
 }
 
-/** Whether everything in the directories takes at most so much. */
+/** Whether the files in the directories take at most `bytes_max` together. */
 async function fits(directories: readonly string[], bytes_max: number): Promise<boolean> {
   let bytes = 0;
   let files = 0;

@@ -1,6 +1,6 @@
 /**
- * Room for a number of proofs at the same time. A slot can have a GPU, which one pool of the machine uses at a time, and a
- * program that stays between two proofs. This program keeps the GPU.
+ * Slots limit the number of proofs at the same time. A slot can have a GPU, which one pool of the machine uses at a time, and a
+ * resident program, which keeps the GPU between two proofs.
  */
 import { rm } from "node:fs/promises";
 import { lockGpu } from "./machine-locks.ts";
@@ -14,7 +14,7 @@ export interface Slot {
     /** Its working directory, which is removed when it has ended. */
     readonly directory: string;
     readonly program: ResidentProgram;
-    /** Proofs in a row that it has failed. */
+    /** The number of proofs in a row that the program has failed. */
     errors: number;
     /** Whether it has begun a proof, and so has loaded its key. */
     used: boolean;
@@ -30,11 +30,11 @@ interface LockableSlot extends Slot {
 
 export interface Slots {
   readonly count: number;
-  /** The circuits of the programs that stay. */
+  /** The circuits of the resident programs. */
   readonly loaded: readonly string[];
-  /** Waits for a slot. It is free again when `use` has ended, and no process is left but the program that stays. */
+  /** Waits for a slot. It is free again when `use` has ended, and no process is left but the resident program. */
   with<Result>(circuit: string, signal: AbortSignal, use: (slot: Slot) => Promise<Result>): Promise<Result>;
-  /** Ends programs that stay for circuits that are not served any more. One that proves finishes first. */
+  /** Ends the resident programs of circuits that are no longer served. A program that is proving finishes first. */
   endRetired(): void;
   /** Call it when nothing is proved any more. */
   close(): Promise<void>;
@@ -72,7 +72,7 @@ export function createSlots(
     async with(circuit, signal, use) {
       while (free.length === 0) await new Promise<void>((resolve) => waiting.push(resolve));
       const loaded = free.findIndex(({ resident }) => resident?.circuit === circuit);
-      // An empty slot spares another circuit's key.
+      // An empty slot is preferred, so that another circuit's key stays loaded.
       const prepared = loaded >= 0 ? loaded : free.findIndex(({ resident }) => resident === undefined);
       const [slot] = free.splice(Math.max(prepared, 0), 1);
       if (slot === undefined) throw new Error("there is no free slot");

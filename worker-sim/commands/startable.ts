@@ -5,7 +5,7 @@ import { delimiter, isAbsolute, join } from "node:path";
 /** The kernel reads no more of a script's first line. */
 const FIRST_LINE_BYTES = 256;
 
-/** @param field of the PROVERS_FILE */
+/** @param field the field of the PROVERS_FILE that names the program */
 export function notStarted(program: string, reason: string, field: string): string {
   const remedy = reason.includes("EACCES")
     ? `Allow it with \`chmod +x ${program}\``

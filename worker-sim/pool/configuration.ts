@@ -14,10 +14,10 @@ export interface PoolConfiguration extends MachineLimits {
   /** Addresses of routers or replicas. If one fails, the next one is used. */
   readonly urls: readonly string[];
   readonly token?: string | (() => string);
-  /** What tasks can require. */
+  /** Tasks can require these labels. */
   readonly labels?: Readonly<Record<string, string>>;
   readonly worker_id: string;
-  /** Proofs at the same time. */
+  /** The number of proofs that run at the same time. */
   readonly threads: number;
   /** The cores that one proof may use while they are idle; all if absent. */
   readonly proof_cores?: number;
@@ -33,7 +33,7 @@ export interface PoolConfiguration extends MachineLimits {
   readonly artifacts_dir?: string;
   readonly artifacts_gb?: number;
   readonly spool_dir?: string;
-  /** Has the keys that open sealed tasks. */
+  /** The file with the keys that open sealed tasks. */
   readonly identity_file?: string;
   readonly log_sealed_errors?: true;
   /** How long the pool waits for its proofs when it is stopped; one lease period if absent. */
@@ -46,9 +46,9 @@ export interface PoolConfiguration extends MachineLimits {
 
 const DEFAULT_URL = "http://localhost:8080";
 const THREADS_MAX = 256;
-/** As long as a proof may run. */
+/** A drain may take as long as a proof may run. */
 const DRAIN_MS_MAX = 7 * 24 * 3_600_000;
-/** A worker has 32, and the pool adds four. */
+/** A worker may have 32 labels, and the pool adds four. */
 const LABELS_MAX = 28;
 const PORT_MAX = 65_535;
 const ARTIFACTS_GB_MAX = 1_000_000;
@@ -60,8 +60,8 @@ function wholeNumber(name: string, text: string | undefined, min: number, max: n
   throw new UsageProblem(`${name} is "${text}", but it must be a whole number from ${min} to ${max}.`);
 }
 
-/** Does not contain the name of the host, because all clients can see worker ids. */
-function madeUpId(): string {
+/** The id does not contain the name of the host, because all clients can see worker ids. */
+function randomWorkerId(): string {
   return `pool-${randomBytes(4).toString("hex")}`;
 }
 
@@ -78,7 +78,7 @@ function program(name: string, path: string): string {
     accessSync(path, constants.X_OK);
     if (statSync(path).isFile()) return resolve(path);
   } catch {
-    // The same advice as for a directory.
+    // A path that cannot be read gets the same advice as a directory.
   }
   throw new UsageProblem(`${name} is "${path}", but it must be the path of a program that can be run.`);
 }
@@ -115,7 +115,7 @@ function gigabytes(name: string, text: string): number {
 export function readPoolConfiguration(env: NodeJS.ProcessEnv): PoolConfiguration {
   const variable = env.TROIKA_URL ? "TROIKA_URL" : "MASTER_URL";
   const urls = addresses(variable, env.TROIKA_URL || env.MASTER_URL || DEFAULT_URL);
-  const worker_id = env.WORKER_ID || madeUpId();
+  const worker_id = env.WORKER_ID || randomWorkerId();
   const checked = identifier.safeParse(worker_id);
   if (!checked.success) {
     throw new UsageProblem(`WORKER_ID is "${worker_id}", but it ${checked.error.issues[0]?.message}.`);

@@ -1,4 +1,4 @@
-/** What a pool decides. These functions have no I/O and no clock, so a simulation can run them in virtual time. */
+/** The decisions of a pool. These functions have no I/O and no clock, so a simulation can run them in virtual time. */
 import type { FailureCause } from "../../src/state-machine/records.ts";
 
 /** The prover was asked to end, by someone other than the pool. Shells report a signal as 128 plus its number. */
@@ -10,7 +10,7 @@ export const INTERRUPTED: readonly string[] = [
   "exit-130",
   "exit-129",
 ];
-/** No other attempt can succeed. */
+/** After these failures, no other attempt can succeed. */
 const FINAL: readonly string[] = [
   "invalid-input",
   "input-gone",
@@ -30,15 +30,18 @@ const OF_THE_MACHINE: readonly string[] = [
   "files-missing",
   "not-started",
   "disk-limit",
-  // Built for another processor.
+  // The program was built for another processor.
   "killed-SIGILL",
   "exit-132",
-  // EX_OSERR, and a program or library that is missing.
+  // These codes stand for EX_OSERR, and for a program or library that is missing.
   "exit-71",
   "exit-126",
   "exit-127",
 ];
-/** As C, C++, Rust, Go, Node, Python and CUDA word it. A failed assertion inside `malloc` is a defect of the program. */
+/**
+ * Matches how C, C++, Rust, Go, Node, Python and CUDA report a lack of memory. A failed assertion inside `malloc` is a defect of the
+ * program.
+ */
 const NO_MEMORY =
   /out.?of.?memory|(?:cannot|can't|could not|unable to|failed to) (?:alloc|malloc)|bad_alloc|AllocError|memory allocation of|allocation failed|Memory(?:Error|Allocation)|[mc]alloc\b(?!\.c|.*assert).{0,40}\bfail/i;
 const NO_DISK_OR_GPU =
@@ -72,7 +75,7 @@ function causeOf(code: string, shortage: boolean): FailureCause {
 
 const ERRORS_UNTIL_RESTART = 3;
 
-/** Whether a program that stays between proofs is started anew. A lost GPU context, for example, fails all later proofs. */
+/** Whether a resident program is restarted. A lost GPU context, for example, fails all later proofs. */
 export function needsRestart(cause: FailureCause, errors_in_a_row: number): boolean {
   return cause === "machine" || errors_in_a_row >= ERRORS_UNTIL_RESTART;
 }
@@ -90,25 +93,25 @@ const DEFINITE: ReadonlySet<string> = new Set([
 ]);
 
 /**
- * What becomes of a result after an error. `repeat`: it is sent again. `keep`: the cluster was founded anew and may yet import
+ * What becomes of a result after an error. `repeat`: it is sent again. `keep`: the cluster was restored and may yet import
  * the task, so the result stays in the spool without a lease. `drop`: its task cannot use it.
- * @param same_founding whether the answer is from the founding that granted the lease
+ * @param same_cluster whether the answer is from the cluster that granted the lease
  */
-export function afterRefusal(code: string, same_founding: boolean): "repeat" | "keep" | "drop" {
+export function afterRefusal(code: string, same_cluster: boolean): "repeat" | "keep" | "drop" {
   if (!DEFINITE.has(code)) return "repeat";
-  return code === "lease-unknown" && !same_founding ? "keep" : "drop";
+  return code === "lease-unknown" && !same_cluster ? "keep" : "drop";
 }
 
 /**
  * What a heartbeat's directive means. `stop` ends a proof, but a finished result is still delivered. `drop` ends both. Another
- * founding says `lost` of every lease until it has imported the backup.
+ * cluster, as after a restore, says `lost` of every lease until it has imported the backup.
  */
 export function afterDirective(
   directive: "continue" | "cancel" | "lost",
-  same_founding: boolean,
+  same_cluster: boolean,
 ): "go-on" | "stop" | "drop" {
   if (directive === "cancel") return "drop";
-  return directive === "lost" && same_founding ? "stop" : "go-on";
+  return directive === "lost" && same_cluster ? "stop" : "go-on";
 }
 
 /** A phase that is shorter need not be reported, and a lease that is younger is taken to be valid. */
@@ -126,7 +129,7 @@ export function startsUnasked(lease: {
   return !lease.phases || (lease.held_ms < FRESH_MS && !lease.reported_waiting);
 }
 
-/** From the end of a proof until its place has a new lease, with a wide margin. */
+/** The time from the end of a proof until its place has a new lease, with a wide margin. */
 const TURNAROUND_MS = 1_000;
 const DEPTH_MAX = 6;
 
@@ -141,22 +144,22 @@ export function prefetchDepth(before: number, fetch_ms: number, proof_ms: number
 
 export const LEASES_MAX = 1_000;
 
-export interface Holdings {
-  /** Leases that the worker has registered for: its slots, and its places for prefetching. */
+export interface LeaseCounts {
+  /** The number of leases that the worker has registered for: its slots, and its places for prefetching. */
   readonly places: number;
   /** Leases that take one of these places. A result that is in the spool and was reported as `delivering` takes none. */
   readonly placed: number;
-  /** All leases. */
+  /** The number of all leases that the pool holds. */
   readonly held: number;
   /** Leases whose proof has not begun. */
   readonly unstarted: number;
-  /** How many of those may wait. */
+  /** The number of unstarted leases that may wait. */
   readonly prefetch: number;
   /** Proofs that could begin now, by the machine's memory and `MAX_PROOFS`. */
   readonly room: number;
 }
 
-export function leasesToPull({ places, placed, held, unstarted, prefetch, room }: Holdings): number {
+export function leasesToPull({ places, placed, held, unstarted, prefetch, room }: LeaseCounts): number {
   return Math.max(0, Math.min(places - placed, room + prefetch - unstarted, LEASES_MAX - held));
 }
 

@@ -18,9 +18,9 @@ import { type Finished, KEPT_MS, type Left, type Spool } from "./spool.ts";
 
 /** How long the client repeats a request. Then a warning is logged, and the request starts again. */
 const ROUND_MS = 30_000;
-/** Longer than an election, and short enough for the task to show soon why it waits. */
+/** The first round is longer than an election, and short enough for the task to show soon why it waits. */
 const FIRST_ROUND_MS = 3_000;
-/** Several, so that one result without an answer does not hold up the others. */
+/** Several results are sent at once, so that one without an answer does not hold up the others. */
 const SPOOLED_AT_ONCE = 8;
 /** Pauses between two questions whether a restored cluster has imported a lease. */
 const KEPT_PAUSES = { first_ms: 500, max_ms: 300_000 };
@@ -71,7 +71,7 @@ export interface Delivery {
 type Sender = Pick<Delivery, "client" | "log" | "signal">;
 
 /**
- * With one key for all tries, also after a restart, the cluster holds the file once: it then goes as soon as its task does.
+ * All tries use one idempotency key, also after a restart. So the cluster takes one hold on the file, which ends with its task.
  * @throws {ClientError}
  */
 async function uploadResult(
@@ -118,7 +118,8 @@ export async function deliverProof(
   let tries = 0;
   async function attempt(options: { readonly signal: AbortSignal; readonly retry_for_ms: number }) {
     if (output !== undefined) {
-      // No heartbeat tells of a task whose lease no pool holds. The cluster looks at the task before it looks for the file.
+      // No heartbeat reports the end of a task whose lease no pool holds. So a completion with an unknown file asks for it: the
+      // cluster checks the task before it looks for the file.
       if (tries++ > 0 && repeating.cancelled === undefined) {
         const nothing = { worker_id, proof: { file_id: crypto.randomUUID() } };
         await client.workers.complete(lease_id, nothing, options).catch((error: ClientError) => {
@@ -160,7 +161,7 @@ async function deliverLeft(sender: Sender, spool: Spool, result: Left): Promise<
       keep(sender, spool, result);
       return false;
     }
-    // For example with a token that no header can carry.
+    // The request never left this process, for example because no header can carry the token.
     if (delivered.type === "refused" && !delivered.sent) throw new Error(delivered.message);
     await spool.remove(result);
     const fields = { task_id, lease_id, spooled: "yes" };
@@ -197,11 +198,11 @@ export function keep(sender: Sender, spool: Spool, result: Finished): void {
     spool.kept.delete(task_id);
     await spool.remove(kept);
   }
-  // It rejects only when the pool ends, and then the next pool finds the result.
+  // The loop rejects only when the pool ends, and then the next pool finds the result.
   ask().catch(() => {});
 }
 
-/** Delivers what earlier pools have left, in their names. Never rejects. */
+/** Delivers the results that earlier pools have left, under their worker ids. It never rejects. */
 export async function deliverSpool(sender: Sender, spool: Spool): Promise<void> {
   const { signal } = sender;
   const under_way = new Set<Promise<void>>();
@@ -226,7 +227,10 @@ export async function deliverSpool(sender: Sender, spool: Spool): Promise<void> 
   if (!signal.aborted) await spool.removeOld();
 }
 
-/** Another cluster must not see the result. A completion in a wrong name changes nothing, and its refusal tells. */
+/**
+ * Asks without sending the result, which another cluster must not see. A completion under a wrong worker id changes nothing, and the
+ * code of its refusal gives the answer.
+ */
 async function knowsLease(sender: Sender, { lease_id, task_id }: Finished): Promise<boolean> {
   const nothing = {
     lease_id,

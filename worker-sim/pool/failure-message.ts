@@ -3,7 +3,7 @@ import { parseExactJson } from "../../src/api/json-file.ts";
 import { ExactNumber } from "../../src/proofs/exact-numbers.ts";
 import { shortened } from "../../src/state-machine/shortened.ts";
 
-/** Older coordinators cut the end off what is longer. */
+/** Older coordinators cut off the end of a longer message. */
 const MESSAGE_LENGTH_MAX = 950;
 const SEARCHED_LENGTH_MAX = 8_000;
 /** Shorter values appear in any text by chance. */
@@ -34,7 +34,7 @@ export function failureMessage(message: string, input: object, input_json?: stri
   return shortened(shown.join(""), MESSAGE_LENGTH_MAX);
 }
 
-/** As they are, and as JSON writes them. The name of a file is not secret. */
+/** Returns the input's values, both plain and as JSON writes them. The name of a file is not secret. */
 function valuesOf(input: object, input_json: string | undefined): ReadonlySet<string> {
   const values = new Set<string>();
   const open: unknown[] = "url" in input && "sha256" in input ? [] : [input];

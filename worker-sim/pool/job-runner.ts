@@ -39,9 +39,9 @@ export interface JobRunner {
   listing(): Listing;
   /** Follows the coordinator's answer to this listing. */
   follow(answer: HeartbeatAnswer, listing: Listing): void;
-  /** What to ask for, once so many leases have ended. */
+  /** Says what to pull, assuming that `ending` leases have ended. */
   wanted(ending?: number): Pick<PullRequest, "change_ms"> & { readonly max: number };
-  /** Leases whose download waits for its server. */
+  /** The number of leases whose download waits for its server. */
   readonly stalled: number;
   /** How many tasks each slot should prefetch. */
   readonly depth: number;
@@ -69,12 +69,12 @@ export interface JobRunnerOptions {
   readonly knowsPhases: () => boolean;
   /** Sends a heartbeat now, if the cluster knows phases. */
   readonly report: () => void;
-  /** `stalled` or `depth` may have changed. */
+  /** Called when `stalled` or `depth` may have changed. */
   readonly onResize: () => void;
   /** Awaited before the failure is reported, so that a broken machine gets no further task. */
   readonly onMachineFault: () => Promise<void>;
   readonly metrics: PoolMetrics;
-  /** An unexpected error: the pool must end. */
+  /** Called with an unexpected error, after which the pool must end. */
   readonly onError: (error: unknown) => void;
 }
 
@@ -96,14 +96,14 @@ export function createJobRunner(options: JobRunnerOptions): JobRunner {
   const proving = unsealingProver(prover, options.unsealing);
   const work = new Set<Promise<void>>();
   /** The jobs that have a slot, until their provers have ended. */
-  const seated = new Set<Job>();
-  /** Those that are being delivered. */
+  const in_slot = new Set<Job>();
+  /** The results of the jobs that are being delivered. */
   const results = new WeakMap<Job, Finished>();
   const progress = new Progress();
   let depth = 1;
   let last_proof_ms = Infinity;
   let closed = false;
-  /** Tasks were given back for lack of room, and there has been none since. */
+  /** Counts the tasks that were released for lack of room, until there is room again. */
   let released_at_capacity = 0;
   machine.on("change", () => jobs.wake());
 
@@ -184,20 +184,20 @@ export function createJobRunner(options: JobRunnerOptions): JobRunner {
       endDownloads();
       leave?.();
       leave = undefined;
-      seated.delete(job);
+      in_slot.delete(job);
       jobs.wake();
     }
     async function slot(): Promise<void> {
-      if (seated.has(job)) return;
+      if (in_slot.has(job)) return;
       job.state = "waiting";
       job.fetch_ms = stalled_once ? 0 : performance.now() - job.received_at;
       endDownloads();
-      const next = () => jobs.all.find((other) => other.state === "waiting" && !seated.has(other));
-      while (seated.size >= threads || next() !== job) {
+      const next = () => jobs.all.find((other) => other.state === "waiting" && !in_slot.has(other));
+      while (in_slot.size >= threads || next() !== job) {
         job.abort.signal.throwIfAborted();
         await jobs.changed();
       }
-      seated.add(job);
+      in_slot.add(job);
       jobs.wake();
       const timer =
         machine.max_proofs && !knowsPhases() ? setTimeout(releaseAtCapacity, AT_CAPACITY_MS, job) : undefined;
@@ -251,7 +251,7 @@ export function createJobRunner(options: JobRunnerOptions): JobRunner {
     jobs.remove(job);
   }
 
-  /** After an abort the error has no meaning. */
+  /** Returns the result or the failure. After an abort, the failure has no meaning. */
   async function prove(job: Job): Promise<Proved | ProverError> {
     const onProgress = (share: number) => {
       job.share = share;
@@ -395,7 +395,7 @@ export function createJobRunner(options: JobRunnerOptions): JobRunner {
     listing: reportPhases({
       jobs,
       progress,
-      freeSlots: () => Math.min(threads - seated.size, room()),
+      freeSlots: () => Math.min(threads - in_slot.size, room()),
       report,
       signal: delivery.signal,
     }),
@@ -412,7 +412,10 @@ export function createJobRunner(options: JobRunnerOptions): JobRunner {
         job.reported = { phase, note };
         const result = results.get(job);
         job.placeless =
-          knowsPhases() && phase === "delivering" && result !== undefined && spool?.holds(result) === true;
+          knowsPhases() &&
+          phase === "delivering" &&
+          result !== undefined &&
+          spool?.isWritten(result) === true;
         const verdict = afterDirective(directive, job.founding_id === founding_id);
         if (verdict === "drop") job.cancel.abort();
         if (verdict === "go-on" || hasEnded(job) || job.abort.signal.aborted) continue;

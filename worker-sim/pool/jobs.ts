@@ -11,13 +11,13 @@ export interface Job {
   lease: Lease;
   /** When its lease came, by `performance.now()`. */
   readonly received_at: number;
-  /** The founding of the cluster that last confirmed the lease. */
+  /** Identifies the cluster that last confirmed the lease. A restored cluster has another id. */
   founding_id: string | undefined;
   /** `starting`: it has its slot, and waits for the cluster's consent. `reporting`: it has failed. */
   state: "fetching" | "waiting" | "starting" | "proving" | "delivering" | "reporting";
   /** A download waits for its server, or for room on the disk. */
   stalled?: "server" | "room" | undefined;
-  /** Why it does not get on. */
+  /** Says why the job makes no progress. */
   note?: string | undefined;
   /** What the last answered heartbeat said of it. */
   reported?: { readonly phase: LeasePhase | undefined; readonly note: string | undefined };
@@ -25,7 +25,7 @@ export interface Job {
   reported_waiting?: boolean;
   /** Its result is safe in the spool and the cluster knows that, so it takes no place. */
   placeless?: boolean;
-  /** How long its files took to come. */
+  /** The time that its downloads took. */
   fetch_ms?: number;
   /** When the proof began, by `performance.now()`. */
   proving_since?: number;
@@ -40,9 +40,9 @@ export interface Job {
 const FINISHED_KEPT = 1_000;
 
 export class Jobs {
-  /** As many as the worker has registered. */
+  /** The number of places that the worker has registered. */
   places: number;
-  /** The founding that answered the last heartbeat. */
+  /** Identifies the cluster that answered the last heartbeat. */
   founding_id: string | undefined;
   readonly #jobs = new Map<string, Job>();
   readonly #finished = new Set<string>();
@@ -76,7 +76,7 @@ export class Jobs {
     return this.#jobs.has(lease_id) || this.#finished.has(lease_id);
   }
 
-  /** Undefined when there is no free place. */
+  /** Returns undefined if there is no free place. */
   add(lease: LeaseOffer): Job | undefined {
     if (this.free <= 0) return undefined;
     const job: Job = {
@@ -92,7 +92,7 @@ export class Jobs {
     return job;
   }
 
-  /** Work goes on under a new lease of the same task. False if there is none that can. */
+  /** Lets a job go on under a new lease of the same task. Returns false if no job can. */
   continueUnder(lease: LeaseOffer): boolean {
     const job = this.all.find(
       ({ lease: { task_id }, abort, state }) =>
@@ -120,7 +120,7 @@ export class Jobs {
     this.wake();
   }
 
-  /** Removes a job whose lease is welcome if it comes again. */
+  /** Removes a job without remembering its lease, so that the lease is accepted if it comes again. */
   suspend(job: Job): void {
     this.remove(job);
     this.#finished.delete(job.lease.lease_id);

@@ -31,7 +31,7 @@ export { PoolRefused } from "./session.ts";
 export interface ProofRequest {
   readonly circuit: string;
   readonly task_id: string;
-  /** As it was submitted. Built-in circuits add `context` and `blinding`. */
+  /** The input as it was submitted. Built-in circuits add `context` and `blinding`. */
   readonly input: Readonly<Record<string, unknown>>;
   /** The input as JSON text with all digits. Present only if it has a number that a JavaScript number cannot hold. */
   readonly input_json?: string;
@@ -54,7 +54,7 @@ export interface ProofRequest {
 
 export interface Proof {
   readonly proof: Readonly<Record<string, unknown>>;
-  /** Needed only if the request has a null among its public inputs. */
+  /** They are needed only if the request has a null among its public inputs. */
   readonly public_inputs?: readonly string[];
 }
 
@@ -64,7 +64,7 @@ export interface Proof {
  */
 export type Prove = (request: ProofRequest) => Promise<Proof>;
 
-/** The same for an external circuit. It writes a file or a folder to the path `output`. */
+/** Like {@link Prove}, for an external circuit. It writes a file or a folder to the path `output`. */
 export type Produce = (request: ProofRequest) => Promise<void>;
 
 /** The input has no proof, so the task fails at once. */
@@ -77,7 +77,7 @@ export class MachineError extends Error {
   override readonly name = "MachineError";
 }
 
-/** The same may succeed later. The task spends no attempt. */
+/** The same attempt may succeed later. The task spends no attempt. */
 export class TransientError extends Error {
   override readonly name = "TransientError";
 }
@@ -93,7 +93,7 @@ export interface PoolOptions extends ClientOptions {
   readonly prefetch?: number;
   /** Whether the result of an external circuit may have 0 bytes. By default, that is a failure. */
   readonly empty_output?: boolean;
-  /** Random by default. A second pool with the same name replaces the first. */
+  /** The id is random by default. A second pool with the same id replaces the first. */
   readonly worker_id?: string;
   /** A file with the token, which is read for each request. Without `token`, the default is `TROIKA_TOKEN_FILE`. */
   readonly token_file?: string;
@@ -101,17 +101,17 @@ export interface PoolOptions extends ClientOptions {
   readonly identity_file?: string;
   /** Whether the log gets the error text of a sealed task, which can quote its secrets. */
   readonly log_sealed_errors?: boolean;
-  /** For the pool's files; `ARTIFACTS_DIR` or `~/.cache/troika` by default. */
+  /** The directory for the pool's files; `ARTIFACTS_DIR` or `~/.cache/troika` by default. */
   readonly artifacts_dir?: string;
-  /** For proofs that are not delivered yet; `SPOOL_DIR` or `spool` in `artifacts_dir` by default. */
+  /** The directory for proofs that are not delivered yet; `SPOOL_DIR` or `spool` in `artifacts_dir` by default. */
   readonly spool_dir?: string;
-  /** Proofs at the same time, together with the other pools of this machine that set it. */
+  /** Limits the proofs at the same time, together with the other pools of this machine that set it. */
   readonly max_proofs?: number;
-  /** Shown with the worker. Tasks can require them. */
+  /** The labels are shown with the worker, and tasks can require them. */
   readonly labels?: Readonly<Record<string, string>>;
   /** Ends the pool. Proofs that have begun are finished first. */
   readonly signal?: AbortSignal;
-  /** Time to finish these proofs; one lease period by default. */
+  /** The time to finish proofs after `signal`; one lease period by default. */
   readonly drain_ms?: number;
   /** Writes to stdout by default. */
   readonly log?: PoolLog;
@@ -172,7 +172,7 @@ async function work(
           await turn?.begin();
           return proved(options, { ...job, input }, paths, signal, onProgress);
         }
-        // Other tasks need no disk.
+        // A task without files and without an external result needs no disk.
         if (job.files === undefined && !external.has(job.circuit)) return prove({});
         return cache.attempt(async (place) =>
           prove({

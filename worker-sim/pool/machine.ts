@@ -9,14 +9,14 @@ export const MEMORY_PER_KEY_BYTE = 4;
 /** The rest is for the system and the pool itself. */
 const USABLE_SHARE = 0.8;
 
-/** Bytes of the machine, or of the cgroup if that has fewer. */
+/** Returns the machine's memory in bytes, or the cgroup's limit if that is lower. */
 export function presentMemory(): number {
   return Math.min(totalmem(), process.constrainedMemory() || Infinity);
 }
 
 export interface MachineLimits {
   readonly max_proofs?: number | undefined;
-  /** For all proofs together. By default, most of what the machine or the cgroup has. */
+  /** The memory for all proofs together. The default is most of what the machine or the cgroup has. */
   readonly memory_gb?: number | undefined;
 }
 
@@ -24,7 +24,7 @@ export interface MachineLimits {
 export class Machine extends EventEmitter<{ change: [] }> {
   readonly max_proofs: number | undefined;
   readonly memory_bytes: number;
-  /** In order of arrival, so that small proofs do not keep a large one waiting. */
+  /** Proofs wait in order of arrival, so that small ones do not keep a large one waiting. */
   readonly #waiting: symbol[] = [];
   #proofs = 0;
   #bytes = 0;

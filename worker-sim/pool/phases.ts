@@ -12,7 +12,7 @@ export type Listing = HeartbeatRequest["leases"];
 export interface PhasesOptions {
   readonly jobs: Jobs;
   readonly progress: Progress;
-  /** Proofs that could begin now. */
+  /** Returns the number of proofs that could begin now. */
   readonly freeSlots: () => number;
   /** Sends a heartbeat now. */
   readonly report: () => void;

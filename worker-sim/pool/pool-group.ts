@@ -26,9 +26,9 @@ export interface PoolGroupOptions {
   readonly client: Client;
   readonly metrics: PoolMetrics;
   readonly log: PoolLog;
-  /** What commands see, besides what belongs to their lease. */
+  /** Commands get this environment, and the variables of their lease. */
   readonly env: NodeJS.ProcessEnv;
-  /** Between two looks at the list of circuits. */
+  /** The time between two reads of the list of circuits. */
   readonly read_every_ms?: number;
 }
 
@@ -139,7 +139,7 @@ export async function createPoolGroup(options: PoolGroupOptions): Promise<PoolGr
       try {
         await Promise.race([Promise.all(subpools.map(({ pool }) => pool.run())), following]);
       } finally {
-        // Where one was refused, another process has taken over the others as well, and they must not drain it.
+        // If one pool was refused, another process has taken over the others as well, and they must not drain it.
         for (const { pool } of subpools) pool.stop();
         over.abort();
         for (const { prover } of subpools.toReversed()) await prover.close();

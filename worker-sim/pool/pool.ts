@@ -27,7 +27,7 @@ const PREFETCH_DEFAULT = 1;
 const PULL_WAIT_S = 20;
 /** The first pull waits so long for the results of earlier pools, so that their tasks usually need no further lease. */
 const RECOVERY_MS = 2_000;
-/** For the last requests: proofs that were finished in time, releases, removal. */
+/** A drain allows this time for its last requests: the proofs that were finished in time, the releases and the worker's removal. */
 const CLOSING_MS = 5_000;
 /** The answer to a heartbeat can overtake the one that brings a lease. */
 const GRANT_UNDER_WAY_MS = 250;
@@ -36,16 +36,19 @@ export interface PoolOptions {
   readonly client: Client;
   readonly prover: Prover;
   readonly worker_id: string;
-  /** New for each process. */
+  /** Each process has a new boot id. */
   readonly boot_id: string;
   readonly threads: number;
   /** Number of leases that wait in the pool for a thread; 1 if absent. */
   readonly prefetch?: number;
   /** Whether more leases wait while proofs are short, or hardly longer than their downloads. */
   readonly prefetch_adapts?: boolean;
-  /** For proofs that can take hours: no lease waits unless the cluster can take it away again. */
+  /** Set this for proofs that can take hours: then no lease waits unless the cluster can take it away again. */
   readonly prefetch_needs_phases?: boolean;
-  /** Why this machine cannot prove now. Asked before circuits are announced, after a machine's fault, and until there is none. */
+  /**
+   * Says why this machine cannot prove now. It is called before circuits are announced, after a machine's fault, and until it finds
+   * nothing.
+   */
   readonly findProblems?: () => Promise<readonly WorkerProblem[]>;
   readonly labels: Readonly<Record<string, string>>;
   /** How long the pool waits for its proofs after `drain`; one lease period if absent. */
@@ -73,7 +76,7 @@ export interface Pool {
   run(): Promise<void>;
   /** Call it when the prover's circuits have changed. A pool without circuits registers when it gets the first one. */
   announce(): Promise<void>;
-  /** Tells the cluster why a circuit is not announced. That a reason has ended goes with the next `announce`. */
+  /** Tells the cluster why a circuit is not announced. The end of a problem is reported with the next `announce`. */
   setProblem(circuit: string, reason: string | undefined): Promise<void>;
   /** Resolves when no proof of this circuit runs or waits. */
   doneWith(circuit: string): Promise<void>;
@@ -100,18 +103,21 @@ export function createPool(options: PoolOptions): Pool {
   let phases = false;
   const jobs = new Jobs(threads + prefetch());
   const drainAsked = deferred<void>();
-  /** There is a circuit to announce, or a reason why there is none. */
+  /** Resolves when there is a circuit to announce, or a reason why there is none. */
   const hasNews = deferred<void>();
   if (prover.circuits.length > 0) hasNews.resolve();
   const broken = deferred<never>();
   broken.promise.catch(() => {});
-  /** Ends everything. */
+  /** Ends all requests and loops of the pool. */
   const ended = new AbortController();
   let draining = false;
   let lease_ms: number | undefined;
   let hints: WorkHints | undefined;
   let begun = false;
-  /** The cluster was of an older release while the socket had this number. A deployment closes the socket. */
+  /**
+   * The number of the socket's connection during which the cluster was of an older release. A deployment closes the socket, and then
+   * the pool registers again.
+   */
   let outdated_at: number | undefined;
   /** Ends the pull under way. */
   const pulling = new AbortController();
@@ -206,7 +212,7 @@ export function createPool(options: PoolOptions): Pool {
   async function announce(): Promise<void> {
     if (draining) return;
     hasNews.resolve();
-    // Before the first registration `work` makes it.
+    // `work` makes the first registration itself.
     if (begun) await session.announce();
   }
 

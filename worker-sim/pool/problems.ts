@@ -6,20 +6,20 @@ export type WorkerProblem = NonNullable<Offer["problems"]>[number];
 
 /** How often a broken machine looks whether it was repaired. */
 const CHECK_EVERY_MS = 2_000;
-/** What a registration can name. */
+/** A registration can name so many problems. */
 const PROBLEMS_MAX = 16;
 
 export interface Problems {
-  /** Looks at the machine. True if something has changed. */
+  /** Checks the machine, and returns true if something has changed. */
   check(): Promise<boolean>;
-  /** Records why a circuit was not added to the prover. True if that is news. */
+  /** Records why a circuit was not added to the prover, and returns true if the reason has changed. */
   set(circuit: string, reason: string | undefined): boolean;
   applyTo(circuits: Offer["circuits"]): Pick<Offer, "circuits" | "problems">;
 }
 
 export interface ProblemsOptions {
   readonly find: () => Promise<readonly WorkerProblem[]>;
-  /** A check that nobody asked for has found a change. */
+  /** Called when a periodic check has found a change. */
   readonly onChange: () => void;
   readonly log: PoolLog;
   readonly signal: AbortSignal;

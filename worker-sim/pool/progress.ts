@@ -8,13 +8,13 @@ const UNFINISHED_MAX = 0.95;
 export class Progress {
   readonly #typical_ms = new Map<string, number>();
 
-  /** A proof of this circuit took so long. */
+  /** Records the duration of a proof of this circuit. */
   took(circuit: string, duration_ms: number): void {
     const before = this.#typical_ms.get(circuit) ?? duration_ms;
     this.#typical_ms.set(circuit, before + WEIGHT_OF_LATEST * (duration_ms - before));
   }
 
-  /** From 0 to 1 in hundredths; undefined before the first proof of a circuit. */
+  /** Returns the progress from 0 to 1 in hundredths, or undefined before the first proof of a circuit. */
   of(circuit: string, running_ms: number): number | undefined {
     const typical_ms = this.#typical_ms.get(circuit);
     if (typical_ms === undefined) return undefined;

@@ -1,6 +1,6 @@
 /**
- * Circuits that operators register while the pool runs: it downloads their files, and announces a circuit only when it
- * can prove it.
+ * Follows the circuits that operators register while the pool runs. The pool downloads their files, and announces a circuit only when
+ * it can prove it.
  */
 import { setTimeout as sleep } from "node:timers/promises";
 import { backoff } from "../../src/client/backoff.ts";
@@ -24,7 +24,7 @@ const READ_EVERY_MS = 10_000;
 const RETRY_MS_MAX = 3_600_000;
 /** A look at the disk costs no server anything, and its repair should be noticed soon. */
 const DISK_RETRY_MS_MAX = 30_000;
-/** What a registration can name. */
+/** A registration can name so many circuits. */
 const ANNOUNCED_MAX = 100;
 
 /** A prover, and the pool that announces its circuits. */
@@ -40,18 +40,18 @@ export interface FollowOptions {
   readonly cache: ArtifactCache;
   readonly log: PoolLog;
   readonly signal: AbortSignal;
-  /** Undefined for a circuit that this pool does not prove. */
+  /** Returns undefined for a circuit that this pool does not prove. */
   readonly subpoolOf: (circuit: RegisteredCircuit) => Subpool | undefined;
-  /** Messages of the coordinator so far. One comes when the list has changed. */
+  /** Counts the coordinator's messages so far. A message comes when the list has changed. */
   readonly messages: () => number;
-  /** Undefined while the coordinator cannot send any: then the list is read again and again. */
+  /** Returns undefined while the coordinator cannot send messages. Then the list is polled. */
   readonly nextMessage: () => Promise<void> | undefined;
-  /** At least so long between two looks at the list; 10 s where absent. */
+  /** The least time between two reads of the list; 10 s by default. */
   readonly read_every_ms?: number;
 }
 
 interface Known {
-  /** As it is registered now. */
+  /** The circuit's current definition as JSON, which shows when it changes. */
   text: string;
   subpool: Subpool;
   circuit: RegisteredCircuit;
@@ -103,7 +103,7 @@ export async function followCircuits(options: FollowOptions): Promise<void> {
     }
   }
 
-  /** Except those that other circuits need. */
+  /** Releases the files of a circuit, except those that other circuits need. */
   async function releaseFiles({ artifacts }: RegisteredCircuit): Promise<void> {
     const needed = new Set(
       [...known.values()].flatMap((other) =>
@@ -118,7 +118,8 @@ export async function followCircuits(options: FollowOptions): Promise<void> {
   async function forget(name: string, { circuit, subpool }: Known): Promise<void> {
     known.delete(name);
     subpool.prover.remove(name);
-    // A cluster that awaits its backup lists no circuits, while their proofs go on. A file that stays goes with the pool.
+    // The files stay until the circuit's proofs have ended, because a cluster that awaits its backup lists no circuits. Files that
+    // cannot be released go when the pool ends.
     subpool.pool
       .doneWith(name)
       .then(() => releaseFiles(circuit))
@@ -147,7 +148,7 @@ export async function followCircuits(options: FollowOptions): Promise<void> {
     }
   }
 
-  /** An idle group is not woken for a list that has not changed. */
+  /** Waits for a change or a due retry, so that an idle group is not woken for the same list. */
   async function changed(seen: number): Promise<void> {
     const retry_at = Math.min(
       ...[...known.values()].map(({ state, retry_at }) => (state === "failed" ? retry_at : Infinity)),
@@ -190,7 +191,7 @@ function isOfDisk(error: unknown): boolean {
   return error instanceof Error && error.cause instanceof ArtifactProblem && error.cause.of_disk;
 }
 
-/** Smallest first: most circuits are ready soon although one is large. */
+/** The smallest circuits come first, so that most are ready soon although one is large. */
 async function registeredCircuits(client: Client, signal: AbortSignal): Promise<RegisteredCircuit[]> {
   const found: RegisteredCircuit[] = [];
   const size = ({ artifacts }: RegisteredCircuit) =>

@@ -41,7 +41,7 @@ export async function runPool(env: NodeJS.ProcessEnv): Promise<void> {
       pool.drain();
     });
   }
-  // A terminal that closes can send two, and makes every later write fail.
+  // A terminal that closes can send SIGHUP twice, and makes every later write fail.
   process.on("SIGHUP", outlivesTerminal() ? () => log("SIGHUP ignored") : pool.drain);
   for (const stream of [process.stdout, process.stderr]) stream.on("error", () => {});
   log("started", { urls: urls.join(","), threads, pid: process.pid });

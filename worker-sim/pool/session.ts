@@ -9,7 +9,7 @@ import { systemCapabilities } from "../../src/proofs/systems/index.ts";
 import { LEASE_PERIODS_UNTIL_DEAD } from "../../src/state-machine/records.ts";
 import type { PoolLog } from "./log.ts";
 
-/** A cluster that starts together with its pool needs a few seconds. */
+/** So many failures are not logged, because a cluster that starts together with its pool needs a few seconds. */
 const SILENT_FAILURES = 5;
 const HEARTBEAT_RETRY_MS = 500;
 /** Lease periods between registrations that ask again for a circuit. Each one wakes an idle cluster. */
@@ -26,7 +26,7 @@ export function superseded(worker_id: string): PoolRefused {
   );
 }
 
-/** After a failed request. Ends early when the signal is aborted. */
+/** Waits after a failed request, or until the signal is aborted. */
 export async function pause(failures: number, signal: AbortSignal, error?: ClientError): Promise<void> {
   const pause_ms = backoff(failures, { retry_after_ms: error && askedPause(error) });
   await sleep(pause_ms, undefined, { signal }).catch(() => {});
@@ -59,7 +59,7 @@ export interface SessionOptions {
   readonly listing: () => HeartbeatRequest["leases"];
   readonly onRegistered: (registered: Registered, offer: Offer) => void;
   readonly onHeartbeat: (answer: HeartbeatAnswer, listing: HeartbeatRequest["leases"]) => void;
-  /** False while the pool drains and holds nothing: then it does not register again. */
+  /** Returns false while the pool drains and holds no lease, because it must not register again then. */
   readonly mayRegister: () => boolean;
   /** Whether no heartbeat is needed now. */
   readonly skipsHeartbeat: () => boolean;
@@ -74,9 +74,12 @@ export function createSession(options: SessionOptions): Session {
   let confirmed_at = 0;
   /** The end of the pause that a server has asked for. */
   let quiet_until = 0;
-  /** Circuits that any registration was given. */
+  /** The circuits that the cluster has accepted in any registration. */
   const accepted = new Set<string>();
-  /** Set while the cluster leaves out such a circuit: a restored cluster knows it again once its backup is imported. */
+  /**
+   * The next registration is planned while the cluster leaves out such a circuit, because a restored cluster knows it again after the
+   * import.
+   */
   let again: { readonly at: number; readonly periods: number } | undefined;
   let registering: Promise<Registered | undefined> | undefined;
   let sending: Promise<boolean> | undefined;
@@ -165,7 +168,7 @@ export function createSession(options: SessionOptions): Session {
     }
   }
 
-  /** One at a time, so that the cluster hears phases in their order. Calls during one share the next. */
+  /** Sends one heartbeat at a time, so that the cluster hears phases in their order. Calls during a heartbeat share the next one. */
   function beat(): Promise<boolean> {
     if (sending === undefined) {
       sending = sendHeartbeat().finally(() => {

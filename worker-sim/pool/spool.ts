@@ -28,7 +28,7 @@ import { type Entry, entries } from "../artifacts/room.ts";
 import { namesIn } from "../prover/tar.ts";
 import type { PoolLog } from "./log.ts";
 
-/** For what no pool delivers: results for other clusters, and damaged ones. */
+/** Results that no pool delivers are kept so long: those for other clusters, and damaged ones. */
 export const KEPT_MS = 30 * 24 * 3_600_000;
 /** A file without its `.json` that has not changed for so long is no longer being written. */
 const ABANDONED_MS = 600_000;
@@ -69,12 +69,12 @@ export interface Spool {
    */
   put(result: Finished, signal?: AbortSignal): Promise<Finished>;
   /** Whether a result that was put is on the disk now. */
-  holds(result: Finished): boolean;
-  /** By task: results whose lease the cluster does not know since it was founded anew. A new lease of the task takes one. */
+  isWritten(result: Finished): boolean;
+  /** The results whose lease a restored cluster does not know, by task. A new lease of the task delivers its result. */
   readonly kept: Map<string, Finished>;
   /** The redeliveries that have not ended, by task. A new lease of the task waits for its redelivery. */
   readonly redeliveries: Map<string, Redelivery>;
-  /** Cuts short the pauses between those tries, which can outlast a pool that is ending. */
+  /** Cuts short the pauses between the tries of `put`, which can outlast a pool that is ending. */
   retryNow(): void;
   remove(result: Finished): Promise<void>;
   /** The results that are there now, oldest first. */
@@ -84,14 +84,14 @@ export interface Spool {
   sweep(signal: AbortSignal): Promise<void>;
 }
 
-/** @param urls of the cluster */
+/** @param urls the addresses of the cluster */
 export function openSpool(directory: string, urls: readonly string[], log: PoolLog): Spool {
-  // Lease ids are secret, and come from outside.
+  // The name is a hash, because lease ids are secret and come from outside.
   const pathOf = ({ lease_id }: Finished, ending: "json" | "output" | "partial"): string =>
     join(directory, `${createHash("sha256").update(lease_id).digest("hex").slice(0, 32)}.${ending}`);
   let failing = false;
   let pauses = new AbortController();
-  /** By lease: ends the retries, and waits for the one under way. */
+  /** For each lease, a function ends the retries and waits for the one under way. */
   const retrying = new Map<string, () => Promise<void>>();
   const unwritten = new Set<string>();
 
@@ -181,7 +181,7 @@ export function openSpool(directory: string, urls: readonly string[], log: PoolL
       });
       return given;
     },
-    holds: ({ lease_id }) => !unwritten.has(lease_id),
+    isWritten: ({ lease_id }) => !unwritten.has(lease_id),
     kept: new Map(),
     redeliveries: new Map(),
     retryNow() {
@@ -212,7 +212,7 @@ export function openSpool(directory: string, urls: readonly string[], log: PoolL
   };
 }
 
-/** Links the files where it can, which takes no room. */
+/** Links the files where it can, because a link takes no room, and copies them otherwise. */
 async function preserve(from: string, to: string): Promise<void> {
   if (!(await stat(from)).isDirectory()) {
     // A link has the age of its file, and must not look abandoned.

@@ -33,7 +33,7 @@ export async function openStorage(
   log: PoolLog,
 ): Promise<Storage> {
   const { urls, token, artifacts_dir, artifacts_gb = ARTIFACTS_GB_DEFAULT, spool_dir, hosts = {} } = options;
-  // Absolute, because commands run in other directories.
+  // The path is absolute, because commands run in other directories.
   const directory = resolve(
     artifacts_dir || env.ARTIFACTS_DIR || join(env.XDG_CACHE_HOME || join(home(), ".cache"), "troika"),
   );
@@ -54,7 +54,7 @@ export async function openStorage(
   };
 }
 
-/** A user without one gets what Docker would give it: many pools need no disk, and the others say which variable to set. */
+/** A user without a home directory gets `/`, as in Docker. Many pools need no disk, and the others say which variable to set. */
 function home(): string {
   try {
     return homedir();

@@ -10,9 +10,9 @@ import { FIELD_ORDER } from "../../src/proofs/field.ts";
 export const ELEMENT_BYTES = 32;
 const HEAD_BYTES = 12;
 const SECTIONS_MAX = 64;
-/** Enough for the points of 40,000 public signals. */
+/** The limit is enough for the points of 40,000 public signals. */
 const READ_BYTES_MAX = 4_000_000;
-/** By their number in a zkey. */
+/** A zkey names its protocol by these numbers. */
 const PROTOCOLS = new Map<number, Protocol>([
   [1, "groth16"],
   [2, "plonk"],
@@ -22,7 +22,7 @@ const CURVES = new Map<bigint, CurveName>([
   [FIELD_ORDER, "bn128"],
   [0x73eda753299d7d483339d80809a1d80553bda402fffe5bfeffffffff00000001n, "bls12381"],
 ]);
-/** The smallest in both fields. The roots of unity in keys are its powers. */
+/** This is the smallest quadratic non-residue in both fields. The roots of unity in keys are its powers. */
 const NON_RESIDUE = 5n;
 
 export type Protocol = "groth16" | "plonk" | "fflonk";
@@ -39,7 +39,7 @@ export interface WitnessShape {
 }
 
 export interface ProvingKey extends WitnessShape {
-  /** As snarkjs exports it, without `vk_alphabeta_12`, which follows from the other points. */
+  /** The key has the form that snarkjs exports, without `vk_alphabeta_12`, which follows from the other points. */
   readonly verifying_key: {
     readonly protocol: Protocol;
     readonly curve: CurveName;
@@ -163,9 +163,9 @@ export function readProvingKey(path: string): Promise<ProvingKey> {
 }
 
 export interface Witness extends WitnessShape {
-  /** A path, or the content. */
+  /** The witness is given by its path or by its content. */
   readonly file: string | Uint8Array;
-  /** As many public signals as were asked for. */
+  /** The list has as many public signals as the caller asked for. */
   readonly public_inputs: readonly string[];
 }
 
@@ -179,7 +179,7 @@ export function readWitness(path: string, public_count: number): Promise<Witness
 /** Where the elements begin in a witness that circom or `emptyWitness` has written. */
 export const WITNESS_HEAD_BYTES = 3 * HEAD_BYTES + ELEMENT_BYTES + 8;
 
-/** The same for such a witness in memory. */
+/** Like {@link readWitness}, for such a witness in memory. */
 export function witnessIn(content: Uint8Array, public_count: number): Witness {
   const from = (at: number) =>
     new Section(
@@ -225,7 +225,7 @@ export function emptyWitness({ order, witness_size }: WitnessShape): Uint8Array 
   return content;
 }
 
-/** Why such a witness cannot be proved with this key, or undefined. */
+/** Returns the reason if such a witness cannot be proved with this key. */
 export function misfit(witness: WitnessShape, key: ProvingKey): string | undefined {
   if (witness.order !== key.order) return `it is not for the curve ${key.verifying_key.curve}`;
   if (witness.witness_size === key.witness_size) return undefined;

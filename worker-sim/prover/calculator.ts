@@ -12,7 +12,7 @@ import {
   type WitnessShape,
 } from "./binary-files.ts";
 
-/** The types of Node do not have it. */
+/** The types of Node do not declare WebAssembly. */
 declare const WebAssembly: {
   compile(code: Uint8Array): Promise<object>;
   readonly Instance: new (module: object, imports: object) => { readonly exports: Exports };
@@ -28,7 +28,7 @@ interface Exports {
   getRawPrime(): void;
   getWitnessSize(): number;
   getInputSize(): number;
-  /** Early versions of circom 2 do not have it. */
+  /** Early versions of circom 2 do not export this function. */
   getInputSignalSize?(high: number, low: number): number;
   /** The last input starts the calculation. */
   setInputSignal(high: number, low: number, index: number): void;
@@ -56,7 +56,7 @@ export interface Calculator extends WitnessShape {
 export interface InputPlace {
   /** The index of its first value among the public signals. Undefined for a private input. */
   readonly index: number | undefined;
-  /** Undefined for early versions of circom 2. */
+  /** Early versions of circom 2 do not tell the number of values. */
   readonly count: number | undefined;
 }
 
@@ -88,7 +88,7 @@ function instantiate(module: object) {
   }).exports;
   wasm.init(0);
   let view = new Uint8Array();
-  /** A view becomes empty when the memory grows. */
+  /** The view is made for each use, because it becomes empty when the memory grows. */
   const shared = (): Uint8Array => {
     if (view.length === 0)
       view = new Uint8Array(wasm.memory.buffer, wasm.getSharedRWMemoryStart(), ELEMENT_BYTES);
@@ -102,7 +102,7 @@ function instantiate(module: object) {
       try {
         wasm.setInputSignal(...hash, index);
       } catch (error) {
-        // For example, a division by zero.
+        // The calculation traps, for example, at a division by zero.
         throw error instanceof WebAssembly.RuntimeError ? new NoWitness(error.message) : error;
       }
     },
@@ -125,8 +125,8 @@ function calculate(module: object, shape: WitnessShape, signals: SignalValues): 
   }
   if (given !== wasm.getInputSize()) {
     const locate = locator(module, 0);
-    const stray = [...signals].find(([name, { length }]) => length > 0 && locate(name) === undefined);
-    throw stray === undefined ? wrongTotal() : unknown(stray[0]);
+    const extra = [...signals].find(([name, { length }]) => length > 0 && locate(name) === undefined);
+    throw extra === undefined ? wrongTotal() : unknown(extra[0]);
   }
   for (const [name, values] of signals) {
     const hash = hashOf(name);
@@ -150,7 +150,7 @@ function locator(module: object, public_count: number): ReturnType<Calculator["l
   let marks = 0;
   return (name) => {
     const hash = hashOf(name);
-    // Small, because a circuit with a single input runs now, and may loop as often.
+    // The mark is small, because a circuit with a single input runs now, and may loop as often as its value says.
     const mark = Buffer.from(numberToBytesLE(++marks + 1, ELEMENT_BYTES));
     wasm.init(0);
     try {
@@ -159,7 +159,7 @@ function locator(module: object, public_count: number): ReturnType<Calculator["l
       if (error instanceof UnknownSignal) return undefined;
       if (!(error instanceof NoWitness)) throw error;
     }
-    // From the end, where the inputs are: an output may be a copy.
+    // The search begins at the end, where the inputs are, because an output may be a copy of one.
     let index = public_count - 1;
     while (index >= 0 && !mark.equals(element(index + 1))) index--;
     return { index: index < 0 ? undefined : index, count: wasm.getInputSignalSize?.(...hash) };
@@ -167,8 +167,7 @@ function locator(module: object, public_count: number): ReturnType<Calculator["l
 }
 
 /**
- * Undefined for a calculator of circom 1, which only snarkjs can run.
- *
+ * Returns undefined for a calculator of circom 1, which only snarkjs can run.
  * @throws {BadFile}
  */
 export async function loadCalculator(code: Uint8Array): Promise<Calculator | undefined> {

@@ -14,7 +14,7 @@ function noResult(wrote: string): ProverError {
   return new ProverError("no-proof", `The prover ended without an error, but ${wrote}.`);
 }
 
-/** A link would not survive the removal of the attempt's directory. */
+/** Symbolic links are refused, because they would not survive the removal of the attempt's directory. */
 export async function externalResult(output: string, may_be_empty: boolean): Promise<ExternalResult> {
   const found = await lstat(output).catch(() => undefined);
   if (!found?.isFile() && !found?.isDirectory())
@@ -31,7 +31,7 @@ async function bytesIn(folder: string): Promise<number> {
     const shown = `${JSON.stringify(name)} in {output}`;
     if (found.isFile()) bytes += found.size;
     else if (!found.isDirectory()) throw noResult(`${shown} is no regular file or folder`);
-    // The upload would wait for such a file without end.
+    // The upload would wait for ever for a file that cannot be read.
     await access(join(folder, name), constants.R_OK).catch(() => {
       throw noResult(`the pool's user may not read ${shown}`);
     });

@@ -47,7 +47,11 @@ function isRounded(value: unknown): boolean {
   return typeof value === "object" && value !== null && Object.values(value).some(isRounded);
 }
 
-/** One object, for a command that calculates the witness itself. It may have its own format for values. @throws {ProverError} */
+/**
+ * Joins the inline input and the file into one object, for a command that calculates the witness itself and may have its own format
+ * for values.
+ * @throws {ProverError}
+ */
 export async function withInputFile(
   inline: Readonly<Record<string, unknown>>,
   path: string | undefined,
@@ -65,7 +69,7 @@ export async function withInputFile(
           "has a number that is too large for JSON: put it in quotes",
         );
       if (isDeepStrictEqual(value, all[name])) continue;
-      // Only the spelling may differ.
+      // The two may differ only in how they write the same numbers.
       const given = readSignals({ [name]: all[name] }, "input");
       if (joinedSignals(given, { [name]: value }).size > given.size)
         throw new InvalidField(`${FIELD}.${name}`, `has fields that input.${name} lacks`);

@@ -12,7 +12,7 @@ import { witnessInput } from "./witness.ts";
 
 /** The limit for the wasm files whose calculators a thread keeps, beside the one that it used last. */
 const KEPT_BYTES_MAX = 32_000_000;
-/** By path, the least recently used first. The path of a registered file has its hash. */
+/** The calculators are kept by path, the least recently used first. The path of a registered file has its hash. */
 const calculators = new Map<
   string,
   { readonly calculator: Calculator | undefined; readonly bytes: number }
@@ -66,7 +66,7 @@ async function calculateForCircom1(wasm: string, signals: SignalValues): Promise
   const file = { type: "mem" as const, data: new Uint8Array() };
   await wtns.calculate(input, wasm, file, { sanityCheck: true }).catch((error: Error) => {
     if (error instanceof RangeError) throw error;
-    // Its message has both sides of the constraint.
+    // The numbers are removed, because the message has both sides of the constraint.
     throw new NoWitness(error.message.replace(/ -?\d+\b| !=/g, ""));
   });
   return file.data;

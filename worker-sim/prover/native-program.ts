@@ -8,7 +8,7 @@ import { createTail } from "../commands/run-command.ts";
 import { ProverError } from "./prover-error.ts";
 
 export interface NativeProgram {
-  /** Its name in messages. */
+  /** Messages call the program by this name. */
   readonly title: string;
   readonly program: string;
   readonly env: NodeJS.ProcessEnv;
@@ -31,7 +31,7 @@ export async function execute(
   signal: AbortSignal,
 ): Promise<string> {
   signal.throwIfAborted();
-  // Detached, so that Ctrl-C in a terminal lets the pool finish its proofs.
+  // The program is detached, so that Ctrl-C in a terminal lets the pool finish its proofs.
   const child = spawn(program, args, { env, stdio: ["ignore", "pipe", "pipe"], detached: true });
   const { pid } = child;
   if (pid === undefined) {

@@ -49,7 +49,7 @@ export class ProverError extends Error {
     this.retryable = retryable;
   }
 
-  /** The same failure, whose cause is not judged again from the new text. */
+  /** Returns the same failure with another text, from which its cause is not judged again. */
   withMessage(message: string): ProverError {
     return Object.assign(new ProverError(this.code, message, { fault: this.fault }), { lacks: this.lacks });
   }

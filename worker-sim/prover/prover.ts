@@ -15,11 +15,11 @@ import type { Turn } from "./turn.ts";
 import { type ProofJob, validSecrets, witnessInput } from "./witness.ts";
 
 export interface Proved {
-  /** In the form of the circuit's system. */
+  /** The proof has the form of the circuit's system. */
   readonly proof: Record<string, unknown>;
   /** Canonical decimals in the circuit's order. Empty for a program, whose output is part of its proof. */
   readonly public_inputs: readonly string[];
-  /** Witness and proof, without the time spent waiting for a thread. */
+  /** The time for witness and proof, without the wait for a thread. */
   readonly duration_ms: number;
   /** Path of the file or folder that is the result of an external circuit. It takes the place of `proof`. */
   readonly output?: string;
@@ -45,7 +45,7 @@ export interface Prover {
   /** Whether `prove` takes the `turn` of this job itself, after its downloads. Otherwise it is called when the turn has come. */
   takesTurn?(job: ProofJob): boolean;
   /**
-   * By circuit: the milliseconds that it costs to turn to it, after the proofs of these circuits. Undefined if there are such
+   * Returns the milliseconds that a change to each circuit costs after the proofs of `coming`. It returns undefined if there are such
    * costs, but none was measured yet.
    */
   changeCosts?(coming: readonly string[]): Record<string, number> | undefined;
@@ -72,7 +72,7 @@ export interface ProverOptions {
   readonly cores?: number | undefined;
   /** Names of the circuits to prove; all if absent. */
   readonly circuits?: readonly string[];
-  /** Has the files of registered circuits. Without it, none can be added. */
+  /** The cache has the files of registered circuits. Without it, none can be added. */
   readonly cache?: ArtifactCache;
   readonly rapidsnark?: Rapidsnark | undefined;
 }
@@ -97,7 +97,7 @@ export function createProver({
   const programs = new Set<Promise<unknown>>();
   const proveNoir = createNoirProver(run, cores);
 
-  /** `close` ends the program, and waits until its files are removed. */
+  /** Runs a native program so that `close` ends it, and waits until its files are removed. */
   function withProgram<Result>(
     start: (signal: AbortSignal) => Promise<Result>,
     signal: AbortSignal = over.signal,
@@ -177,7 +177,7 @@ export function createProver({
   return prover;
 }
 
-/** Needs no thread. */
+/** Proves the benchmark's empty circuit, which needs no thread. */
 function proveNothing(job: ProofJob): Proved {
   witnessInput(job);
   return { proof: {}, public_inputs: [validSecrets(job.input).context], duration_ms: 0 };

@@ -11,14 +11,14 @@ import type { ThreadJob } from "./thread-job.ts";
 import type { Threads } from "./threads.ts";
 
 export interface Rapidsnark {
-  /** An absolute path. */
+  /** The path of the program is absolute. */
   readonly program: string;
   /** A witness is in this directory while it is proved. */
   readonly scratch: string;
   readonly env: NodeJS.ProcessEnv;
 }
 
-/** Undefined for a circuit that rapidsnark cannot prove. Rejects with `ProverError` or an `AbortError`. */
+/** Returns undefined for a circuit that rapidsnark cannot prove. Rejects with `ProverError` or an `AbortError`. */
 export async function proveNatively(
   rapidsnark: Rapidsnark,
   run: Threads["run"],
@@ -30,7 +30,7 @@ export async function proveNatively(
   // The thread reports a key that cannot be read.
   const key = (await readProvingKey(zkey).catch(() => undefined))?.verifying_key;
   if (key?.protocol !== "groth16" || key.curve !== "bn128") return undefined;
-  // 0.0.8 makes the proof and then fails: its buffer is one byte too short for the `null` that stands for no signals.
+  // rapidsnark 0.0.8 makes the proof and then fails: its buffer is one byte too short for the `null` that stands for no signals.
   if (key.nPublic === 0) return undefined;
   const scratch = resolve(rapidsnark.scratch);
   await mkdir(scratch, { recursive: true, mode: 0o700 });

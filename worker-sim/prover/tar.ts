@@ -28,7 +28,7 @@ function headerOf(path: string, size: number, found: Stats): Buffer {
 
 /** @param folder holds only regular files and folders. Its content is at the top of the archive */
 export async function tarOf(folder: string): Promise<FileSource> {
-  /** A header, or the path of a file. All bytes between them are zeros. */
+  /** Each part is a header or the path of a file. All bytes between the parts are zeros. */
   const parts: { readonly at: number; readonly size: number; readonly content: Buffer | string }[] = [];
   let at = 0;
   function add(content: Buffer | string, size: number): void {

@@ -11,9 +11,9 @@ import { fetchInput } from "./registered-circuit.ts";
 import type { Turn } from "./turn.ts";
 import type { ProofJob } from "./witness.ts";
 
-/** In the directory of an attempt. */
+/** The task's files lie in this folder of the attempt's directory. */
 export const INPUTS_FOLDER = "files";
-/** Second names, with their extensions. Commands that read the folder above rely on its bare names. */
+/** This folder has second names with extensions, because commands that read the folder above rely on its bare names. */
 const NAMED_FOLDER = "named";
 export const OUTPUT_FILE = "output";
 
@@ -41,7 +41,7 @@ export async function fetchTaskFiles(
   return paths;
 }
 
-/** A hard link, because some provers resolve a symbolic one before they look at the name. */
+/** The second name is a hard link, because some provers resolve a symbolic one before they look at the name. */
 async function secondName(path: string, directory: string, name: string): Promise<string> {
   await mkdir(join(directory, NAMED_FOLDER), { recursive: true, mode: 0o700 });
   await link(path, join(directory, NAMED_FOLDER, name));

@@ -49,7 +49,7 @@ export default async function answer(order: ThreadOrder): Promise<ThreadAnswer> 
 async function carryOut(order: ThreadOrder): Promise<ThreadResult> {
   const { witness_file, cores, noir } = order;
   if (noir !== undefined && witness_file !== undefined) {
-    // It imports an optional package.
+    // The module is loaded only here, because it imports an optional package.
     const { writeNoirWitness } = await import("./noir/witness.ts");
     await writeNoirWitness(order, noir, witness_file);
     return { type: "written" };

@@ -10,6 +10,6 @@ export interface Turn {
   proved(): void;
   /** A download waits for its server or for room; without arguments, it goes on. Throws if the pool will not wait for it. */
   stalled(reason?: string, by?: "server" | "room"): void;
-  /** The time limit now. That of a circuit can be raised during a proof. */
+  /** Returns the current time limit, because that of a circuit can be raised during a proof. */
   limit(): number | undefined;
 }

@@ -16,7 +16,7 @@ export interface ProofJob {
     | Readonly<Record<string, (FileReference & { readonly key?: string }) | ParentResult>>
     | undefined;
   readonly sealed?: Sealed | undefined;
-  /** Only of a sealed task. */
+  /** Only a sealed task has its conditions here. */
   readonly expect?: unknown;
   readonly circuit: string;
   readonly task_id: string;
@@ -26,7 +26,7 @@ export interface ProofJob {
   readonly input_json?: string | undefined;
   /** The public inputs that the proof must have. Null: the prover determines the value. */
   readonly public_inputs?: readonly (string | null)[];
-  /** Only for registered circuits with a signal for it. Their `input` does not contain it. */
+  /** Only a registered circuit with a signal for the context gets it here. Its `input` does not contain it. */
   readonly context?: string | undefined;
   readonly attempt?: number;
   readonly max_runtime_ms?: number | undefined;

@@ -13,7 +13,7 @@ import { fileExtension, inputObject, shallowJson } from "../../src/proofs/system
 import type { ProofJob } from "../prover/index.ts";
 import { sealedError } from "./failures.ts";
 
-/** Strict, because a field that this version does not know may be one more condition. */
+/** The schema is strict, because a field that this version does not know may be one more condition. */
 const plainText = z.strictObject({
   circuit: z.string(),
   input: inputObject.nullish(),
@@ -34,7 +34,7 @@ const plainText = z.strictObject({
 type PlainText = z.output<typeof plainText>;
 
 export interface Opened {
-  /** With the whole input, and the keys of its files. */
+  /** The job has the whole input, and the keys of its files. */
   readonly job: ProofJob;
   readonly result_to: string | undefined;
 }
@@ -55,7 +55,7 @@ async function read({ recipient, envelope }: Sealed, identities: Identities): Pr
   }
 }
 
-/** As the router reads it: with the numbers of JavaScript, and without conditions that are null. */
+/** Returns `expect` as the router reads it: with the numbers of JavaScript, and without conditions that are null. */
 function expected(expect: unknown): unknown {
   const plain: unknown = JSON.parse(writeExactJson(expect ?? {}));
   if (typeof plain !== "object" || Array.isArray(plain)) return plain;

@@ -17,9 +17,9 @@ export function remainingProcesses(mark: string): readonly number[] {
   });
 }
 
-export async function until(what: string, holds: () => boolean): Promise<void> {
+export async function until(what: string, condition: () => boolean): Promise<void> {
   const began = Date.now();
-  while (!holds()) {
+  while (!condition()) {
     if (Date.now() - began > TIMEOUT_MS) throw new Error(`not within ${TIMEOUT_MS} ms: ${what}`);
     await sleep(20);
   }

@@ -13,7 +13,7 @@ export const CRS_FILE = "bn254_g1.dat";
 export const POINT_BYTES = 64;
 /** The polynomials that hide a witness have a size of their own. */
 const ZERO_KNOWLEDGE_POINTS = 512;
-/** All that bb gets of the environment. Its other variables would change the scheme or the target. */
+/** bb gets only these variables, because its other ones would change the scheme or the target. */
 const VARIABLES = ["HOME", "CRS_PATH", "BB_SLOW_LOW_MEMORY", "BB_STORAGE_BUDGET"];
 
 export interface BbOptions {

@@ -62,11 +62,11 @@ export function noirJobOf(
   return { ...threadJobOf(circuit, job), task_files, target: requireNoir(circuit), vk_hash, program, crs };
 }
 
-/** @param cores that the proofs share */
+/** @param cores the number of cores that the proofs share */
 export function createNoirProver(run: Threads["run"], cores: number = availableParallelism()): ProveNoir {
   /**
-   * By `vk_hash` and the paths of the circuit's files, which contain their hashes. The first proof counts the CRS and computes
-   * the key, whose hash shows that the program and this bb belong to the definition.
+   * The keys are kept by `vk_hash` and the paths of the circuit's files, which contain their hashes. The first proof counts the CRS
+   * and computes the key, whose hash shows that the program and this bb belong to the definition.
    */
   const keys = new Map<string, Uint8Array>();
   let running = 0;

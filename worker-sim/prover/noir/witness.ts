@@ -23,11 +23,11 @@ const CALL_LENGTH_MAX = 200;
 /** What noir_js adds to its errors. */
 interface ExecutionError extends Error {
   readonly rawAssertionPayload?: { readonly selector: string };
-  /** The outermost call first, each as "at SOURCE (PATH:LINE:COLUMN)". */
+  /** The outermost call comes first, and each has the form "at SOURCE (PATH:LINE:COLUMN)". */
   readonly noirCallStack?: readonly string[];
 }
 
-/** JSON or TOML. No TOML document begins with a brace. */
+/** Reads JSON or TOML. They can be told apart, because no TOML document begins with a brace. */
 async function readInputFile(path: string): Promise<unknown> {
   if ((await stat(path)).size > constants.MAX_STRING_LENGTH)
     throw new InvalidField(
@@ -96,7 +96,7 @@ async function execute(program: Program, words: readonly bigint[], refusal: (rea
         "key-mismatch",
         `noir_js cannot read a program of Noir ${program.noir_version}. ${VERSIONS}`,
       );
-    // noir_js gives this field to each error of the program. Others are of its WebAssembly.
+    // noir_js gives this field to each error of the program. Other errors come from its WebAssembly.
     if (!("rawAssertionPayload" in error))
       throw new ProverError(
         "prover-crashed",

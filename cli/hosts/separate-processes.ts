@@ -12,17 +12,17 @@ import { startHost } from "./host-process.ts";
 
 const GRACE_MS = 3_000;
 
-export interface Apart extends KeptRunning {
+export interface SeparateProcesses extends KeptRunning {
   /** Ports of the routers, in the order of the replicas. */
   readonly ports: readonly number[];
 }
 
-export async function startApart({
+export async function startSeparateProcesses({
   layout,
   logs,
   secret,
   say,
-}: Omit<RuntimeOptions, "port" | "config">): Promise<Apart> {
+}: Omit<RuntimeOptions, "port" | "config">): Promise<SeparateProcesses> {
   const names = layout.members.map(({ name }) => name);
   const url = async () => `http://${HOST}:${await freePort()}`;
   const peers = Object.fromEntries(await Promise.all(names.map(async (name) => [name, await url()])));
