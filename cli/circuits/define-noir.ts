@@ -1,4 +1,5 @@
 /** The definition of a Noir program. bb computes its key here, and a name is taken forever, so all checks come first. */
+
 import { createReadStream, createWriteStream } from "node:fs";
 import { mkdtemp, open, rm } from "node:fs/promises";
 import { availableParallelism, tmpdir } from "node:os";
@@ -28,6 +29,7 @@ import type { Target } from "../commands/target.ts";
 import { withProgress } from "../progress.ts";
 import { readInput } from "../submit/input.ts";
 import { checked } from "./define.ts";
+import { openNoirSource } from "./noir-source.ts";
 import { publish } from "./publish.ts";
 import { openSource, reading, type Source } from "./source.ts";
 import { registeredSubmission } from "./submission.ts";
@@ -114,7 +116,7 @@ export async function defineNoir(
     interrupted.abort(new Problem(`${name} was not registered: the command was interrupted.`));
   try {
     requireNoirPackages();
-    const source = await openSource(options.noir, scratch);
+    const source = await openNoirSource(options.noir, scratch);
     const program = await reading(source.given, () => readProgram(source.path));
     const ofVersion = `${source.given} was compiled by Noir ${program.noir_version}`;
     const crs = options.crs === undefined ? undefined : await crsIn(options.crs);

@@ -32,7 +32,7 @@ function withStartFlags(command: Command): Command {
     )
     .option(
       "--port <n>",
-      "port of the router; replicas use n + 10 and up",
+      "port of the router; the pool's metrics use n + 9, the replicas n + 10 and up, and the runtime some free ports of 127.0.0.1",
       wholeNumber("port", 1, PORT_MAX),
       DEFAULT_PORT,
     )

@@ -4,6 +4,7 @@ import type { Command } from "commander";
 import { UsageProblem } from "../../process/problem.ts";
 import { stateRootOf } from "../directories.ts";
 import { required, type TargetFlags, withTarget, withTimeout } from "../flags.ts";
+import { checkBareInput } from "../submit/bare-input.ts";
 import { readInput } from "../submit/input.ts";
 import { requestBody, type TaskFlags, withTaskFlags } from "../submit/request.ts";
 import { type SealFlags, sealingOf, uploadSealed, withSealFlags } from "../submit/sealing.ts";
@@ -27,6 +28,11 @@ export async function submit(stateRoot: string, options: SubmitOptions): Promise
   const given = readInput(options.input);
   const client = waitingClient(options, stateRoot);
   const circuit = await orProblem("The circuit cannot be read", client.circuits.get(options.circuit));
+  try {
+    checkBareInput(given, circuit);
+  } catch (error) {
+    throw error instanceof SyntaxError ? new UsageProblem(`The input ${error.message}.`) : error;
+  }
   const sealing = await sealingOf(options, circuit);
   const request = requestBody(given, {
     circuit,

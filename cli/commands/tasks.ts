@@ -8,6 +8,7 @@ import type { Client, TaskFilter } from "../../src/client/client.ts";
 import { type TargetFlags, wholeNumber, withTarget } from "../flags.ts";
 import { linesOf, printJson, table } from "./output.ts";
 import { clientFor, orProblem } from "./target.ts";
+import { errorWithCause } from "./task-error.ts";
 import { TASK_ARGUMENT, wholeId } from "./task-id.ts";
 import { relativesOf, treeRows } from "./task-tree.ts";
 
@@ -58,12 +59,13 @@ async function showTask(id: string, flags: TargetFlags): Promise<void> {
   const { parents = [], children = [] } = relatives ?? {};
   const family = parents.length + children.length === 0 ? {} : { parents, children };
   if (flags.json) return printJson({ ...task, attempts: attempts.items, ...family });
+  const error = await errorWithCause(client, task);
   const fields = Object.entries(task).filter(([name]) => !["success", "request_id", "after"].includes(name));
   console.log(
     table(
       fields.flatMap(([name, value]) =>
         name === "error"
-          ? withLines([name], String(value))
+          ? withLines([name], String(error))
           : [[name, typeof value === "object" ? JSON.stringify(value) : String(value)]],
       ),
     ),

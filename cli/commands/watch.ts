@@ -15,6 +15,7 @@ import { commandFor, type ResultFlags, saveOrExplain } from "../submit/result.ts
 import { withIdentity } from "../submit/sealing.ts";
 import { linesOf, print, printJson, short } from "./output.ts";
 import { clientFor, orProblem, type Target } from "./target.ts";
+import { errorWithCause } from "./task-error.ts";
 import { TASK_ARGUMENT, wholeId } from "./task-id.ts";
 
 /** Seconds of one long poll. Changes of the status become visible only between polls. */
@@ -106,9 +107,10 @@ export async function follow(client: Client, options: WatchOptions): Promise<voi
 
 async function conclude(client: Client, task: TaskAnswer, options: WatchOptions): Promise<void> {
   const { json, out } = options;
-  const { task_id, status, error } = task;
+  const { task_id, status } = task;
   if (json) printJson(task);
   if (status !== "completed") {
+    const error = await errorWithCause(client, task);
     const reason = error === undefined ? "" : `: ${linesOf(error).join("\n  ")}`;
     throw new Problem(`Task ${task_id} ended as ${status}${reason}.`);
   }

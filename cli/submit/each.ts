@@ -13,6 +13,7 @@ import type { SealedFile, Sealing } from "../../src/client/sealed.ts";
 import { hasEnded } from "../../src/state-machine/task-status.ts";
 import { print, printJson } from "../commands/output.ts";
 import { clientFor, explained, orProblem, type Target } from "../commands/target.ts";
+import { errorWithCause } from "../commands/task-error.ts";
 import { missingWorker, WORKER_MISSING_MS } from "../commands/watch.ts";
 import { megabytes, withProgress } from "../progress.ts";
 import type { NamedPaths } from "../transfers.ts";
@@ -138,7 +139,7 @@ class Run {
       for (const input of inputs) {
         const fail = (error: string) => this.failures.push({ input: input.place, task_id, error });
         if (task.status === "not-found") fail("the cluster no longer has the task");
-        else if (task.status !== "completed") fail(task.error ?? task.status);
+        else if (task.status !== "completed") fail((await errorWithCause(client, task)) ?? task.status);
         else {
           const write = (directory: string) =>
             this.#persist(() => saveResult(client, task, directory, flags));
@@ -150,7 +151,9 @@ class Run {
                 return fail(
                   "the store has lost the result: restore it, or delete the task to prove it again",
                 );
-              // The task may have been deleted just now. A full disk ends the run.
+              if (error instanceof Error && "syscall" in error)
+                throw new Problem(`${results.pathOf(input.name)} cannot be written: ${error.message}.`);
+              // The task may have been deleted just now.
               if (!(error instanceof ClientError && error.status === 404)) throw error;
               return fail(explained(error));
             },

@@ -2,8 +2,10 @@
  * What `submit --each --seal` has sent. Sealing is random, so the cluster cannot know an input again, and a later run would have it
  * proved twice. The journal has a file for each input: first its sealed body, and then the id of its task.
  */
+
 import { readFile, rename, writeFile } from "node:fs/promises";
-import { join } from "node:path";
+import { dirname, join } from "node:path";
+import { Problem } from "../../process/problem.ts";
 import { parseExactJson } from "../../src/api/json-file.ts";
 import { encodeBody } from "../../src/client/encode.ts";
 import { ClientError } from "../../src/client/index.ts";
@@ -82,6 +84,8 @@ async function read(path: string): Promise<Entry | undefined> {
 }
 
 async function write(path: string, entry: Entry): Promise<void> {
-  await writeFile(`${path}.new`, encodeBody(entry), { mode: 0o600, flush: true });
+  await writeFile(`${path}.new`, encodeBody(entry), { mode: 0o600, flush: true }).catch((error: Error) => {
+    throw new Problem(`${dirname(path)} cannot be written: ${error.message}.`);
+  });
   await rename(`${path}.new`, path);
 }

@@ -1,4 +1,5 @@
 /** What `submit --each` has to do. Every input is checked before the first is submitted. */
+
 import { tmpdir } from "node:os";
 import { Problem } from "../../process/problem.ts";
 import type { CircuitAnswer } from "../../src/api/circuits.ts";
@@ -6,6 +7,7 @@ import { canonicalJson, sha256Hex } from "../../src/router/compute/digest.ts";
 import { openSource } from "../circuits/source.ts";
 import { withProgress } from "../progress.ts";
 import type { NamedPaths } from "../transfers.ts";
+import { checkBareInput } from "./bare-input.ts";
 import { parseInputFile } from "./input.ts";
 import { openInputs, type Unparsed } from "./input-set.ts";
 import { contentOf } from "./request.ts";
@@ -57,6 +59,7 @@ export async function planRun({ each, circuit, file = {}, parents, results }: Pl
     let text: string;
     try {
       given = parseInputFile(place, content);
+      checkBareInput(given, circuit, place);
       text = canonicalJson([
         circuit.name,
         circuit.vk_hash,

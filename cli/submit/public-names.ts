@@ -32,7 +32,11 @@ const listed = (text: string): readonly string[] => text.match(/[^,\s]+/g) ?? []
 async function namesIn(path: string): Promise<readonly string[]> {
   const names = await reading(path, async () => {
     const text = decodeText(await readFile(path));
-    if (!/\.circom$/i.test(path)) return described.safeParse(parseJson(text)).data;
+    if (!/\.circom$/i.test(path)) {
+      const content = parseJson(text);
+      // noir_wasm puts the program into a field.
+      return described.safeParse(content).data ?? described.safeParse(Object(content).program).data;
+    }
     const code = text.replaceAll(/\/\/.*|\/\*[\s\S]*?\*\//g, " ");
     const main = /\bcomponent\s+main\s*(?:\{\s*public\s*\[([^\]]*)\]\s*\}\s*)?=/.exec(code);
     return main === null ? undefined : listed(main[1] ?? "");

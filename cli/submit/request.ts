@@ -8,7 +8,6 @@ import type { Client, StoredFile } from "../../src/client/index.ts";
 import { type SealedRequest, type Sealing, seal } from "../../src/client/sealed.ts";
 import { FILE_NAME } from "../../src/proofs/systems/fields.ts";
 import { isSealed, registeredSubmission } from "../circuits/submission.ts";
-import { warn } from "../commands/output.ts";
 import { wholeId } from "../commands/task-id.ts";
 import { withExtensions } from "../extensions.ts";
 import { repeated, wholeNumber } from "../flags.ts";
@@ -104,25 +103,9 @@ export function withTaskFlags(command: Command): Command {
     );
 }
 
-const warned = new Set<string>();
-
-/** Only warns of an option inside a bare input, because a circuit may have an input called `priority` or `deadline`. */
-function warnOfOptions(input: object, circuit: CircuitAnswer): void {
-  const signals = (circuit.source === "registered" && circuit.signals) || [];
-  for (const name of Object.keys(submissionOptions.shape)) {
-    if (!Object.hasOwn(input, name) || warned.has(name)) continue;
-    if (signals.some((signal) => signal.name === name)) continue;
-    warned.add(name);
-    warn(`${name} is sent as a part of the input. If you mean the option, write {"input":{…},"${name}":…}.`);
-  }
-}
-
 /** The request that the input alone stands for. For a registered circuit, it can be bare, as circom's own tools take it. */
 function submissionOf(given: object, circuit: CircuitAnswer): Readonly<Record<string, unknown>> {
-  if (circuit.source === "built-in") return { ...given };
-  const submission = registeredSubmission(given);
-  if (submission.input === given) warnOfOptions(given, circuit);
-  return submission;
+  return circuit.source === "built-in" ? { ...given } : registeredSubmission(given);
 }
 
 /** The part of an input that decides its result, without the options. */

@@ -196,6 +196,8 @@ test.each([
     '{"n":101}\n\n{"n":secret}\n7\n',
     /:\nwrong\.jsonl:3 is not valid JSON \([^"]*\)\.\nwrong\.jsonl:4 must be a JSON object\.$/,
   ],
+  ['{"n":101}\n{"n":102,"expect":{"prefix":"0x01"}}', /wrong\.jsonl:2 has expect among its inputs/],
+  ['{"n":101}\n{"n":102,"priority":1}\n7', /In wrong\.jsonl:2, .* priority is sent as a part of the input/],
   ['[{"n":101},{"n":102}]', /must be a JSON object\. For a list of inputs, use/],
   ['{\n"n":101\n}', /wrong\.jsonl:1 .*Each input must be on one line/],
   [Buffer.from('{"n":"größer"}', "latin1"), /neither UTF-8 nor UTF-16/],

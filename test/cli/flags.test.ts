@@ -139,6 +139,29 @@ test("an external circuit needs no file, its traceback keeps its lines, and a sm
   expect(await proving).toMatch(/result +32\.0 kB/);
 });
 
+test("expect beside a bare input is refused before anything is sent", async () => {
+  await expect(run("submit", "mul", '{"p":2,"s":3,"expect":{"p":2}}')).rejects.toThrow(
+    'The input has expect among its inputs, where it would check nothing. Write {"input":{…},"expect":…}.',
+  );
+});
+
+test("a task whose parent has failed shows the error of that parent", async () => {
+  const parent = await client.tasks.submit("stark", { input: { step: 1 } });
+  const { task_id } = await client.tasks.submit("stark", {
+    input: { step: 2 },
+    after: { first: parent.task_id },
+  });
+  const { lease_id, worker } = await nextLease("stark");
+  await client.workers.fail(lease_id, {
+    ...worker,
+    error_code: "crash",
+    message: "no room",
+    retryable: false,
+  });
+  await expect(run("watch", task_id)).rejects.toThrow(/parent-failed.*\n +Its error: crash: no room/);
+  expect(await output("tasks", task_id)).toMatch(/parent-failed.*\n +Its error: crash: no room/);
+});
+
 test("the headline of a traceback has its first and its last line, within the limit", () => {
   expect(headline(TRACEBACK)).toBe("Traceback (most recent call last): … MemoryError: no room");
   expect(headline(`${"a".repeat(99)}\nb\n${"c".repeat(99)}`, 33)).toBe(

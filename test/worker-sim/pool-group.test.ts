@@ -106,7 +106,9 @@ test("files that arrive after their circuit was retired are not held", async () 
   coordinator.circuits.push(circuit);
   await until("the download has begun", () => delayed !== undefined);
   coordinator.circuits.pop();
-  await until("the circuit is retired", () => log.some((line) => line.startsWith("circuit retired")));
+  await until("the circuit is retired", () =>
+    log.some((line) => line.startsWith("circuit no longer listed")),
+  );
   delayed?.end(server.files.get("/preimage.zkey"));
   const cache = join(directory, "cache");
   const { sha256 = "" } = circuit.artifacts.zkey ?? {};

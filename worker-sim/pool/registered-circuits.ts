@@ -124,7 +124,9 @@ export async function followCircuits(options: FollowOptions): Promise<void> {
       .doneWith(name)
       .then(() => releaseFiles(circuit))
       .catch(() => {});
-    log("circuit retired", { circuit: name });
+    log("circuit no longer listed: it was retired, or the cluster has not imported its backup yet", {
+      circuit: name,
+    });
     await subpool.pool.setProblem(name, undefined);
     await subpool.pool.announce();
   }

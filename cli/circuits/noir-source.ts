@@ -1,0 +1,27 @@
+/** Opens a compiled Noir program, as nargo or noir_wasm has written it. */
+import { readFile, writeFile } from "node:fs/promises";
+import { join } from "node:path";
+import { z } from "zod";
+import { Problem } from "../../process/problem.ts";
+import { parseJson } from "../../src/api/json-file.ts";
+import { isUrl, openSource, reading, type Source } from "./source.ts";
+
+const wasmOutput = z.object({ program: z.looseObject({ bytecode: z.string() }) });
+
+/** noir_wasm returns `{program, warnings}`. bb and the pools read only the program, so that becomes a file of its own in `scratch`. */
+export async function openNoirSource(given: string, scratch: string): Promise<Source> {
+  const source = await openSource(given, scratch);
+  // The reader of the program reports a file that is not JSON.
+  const content = await readFile(source.path)
+    .then(parseJson)
+    .catch(() => undefined);
+  const { data } = wasmOutput.safeParse(content);
+  if (data === undefined) return source;
+  if (isUrl(given))
+    throw new Problem(
+      `${given} has the whole output of noir_wasm, which pools cannot read. Serve only its field "program", or give the file's path.`,
+    );
+  const path = join(scratch, "program.json");
+  await reading(given, () => writeFile(path, JSON.stringify(data.program)));
+  return { ...(await openSource(path, scratch)), given };
+}

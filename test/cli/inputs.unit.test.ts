@@ -1,0 +1,46 @@
+/** Inputs and programs as users write them. */
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { expect, onTestFinished, test } from "vitest";
+import { openNoirSource } from "../../cli/circuits/noir-source.ts";
+import { checkBareInput } from "../../cli/submit/bare-input.ts";
+import type { CircuitAnswer } from "../../src/api/circuits.ts";
+
+const TASK = "00000000-0000-4000-8000-000000000000";
+const check = (system: string, given: object, more?: object) => () =>
+  checkBareInput(given, { source: "registered", system, ...more } as CircuitAnswer);
+
+test.each([
+  ["groth16", "expect", { winner: 3 }],
+  ["noir", "expect", { return: 3 }],
+  ["sp1", "expect", { prefix: "0x01" }],
+  ["groth16", "files", { input: { file_id: TASK } }],
+  ["groth16", "after", { first: TASK }],
+  ["groth16", "sealed", { envelope: "…" }],
+])("for %s, %s beside bare inputs is refused, and the error shows the right form", (system, field, value) => {
+  expect(check(system, { bids: [1], [field]: value })).toThrow(`{"input":{…},"${field}":…}`);
+  expect(check(system, { input: { bids: [1] }, [field]: value })).not.toThrow();
+});
+
+test("a circuit may have an input called expect, and a request with files needs no input", () => {
+  expect(check("groth16", { expect: "5" })).not.toThrow();
+  expect(check("sp1", { expect: { age: 18 } })).not.toThrow();
+  expect(check("noir", { expect: { x: 1 } }, { abi: { parameters: [{ name: "expect" }] } })).not.toThrow();
+  expect(check("groth16", { expect: { x: 1 } }, { signals: [{ name: "expect.x" }] })).not.toThrow();
+  expect(
+    check("groth16", { files: { input: { file_id: TASK } }, expect: { x: 1 }, priority: 1 }),
+  ).not.toThrow();
+});
+
+test("the whole output of noir_wasm gives the same file as its program alone", async () => {
+  const folder = mkdtempSync(join(tmpdir(), "troika-noir-"));
+  onTestFinished(() => rmSync(folder, { recursive: true }));
+  const program = { bytecode: "H4sI", abi: { parameters: [] } };
+  const [whole, alone] = [join(folder, "whole.json"), join(folder, "alone.json")];
+  writeFileSync(whole, `\uFEFF${JSON.stringify({ program, warnings: [] }, undefined, 2)}`);
+  writeFileSync(alone, JSON.stringify(program));
+  const source = await openNoirSource(whole, folder);
+  expect(JSON.parse(readFileSync(source.path, "utf8"))).toEqual(program);
+  expect(source).toEqual({ ...(await openNoirSource(alone, folder)), given: whole, path: source.path });
+});
