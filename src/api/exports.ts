@@ -72,12 +72,12 @@ const failedWorker = z.strictObject({
   worker_id: word,
   earlier: z.literal(true).optional(),
   recovered_at: instant.optional(),
+  rest_until: instant.optional(),
 } satisfies FieldsOf<FailedWorker>);
 
 const avoidance = z.strictObject({
   workers: z.array(failedWorker).max(1_000),
   backoff_until: instant.optional(),
-  rest_until: instant.optional(),
   awaits: z.enum(["idle", "busy", "trusted"]).optional(),
   awaits_until: instant.optional(),
   first_fault_at: instant.optional(),

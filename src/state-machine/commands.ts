@@ -96,6 +96,8 @@ export interface PruneTasks extends CommandBase {
 export interface AdvanceTasks extends CommandBase {
   readonly type: "advance-tasks";
   readonly limit: number;
+  /** The backlog is full, so the retry of a graph must open no further ancestors. Rules without graphs ignore this. */
+  readonly full?: true;
 }
 export interface RegisterWorker extends CommandBase {
   readonly type: "register-worker";

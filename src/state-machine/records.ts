@@ -73,6 +73,8 @@ export interface FailedWorker {
   readonly earlier?: true;
   /** The worker's `recovered_at` at the failure; absent if a recovery does not help. */
   readonly recovered_at?: Instant;
+  /** Until then, this worker does not get the task. */
+  readonly rest_until?: Instant;
 }
 
 /** Which workers a task avoids after failures (`scheduling/avoidance.ts`). `advance-tasks` removes each time when it has passed. */
@@ -81,11 +83,9 @@ export interface Avoidance {
   readonly workers: readonly FailedWorker[];
   /** Until then, none of these workers gets the task. */
   readonly backoff_until?: Instant;
-  /** Until then, the task goes to such a worker only if it is marked `earlier`. */
-  readonly rest_until?: Instant;
   /**
    * These workers leave the task to one whose turn comes before theirs: if that one is `idle`, or even if it is `busy`.
-   * `trusted` is for the last attempt: any worker whose last task failed also leaves it to one whose last task did not.
+   * `trusted` is for the last attempt, which goes to the workers that are the least likely to spend it.
    */
   readonly awaits?: "idle" | "busy" | "trusted";
   /** When `awaits` ends; absent: never. */

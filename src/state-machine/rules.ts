@@ -57,6 +57,8 @@ export const RULE = {
   after: 9,
   /** Only a task's own failures spend its attempts, and it avoids the workers on which it failed (`apply/failures.ts`). */
   avoidsWorkers: 9,
+  /** The attempts of a task count against the bytes that one command may change. */
+  countsAttemptBytes: 9,
   followsCircuitLimit: 9,
   keepsImportedLeases: 9,
   /** A result completes a task that has failed meanwhile. */

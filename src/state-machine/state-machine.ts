@@ -6,7 +6,7 @@
 import { backlogRefusal } from "./apply/backlog-limits.ts";
 import { type GrantPreview, previewGrant } from "./apply/grant.ts";
 import { type Applied, IdempotencyCache } from "./apply/idempotency.ts";
-import { keepsImportedTasks } from "./apply/import.ts";
+import { importKeepsUntil } from "./apply/import.ts";
 import { type MemberChange, MemberRegister, type MemberRole } from "./apply/members.ts";
 import { Operations } from "./apply/operations.ts";
 import { prefetchSubmissions } from "./apply/tasks.ts";
@@ -337,7 +337,8 @@ export function createStateMachine({ records }: { readonly records: Records }): 
       return state.tasks.queue.nextDue;
     },
     get firstEnded() {
-      return keepsImportedTasks(state) ? undefined : state.ended.first?.at;
+      const { first } = state.ended;
+      return first && Math.max(first.at, importKeepsUntil(state) ?? first.at);
     },
     get nextAdvance() {
       const instants = [

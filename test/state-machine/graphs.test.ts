@@ -269,6 +269,22 @@ test("an import keeps old parents for their children, and does the steps that th
   expect([...copy.prove(), ...copy.prove()]).toEqual(["t1", "t2"]);
 });
 
+test("retention gives up an import that has paused for as long as tasks are kept", () => {
+  const m = Graphs.begun();
+  m.add("secret");
+  m.change("cancel-task", "secret");
+  const copy = new Graphs();
+  const lines = m.exported();
+  for (const line of lines.slice(0, -1)) copy.apply(line);
+  copy.time += DAY_MS;
+  copy.forget(DAY_MS);
+  expect(copy.statuses("secret")).toEqual(["cancelled"]);
+  copy.time += DAY_MS;
+  copy.forget(DAY_MS);
+  expect(copy.statuses("secret")).toEqual([undefined]);
+  for (const line of lines.slice(-1)) expect(copy.apply(line).outcome).toMatchObject({ code: "group-not-empty" });
+});
+
 test("no parent can be deleted while its children are still to be imported", () => {
   const m = Graphs.begun();
   m.chain(2);

@@ -136,7 +136,7 @@ function expectedGrant(machine: Machine, worker: WorkerRecord, max: number, now:
   const pauses = worker.paused_until !== undefined;
   const free = Math.min(pauses ? 1 : Infinity, Math.max(0, worker.max_concurrent_tasks - held));
   const keptForOthers = (task: TaskRecord): boolean => {
-    const { workers = [], backoff_until, rest_until, awaits } = task.avoids ?? {};
+    const { workers = [], backoff_until, awaits } = task.avoids ?? {};
     const entryOf = ({ worker_id }: WorkerRecord) => workers.find((one) => one.worker_id === worker_id);
     const tries = (one: WorkerRecord) => {
       const entry = entryOf(one);
@@ -144,8 +144,12 @@ function expectedGrant(machine: Machine, worker: WorkerRecord, max: number, now:
       return entry.earlier ? 1 : 2;
     };
     const own = entryOf(worker);
-    if (own && (backoff_until !== undefined || (rest_until !== undefined && !own.earlier))) return true;
-    const place = (one: WorkerRecord) => tries(one) + (awaits === "trusted" && one.failures ? 0.5 : 0);
+    if (own && (backoff_until ?? own.rest_until) !== undefined) return true;
+    const place = (one: WorkerRecord) => {
+      const entry = entryOf(one);
+      const turn = entry?.rest_until ? 2.5 : tries(one) + (awaits === "trusted" && one.failures ? 0.5 : 0);
+      return turn + (awaits === "trusted" && entry && entry.recovered_at === undefined ? 3 : 0);
+    };
     return [...coordinator.workerRecords()].some(
       (other) =>
         place(other) < place(worker) &&

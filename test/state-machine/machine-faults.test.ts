@@ -3,6 +3,7 @@ import { describe, expect, test, vi } from "vitest";
 import { AVOIDANCE_BYTES_MAX, FAULT_WAIT_MS_DEFAULT } from "../../src/state-machine/apply/failures.ts";
 import type { FailLease, TaskView } from "../../src/state-machine/index.ts";
 import { Avoided } from "../../src/state-machine/scheduling/avoidance.ts";
+import { CHANGED_STATEMENT_BYTES } from "../../src/state-machine/state/statement-bytes.ts";
 import { Machine } from "./machine.ts";
 
 const MINUTE = 60_000;
@@ -210,4 +211,87 @@ describe("a result that waited offline", () => {
     machine.submit({ task_id: "u", content_hash: "content of t" });
     expect(machine.complete(leaseOf(machine), "away")).toMatchObject({ code: "lease-superseded" });
   });
+});
+
+describe("the last round", () => {
+  test("ends although short-lived machines keep joining a permanent one", () => {
+    const machine = withTask("permanent");
+    fails(machine, "permanent", MEMORY);
+    machine.register("spot-0", { slots: 1 });
+    for (let hours = 0; hours < 48 && machine.task("t").status === "pending"; hours++) {
+      machine.pass(MINUTE);
+      fails(machine, "permanent", MEMORY);
+      machine.pass(3 * MINUTE);
+      machine.register(`spot-${hours + 1}`, { slots: 1 });
+      fails(machine, `spot-${hours}`, MEMORY, HOUR);
+      machine.apply({ type: "remove-worker", worker_id: `spot-${hours}` });
+    }
+    expect(machine.task("t").error).toMatch(/^no-capable-worker/);
+  });
+
+  test("ends with more working machines than a task remembers", () => {
+    const machine = new Machine();
+    const ids = Array.from({ length: 129 }, (_, nth) => `w${1000 + nth}`);
+    for (const worker_id of ids) machine.register(worker_id, { slots: 1, circuits: ["merkle", "other"] });
+    machine.submit({ task_id: "t" });
+    for (let days = 0; days < 3; days++, machine.pass(24 * HOUR))
+      for (const worker_id of ids) {
+        machine.pass(75_000);
+        if (!fails(machine, worker_id, MEMORY)) continue;
+        machine.submit({ task_id: `other-${machine.log.length}`, circuit: "other", priority: 100 });
+        machine.complete(machine.grant(worker_id, 1)[0] ?? "", worker_id);
+      }
+    expect(machine.task("t").error).toMatch(/^no-capable-worker/);
+  });
+});
+
+test("a worker rests only for its own tries, and leaves the task to none that rests", () => {
+  const machine = withTask("small");
+  for (const _ of [1, 2]) {
+    machine.pass(MINUTE);
+    expect(fails(machine, "small", MEMORY, HOUR)).toBe(true);
+  }
+  machine.register("new", { slots: 1 });
+  for (const _ of [1, 2, 3, 4]) {
+    machine.pass(2 * MINUTE);
+    expect(fails(machine, "small", MEMORY)).toBe(false);
+    expect(fails(machine, "new", { cause: "transient" })).toBe(true);
+  }
+});
+
+test("a transient failure does not hand the last attempt back to the machine that spent all others", () => {
+  const machine = new Machine();
+  for (const worker_id of ["broken", "healthy"]) machine.register(worker_id, { slots: 1 });
+  machine.submit({ task_id: "long" });
+  machine.grant("healthy", 1);
+  machine.submit({ task_id: "t" });
+  for (const _ of [1, 2, 3]) {
+    machine.pass(MINUTE);
+    expect(fails(machine, "broken", { cause: "task" })).toBe(true);
+  }
+  machine.complete("long.1", "healthy");
+  for (const _ of [1, 2, 3]) {
+    machine.pass(MINUTE);
+    expect(machine.grant("broken", 1)).toEqual([]);
+    expect(fails(machine, "healthy", { cause: "transient" })).toBe(true);
+  }
+});
+
+test("a bulk change ends early if faults have left its tasks with many long errors", () => {
+  const machine = new Machine();
+  const task_ids = Array.from({ length: 100 }, (_, nth) => `t${nth}`);
+  machine.register("w", { slots: task_ids.length });
+  for (const task_id of task_ids) machine.submit({ task_id });
+  const failure = { worker_id: "w", error_code: "e", message: "x".repeat(1_000), retryable: true };
+  for (let nth = 0; nth < 40; nth++) {
+    // A restart ends the worker's pause.
+    machine.register("w", { slots: task_ids.length, boot_id: `boot-${nth}` });
+    for (const lease_id of machine.grant("w", task_ids.length, `boot-${nth}`))
+      machine.apply({ ...failure, type: "fail-lease", lease_id, cause: "machine" });
+    machine.pass(2 * MINUTE);
+  }
+  machine.apply({ type: "change-tasks", action: "cancel", task_ids });
+  const cancelled = machine.tasks().filter(({ status }) => status === "cancelled");
+  expect(cancelled.length).toBeLessThan(task_ids.length);
+  expect(JSON.stringify(cancelled).length / CHANGED_STATEMENT_BYTES).toBeCloseTo(1, 0);
 });

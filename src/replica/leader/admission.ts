@@ -2,7 +2,7 @@
 
 import type { Configuration } from "../../config/configuration.ts";
 import type { Declined } from "../../protocol/rpc.ts";
-import type { Command } from "../../state-machine/commands.ts";
+import type { Command, CommandBody } from "../../state-machine/commands.ts";
 import { isKnownCommand, type StateMachine } from "../../state-machine/index.ts";
 import type { Applier } from "../consensus/apply.ts";
 import { type RecordLimits, recordLimits } from "../limits.ts";
@@ -70,6 +70,15 @@ export class Admission {
     if (database_bytes >= limits.database_bytes)
       return `the database has ${database_bytes} bytes, and ${limits.database_bytes} are allowed (STORAGE_MB): shorten RETENTION_MS, EVENT_RETENTION or OPERATION_TTL_MS`;
     return undefined;
+  }
+
+  /** Marks the leader's own command if it must open no tasks. The retry of a graph goes on in such commands. */
+  limited(body: CommandBody): CommandBody {
+    if (body.type !== "advance-tasks") return body;
+    const { max_backlog, max_backlog_bytes } = this.#configuration;
+    const { tasks, bytes } = this.#applier.stateMachine.counts.backlog;
+    const is_full = tasks > max_backlog || bytes > max_backlog_bytes || this.stateFull !== undefined;
+    return is_full ? { ...body, full: true } : body;
   }
 
   refusal(command: Command, stateMachine: StateMachine): Unavailable | undefined {

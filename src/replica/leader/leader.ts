@@ -298,7 +298,7 @@ export class Leader {
     const { type } = body;
     if (this.#inProgress.has(type) || now < (this.#pausedUntil.get(type) ?? 0)) return;
     this.#inProgress.add(type);
-    void this.#proposeBody(body).then(async (answer) => {
+    void this.#proposeBody(this.#admission.limited(body)).then(async (answer) => {
       if (answer.type === "applied") await nextTurn();
       this.#inProgress.delete(type);
       // What was declined is proposed again after the next event.

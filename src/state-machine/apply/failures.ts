@@ -53,10 +53,17 @@ export function afterFailure(
   const overdue = first_fault_at !== undefined && now >= first_fault_at + fault_wait_ms;
   // A worker may have been repaired since it failed, so all try the task once more when the wait is over.
   const round = before?.last_round ? "goes-on" : overdue ? "begins" : "begins-with-a-repeat";
+  // Half of the time until a deadline is left to the workers that have failed.
+  const latest = deadline === undefined ? Number.POSITIVE_INFINITY : Math.floor((now + deadline) / 2);
+  const repeats = again && cause !== undefined;
+  const backoff_until = repeats ? now + backoff(task_id, task.grants) : (before?.backoff_until ?? now);
+  // In the last round, a paused worker must get the chance to pull the task before those that have tried it.
+  const yields_until = overdue ? backoff_until + 2 * PAUSE_MAX_MS : now;
+  const rest_until = repeats ? Math.min(Math.max(yields_until, now + restMs(task, attempt, now)), latest) : now;
   const workers = failedWorkers(
     before?.workers ?? [],
     state.workers.get(worker_id),
-    { lasting, round },
+    { lasting, round, rest_until },
     serving,
   );
   if (
@@ -70,17 +77,6 @@ export function afterFailure(
     return { ...rest, status: "failed", ...taskEnd(state), worker_id, error };
   }
 
-  // Half of the time until a deadline is left to the workers that have failed.
-  const latest = deadline === undefined ? Number.POSITIVE_INFINITY : Math.floor((now + deadline) / 2);
-  const repeats = again && cause !== undefined;
-  const rested_at = before?.rest_until ?? now;
-  const backoff_until = Math.max(
-    repeats ? now + backoff(task_id, task.grants) : (before?.backoff_until ?? now),
-    round === "begins" ? rested_at : now,
-  );
-  // In the last round, a paused worker must get the chance to pull the task before those that have tried it.
-  const yields_until = overdue && repeats ? backoff_until + 2 * PAUSE_MAX_MS : now;
-  const rest_until = Math.max(rested_at, yields_until, repeats ? now + restMs(task, attempt, now) : now);
   const is_last = task.attempts_spent > 0 && task.attempts_spent + 1 === task.max_attempts;
   const awaits_busy = cause === "machine" || before?.awaits === "busy" || overdue;
   const awaits = is_last ? "trusted" : awaits_busy ? "busy" : "idle";
@@ -88,11 +84,10 @@ export function afterFailure(
   // Such a task goes to the end of the queue, because the workers that it forgets would try it before all others again.
   const forgets = workers.length > 1 && state.tasks.queue.retry_bytes >= AVOIDANCE_BYTES_MAX;
   const queued_at =
-    repeats || forgets ? Math.max(now, backoff_until, Math.min(rest_until, latest)) : before?.queued_at;
+    repeats || forgets ? Math.max(now, backoff_until, rest_until) : before?.queued_at;
   const avoids: Avoidance = {
     workers: forgets ? workers.filter((one) => one.worker_id === worker_id) : workers,
     backoff_until,
-    ...(rest_until > backoff_until && { rest_until: Math.min(rest_until, latest) }),
     awaits,
     ...(Number.isFinite(awaits_until) && { awaits_until }),
     ...(first_fault_at !== undefined && { first_fault_at }),
@@ -114,14 +109,18 @@ function restMs({ attempts }: TaskRecord, attempt: AttemptRecord, now: Instant):
   return (tries <= 2 ? 2 : 1) * REST_FACTOR * tried_ms;
 }
 
+interface Failure {
+  /** Whether a recovery of the worker would not help. */
+  readonly lasting: boolean;
+  readonly round: "goes-on" | "begins" | "begins-with-a-repeat";
+  readonly rest_until: Instant;
+}
+
 /** Adds the worker to those on which the task has failed. Its recovery earns it an early turn only once. */
 function failedWorkers(
   before: readonly FailedWorker[],
   worker: WorkerRecord | undefined,
-  {
-    lasting,
-    round,
-  }: { readonly lasting: boolean; readonly round: "goes-on" | "begins" | "begins-with-a-repeat" },
+  { lasting, round, rest_until }: Failure,
   serving: readonly WorkerRecord[],
 ): readonly FailedWorker[] {
   if (worker === undefined) return before;
@@ -136,7 +135,7 @@ function failedWorkers(
     const online = new Set(serving.map((one) => one.worker_id));
     others = others.filter((one) => online.has(one.worker_id)).slice(0, FAILED_WORKERS_MAX - 1);
   }
-  const failed = { worker_id, ...(may_recover && { recovered_at }) };
+  const failed = { worker_id, rest_until, ...(may_recover && { recovered_at }) };
   return [...others, failed].sort((a, b) => (a.worker_id < b.worker_id ? -1 : 1));
 }
 

@@ -10,7 +10,7 @@ import { parentIds } from "../graph-records.ts";
 import { afterParents } from "../graphs/blocking.ts";
 import type { Outcome, Refused } from "../outcomes.ts";
 import { refused } from "../outcomes.ts";
-import type { EventRecord, HistoryRecord, ImportRecord, TaskRecord, WorkerRecord } from "../records.ts";
+import type { EventRecord, HistoryRecord, ImportRecord, Instant, TaskRecord, WorkerRecord } from "../records.ts";
 import { RULE } from "../rules.ts";
 import { referencesOf } from "../state/file-register.ts";
 import type { State } from "../state/state.ts";
@@ -48,20 +48,27 @@ function deletesTasks(command: Command): boolean {
 export function refusalDuringImport(state: State, command: Command): Refused | undefined {
   const { imported } = state;
   const { type } = command;
-  const deletes = keepsImportedTasks(state) && deletesTasks(command);
+  const deletes = importKeepsUntil(state) !== undefined && deletesTasks(command);
   if (imported === undefined || imported.state !== "begun") return undefined;
   if (!deletes && !CREATING.has(type)) return undefined;
   if (state.now - imported.time < IMPORT_PAUSE_MS) {
     const detail = `export ${imported.export_id} is being imported, ${imported.lines} lines so far; until it is done, nothing can be ${deletes ? "deleted" : "created"}`;
     return refused("import-in-progress", detail);
   }
-  if (!deletes) state.imported = { ...imported, state: "given-up" };
+  if (!deletes) giveUpImport(state);
   return undefined;
 }
 
-/** Retention deletes nothing during an import, because the children of an old task may be yet to come. */
-export function keepsImportedTasks({ rules, imported }: State): boolean {
-  return rules >= RULE.after && imported?.state === "begun";
+/**
+ * No task is deleted during an import, because the children of an old task may be yet to come. Retention treats all tasks as if they
+ * had ended at the returned time at the earliest, so an abandoned import does not keep their inputs for good. Undefined without an import.
+ */
+export function importKeepsUntil({ rules, imported }: State): Instant | undefined {
+  return rules >= RULE.after && imported?.state === "begun" ? imported.time + IMPORT_PAUSE_MS : undefined;
+}
+
+export function giveUpImport(state: State): void {
+  if (state.imported !== undefined) state.imported = { ...state.imported, state: "given-up" };
 }
 
 export function importLine(
@@ -80,7 +87,7 @@ export function importLine(
   }
   if (line <= known.lines) return progressOf(known);
   if (known.state === "given-up") {
-    const detail = `the import paused after ${known.lines} lines, and other records were created since: import into an empty group`;
+    const detail = `the import paused after ${known.lines} lines, and other records were created or deleted since: import into an empty group`;
     return refused("group-not-empty", detail);
   }
   if (line > known.lines + 1) {

@@ -25,12 +25,12 @@ import type { TaskRecord } from "../records.ts";
 import { RULE } from "../rules.ts";
 import type { Deadlines } from "../scheduling/deadlines.ts";
 import type { State } from "../state/state.ts";
-import { CHANGED_STATEMENT_BYTES } from "../state/statement-bytes.ts";
+import { attemptBytes, CHANGED_STATEMENT_BYTES } from "../state/statement-bytes.ts";
 import { cancel, endDelay, expire, retry } from "../state/task-lifecycle.ts";
 import { hasEnded, isWaiting } from "../task-status.ts";
 import { addTags } from "./added-tags.ts";
 import { circuitRefusal } from "./circuits.ts";
-import { keepsImportedTasks } from "./import.ts";
+import { giveUpImport, importKeepsUntil } from "./import.ts";
 import { renewUrls } from "./renewed-urls.ts";
 
 /** The most tasks that one command may change. */
@@ -219,6 +219,10 @@ function retryWithAncestors(state: State, task: TaskRecord): Changed | Refused {
   return retryChild(state, task, retryRefusal) ?? { task: state.queuedTask(task.task_id), changed: true };
 }
 
+function fullBacklogRefusal(): Refused {
+  return refused("task-conflict", "the backlog is full. Retry again when tasks have ended");
+}
+
 function retryRefusal(state: State, task: TaskRecord): Refused | undefined {
   const refusal = circuitRefusal(state, task);
   const holder = refusal === undefined ? holderOf(state, task) : undefined;
@@ -229,14 +233,16 @@ function retryRefusal(state: State, task: TaskRecord): Refused | undefined {
 
 /** Deletes the tasks that ended first. Entries of tasks that were retried since are skipped. */
 export function pruneTasks(state: State, { ended_before, limit }: PruneTasks): Outcome {
-  if (keepsImportedTasks(state)) return { type: "done" };
+  const kept_until = importKeepsUntil(state);
+  if (kept_until !== undefined && ended_before <= kept_until) return { type: "done" };
+  if (kept_until !== undefined) giveUpImport(state);
   let bytes = 0;
   for (let left = Math.min(limit, CHANGED_MAX); left > 0 && bytes < PRUNED_BYTES_MAX; left--) {
     const { first } = state.ended;
     if (first === undefined || first.at >= ended_before) break;
     state.ended.dropFirst();
     const task = state.task(first.task_id);
-    bytes += task?.input_bytes ?? 0;
+    if (task !== undefined) bytes += (task.input_bytes ?? 0) + attemptBytes(task, state.rules);
     if (task === undefined || !hasEnded(task.status) || task.completed_at !== (first.ended_at ?? first.at))
       continue;
     if (state.graphs.keepsOverdue(task.task_id)) continue;
@@ -250,7 +256,7 @@ export function pruneTasks(state: State, { ended_before, limit }: PruneTasks): O
  * Applies the deadlines and ends of delays that have passed, the earliest first. Then it updates the relatives of tasks that
  * have ended or were retried.
  */
-export function advanceTasks(state: State, { limit }: AdvanceTasks): Outcome {
+export function advanceTasks(state: State, { limit, full }: AdvanceTasks): Outcome {
   const bytes_max = state.changed_statement_bytes + CHANGED_STATEMENT_BYTES;
   let left = Math.min(limit, CHANGED_MAX);
   for (; left > 0 && state.changed_statement_bytes < bytes_max; left--) {
@@ -259,7 +265,7 @@ export function advanceTasks(state: State, { limit }: AdvanceTasks): Outcome {
     if (due === undefined) break;
     state.putTask(expired === undefined ? endDelay(due, state.now) : expire(due, state));
   }
-  advanceGraphs(state, left, bytes_max, retryRefusal);
+  advanceGraphs(state, left, bytes_max, full ? fullBacklogRefusal : retryRefusal);
   return { type: "done" };
 }
 

@@ -9,7 +9,7 @@ import type { Caller } from "../owners.ts";
 import type { TaskRecord } from "../records.ts";
 import { RELATIVE_BYTES } from "../state/graph-register.ts";
 import type { State } from "../state/state.ts";
-import { statementBytes } from "../state/statement-bytes.ts";
+import { attemptBytes, statementBytes } from "../state/statement-bytes.ts";
 import { taskEnd } from "../state/task-lifecycle.ts";
 import { hasEnded } from "../task-status.ts";
 
@@ -23,7 +23,7 @@ export function lacksResult({ status }: TaskRecord): boolean {
 /** Reads a task, and counts that against what one command may do. */
 export function relative(state: State, task_id: string): TaskRecord | undefined {
   const task = state.task(task_id);
-  state.changed_statement_bytes += RELATIVE_BYTES + (task === undefined ? 0 : statementBytes(task));
+  state.changed_statement_bytes += RELATIVE_BYTES + (task === undefined ? 0 : statementBytes(task) + attemptBytes(task, state.rules));
   return task;
 }
 

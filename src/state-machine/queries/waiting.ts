@@ -1,6 +1,6 @@
 /** What an open task waits for. */
 import { isWhole, type OpenTask } from "../record-store.ts";
-import type { AttemptRecord, Instant, TaskRecord, WorkerRecord } from "../records.ts";
+import type { AttemptRecord, Instant, TaskRecord } from "../records.ts";
 import { Avoided, avoidingOf } from "../scheduling/avoidance.ts";
 import { needsOf } from "../scheduling/needs.ts";
 import type { State } from "../state/state.ts";
@@ -76,12 +76,8 @@ function queuedWait(state: State, task: TaskRecord): Wait {
     const obstacle = avoided?.obstacle(worker, rivals);
     awaited ||= obstacle === "rival";
     if (obstacle === "rival") continue;
-    const barred_until =
-      obstacle === undefined
-        ? 0
-        : ((obstacle === "backoff" && isEarlier(task, worker) ? undefined : avoids?.rest_until) ??
-          avoids?.backoff_until ??
-          0);
+    const { rest_until = 0 } = avoids?.workers.find((one) => one.worker_id === worker.worker_id) ?? {};
+    const barred_until = obstacle === undefined ? 0 : Math.max(rest_until, avoids?.backoff_until ?? 0);
     const retry_at = Math.max(not_before, barred_until);
     const { paused_until = 0 } = worker;
     const at = Math.max(retry_at, paused_until, now);
@@ -94,10 +90,6 @@ function queuedWait(state: State, task: TaskRecord): Wait {
   if (soonest.at > now) return { for: soonest.for, until: soonest.at };
   if (!awaited) return { for: "turn" };
   return { for: "other-worker", ...(avoids?.awaits_until !== undefined && { until: avoids.awaits_until }) };
-}
-
-function isEarlier({ avoids }: TaskRecord, { worker_id }: WorkerRecord): boolean {
-  return avoids?.workers.some((one) => one.worker_id === worker_id && one.earlier) === true;
 }
 
 /** The task waits for a worker. If a worker has said that it cannot prove the circuit, the answer names it. */

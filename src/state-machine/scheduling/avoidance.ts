@@ -25,23 +25,30 @@ export interface Rivals {
 }
 
 type StoredKey = readonly [
-  barred: "all" | "latest" | "",
+  backs_off: number,
   awaits: Avoidance["awaits"] | "",
-  ...workers: (readonly [worker_id: string, earlier: number, recovered_at?: Instant])[],
+  ...workers: (readonly [worker_id: string, earlier: number, rests: number, recovered_at?: Instant])[],
 ];
+
+/** Each turn has two places in the order of the workers. */
+const LAST_PLACE = 2 * TURN.latest + 1;
 
 /** Returns what the queue needs of a task's `avoids`; undefined if any worker may take the task in its usual order. */
 export function avoidingOf(task: OpenTask): Avoiding | undefined {
   if (!isWhole(task)) return task.avoiding;
   if (task.avoids === undefined) return undefined;
-  const { workers, backoff_until, rest_until, awaits = "", awaits_until, queued_at } = task.avoids;
-  const barred = backoff_until !== undefined ? "all" : rest_until !== undefined ? "latest" : "";
-  const listed = workers.map(({ worker_id, earlier = false, recovered_at }) =>
-    recovered_at === undefined ? [worker_id, Number(earlier)] : [worker_id, Number(earlier), recovered_at],
-  );
-  const times = [backoff_until, rest_until, awaits_until].filter((at) => at !== undefined);
+  const { workers, backoff_until, awaits = "", awaits_until, queued_at } = task.avoids;
+  const listed = workers.map(({ worker_id, earlier = false, rest_until, recovered_at }) => [
+    worker_id,
+    Number(earlier),
+    Number(rest_until !== undefined),
+    ...(recovered_at === undefined ? [] : [recovered_at]),
+  ]);
+  const pauses = [backoff_until, ...workers.map((one) => one.rest_until)].filter((at) => at !== undefined);
+  const times = awaits_until === undefined ? pauses : [...pauses, awaits_until];
+  const is_free = pauses.length === 0 && awaits === "";
   return {
-    key: barred === "" && awaits === "" ? "" : JSON.stringify([barred, awaits, ...listed]),
+    key: is_free ? "" : JSON.stringify([Number(backoff_until !== undefined), awaits, ...listed]),
     ...(times.length > 0 && { step_at: Math.min(...times) }),
     ...(queued_at !== undefined && { queued_at }),
   };
@@ -49,11 +56,16 @@ export function avoidingOf(task: OpenTask): Avoiding | undefined {
 
 /** Returns `avoids` without the times that have passed. */
 export function avoidanceAt(avoids: Avoidance, now: Instant): Avoidance {
-  const { backoff_until = now, rest_until = now, awaits, awaits_until, ...lasting } = avoids;
+  const { backoff_until = now, awaits, awaits_until, ...lasting } = avoids;
+  const workers = avoids.workers.flatMap(({ rest_until = now, ...rested }): FailedWorker[] => {
+    if (rest_until > now) return [{ ...rested, rest_until }];
+    // The last round waits for this worker, so workers that keep joining must not go before it.
+    return avoids.last_round && rested.earlier ? [] : [rested];
+  });
   return {
     ...lasting,
+    workers,
     ...(backoff_until > now && { backoff_until }),
-    ...(rest_until > now && { rest_until }),
     ...(awaits && awaits_until === undefined && { awaits }),
     ...(awaits && awaits_until !== undefined && awaits_until > now && { awaits, awaits_until }),
   };
@@ -62,27 +74,27 @@ export function avoidanceAt(avoids: Avoidance, now: Instant): Avoidance {
 /** The parsed form of a key of {@link avoidingOf}. */
 export class Avoided {
   readonly awaits: StoredKey[1];
-  readonly #barred: StoredKey[0];
-  readonly #failed = new Map<string, FailedWorker>();
+  readonly #backs_off: boolean;
+  readonly #failed = new Map<string, FailedWorker & { readonly rests: boolean }>();
 
   constructor(key: string) {
-    const [barred, awaits, ...workers] = JSON.parse(key) as StoredKey;
-    this.#barred = barred;
+    const [backs_off, awaits, ...workers] = JSON.parse(key) as StoredKey;
+    this.#backs_off = backs_off === 1;
     this.awaits = awaits;
-    for (const [worker_id, earlier, recovered_at] of workers) {
+    for (const [worker_id, earlier, rests, recovered_at] of workers) {
       const marks = {
         ...(earlier === 1 && { earlier: true as const }),
         ...(recovered_at !== undefined && { recovered_at }),
       };
-      this.#failed.set(worker_id, { worker_id, ...marks });
+      this.#failed.set(worker_id, { worker_id, rests: rests === 1, ...marks });
     }
   }
 
   /** Why the worker does not get the task now; undefined if it does. */
   obstacle(worker: WorkerRecord, rivals: Rivals): "backoff" | "rest" | "rival" | undefined {
     const failed = this.#failed.get(worker.worker_id);
-    if (failed !== undefined && this.#barred === "all") return "backoff";
-    if (failed !== undefined && this.#barred === "latest" && !failed.earlier) return "rest";
+    if (failed !== undefined && this.#backs_off) return "backoff";
+    if (failed?.rests) return "rest";
     const place = this.#placeOf(worker);
     if (this.awaits === "" || place === 0) return undefined;
     for (const rival of rivals.working())
@@ -91,11 +103,15 @@ export class Avoided {
   }
 
   /**
-   * Workers with a lower place go first. Those that keep failing come later, because two broken machines would otherwise spend
-   * a task's attempts between them.
+   * Workers with a lower place go first, and one that rests loses its turn. Broken machines must not spend a task's last attempt.
+   * So for that, a worker comes later if its last task failed, and after all others if its failure of this task will not pass.
    */
   #placeOf(worker: WorkerRecord): number {
-    const is_doubted = this.awaits === "trusted" && worker.failures !== undefined;
-    return 2 * turnOf(this.#failed.get(worker.worker_id), worker) + Number(is_doubted);
+    const failed = this.#failed.get(worker.worker_id);
+    const is_last = this.awaits === "trusted";
+    const is_doubted = is_last && worker.failures !== undefined;
+    const place = failed?.rests ? LAST_PLACE : 2 * turnOf(failed, worker) + Number(is_doubted);
+    const fails_again = is_last && failed !== undefined && failed.recovered_at === undefined;
+    return fails_again ? LAST_PLACE + 1 + place : place;
   }
 }

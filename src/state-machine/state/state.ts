@@ -33,7 +33,7 @@ import { GraphRegister } from "./graph-register.ts";
 import { FRESH, isSame, META, NO_RING, unknownRules } from "./meta.ts";
 import type { ReadSnapshot } from "./read-snapshot.ts";
 import { bucketsOf } from "./ring-log.ts";
-import { statementBytes } from "./statement-bytes.ts";
+import { attemptBytes, statementBytes } from "./statement-bytes.ts";
 import { type SystemEvent, taskEvent } from "./system-events.ts";
 import { TaskIndex } from "./task-index.ts";
 import { currentAttempt, findLease, taskOfLease, wasWork } from "./task-lifecycle.ts";
@@ -200,7 +200,7 @@ export class State {
 
   /** @param before the current record, if the caller already has it */
   putTask(given: TaskRecord, before = this.task(given.task_id)): void {
-    this.changed_statement_bytes += statementBytes(given);
+    this.changed_statement_bytes += statementBytes(given) + attemptBytes(given, this.#rules);
     const erases = given.status === "completed" && given.input_retention === "until-proved";
     const task = erases ? this.#dropInputs(given) : given;
     this.put("tasks", task.task_id, task);
@@ -231,7 +231,7 @@ export class State {
   /** Removes an ended task. Its content can then be proved anew. */
   deleteTask(task: TaskRecord): void {
     const { task_id, content_hash } = task;
-    this.changed_statement_bytes += statementBytes(task);
+    this.changed_statement_bytes += statementBytes(task) + attemptBytes(task, this.#rules);
     if (this.get("content", content_hash)?.task_id === task_id) this.delete("content", content_hash);
     this.#dropInputs(task);
     this.files.taskChanged(task, undefined);
