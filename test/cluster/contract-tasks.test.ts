@@ -75,7 +75,7 @@ describe("POST /api/v1/tasks/{circuit}: optional fields of every submission", ()
     ["in the past", { deadline: "2020-01-01T00:00:00Z" }, /^deadline must be in the future/],
     [
       "before the end of the delay",
-      { delay_ms: 2 * 86_400_000, deadline: "SOON" },
+      { delay_ms: 60_000, deadline: "SOON" },
       /^deadline must be later than the end of/,
     ],
     ["that is no time", { deadline: "tomorrow" }, /^deadline must be an RFC 3339 time/],

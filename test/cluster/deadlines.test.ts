@@ -39,9 +39,9 @@ test.concurrent("a submission that is repeated after its deadline gets the first
   const [{ task_id, status }, { items }] = await send();
   expect((await client.tasks.wait(task_id)).status).toBe("expired");
   expect(await send()).toMatchObject([{ task_id, status }, { items }]);
-  const late = await client.tasks.submit("noop", { data: "late", deadline });
-  expect(late.warnings).toEqual([expect.stringContaining("the task expires before it can start")]);
-  expect((await client.tasks.wait(late.task_id)).status).toBe("expired");
+  await expect(client.tasks.submit("noop", { data: "late", deadline })).rejects.toThrow(
+    "must be in the future",
+  );
 });
 
 test.concurrent("after failures of ten tasks in a row: the worker gets no task for a while and is told why", async (context) => {

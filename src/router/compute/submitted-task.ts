@@ -3,7 +3,7 @@ import { z } from "zod";
 import type { FieldError, Problem, Result } from "../../api/problem.ts";
 import { batchItem, registeredSubmission, submissionOptions } from "../../api/tasks.ts";
 import { unwrapped } from "../../api/tidy.ts";
-import { fieldName, invalid, validate, validateBody } from "../../api/validation.ts";
+import { invalid, validate, validateBody } from "../../api/validation.ts";
 import { factsOf } from "../../proofs/systems/catalog.ts";
 import type { Warnings } from "../warnings.ts";
 import type { TaskCircuit } from "./circuits.ts";
@@ -28,9 +28,6 @@ interface Layout {
   readonly nested: { readonly input: unknown } | undefined;
   readonly options: Result<Options>;
 }
-
-/** The group's time decides when a task expires. The router's clock may be this far ahead of it, as in a wrong time zone. */
-const CLOCK_ERROR_MS_MAX = 86_400_000;
 
 const builtInItem = batchItem.omit({ expect: true, sealed: true });
 const builtInBody = builtInItem.omit({ circuit: true });
@@ -85,8 +82,8 @@ function isWrapped(circuit: TaskCircuit, value: unknown): value is Fields {
   return own instanceof z.ZodObject && !Object.keys(own.shape).some((name) => Object.hasOwn(value, name));
 }
 
-function deadlineError({ deadline, delay_ms = 0 }: Options, now: number): FieldError | undefined {
-  if (deadline === undefined || now + delay_ms < deadline) return undefined;
+function deadlineError({ deadline, delay_ms = 0 }: Options): FieldError | undefined {
+  if (deadline === undefined || Date.now() + delay_ms < deadline) return undefined;
   const detail =
     delay_ms > 0 ? "deadline must be later than the end of delay_ms" : "deadline must be in the future";
   return { pointer: "/deadline", detail };
@@ -127,14 +124,8 @@ function validTask(
     const errors = [...errorsOf(input, pointer), ...errorsOf(options)];
     return refused(invalid(errors.filter((a, i) => errors.findIndex((b) => a.detail === b.detail) === i)));
   }
-  const now = Date.now();
-  const error =
-    deadlineError(options.value, now - CLOCK_ERROR_MS_MAX) ?? dependencyError(circuit, options.value);
+  const error = deadlineError(options.value) ?? dependencyError(circuit, options.value);
   if (error !== undefined) return refused(invalid([error]));
-  if (deadlineError(options.value, now) !== undefined)
-    warnings.add(
-      `by the router's clock, the task expires before it can start: see ${fieldName([...path, "deadline"])}`,
-    );
   return { ok: true, value: { circuit, input: input.value, options: options.value, pointer } };
 }
 
