@@ -84,14 +84,10 @@ describe.concurrent("a worker that stops sending heartbeats", () => {
     expect(await quiet.remove()).toBe(204);
   });
 
-  test("is told by its waiting pull to register when it is declared dead", async (context) => {
+  test("is not declared dead during a pull that asks to wait for many periods", async (context) => {
     const cluster = await ownCluster(context, OPTIONS);
     const waiting = await worker(cluster, "waiting");
-    const began = Date.now();
-    const { status, body } = await waiting.pull(1, 20);
-    expect([status, body.code]).toEqual([404, "worker-unknown"]);
-    expect(Date.now() - began).toBeGreaterThanOrEqual(2 * LEASE_MS);
-    expect((await waiting.register()).status).toBe(200);
+    for (const _ of [1, 2, 3]) expect((await waiting.pull(1, 20)).status).toBe(204);
     expect(await waiting.remove()).toBe(204);
   });
 });

@@ -13,7 +13,12 @@ test.each([
   onTestFinished(() => group.release());
   await group.apply(putCircuit("c"));
   const step = (nth: number) =>
-    taskOf({ task_id: `t${nth}`, circuit: "c", registered: true, ...(nth > 0 && { after: { p: `t${nth - 1}` } }) });
+    taskOf({
+      task_id: `t${nth}`,
+      circuit: "c",
+      registered: true,
+      ...(nth > 0 && { after: { p: `t${nth - 1}` } }),
+    });
   await group.apply({ type: "submit-task", task: step(0) });
   await group.apply({ type: "cancel-task", task_id: "t0" });
   for (let from = 1; from < CHAIN; from += 100) {

@@ -115,6 +115,16 @@ async function submit(task: Parameters<typeof taskOf>[0]): Promise<void> {
 
 const everywhere = (status: string) => NAMES.map(() => status);
 
+test("long pulls keep an idle worker alive, also if the lease is shorter than their wait", async () => {
+  group = await Group.founded({ variables: { LEASE_MS: "5000" } });
+  const worker = await Worker.registered("w");
+  const entries = await entriesDuring(async () => {
+    for (const _ of [1, 2, 3])
+      expect(granted(await group.time.outcome(worker.pull(25_000), 25_000))).toEqual([]);
+  });
+  expect(entries).toBe(0);
+});
+
 test("a delay and a deadline end on time, also after a change of leader", async () => {
   group = await Group.founded();
   const began = Date.now();

@@ -282,7 +282,8 @@ test("retention gives up an import that has paused for as long as tasks are kept
   copy.time += DAY_MS;
   copy.forget(DAY_MS);
   expect(copy.statuses("secret")).toEqual([undefined]);
-  for (const line of lines.slice(-1)) expect(copy.apply(line).outcome).toMatchObject({ code: "group-not-empty" });
+  for (const line of lines.slice(-1))
+    expect(copy.apply(line).outcome).toMatchObject({ code: "group-not-empty" });
 });
 
 test("no parent can be deleted while its children are still to be imported", () => {

@@ -45,6 +45,8 @@ const FAILED_PAUSE_MS = 60_000;
 const MAKE_ROOM_EVERY_MS = 1_000;
 /** Later jobs are left to the alarm, because a timer keeps the replica in memory. */
 const TIMER_MS_MAX = 10_000;
+/** A pull waits for at most this share of a lease period, because only the next one shows that an idle worker is alive. */
+const PULL_LEASE_SHARE = 0.85;
 
 export interface LeaderOptions {
   readonly configuration: Configuration;
@@ -156,10 +158,11 @@ export class Leader {
   }
 
   async pull(pull: Pull): Promise<ProposeAnswer> {
-    const { leadership, notifier, now } = this.#options;
+    const { configuration, leadership, notifier, now } = this.#options;
     notifier.pulled(pull.worker_id, pull.change_ms, pull.max);
     this.#liveness.heard(pull.worker_id, pull.boot_id, now());
-    const answer = await this.#pulls.pull(pull, now());
+    const wait_ms = Math.min(pull.wait_ms, Math.floor(PULL_LEASE_SHARE * configuration.lease_ms));
+    const answer = await this.#pulls.pull({ ...pull, wait_ms }, now());
     if (answer.type === "applied") leadership.pulls++;
     return this.#withLeaseExpiry(answer);
   }

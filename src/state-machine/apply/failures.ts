@@ -59,7 +59,9 @@ export function afterFailure(
   const backoff_until = repeats ? now + backoff(task_id, task.grants) : (before?.backoff_until ?? now);
   // In the last round, a paused worker must get the chance to pull the task before those that have tried it.
   const yields_until = overdue ? backoff_until + 2 * PAUSE_MAX_MS : now;
-  const rest_until = repeats ? Math.min(Math.max(yields_until, now + restMs(task, attempt, now)), latest) : now;
+  const rest_until = repeats
+    ? Math.min(Math.max(yields_until, now + restMs(task, attempt, now)), latest)
+    : now;
   const workers = failedWorkers(
     before?.workers ?? [],
     state.workers.get(worker_id),
@@ -83,8 +85,7 @@ export function afterFailure(
   const awaits_until = awaits === "idle" ? Math.max(not_before, backoff_until) + AWAITS_IDLE_MS : latest;
   // Such a task goes to the end of the queue, because the workers that it forgets would try it before all others again.
   const forgets = workers.length > 1 && state.tasks.queue.retry_bytes >= AVOIDANCE_BYTES_MAX;
-  const queued_at =
-    repeats || forgets ? Math.max(now, backoff_until, rest_until) : before?.queued_at;
+  const queued_at = repeats || forgets ? Math.max(now, backoff_until, rest_until) : before?.queued_at;
   const avoids: Avoidance = {
     workers: forgets ? workers.filter((one) => one.worker_id === worker_id) : workers,
     backoff_until,

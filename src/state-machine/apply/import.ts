@@ -10,7 +10,14 @@ import { parentIds } from "../graph-records.ts";
 import { afterParents } from "../graphs/blocking.ts";
 import type { Outcome, Refused } from "../outcomes.ts";
 import { refused } from "../outcomes.ts";
-import type { EventRecord, HistoryRecord, ImportRecord, Instant, TaskRecord, WorkerRecord } from "../records.ts";
+import type {
+  EventRecord,
+  HistoryRecord,
+  ImportRecord,
+  Instant,
+  TaskRecord,
+  WorkerRecord,
+} from "../records.ts";
 import { RULE } from "../rules.ts";
 import { referencesOf } from "../state/file-register.ts";
 import type { State } from "../state/state.ts";

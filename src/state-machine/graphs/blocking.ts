@@ -23,7 +23,8 @@ export function lacksResult({ status }: TaskRecord): boolean {
 /** Reads a task, and counts that against what one command may do. */
 export function relative(state: State, task_id: string): TaskRecord | undefined {
   const task = state.task(task_id);
-  state.changed_statement_bytes += RELATIVE_BYTES + (task === undefined ? 0 : statementBytes(task) + attemptBytes(task, state.rules));
+  state.changed_statement_bytes +=
+    RELATIVE_BYTES + (task === undefined ? 0 : statementBytes(task) + attemptBytes(task, state.rules));
   return task;
 }
 
