@@ -46,8 +46,14 @@ export function hostsCommand(command: Command): void {
     .option("--from <url>", "entrance of a cluster on Cloudflare that moves to the hosts", entrance)
     .action(async (directory: string, { name = {}, clusterId, ...flags }: InitFlags) => {
       const { initHosts } = await import("../hosts/init.ts");
-      await initHosts({ ...flags, directory: resolve(directory), peers: name, cluster_id: clusterId });
+      const warnings = await initHosts({
+        ...flags,
+        directory: resolve(directory),
+        peers: name,
+        cluster_id: clusterId,
+      });
       console.log(`${directory} has a directory for each host.`);
+      for (const warning of warnings) console.error(`warning: ${warning}`);
     });
 }
 

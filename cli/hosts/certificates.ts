@@ -11,6 +11,8 @@ const AUTHORITY_DAYS = 3_650;
 const HOST_DAYS = 825;
 /** RFC 5280 sets this limit as `ub-common-name`. */
 const NAME_LENGTH_MAX = 64;
+/** The subject of an authority that `hosts init` has created. After a restore, it still names the earlier cluster. */
+const OWN_SUBJECT = /^CN=(Troika cluster .+)$/;
 
 function write(directory: string, name: string, { key, certificate }: Identity): void {
   mkdirSync(directory, { recursive: true });
@@ -41,10 +43,10 @@ export async function ensureAuthority(directory: string, cluster_id: string): Pr
   if (!existsSync(join(directory, "ca.pem"))) return write(directory, "ca", await createIdentity(request));
   const { key, certificate } = readAuthority(directory);
   const { subject, validToDate, publicKey } = new X509Certificate(certificate);
-  const isOurs =
-    subject === `CN=${request.name}` && publicKey.asymmetricKeyDetails?.namedCurve === "prime256v1";
+  const [, name] = OWN_SUBJECT.exec(subject) ?? [];
+  const isOurs = name !== undefined && publicKey.asymmetricKeyDetails?.namedCurve === "prime256v1";
   if (isOurs && validToDate.getTime() < Date.now() + HOST_DAYS * DAY_MS)
-    write(directory, "ca", await createIdentity({ ...request, key }));
+    write(directory, "ca", await createIdentity({ ...request, name, key }));
 }
 
 /** Writes `host.key` and `host.pem`, a new certificate for the host of a replica, to `directory`. */

@@ -117,6 +117,7 @@ export function writeConfiguration(options: HostOptions): string {
       CLUSTER_ID: cluster_id,
       REPLICAS: String(initialVoters(Object.keys(peers).length)),
       HOST_REPLICA: replica,
+      HOST_URL: settings.public,
       PEERS: perReplica(Object.fromEntries(places)),
       PEER_KEYS: perReplica(keys),
       CERTIFICATE_EXPIRES: certificateExpires(options),

@@ -8,7 +8,7 @@ import { ConfigurationError, parseConfiguration } from "../../src/config/configu
 import { sharedKey } from "../../src/config/shared-key.ts";
 import { ensureAuthority, issueCertificate } from "./certificates.ts";
 import { listeningAt } from "./host-process.ts";
-import { type HostSettings, readSettings, readVariables, requireSafe } from "./settings.ts";
+import { type HostSettings, noTokensWarning, readSettings, readVariables, requireSafe } from "./settings.ts";
 import { systemdUnit } from "./systemd-unit.ts";
 
 export interface InitOptions {
@@ -94,9 +94,9 @@ function clusterIdOf(given: string | undefined, earlier: HostSettings | undefine
 
 /**
  * Keeps what an earlier call has written, and changes only what is given. A host that does not know all others could bootstrap a cluster
- * of its own.
+ * of its own. Returns warnings for the operator.
  */
-export async function initHosts(options: InitOptions): Promise<void> {
+export async function initHosts(options: InitOptions): Promise<readonly string[]> {
   const { directory, variables, from } = options;
   const earlier = earlierSettings(directory);
   const cluster_id = clusterIdOf(options.cluster_id, earlier[0]);
@@ -106,7 +106,8 @@ export async function initHosts(options: InitOptions): Promise<void> {
   const peers = { ...Object.fromEntries(known), ...options.peers };
   const names = Object.keys(peers);
   const urls = Object.values(peers);
-  for (const url of [...urls, ...(from === undefined ? [] : [from])]) requireSafe(url);
+  const addresses = from === undefined ? urls : [...urls, from];
+  for (const url of addresses) requireSafe(url);
   if (new Set(urls).size < urls.length) throw new UsageProblem("Two replicas have the same address.");
   const secure = urls.every((url) => url.startsWith("https:"));
   if (!secure && urls.some((url) => url.startsWith("https:")))
@@ -156,4 +157,5 @@ export async function initHosts(options: InitOptions): Promise<void> {
     await issueCertificate(authority, tls, { replica, hostname: hostnameOf(url) });
     copyFileSync(join(authority, "ca.pem"), join(tls, "ca.pem"));
   }
+  return parseConfiguration(given).tokens === undefined ? [noTokensWarning(addresses)] : [];
 }

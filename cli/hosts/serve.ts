@@ -10,7 +10,7 @@ import { configurationIn } from "../secrets-file.ts";
 import { expiryWarnings } from "./expiry.ts";
 import { askOwn, handOver, type OwnReplica } from "./hand-over.ts";
 import { certificatesOf, listeningAt, startHost } from "./host-process.ts";
-import { type HostSettings, readSettings, readVariables } from "./settings.ts";
+import { type HostSettings, noTokensWarning, readSettings, readVariables } from "./settings.ts";
 import { watchTokens } from "./token-watch.ts";
 
 /**
@@ -62,7 +62,10 @@ export async function serve(directory: string): Promise<void> {
   const say = (line: string) => console.log(`host: ${line}`);
   const file = join(directory, "variables.json");
   const variables = readVariables(file);
-  configurationIn(file, variables);
+  if (configurationIn(file, variables).tokens === undefined)
+    say(
+      `warning: ${noTokensWarning([settings.public, settings.from ?? settings.peers[settings.replica] ?? settings.public])}`,
+    );
   await requireFreeAddresses(settings);
   const worker = join(directory, "run");
   const wasm = await writeWorker(worker);

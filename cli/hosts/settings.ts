@@ -49,6 +49,17 @@ export function readVariables(path: string): Readonly<Record<string, string>> {
   return result.data;
 }
 
+/**
+ * Says what follows from having no tokens.
+ * @param urls the addresses of the host
+ */
+export function noTokensWarning(urls: readonly string[]): string {
+  const consequence = urls.every((url) => isLoopback(new URL(url).hostname))
+    ? "every user and program on this machine can read and change all data"
+    : "all requests are refused";
+  return `there are no tokens, so ${consequence}: see docs/hosts.md#write-a-directory-for-each-host`;
+}
+
 /** Without TLS, keys and tokens would be readable on the way. */
 export function requireSafe(url: string): void {
   const { protocol, hostname } = new URL(url);

@@ -42,6 +42,8 @@ type Profile = Variables["PROFILE"];
 export interface Hosts {
   /** The only replica of this process. It is absent if the process has several, which are about to move to hosts. */
   readonly own?: string;
+  /** Where clients reach this host. */
+  readonly url?: string;
   /** Returns the secret that only the processes of these two replicas know. `own` is in this process. */
   readonly keyOf: (own: string, other: string) => string | undefined;
   /** When the first of this host's certificates ends, in seconds since 1970. Absent: the hosts do without TLS. */
@@ -281,6 +283,7 @@ function withDefaults(given: Variables): Configuration {
       : {
           hosts: {
             ...(given.HOST_REPLICA === undefined ? {} : { own: given.HOST_REPLICA }),
+            ...(given.HOST_URL === undefined ? {} : { url: given.HOST_URL }),
             keyOf: keysFrom(given),
             ...(given.CERTIFICATE_EXPIRES === undefined
               ? {}

@@ -1,4 +1,6 @@
 /** On a host, `serve` keeps the tokens in a file. Variables change only with a restart, which a revoked token cannot wait for. */
+import { sha256 } from "@noble/hashes/sha2.js";
+import { bytesToHex, utf8ToBytes } from "@noble/hashes/utils.js";
 
 export const TOKENS_FILE = "tokens.json";
 const FRESH_MS = 500;
@@ -23,4 +25,10 @@ export function tokensIn<Token>(folder: object): CurrentTokens<Token> {
     }
     return known.tokens.length === 0 ? undefined : known.tokens;
   };
+}
+
+/** Two lists with the same entries have the same digest, in whichever order the entries and their fields are written. */
+export function digestOfTokens(tokens: readonly object[] = []): string {
+  const entries = tokens.map((token) => JSON.stringify(token, Object.keys(token).sort()));
+  return bytesToHex(sha256(utf8ToBytes(entries.sort().join("\n"))));
 }

@@ -231,6 +231,7 @@ export const variables = z.object({
   TENANTS: oneOf(["shared", "separate"]).default("shared"),
   DEPLOYMENT: deployment,
   HOST_REPLICA: hostReplica,
+  HOST_URL: z.url({ error: "the address for clients, like https://10.0.0.1:8443" }).optional(),
   PEERS: peers,
   PEER_KEYS: peerKeys,
   PEER_SECRET: peerSecret,

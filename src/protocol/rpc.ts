@@ -209,6 +209,8 @@ export interface ReplicaReport {
   readonly leadership: Leadership;
   readonly replica: Omit<AnsweringReplica, "answered_ms">;
   readonly cluster: ClusterReport;
+  /** A digest of the tokens that its host accepts now. Only routers see it. Absent on Cloudflare, and on hosts of release 0.2.0. */
+  readonly tokens_digest?: string | undefined;
 }
 
 export type ClusterReport = Pick<

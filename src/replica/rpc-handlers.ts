@@ -224,13 +224,13 @@ const OBSERVERS: { readonly [What in Observed]: (view: ReplicaView) => Observati
   leadership: leadershipOf,
 };
 
-export function observe(
+export async function observe(
   what: Observed | "overview",
   view: ReplicaView,
-): Answer<Observations[keyof Observations]> | Declined {
+): Promise<Answer<Observations[keyof Observations]> | Declined> {
   const { engine, declined } = view;
   if (what === "overview") {
-    return engine ? answerOf(engine, reportOf(view, engine)) : (declined ?? { type: "stopped" });
+    return engine ? answerOf(engine, await reportOf(view, engine)) : (declined ?? { type: "stopped" });
   }
   if (!Object.hasOwn(OBSERVERS, what)) {
     const detail = `this replica runs older code and cannot tell its ${what}`;

@@ -49,6 +49,7 @@ function withOneLeader(reported: readonly Reported[]): readonly Reported[] {
     const { leadership, replica, cluster } = seen.value;
     const { leader: _, ...rest } = leadership;
     const value = {
+      ...seen.value,
       leadership: { ...rest, leads: false, ready: false },
       replica: { ...replica, role: "follower" as const },
       cluster: { ...cluster, leader_since: undefined, failures_tolerated_now: undefined },
@@ -91,7 +92,7 @@ function groupOf(reported: readonly Reported[], configured: number, separate: bo
     term: replica.term,
     asleep,
     ...cluster,
-    warnings: [...cluster.warnings, ...certificateWarnings(reported)],
+    warnings: [...cluster.warnings, ...hostWarnings(reported)],
     // The view of one replica does not tell how many others answer.
     ...(reported.length < (cluster.voters ?? 1)
       ? {}
@@ -100,8 +101,29 @@ function groupOf(reported: readonly Reported[], configured: number, separate: bo
   };
 }
 
-/** Only the replica of a host knows its certificate. */
-export function certificateWarnings(reported: readonly Reported[]): readonly string[] {
+/** Only the replica of a host knows its certificate and its tokens. */
+export function hostWarnings(reported: readonly Reported[]): readonly string[] {
+  return [...tokenWarnings(reported), ...certificateWarnings(reported)];
+}
+
+/** No host can know which list is the newest, so the warning only groups the hosts that agree. */
+function tokenWarnings(reported: readonly Reported[]): readonly string[] {
+  const groups = new Map<string, readonly string[]>();
+  for (const { node_id, seen } of reported) {
+    const digest = seen.ok ? seen.value.tokens_digest : undefined;
+    if (digest !== undefined) groups.set(digest, [...(groups.get(digest) ?? []), node_id]);
+  }
+  if (groups.size < 2) return [];
+  const lists = Array.from(
+    groups.values(),
+    (names, at) => `${at === 0 ? "one list" : "another"} on ${names.join(" and ")}`,
+  );
+  return [
+    `the hosts have different tokens (${lists.join(", ")}), so a revoked token may still work: copy the newest variables.json to each host`,
+  ];
+}
+
+function certificateWarnings(reported: readonly Reported[]): readonly string[] {
   return reported.flatMap(({ node_id, seen }) => {
     const expires = seen.ok ? seen.value.replica.certificate_expires : undefined;
     if (expires === undefined || Date.parse(expires) > Date.now() + CERTIFICATE_WARNING_MS) return [];

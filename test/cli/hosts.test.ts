@@ -7,7 +7,7 @@ import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { afterEach, beforeEach, describe, expect, test } from "vitest";
 import { makeToken } from "../../cli/commands/token.ts";
-import { listeningAt } from "../../cli/hosts/host-process.ts";
+import { listeningAt, writeConfiguration } from "../../cli/hosts/host-process.ts";
 import { readSettings, readVariables } from "../../cli/hosts/settings.ts";
 import { memberAddition } from "../../src/api/members.ts";
 import { troika } from "./in-process.ts";
@@ -22,27 +22,28 @@ beforeEach(() => {
 });
 afterEach(() => rmSync(directory, { recursive: true, force: true }));
 
-async function hostsInit(...args: readonly string[]): Promise<void> {
-  await troika("hosts", "init", join(directory, "hosts"), ...args);
+/** Returns the warnings. */
+async function hostsInit(...args: readonly string[]): Promise<string> {
+  return (await troika("hosts", "init", join(directory, "hosts"), ...args)).errors;
 }
 
-async function init(addressOf: (nth: number) => string, ...more: readonly string[]): Promise<void> {
-  await hostsInit(...NAMES.flatMap((name, at) => ["--name", `${name}=${addressOf(at + 1)}`]), ...more);
+async function init(addressOf: (nth: number) => string, ...more: readonly string[]): Promise<string> {
+  return hostsInit(...NAMES.flatMap((name, at) => ["--name", `${name}=${addressOf(at + 1)}`]), ...more);
 }
 
 const host = (name: string) => join(directory, "hosts", name);
 const certificateOf = (name: string) =>
   new X509Certificate(readFileSync(join(host(name), "tls", "host.pem")));
 
-function tokensFile(): string {
+async function tokensFile(): Promise<string> {
   const file = join(directory, "variables.json");
-  makeToken({ name: "ops", role: "operator", file, json: true });
+  await makeToken({ name: "ops", role: "operator", file, json: true });
   return file;
 }
 
 describe("hosts init", () => {
   test("gives each two hosts a key that no other host has, and each host a certificate for its address", async () => {
-    await init((nth) => `https://10.0.0.${nth}:9443`, "--variables", tokensFile());
+    await init((nth) => `https://10.0.0.${nth}:9443`, "--variables", await tokensFile());
     const keys = NAMES.map((name) => readSettings(host(name)).keys);
     for (const [at, name] of NAMES.entries()) {
       for (const [other, peer] of NAMES.entries()) expect(keys[at]?.[peer]).toBe(keys[other]?.[name]);
@@ -62,7 +63,7 @@ describe("hosts init", () => {
   });
 
   test("called again, keeps keys and tokens, and takes a new address", async () => {
-    await init((nth) => `https://10.0.0.${nth}:9443`, "--variables", tokensFile());
+    await init((nth) => `https://10.0.0.${nth}:9443`, "--variables", await tokensFile());
     const before = readSettings(host("coordinator-1"));
     await init((nth) => `https://10.0.1.${nth}:9443`);
     const after = readSettings(host("coordinator-1"));
@@ -75,7 +76,7 @@ describe("hosts init", () => {
 
   test("called again for one host, keeps the others and the name of the cluster: else it would found a cluster of its own", async () => {
     const settings = ["--cluster-id", "prod", "--public-port", "443"];
-    await init((nth) => `https://10.0.0.${nth}:9443`, "--variables", tokensFile(), ...settings);
+    await init((nth) => `https://10.0.0.${nth}:9443`, "--variables", await tokensFile(), ...settings);
     await hostsInit("--name", "coordinator-1=https://10.0.1.1:9443");
     for (const name of NAMES)
       expect(readSettings(host(name))).toMatchObject({
@@ -94,6 +95,33 @@ describe("hosts init", () => {
     await expect(init((nth) => `http://10.0.0.${nth}:9443`)).rejects.toThrow(/must begin with https/);
     await expect(init((nth) => `https://10.0.0.${nth}:9443`)).rejects.toThrow(/Clients need tokens/);
     await init((nth) => `http://127.0.0.${nth}:9443`);
+  });
+
+  test("warns that hosts without tokens serve everyone on this machine", async () => {
+    expect(await init((nth) => `https://127.0.0.${nth}:9443`)).toMatch(
+      /^warning: there are no tokens, so every user/,
+    );
+    expect(await hostsInit("--variables", await tokensFile())).toBe("");
+    expect(await hostsInit()).toBe("");
+  });
+
+  test("by the restore steps of the manual, keeps the trust of running pools and locks old hosts out", async () => {
+    await init((nth) => `https://10.0.0.${nth}:9443`, "--variables", await tokensFile());
+    const trusted = new X509Certificate(readFileSync(join(host("authority"), "ca.pem")));
+    const old = readSettings(host("coordinator-1"));
+    const manual = readFileSync(join(ROOT, "docs", "operations.md"), "utf8");
+    const [steps] = /mv hosts old-hosts[^`]+/.exec(manual) ?? [];
+    execFileSync("sh", ["-ec", `troika() { "$NODE" "$TROIKA" "$@"; }\n${steps}`], {
+      cwd: directory,
+      env: { ...process.env, NODE: process.execPath, TROIKA },
+    });
+    for (const name of NAMES) {
+      const certificate = certificateOf(name);
+      expect([certificate.checkIssued(trusted), certificate.verify(trusted.publicKey)]).toEqual([true, true]);
+      const { cluster_id, keys } = readSettings(host(name));
+      expect(cluster_id).toBe("restored");
+      expect(keys["coordinator-1"]).not.toBe(old.keys[name]);
+    }
   });
 
   test("refuses wrong addresses, ports, names and variables", async () => {
@@ -155,6 +183,14 @@ test("a host does not start with an address of another machine without TLS", asy
   const path = join(host("coordinator-1"), "host.json");
   writeFileSync(path, readFileSync(path, "utf8").replaceAll("127.0.0.2", "10.0.0.2"));
   expect(() => readSettings(host("coordinator-1"))).toThrow(/must begin with https/);
+});
+
+test("the router of a host learns the address for clients, which decides whether it may do without tokens", async () => {
+  await init((nth) => `https://127.0.0.${nth}:9443`);
+  const own = host("coordinator-1");
+  const settings = { ...readSettings(own), public: "https://10.0.0.1:8443" };
+  const file = writeConfiguration({ directory: own, settings, worker: own, wasm: [], variables: {} });
+  expect(readFileSync(file, "utf8")).toContain('name = "HOST_URL", text = "https://10.0.0.1:8443"');
 });
 
 test("a host listens at its own address, and with the name localhost only on this machine", () => {

@@ -1,9 +1,10 @@
-/** `troika serve`: a host that was away takes part again as soon as it starts, without a request of a client. */
-import { mkdtemp, rm, writeFile } from "node:fs/promises";
+/** `troika serve` on three hosts: one that was away takes part again as soon as it starts, and one that missed a change of the tokens is named. */
+import { copyFile, mkdtemp, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { afterAll, beforeAll, expect, test } from "vitest";
+import type { ClusterView } from "../../src/api/members.ts";
 import type { Overview } from "../../src/api/overview.ts";
 import { troika } from "../cli/in-process.ts";
 import { event, eventually } from "../cluster/harness.ts";
@@ -57,4 +58,26 @@ test("it hears of the leader that was elected while it was away, although the gr
     const { replicas } = await overview(other);
     return replicas.every((replica) => "role" in replica && replica.term === term);
   });
+});
+
+test("the cluster warns while a host has missed a revocation, and no longer when it has the file", async () => {
+  const file = join(directory, "variables.json");
+  const { token } = JSON.parse((await troika("token", "ops", "operator", "--file", file, "--json")).output);
+  const copyTo = (names: readonly string[]) =>
+    Promise.all(names.map((name) => copyFile(file, join(directory, "hosts", name, "variables.json"))));
+  const headers = { authorization: `Bearer ${token}` };
+  async function warnings(): Promise<string> {
+    const response = await fetch(urlOf("coordinator-1", "/api/v1/cluster"), { headers });
+    return ((await response.json()) as ClusterView).warnings.join();
+  }
+  const options = { timeout: 30_000 };
+  await troika("token", "leaked", "submitter", "--file", file);
+  await copyTo(["coordinator-3"]);
+  await troika("token", "leaked", "--revoke", "--file", file);
+  await copyTo(["coordinator-1", "coordinator-2"]);
+  await expect
+    .poll(warnings, options)
+    .toContain("different tokens (one list on coordinator-1 and coordinator-2, another on coordinator-3)");
+  await copyTo(["coordinator-3"]);
+  await expect.poll(warnings, options).toBe("");
 });

@@ -108,18 +108,22 @@ test("a file that is half written or has no tokens changes nothing", async () =>
   writeFileSync(file, whole);
 });
 
-test("a host says at its start which certificate has expired", async () => {
+test("a host says at its start which certificate has expired, and that it has no tokens", async () => {
+  expect(said).not.toContain("there are no tokens");
+  writeFileSync(join(host, "variables.json"), "{}");
   const now = Date.now() - 20 * DAY_MS;
   save(join(host, "tls"), "public", await createIdentity({ name: "public", days: 10, now }));
   const ending = await createIdentity({ name: "other authority", days: 5 });
   writeFileSync(join(host, "tls", "ca.pem"), ending.certificate, { flag: "a" });
   await serve();
+  expect(said).toContain("warning: there are no tokens, so every user and program on this machine");
   expect(said).toMatch(/public\.pem expired on \d{4}-/);
   expect(said).toMatch(/ca\.pem expires on \d{4}-/);
 });
 
 test("hosts init prolongs an authority that ends, and its old copies accept the new certificates", async () => {
-  const old = await createIdentity({ name: "Troika cluster troika", days: 20 });
+  // After a restore, the authority has the name of the earlier cluster.
+  const old = await createIdentity({ name: "Troika cluster earlier", days: 20 });
   save(join(hosts, "authority"), "ca", old);
   await troika("hosts", "init", hosts);
   const read = (name: string) => new X509Certificate(readFileSync(join(host, "tls", name)));

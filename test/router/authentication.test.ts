@@ -63,12 +63,12 @@ describe("a local cluster without tokens", () => {
 });
 
 describe("a host of one's own without tokens", () => {
-  const get = (url: string) =>
+  const get = (url: string, HOST_URL = url) =>
     answer(
       answeringGroup(),
       "/api/v1/circuits/merkle",
       {},
-      { HOST_REPLICA: "coordinator-1", PEERS: `coordinator-1=${url}` },
+      { HOST_REPLICA: "coordinator-1", HOST_URL, PEERS: `coordinator-1=${url}` },
     );
 
   it("accepts nothing if others can reach it, because a client may claim any hostname", async () => {
@@ -76,5 +76,10 @@ describe("a host of one's own without tokens", () => {
     expect([status, body.code]).toEqual([503, "not-configured"]);
     expect(body.detail).toMatch(/add TROIKA_TOKENS/);
     expect((await get("http://127.0.0.1:9443")).status).toBe(200);
+  });
+
+  it("accepts nothing if only one of its two addresses is a loopback address", async () => {
+    expect((await get("https://127.0.0.1:9443", "https://10.0.0.1:8443")).status).toBe(503);
+    expect((await get("https://10.0.0.1:9443", "https://127.0.0.1:8443")).status).toBe(503);
   });
 });

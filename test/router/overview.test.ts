@@ -23,8 +23,9 @@ const CERTIFICATES: Readonly<Record<string, string>> = {
   "coordinator-2": new Date(Date.now() + 31 * DAY_MS).toISOString(),
 };
 
-function answerOf(name: string, term: number): Answer<ReplicaReport> {
+function answerOf(name: string, term: number, tokens_digest?: string): Answer<ReplicaReport> {
   const result: ReplicaReport = {
+    tokens_digest,
     leadership: { name, term, leads: true, ready: true, leader: name },
     replica: {
       node_id: name,
@@ -66,7 +67,7 @@ const NO_TASKS = {
 };
 
 /** `coordinator-1` is an old leader, `coordinator-2` the new one, and `coordinator-3` never answers. */
-async function overview(role: string): Promise<Overview> {
+async function overview(role: string, digests: Readonly<Record<string, string>> = {}): Promise<Overview> {
   const request = new Request("http://localhost/api/v1/overview", {
     headers: { authorization: `Bearer ${role}` },
   });
@@ -79,7 +80,7 @@ async function overview(role: string): Promise<Overview> {
         ask: async () =>
           name === "coordinator-3"
             ? new Promise(() => undefined)
-            : JSON.stringify(answerOf(name, name === "coordinator-2" ? 5 : 4)),
+            : JSON.stringify(answerOf(name, name === "coordinator-2" ? 5 : 4, digests[name])),
         fetch: () => Promise.reject(new Error("the overview needs no stream")),
       })),
   });
@@ -117,6 +118,13 @@ test("it warns 30 days before a certificate expires, also if its host does not h
   expect(warnings).toEqual([
     `the certificate of the host of coordinator-1 expires on ${day}: see docs/hosts.md#certificates`,
   ]);
+});
+
+test("it names hosts with different tokens, shows no digest, and leaves out hosts that report none", async () => {
+  const differing = await overview("viewer", { "coordinator-1": "digest-a", "coordinator-2": "digest-b" });
+  expect(differing.warnings[0]).toContain("tokens (one list on coordinator-1, another on coordinator-2)");
+  expect(JSON.stringify(differing)).not.toContain("digest");
+  expect((await overview("viewer", { "coordinator-1": "digest-a" })).warnings.join()).not.toContain("tokens");
 });
 
 test.each(ROLES)("a %s sees the history only if that may include the tasks of others", async (role) => {

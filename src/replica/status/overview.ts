@@ -1,5 +1,6 @@
 /** What a replica contributes to the overview: itself, and the cluster as it knows it. */
 import type { CircuitOverview } from "../../api/overview.ts";
+import { digestOfTokens } from "../../config/token-folder.ts";
 import { nameOf } from "../../protocol/replica-id.ts";
 import type { ClusterReport, ReplicaReport } from "../../protocol/rpc.ts";
 import type { StateMachine } from "../../state-machine/index.ts";
@@ -21,7 +22,7 @@ const ROLES = {
 } as const;
 
 /** @param engine the engine of `view`. Only a replica that takes part in the cluster can report */
-export function reportOf(view: ReplicaView, engine: Engine): ReplicaReport {
+export async function reportOf(view: ReplicaView, engine: Engine): Promise<ReplicaReport> {
   const { voters, quorum, failures_tolerated_now, warnings, members } = clusterOf(view);
   const region = members.find(({ node_id }) => node_id === view.name)?.region;
   const { electedAt } = engine.leadership;
@@ -38,6 +39,8 @@ export function reportOf(view: ReplicaView, engine: Engine): ReplicaReport {
       warnings,
       ...queueOf(engine, engine.logClock.estimate()),
     },
+    // This comes last, because the engine may change while the file is read. A host that cannot read it accepts no token.
+    tokens_digest: await view.configuration.currentTokens?.().then(digestOfTokens, () => undefined),
   };
 }
 

@@ -29,7 +29,7 @@ function refusalWithoutTokens(
 ): string | undefined {
   const address = hosts?.own === undefined ? undefined : addresses.get(hosts.own);
   // On a host, the hostname of a request is whatever the client says. Cloudflare passes on only hostnames that lead to the Worker.
-  if (address !== undefined && !isLoopback(new URL(address).hostname))
+  if ([hosts?.url, address].some((url) => url !== undefined && !isLoopback(new URL(url).hostname)))
     return "this host has no tokens, so it refuses all requests; add TROIKA_TOKENS to its variables";
   if (!isLoopback(new URL(request.url).hostname))
     return "this deployment has no tokens, so it refuses all requests; set the secret with `wrangler secret put TROIKA_TOKENS`";

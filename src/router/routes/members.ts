@@ -11,7 +11,7 @@ import {
 import { problem } from "../../api/problem.ts";
 import { withoutUndefined } from "../../api/render.ts";
 import type { Change } from "../../protocol/rpc.ts";
-import { ANSWER_MS, certificateWarnings, toleranceOf } from "../overview.ts";
+import { ANSWER_MS, hostWarnings, toleranceOf } from "../overview.ts";
 import { json } from "../reply.ts";
 import {
   createRoute,
@@ -69,7 +69,7 @@ export const memberRoutes: readonly Route[] = [
         context.cluster.reports(ANSWER_MS),
       ]);
       if (!view.ok) return view.problem;
-      const warnings = [...view.value.warnings, ...certificateWarnings(reported)];
+      const warnings = [...view.value.warnings, ...hostWarnings(reported)];
       const tolerance =
         context.replica === undefined ? toleranceOf(reported, context.configuration.replicas) : {};
       return json(context, 200, { ...view.value, ...withoutUndefined(tolerance), warnings });
