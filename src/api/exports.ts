@@ -72,6 +72,7 @@ const failedWorker = z.strictObject({
   worker_id: word,
   earlier: z.literal(true).optional(),
   recovered_at: instant.optional(),
+  cause: z.enum(["machine", "transient"]).optional(),
   rest_until: instant.optional(),
 } satisfies FieldsOf<FailedWorker>);
 

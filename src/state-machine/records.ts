@@ -73,6 +73,8 @@ export interface FailedWorker {
   readonly earlier?: true;
   /** The worker's `recovered_at` at the failure; absent if a recovery does not help. */
   readonly recovered_at?: Instant;
+  /** Why its failure may pass; absent if it spent an attempt or lacked memory. */
+  readonly cause?: Exclude<FailureCause, "task">;
   /** Until then, this worker does not get the task. */
   readonly rest_until?: Instant;
 }

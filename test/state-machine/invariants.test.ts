@@ -148,7 +148,9 @@ function expectedGrant(machine: Machine, worker: WorkerRecord, max: number, now:
     const place = (one: WorkerRecord) => {
       const entry = entryOf(one);
       const turn = entry?.rest_until ? 2.5 : tries(one) + (awaits === "trusted" && one.failures ? 0.5 : 0);
-      return turn + (awaits === "trusted" && entry && entry.recovered_at === undefined ? 3 : 0);
+      const may_pass =
+        !entry || entry.cause === "transient" || (entry.cause === "machine" && !entry.rest_until);
+      return turn + (awaits === "trusted" && !may_pass ? 3 : 0);
     };
     return [...coordinator.workerRecords()].some(
       (other) =>

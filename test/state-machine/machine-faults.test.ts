@@ -229,6 +229,16 @@ describe("the last round", () => {
     expect(machine.task("t").error).toMatch(/^no-capable-worker/);
   });
 
+  test("waits for a busy worker, however many join after the wait", () => {
+    const machine = withTask("large", "small");
+    const fault = { ...MEMORY, fault_wait_ms: 10 * MINUTE };
+    fails(machine, "small", fault);
+    machine.pass(11 * MINUTE);
+    for (let nth = 0; nth < 128; nth++) machine.register(`late-${nth}`, { slots: 1 });
+    expect(fails(machine, "late-0", fault)).toBe(true);
+    expect(machine.task("t").status).toBe("pending");
+  });
+
   test("ends with more working machines than a task remembers", () => {
     const machine = new Machine();
     const ids = Array.from({ length: 129 }, (_, nth) => `w${1000 + nth}`);
@@ -274,7 +284,35 @@ test("a transient failure does not hand the last attempt back to the machine tha
     machine.pass(MINUTE);
     expect(machine.grant("broken", 1)).toEqual([]);
     expect(fails(machine, "healthy", { cause: "transient" })).toBe(true);
+    machine.register("healthy", { slots: 1, boot_id: `boot at ${machine.time}` });
   }
+});
+
+test("a last attempt does not wait for a machine that rests after its faults", () => {
+  const machine = new Machine();
+  machine.register("faulty", { slots: 1 });
+  machine.submit({ task_id: "t", max_attempts: 2 });
+  for (const _ of [1, 2]) {
+    machine.pass(MINUTE);
+    expect(fails(machine, "faulty", {}, HOUR)).toBe(true);
+  }
+  machine.register("healthy", { slots: 1 });
+  machine.pass(MINUTE);
+  expect(fails(machine, "healthy", { cause: "task" })).toBe(true);
+  machine.pass(MINUTE);
+  expect(machine.grant("healthy", 1)).toEqual(["t.4"]);
+});
+
+test("the rest of one worker does not move a task behind later ones for the others", () => {
+  const machine = withTask("small");
+  for (const _ of [1, 2]) {
+    machine.pass(MINUTE);
+    expect(fails(machine, "small", MEMORY, HOUR)).toBe(true);
+  }
+  machine.register("new", { slots: 1 });
+  machine.pass(HOUR);
+  machine.submit({ task_id: "later" });
+  expect(machine.grant("new", 1)).toEqual(["t.3"]);
 });
 
 test("a bulk change ends early if faults have left its tasks with many long errors", () => {

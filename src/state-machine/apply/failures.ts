@@ -47,7 +47,6 @@ export function afterFailure(
   const { worker_id, cause } = attempt;
   const serving = [...state.capacity.serving(circuit, needsOf(task))];
   const again = before?.workers.some((one) => one.worker_id === worker_id) === true;
-  const lasting = cause === undefined || fault.lacks_memory === true;
   const first_fault_at = before?.first_fault_at ?? (cause && now);
   const { fault_wait_ms = FAULT_WAIT_MS_DEFAULT } = fault;
   const overdue = first_fault_at !== undefined && now >= first_fault_at + fault_wait_ms;
@@ -65,7 +64,7 @@ export function afterFailure(
   const workers = failedWorkers(
     before?.workers ?? [],
     state.workers.get(worker_id),
-    { lasting, round, rest_until },
+    { cause: fault.lacks_memory ? undefined : cause, round, rest_until },
     serving,
   );
   if (
@@ -85,7 +84,7 @@ export function afterFailure(
   const awaits_until = awaits === "idle" ? Math.max(not_before, backoff_until) + AWAITS_IDLE_MS : latest;
   // Such a task goes to the end of the queue, because the workers that it forgets would try it before all others again.
   const forgets = workers.length > 1 && state.tasks.queue.retry_bytes >= AVOIDANCE_BYTES_MAX;
-  const queued_at = repeats || forgets ? Math.max(now, backoff_until, rest_until) : before?.queued_at;
+  const queued_at = repeats || forgets ? Math.max(now, backoff_until) : before?.queued_at;
   const avoids: Avoidance = {
     workers: forgets ? workers.filter((one) => one.worker_id === worker_id) : workers,
     backoff_until,
@@ -111,8 +110,8 @@ function restMs({ attempts }: TaskRecord, attempt: AttemptRecord, now: Instant):
 }
 
 interface Failure {
-  /** Whether a recovery of the worker would not help. */
-  readonly lasting: boolean;
+  /** Undefined if a recovery of the worker would not help. */
+  readonly cause: FailedWorker["cause"];
   readonly round: "goes-on" | "begins" | "begins-with-a-repeat";
   readonly rest_until: Instant;
 }
@@ -121,13 +120,13 @@ interface Failure {
 function failedWorkers(
   before: readonly FailedWorker[],
   worker: WorkerRecord | undefined,
-  { lasting, round, rest_until }: Failure,
+  { cause, round, rest_until }: Failure,
   serving: readonly WorkerRecord[],
 ): readonly FailedWorker[] {
   if (worker === undefined) return before;
   const { worker_id, recovered_at = 0 } = worker;
   const own = before.find((one) => one.worker_id === worker_id);
-  const may_recover = !lasting && (own === undefined || own.recovered_at === recovered_at);
+  const may_recover = cause !== undefined && (own === undefined || own.recovered_at === recovered_at);
   let others = before.filter((one) => one !== own);
   const begins =
     round === "begins" || (round === "begins-with-a-repeat" && turnOf(own, worker) === TURN.latest);
@@ -136,7 +135,7 @@ function failedWorkers(
     const online = new Set(serving.map((one) => one.worker_id));
     others = others.filter((one) => online.has(one.worker_id)).slice(0, FAILED_WORKERS_MAX - 1);
   }
-  const failed = { worker_id, rest_until, ...(may_recover && { recovered_at }) };
+  const failed = { worker_id, rest_until, ...(cause && { cause }), ...(may_recover && { recovered_at }) };
   return [...others, failed].sort((a, b) => (a.worker_id < b.worker_id ? -1 : 1));
 }
 
@@ -150,10 +149,8 @@ function allHaveTried(
   wait_end: Instant,
 ): boolean {
   const by_id = new Map(failed.map((one) => [one.worker_id, one]));
-  const awaited = serving.filter((worker) => {
-    const is_due = turnOf(by_id.get(worker.worker_id), worker) !== TURN.latest;
-    return is_due && (worker.first_registered_at ?? 0) <= wait_end;
-  });
+  const counted = serving.filter(({ first_registered_at = 0 }) => first_registered_at <= wait_end);
+  const awaited = counted.filter((worker) => turnOf(by_id.get(worker.worker_id), worker) !== TURN.latest);
   // The task cannot remember more workers.
-  return awaited.length <= Math.max(0, serving.length - FAILED_WORKERS_MAX);
+  return awaited.length <= Math.max(0, counted.length - FAILED_WORKERS_MAX);
 }

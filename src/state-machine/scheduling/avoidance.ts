@@ -27,22 +27,34 @@ export interface Rivals {
 type StoredKey = readonly [
   backs_off: number,
   awaits: Avoidance["awaits"] | "",
-  ...workers: (readonly [worker_id: string, earlier: number, rests: number, recovered_at?: Instant])[],
+  ...workers: (readonly [
+    worker_id: string,
+    earlier: number,
+    rests: number,
+    comes_last: number,
+    recovered_at?: Instant,
+  ])[],
 ];
 
 /** Each turn has two places in the order of the workers. */
 const LAST_PLACE = 2 * TURN.latest + 1;
+
+/** Whether all others go before this worker for a last attempt. Only transient failures are worth waiting for the end of a rest. */
+function comesLast({ cause, rest_until }: FailedWorker): boolean {
+  return cause === undefined || (cause === "machine" && rest_until !== undefined);
+}
 
 /** Returns what the queue needs of a task's `avoids`; undefined if any worker may take the task in its usual order. */
 export function avoidingOf(task: OpenTask): Avoiding | undefined {
   if (!isWhole(task)) return task.avoiding;
   if (task.avoids === undefined) return undefined;
   const { workers, backoff_until, awaits = "", awaits_until, queued_at } = task.avoids;
-  const listed = workers.map(({ worker_id, earlier = false, rest_until, recovered_at }) => [
-    worker_id,
-    Number(earlier),
-    Number(rest_until !== undefined),
-    ...(recovered_at === undefined ? [] : [recovered_at]),
+  const listed = workers.map((one) => [
+    one.worker_id,
+    Number(one.earlier === true),
+    Number(one.rest_until !== undefined),
+    Number(awaits === "trusted" && comesLast(one)),
+    ...(one.recovered_at === undefined ? [] : [one.recovered_at]),
   ]);
   const pauses = [backoff_until, ...workers.map((one) => one.rest_until)].filter((at) => at !== undefined);
   const times = awaits_until === undefined ? pauses : [...pauses, awaits_until];
@@ -75,18 +87,21 @@ export function avoidanceAt(avoids: Avoidance, now: Instant): Avoidance {
 export class Avoided {
   readonly awaits: StoredKey[1];
   readonly #backs_off: boolean;
-  readonly #failed = new Map<string, FailedWorker & { readonly rests: boolean }>();
+  readonly #failed = new Map<
+    string,
+    FailedWorker & { readonly rests: boolean; readonly comes_last: boolean }
+  >();
 
   constructor(key: string) {
     const [backs_off, awaits, ...workers] = JSON.parse(key) as StoredKey;
     this.#backs_off = backs_off === 1;
     this.awaits = awaits;
-    for (const [worker_id, earlier, rests, recovered_at] of workers) {
+    for (const [worker_id, earlier, rests, comes_last, recovered_at] of workers) {
       const marks = {
         ...(earlier === 1 && { earlier: true as const }),
         ...(recovered_at !== undefined && { recovered_at }),
       };
-      this.#failed.set(worker_id, { worker_id, rests: rests === 1, ...marks });
+      this.#failed.set(worker_id, { worker_id, rests: rests === 1, comes_last: comes_last === 1, ...marks });
     }
   }
 
@@ -104,14 +119,12 @@ export class Avoided {
 
   /**
    * Workers with a lower place go first, and one that rests loses its turn. Broken machines must not spend a task's last attempt.
-   * So for that, a worker comes later if its last task failed, and after all others if its failure of this task will not pass.
+   * So for that, a worker comes later if its last task failed, and still later by {@link comesLast}.
    */
   #placeOf(worker: WorkerRecord): number {
     const failed = this.#failed.get(worker.worker_id);
-    const is_last = this.awaits === "trusted";
-    const is_doubted = is_last && worker.failures !== undefined;
+    const is_doubted = this.awaits === "trusted" && worker.failures !== undefined;
     const place = failed?.rests ? LAST_PLACE : 2 * turnOf(failed, worker) + Number(is_doubted);
-    const fails_again = is_last && failed !== undefined && failed.recovered_at === undefined;
-    return fails_again ? LAST_PLACE + 1 + place : place;
+    return failed?.comes_last ? LAST_PLACE + 1 + place : place;
   }
 }
