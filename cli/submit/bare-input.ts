@@ -27,12 +27,13 @@ function knownInputs(circuit: object): readonly string[] {
   return [...named.parse(signals), ...named.parse(abi?.parameters)].map(({ name }) => rootOf(name));
 }
 
-/** Tells the field `expect` from a private input of that name by its form. The input of a program can be any JSON. */
-function isCondition(value: unknown, system: string): boolean {
+/** Tells the field `expect` from a private input of that name: a condition names a public signal or a program's output. */
+function isCondition(value: unknown, system: string, signals: readonly string[]): boolean {
   if (typeof value !== "object" || value === null || Array.isArray(value) || value instanceof ExactNumber)
     return false;
-  const takesSignals = system === "noir" || factsOf(system)?.input === "signals";
-  return takesSignals || Object.keys(value).some((name) => OUTPUT_CONDITIONS.includes(name));
+  if (system === "noir") return true;
+  const conditions = factsOf(system)?.input === "signals" ? signals : OUTPUT_CONDITIONS;
+  return Object.keys(value).some((name) => conditions.includes(rootOf(name)));
 }
 
 const wrapped = (field: string): string => `{"input":{…},"${field}":…}`;
@@ -56,7 +57,7 @@ export function checkBareInput(given: object, circuit: CircuitAnswer, place?: st
   const known = knownInputs(circuit);
   for (const name of suspects) {
     if (known.includes(name)) continue;
-    if (name === "expect" && isCondition(Object(given).expect, circuit.system ?? ""))
+    if (name === "expect" && isCondition(Object(given).expect, circuit.system ?? "", known))
       throw new SyntaxError(
         `has expect among its inputs, where it would check nothing. Write ${wrapped(name)}`,
       );

@@ -19,12 +19,14 @@ test.each([
   ["groth16", "after", { first: TASK }],
   ["groth16", "sealed", { envelope: "…" }],
 ])("for %s, %s beside bare inputs is refused, and the error shows the right form", (system, field, value) => {
-  expect(check(system, { bids: [1], [field]: value })).toThrow(`{"input":{…},"${field}":…}`);
+  const circuit = { signals: [{ name: "winner" }] };
+  expect(check(system, { bids: [1], [field]: value }, circuit)).toThrow(`{"input":{…},"${field}":…}`);
   expect(check(system, { input: { bids: [1] }, [field]: value })).not.toThrow();
 });
 
 test("a circuit may have an input called expect, and a request with files needs no input", () => {
   expect(check("groth16", { expect: "5" })).not.toThrow();
+  expect(check("groth16", { expect: { x: 1 } }, { signals: [{ name: "winner" }] })).not.toThrow();
   expect(check("sp1", { expect: { age: 18 } })).not.toThrow();
   expect(check("noir", { expect: { x: 1 } }, { abi: { parameters: [{ name: "expect" }] } })).not.toThrow();
   expect(check("groth16", { expect: { x: 1 } }, { signals: [{ name: "expect.x" }] })).not.toThrow();
