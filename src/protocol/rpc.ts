@@ -335,6 +335,7 @@ export type Declined =
       readonly code:
         | "no-leader"
         | "overloaded"
+        | "import-in-progress"
         | "not-founded"
         | "storage-lost"
         | "state-differs"

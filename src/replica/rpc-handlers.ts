@@ -99,7 +99,12 @@ const HANDLERS: Handlers = {
   },
   async "/export"({ consistency, export_id }, context) {
     const refusal = await refusalOf(consistency, context);
-    return refusal ?? streamExport(context.engine, context.cluster_id, export_id);
+    if (refusal !== undefined) return refusal;
+    // A scheduled backup would replace the whole file with a part of it.
+    const detail = consistency === "stale" ? undefined : context.engine.stateMachine.unfinishedImport;
+    if (detail !== undefined)
+      return { type: "unavailable", code: "import-in-progress", detail, retry_after_ms: 5_000 };
+    return streamExport(context.engine, context.cluster_id, export_id);
   },
   "/import": (lines, { engine }) => importLines(engine, lines),
 };

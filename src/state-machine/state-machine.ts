@@ -6,7 +6,7 @@
 import { backlogRefusal } from "./apply/backlog-limits.ts";
 import { type GrantPreview, previewGrant } from "./apply/grant.ts";
 import { type Applied, IdempotencyCache } from "./apply/idempotency.ts";
-import { importKeepsUntil } from "./apply/import.ts";
+import { importKeepsUntil, unfinishedImport } from "./apply/import.ts";
 import { type MemberChange, MemberRegister, type MemberRole } from "./apply/members.ts";
 import { Operations } from "./apply/operations.ts";
 import { prefetchSubmissions } from "./apply/tasks.ts";
@@ -130,6 +130,8 @@ export interface StateMachine {
   readonly nextDue: Instant | undefined;
   /** When `advance-tasks` is next needed: a delay or deadline passes, or the relatives of a task must be updated. */
   readonly nextAdvance: Instant | undefined;
+  /** Describes an import that has begun and not ended; undefined if there is none. */
+  readonly unfinishedImport: string | undefined;
   /** When the oldest ended task ended: see `forget-tasks`. */
   readonly firstEnded: Instant | undefined;
 
@@ -204,7 +206,7 @@ export function createStateMachine({ records }: { readonly records: Records }): 
     },
     takeChanges: () => state.takeChanges({ ...answers.positions, ...operations.stored, ...feed.stored }),
     get changedBytes() {
-      return state.changed_statement_bytes + state.files.changed_bytes;
+      return state.changed_statement_bytes - state.recounted_bytes + state.files.changed_bytes;
     },
     get changes() {
       return state.changes;
@@ -335,6 +337,9 @@ export function createStateMachine({ records }: { readonly records: Records }): 
     },
     get nextDue() {
       return state.tasks.queue.nextDue;
+    },
+    get unfinishedImport() {
+      return unfinishedImport(state);
     },
     get firstEnded() {
       const { first } = state.ended;

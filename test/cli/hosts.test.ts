@@ -110,7 +110,7 @@ describe("hosts init", () => {
     const trusted = new X509Certificate(readFileSync(join(host("authority"), "ca.pem")));
     const old = readSettings(host("coordinator-1"));
     const manual = readFileSync(join(ROOT, "docs", "operations.md"), "utf8");
-    const [steps] = /mv hosts old-hosts[^`]+/.exec(manual) ?? [];
+    const [steps] = /today=\$\(date[^`]+/.exec(manual) ?? [];
     execFileSync("sh", ["-ec", `troika() { "$NODE" "$TROIKA" "$@"; }\n${steps}`], {
       cwd: directory,
       env: { ...process.env, NODE: process.execPath, TROIKA },
@@ -119,7 +119,7 @@ describe("hosts init", () => {
       const certificate = certificateOf(name);
       expect([certificate.checkIssued(trusted), certificate.verify(trusted.publicKey)]).toEqual([true, true]);
       const { cluster_id, keys } = readSettings(host(name));
-      expect(cluster_id).toBe("restored");
+      expect(cluster_id).toMatch(/^restored-\d{8}-\d{4}$/);
       expect(keys["coordinator-1"]).not.toBe(old.keys[name]);
     }
   });

@@ -136,6 +136,11 @@ describe("POST /api/v1/cluster/import", () => {
     expect([first.status, first.body.lines, first.body.done], first.text).toEqual([202, 50, false]);
     const waits = await target.post("/events", event("TooEarly", {}));
     expect([waits.status, waits.body.code]).toEqual([503, "import-in-progress"]);
+    const partial = await target.json("/api/v1/cluster/export");
+    expect([partial.status, partial.body.code]).toEqual([503, "import-in-progress"]);
+    expect((await target.json("/api/v1/cluster")).body.warnings).toContainEqual(
+      expect.stringContaining("is not finished"),
+    );
     await target.fault(await leaderOf(target), "reset");
     await ready(target);
     const rest = lines.slice(50).join("\n");

@@ -71,6 +71,7 @@ export function clusterOf(view: ReplicaView): ClusterView {
       ...(leads ? clockWarnings(engine.logClock) : []),
       ...differencesOf(engine),
       ...fileWarnings(engine.stateMachine.files.usage),
+      ...[engine.stateMachine.unfinishedImport].filter((warning) => warning !== undefined),
     ],
   };
 }

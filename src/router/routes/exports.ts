@@ -125,7 +125,7 @@ export const exportRoutes: readonly Route[] = [
         headers: READ_HEADERS,
       },
     },
-    problems: READ_PROBLEMS,
+    problems: [...READ_PROBLEMS, "import-in-progress"],
     handle: async (context, { query }) => {
       const read = await context.cluster.export(query.consistency);
       return read.ok ? forwardStream(read.value) : read.problem;

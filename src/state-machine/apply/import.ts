@@ -74,6 +74,11 @@ export function importKeepsUntil({ rules, imported }: State): Instant | undefine
   return rules >= RULE.after && imported?.state === "begun" ? imported.time + IMPORT_PAUSE_MS : undefined;
 }
 
+export function unfinishedImport({ imported }: State): string | undefined {
+  if (imported?.state !== "begun") return undefined;
+  return `the import of export ${imported.export_id} is not finished after ${imported.lines} lines: import the same file again to continue it`;
+}
+
 export function giveUpImport(state: State): void {
   if (state.imported !== undefined) state.imported = { ...state.imported, state: "given-up" };
 }
@@ -128,7 +133,8 @@ function startImport(
   if (!neverUsed) {
     const detail =
       "an export can be imported only into a group that has never had a task, an event or an operation";
-    return refused("group-not-empty", detail);
+    const unfinished = state.rules >= RULE.after ? unfinishedImport(state) : undefined;
+    return refused("group-not-empty", unfinished ?? detail);
   }
   state.event_count = item.events_forgotten;
   state.events_forgotten = { seq: item.events_forgotten, log_index: item.events_forgotten === 0 ? 0 : index };

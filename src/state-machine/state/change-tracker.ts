@@ -45,6 +45,11 @@ export class ChangedRecords {
     this.#snapshots.delete(snapshot);
   }
 
+  /** Whether this record has changed since the last `take`. */
+  has(table: Table, key: string): boolean {
+    return this.#changed.get(table)?.has(key) === true;
+  }
+
   /** Number of records changed since the last `take`. */
   get count(): number {
     let count = 0;

@@ -56,6 +56,11 @@ export class State {
   readonly erasures: Erasures;
   /** The memory of the tasks changed since the last checkpoint. Only its growth during a command is the same on all replicas. */
   changed_statement_bytes = 0;
+  /**
+   * The part of `changed_statement_bytes` that counts a task's attempts a second time since the last checkpoint, and so takes no
+   * memory. It differs between replicas, so no rule may read it.
+   */
+  recounted_bytes = 0;
   /** The counters as read at start. The current values are in the other fields; `takeChanges` stores them. */
   readonly stored: MetaRecord;
   /** Critical events so far: the `seq` of the last one. */
@@ -200,7 +205,10 @@ export class State {
 
   /** @param before the current record, if the caller already has it */
   putTask(given: TaskRecord, before = this.task(given.task_id)): void {
-    this.changed_statement_bytes += statementBytes(given) + attemptBytes(given, this.#rules);
+    const attempt_bytes = attemptBytes(given, this.#rules);
+    this.changed_statement_bytes += statementBytes(given) + attempt_bytes;
+    if (attempt_bytes > 0 && before !== undefined && this.#changed.has("tasks", given.task_id))
+      this.recounted_bytes += attemptBytes(before, this.#rules);
     const erases = given.status === "completed" && given.input_retention === "until-proved";
     const task = erases ? this.#dropInputs(given) : given;
     this.put("tasks", task.task_id, task);
@@ -432,6 +440,7 @@ export class State {
     this.history.store();
     this.files.changed_bytes = 0;
     this.changed_statement_bytes = 0;
+    this.recounted_bytes = 0;
     const { completed, failed, cancelled, expired } = this.tasks.by_status;
     const meta: MetaRecord = {
       v: 1,
