@@ -34,7 +34,9 @@ interface Report {
 }
 
 const ROOT = fileURLToPath(new URL("../../", import.meta.url));
-const TIME_LIMIT_MS = 180_000;
+const FAULT_LIMIT_MS = 180_000;
+/** A run without a fault has the tests of many faults, and ends by itself. */
+const SOUND_LIMIT_MS = 900_000;
 
 /** Runs Node in the project and returns its output. Throws if it does not end in time. */
 function node(args: readonly string[], mutation?: string): Promise<{ code: number | null; output: string }> {
@@ -53,11 +55,12 @@ function node(args: readonly string[], mutation?: string): Promise<{ code: numbe
       output += text;
     });
   }
+  const limit_ms = mutation === undefined && !args.includes("--mutation") ? SOUND_LIMIT_MS : FAULT_LIMIT_MS;
   return new Promise((resolve, reject) => {
     const limit = setTimeout(() => {
       if (child.pid !== undefined) process.kill(-child.pid, "SIGKILL");
-      reject(new Error(`no end within ${TIME_LIMIT_MS / 1_000} s`));
-    }, TIME_LIMIT_MS);
+      reject(new Error(`no end within ${limit_ms / 1_000} s`));
+    }, limit_ms);
     child.on("error", reject);
     child.on("close", (code) => {
       clearTimeout(limit);
@@ -106,7 +109,6 @@ export function patternOf(title: string): RegExp {
 export async function unsound(killers: readonly Killer[]): Promise<readonly string[]> {
   const tests = killers.filter((killer) => killer.type === "test");
   const titles = new RegExp(tests.map(({ title }) => patternOf(title).source).join("|"));
-  // In two processes, so that each stays well within its time limit.
   const halves = Map.groupBy(new Set(tests.map(({ file }) => file)), (_, nth) => nth % 2);
   const results = (await Promise.all(Array.from(halves.values(), (files) => vitest(files, titles)))).flat();
   const complaints: string[] = [];
