@@ -22,6 +22,7 @@ class Refused(Exception):
     def __init__(self, problem: dict):
         super().__init__(f"{problem['code']}: {problem['detail']}")
         self.code = problem["code"]
+        self.founding_id = problem.get("founding_id")
 
 
 class Unavailable(Exception):

@@ -31,6 +31,9 @@ class Attempt:
         self.progress = None
         # Set when the task was cancelled or has gone to another worker.
         self.stop = threading.Event()
+        # Identifies the cluster that last confirmed the lease. A restored cluster has another id.
+        self.founding_id = None
+        self.result = self.duration_ms = self.file = None
 
 
 def factorize(attempt: Attempt):
@@ -83,6 +86,8 @@ class Worker:
         self.worker_id = f"python-{uuid.uuid4().hex[:8]}"
         self.boot_id = str(uuid.uuid4())
         self.path = f"/api/v1/workers/{self.worker_id}"
+        # The attempts whose results wait for a restored cluster, by task.
+        self.kept = {}
 
     def register(self) -> None:
         # A prover with a key of its own should announce a fixed hash, so that it gets no tasks for another key.
@@ -97,19 +102,30 @@ class Worker:
         }
         answer = call("POST", "/api/v1/workers", registration)
         if not answer["circuits"]:
-            sys.exit(f"this worker cannot prove {self.circuit}")
+            raise Refused({"code": "circuit-unknown", "detail": f"this worker cannot prove {self.circuit}"})
         self.heartbeat_s = answer["heartbeat_interval_ms"] / 1000
         log(f"registered {self.worker_id}")
 
+    def register_again(self) -> None:
+        """A restored cluster knows the circuit only after the import of the backup."""
+        while True:
+            try:
+                return self.register()
+            except Refused as error:
+                if error.code != "circuit-unknown":
+                    raise
+                log(f"waiting: {error}")
+                time.sleep(self.heartbeat_s)
+
     def ask(self, what: str, body: dict, **options) -> dict:
-        """Sends a pull or a heartbeat. The cluster forgets a worker that was silent for long."""
+        """Sends a pull or a heartbeat. The cluster forgets a worker that was silent for long, and a restored one never knew it."""
         while True:
             try:
                 return call("POST", f"{self.path}/{what}", {"boot_id": self.boot_id, **body}, **options)
             except Refused as error:
                 if error.code != "worker-unknown":
                     raise
-                self.register()
+                self.register_again()
 
     def send_heartbeats(self, attempt: Attempt, done: threading.Event) -> None:
         while not done.is_set():
@@ -120,27 +136,48 @@ class Worker:
                 # The proof goes on. Its result counts unless another worker is faster.
                 done.wait(min(self.heartbeat_s, 1))
                 continue
-            if answer["leases"][0]["directive"] != "continue":
+            directive, founding_id = answer["leases"][0]["directive"], answer.get("founding_id")
+            if directive == "continue":
+                attempt.founding_id = founding_id
+            # A restored cluster says `lost` of a lease that it has not imported, and its task may still need the result.
+            elif directive == "cancel" or founding_id == attempt.founding_id:
                 attempt.stop.set()
                 return
             done.wait(self.heartbeat_s)
 
+    def deliver(self, attempt: Attempt) -> str:
+        task_id, result = attempt.lease["task_id"], attempt.result
+        self.kept.pop(task_id, None)
+        try:
+            if isinstance(result, bytes):
+                attempt.file = attempt.file or upload(result)
+                result = {"proof": attempt.file}
+            completion = {"worker_id": self.worker_id, "duration_ms": attempt.duration_ms, **result}
+            call("POST", f"/api/v1/leases/{attempt.lease['lease_id']}/complete", completion, wait_s=SLOW_S)
+            return "completed"
+        except Refused as error:
+            if error.code == "file-not-found":
+                # The upload went to the old cluster, or has expired.
+                attempt.file = None
+            elif error.code != "lease-unknown" or error.founding_id == attempt.founding_id:
+                return f"refused ({error})"
+        self.kept[task_id] = attempt
+        return "kept"
+
     def prove_and_report(self, attempt: Attempt) -> str:
-        path = f"/api/v1/leases/{attempt.lease['lease_id']}"
+        earlier = self.kept.get(attempt.lease["task_id"])
+        if earlier:
+            attempt.result, attempt.duration_ms = earlier.result, earlier.duration_ms
+            return self.deliver(attempt)
         began = time.monotonic()
         try:
-            result = self.prove(attempt)
+            attempt.result = self.prove(attempt)
         except Exception as error:
-            call("POST", f"{path}/fail", {"worker_id": self.worker_id, **failure_of(error)})
+            failure = {"worker_id": self.worker_id, **failure_of(error)}
+            call("POST", f"/api/v1/leases/{attempt.lease['lease_id']}/fail", failure)
             return "failed"
-        if result is None:
-            return "stopped"
-        duration_ms = round(1000 * (time.monotonic() - began))
-        if isinstance(result, bytes):
-            result = {"proof": upload(result)}
-        completion = {"worker_id": self.worker_id, "duration_ms": duration_ms, **result}
-        call("POST", f"{path}/complete", completion, wait_s=SLOW_S)
-        return "completed"
+        attempt.duration_ms = round(1000 * (time.monotonic() - began))
+        return "stopped" if attempt.result is None else self.deliver(attempt)
 
     def work(self, lease: dict) -> None:
         attempt, done = Attempt(lease), threading.Event()
@@ -159,6 +196,8 @@ class Worker:
             while True:
                 for lease in self.ask("pull", {"max": 1, "wait": WAIT_S}, wait_s=WAIT_S).get("leases", []):
                     self.work(lease)
+                for task_id, attempt in list(self.kept.items()):
+                    log(f"{self.deliver(attempt)} {task_id}")
         finally:
             # The task goes to another worker at once, and spends no attempt.
             with suppress(Refused, Unavailable):

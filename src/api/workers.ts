@@ -194,7 +194,7 @@ export const heartbeatAnswer = z.object({
       directive: z
         .enum(["continue", "cancel", "lost"])
         .describe(
-          "`cancel`: the task can use no result. `lost`: stop proving, but deliver a result that is finished.",
+          "`cancel`: the task can use no result. `lost`: stop proving, but deliver a result that is finished. Go on proving if a `lost` comes with another `founding_id` than the last `continue` for this lease.",
         ),
       expires_at: time.optional(),
       max_runtime_ms: z.number().optional().describe("The current time limit. A circuit's can change."),
@@ -209,7 +209,7 @@ export const heartbeatAnswer = z.object({
     .string()
     .optional()
     .describe(
-      "Changes when the cluster is founded anew for a restore. A `lost` from another founding than the lease's is not final.",
+      "Changes when the cluster is founded anew for a restore. Keep it with each lease that gets `continue`. A `lost` with another one is not final, because the lease may yet be imported.",
     ),
   warnings,
   request_id: z.string(),

@@ -4,7 +4,7 @@ import { once } from "node:events";
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from "vitest";
 import { type Client, createClient, ExactNumber } from "../../src/client/index.ts";
 import { freePort } from "../support/ports.ts";
-import { type Cluster, eventually, leaderOf, ready, startCluster } from "./harness.ts";
+import { type Cluster, eventually, leaderOf, ownCluster, ready, startCluster } from "./harness.ts";
 
 const FOLDER = new URL("../../examples/python", import.meta.url);
 const hasPython = spawnSync("python3", ["--version"]).status === 0;
@@ -17,7 +17,11 @@ let client: Client;
 let closed: string;
 
 function python(...args: readonly string[]) {
-  const env = { ...process.env, TROIKA_URL: `${closed},${cluster.url}`, PYTHONDONTWRITEBYTECODE: "1" };
+  return pythonAt(`${closed},${cluster.url}`, args);
+}
+
+function pythonAt(urls: string, args: readonly string[]) {
+  const env = { ...process.env, TROIKA_URL: urls, PYTHONDONTWRITEBYTECODE: "1" };
   const child = spawn("python3", args, { cwd: FOLDER, env });
   const printed = { output: "", log: "" };
   child.stdout.on("data", (text) => (printed.output += text));
@@ -86,6 +90,51 @@ describe.skipIf(!hasPython)("the Python examples", { timeout: 120_000 }, () => {
     worker.child.kill("SIGTERM");
     expect((await worker.ended).code).toBe(0);
     expect(await client.tasks.get(second)).toMatchObject({ status: "pending", attempts_spent: 0, losses: 0 });
+  });
+
+  test("a restore ends no worker and loses no proof, whether or not the backup has its lease", async (context) => {
+    const options = { variables: { REPLICAS: "1", LEASE_MS: "1500" } };
+    const [old, restored] = await Promise.all([ownCluster(context, options), ownCluster(context, options)]);
+    const before = createClient({ url: old.url });
+    const after = createClient({ url: restored.url });
+    // Each proof takes one line of input, so a task that is proved twice never ends.
+    const program = [
+      "import sys, worker",
+      "class Telling(worker.Worker):",
+      "  def ask(self, *args, **options):",
+      "    answer = super().ask(*args, **options)",
+      "    worker.log(str(answer))",
+      "    return answer",
+      "def prove(attempt):",
+      "  result = input().encode()",
+      "  return None if attempt.stop.is_set() else result",
+      "Telling(sys.argv[1], prove).run()",
+    ].join("\n");
+    const start = (circuit: string) => pythonAt(`${old.url},${restored.url}`, ["-c", program, circuit]);
+    for (const name of ["early", "late", "idle"]) await before.circuits.put(name, { system: "external" });
+    const first = await before.tasks.submit("early", { input: {} });
+    const second = await before.tasks.submit("late", { input: {} });
+    const [early, idle] = [start("early"), start("idle")];
+    await Promise.all([early.logs("'continue'"), idle.logs("registered")]);
+    const backup = await (await old.fetch("/api/v1/cluster/export")).text();
+    const late = start("late");
+    await late.logs("'continue'");
+
+    await old.stop();
+    await Promise.all([early, late, idle].map((worker) => worker.logs("waiting: circuit-unknown")));
+    early.child.stdin.write("early\n");
+    await early.logs(`kept ${first.task_id}`);
+    await after.cluster.import(backup);
+    await late.logs("'lost'");
+    late.child.stdin.write("late\n");
+    const third = await after.tasks.submit("idle", { input: {} });
+    idle.child.stdin.write("idle\n");
+    await late.logs(`kept ${second.task_id}`);
+    for (const { task_id } of [first, second, third])
+      await eventually(
+        "it is completed",
+        async () => (await after.tasks.get(task_id)).status === "completed",
+      );
   });
 
   test("a failure names its cause", async () => {

@@ -218,7 +218,7 @@ export const workerRoutes: readonly Route[] = [
     tag: "Provers",
     summary: "Extend leases",
     description:
-      "List every lease that the worker works on. Stop the work on a lease with the directive `cancel` or `lost`. After 404 `worker-unknown`, register again and go on listing the leases: they are resumed unless another worker has their tasks. An invalid `progress`, `phase` or `note` does not fail the request: it is corrected or ignored, and named in `warnings`.",
+      "List every lease that the worker works on. Stop the work on a lease with the directive `cancel`, or with `lost` if `founding_id` is that of the lease's last `continue`. Another `founding_id` means a restored cluster, which may still need the result. After 404 `worker-unknown`, register again until the circuits are accepted, and go on listing the leases: they are resumed unless another worker has their tasks. An invalid `progress`, `phase` or `note` does not fail the request: it is corrected or ignored, and named in `warnings`.",
     body: heartbeat,
     repairs: reportRepairs,
     // Each of a thousand leases can have a note, for example that the store refuses its result.
