@@ -138,6 +138,7 @@ describe("POST /api/v1/cluster/import", () => {
     expect([waits.status, waits.body.code]).toEqual([503, "import-in-progress"]);
     const partial = await target.json("/api/v1/cluster/export");
     expect([partial.status, partial.body.code]).toEqual([503, "import-in-progress"]);
+    expect(partial.body.detail).toMatch(/import the same file again to continue it$/);
     expect((await target.json("/api/v1/cluster")).body.warnings).toContainEqual(
       expect.stringContaining("is not finished"),
     );

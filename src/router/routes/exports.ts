@@ -139,7 +139,7 @@ export const exportRoutes: readonly Route[] = [
     tag: "Cluster",
     summary: "Import an export into an empty cluster",
     description:
-      "The body is a complete export, or a part of one with `from_line` and `export_id`. Each line is imported once: if a request fails, send it again, and the import continues where it stopped. During the import, new tasks, events and operations are refused with 503 `import-in-progress`. If no line arrives for ten minutes, the import is abandoned and the cluster accepts them again. Blank lines are not counted. Events keep their `seq`, tasks their ids, and operations their `log_index`; later operations get higher ones, of 15 digits. All leases are released. Proofs are not verified again.",
+      "The body is a complete export, or a part of one with `from_line` and `export_id`. Each line is imported once: if a request fails, send it again, and the import continues where it stopped. During the import, new tasks, events and operations are refused with 503 `import-in-progress`. If no line arrives for ten minutes, the import is abandoned and the cluster accepts them again. Blank lines are not counted. Events keep their `seq`, tasks their ids, and operations their `log_index`; later operations get higher ones, of 15 digits. Each lease waits two lease periods for its worker, and is then released. Proofs are not verified again.",
     query: importParameters,
     documentedBody: z.string(),
     bodyType: "application/x-ndjson",
