@@ -9,7 +9,7 @@
  */
 
 /** The newest rules that this code knows. */
-export const RULES_VERSION = 9;
+export const RULES_VERSION = 10;
 
 /**
  * The version from which each rule holds. Code compares with these names, as in `rules >= RULE.resumesLeases`. What only older
@@ -79,4 +79,6 @@ export const RULE = {
   sealedTasks: 9,
   /** Unfinished uploads count only against the room of their own token. */
   separatesUploads: 9,
+
+  // Rules 10, in alphabetical order.
 } as const;
