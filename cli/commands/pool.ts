@@ -29,6 +29,7 @@ const SETTINGS: readonly (readonly [variable: string, flag: string, meaning: str
   ["ARTIFACTS_GB", "--artifacts-gb <n>", "limit for the files of circuits; by default 20"],
   ["SPOOL_DIR", "--spool-dir <dir>", "where undelivered results are kept; by default beside the downloads"],
   ["DRAIN_MS", "--drain-ms <n>", "time to finish proofs after SIGTERM; by default one lease period"],
+  ["IDLE_EXIT_MS", "--idle-exit-ms <n>", "end after so long without work; by default never"],
   ["METRICS_PORT", "--metrics-port <port>", "serve /metrics on this port"],
   ["METRICS_HOST", "--metrics-host <host>", "address for /metrics; by default all interfaces"],
 ];

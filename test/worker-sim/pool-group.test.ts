@@ -151,3 +151,19 @@ test("a command is a worker of its own, which reports progress, is stopped on re
   await ended;
   expect(readdirSync(join(directory, "cache", "held"))).toEqual([]);
 });
+
+test("with IDLE_EXIT_MS, a pool outlasts a longer download and a longer proof, and then ends by itself", async () => {
+  server.answer = (path, response) => {
+    if (!path.endsWith(".zkey")) return false;
+    setTimeout(() => response.end(server.files.get("/preimage.zkey")), 1_300);
+    return true;
+  };
+  coordinator.circuits.push(registerPreimage(server, "age-v1"));
+  const { job } = preimageJob("age-v1");
+  coordinator.queue.push(job);
+  const run = ["sh", "-c", `sleep 1.3; echo '{"proof":{},"public":["1"]}'`];
+  await start({ circuits: { "age-v1": { run } } }, { CIRCUITS: "age-v1", IDLE_EXIT_MS: "1000" });
+  await ended;
+  expect([...coordinator.completed.keys()]).toEqual([job.task_id]);
+  expect(log.join("\n")).toContain("no work, so the pool ends");
+});

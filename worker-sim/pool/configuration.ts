@@ -38,6 +38,8 @@ export interface PoolConfiguration extends MachineLimits {
   readonly log_sealed_errors?: true;
   /** How long the pool waits for its proofs when it is stopped; one lease period if absent. */
   readonly drain_ms?: number;
+  /** The pool ends after so long without work; never if absent. */
+  readonly idle_exit_ms?: number;
   /** Port of `/metrics`; 0 chooses a free port. If absent, there are no metrics. */
   readonly metrics_port?: number;
   /** Address of `/metrics`; all interfaces if absent. */
@@ -48,6 +50,8 @@ const DEFAULT_URL = "http://localhost:8080";
 const THREADS_MAX = 256;
 /** A drain may take as long as a proof may run. */
 const DRAIN_MS_MAX = 7 * 24 * 3_600_000;
+/** A pool needs about a second to get its first task. A smaller number was probably meant as seconds. */
+const IDLE_EXIT_MS_MIN = 1_000;
 /** A worker may have 32 labels, and the pool adds four. */
 const LABELS_MAX = 28;
 const PORT_MAX = 65_535;
@@ -123,6 +127,7 @@ export function readPoolConfiguration(env: NodeJS.ProcessEnv): PoolConfiguration
   const proof_cores = wholeNumber("PROOF_CORES", env.PROOF_CORES, 1, THREADS_MAX);
   const prefetch = wholeNumber("PREFETCH", env.PREFETCH, 0, THREADS_MAX);
   const drain_ms = wholeNumber("DRAIN_MS", env.DRAIN_MS, 0, DRAIN_MS_MAX);
+  const idle_exit_ms = wholeNumber("IDLE_EXIT_MS", env.IDLE_EXIT_MS, IDLE_EXIT_MS_MIN, DRAIN_MS_MAX);
   const circuits = circuitNames(env.CIRCUITS);
   const provers = env.PROVERS_FILE ? readProversFile(env.PROVERS_FILE) : undefined;
   const artifacts_gb = wholeNumber("ARTIFACTS_GB", env.ARTIFACTS_GB, 1, ARTIFACTS_GB_MAX);
@@ -144,6 +149,7 @@ export function readPoolConfiguration(env: NodeJS.ProcessEnv): PoolConfiguration
     ...(isOn("LOG_SEALED_ERRORS", env.LOG_SEALED_ERRORS) ? { log_sealed_errors: true } : {}),
     ...(prefetch === undefined ? {} : { prefetch }),
     ...(drain_ms === undefined ? {} : { drain_ms }),
+    ...(idle_exit_ms === undefined ? {} : { idle_exit_ms }),
     ...(circuits === undefined ? {} : { circuits }),
     ...(provers === undefined ? {} : { provers }),
     ...(env.ARTIFACTS_DIR ? { artifacts_dir: env.ARTIFACTS_DIR } : {}),

@@ -18,8 +18,10 @@ import { fetchTaskFiles, OUTPUT_FILE } from "../prover/task-files.ts";
 import { poolIdentities } from "../sealed/unsealing.ts";
 import { deliverSpool } from "./delivery.ts";
 import { functionInput } from "./function-input.ts";
+import { drainWhenIdle } from "./idle-exit.ts";
 import { createPoolLog, type PoolLog } from "./log.ts";
 import { Machine } from "./machine.ts";
+import { PoolMetrics } from "./metrics.ts";
 import { createPool } from "./pool.ts";
 import { pause } from "./session.ts";
 import { openStorage, type Storage } from "./storage.ts";
@@ -113,11 +115,13 @@ export interface PoolOptions extends ClientOptions {
   readonly signal?: AbortSignal;
   /** The time to finish proofs after `signal`; one lease period by default. */
   readonly drain_ms?: number;
+  /** Ends the pool after so long without work, once its spool is empty; never by default. */
+  readonly idle_exit_ms?: number;
   /** Writes to stdout by default. */
   readonly log?: PoolLog;
 }
 
-/** Runs until `signal` is aborted. Rejects if a circuit does not exist, or if the coordinator refuses the pool. */
+/** Runs until `signal` is aborted or `idle_exit_ms` is over. Rejects if a circuit does not exist, or if the coordinator refuses the pool. */
 export async function runPool(given: PoolOptions): Promise<void> {
   const file = given.token_file ?? (given.token === undefined ? process.env.TROIKA_TOKEN_FILE : undefined);
   const options = file ? { ...given, token: tokenFile(file) } : given;
@@ -161,8 +165,10 @@ async function work(
     announced.push({ name, vk_hash: circuit.vk_hash });
     if (circuit.source === "registered" && !isVerified(circuit.system)) external.add(name);
   }
+  const metrics = new PoolMetrics();
   const pool = createPool({
     client,
+    metrics,
     prover: {
       circuits: announced,
       takesTurn: () => true,
@@ -207,9 +213,15 @@ async function work(
   });
   if (signal.aborted) return;
   signal.addEventListener("abort", pool.drain, { once: true });
+  const over = new AbortController();
+  const { idle_exit_ms } = options;
+  const isBusy = () => pool.held > 0;
+  if (idle_exit_ms !== undefined)
+    void drainWhenIdle({ idle_exit_ms, isBusy, metrics, spool, drain: pool.drain, log, signal: over.signal });
   try {
     await pool.run();
   } finally {
+    over.abort();
     signal.removeEventListener("abort", pool.drain);
   }
 }

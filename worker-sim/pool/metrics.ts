@@ -17,7 +17,11 @@ export class PoolMetrics {
   readonly #proving = new Map<string, Histogram>();
 
   ended(outcome: Outcome): void {
-    this.#ended.set(outcome, (this.#ended.get(outcome) ?? 0) + 1);
+    this.#ended.set(outcome, this.count(outcome) + 1);
+  }
+
+  count(outcome: Outcome): number {
+    return this.#ended.get(outcome) ?? 0;
   }
 
   proved(circuit: string, duration_ms: number): void {

@@ -14,6 +14,7 @@ import { MEMORY_PER_ROW } from "../prover/noir/prover.ts";
 import { poolIdentities } from "../sealed/unsealing.ts";
 import type { PoolConfiguration } from "./configuration.ts";
 import { deliverSpool } from "./delivery.ts";
+import { drainWhenIdle } from "./idle-exit.ts";
 import type { PoolLog } from "./log.ts";
 import { Machine, MEMORY_PER_KEY_BYTE } from "./machine.ts";
 import type { PoolMetrics } from "./metrics.ts";
@@ -36,7 +37,7 @@ export type PoolGroup = Pick<Pool, "held" | "slots" | "run" | "drain">;
 
 export async function createPoolGroup(options: PoolGroupOptions): Promise<PoolGroup> {
   const { configuration, client, metrics, log, env, read_every_ms } = options;
-  const { worker_id, threads, circuits, provers, drain_ms, prefetch } = configuration;
+  const { worker_id, threads, circuits, provers, drain_ms, idle_exit_ms, prefetch } = configuration;
   const { groups = [], hosts = {} } = provers ?? {};
   const identities = await poolIdentities(configuration.identity_file);
   if (groups.length > 0) {
@@ -112,23 +113,31 @@ export async function createPoolGroup(options: PoolGroupOptions): Promise<PoolGr
     return commands.get(name) ?? (inThreads ? first : undefined);
   }
 
+  const held = () => subpools.reduce((sum, { pool }) => sum + pool.held, 0);
+  function drain(): void {
+    for (const { pool } of subpools) pool.drain();
+  }
+
   return {
     get held() {
-      return subpools.reduce((sum, { pool }) => sum + pool.held, 0);
+      return held();
     },
     get slots() {
       return subpools.reduce((sum, { pool }) => sum + pool.slots, 0);
     },
-    drain() {
-      for (const { pool } of subpools) pool.drain();
-    },
+    drain,
     async run() {
+      const downloading = new Set<RegisteredCircuit>();
+      const isBusy = () => held() > 0 || downloading.size > 0;
+      if (idle_exit_ms !== undefined)
+        void drainWhenIdle({ idle_exit_ms, isBusy, metrics, spool, drain, log, signal: over.signal });
       const following = followCircuits({
         client,
         cache,
         log,
         signal: over.signal,
         subpoolOf,
+        downloading,
         messages: () => subpools.reduce((sum, { pool }) => sum + (pool.hints?.messages ?? 0), 0),
         nextMessage: () => {
           const open = subpools.flatMap(({ pool }) => (pool.hints?.open ? [pool.hints.next] : []));

@@ -259,6 +259,8 @@ export function createPool(options: PoolOptions): Pool {
   async function drainPool(drain_ms: number): Promise<void> {
     log("draining", { held: jobs.size, drain_ms });
     const deadline = sleep(drain_ms, undefined, { signal: ended.signal }).catch(() => {});
+    // An idle pool begins no proof with a lease that is already on its way.
+    if (jobs.size === 0) runner.close();
     // The drain request comes first: a lease that is granted after the pull was aborted would be lost.
     const drained = client.workers.drain(worker_id, { retry_for_ms: CLOSING_MS, signal: ended.signal });
     await Promise.race([drained.catch(() => {}), deadline]);

@@ -46,6 +46,8 @@ export interface FollowOptions {
   readonly messages: () => number;
   /** Returns undefined while the coordinator cannot send messages. Then the list is polled. */
   readonly nextMessage: () => Promise<void> | undefined;
+  /** Holds the circuits whose files are being downloaded. */
+  readonly downloading: Set<RegisteredCircuit>;
   /** The least time between two reads of the list; 10 s by default. */
   readonly read_every_ms?: number;
 }
@@ -62,7 +64,7 @@ interface Known {
 
 /** Runs until `signal` is aborted. */
 export async function followCircuits(options: FollowOptions): Promise<void> {
-  const { client, cache, log, signal, subpoolOf, messages, nextMessage } = options;
+  const { client, cache, log, signal, subpoolOf, messages, nextMessage, downloading } = options;
   const { read_every_ms = READ_EVERY_MS } = options;
   const known = new Map<string, Known>();
 
@@ -76,7 +78,8 @@ export async function followCircuits(options: FollowOptions): Promise<void> {
         throw new ProverError("unknown-circuit", message);
       }
       subpool.assertFits?.(name);
-      await filesOf(circuit, cache);
+      downloading.add(circuit);
+      await filesOf(circuit, cache).finally(() => downloading.delete(circuit));
       if (known.get(name) !== entry) return;
       subpool.prover.add(circuit);
       entry.state = "served";

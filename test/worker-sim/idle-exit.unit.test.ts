@@ -1,0 +1,58 @@
+/** When a pool with `IDLE_EXIT_MS` ends. Each call of `isBusy` is one look, which stands for 100 ms. */
+import { expect, test } from "vitest";
+import { drainWhenIdle } from "../../worker-sim/pool/idle-exit.ts";
+import { PoolMetrics } from "../../worker-sim/pool/metrics.ts";
+import type { Spool } from "../../worker-sim/pool/spool.ts";
+
+type Spooled = Pick<Spool, "kept" | "redeliveries">;
+const result = {
+  worker_id: "w",
+  lease_id: "t.1",
+  task_id: "t",
+  proof: {},
+  public_inputs: [],
+  duration_ms: 1,
+};
+
+async function looksUntilDrained(isBusy: (look: number, metrics: PoolMetrics, spool: Spooled) => boolean) {
+  const metrics = new PoolMetrics();
+  const spool: Spooled = { kept: new Map(), redeliveries: new Map() };
+  let looks = 0;
+  let drained_at: number | undefined;
+  await drainWhenIdle({
+    idle_exit_ms: 300,
+    isBusy: () => isBusy(++looks, metrics, spool),
+    metrics,
+    spool,
+    drain: () => {
+      drained_at = looks;
+    },
+    log: () => {},
+    signal: new AbortController().signal,
+  });
+  return drained_at;
+}
+
+test.concurrent.each([
+  ["taken", 6],
+  ["failed", 4],
+] as const)("only an accepted proof restarts the time: an attempt that was %s", async (outcome, looks) => {
+  const isBusy = (look: number, metrics: PoolMetrics) => {
+    if (look === 3) metrics.ended(outcome);
+    return look === 3;
+  };
+  expect(await looksUntilDrained(isBusy)).toBe(looks);
+});
+
+test.concurrent("a pool stays until the results of its spool are delivered", async () => {
+  const looks = await looksUntilDrained((look, _, { kept, redeliveries }) => {
+    if (look === 1) kept.set("t", result);
+    if (look === 4) {
+      kept.clear();
+      redeliveries.set("t", { result: { ...result, foreign: false }, completed: Promise.resolve(true) });
+    }
+    if (look === 6) redeliveries.clear();
+    return false;
+  });
+  expect(looks).toBe(6);
+});

@@ -1,0 +1,43 @@
+/** Ends a pool that has had no work for a set time. An autoscaler cannot tell which machine is idle, but the machine can. */
+import { setTimeout as sleep } from "node:timers/promises";
+import type { PoolLog } from "./log.ts";
+import type { PoolMetrics } from "./metrics.ts";
+import type { Spool } from "./spool.ts";
+
+const LOOK_EVERY_MS = 100;
+
+export interface IdleExitOptions {
+  readonly idle_exit_ms: number;
+  /** Whether the pool holds a lease or downloads a circuit. */
+  readonly isBusy: () => boolean;
+  readonly metrics: Pick<PoolMetrics, "count">;
+  readonly spool: Pick<Spool, "kept" | "redeliveries">;
+  readonly drain: () => void;
+  readonly log: PoolLog;
+  readonly signal: AbortSignal;
+}
+
+/**
+ * Calls `drain` when the pool has been idle for `idle_exit_ms` since its last accepted proof. A failure does not restart that time,
+ * because the retries of a task that no machine can prove would keep every machine rented.
+ */
+export async function drainWhenIdle(options: IdleExitOptions): Promise<void> {
+  const { idle_exit_ms, isBusy, metrics, spool, drain, log, signal } = options;
+  let idle_ms = 0;
+  let proofs = 0;
+  let warned = false;
+  while (await sleep(LOOK_EVERY_MS, true, { signal }).catch(() => false)) {
+    if (metrics.count("taken") > proofs) idle_ms = 0;
+    proofs = metrics.count("taken");
+    if (isBusy()) continue;
+    idle_ms += LOOK_EVERY_MS;
+    if (idle_ms < idle_exit_ms) continue;
+    const results = spool.kept.size + spool.redeliveries.size;
+    if (results === 0) {
+      log("no work, so the pool ends", { idle_exit_ms });
+      return drain();
+    }
+    if (!warned) log("no work, but the pool stays until its spool is empty", { results }, "warn");
+    warned = true;
+  }
+}
