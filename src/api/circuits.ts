@@ -1,6 +1,7 @@
 /** Schemas for circuits: those in the code, and those that operators register. */
 import { z } from "zod";
 import type { circuitDefinition } from "../proofs/registered/index.ts";
+import type { DEFINITION_RULES } from "../state-machine/versions.ts";
 import { consistencyParameter, identifier, limitParameter, listOf } from "./fields.ts";
 
 const name = z.string();
@@ -90,6 +91,18 @@ export type CircuitPaused = z.output<typeof circuitPaused>;
 
 /** Body of `PUT /api/v1/circuits/{name}`. */
 export type CircuitDefinition = z.input<typeof circuitDefinition>;
+
+type Stored = z.output<typeof circuitDefinition>;
+type FieldOf<Union> = Union extends unknown ? keyof Union : never;
+type Complete<
+  Table extends {
+    readonly systems: Record<Stored["system"], number>;
+    readonly fields: Record<FieldOf<Stored>, number>;
+    readonly artifact: Record<keyof Stored["artifacts"][string], number>;
+  },
+> = Table;
+/** A proof system or a field without a row in `DEFINITION_RULES` is a type error here. The state machine cannot import their types. */
+export type DefinitionRules = Complete<typeof DEFINITION_RULES>;
 
 export const circuitParameters = z.object({ consistency: consistencyParameter });
 export const circuitListParameters = circuitParameters.extend({

@@ -68,15 +68,9 @@ export const RULE = {
   duplicatesAddTags: 9,
   /** The event of a task whose attempt has ended without a proof says why. */
   eventsNameFailures: 9,
-  /** An input can be stored as JSON text. Routers of older versions would hand it to its prover letter by letter. */
-  inputsAsText: 9,
   /** A file lists the newest tasks that refer to it, and a refusal gives the name that the file has in the task. */
   namesFileUsers: 9,
-  /** Routers of older versions cannot read a definition with a newer system or field, and would fail its tasks. */
-  newerDefinitions: 9,
   reportsFailedDeletions: 9,
-  /** A sealed task goes only to workers with its key. */
-  sealedTasks: 9,
   /** Unfinished uploads count only against the room of their own token. */
   separatesUploads: 9,
 

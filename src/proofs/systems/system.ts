@@ -1,5 +1,5 @@
 // What Troika needs to know about a proof system. To add one: write its folder, state its traits in `catalog.ts`, and follow the compiler
-// to `index.ts`. `circom/system.ts` makes a system of a protocol with verifying keys, and `zkvm/system.ts` one of a zkVM.
+// to `index.ts` and `DEFINITION_RULES`. `circom/system.ts` makes a system of a protocol with verifying keys, and `zkvm/system.ts` one of a zkVM.
 
 import type { z } from "zod";
 import type { CanonicalInput } from "../circuit.ts";

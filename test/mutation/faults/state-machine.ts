@@ -215,8 +215,8 @@ export const stateMachine: readonly Mutation[] = [
     id: "import-interrupted",
     fault: "others write into a group while an export is taken in",
     file: "src/state-machine/apply/import.ts",
-    before: "!CREATING.has(type)) return undefined;",
-    after: '!CREATING.has(type) || type === "append-event") return undefined;',
+    before: "!creates) return undefined;",
+    after: '!creates || command.type === "append-event") return undefined;',
     killer: test(
       "test/state-machine/export.test.ts",
       "refuses other writes until it is complete or has stopped for a while",
