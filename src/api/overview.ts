@@ -82,6 +82,11 @@ const circuitOverview = z.object({
   leased: count.describe("Tasks that a worker has."),
   provers: count.describe("Workers that take tasks of this circuit: they are neither dead nor draining."),
   slots: count.describe("Task slots of these workers. A worker with several circuits counts for each."),
+  finish_ms: count
+    .optional()
+    .describe(
+      "Estimated time until these slots have finished the running and due tasks, if no other circuit uses them. Absent without such tasks, without a worker, and before the first proof.",
+    ),
 });
 export type CircuitOverview = z.output<typeof circuitOverview>;
 

@@ -93,6 +93,8 @@ export interface Configuration {
   readonly file_hold_ms: number;
   /** Faults of machines end a task only when this time has passed since its first such fault. */
   readonly machine_fault_wait_ms: number;
+  /** The time in which the slots of `troika_circuit_wanted_slots` would do a circuit's work. */
+  readonly scaling_target_ms: number;
   readonly retention_ms: number;
   /** How long new tasks keep their input and blinding. */
   readonly input_retention: Variables["INPUT_RETENTION"];
@@ -261,6 +263,7 @@ function withDefaults(given: Variables): Configuration {
     file_part_kib: given.FILE_PART_KIB ?? 8_192,
     file_hold_ms: given.FILE_HOLD_MS ?? DAY_MS,
     machine_fault_wait_ms: given.MACHINE_FAULT_WAIT_MS ?? (isLocal ? LOCAL_FAULT_WAIT_MS : DAY_MS),
+    scaling_target_ms: given.SCALING_TARGET_MS ?? 600_000,
     retention_ms: given.RETENTION_MS ?? 7 * DAY_MS,
     input_retention: given.INPUT_RETENTION,
     operation_ttl_ms: given.OPERATION_TTL_MS ?? 7 * DAY_MS,

@@ -217,6 +217,7 @@ export const variables = z.object({
   FILE_PART_KIB: wholeNumber(1, 65_536, "KiB"),
   FILE_HOLD_MS: milliseconds(1_000, DAY_MS),
   MACHINE_FAULT_WAIT_MS: milliseconds(0, YEAR_MS),
+  SCALING_TARGET_MS: milliseconds(1_000, YEAR_MS),
   RETENTION_MS: milliseconds(1_000, 10 * YEAR_MS),
   INPUT_RETENTION: oneOf(["until-deleted", "until-proved"]).default("until-deleted"),
   OPERATION_TTL_MS: milliseconds(1_000, 10 * YEAR_MS),

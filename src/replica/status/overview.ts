@@ -9,7 +9,7 @@ import type { Engine } from "../engine.ts";
 import { clusterOf, leadershipOf } from "./cluster-view.ts";
 import { partitionState, type ReplicaView, reasonOf } from "./health.ts";
 
-/** Bounds the size of the overview, in which a circuit needs at most 320 bytes. */
+/** Bounds the size of the overview, in which a circuit needs at most 350 bytes. */
 const CIRCUITS_MAX = 200;
 const FAILING_WORKERS_MAX = 10;
 
@@ -37,7 +37,7 @@ export async function reportOf(view: ReplicaView, engine: Engine): Promise<Repli
       quorum,
       failures_tolerated_now: failures_tolerated_now ?? undefined,
       warnings,
-      ...queueOf(engine, engine.logClock.estimate()),
+      ...queueOf(view, engine),
     },
     // This comes last, because the engine may change while the file is read. A host that cannot read it accepts no token.
     tokens_digest: await view.configuration.currentTokens?.().then(digestOfTokens, () => undefined),
@@ -76,17 +76,22 @@ function replicaOf(view: ReplicaView, engine: Engine): ReplicaReport["replica"] 
   };
 }
 
-function queueOf({ stateMachine }: Engine, now: number): Omit<ClusterReport, "warnings"> {
+function queueOf(view: ReplicaView, { stateMachine, logClock }: Engine): Omit<ClusterReport, "warnings"> {
+  const now = logClock.estimate();
   const { counts } = stateMachine;
   const circuits = counts.circuits.toSorted((a, b) => work(b) - work(a) || (a.name < b.name ? -1 : 1));
   const demand = stateMachine.demand(now);
+  const workloads = stateMachine.workloads(now, view.configuration.scaling_target_ms);
+  function overviewOf({ name, ...counted }: CircuitCounts): [string, CircuitOverview] {
+    const since = demand.get(name)?.due_since;
+    const waiting_since = since === undefined ? undefined : new Date(since).toISOString();
+    return [name, { ...counted, waiting_since, finish_ms: workloads.get(name)?.finish_ms }];
+  }
   const omitted = circuits.length - CIRCUITS_MAX;
   return {
     tasks: { ...counts.tasks },
     backlog: counts.backlog,
-    circuits: Object.fromEntries(
-      circuits.slice(0, CIRCUITS_MAX).map((one) => withoutName(one, demand.get(one.name)?.due_since)),
-    ),
+    circuits: Object.fromEntries(circuits.slice(0, CIRCUITS_MAX).map(overviewOf)),
     circuits_omitted: omitted > 0 ? omitted : undefined,
     workers: counts.workers,
     failing_workers: failingWorkers(stateMachine),
@@ -108,8 +113,4 @@ function failingWorkers(stateMachine: StateMachine): ClusterReport["failing_work
 
 function work({ waiting, leased }: CircuitCounts): number {
   return waiting + leased;
-}
-
-function withoutName({ name, ...rest }: CircuitCounts, since: number | undefined): [string, CircuitOverview] {
-  return [name, since === undefined ? rest : { ...rest, waiting_since: new Date(since).toISOString() }];
 }

@@ -6,7 +6,7 @@
 import type { Avoiding, OpenTask } from "../record-store.ts";
 import type { Instant, MetaRecord, WorkerRecord } from "../records.ts";
 import { RULE } from "../rules.ts";
-import type { Rivals } from "./avoidance.ts";
+import { avoidingOf, type Rivals } from "./avoidance.ts";
 import { Heap } from "./heap.ts";
 import { type Lane, Lanes } from "./lanes.ts";
 import { needsOf, type Traited } from "./needs.ts";
@@ -29,6 +29,7 @@ export interface Waiting {
   readonly group: RetryGroup<Waiting> | undefined;
   /** Workers that had a lease of the task. Only rules before version 9 need them. */
   readonly tried_by: readonly string[];
+  readonly failed_twice: boolean;
   /** False while the entry is taken out of the heaps by `pop`. */
   queued: "ready" | "delayed" | false;
 }
@@ -69,6 +70,10 @@ function dueSince({ created_at, not_before }: Waiting): Instant {
 
 function waitsLonger(a: Waiting, b: Waiting): boolean {
   return dueSince(a) < dueSince(b);
+}
+
+export function hasFailedTwice(task: OpenTask): boolean {
+  return task.attempts.length >= 2 && avoidingOf(task) !== undefined;
 }
 
 /** The tasks of a circuit whose delay or backoff is over. */
@@ -161,8 +166,10 @@ export class WaitingQueue {
       queued_at: avoiding?.queued_at ?? created_at,
       group: avoiding?.key ? this.#enterRetries(lane, avoiding.key) : undefined,
       tried_by,
+      failed_twice: hasFailedTwice(task),
       queued: false,
     };
+    if (!entry.failed_twice) lane.promising++;
     this.#waiting.set(task_id, entry);
     this.by_circuit.add(circuit, 1);
     const by_age = this.#by_age.get(circuit) ?? new Heap(waitsLonger);
@@ -201,7 +208,8 @@ export class WaitingQueue {
     this.#bytes += lanes.bytes - bytes;
     if (this.by_circuit.get(circuit) === 0) this.#lanes.delete(circuit);
     this.#trimAges(circuit);
-    if (entry.queued === "delayed") this.#delayed_by_circuit.add(circuit, -1);
+    if (entry.queued === "delayed") this.#countDelayed(entry, -1);
+    if (!entry.failed_twice) lane.promising--;
     if (!entry.queued) return;
     this.#stale++;
     if (this.#stale > this.#waiting.size + STALE_MAX) this.#clean();
@@ -293,11 +301,7 @@ export class WaitingQueue {
   /** Returns the due tasks of each circuit. It looks only at tasks whose delay has ended since the last grant. */
   demand(now: Instant): ReadonlyMap<string, Demand> {
     const fallen_due = new Tally();
-    this.#delayed.walk((entry) => {
-      if (entry.not_before > now) return false;
-      if (this.#counts(entry)) fallen_due.add(entry.circuit, 1);
-      return true;
-    });
+    this.#eachFallenDue(now, ({ circuit }) => fallen_due.add(circuit, 1));
     const demands = new Map<string, Demand>();
     for (const [circuit, by_age] of this.#by_age) {
       const oldest = by_age.peek();
@@ -306,6 +310,32 @@ export class WaitingQueue {
       if (oldest !== undefined && due > 0) demands.set(circuit, { due, due_since: dueSince(oldest) });
     }
     return demands;
+  }
+
+  /** Counts the due tasks of each circuit that have not failed twice, and that one of its workers can take. */
+  promising(now: Instant, workersOf: (circuit: string) => Iterable<Traited>): Tally {
+    const tasks = new Tally();
+    const served = new Set<Lane<Waiting>>();
+    for (const [circuit, lanes] of this.#lanes) {
+      const met = new Set(Array.from(workersOf(circuit), (worker) => lanes.metBy(worker)).flat());
+      for (const lane of [...met].flatMap((needs) => [...lanes.withNeeds(needs)])) {
+        served.add(lane);
+        tasks.add(circuit, lane.promising);
+      }
+    }
+    this.#eachFallenDue(now, ({ circuit, lane, failed_twice }) => {
+      if (!failed_twice && served.has(lane)) tasks.add(circuit, 1);
+    });
+    return tasks;
+  }
+
+  /** Visits the tasks that still count as delayed although they are due. */
+  #eachFallenDue(now: Instant, visit: (entry: Waiting) => void): void {
+    this.#delayed.walk((entry) => {
+      if (entry.not_before > now) return false;
+      if (this.#counts(entry)) visit(entry);
+      return true;
+    });
   }
 
   /** The needs of a circuit's tasks that a worker meets, and the number of tasks with other needs. */
@@ -334,13 +364,17 @@ export class WaitingQueue {
 
   restore(entry: Waiting, now: Instant): void {
     const delayed = entry.not_before > now;
-    if (delayed !== (entry.queued === "delayed"))
-      this.#delayed_by_circuit.add(entry.circuit, delayed ? 1 : -1);
+    if (delayed !== (entry.queued === "delayed")) this.#countDelayed(entry, delayed ? 1 : -1);
     entry.queued = delayed ? "delayed" : "ready";
     const { lane, group } = entry;
     if (delayed) this.#delayed.push(entry);
     else if (group === undefined) lane.ready.push(entry);
     else lane.retries?.push(group, entry);
+  }
+
+  #countDelayed({ circuit, lane, failed_twice }: Waiting, more: 1 | -1): void {
+    this.#delayed_by_circuit.add(circuit, more);
+    if (!failed_twice) lane.promising -= more;
   }
 
   /** Number of entries in memory, including stale ones. */

@@ -1,0 +1,101 @@
+/** How much work each circuit has: the slots that an autoscaler should provide, and the time until the work is done. */
+import { PARENTS_CAPABILITY } from "../graph-records.ts";
+import type { Instant } from "../records.ts";
+import type { Traited } from "../scheduling/needs.ts";
+import { Tally } from "../scheduling/tally.ts";
+import { hasFailedTwice } from "../scheduling/task-queue.ts";
+import type { State } from "../state/state.ts";
+
+export interface Workload {
+  readonly wanted_slots: number;
+  /** The time that the present workers need for the running and due tasks; absent if it is unknown. */
+  readonly finish_ms?: number;
+}
+
+/** The due and leased tasks of one circuit. */
+interface Tasks {
+  /** How long each running proof has run. */
+  readonly running_ms: number[];
+  /** Tasks that wait for a slot, in the queue or at a worker. */
+  queued: number;
+  /** Tasks that have failed twice, or that no worker can take. More machines would not help them, so they are not counted above. */
+  doubtful: number;
+  doubtful_running: number;
+}
+
+/**
+ * Stands in for the workers of a circuit that has none. So a task that needs a label or a key starts one machine, which shows whether
+ * the fleet has it.
+ */
+const PLAIN_POOL: Traited = { labels: {}, capabilities: ["files", PARENTS_CAPABILITY] };
+
+/** Lists the circuits that have due or leased tasks. Its cost grows with the leases and workers, and not with the waiting tasks. */
+export function workloads(state: State, now: Instant, target_ms: number): ReadonlyMap<string, Workload> {
+  return new Map(
+    Array.from(tasksByCircuit(state, now), ([circuit, tasks]) => {
+      const usual_ms = state.runMs(circuit);
+      const finish_ms = finishMs(tasks, usual_ms, state.capacity.slots_by_circuit.get(circuit));
+      const wanted_slots = wantedSlots(tasks, usual_ms ?? target_ms, target_ms);
+      return [circuit, { wanted_slots, ...(finish_ms !== undefined && { finish_ms }) }];
+    }),
+  );
+}
+
+function tasksByCircuit(state: State, now: Instant): ReadonlyMap<string, Tasks> {
+  const { capacity, workers } = state;
+  const { queue } = state.tasks;
+  const circuits = new Map<string, Tasks>();
+  const promising = queue.promising(now, (circuit) =>
+    capacity.provers.get(circuit) === 0 ? [PLAIN_POOL] : capacity.serving(circuit, ""),
+  );
+  for (const [circuit, { due }] of queue.demand(now)) {
+    if (queue.paused.has(circuit)) continue;
+    const queued = promising.get(circuit);
+    circuits.set(circuit, { running_ms: [], queued, doubtful: due - queued, doubtful_running: 0 });
+  }
+  const begun = new Tally();
+  for (const { task, attempt } of state.leases()) {
+    const tasks = circuits.get(task.circuit) ?? {
+      running_ms: [],
+      queued: 0,
+      doubtful: 0,
+      doubtful_running: 0,
+    };
+    circuits.set(task.circuit, tasks);
+    const { worker_id, phase, granted_at, proving_at = granted_at } = attempt;
+    const { max_concurrent_tasks = 1, prefetch = 0 } = workers.get(worker_id) ?? {};
+    // A worker holds more leases than it has slots. If all counted as running, each new machine would ask for a further one.
+    const place = `${task.circuit} ${worker_id}`;
+    const runs = phase !== "waiting" && begun.get(place) < max_concurrent_tasks - prefetch;
+    if (runs) begun.add(place, 1);
+    if (hasFailedTwice(task)) tasks[runs ? "doubtful_running" : "doubtful"]++;
+    else if (runs) tasks.running_ms.push(Math.max(0, now - proving_at));
+    else if (phase !== "delivering") tasks.queued++;
+  }
+  return circuits;
+}
+
+function wantedSlots(tasks: Tasks, usual_ms: number, target_ms: number): number {
+  const { running_ms, queued, doubtful, doubtful_running } = tasks;
+  // A task fills at most one slot. A proof that runs longer than usual counts with its age, so that the queue does not wait for it.
+  const workOf = (age_ms: number): number => Math.min(Math.max(usual_ms, age_ms), target_ms);
+  const work_ms = running_ms.reduce((sum, age_ms) => sum + workOf(age_ms), queued * workOf(0));
+  const slots = Math.ceil(work_ms / target_ms) + Math.min(doubtful + doubtful_running, 1);
+  return Math.max(slots, running_ms.length + doubtful_running);
+}
+
+function finishMs(
+  { running_ms, queued }: Tasks,
+  usual_ms: number | undefined,
+  slots: number,
+): number | undefined {
+  if (usual_ms === undefined || queued + running_ms.length === 0) return undefined;
+  // The slots begin the queued tasks in turn, in the order in which they become free.
+  const left_ms = running_ms.map((age_ms) => Math.max(0, usual_ms - age_ms)).sort((a, b) => a - b);
+  const longest_ms = left_ms.at(-1) ?? 0;
+  if (queued === 0) return longest_ms;
+  if (slots <= 0) return undefined;
+  const free_slots = Math.max(0, slots - left_ms.length);
+  const last_free_ms = left_ms[((queued - 1) % slots) - free_slots] ?? 0;
+  return Math.max(longest_ms, last_free_ms + Math.ceil(queued / slots) * usual_ms);
+}

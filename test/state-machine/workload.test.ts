@@ -1,0 +1,128 @@
+/** The slots that an autoscaler is told to provide, and the estimated time to finish. */
+import { expect, test } from "vitest";
+import type { SubmitTask } from "../../src/state-machine/index.ts";
+import { Machine } from "./machine.ts";
+
+const MINUTE = 60_000;
+const TARGET_MS = 10 * MINUTE;
+
+class Fleet extends Machine {
+  #tasks = 0;
+
+  add(count: number, fields: Partial<SubmitTask["task"]> = {}): this {
+    for (let nth = 0; nth < count; nth++) this.submit({ task_id: `t${this.#tasks++}`, ...fields });
+    return this;
+  }
+
+  /** Proves one task in this time, on a worker that then leaves. */
+  usually(ms: number): this {
+    this.add(1).register("first");
+    const [lease_id = ""] = this.grant("first", 1);
+    this.pass(ms);
+    this.complete(lease_id, "first");
+    this.apply({ type: "remove-worker", worker_id: "first" });
+    return this;
+  }
+
+  get workload() {
+    return this.coordinator.workloads(this.time, TARGET_MS).get("merkle");
+  }
+
+  get wanted(): number {
+    return this.workload?.wanted_slots ?? 0;
+  }
+}
+
+test("until a usual time is known, each due task is one slot", () => {
+  expect(new Fleet().wanted).toBe(0);
+  expect(new Fleet().add(7).workload).toEqual({ wanted_slots: 7 });
+});
+
+test.each([
+  { usual_ms: MINUTE, tasks: 100, wanted: 10 },
+  { usual_ms: MINUTE, tasks: 101, wanted: 11 },
+  { usual_ms: 50, tasks: 1, wanted: 1 },
+  { usual_ms: 600 * MINUTE, tasks: 3, wanted: 3 },
+])("$tasks tasks of $usual_ms ms want $wanted slots", ({ usual_ms, tasks, wanted }) => {
+  expect(new Fleet().usually(usual_ms).add(tasks).wanted).toBe(wanted);
+});
+
+test("running proofs keep their slots, also in a paused circuit, whose waiting tasks do not count", () => {
+  const fleet = new Fleet().usually(MINUTE).add(100);
+  fleet.register("w", { slots: 3 });
+  fleet.grant("w", 3);
+  expect(fleet.wanted).toBe(10);
+  fleet.apply({ type: "pause-circuit", name: "merkle", registered: false, paused: true });
+  expect(fleet.wanted).toBe(3);
+});
+
+test("a delayed task counts from the end of its delay, without a further command", () => {
+  const fleet = new Fleet().add(2, { delay_ms: MINUTE });
+  expect(fleet.wanted).toBe(0);
+  fleet.time += MINUTE;
+  expect(fleet.wanted).toBe(2);
+  fleet.pass(0);
+  expect(fleet.wanted).toBe(2);
+});
+
+test("a proof that takes far longer than usual gets the queue a second slot", () => {
+  const fleet = new Fleet().usually(MINUTE).add(2);
+  fleet.register("w", { slots: 1 });
+  fleet.grant("w", 1);
+  expect(fleet.wanted).toBe(1);
+  fleet.pass(TARGET_MS);
+  expect(fleet.wanted).toBe(2);
+});
+
+test("prefetched leases are not running proofs, so a pool does not ask for another", () => {
+  const fleet = new Fleet().usually(1_000).add(20);
+  const worker = { worker_id: "w", boot_id: "boot-1", circuits: ["merkle"], labels: {} };
+  fleet.apply({ type: "register-worker", worker: { ...worker, max_concurrent_tasks: 7, prefetch: 6 } });
+  expect(fleet.grant("w", 7).length).toBeGreaterThan(1);
+  expect(fleet.wanted).toBe(1);
+});
+
+test("tasks that no online worker can take are one slot together", () => {
+  const fleet = new Fleet().add(50, { requires: { gpu: "h100" } }).add(3);
+  expect(fleet.wanted).toBe(4);
+  fleet.register("small", { labels: { gpu: "t4" } });
+  expect(fleet.wanted).toBe(4);
+  fleet.register("large", { labels: { gpu: "h100" } });
+  expect(fleet.wanted).toBe(53);
+});
+
+test("without a worker, tasks that every pool can take count in full", () => {
+  expect(new Fleet().add(5, { verified: false }).wanted).toBe(5);
+});
+
+test("tasks that have failed twice are one slot together, and ask for none beside the machines that retry them", () => {
+  const fleet = new Fleet().add(20, { max_attempts: 10 });
+  for (const [worker_id, wanted] of [
+    ["a", 20],
+    ["b", 1],
+  ] as const) {
+    fleet.register(worker_id, { slots: 20 });
+    const leases = fleet.grant(worker_id, 20);
+    expect(leases).toHaveLength(20);
+    fleet.pass(TARGET_MS);
+    for (const lease_id of leases) fleet.fail(lease_id, worker_id);
+    fleet.apply({ type: "remove-worker", worker_id });
+    fleet.pass(600 * MINUTE);
+    expect(fleet.wanted).toBe(wanted);
+  }
+  fleet.register("c", { slots: 2 });
+  const running = fleet.grant("c", 2).length;
+  expect(running).toBeGreaterThan(0);
+  expect(fleet.wanted).toBe(running);
+});
+
+test("the time to finish follows the slots as they become free", () => {
+  const fleet = new Fleet().usually(10 * MINUTE).add(5);
+  expect(fleet.workload?.finish_ms).toBeUndefined();
+  fleet.register("w", { slots: 2 });
+  expect(fleet.workload?.finish_ms).toBe(30 * MINUTE);
+  fleet.grant("w", 1);
+  fleet.pass(4 * MINUTE);
+  // One slot proves from 0 to 20, and the other from 6 to 26.
+  expect(fleet.workload?.finish_ms).toBe(26 * MINUTE);
+});
