@@ -3,13 +3,8 @@
 import { existsSync } from "node:fs";
 import { parseEnv } from "node:util";
 import { Problem } from "../process/problem.ts";
-import {
-  type Configuration,
-  ConfigurationError,
-  parseConfiguration,
-  type TokenEntry,
-} from "../src/config/configuration.ts";
-import { MORE_TOKENS } from "../src/config/variables.ts";
+import { type Configuration, ConfigurationError, parseConfiguration } from "../src/config/configuration.ts";
+import { MORE_TOKENS, type TokenEntry } from "../src/config/tokens.ts";
 import { readJson, readText } from "./read-json.ts";
 import { writeWhole } from "./write-whole.ts";
 

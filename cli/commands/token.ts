@@ -5,8 +5,17 @@ import { dirname, join } from "node:path";
 import { Argument, type Command, Option } from "commander";
 import { worded } from "../../process/installation.ts";
 import { Problem, UsageProblem } from "../../process/problem.ts";
-import type { Role, TokenEntry } from "../../src/config/configuration.ts";
-import { DAY_MS, ROLES, TOKEN_NAME } from "../../src/config/variables.ts";
+import {
+  hashedText,
+  hasNewerRights,
+  ROLES,
+  type Role,
+  roleOf,
+  storedRole,
+  TOKEN_NAME,
+  type TokenEntry,
+} from "../../src/config/tokens.ts";
+import { DAY_MS } from "../../src/config/variables.ts";
 import { readTokens, writeTokens } from "../secrets-file.ts";
 import { print, printJson, protectOutput, shellWord } from "./output.ts";
 
@@ -68,7 +77,7 @@ export async function makeToken({
     throw new Problem(
       `${file} already has a token ${name}: choose another name, or replace it with --rotate.`,
     );
-  const role = given ?? old?.role;
+  const role = given ?? (old && roleOf(old));
   if (role === undefined) throw new UsageProblem(`The role is missing: use one of ${ROLES.join(", ")}.`);
 
   const now = Date.now();
@@ -77,10 +86,11 @@ export async function makeToken({
     .map((entry) => (entry.name === name && outlasts(entry, now + overlap) ? { ...entry, expires } : entry))
     .filter((entry) => outlasts(entry, now));
   const token = randomBytes(TOKEN_BYTES).toString("base64url");
-  await writeTokens(file, [
-    ...kept,
-    { name, role, sha256: createHash("sha256").update(token).digest("hex") },
-  ]);
+  const rights = storedRole(role);
+  const sha256 = createHash("sha256")
+    .update(hashedText(token, hasNewerRights(rights)))
+    .digest("hex");
+  await writeTokens(file, [...kept, { name, ...rights, sha256 }]);
   protectOutput();
   if (json) {
     printJson({ name, role, token, file, ...(rotate && { old_expires: expires }) });

@@ -9,29 +9,9 @@ import { misspeltVariables } from "./near-miss.ts";
 import { HINTS_WITHIN, type Jurisdiction } from "./regions.ts";
 import { sharedKey } from "./shared-key.ts";
 import { type CurrentTokens, tokensIn } from "./token-folder.ts";
-import {
-  DAY_MS,
-  MORE_TOKENS,
-  type ROLES,
-  tokenList,
-  tokensAllowed,
-  type VariableName,
-  type Variables,
-  variables,
-} from "./variables.ts";
+import { MORE_TOKENS, type TokenEntry, tokenList, tokensAllowed } from "./tokens.ts";
+import { DAY_MS, type VariableName, type Variables, variables } from "./variables.ts";
 import { VERSION } from "./version.ts";
-
-export type Role = (typeof ROLES)[number];
-
-/** A bearer token. Only its hash is stored. */
-export interface TokenEntry {
-  readonly name: string;
-  readonly role: Role;
-  /** SHA-256 of the token, 64 lower-case hex digits. */
-  readonly sha256: string;
-  /** RFC 3339. A token that was rotated is accepted until then. */
-  readonly expires?: string;
-}
 
 /** The wait is short in a local cluster, because a person is watching `troika start`. */
 const LOCAL_FAULT_WAIT_MS = 600_000;

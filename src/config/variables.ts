@@ -1,6 +1,7 @@
 /** The schema of the variables, all strings. Every message completes the sentence `VARIABLE is "value", but it must be …`. */
 import { z } from "zod";
 import { JURISDICTIONS } from "./regions.ts";
+import { tokenList } from "./tokens.ts";
 
 export const LOCATION_HINTS = [
   "wnam",
@@ -88,34 +89,6 @@ const port = z
   .refine((value) => value >= 1 && value <= 65_500, portAllowed)
   .optional();
 
-/** `viewer`: reads everything that a token of any role may read, and changes nothing. */
-export const ROLES = ["submitter", "prover", "viewer", "operator"] as const;
-
-export const tokensAllowed =
-  "a JSON list of {name, role, sha256}, with role one of submitter, prover, viewer, operator and sha256 the 64 hex digits of the token's SHA-256";
-export const TOKEN_NAME = /^[A-Za-z0-9._-]{1,64}$/;
-const tokenEntry = z.object({
-  name: z.string().regex(TOKEN_NAME),
-  role: z.enum(ROLES),
-  sha256: z
-    .string()
-    .regex(/^[0-9a-fA-F]{64}$/)
-    .transform((text) => text.toLowerCase()),
-  expires: z.iso.datetime({ offset: true }).exactOptional(),
-});
-/** A secret of Cloudflare holds about 45 tokens. Further ones are in `TROIKA_TOKENS_2` and so on. */
-export const MORE_TOKENS = /^TROIKA_TOKENS_\d+$/;
-export const tokenList = z
-  .string({ error: tokensAllowed })
-  .transform((text, context): unknown => {
-    try {
-      return JSON.parse(text);
-    } catch {
-      context.addIssue({ code: "custom", message: tokensAllowed });
-      return z.NEVER;
-    }
-  })
-  .pipe(z.array(tokenEntry));
 const tokens = tokenList.refine((entries) => entries.length > 0).optional();
 
 const launcherSecretAllowed = "16 to 128 letters, digits or dashes";

@@ -195,6 +195,7 @@ const ACCESS_TEXT = {
   writer: "Needs a token with the role submitter, prover or operator.",
   submitter: "Needs a token with the role submitter or operator.",
   prover: "Needs a token with the role prover or operator.",
+  backup: "Needs a token with the role backup or operator.",
   operator: "Needs a token with the role operator.",
 } as const;
 

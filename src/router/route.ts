@@ -7,7 +7,8 @@ import { identifier, taskId } from "../api/fields.ts";
 import { operationId } from "../api/operations.ts";
 import type { Problem, ProblemCode, Reply, Result } from "../api/problem.ts";
 import { pathPart, type Repairs, repairFields, validate, validateBody } from "../api/validation.ts";
-import type { Configuration, Role } from "../config/configuration.ts";
+import type { Configuration } from "../config/configuration.ts";
+import type { Role } from "../config/tokens.ts";
 import type { RetiredObjects } from "../protocol/retired.ts";
 import type { ReplicaName } from "../protocol/rpc.ts";
 import type { Caller } from "../state-machine/owners.ts";
@@ -15,7 +16,7 @@ import type { Cluster } from "./cluster-client/cluster-client.ts";
 import { type JsonBody, readJson } from "./middleware/request-body.ts";
 import type { Warnings } from "./warnings.ts";
 
-/** `open` needs no token, `any` accepts a token of any role, `writer` of any but `viewer`. Operators may call every route. */
+/** `open` needs no token, `any` accepts a token of any role, `writer` of a submitter or prover. Operators may call every route. */
 export type Access = "open" | "any" | "writer" | Exclude<Role, "viewer">;
 
 export const tags = {

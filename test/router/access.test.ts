@@ -7,11 +7,11 @@ import { afterEach, expect, test, vi } from "vitest";
 import { route } from "../../src/router/router.ts";
 import { routes } from "../../src/router/routes/index.ts";
 
-const CALLERS = ["no token", "unknown token", "submitter", "prover", "viewer", "operator"] as const;
+const CALLERS = ["no token", "unknown token", "submitter", "prover", "viewer", "backup", "operator"] as const;
 type Caller = (typeof CALLERS)[number];
 
 const ALL_CALLERS: readonly Caller[] = CALLERS;
-const ANY_TOKEN: readonly Caller[] = ["submitter", "prover", "viewer", "operator"];
+const ANY_TOKEN: readonly Caller[] = ["submitter", "prover", "viewer", "backup", "operator"];
 const SUBMITTERS: readonly Caller[] = ["submitter", "operator"];
 const PROVERS: readonly Caller[] = ["prover", "operator"];
 const WRITERS: readonly Caller[] = ["submitter", "prover", "operator"];
@@ -87,7 +87,7 @@ const ALLOWED: Readonly<Record<string, readonly Caller[]>> = {
   "POST /api/v1/leases/:lease_id/release": PROVERS,
 
   // Exports hold the secret inputs of all submitters.
-  "GET /api/v1/cluster/export": OPERATORS,
+  "GET /api/v1/cluster/export": ["backup", "operator"],
   "POST /api/v1/cluster/import": OPERATORS,
   "DELETE /api/v1/cluster/retired/:cluster_id": OPERATORS,
   "POST /api/v1/cluster/members": OPERATORS,
@@ -99,7 +99,13 @@ const ALLOWED: Readonly<Record<string, readonly Caller[]>> = {
 };
 
 const TROIKA_TOKENS = JSON.stringify(
-  ANY_TOKEN.map((role) => ({ name: role, role, sha256: createHash("sha256").update(role).digest("hex") })),
+  ANY_TOKEN.map((role) => ({
+    name: role,
+    ...(role === "backup" ? { role: "viewer", backup: true } : { role }),
+    sha256: createHash("sha256")
+      .update(role === "backup" ? "restricted backup" : role)
+      .digest("hex"),
+  })),
 );
 
 afterEach(() => void vi.restoreAllMocks());

@@ -1,15 +1,20 @@
 /** Authentication by bearer tokens. Without configured tokens, only local requests are allowed. */
 import { isLoopback } from "../../api/loopback.ts";
 import { type Problem, problem } from "../../api/problem.ts";
+import { type Configuration, LAUNCHER_HEADER } from "../../config/configuration.ts";
 import {
-  type Configuration,
-  LAUNCHER_HEADER,
+  hashedText,
+  hasNewerRights,
+  ROLES,
   type Role,
+  roleOf,
   type TokenEntry,
-} from "../../config/configuration.ts";
+} from "../../config/tokens.ts";
 import type { Caller } from "../../state-machine/owners.ts";
 import { equalDigests, sha256Hex } from "../compute/digest.ts";
 import type { Access, Route } from "../route.ts";
+
+const NOT_VALID = "the token is not valid for this deployment";
 
 interface Identity {
   /** Name of the token; `-` without a token. */
@@ -47,13 +52,27 @@ function unauthorized(detail: string, challenge: string): Authenticated {
 }
 
 /** Compares with every entry, so that the time does not depend on which one matches. */
-async function findToken(token: string, entries: readonly TokenEntry[]): Promise<TokenEntry | undefined> {
-  const digest = await sha256Hex(token);
+async function findToken(text: string, entries: readonly TokenEntry[]): Promise<TokenEntry | undefined> {
+  const digest = await sha256Hex(text);
   let found: TokenEntry | undefined;
   for (const entry of entries) {
     if (equalDigests(digest, entry.sha256)) found = entry;
   }
   return found;
+}
+
+/** Returns the entry of a valid token, or else the reason why it is not valid. */
+async function entryOf(token: string, entries: readonly TokenEntry[]): Promise<TokenEntry | string> {
+  for (const newer_rights of [false, true]) {
+    const entry = await findToken(hashedText(token, newer_rights), entries);
+    if (entry === undefined) continue;
+    // The command `token` of an older release drops the newer fields of all entries. That must not widen a token's rights.
+    if (hasNewerRights(entry) !== newer_rights)
+      return `the field circuits or backup of the token ${entry.name} was added or removed after its creation; create the token again with troika token`;
+    const expired = entry.expires !== undefined && Date.parse(entry.expires) <= Date.now();
+    return expired ? `the token expired at ${entry.expires}` : entry;
+  }
+  return NOT_VALID;
 }
 
 export async function authenticate(request: Request, configuration: Configuration): Promise<Authenticated> {
@@ -72,16 +91,9 @@ export async function authenticate(request: Request, configuration: Configuratio
     );
   }
   const [, token] = /^Bearer +([\x21-\x7e]{1,512}) *$/i.exec(header) ?? [];
-  const entry = token === undefined ? undefined : await findToken(token, tokens);
-  if (entry === undefined || (entry.expires !== undefined && Date.parse(entry.expires) <= Date.now())) {
-    return unauthorized(
-      entry === undefined
-        ? "the token is not valid for this deployment"
-        : `the token expired at ${entry.expires}`,
-      'Bearer realm="troika", error="invalid_token"',
-    );
-  }
-  return { ok: true, token: entry.name, role: entry.role };
+  const entry = token === undefined ? NOT_VALID : await entryOf(token, tokens);
+  if (typeof entry === "string") return unauthorized(entry, 'Bearer realm="troika", error="invalid_token"');
+  return { ok: true, token: entry.name, role: roleOf(entry) };
 }
 
 /** Ends an endless answer when its token is revoked. On Cloudflare, the deployment of the new tokens does that. */
@@ -103,16 +115,24 @@ export function whileAuthenticated(
 /** The caller as the state machine needs it for ownership checks. */
 export function callerOf({ token, role }: Identity, { tenants }: Configuration): Caller | undefined {
   if (role === undefined) return undefined;
-  if (role === "operator") return { owner: token, operator: true };
+  // A backup reads what an operator reads. No route that changes anything accepts its role.
+  if (role === "operator" || role === "backup") return { owner: token, operator: true };
   return tenants === "separate" ? { owner: token, separate: true } : { owner: token };
 }
 
 /** Operators may call every route, because they could create tokens with the other roles anyway. */
 export function mayCall(access: Access, role: Role | undefined): boolean {
-  if (access === "writer") return role !== "viewer";
+  if (access === "writer" && (role === "submitter" || role === "prover")) return true;
   return (
     role === undefined || access === "open" || access === "any" || access === role || role === "operator"
   );
+}
+
+/** The roles that may call a route, like `prover or operator`. */
+function rolesFor(access: Access): string {
+  return ROLES.filter((role) => mayCall(access, role))
+    .join(", ")
+    .replace(/, (?=\w+$)/, " or ");
 }
 
 export function roleProblem(
@@ -120,8 +140,6 @@ export function roleProblem(
   { token, role }: Identity,
 ): Problem | undefined {
   if (mayCall(access, role)) return undefined;
-  const needed =
-    access === "operator" ? "operator" : `${access === "writer" ? "submitter, prover" : access} or operator`;
-  const detail = `${method} ${path} needs a token with the role ${needed}; the token ${token} has the role ${role}`;
+  const detail = `${method} ${path} needs a token with the role ${rolesFor(access)}; the token ${token} has the role ${role}`;
   return problem("role-not-allowed", detail);
 }

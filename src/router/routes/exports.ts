@@ -110,7 +110,7 @@ export const exportRoutes: readonly Route[] = [
   createRoute({
     method: "GET",
     path: "/api/v1/cluster/export",
-    access: "operator",
+    access: "backup",
     operationId: "exportGroup",
     tag: "Cluster",
     summary: "Export events, operations, tasks and workers as JSON lines",

@@ -8,7 +8,7 @@ export const router: readonly Mutation[] = [
     id: "export-for-all",
     fault: "a prover's token downloads the export, with the secret inputs of every submitter",
     file: "src/router/routes/exports.ts",
-    before: '    path: "/api/v1/cluster/export",\n    access: "operator",',
+    before: '    path: "/api/v1/cluster/export",\n    access: "backup",',
     after: '    path: "/api/v1/cluster/export",\n    access: "any",',
     killer: test(ACCESS, "%s accepts only the roles in the list"),
   },

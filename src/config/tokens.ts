@@ -1,0 +1,74 @@
+/**
+ * The entries of `TROIKA_TOKENS`. Routers of older releases share the list during a deployment or after a rollback. They refuse
+ * all of it for an unknown role, and ignore unknown fields. So an entry always has a role that they know, and a token with a
+ * newer field has a hash that they cannot match.
+ */
+import { z } from "zod";
+
+/** `viewer` reads what every role may read. `backup` also reads exports and all files. Neither changes anything. */
+export const ROLES = ["submitter", "prover", "viewer", "backup", "operator"] as const;
+export type Role = (typeof ROLES)[number];
+
+export const TOKEN_NAME = /^[A-Za-z0-9._-]{1,64}$/;
+export const tokensAllowed =
+  "a JSON list of {name, role, sha256} as `troika token` writes it, with role one of submitter, prover, viewer, operator and sha256 the 64 hex digits of the token's SHA-256";
+
+/** A bearer token. Only its hash is stored. */
+export interface TokenEntry {
+  readonly name: string;
+  readonly role: Exclude<Role, "backup">;
+  /** The token has the role `backup`, and `role` is `viewer`. */
+  readonly backup?: true;
+  /** SHA-256 of {@link hashedText}, 64 lower-case hex digits. */
+  readonly sha256: string;
+  /** RFC 3339. A token that was rotated is accepted until then. */
+  readonly expires?: string;
+}
+
+type Rights = Pick<TokenEntry, "role" | "backup">;
+
+export function roleOf({ role, backup }: Rights): Role {
+  return backup ? "backup" : role;
+}
+
+/** The fields in which an entry stores a role. */
+export function storedRole(role: Role): Rights {
+  return role === "backup" ? { role: "viewer", backup: true } : { role };
+}
+
+/** Tells whether older routers would give the token other rights than it has. */
+export function hasNewerRights({ backup }: Rights): boolean {
+  return backup !== undefined;
+}
+
+/** No release accepts a token with a space, so the holder cannot send the prefixed text itself to an older router. */
+export function hashedText(token: string, newer_rights: boolean): string {
+  return newer_rights ? `restricted ${token}` : token;
+}
+
+const tokenEntry = z
+  .object({
+    name: z.string().regex(TOKEN_NAME),
+    role: z.enum(ROLES).exclude(["backup"]),
+    backup: z.literal(true).exactOptional(),
+    sha256: z
+      .string()
+      .regex(/^[0-9a-fA-F]{64}$/)
+      .transform((text) => text.toLowerCase()),
+    expires: z.iso.datetime({ offset: true }).exactOptional(),
+  })
+  .refine(({ role, backup }) => backup === undefined || role === "viewer");
+
+/** A secret of Cloudflare holds about 45 tokens. Further ones are in `TROIKA_TOKENS_2` and so on. */
+export const MORE_TOKENS = /^TROIKA_TOKENS_\d+$/;
+export const tokenList = z
+  .string({ error: tokensAllowed })
+  .transform((text, context): unknown => {
+    try {
+      return JSON.parse(text);
+    } catch {
+      context.addIssue({ code: "custom", message: tokensAllowed });
+      return z.NEVER;
+    }
+  })
+  .pipe(z.array(tokenEntry));
