@@ -61,11 +61,11 @@ export function signalGroup(group: number, signal: NodeJS.Signals): void {
 /** Sends SIGTERM to the group, and SIGKILL after `grace_ms` if a process is left. */
 export async function endGroup(group: number, grace_ms: number): Promise<void> {
   signalGroup(group, "SIGTERM");
-  const asked = Date.now();
-  while (groupLives(group) && Date.now() - asked < grace_ms) await sleep(POLL_MS);
+  const asked = performance.now();
+  while (groupLives(group) && performance.now() - asked < grace_ms) await sleep(POLL_MS);
   signalGroup(group, "SIGKILL");
-  const killed = Date.now();
-  while (groupLives(group) && Date.now() - killed < KILL_WAIT_MS) await sleep(POLL_MS);
+  const killed = performance.now();
+  while (groupLives(group) && performance.now() - killed < KILL_WAIT_MS) await sleep(POLL_MS);
 }
 
 function report(message: GuardMessage): void {

@@ -1,4 +1,4 @@
-/** The workerd process of one host. It is started again when it ends by itself. */
+/** The workerd process of one host. It is started again when it ends by itself, or the clock is set back. */
 import { existsSync, mkdirSync, writeFileSync } from "node:fs";
 import { createRequire } from "node:module";
 import { isIP } from "node:net";
@@ -6,6 +6,7 @@ import { join, relative } from "node:path";
 import type { Guarded } from "../../process/guarded.ts";
 import { Problem } from "../../process/problem.ts";
 import { isLoopback } from "../../src/api/loopback.ts";
+import { restartedByClock } from "../local-cluster/clock-watch.ts";
 import { type KeptRunning, keepRunning } from "../local-cluster/kept-running.ts";
 import { expiryOf } from "./expiry.ts";
 import { HOST_CERTIFICATE, type HostSettings, PUBLIC_CERTIFICATE } from "./settings.ts";
@@ -130,7 +131,7 @@ export function writeConfiguration(options: HostOptions): string {
 
 export function startHost(options: HostProcessOptions): KeptRunning {
   const { default: workerd } = createRequire(import.meta.url)("workerd") as { readonly default: string };
-  return keepRunning({
+  const kept = keepRunning({
     title: `workerd of ${options.settings.replica}`,
     program: {
       command: workerd,
@@ -142,4 +143,5 @@ export function startHost(options: HostProcessOptions): KeptRunning {
     attach: options.attach,
     say: options.say,
   });
+  return restartedByClock(kept);
 }

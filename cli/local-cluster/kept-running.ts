@@ -50,7 +50,7 @@ export function keepRunning({ title, program, attach, say }: KeptRunningOptions)
       const ended = await current.ended;
       const cause = restartReason ?? `ended unexpectedly (${how(ended)})`;
       restartReason = undefined;
-      const now = Date.now();
+      const now = performance.now();
       ends.push(now);
       while ((ends[0] ?? now) < now - RESTART_WINDOW_MS) ends.shift();
       if (!ending && ends.length > RESTARTS_MAX) {

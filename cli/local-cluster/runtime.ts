@@ -8,6 +8,7 @@ import { devNull } from "node:os";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { wranglerPath, wranglerProgram } from "../project/wrangler.ts";
+import { restartedByClock } from "./clock-watch.ts";
 import { type KeptRunning, keepRunning } from "./kept-running.ts";
 import { HOST, type Layout } from "./layout.ts";
 import { type Logs, logOf } from "./logs.ts";
@@ -125,7 +126,7 @@ export function startRuntime(options: RuntimeOptions): KeptRunning {
     say,
   });
   const unwatch = whenSilent(`http://${HOST}:${port}`, () => kept.restart("no longer answered"));
-  return {
+  return restartedByClock({
     ...kept,
     async end() {
       unwatch();
@@ -135,7 +136,7 @@ export function startRuntime(options: RuntimeOptions): KeptRunning {
       unwatch();
       kept.kill();
     },
-  };
+  });
 }
 
 async function answers(url: string): Promise<boolean> {

@@ -1,27 +1,39 @@
-/** Three workerd processes whose Workers have wall clocks that the test sets: see test/support/stepping-worker.ts. */
-import { mkdtemp, rm } from "node:fs/promises";
+/** Three hosts under `troika serve`, whose real wall clocks the test sets. */
+import { mkdtemp, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
-import { buildWorker } from "../../cli/hosts/build-worker.ts";
+import { initHosts } from "../../cli/hosts/init.ts";
+import { readSettings } from "../../cli/hosts/settings.ts";
 import { event, eventually } from "../cluster/harness.ts";
-import { REPLICAS } from "../support/group.ts";
-import { ENTRY, type Hosts, startHosts } from "../support/hosts.ts";
+import { Group, REPLICAS } from "../support/group.ts";
+import { ENTRY } from "../support/hosts.ts";
+import { freePort } from "../support/ports.ts";
+import { buildClockShift, ClockedHost, hasCompiler } from "./clocked-host.ts";
 
 const DAY_S = 86_400;
+const RESUME_MS = 10_000;
 
-describe("hosts whose clocks jump", () => {
+describe.runIf(hasCompiler)("hosts whose clocks jump", () => {
+  const hosts = new Map<string, ClockedHost>();
   let directory: string;
-  let cluster: Hosts;
+  let group: Group;
 
-  async function setClock(name: string, ahead_s: number): Promise<void> {
-    await fetch(`${cluster.hosts.get(name)?.url}/clock?ahead_ms=${1_000 * ahead_s}`, { method: "POST" });
+  function host(name: string): ClockedHost {
+    return hosts.get(name) ?? expect.unreachable(`${name} is no host`);
+  }
+
+  /** Makes another replica the leader than the one whose router the test uses. */
+  async function leaderElsewhere(): Promise<string> {
+    await group.ready();
+    while ((await group.leader()) === ENTRY) await group.client.cluster.transferLeadership();
+    return group.leader();
   }
 
   /** One request, which is not repeated. */
   async function post(path: string, body: object): Promise<{ task_id: string }> {
-    const init = { method: "POST", body: JSON.stringify(body), signal: AbortSignal.timeout(20_000) };
-    const response = await fetch(cluster.group.url + path, init);
+    const init = { method: "POST", body: JSON.stringify(body), signal: AbortSignal.timeout(RESUME_MS) };
+    const response = await fetch(group.url + path, init);
     const text = await response.text();
     expect(response.ok, text).toBe(true);
     return JSON.parse(text);
@@ -31,34 +43,54 @@ describe("hosts whose clocks jump", () => {
   const submit = (n: number, more = {}) =>
     post("/api/v1/tasks/merkle", { leaves: ["1", String(n)], leaf_index: 0, ...more });
   const view = async () =>
-    (await (await fetch(`${cluster.group.url}/api/v1/cluster`)).json()) as {
+    (await (await fetch(`${group.url}/api/v1/cluster`)).json()) as {
       warnings: string[];
       asleep: boolean;
     };
   const warns = (text: string) =>
     eventually(text, async () => (await view()).warnings.some((one) => one.includes(text)));
 
+  const writesResume = () => eventually("writes go on", write, RESUME_MS);
+
   beforeAll(async () => {
     directory = await mkdtemp(join(tmpdir(), "troika-clocks-"));
-    const wasm = await buildWorker(join(import.meta.dirname, "../support/stepping-worker.ts"), directory);
-    const variables = { PROFILE: "cloudflare", SLEEP_AFTER_MS: "2000" };
-    cluster = await startHosts({ variables, worker: { directory, wasm } });
+    const library = buildClockShift(directory);
+    const [port, publicPort] = [await freePort(), await freePort()];
+    const peers = Object.fromEntries(REPLICAS.map((name, at) => [name, `https://127.0.0.${at + 1}:${port}`]));
+    const variables = join(directory, "variables.json");
+    await writeFile(variables, JSON.stringify({ PROFILE: "cloudflare", SLEEP_AFTER_MS: "2000" }));
+    await initHosts({ directory, cluster_id: "clocks", peers, publicPort, variables });
+    for (const name of REPLICAS) {
+      const own = join(directory, name);
+      const settings = readSettings(own);
+      // Only the hosts check each other's certificates, which are a few seconds old.
+      const plain = { ...settings, public: settings.public.replace("https:", "http:") };
+      await writeFile(join(own, "host.json"), JSON.stringify(plain));
+      hosts.set(name, new ClockedHost(own, library));
+      host(name).start();
+    }
+    group = new Group(`http://127.0.0.1:${publicPort}`);
+    await eventually(
+      "the hosts serve",
+      async () => REPLICAS.every((name) => host(name).log.includes("serves clients")),
+      60_000,
+    );
   });
   afterAll(async () => {
-    await cluster.close();
+    await Promise.all(Array.from(hosts.values(), (one) => one.kill()));
     await rm(directory, { recursive: true });
   });
 
   test("an idle leader that is eight days ahead deletes nothing, and deadlines work after the repair", async () => {
-    const { tasks } = cluster.group.client;
-    const leader = (await cluster.victim()).settings.replica;
+    const { tasks } = group.client;
+    const leader = host(await leaderElsewhere());
     const { task_id } = await submit(1);
     await tasks.cancel(task_id);
     await eventually("the group is idle", async () => (await view()).asleep);
-    await setClock(leader, 8 * DAY_S);
+    leader.setClock(8 * DAY_S);
     await write();
     await warns(`s ahead of`);
-    await setClock(leader, 0);
+    leader.setClock(0);
     const urgent = await submit(2, { deadline: new Date(Date.now() + 3_600_000).toISOString() });
     await write();
     expect((await tasks.get(urgent.task_id)).status).toBe("pending");
@@ -66,23 +98,23 @@ describe("hosts whose clocks jump", () => {
   });
 
   test("a new leader is elected after a follower's clock went back ten minutes", async () => {
-    await cluster.group.ready();
-    const leader = await cluster.victim();
-    const follower = REPLICAS.find((name) => name !== ENTRY && name !== leader.settings.replica) ?? "";
+    const leader = await leaderElsewhere();
+    const follower = host(REPLICAS.find((name) => name !== ENTRY && name !== leader) ?? "");
     await write();
-    await setClock(follower, -600);
+    follower.setClock(-600);
     await write();
     // Its connections stay open, so only a timeout finds out.
-    leader.freeze();
-    await eventually("writes go on", write, 15_000).finally(() => leader.thaw());
-    await setClock(follower, 0);
+    host(leader).signal("SIGSTOP");
+    await writesResume().finally(() => host(leader).signal("SIGCONT"));
+    follower.setClock(0);
   });
 
-  test("writes go on after all three clocks went back, and the cluster says that its log is ahead", async () => {
-    await cluster.group.ready();
+  test("a new leader is elected after all three clocks went back, and the cluster says that its log is ahead", async () => {
+    const leader = await leaderElsewhere();
     await write();
-    for (const name of REPLICAS) await setClock(name, -600);
-    for (let nth = 0; nth < 5; nth++) await write();
+    for (const name of REPLICAS) host(name).setClock(-600);
+    await host(leader).kill();
+    await writesResume();
     await warns("the log's time is");
   });
 });

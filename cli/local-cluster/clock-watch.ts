@@ -1,0 +1,32 @@
+/**
+ * After the wall clock was set back, the time of a running Durable Object stands still until the clock has caught up. Its timers
+ * stop, so a follower would never notice a lost leader. workerd has no monotonic clock to find that out, but Node has.
+ */
+import { STEP_BACK_MS_MAX } from "../../src/replica/consensus/steady-clock.ts";
+import type { KeptRunning } from "./kept-running.ts";
+
+const POLL_MS = 250;
+
+/** Restarts a program that runs workerd when the wall clock goes back. */
+export function restartedByClock(kept: KeptRunning): KeptRunning {
+  const offsetNow = (): number => Date.now() - performance.now();
+  let offset = offsetNow();
+  const timer = setInterval(() => {
+    const before = offset;
+    offset = offsetNow();
+    const back_ms = before - offset;
+    if (back_ms > STEP_BACK_MS_MAX)
+      kept.restart(`had its clock set back by ${Math.round(back_ms / 1_000)} s`);
+  }, POLL_MS).unref();
+  return {
+    ...kept,
+    end() {
+      clearInterval(timer);
+      return kept.end();
+    },
+    kill() {
+      clearInterval(timer);
+      kept.kill();
+    },
+  };
+}
