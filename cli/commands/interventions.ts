@@ -85,6 +85,10 @@ function changeCommand(command: Command, action: Action, description: string): v
 export const cancelCommand = (command: Command): void =>
   changeCommand(command, "cancel", "cancel open tasks");
 export const retryCommand = (command: Command): void =>
-  changeCommand(command, "retry", "queue failed, cancelled, expired or scheduled tasks again");
+  changeCommand(
+    command,
+    "retry",
+    "queue failed, cancelled, expired or scheduled tasks again, with the rest of their pipelines",
+  );
 export const deleteCommand = (command: Command): void =>
   changeCommand(command, "delete", "delete ended tasks with their inputs and proofs");

@@ -28,8 +28,11 @@ export interface ChildrenRecord {
 
 /** Work that `advance-tasks` does in slices. */
 export interface GraphStep {
-  /** `ended`: the children of the task must learn of it. `retried`: its ancestors must be retried too. */
-  readonly type: "ended" | "retried";
+  /**
+   * `ended`: the children of the task must learn of it. `retried`: its ancestors must be retried too. `reopened`: its failed children
+   * must be looked at again. `raised`: its open parents must get its priority.
+   */
+  readonly type: "ended" | "retried" | "reopened" | "raised";
   readonly task_id: string;
   readonly at: number;
 }
@@ -38,7 +41,7 @@ export interface GraphStep {
 export interface GraphProgress {
   readonly oldest: number;
   readonly next: number;
-  /** The number of children that the first step has already updated. */
+  /** The number of relatives that the first step has already updated. */
   readonly reached: number;
 }
 

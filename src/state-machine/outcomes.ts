@@ -57,25 +57,26 @@ export interface Refused {
   readonly log_index?: number;
 }
 
+export interface EarlierDeadline {
+  /** The deadline of the task that answers a duplicate, or of a new task's open parent, if it is before the one that was asked for. */
+  readonly earlier_deadline?: Instant;
+}
+
+export interface Submitted extends EarlierDeadline {
+  readonly task_id: string;
+  readonly cached: boolean;
+  readonly status: TaskRecord["status"];
+}
+
 export interface BatchOutcome {
   readonly type: "batch-submitted";
-  readonly items: readonly {
-    readonly index: number;
-    readonly task_id: string;
-    readonly cached: boolean;
-    readonly status: TaskRecord["status"];
-  }[];
+  readonly items: readonly ({ readonly index: number } & Submitted)[];
   /** The items that were refused; absent: none. */
   readonly refused?: readonly ({ readonly index: number } & Pick<Refused, "code" | "detail">)[];
 }
 
 export type Outcome =
-  | {
-      readonly type: "submitted";
-      readonly task_id: string;
-      readonly cached: boolean;
-      readonly status: TaskRecord["status"];
-    }
+  | ({ readonly type: "submitted" } & Submitted)
   | BatchOutcome
   | FileOutcome
   | { readonly type: "tasks-changed"; readonly changed: number; readonly skipped: number }

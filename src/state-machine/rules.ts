@@ -75,4 +75,6 @@ export const RULE = {
   separatesUploads: 9,
 
   // Rules 10, in alphabetical order.
+  /** Duplicates and children raise priorities and learn of earlier deadlines, and a retry reopens descendants (`graphs/`). */
+  pipelinesActAsOne: 10,
 } as const;

@@ -1,66 +1,10 @@
 /** Tasks that wait for others. */
 import { expect, test } from "vitest";
-import type { CommandBody, ExportLine, Outcome, TaskView } from "../../src/state-machine/index.ts";
-import type { Caller } from "../../src/state-machine/owners.ts";
-import { contentsOf, Machine, putCircuit, taskOf } from "./machine.ts";
+import type { TaskView } from "../../src/state-machine/index.ts";
+import { Graphs, settle } from "./graphs.ts";
+import { contentsOf } from "./machine.ts";
 
 const DAY_MS = 86_400_000;
-
-class Graphs extends Machine {
-  static begun(): Graphs {
-    const machine = new Graphs();
-    machine.apply(putCircuit("c"));
-    machine.join("w", ["after"]);
-    return machine;
-  }
-
-  join(worker_id: string, capabilities: readonly string[], by?: Caller): void {
-    const worker = { worker_id, boot_id: "boot-1", max_concurrent_tasks: 500, circuits: ["c"], labels: {} };
-    this.apply({ type: "register-worker", worker: { ...worker, capabilities }, ...(by && { by }) });
-  }
-
-  add(task_id: string, parents: readonly string[] = [], more: object = {}, by?: Caller): Outcome {
-    const after = parents.length > 0 && { after: Object.fromEntries(parents.map((id) => [`of-${id}`, id])) };
-    const task = taskOf({ task_id, circuit: "c", registered: true, ...after, ...more });
-    return this.apply({ type: "submit-task", task, ...(by && { by }) }).outcome;
-  }
-
-  chain(length: number): void {
-    for (let nth = 0; nth < length; nth++) this.add(`t${nth}`, nth === 0 ? [] : [`t${nth - 1}`]);
-  }
-
-  /** Completes the next tasks of the queue, and returns their ids. */
-  prove(max = 1): readonly string[] {
-    const leases = this.grant("w", max);
-    for (const lease_id of leases) this.complete(lease_id, "w");
-    this.pass(1);
-    return leases.map((lease_id) => lease_id.split(".")[0] ?? "");
-  }
-
-  change(type: "cancel-task" | "retry-task" | "delete-task", task_id: string): Outcome {
-    return this.apply({ type, task_id }).outcome;
-  }
-
-  forget(age_ms: number): void {
-    const ended_before = this.time - age_ms;
-    while ((this.coordinator.firstEnded ?? ended_before) < ended_before)
-      this.apply({ type: "forget-tasks", ended_before, limit: 200 });
-  }
-
-  statuses(...ids: readonly string[]): readonly (string | undefined)[] {
-    return ids.map((task_id) => this.coordinator.task(task_id)?.status);
-  }
-
-  exported(): readonly CommandBody[] {
-    const { text = "" } =
-      this.coordinator.export({ export_id: "e", cluster_id: "c", applied_index: 1 }).next(Infinity) ?? {};
-    const items = text
-      .trimEnd()
-      .split("\n")
-      .map((line): ExportLine => JSON.parse(line));
-    return items.map((item, nth) => ({ type: "import-line", export_id: "e", line: nth + 1, item }));
-  }
-}
 
 test("a child is blocked until all parents are completed, says which it awaits, and is no waiting work", () => {
   const m = Graphs.begun();
@@ -145,7 +89,7 @@ test("descendants fail with the first cause, other branches go on, and a retry r
   expect(m.task("late")).toMatchObject(failure);
   expect(m.change("retry-task", "t2")).toMatchObject({ status: "blocked" });
   m.pass(1);
-  expect(m.statuses("t0", "t1", "sibling", "other")).toEqual(["pending", "blocked", "failed", "pending"]);
+  expect(m.statuses("t0", "t1", "sibling", "other")).toEqual(["pending", "blocked", "blocked", "pending"]);
   expect(m.task("t2").error).toBeUndefined();
   expect([...m.prove(), ...m.prove(), ...m.prove()]).toEqual(["t0", "t1", "t2"]);
 });
@@ -333,21 +277,6 @@ test("an imported task that names a younger task as its parent cannot be retried
   expect(copy.change("retry-task", "child")).toMatchObject({ code: "task-conflict" });
 });
 
-/** Does all steps, each on a state that is built from the records. Returns the most records that one entry has changed. */
-function settle(m: Graphs): number {
-  let most = 0;
-  m.coordinator.takeChanges();
-  for (let index = m.log.length + 1; ; index++) {
-    const { coordinator } = new Machine(m.records);
-    if (coordinator.nextAdvance === undefined) return most;
-    coordinator.apply(
-      { v: m.v, id: "", type: "advance-tasks", limit: 200 },
-      { index, term: 1, time: m.time },
-    );
-    most = Math.max(most, coordinator.takeChanges().length);
-  }
-}
-
 test("many children and a long chain change in slices, also across restarts", () => {
   let m = Graphs.begun();
   m.chain(1_000);
@@ -359,5 +288,5 @@ test("many children and a long chain change in slices, also across restarts", ()
     return m.coordinator.counts.tasks;
   };
   expect(slices("cancel-task", "t0")).toMatchObject({ blocked: 0, failed: 1_999 });
-  expect(slices("retry-task", "t999")).toMatchObject({ blocked: 999, pending: 1, failed: 1_000 });
+  expect(slices("retry-task", "t999")).toMatchObject({ blocked: 1_999, pending: 1, failed: 0 });
 });

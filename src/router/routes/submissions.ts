@@ -24,7 +24,7 @@ import { extraCharacters, withExactNumbers } from "../../proofs/exact-numbers.ts
 import { type Circuit, circuits, type Steps } from "../../proofs/index.ts";
 import { nextTurn } from "../../protocol/next-turn.ts";
 import type { ClientKey, SubmitTask } from "../../state-machine/commands.ts";
-import type { BatchOutcome, Outcome } from "../../state-machine/outcomes.ts";
+import type { BatchOutcome, Submitted } from "../../state-machine/outcomes.ts";
 import { FORWARD_MS } from "../cluster-client/cluster-client.ts";
 import { circuitNamed, circuitsNamed, statementBytes, type TaskCircuit } from "../compute/circuits.ts";
 import { statements, tooBusy } from "../compute/concurrency-limiter.ts";
@@ -177,7 +177,8 @@ async function submitEntry(
     if (task.ok) items.push({ index, task: task.value });
     else failed.set(index, task.problem);
   }
-  if (earlier.value !== undefined) return { ok: true, value: entryResult(earlier.value, true, failed) };
+  if (earlier.value !== undefined)
+    return { ok: true, value: entryResult(context, earlier.value, true, failed) };
   if (items.length === 0) return { ok: true, value: { items: [], failed, replayed: false } };
   context.cluster.extend(Date.now() + FORWARD_MS - context.cluster.deadline);
   const command = {
@@ -188,10 +189,28 @@ async function submitEntry(
   } as const;
   const submitted = await propose(context, command, "batch-submitted");
   if (!submitted.ok) return submitted;
-  return { ok: true, value: entryResult(submitted.value, submitted.value.replayed, failed) };
+  return { ok: true, value: entryResult(context, submitted.value, submitted.value.replayed, failed) };
 }
 
-function entryResult(outcome: BatchOutcome, replayed: boolean, failed: EntryResult["failed"]): EntryResult {
+/** The text names no task, so that many submissions with one cause give one warning. */
+function warnOfDeadline({ warnings }: RequestContext, submitted: readonly Submitted[]): void {
+  for (const { cached, earlier_deadline } of submitted) {
+    if (earlier_deadline === undefined) continue;
+    const at = new Date(earlier_deadline).toISOString();
+    const whose = cached ? "a task with the same content exists, and" : "a parent";
+    warnings.add(
+      `${whose} keeps its deadline of ${at}, which is earlier than this submission asks for. If it expires, the tasks after it fail: a retry then removes that deadline`,
+    );
+  }
+}
+
+function entryResult(
+  context: RequestContext,
+  outcome: BatchOutcome,
+  replayed: boolean,
+  failed: EntryResult["failed"],
+): EntryResult {
+  warnOfDeadline(context, outcome.items);
   const items = outcome.items.map(({ index, task_id, cached, status }) => {
     return { index, status: cached ? ("cached" as const) : status, task_id };
   });
@@ -225,11 +244,9 @@ async function taskOf(
   return contents.ok ? taskWithFiles(named, contents.value) : contents;
 }
 
-function submittedReply(
-  context: RequestContext,
-  { task_id, status, cached }: Extract<Outcome, { readonly type: "submitted" }>,
-  replayed: boolean,
-): Reply {
+function submittedReply(context: RequestContext, submitted: Submitted, replayed: boolean): Reply {
+  const { task_id, status, cached } = submitted;
+  warnOfDeadline(context, [submitted]);
   const headers = { location: `/api/v1/tasks/${task_id}`, ...replayHeader(replayed) };
   if (cached) {
     const message = "a task with the same content already exists";
@@ -269,7 +286,7 @@ const lenientRoutes: readonly Route[] = [
     tag: "Tasks",
     summary: "Submit a task for a circuit",
     description:
-      "If a task with the same content already exists, its id is returned with status 200 and `cached`. This applies to tasks of the same token that have not failed, expired or been cancelled. The content is the circuit, the canonical input, `expect`, `after`, and the names and hashes of the files. The existing task gets the `tags` of the request too, and keeps its newest 16. Every circuit takes its input in `input`. A built-in circuit also takes its fields beside the options.",
+      "If a task with the same content already exists, its id is returned with status 200 and `cached`. This applies to tasks of the same token that have not failed, expired or been cancelled. The content is the circuit, the canonical input, `expect`, `after`, and the names and hashes of the files. The existing task gets the `tags` of the request too, and keeps its newest 16. A higher `priority` raises that of the existing task and of its open ancestors. Its `deadline` never changes: `warnings` says if it is earlier than the one asked for. Every circuit takes its input in `input`. A built-in circuit also takes its fields beside the options.",
     documentedBody: z.union([
       registeredSubmission
         .partial({ input: true })

@@ -16,9 +16,10 @@ import type {
 import { namingRefusal } from "../file-access.ts";
 import { storedIds } from "../file-records.ts";
 import { addChild, deletionRefusal, parentRefusal } from "../graphs/blocking.ts";
+import { raise } from "../graphs/raising.ts";
 import { retryChild } from "../graphs/retrying.ts";
 import { advanceGraphs } from "../graphs/steps.ts";
-import type { BatchOutcome, Outcome, Refused } from "../outcomes.ts";
+import type { BatchOutcome, Outcome, Refused, Submitted } from "../outcomes.ts";
 import { notOwner, refused } from "../outcomes.ts";
 import { type Caller, mayChange, maySee, ownedBy } from "../owners.ts";
 import type { TaskRecord } from "../records.ts";
@@ -30,6 +31,7 @@ import { cancel, endDelay, expire, retry } from "../state/task-lifecycle.ts";
 import { hasEnded, isWaiting } from "../task-status.ts";
 import { addTags } from "./added-tags.ts";
 import { circuitRefusal } from "./circuits.ts";
+import { earlierDeadline } from "./earlier-deadline.ts";
 import { giveUpImport, importKeepsUntil } from "./import.ts";
 import { renewUrls } from "./renewed-urls.ts";
 
@@ -40,29 +42,50 @@ const PRUNED_BYTES_MAX = 4 * 1024 * 1024;
 /** The memory that a child takes in the list of its parent. */
 const CHILD_BYTES = 40;
 
-type Submitted = Extract<Outcome, { readonly type: "submitted" }>;
+/** The relatives that a submission or a retry updates itself. */
+const FIRST_SLICE = { edges: 200, bytes: CHANGED_STATEMENT_BYTES / 2 } as const;
+
+/**
+ * Lets a command do the first slice of the steps that it has added, unless older steps wait. A usual pipeline has then changed as a
+ * whole when the client gets its answer, and a wait for its last task does not see the old failure.
+ */
+function withFirstSlice(state: State, apply: () => Outcome): Outcome {
+  const is_first = state.rules >= RULE.pipelinesActAsOne && state.graphs.firstStep === undefined;
+  const outcome = apply();
+  if (is_first)
+    advanceGraphs(state, FIRST_SLICE.edges, state.changed_statement_bytes + FIRST_SLICE.bytes, retryRefusal);
+  return outcome;
+}
+
+export function submitTask(state: State, command: SubmitTask, place: EntryPlace): Outcome {
+  return withFirstSlice(state, () => submitOne(state, command.task, command, place));
+}
 
 export function submitBatch(state: State, batch: SubmitBatch, place: EntryPlace): Outcome {
+  return withFirstSlice(state, () => submitAll(state, batch, place));
+}
+
+function submitAll(state: State, batch: SubmitBatch, place: EntryPlace): Outcome {
   const submitted: BatchOutcome["items"][number][] = [];
   const refusals: NonNullable<BatchOutcome["refused"]>[number][] = [];
   for (const { index, task } of batch.items) {
-    const outcome = submitTask(state, task, batch, place);
+    const outcome = submitOne(state, task, batch, place);
     if (outcome.type === "refused") refusals.push({ index, code: outcome.code, detail: outcome.detail });
     else {
-      const { task_id, cached, status } = outcome;
-      submitted.push({ index, task_id, cached, status });
+      const { task_id, cached, status, earlier_deadline } = outcome;
+      submitted.push({ index, task_id, cached, status, ...(earlier_deadline && { earlier_deadline }) });
     }
   }
   const refused = refusals.length === 0 ? {} : { refused: refusals };
   return { type: "batch-submitted", items: submitted, ...refused };
 }
 
-export function submitTask(
+function submitOne(
   state: State,
   task: SubmitTask["task"],
   { by, input_retention }: Pick<SubmitTask, "by" | "input_retention">,
   { index }: EntryPlace,
-): Submitted | Refused {
+): ({ readonly type: "submitted" } & Submitted) | Refused {
   const same = state.task(task.task_id);
   if (same !== undefined)
     return { type: "submitted", task_id: same.task_id, cached: false, status: same.status };
@@ -74,8 +97,11 @@ export function submitTask(
       renewUrls(state, first, task);
     if (state.rules >= RULE.duplicatesAddTags && mayChange(first, by))
       addTags(state, first.task_id, task.tags);
+    if (state.rules >= RULE.pipelinesActAsOne && mayChange(first, by) && task.priority > first.priority)
+      raise(state, state.task(first.task_id), task.priority);
     if (task.files !== undefined) state.files.endHold(storedIds(task.files));
-    return { type: "submitted", task_id: first.task_id, cached: true, status: first.status };
+    const warning = first.deadline !== undefined && earlierDeadline(state, [first.task_id], task.deadline);
+    return { type: "submitted", task_id: first.task_id, cached: true, status: first.status, ...warning };
   }
   const refusal = circuitRefusal(state, task) ?? (task.after && parentRefusal(state, task.after, by));
   if (refusal !== undefined) return refusal;
@@ -106,7 +132,8 @@ export function submitTask(
   };
   if (task.after === undefined) state.addTask(record);
   const added = task.after === undefined ? record : addChild(state, record);
-  return { type: "submitted", task_id: task.task_id, cached: false, status: added.status };
+  const warning = added.awaits && earlierDeadline(state, added.awaits, task.deadline);
+  return { type: "submitted", task_id: task.task_id, cached: false, status: added.status, ...warning };
 }
 
 /** Avoids the object rest where possible, because it is several times slower than a spread. */
@@ -141,7 +168,7 @@ export function cancelTask(state: State, { task_id, by }: CancelTask): Outcome {
 }
 
 export function retryTask(state: State, { task_id, by }: RetryTask): Outcome {
-  return outcomeOf(changeOne(state, "retry", task_id, by));
+  return withFirstSlice(state, () => outcomeOf(changeOne(state, "retry", task_id, by)));
 }
 
 export function deleteTask(state: State, { task_id, by }: DeleteTask): Outcome {
@@ -151,8 +178,13 @@ export function deleteTask(state: State, { task_id, by }: DeleteTask): Outcome {
   return (is_kept && deletionRefusal(state, task_id, true)) || outcomeOf(done);
 }
 
+export function changeTasks(state: State, command: ChangeTasks): Outcome {
+  const apply = (): Outcome => changeMany(state, command);
+  return command.action === "retry" ? withFirstSlice(state, apply) : apply();
+}
+
 /** Stops early if the records are large. The remaining tasks are then listed neither as `changed` nor as `skipped`. */
-export function changeTasks(state: State, { action, task_ids, by }: ChangeTasks): Outcome {
+function changeMany(state: State, { action, task_ids, by }: ChangeTasks): Outcome {
   const bytes_max = state.changed_statement_bytes + CHANGED_STATEMENT_BYTES;
   let changed = 0;
   for (const [nth, task_id] of task_ids.slice(0, CHANGED_MAX).entries()) {
@@ -208,6 +240,11 @@ function retryOne(state: State, task: TaskRecord): Changed | Refused {
       task.status === "scheduled" || (task.not_before ?? 0) > state.now || task.avoids !== undefined;
     return delayed ? put(state, retry(task, state.now)) : { task, changed: false };
   }
+  if (task.status === "completed" && state.rules >= RULE.pipelinesActAsOne) {
+    const advice =
+      "If its result is bad, cancel its open children, delete it, and submit it or its pipeline again";
+    return refused("task-conflict", `task ${task_id} is completed: there is nothing to retry. ${advice}`);
+  }
   if (!hasEnded(task.status) || task.status === "completed")
     return refused("task-conflict", `task ${task_id} is ${task.status}: there is nothing to retry`);
   const refusal = retryRefusal(state, task);
@@ -254,7 +291,7 @@ export function pruneTasks(state: State, { ended_before, limit }: PruneTasks): O
 
 /**
  * Applies the deadlines and ends of delays that have passed, the earliest first. Then it updates the relatives of tasks that
- * have ended or were retried.
+ * have ended, were retried or were raised.
  */
 export function advanceTasks(state: State, { limit, full }: AdvanceTasks): Outcome {
   const bytes_max = state.changed_statement_bytes + CHANGED_STATEMENT_BYTES;

@@ -7,6 +7,7 @@ import { CHILDREN_MAX, type Parents, parentIds } from "../graph-records.ts";
 import { type Refused, refused } from "../outcomes.ts";
 import type { Caller } from "../owners.ts";
 import type { TaskRecord } from "../records.ts";
+import { RULE } from "../rules.ts";
 import { RELATIVE_BYTES } from "../state/graph-register.ts";
 import type { State } from "../state/state.ts";
 import { attemptBytes, statementBytes } from "../state/statement-bytes.ts";
@@ -84,15 +85,22 @@ function awaiting(state: State, task: TaskRecord, parent_ids: readonly string[])
   return { ...rest, status, not_before: Math.max(not_before, state.now) };
 }
 
-/** Returns the open task with the status that its parents allow: queued, blocked or failed. The parents must exist. */
+/**
+ * Returns the open task with the status that its parents allow: queued, blocked or failed. If it awaits a parent of a lower priority, a
+ * step will raise that. The parents must exist.
+ */
 export function afterParents(state: State, task: TaskRecord): TaskRecord {
   const awaits: string[] = [];
+  let raises = false;
   for (const parent_id of parentIds(task)) {
     const parent = relative(state, parent_id);
     if (parent === undefined) throw new Error(`task ${task.task_id} has lost its parent ${parent_id}`);
     if (lacksResult(parent)) return failedWith(state, task, parent);
-    if (parent.status !== "completed") awaits.push(parent_id);
+    if (parent.status === "completed") continue;
+    awaits.push(parent_id);
+    raises ||= parent.priority < task.priority;
   }
+  if (raises && state.rules >= RULE.pipelinesActAsOne) state.graphs.addStep("raised", task.task_id);
   return awaiting(state, task, awaits);
 }
 

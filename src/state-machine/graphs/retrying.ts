@@ -75,7 +75,7 @@ function planFor(state: State, task: TaskRecord, refusalOf: RetryRefusal): Plan 
   return { tasks, later };
 }
 
-function reopened(state: State, task: TaskRecord): TaskRecord {
+export function reopened(state: State, task: TaskRecord): TaskRecord {
   const { retries_parents: _r, failed_parent, error, ...rest } = retry(task, state.now);
   return failed_parent !== undefined || error === undefined ? rest : { ...rest, error };
 }

@@ -1,8 +1,31 @@
-/** The part of `advance-tasks` that carries the end or the retry of a task to its relatives. */
+/** The part of `advance-tasks` that carries the end, the retry or the priority of a task to its relatives. */
+import { type GraphStep, parentIds } from "../graph-records.ts";
+import type { TaskRecord } from "../records.ts";
 import type { State } from "../state/state.ts";
 import { hasEnded } from "../task-status.ts";
 import { relative, tellChild } from "./blocking.ts";
+import { raise } from "./raising.ts";
+import { reopenChild } from "./reopening.ts";
 import { type RetryRefusal, retryFurther } from "./retrying.ts";
+
+/** The next relatives that a step must visit, and the number of all. */
+interface Edges {
+  readonly ids: readonly string[];
+  readonly total: number;
+}
+
+const NO_EDGES: Edges = { ids: [], total: 0 };
+
+function edgesOf({ graphs }: State, type: GraphStep["type"], task: TaskRecord, limit: number): Edges {
+  if (type === "raised") {
+    const parent_ids = task.status === "blocked" ? parentIds(task) : [];
+    return { ids: parent_ids.slice(graphs.reached), total: parent_ids.length };
+  }
+  const { total, open } = graphs.childCounts(task.task_id);
+  // A parent that was retried meanwhile gets another step when it ends again.
+  if (type === "ended" && (!hasEnded(task.status) || open === 0)) return NO_EDGES;
+  return { ids: graphs.children(task.task_id, graphs.reached, limit), total };
+}
 
 /** Follows up to `limit` edges, and ends early when `changed_statement_bytes` has reached `bytes_max`. */
 export function advanceGraphs(state: State, limit: number, bytes_max: number, refusalOf: RetryRefusal): void {
@@ -17,16 +40,20 @@ export function advanceGraphs(state: State, limit: number, bytes_max: number, re
       retryFurther(state, task_id, refusalOf);
       continue;
     }
-    const parent = relative(state, task_id);
-    const { total, open } = graphs.childCounts(task_id);
-    // A parent that was retried meanwhile gets another step when it ends again.
-    const tells = parent !== undefined && hasEnded(parent.status) && open > 0;
-    for (const child_id of tells ? graphs.children(task_id, graphs.reached, left + 1) : []) {
-      if (parent !== undefined) tellChild(state, child_id, parent);
+    const task = relative(state, task_id);
+    if (task === undefined) {
+      graphs.dropStep();
+      continue;
+    }
+    const { ids, total } = edgesOf(state, type, task, left + 1);
+    for (const id of ids) {
+      if (type === "ended") tellChild(state, id, task);
+      else if (type === "reopened") reopenChild(state, id, refusalOf);
+      else raise(state, relative(state, id), task.priority);
       graphs.reached++;
       left--;
       if (!hasRoom()) break;
     }
-    if (!tells || graphs.reached >= total) graphs.dropStep();
+    if (graphs.reached >= total) graphs.dropStep();
   }
 }

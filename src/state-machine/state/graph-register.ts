@@ -6,6 +6,7 @@
 import { type ChildrenRecord, type GraphProgress, type GraphStep, parentIds } from "../graph-records.ts";
 import type { Records } from "../record-store.ts";
 import type { EndedEntry, Instant, TaskRecord } from "../records.ts";
+import { RULE } from "../rules.ts";
 import { hasEnded } from "../task-status.ts";
 import { BucketQueue } from "./bucket-queue.ts";
 import { bucketsOf } from "./ring-log.ts";
@@ -16,6 +17,7 @@ export const RELATIVE_BYTES = 2_000;
 
 interface GraphTables extends Pick<Records, "get" | "put" | "delete"> {
   readonly now: Instant;
+  readonly rules: number;
   readonly ended: BucketQueue<EndedEntry>;
   changed_statement_bytes: number;
 }
@@ -26,7 +28,7 @@ function pageKey(parent_id: string, position: number): string {
 }
 
 export class GraphRegister {
-  /** The number of children that the first step has already updated. */
+  /** The number of relatives that the first step has already updated. */
   reached: number;
   readonly #tables: GraphTables;
   readonly #steps: BucketQueue<GraphStep>;
@@ -94,6 +96,8 @@ export class GraphRegister {
     if (!this.#used || before.status === task.status) return;
     if (hasEnded(task.status) && this.childCounts(task.task_id).open > 0) this.addStep("ended", task.task_id);
     const more = Number(hasEnded(before.status)) - Number(hasEnded(task.status));
+    if (more > 0 && this.#tables.rules >= RULE.pipelinesActAsOne && this.childCounts(task.task_id).total > 0)
+      this.addStep("reopened", task.task_id);
     if (more !== 0) for (const parent_id of parentIds(task)) this.#countOpen(parent_id, more);
   }
 
