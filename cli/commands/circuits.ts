@@ -10,6 +10,7 @@ import type {
   CircuitView,
   RegisteredCircuit,
 } from "../../src/api/circuits.ts";
+import type { CircuitOverview } from "../../src/api/overview.ts";
 import { COMMITMENT_HASHES } from "../../src/proofs/systems/gnark/hashes.ts";
 import { TARGET_NAMES } from "../../src/proofs/systems/noir/format.ts";
 import type { Addition } from "../circuits/define.ts";
@@ -20,6 +21,7 @@ import { withExtensions } from "../extensions.ts";
 import { required, type TargetFlags, withTarget } from "../flags.ts";
 import { fileSize } from "../progress.ts";
 import { readJson } from "../read-json.ts";
+import { roughly } from "../submit/progress-bar.ts";
 import { type NamedPaths, namedPath, uploadAll } from "../transfers.ts";
 import { print, printJson, table } from "./output.ts";
 import { clientFor, orProblem, type Target } from "./target.ts";
@@ -53,6 +55,11 @@ function origin({ name, equals, from }: NonNullable<RegisteredCircuit["signals"]
 function sourceOf(circuit: CircuitView): string {
   const retired = circuit.source === "registered" && circuit.retired;
   return (retired ? "retired" : circuit.source) + (circuit.paused ? ", paused" : "");
+}
+
+function workOf({ waiting = 0, leased = 0, finish_ms }: Partial<CircuitOverview> = {}): string {
+  if (waiting + leased === 0) return "-";
+  return `${waiting + leased} open${finish_ms === undefined ? "" : `, about ${roughly(finish_ms)} left`}`;
 }
 
 /** The values of each field, one for each line. Fields of a proof system that this code does not know are shown as they are. */
@@ -154,13 +161,16 @@ export async function circuits(stateRoot: string, options: CircuitsOptions): Pro
         if (cursor === undefined) break;
       }
       if (options.json) return printJson({ items });
+      const overview = await orProblem("The circuits' tasks cannot be counted", client.overview());
+      const loads = new Map(Object.entries(overview.circuits ?? {}));
       const rows = items.map((circuit) => [
         circuit.name,
         sourceOf(circuit),
         circuit.vk_hash.slice(0, 16),
+        workOf(loads.get(circuit.name)),
         circuit.description ?? "",
       ]);
-      console.log(table([["CIRCUIT", "SOURCE", "KEY", "DESCRIPTION"], ...rows]));
+      console.log(table([["CIRCUIT", "SOURCE", "KEY", "TASKS", "DESCRIPTION"], ...rows]));
       return;
     }
     case "remove": {

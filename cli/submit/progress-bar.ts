@@ -11,7 +11,7 @@ export interface RunProgress {
 
 const WIDTH = 16;
 
-function roughly(ms: number): string {
+export function roughly(ms: number): string {
   const seconds = Math.ceil(ms / 1_000);
   if (seconds < 100) return `${seconds} s`;
   const minutes = Math.round(seconds / 60);

@@ -32,7 +32,7 @@ function Load({ row: { name: circuit, load } }: { readonly row: CircuitRow }) {
         No numbers available
       </td>
     );
-  const { waiting, waiting_since, unmatched = 0, leased, provers, slots } = load;
+  const { waiting, waiting_since, unmatched = 0, leased, provers, slots, finish_ms } = load;
   const tasks = (number: number, word: string, status: string) =>
     number === 0 ? (
       <span class="muted">0 {word}</span>
@@ -56,7 +56,10 @@ function Load({ row: { name: circuit, load } }: { readonly row: CircuitRow }) {
           </a>
         )}
       </td>
-      <td class="load">{tasks(leased, "proving", PROVING)}</td>
+      <td class="load">
+        {tasks(leased, "proving", PROVING)}
+        {finish_ms !== undefined && <small>about {roughDuration(Math.max(1_000, finish_ms))} left</small>}
+      </td>
       <td class="load">
         {provers === 0 ? (
           <span class={waiting > 0 ? "lacking" : "muted"}>No prover</span>
