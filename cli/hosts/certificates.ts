@@ -1,6 +1,7 @@
 /** A small certificate authority for the hosts of one cluster. */
 import { createPrivateKey, X509Certificate } from "node:crypto";
 import { existsSync, mkdirSync, writeFileSync } from "node:fs";
+import { isIP } from "node:net";
 import { join } from "node:path";
 import { Problem } from "../../process/problem.ts";
 import { DAY_MS } from "../../src/config/variables.ts";
@@ -56,9 +57,7 @@ export async function issueCertificate(
   { replica, hostname }: { readonly replica: string; readonly hostname: string },
 ): Promise<void> {
   const issuer = readAuthority(authority);
-  write(
-    directory,
-    "host",
-    await createIdentity({ name: replica, hostnames: [hostname], days: HOST_DAYS, issuer }),
-  );
+  // A host with a name listens on all addresses. Its own machine also reaches it on loopback, as at a container's published port.
+  const hostnames = isIP(hostname) === 0 ? [...new Set([hostname, "localhost", "127.0.0.1"])] : [hostname];
+  write(directory, "host", await createIdentity({ name: replica, hostnames, days: HOST_DAYS, issuer }));
 }

@@ -1,6 +1,7 @@
 /** Certificates for hosts, checked by OpenSSL, also under authorities that OpenSSL made. */
 import { execFileSync, spawnSync } from "node:child_process";
-import { copyFileSync, mkdtempSync, rmSync, statSync } from "node:fs";
+import { X509Certificate } from "node:crypto";
+import { copyFileSync, mkdtempSync, readFileSync, rmSync, statSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
@@ -31,6 +32,8 @@ test.for([
         `verify -x509_strict -purpose ${purpose} -verify_${kind} ${hostname} -CAfile trusted.pem host.pem`,
       ),
     ).toContain("OK");
+  const forLoopback = new X509Certificate(readFileSync(join(cwd, "host.pem"))).checkIP("127.0.0.1");
+  expect(forLoopback !== undefined).toBe(kind === "hostname" || hostname === "127.0.0.1");
   expect(statSync(join(cwd, "host.key")).mode & 0o777).toBe(0o600);
   copyFileSync(join(cwd, "host.key"), join(cwd, "ca.key"));
   await expect(issueCertificate(cwd, cwd, host)).rejects.toThrow("ca.key its key");

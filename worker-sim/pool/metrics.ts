@@ -72,17 +72,22 @@ export interface MetricsServer {
   close(): void;
 }
 
-/** Serves `GET /metrics`. Port 0 chooses a free port; without `host` it listens on all interfaces. Rejects if the port is in use. */
+/**
+ * Serves `GET /metrics` and `GET /readyz`. Port 0 chooses a free port; without `host` it listens on all interfaces. Rejects if the
+ * port is in use.
+ */
 export async function serveMetrics(
   { port, host }: { readonly port: number; readonly host: string | undefined },
   render: () => string,
+  isReady: () => boolean,
 ): Promise<MetricsServer> {
   const server: Server = createServer((request, response) => {
-    if (request.method !== "GET" || request.url?.split("?")[0] !== "/metrics") {
-      response.writeHead(404).end();
-      return;
-    }
-    response.writeHead(200, { "content-type": "text/plain; version=0.0.4; charset=utf-8" }).end(render());
+    const path = request.method === "GET" ? request.url?.split("?")[0] : undefined;
+    if (path === "/metrics")
+      response.writeHead(200, { "content-type": "text/plain; version=0.0.4; charset=utf-8" }).end(render());
+    else if (path !== "/readyz") response.writeHead(404).end();
+    else if (isReady()) response.end("ready\n");
+    else response.writeHead(503).end("the cluster has accepted none of this pool's circuits: see its log\n");
   });
   await new Promise<void>((resolve, reject) => {
     server.once("error", reject);

@@ -33,7 +33,7 @@ export interface PoolGroupOptions {
   readonly read_every_ms?: number;
 }
 
-export type PoolGroup = Pick<Pool, "held" | "slots" | "run" | "drain">;
+export type PoolGroup = Pick<Pool, "ready" | "held" | "slots" | "run" | "drain">;
 
 export async function createPoolGroup(options: PoolGroupOptions): Promise<PoolGroup> {
   const { configuration, client, metrics, log, env, read_every_ms } = options;
@@ -119,6 +119,9 @@ export async function createPoolGroup(options: PoolGroupOptions): Promise<PoolGr
   }
 
   return {
+    get ready() {
+      return subpools.some(({ pool }) => pool.ready);
+    },
     get held() {
       return held();
     },

@@ -69,6 +69,8 @@ export interface PoolOptions {
 export interface Pool {
   /** The socket on which the leader announces tasks and changes of the list of circuits. Undefined before the pool registers. */
   readonly hints: WorkHints | undefined;
+  /** Whether the cluster has accepted a circuit in the last registration. */
+  readonly ready: boolean;
   /** Leases held now. Only results that wait in the spool can make them more than `slots`. */
   readonly held: number;
   readonly slots: number;
@@ -114,6 +116,7 @@ export function createPool(options: PoolOptions): Pool {
   let lease_ms: number | undefined;
   let hints: WorkHints | undefined;
   let begun = false;
+  let ready = false;
   /**
    * The number of the socket's connection during which the cluster was of an older release. A deployment closes the socket, and then
    * the pool registers again.
@@ -172,6 +175,7 @@ export function createPool(options: PoolOptions): Pool {
     listing: runner.listing,
     onRegistered(registered, offer) {
       lease_ms = registered.lease_ms;
+      ready = registered.circuits.length > 0;
       phases = registered.features?.includes("phases") === true;
       outdated_at = phases ? undefined : hints?.connections || 1;
       jobs.places = offer.max_concurrent_tasks;
@@ -292,6 +296,9 @@ export function createPool(options: PoolOptions): Pool {
   return {
     get hints() {
       return hints;
+    },
+    get ready() {
+      return ready;
     },
     get held() {
       return jobs.size;

@@ -47,8 +47,10 @@ export async function runPool(env: NodeJS.ProcessEnv): Promise<void> {
   log("started", { urls: urls.join(","), threads, pid: process.pid });
   if (metrics_port !== undefined) {
     try {
-      const { port } = await serveMetrics({ port: metrics_port, host: metrics_host }, () =>
-        metrics.render(pool),
+      const { port } = await serveMetrics(
+        { port: metrics_port, host: metrics_host },
+        () => metrics.render(pool),
+        () => pool.ready,
       );
       log("metrics", { port });
     } catch (error) {
