@@ -16,7 +16,7 @@ import { sp1Fixture, ZKVM_WORKER } from "../proofs/registered/fixtures.ts";
 import { checkOut } from "../support/checkout.ts";
 import { directoryEndsWithUs, endsWithUs } from "../support/children.ts";
 
-const RELEASES = ["30744aa", "b79d78a", "ffbbf97"];
+const RELEASES = ["30744aa", "b79d78a", "ffbbf97", "5eeb8dfa"];
 const { program_vkey, proof, public_values } = sp1Fixture("6.1");
 
 /** @param checkout whose pool proves */

@@ -9,10 +9,11 @@ import { readFileSync } from "node:fs";
 import { isDeepStrictEqual } from "node:util";
 import { expect, test } from "vitest";
 import { checkSegment, contentOf, SegmentWriter } from "../../src/replica/storage/record-pages.ts";
+import { commandOf } from "../../src/state-machine/index.ts";
 import { RULE, RULES_VERSION } from "../../src/state-machine/rules.ts";
 import { FRESH } from "../../src/state-machine/state/meta.ts";
 import { contentsOf, type Entry, Machine, TABLES } from "./machine.ts";
-import { type History, historiesOf, replay } from "./reference/history.ts";
+import { type History, historiesOf, replay, versionsOf } from "./reference/history.ts";
 
 const WORDS = /"(?:error|detail)":"(?:[^"\\]|\\.)*"/g;
 const LEASE_COUNTS = /"(?:leases_granted":\d+|tasks_assigned":\{[^}]*\}),/g;
@@ -64,10 +65,11 @@ test("a log of version 3 replays to the records that it had then", () => {
   });
 });
 
-const RELEASES = { b79d78a: 7, ffbbf97: 8 };
+const RELEASES = { b79d78a: 7, ffbbf97: 8, "5eeb8dfa": 9 };
 const histories = new Map(Object.keys(RELEASES).map((commit) => [commit, historiesOf(commit)]));
 
-function differs({ log, digests }: History): boolean {
+function differs({ log, digests, versions }: History): boolean {
+  if (versions !== undefined && versionsOf(log, commandOf) !== versions) return true;
   const tables = Object.keys(digests).filter((name) => name !== "outcomes");
   return !isDeepStrictEqual(replay(new Machine(), log, tables), digests);
 }
@@ -79,7 +81,7 @@ test.each([...histories])("the histories of release %s give the same outcomes an
 
 test("the histories notice if a released rule begins a version earlier or later", () => {
   const table = RULE as Record<string, number>;
-  const released = Object.entries(RULE).filter(([, since]) => since >= 7 && since <= RELEASES.ffbbf97);
+  const released = Object.entries(RULE).filter(([, since]) => since >= 7 && since <= RELEASES["5eeb8dfa"]);
   const all = [...histories.values()].flat().toSorted((a, b) => a.log.length - b.log.length);
   const unnoticed = released.flatMap(([name, since]) =>
     [since - 1, since + 1].flatMap((wrong) => {

@@ -52,7 +52,7 @@ async function checkpointsAt(url: string): Promise<readonly number[]> {
   return [...new Set(checkpoints.map(({ checkpoint_index }) => checkpoint_index))];
 }
 
-test.each(["30744aa", "b79d78a", "ffbbf97"])(
+test.each(["30744aa", "b79d78a", "ffbbf97", "5eeb8dfa"])(
   "replicas of commit %s are upgraded one by one while clients write",
   async (commit) => {
     const workerd = await startOlder(commit);

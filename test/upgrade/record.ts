@@ -9,6 +9,7 @@ import { join } from "node:path";
 import { fileURLToPath, pathToFileURL } from "node:url";
 import { build } from "esbuild";
 import { type Client, createClient } from "../../src/client/index.ts";
+import { newIdentity, seal } from "../../src/client/sealed.ts";
 import { circuits } from "../../src/proofs/index.ts";
 import { createProver } from "../../worker-sim/prover/index.ts";
 import { startWorkerd } from "../support/workerd.ts";
@@ -96,6 +97,7 @@ async function fill(url: string): Promise<Held> {
     const { task_id } = await submit(3, { tags: ["cancelled"] });
     await client.tasks.cancel(task_id);
     await fillByRules8(client);
+    await fillByRules9(client);
     await submit(4, { tags: ["held"] });
     const { lease, proved } = await take();
     const leaves = Array.from({ length: 1_000 }, (_, nth) => nth.toString(16));
@@ -132,5 +134,42 @@ async function fillByRules8(client: Client): Promise<void> {
     cause: "machine",
   });
   await client.tasks.submit(name, { input: { n: 2 }, requires: { gpu: "yes" } });
+  await client.circuits.pause(name);
+}
+
+/** A pipeline whose first step has failed on two workers, a prefetched task, a sealed one, and a number that a double cannot hold. */
+async function fillByRules9(client: Client): Promise<void> {
+  if (((await client.status()).versions?.rules ?? 1) < 9) return;
+  const [name, boot_id] = ["step", "boot"];
+  const { vk_hash } = await client.circuits.put(name, {
+    system: "sp1",
+    program_vkey: `0x${"0".repeat(63)}2`,
+  });
+  const circuits = [{ name, vk_hash }];
+  for (const worker_id of ["broken", "full", "prefetching"])
+    await client.workers.register({
+      worker_id,
+      boot_id,
+      max_concurrent_tasks: 2,
+      circuits,
+      reads_parents: true,
+      capabilities: ["phases"],
+      prefetch: 1,
+    });
+  const parent = await client.tasks.submit(name, { input: { n: 2n ** 64n + 1n }, tags: ["failing"] });
+  await client.tasks.submit(name, { input: { n: 2 }, after: { first: parent.task_id } });
+  for (const worker_id of ["broken", "full"]) {
+    const [lease] = await client.workers.pull(worker_id, { boot_id, max: 1, wait: 10 });
+    const cause = worker_id === "full" ? "machine" : undefined;
+    await client.workers.fail(lease?.lease_id ?? "", {
+      worker_id,
+      error_code: "prover-failed",
+      ...(cause && { cause }),
+    });
+  }
+  await client.tasks.submit(name, { input: { n: 3 }, priority: 100, tags: ["prefetched"] });
+  await client.workers.pull("prefetching", { boot_id, max: 1, wait: 10 });
+  const { recipient } = await newIdentity();
+  await client.tasks.submit(name, await seal(name, { input: { n: 4 } }, { recipient }));
   await client.circuits.pause(name);
 }

@@ -16,7 +16,7 @@ import { differences } from "../support/records.ts";
 import { startWorkerd, type Workerd } from "../support/workerd.ts";
 import { EVENTS, type Held, recorded, unpackStorage, VARIABLES } from "./recorded.ts";
 
-describe.each(["30744aa", "b79d78a", "ffbbf97"])("the state of commit %s", (commit) => {
+describe.each(["30744aa", "b79d78a", "ffbbf97", "5eeb8dfa"])("the state of commit %s", (commit) => {
   let workerd: Workerd;
   let group: Group;
 

@@ -2,7 +2,7 @@
 import { createHash } from "node:crypto";
 import { readFileSync } from "node:fs";
 import { brotliDecompressSync } from "node:zlib";
-import type { Records, StateMachine, Table } from "../../../src/state-machine/index.ts";
+import type { Command, CommandBody, Records, StateMachine, Table } from "../../../src/state-machine/index.ts";
 import { contentsOf, type Entry } from "../machine.ts";
 
 /** Besides commands, the log has elections and changes of members. */
@@ -16,6 +16,8 @@ export interface History {
   readonly log: readonly Happening[];
   /** One digest of the outcomes, and one of each table. */
   readonly digests: Readonly<Record<string, string>>;
+  /** See {@link versionsOf}. Releases before 5eeb8dfa have none. */
+  readonly versions?: string;
 }
 
 /** Messages for people may change. */
@@ -38,6 +40,19 @@ export function replay(
   coordinator.takeChanges();
   const stored = tables.map((table) => [table, digestOf(contentsOf(records, table as Table))]);
   return { outcomes: digestOf(JSON.stringify(outcomes)), ...Object.fromEntries(stored) };
+}
+
+/** A digest of the oldest rules that a router asks for with each command. */
+export function versionsOf(
+  log: readonly Happening[],
+  commandOf: (body: CommandBody, id: string) => Command,
+): string {
+  const versions = log.flatMap((one) => {
+    if (!("command" in one)) return [];
+    const { v: _, id, ...body } = one.command;
+    return commandOf(body, id).v;
+  });
+  return digestOf(versions.join());
 }
 
 export const fileOf = (commit: string): URL => new URL(`${commit}.json.br`, import.meta.url);

@@ -10,7 +10,7 @@ import { fileURLToPath, pathToFileURL } from "node:url";
 import { brotliCompressSync } from "node:zlib";
 import fc from "fast-check";
 import { UnknownCommand } from "../../../src/state-machine/index.ts";
-import { fileOf, type Happening, type History, replay } from "./history.ts";
+import { fileOf, type Happening, type History, replay, versionsOf } from "./history.ts";
 import { SCENES } from "./scenes.ts";
 
 const RANDOM_HISTORIES = 60;
@@ -31,14 +31,20 @@ try {
   const load = (file: string) => import(pathToFileURL(join(source, "test/state-machine", file)).href);
   const { Machine, TABLES }: typeof import("../machine.ts") = await load("machine.ts");
   const { histories, take }: typeof import("../histories.ts") = await load("histories.ts");
+  const { commandOf }: typeof import("../../../src/state-machine/index.ts") = await load(
+    "../../src/state-machine/index.ts",
+  );
 
   const logs = new Map<string, readonly Happening[]>();
   for (const [name, play] of Object.entries(SCENES)) {
-    const machine = new Machine();
-    try {
-      logs.set(name, play(machine) ?? machine.log);
-    } catch (error) {
-      if ((error as Error).constructor.name !== UnknownCommand.name) throw error;
+    for (const is_deploying of [false, true]) {
+      const machine = new Machine();
+      if (is_deploying) machine.v--;
+      try {
+        logs.set(`${name}, by rules ${machine.v}`, play(machine) ?? machine.log);
+      } catch (error) {
+        if ((error as Error).constructor.name !== UnknownCommand.name) throw error;
+      }
     }
   }
   for (const [nth, steps] of fc
@@ -56,7 +62,7 @@ try {
   }
   const recorded = Array.from(logs, ([name, given]): History => {
     const log = JSON.parse(JSON.stringify(given));
-    return { name, log, digests: replay(new Machine(), log, TABLES) };
+    return { name, log, digests: replay(new Machine(), log, TABLES), versions: versionsOf(log, commandOf) };
   });
   writeFileSync(fileOf(commit), brotliCompressSync(JSON.stringify(recorded)));
 } finally {

@@ -1,5 +1,5 @@
 /** Histories for the rules that random steps rarely or never reach. Each runs on the state machine of a release. */
-import type { CommandBody, ExportLine, FailureCause } from "../../../src/state-machine/index.ts";
+import type { CommandBody, ExportLine, FailureCause, SubmitTask } from "../../../src/state-machine/index.ts";
 import { type Machine, putCircuit, putOperation, taskOf } from "../machine.ts";
 import type { Happening } from "./history.ts";
 
@@ -20,6 +20,19 @@ function imports(machine: Machine, ...lines: readonly object[]): void {
   const all = [{ ...first, events_forgotten: 0 }, ...lines, { type: "end", lines: lines.length + 2 }];
   for (const [nth, item] of all.entries())
     machine.apply({ type: "import-line", export_id, line: nth + 1, item: item as ExportLine });
+}
+
+/** Registers the circuit `c`, and a worker for it that prefetches and reads parents. */
+function join(machine: Machine, worker_id: string, slots = 2): void {
+  const put = putCircuit("c");
+  machine.apply({ ...put, circuit: { ...put.circuit, max_runtime_ms: 60 * MINUTE } });
+  const abilities = { capabilities: ["after", "phases"], prefetch: 1, circuits: ["c"], labels: {} };
+  const worker = { worker_id, boot_id: "boot-1", max_concurrent_tasks: slots, ...abilities };
+  machine.apply({ type: "register-worker", worker });
+}
+
+function add(machine: Machine, task_id: string, more: Partial<SubmitTask["task"]> = {}): void {
+  machine.submit({ task_id, circuit: "c", registered: true, ...more });
 }
 
 const IMPORTED_TASK = {
@@ -177,6 +190,119 @@ export const SCENES: Readonly<Record<string, (machine: Machine) => readonly Happ
       parts: ["p"],
     };
     imports(machine, { type: "file", record: { ...file, revision: 1, holds: 1, references: [], due: 9e12 } });
+    return undefined;
+  },
+  "a pipeline fails, is retried, and is submitted again more urgently"(machine) {
+    join(machine, "a");
+    add(machine, "leaf", { tags: ["old"], deadline: machine.time + 500 * MINUTE });
+    add(machine, "other");
+    add(machine, "middle", { after: { leaf: "leaf", other: "other" } });
+    add(machine, "top", { after: { middle: "middle" }, priority: 50 });
+    add(machine, "again", { content_hash: "content of leaf", tags: ["new"], priority: 90 });
+    const [first = ""] = machine.grant("a", 1);
+    machine.fail(first, "a", false);
+    machine.pass(1);
+    for (const task_id of ["leaf", "top"]) {
+      machine.apply({ type: "retry-task", task_id });
+      machine.pass(1);
+    }
+    for (const lease_id of machine.grant("a", 2)) machine.complete(lease_id, "a");
+    machine.pass(1);
+    machine.apply({ type: "change-tasks", action: "cancel", task_ids: ["middle"] });
+    machine.pass(1);
+    return undefined;
+  },
+  "an import with a pipeline is interrupted"(machine) {
+    const first = {
+      type: "export",
+      v: 1,
+      export_id: "x",
+      cluster_id: "c",
+      applied_index: 9,
+      applied_time: 5,
+    };
+    const record = { ...IMPORTED_TASK, status: "cancelled", completed_at: 2 };
+    for (const [nth, item] of [
+      { ...first, events_forgotten: 0 },
+      { type: "task", record },
+    ].entries())
+      machine.apply({ type: "import-line", export_id: "x", line: nth + 1, item: item as ExportLine });
+    machine.apply({ type: "delete-task", task_id: "t" });
+    return undefined;
+  },
+  "tasks are prefetched, recalled and started, while an urgent one arrives"(machine) {
+    join(machine, "a");
+    for (const nth of range(3)) add(machine, `t${nth}`);
+    const [running = "", waiting = ""] = machine.grant("a", 2);
+    const report = (lease_id: string, phase: "proving" | "waiting") =>
+      machine.apply({ type: "start-leases", lease_ids: [lease_id], reports: [{ lease_id, phase }] });
+    report(running, "proving");
+    report(waiting, "waiting");
+    add(machine, "urgent", { priority: 100 });
+    machine.time += MINUTE;
+    machine.complete(running, "a");
+    report(waiting, "proving");
+    for (const lease_id of machine.grant("a", 1)) report(lease_id, "waiting");
+    join(machine, "b");
+    machine.grant("b", 2);
+    machine.apply({ type: "drain-worker", worker_id: "b" });
+    machine.apply({ type: "set-worker-state", worker_id: "b", boot_id: "boot-1", state: "dead" });
+    return undefined;
+  },
+  "tasks with long histories are cancelled and forgotten"(machine) {
+    const attemptsOf = (task_id: string) =>
+      range(20).map((nth) => ({
+        ...{ lease_id: `${task_id}.${nth + 1}`, worker_id: "a", boot_id: "b", granted_at: 2, ended_at: 3 },
+        ...{ outcome: "failed", error: "e".repeat(20_000) },
+      }));
+    const task_ids = range(12).map((nth) => `t${nth}`);
+    const records = task_ids.map((task_id, nth) => ({
+      ...IMPORTED_TASK,
+      ...{ task_id, content_hash: task_id, sequence: nth + 1, grants: 20, attempts: attemptsOf(task_id) },
+    }));
+    imports(machine, ...records.map((record) => ({ type: "task", record })));
+    machine.apply({ type: "change-tasks", action: "cancel", task_ids });
+    machine.apply({ type: "forget-tasks", ended_before: machine.time + 1, limit: 100 });
+    return undefined;
+  },
+  "a file is named, and the store fails to delete it"(machine) {
+    const file = { file_id: "f", sha256: "0", bytes: 5 };
+    const limits = { files: 9, bytes: 99 };
+    machine.apply({ type: "open-file", file: { ...file, part_bytes: 9 }, hold_ms: MINUTE, limits });
+    machine.apply({ type: "put-file-part", file_id: "f", part: 0, tag: "a" });
+    machine.apply({ type: "check-file", file_id: "f", revision: 1, result: "matches" });
+    machine.apply({
+      type: "open-file",
+      file: { ...file, file_id: "g", sha256: "1", part_bytes: 9 },
+      hold_ms: 999 * MINUTE,
+      limits,
+    });
+    machine.submit({ task_id: "lost", files: { input: { ...file, file_id: "none" } } });
+    machine.submit({ task_id: "t", files: { input: file } });
+    for (const type of ["cancel-task", "delete-task"] as const) machine.apply({ type, task_id: "t" });
+    machine.time += 60 * MINUTE;
+    const files = [{ file_id: "f", emptied: false, failed: true }] as const;
+    machine.apply({ type: "sweep-files", began: machine.time, files, error: "full" });
+    return undefined;
+  },
+  "a file is in use"(machine) {
+    const file = { file_id: "f", sha256: "0", bytes: 0 };
+    const limits = { files: 9, bytes: 99 };
+    machine.apply({ type: "open-file", file: { ...file, part_bytes: 9 }, hold_ms: MINUTE, limits });
+    machine.apply({ type: "check-file", file_id: "f", revision: 0, result: "matches" });
+    machine.submit({ task_id: "t", files: { input: file } });
+    return undefined;
+  },
+  "tasks and circuits have fields that older routers cannot read"(machine) {
+    machine.submit({ task_id: "text", input: '{"n":9007199254740993}' });
+    machine.submit({ task_id: "sealed", sealed_to: ["key"] });
+    const artifacts = { program: { url: "u", sha256: "0", bytes: 1, extension: ".elf" } };
+    const definitions = [
+      ...["groth16", "sp1", "risc0", "gnark-plonk", "noir"].map((system) => ({ system })),
+      ...[{ wrap: "plonk" }, { commitment_hash: "default" }, { sealed_only: true }, { artifacts }],
+    ];
+    for (const [nth, definition] of definitions.entries())
+      machine.apply({ ...putCircuit(`c${nth}`), definition });
     return undefined;
   },
 };
