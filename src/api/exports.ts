@@ -14,7 +14,13 @@ import type {
   TaskRecord,
   WorkerRecord,
 } from "../state-machine/records.ts";
-import { type Avoidance, type FailedWorker, LEASE_PHASES } from "../state-machine/records.ts";
+import {
+  type Avoidance,
+  type FailedWorker,
+  type Failing,
+  LEASE_PHASES,
+  type WorkerFailure,
+} from "../state-machine/records.ts";
 import { CIRCUITS_MAX, COUNTED, SCALES } from "../state-machine/state/work-history.ts";
 import { consistencyParameter } from "./fields.ts";
 import { offeredFiles } from "./files.ts";
@@ -56,6 +62,7 @@ const attempt = z.strictObject({
   outcome: word.optional(),
   earlier_outcome: word.optional(),
   cause: z.enum(["machine", "transient"]).optional(),
+  excused: z.literal(true).optional(),
   outdated: z.literal(true).optional(),
   phase: z.enum([...LEASE_PHASES, "granted"]).optional(),
   note: text.optional(),
@@ -67,6 +74,25 @@ const attempt = z.strictObject({
   proved_ms: count.optional(),
   verified_ms: count.optional(),
 } satisfies FieldsOf<AttemptRecord>);
+
+const workerFailure = z.strictObject({
+  worker_id: word,
+  repeat_at: instant.optional(),
+  spent: z.literal(true).optional(),
+  lacks_memory: z.literal(true).optional(),
+} satisfies FieldsOf<WorkerFailure>);
+
+const failing = z.strictObject({
+  failures: count,
+  workers: z.array(workerFailure).max(1_000),
+  queued_at: instant.optional(),
+  hurries_at: instant.optional(),
+  hurries: z.literal(true).optional(),
+  failed_at: instant.optional(),
+  failing_ms: count.optional(),
+  overdue_at: instant.optional(),
+  forgot: z.literal(true).optional(),
+} satisfies FieldsOf<Failing>);
 
 const failedWorker = z.strictObject({
   worker_id: word,
@@ -124,6 +150,7 @@ const task = z.strictObject({
   attempts_spent: count,
   losses: count,
   losses_max: position.optional(),
+  failing: failing.optional(),
   avoids: avoidance.optional(),
   after: parents.optional(),
   awaits: z.array(z.uuid()).max(PARENTS_MAX).optional(),
@@ -200,6 +227,12 @@ const worker = z.strictObject({
   leases_failed: count.optional(),
   failures: position.optional(),
   paused_until: instant.optional(),
+  yields_until: instant.optional(),
+  failed_task: z.uuid().optional(),
+  streaks: z
+    .array(z.tuple([word, z.array(position).max(16)]))
+    .max(1_000)
+    .optional(),
 } satisfies FieldsOf<WorkerRecord>);
 
 const event = z.strictObject({

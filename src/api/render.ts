@@ -80,7 +80,7 @@ export function renderWorker(worker: shown.WorkerView): WorkerView {
 }
 
 function renderPause({ until, failures }: NonNullable<shown.WorkerView["paused"]>): WorkerView["paused"] {
-  const reason = `the last ${failures} tasks of this worker failed. GET /api/v1/tasks/{task_id}/attempts shows the errors. After the pause, the worker gets tasks again. An accepted proof or a restart of the worker ends the pause early`;
+  const reason = `the last ${failures} tasks of this worker failed. GET /api/v1/tasks/{task_id}/attempts shows the errors. During the pause, the worker gets no task that has failed twice. An accepted proof or a restart of the worker ends the pause early`;
   return { until: renderTime(until), reason };
 }
 

@@ -354,6 +354,12 @@ export const attemptView = z.object({
     .string()
     .optional()
     .describe("`machine` or `transient`, if a failure spent no attempt for this reason."),
+  excused: z
+    .literal(true)
+    .optional()
+    .describe(
+      "The worker stated no cause. The failure counts as the machine's because other tasks failed too.",
+    ),
   error: z.string().optional(),
   granted_index: logIndex
     .optional()

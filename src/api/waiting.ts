@@ -13,9 +13,15 @@ export const waiting = z
       .describe("The names in `after` that a blocked task still waits for."),
     until: time.optional().describe("When the task is tried next, where a time decides that."),
     fault: z
-      .object({ worker_id: z.string(), cause: z.enum(["machine", "transient"]) })
+      .object({
+        worker_id: z.string(),
+        cause: z.enum(["machine", "transient"]),
+        excused: z.literal(true).optional(),
+      })
       .optional()
-      .describe("The last attempt failed without spending one of `max_attempts`. `error` says how."),
+      .describe(
+        "The last attempt failed without spending one of `max_attempts`. `error` says how. `excused`: the worker stated no cause, but other tasks have failed too.",
+      ),
   })
   .meta({ id: "Waiting" });
 export type Waiting = z.output<typeof waiting>;
@@ -54,10 +60,16 @@ const REASONS: { readonly [For in Wait["for"]]: (task: Task, wait: Wait) => stri
 
 const FAULTS = { machine: "a fault of its machine", transient: "a passing fault" } as const;
 
+function faultSentence({ worker_id, cause, excused }: NonNullable<Wait["fault"]>): string {
+  return excused
+    ? `${worker_id} failed, which spent no attempt because other tasks fail too. They wait for a repair of the prover or the machine.`
+    : `${worker_id} failed through ${FAULTS[cause]}, which spent no attempt.`;
+}
+
 export function renderWaiting(task: Task, wait: Wait): Waiting {
   const { until, fault, note } = wait;
   const sentences = [
-    fault && `${fault.worker_id} failed through ${FAULTS[fault.cause]}, which spent no attempt.`,
+    fault && faultSentence(fault),
     REASONS[wait.for](task, wait),
     note && `It reports: ${note}`,
   ];

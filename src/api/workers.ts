@@ -274,13 +274,13 @@ export const failure = z.object({
   cause: z
     .enum(FAILURE_CAUSES)
     .optional()
-    .describe(
-      "Whose fault it was; `task` if absent. `machine` and `transient` spend no attempt. After `machine`, the task waits for other workers even if they are busy.",
-    ),
+    .describe("Whose fault it was; `task` if absent. `machine` and `transient` spend no attempt."),
   lacks: z
     .literal("memory")
     .optional()
-    .describe("Beside the cause `machine`, if the machine has too little memory for this task."),
+    .describe(
+      "Beside the cause `machine`, if the machine has too little memory for this task. The task then waits for a worker that has not failed it.",
+    ),
 });
 export type FailureRequest = z.input<typeof failure>;
 
@@ -358,10 +358,18 @@ export const workerView = z
       .number()
       .optional()
       .describe("Time since the last sign of life. Only the leader knows it. Absent for a dead worker."),
+    failing: z
+      .object({ failures: z.number(), task_id: z.string().optional(), error: z.string().optional() })
+      .optional()
+      .describe(
+        "The machine seems broken, and its tasks wait for a repair. It has failed so many attempts since its last accepted proof. The last task and its error are absent if the token may not read them.",
+      ),
     paused: z
       .object({ until: time, reason: z.string() })
       .optional()
-      .describe("Present if the worker receives no tasks until the time `until`."),
+      .describe(
+        "The worker fails task after task. Until the time `until`, it gets no task that has failed twice.",
+      ),
     prefetch: z.number().optional().describe("The part of `max_concurrent_tasks` that does not prove."),
     problems: z.array(problem).optional().describe("Why the machine takes no tasks, or none of a circuit."),
   } satisfies SchemasOf<shown.WorkerView, "v" | "leases_granted" | "leases_completed" | "leases_failed">)

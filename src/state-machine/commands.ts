@@ -160,6 +160,8 @@ export interface RejectProof extends CommandBase {
   readonly lease_id: string;
   readonly worker_id: string;
   readonly reason: string;
+  /** The router's `MACHINE_FAULT_WAIT_MS`. Absent if the proof only misses what its task expects, which is never excused. */
+  readonly fault_wait_ms?: number;
 }
 export interface FailLease extends CommandBase {
   readonly type: "fail-lease";

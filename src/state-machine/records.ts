@@ -45,6 +45,8 @@ export interface AttemptRecord {
   readonly earlier_outcome?: AttemptOutcome;
   /** Why this failure spent no attempt; absent if it did. */
   readonly cause?: Exclude<FailureCause, "task">;
+  /** The worker stated no cause. The failure counts as the machine's because other tasks have failed too. */
+  readonly excused?: true;
   /** The phase that the worker reported last, or `granted` before its first report. Absent if it does not report phases. */
   readonly phase?: LeasePhase | "granted";
   /** Why the phase does not end, as the worker says. */
@@ -66,7 +68,45 @@ export interface AttemptRecord {
   readonly verified_ms?: number;
 }
 
-/** A worker on which a task has failed. */
+/** A worker that has failed a task. */
+export interface WorkerFailure {
+  readonly worker_id: string;
+  /** Until then, this worker does not get the task. */
+  readonly repeat_at?: Instant;
+  /** The worker has spent one of the task's attempts. */
+  readonly spent?: true;
+  readonly lacks_memory?: true;
+}
+
+/** A task's failures since it was submitted or retried (`apply/failures.ts`). `advance-tasks` removes times that have passed. */
+export interface Failing {
+  /** Failed attempts and lost workers. */
+  readonly failures: number;
+  /** In order of their ids. */
+  readonly workers: readonly WorkerFailure[];
+  /** Replaces `created_at` in the order of the queue. */
+  readonly queued_at?: Instant;
+  /** From then on, the task `hurries`: its deadline is so near that no worker leaves it to another. */
+  readonly hurries_at?: Instant;
+  readonly hurries?: true;
+  /** The last failure that spent no attempt, and the sum of the gaps between such failures. */
+  readonly failed_at?: Instant;
+  readonly failing_ms?: number;
+  /** When the last round began. */
+  readonly overdue_at?: Instant;
+  /** The task has had to forget workers in its last round. */
+  readonly forgot?: true;
+}
+
+/** A task that has failed twice is doubted, and holds up no others. */
+export function isDoubted({ failing }: Pick<TaskRecord, "failing">): boolean {
+  return failing !== undefined && failing.failures >= 2;
+}
+
+/** For each circuit, the `sequence` of the last few tasks that have failed since its last accepted proof. */
+export type Streaks = readonly (readonly [circuit: string, tasks: readonly number[]])[];
+
+/** A worker on which a task has failed by rules 9. */
 export interface FailedWorker {
   readonly worker_id: string;
   /** A worker has failed the task a second time since, so this one's turn comes again. */
@@ -79,7 +119,7 @@ export interface FailedWorker {
   readonly rest_until?: Instant;
 }
 
-/** Which workers a task avoids after failures (`scheduling/avoidance.ts`). `advance-tasks` removes each time when it has passed. */
+/** Which workers a task avoids by rules 9 (`legacy/avoidance.ts`). `advance-tasks` removes each time when it has passed. */
 export interface Avoidance {
   /** The workers on which the task has failed, in order of their ids. */
   readonly workers: readonly FailedWorker[];
@@ -177,7 +217,9 @@ export interface TaskRecord extends SubmittedTask, Owned {
   readonly losses: number;
   /** The task fails at this many losses; absent: at the default number. */
   readonly losses_max?: number;
-  /** The workers that the task avoids; absent if it has not failed since it was submitted or retried. */
+  /** Absent if the task has not failed since it was submitted or retried. */
+  readonly failing?: Failing;
+  /** Its failures by rules 9. Later rules disregard them. */
   readonly avoids?: Avoidance;
   /** While the task is blocked, these are the ids of the parents that are not known to be completed. */
   readonly awaits?: readonly string[];
@@ -232,7 +274,7 @@ export interface WorkerRecord extends Owned {
   readonly registered_at: Instant;
   /** Time of the first registration under this id; absent if that was before version 9 of the rules. */
   readonly first_registered_at?: Instant;
-  /** The last restart, or the last proof that followed a failure. */
+  /** By rules 9: the last restart, or the last proof that followed a failure. */
   readonly recovered_at?: Instant;
   /** Leases granted under this worker id so far; absent: none. */
   readonly leases_granted?: number;
@@ -242,8 +284,13 @@ export interface WorkerRecord extends Owned {
   readonly leases_failed?: number;
   /** Failures of this worker since its last accepted proof; absent: none. */
   readonly failures?: number;
-  /** The worker receives no tasks before this instant, because too many failed. Removed when a proof is accepted. */
+  /** The worker fails task after task, and gets no doubted one before this instant. Removed when a proof is accepted. */
   readonly paused_until?: Instant;
+  /** Until then, the worker prefers tasks that are not doubted. */
+  readonly yields_until?: Instant;
+  /** The id of the last task that it has failed since its last accepted proof. */
+  readonly failed_task?: string;
+  readonly streaks?: Streaks;
 }
 
 /** A Critical event. `body` is the submitted JSON as text, so that numbers keep their exact form. */
@@ -472,6 +519,8 @@ export interface MetaRecord {
   readonly files?: FileUsage;
   /** The queue of steps for relatives; absent if no task ever had parents. */
   readonly graphs?: GraphProgress;
+  /** The tasks that have failed in a row on any worker; absent: none. */
+  readonly streaks?: Streaks;
   /** Circuits whose tasks are not handed out; absent: none. */
   readonly paused?: readonly string[];
   /** For circuits in which several tenants wait: the order of their turns. */

@@ -75,6 +75,8 @@ export const RULE = {
   separatesUploads: 9,
 
   // Rules 10, in alphabetical order.
+  /** A failure among failures spends no attempt, and tasks that keep failing hold up no others (`apply/failures.ts`). */
+  blamesByEvidence: 10,
   /** Duplicates and children raise priorities and learn of earlier deadlines, and a retry reopens descendants (`graphs/`). */
   pipelinesActAsOne: 10,
 } as const;

@@ -187,6 +187,7 @@ type HiddenOfTask =
   | "registered"
   | "takes_turns"
   | "avoids"
+  | "failing"
   | "awaits"
   | "retries_parents"
   | "input"
@@ -243,7 +244,7 @@ export interface Wait {
   /** When the task is tried next, where a time decides that. */
   readonly until?: Instant;
   /** The last attempt failed for this cause, and did not count. */
-  readonly fault?: { readonly worker_id: string; readonly cause: NonNullable<AttemptRecord["cause"]> };
+  readonly fault?: Required<Pick<AttemptRecord, "worker_id" | "cause">> & Pick<AttemptRecord, "excused">;
   /** What the worker that holds the task says. */
   readonly note?: string;
   /** A worker that says why it cannot prove the circuit. */
@@ -324,10 +325,20 @@ export interface LeaseView {
 /** `leases`: ids of the current ones, without their secret part. */
 export type WorkerView = Without<
   WorkerRecord,
-  "boot_id" | "owner" | "first_registered_at" | "recovered_at" | "failures" | "paused_until"
+  | "boot_id"
+  | "owner"
+  | "first_registered_at"
+  | "recovered_at"
+  | "failures"
+  | "paused_until"
+  | "yields_until"
+  | "failed_task"
+  | "streaks"
 > & {
   readonly leases: readonly string[];
-  /** The worker receives no tasks until then, because this many in a row failed. */
+  /** The machine seems broken. The task and its error are absent if the caller may not see them. */
+  readonly failing?: { readonly failures: number; readonly task_id?: string; readonly error?: string };
+  /** The worker receives no doubted tasks until then, because this many in a row failed. */
   readonly paused?: { readonly until: Instant; readonly failures: number };
   /** Only the leader knows `heard_ms_ago` and `progress`. */
   readonly heard_ms_ago?: number;

@@ -4,7 +4,7 @@ import { type Caller, mayChange, maySee } from "../owners.ts";
 import { PageBuilder } from "../page-builder.ts";
 import type { AttemptRecord, TaskRecord, WorkerRecord } from "../records.ts";
 import type { State } from "../state/state.ts";
-import { grantNumber, leaseName } from "../state/task-lifecycle.ts";
+import { grantNumber, leaseName, spends } from "../state/task-lifecycle.ts";
 import type { AttemptView, LeaseStanding, LeaseView, Page, Query, TaskView, WorkerView } from "../views.ts";
 
 type WorkersQuery = Omit<Extract<Query, { readonly type: "workers" }>, "type">;
@@ -32,6 +32,7 @@ export function withoutHidden(task: TaskRecord) {
     registered: _,
     takes_turns: _t,
     avoids: _a,
+    failing: _l,
     awaits: _w,
     retries_parents: _r,
     input: _i,
@@ -79,6 +80,9 @@ export function workerView(state: State, worker: WorkerRecord, by: Caller | unde
     owner: _o,
     first_registered_at: _f,
     recovered_at: _r,
+    yields_until: _y,
+    failed_task: _t,
+    streaks: _s,
     labels,
     failures = 0,
     paused_until: until = 0,
@@ -88,7 +92,19 @@ export function workerView(state: State, worker: WorkerRecord, by: Caller | unde
   return {
     ...rest,
     labels: mayChange(worker, by) ? labels : {},
+    ...failingOf(state, worker, by),
     ...(state.now < until ? { paused: { until, failures } } : {}),
     leases: leases.map(({ task, attempt }) => leaseName(task.task_id, attempt.lease_id)),
   };
+}
+
+/** A worker seems broken if it fails task after task, or if its last failure counts as the machine's. */
+function failingOf(state: State, worker: WorkerRecord, by: Caller | undefined): Pick<WorkerView, "failing"> {
+  const { worker_id, failures, failed_task, paused_until } = worker;
+  if (failures === undefined) return {};
+  const task = failed_task === undefined ? undefined : state.task(failed_task);
+  const { cause, error } = task?.attempts.findLast((one) => one.worker_id === worker_id && spends(one)) ?? {};
+  if (cause !== "machine" && paused_until === undefined) return {};
+  const last = task && error !== undefined && maySee(task, by) && { task_id: task.task_id, error };
+  return { failing: { failures, ...last } };
 }
