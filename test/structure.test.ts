@@ -46,7 +46,7 @@ const STATE_MACHINE_LAYERS = [
   ["views.ts", "versions.ts"],
   ["scheduling"],
   ["state"],
-  ["file-access.ts", "graphs", "legacy"],
+  ["file-access.ts", "graphs", "legacy", "worker-access.ts"],
   ["apply"],
   ["queries", "apply-command.ts"],
   ["state-machine.ts"],

@@ -75,7 +75,16 @@ const circuitView = z
   .discriminatedUnion("source", [builtInCircuit, registeredCircuit])
   .meta({ id: "Circuit" });
 export type CircuitView = z.output<typeof circuitView>;
-export const circuitList = listOf(circuitView).meta({ id: "CircuitList" });
+export const circuitList = listOf(circuitView)
+  .extend({
+    limited_to: z
+      .array(z.string())
+      .optional()
+      .describe(
+        "The token is limited to these patterns. Other circuits are left out, so a page can be empty.",
+      ),
+  })
+  .meta({ id: "CircuitList" });
 
 const more = {
   verifying_key: z.unknown().describe("In the format of snarkjs. Absent for programs."),

@@ -67,6 +67,10 @@ export const session = z
       .enum(ROLES)
       .optional()
       .describe("Role of the token. Absent if no tokens are configured: then every request is allowed."),
+    circuits: z
+      .array(z.string())
+      .optional()
+      .describe("The token is limited to the circuits that match these patterns. Absent: it is not limited."),
     faults: z.boolean().describe("Faults can be injected, because `FAULTS=on` is set."),
     file_extensions: z
       .boolean()

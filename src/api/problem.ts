@@ -17,6 +17,7 @@ const kinds = {
   unauthorized: { status: 401, title: "Authentication required", retryable: false },
   "origin-not-allowed": { status: 403, title: "Origin not allowed", retryable: false },
   "role-not-allowed": { status: 403, title: "Role not allowed", retryable: false },
+  "circuit-not-allowed": { status: 403, title: "Circuit not allowed", retryable: false },
   "not-owner": { status: 403, title: "Owned by another token", retryable: false },
   "not-found": { status: 404, title: "Not found", retryable: false },
   "task-not-found": { status: 404, title: "Task not found", retryable: false },

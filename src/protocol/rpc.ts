@@ -30,7 +30,7 @@ export interface ReplicaCalls {
       readonly answers: readonly (Applied | Appended | Declined)[];
     };
   };
-  readonly "/pull": { readonly request: Pull; readonly response: Applied | Appended };
+  readonly "/pull": { readonly request: Pull; readonly response: Applied | Appended | Refused };
   readonly "/heartbeat": {
     readonly request: WorkerHeartbeat;
     readonly response: Answer<HeartbeatResult> | Refused;
@@ -105,7 +105,7 @@ export interface Appended {
 }
 
 /** A worker asks for tasks. The replica waits up to `wait_ms` for one; an empty grant costs no log entry. */
-export interface Pull {
+export interface Pull extends WithCaller {
   readonly command_id: string;
   readonly worker_id: string;
   readonly boot_id: string;
@@ -114,7 +114,7 @@ export interface Pull {
   readonly change_ms?: ChangeCosts;
 }
 
-export interface WorkerHeartbeat {
+export interface WorkerHeartbeat extends WithCaller {
   readonly worker_id: string;
   readonly boot_id: string;
   readonly leases: readonly (Partial<LeaseReport> & {
@@ -316,8 +316,13 @@ export interface Answer<Result = unknown> {
   readonly applied_index: number;
   /** Only answers about leases have this, so that a worker can tell a restored cluster from the one that granted its lease. */
   readonly founding_id?: string | undefined;
+  /** The replica has applied `by.circuits` to this read. Older code ignores that field. */
+  readonly limited?: true;
   readonly result: Result;
 }
+
+/** Says of a stream what {@link Answer.limited} says of an answer. */
+export const LIMITED_HEADER = "x-limited";
 
 /** The replica cannot serve the call now, and the call has had no effect. */
 export type Unavailable = Extract<Declined, { readonly type: "unavailable" }>;

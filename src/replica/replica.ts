@@ -210,7 +210,11 @@ export class Replica extends DurableObject<Env> {
       worker_id: parameters.get("worker_id") ?? "",
       boot_id: parameters.get("boot_id") ?? "",
     };
-    const refused = await refusalOfListener(listener, this.#contextOf(engine));
+    const by = parameters.get("by");
+    const refused = await refusalOfListener(
+      { ...listener, ...(by && { by: JSON.parse(by) }) },
+      this.#contextOf(engine),
+    );
     if (refused) return Response.json(refused);
     this.#store.assertCurrentInstance();
     const { 0: client, 1: socket } = new WebSocketPair();

@@ -10,9 +10,11 @@ import type {
   ReplicaCalls,
   ReplicaStreams,
 } from "../protocol/rpc.ts";
+import { LIMITED_HEADER } from "../protocol/rpc.ts";
 import { commandOf } from "../state-machine/index.ts";
 import type { Refused } from "../state-machine/outcomes.ts";
-import { ownedBy } from "../state-machine/owners.ts";
+import { ownedBy, type WithCaller } from "../state-machine/owners.ts";
+import { workerRefusal } from "../state-machine/worker-access.ts";
 import type { ProposeAnswer } from "./consensus/proposal-queue.ts";
 import type { Engine } from "./engine.ts";
 import { untilTaskEnded } from "./events/task-waits.ts";
@@ -57,13 +59,19 @@ const HANDLERS: Handlers = {
     return { type: "answers", answers: answers.map((answer) => withReplicated(engine, answer)) };
   },
   "/pull": (pull, { engine }) =>
-    engine.asLeader((leader) => leader.pull({ ...pull, wait_ms: engine.logClock.passesIn(pull.wait_ms) })),
+    engine.asLeader(
+      (leader) =>
+        tokenRefusal(engine, pull) ??
+        leader.pull({ ...pull, wait_ms: engine.logClock.passesIn(pull.wait_ms) }),
+    ),
   async "/heartbeat"(beat, context) {
     const { engine } = context;
-    const starting = engine.asLeader((leader) => leader.startProofs(beat));
+    const starting = engine.asLeader((leader) =>
+      tokenRefusal(engine, beat) ? undefined : leader.startProofs(beat),
+    );
     const started = starting instanceof Promise ? await starting : starting;
     if (started !== undefined && started.type !== "applied" && started.type !== "appended") return started;
-    const hear = () => engine.asLeader((leader) => leader.heartbeat(beat));
+    const hear = () => engine.asLeader((leader) => tokenRefusal(engine, beat) ?? leader.heartbeat(beat));
     const first = hear();
     const result = stopsWork(first) ? ((await refusalOf("linearizable", context)) ?? hear()) : first;
     return "type" in result ? result : { ...answerOf(engine, result), founding_id: context.founding_id };
@@ -75,10 +83,14 @@ const HANDLERS: Handlers = {
     if (refusal === undefined && wait_ms > 0)
       refusal = (await untilTaskEnded(engine, read)) ?? (await refusalOf(consistency, context));
     const founding = query.type === "lease" && { founding_id: context.founding_id };
-    return refusal ?? { ...answerOf(engine, engine.query(query)), ...founding };
+    const limited = query.by?.circuits && ({ limited: true } as const);
+    return refusal ?? { ...answerOf(engine, engine.query(query)), ...founding, ...limited };
   },
   async "/events"(request, context) {
-    return (await refusalOf(request.consistency, context)) ?? eventsOf(context.engine, request);
+    const answer =
+      (await refusalOf(request.consistency, context)) ?? (await eventsOf(context.engine, request));
+    if (answer instanceof Response && request.by?.circuits) answer.headers.set(LIMITED_HEADER, "true");
+    return answer;
   },
   "/ephemeral"({ event: text, by }, { engine, store }) {
     store.assertCurrentInstance();
@@ -118,19 +130,25 @@ function stopsWork(heard: HeartbeatResult | Refused | Declined): boolean {
   return heard.leases.some(({ directive }) => directive === "lost");
 }
 
+function tokenRefusal(engine: Engine, { worker_id, by }: Listener & WithCaller): Refused | undefined {
+  return workerRefusal(engine.stateMachine.workerRecord(worker_id), by);
+}
+
 /** Why a worker cannot wait for tasks at this replica; undefined if it can. */
 export async function refusalOfListener(
-  listener: Listener,
+  listener: Listener & WithCaller,
   context: CallContext,
 ): Promise<Refused | Declined | undefined> {
   const { leadership, quiescence, id } = context.engine;
-  if (listenerRefusal(listener, context.engine.stateMachine) === undefined) return undefined;
+  const refusal = () =>
+    tokenRefusal(context.engine, listener) ?? listenerRefusal(listener, context.engine.stateMachine);
+  if (refusal() === undefined) return undefined;
   // Waking the group costs nothing extra here, because the worker's registration would wake it too.
   await quiescence.wake();
   const declined = await refusalOf("linearizable", context);
   if (declined !== undefined) return declined;
   if (leadership.leader !== id) return leadership.notLeader();
-  return listenerRefusal(listener, context.engine.stateMachine);
+  return refusal();
 }
 
 function withOffset(answer: ProposeAnswer, offset: number): ProposeAnswer {

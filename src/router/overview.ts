@@ -21,7 +21,7 @@ export async function readOverview({
     now: new Date().toISOString(),
     version,
     cluster_id,
-    ...groupOf(reported, configuration.replicas, caller?.separate === true),
+    ...groupOf(reported, configuration.replicas, (caller?.separate ?? caller?.circuits) !== undefined),
     replicas: reported.map(replicaOf),
   };
 }
@@ -67,7 +67,7 @@ type GroupFacts = Omit<Overview, "now" | "version" | "cluster_id" | "replicas" |
 
 /**
  * @param configured number of replicas in the configuration of the deployment
- * @param separate the caller may not see what includes tasks or workers of other tenants
+ * @param separate the caller may not see what includes tasks or workers of other tenants or circuits
  */
 function groupOf(reported: readonly Reported[], configured: number, separate: boolean): GroupFacts {
   const reports = reported.flatMap(({ seen }) => (seen.ok ? [seen.value] : []));
@@ -78,12 +78,15 @@ function groupOf(reported: readonly Reported[], configured: number, separate: bo
   // A replica that was restarted is idle too. Only a majority can say that the cluster is.
   const idle = reports.filter((report) => report.replica.asleep).length;
   const asleep = idle >= Math.min(quorum, reported.length);
-  const hidden = {
-    tasks: undefined,
-    backlog: undefined,
-    circuits: undefined,
-    circuits_omitted: undefined,
-    failing_workers: undefined,
+  const { applied_at, leader_since, voters, failures_tolerated_now, workers, capacity } = cluster;
+  const shared = {
+    applied_at,
+    leader_since,
+    voters,
+    quorum: cluster.quorum,
+    failures_tolerated_now,
+    workers,
+    capacity,
   };
   return {
     source: replica.node_id,
@@ -91,13 +94,12 @@ function groupOf(reported: readonly Reported[], configured: number, separate: bo
     leader: leadership.leader,
     term: replica.term,
     asleep,
-    ...cluster,
+    ...(separate ? shared : cluster),
     warnings: [...cluster.warnings, ...hostWarnings(reported)],
     // The view of one replica does not tell how many others answer.
     ...(reported.length < (cluster.voters ?? 1)
       ? {}
       : faultToleranceOf({ ...cluster, asleep, configured, replicas: reported.map(replicaOf) })),
-    ...(separate ? hidden : {}),
   };
 }
 

@@ -19,6 +19,16 @@ import type { Warnings } from "./warnings.ts";
 /** `open` needs no token, `any` accepts a token of any role, `writer` of a submitter or prover. Operators may call every route. */
 export type Access = "open" | "any" | "writer" | Exclude<Role, "viewer">;
 
+/**
+ * What a route does for a token that is limited to circuits.
+ * - `refused`: the router answers 403.
+ * - `path`: the router answers 403 unless the token has the circuit of the path parameter `circuit`.
+ * - `filtered`: the handler or the replica leaves out or refuses what belongs to other circuits.
+ * - `lease`: the secret lease id is enough, so that any pool can deliver a spooled result.
+ * - `unaffected`: request and answer have nothing of a single circuit.
+ */
+export type Limit = "refused" | "path" | "filtered" | "lease" | "unaffected";
+
 export const tags = {
   Tasks: "Submit proof tasks and follow them until they end.",
   Files: "Large inputs, results and keys, in a store beside the log.",
@@ -75,6 +85,10 @@ interface Declaration {
   /** `:name` is a path parameter. */
   readonly path: string;
   readonly access: Access;
+  /** Absent: `refused`, unless the route is open. */
+  readonly limit?: Limit;
+  /** Requests are logged with every `REQUEST_LOG`. So are all deletions, and the routes of operators and backups. */
+  readonly audited?: true;
   /** Unique, in camel case. Generated clients use it as the name of the method. */
   readonly operationId: string;
   readonly tag: keyof typeof tags;
@@ -126,6 +140,8 @@ export interface RequestContext {
   readonly retired: RetiredObjects;
   /** What is added here appears in the answer. */
   readonly warnings: Warnings;
+  /** Fields for the log line of an audited request, if its path does not say what it changes. */
+  readonly logged: Record<string, string | number | boolean | undefined>;
 }
 
 export type HandlerResult = Reply | Response | Problem;

@@ -12,7 +12,13 @@ import { describeError, log, setLogFormat } from "../telemetry/log.ts";
 import { Cluster } from "./cluster-client/cluster-client.ts";
 import type { Transport } from "./cluster-client/transport.ts";
 import { countRequest, reportSoon } from "./http-metrics.ts";
-import { type Authenticated, authenticate, callerOf, roleProblem } from "./middleware/authentication.ts";
+import {
+  type Authenticated,
+  authenticate,
+  callerOf,
+  limitProblem,
+  roleProblem,
+} from "./middleware/authentication.ts";
 import { corsHeaders, originProblem } from "./middleware/cors.ts";
 import { clientNetwork, rateProblem } from "./middleware/rate-limit.ts";
 import { ANONYMOUS_DISCARD_BYTES_MAX, discardBody } from "./middleware/request-body.ts";
@@ -104,13 +110,21 @@ interface Dispatched {
   readonly route: string;
   /** Name of the token; `-` without a valid token. */
   readonly token: string;
+  /** Present if the request must be logged with every `REQUEST_LOG`. */
+  readonly audit?: RequestContext["logged"] | undefined;
 }
 
+function isAudited({ audited, method, access }: Route): boolean {
+  return audited === true || method === "DELETE" || access === "operator" || access === "backup";
+}
+
+/** @param logged settles when the request has its log line */
 async function dispatch(
   request: Request,
   url: URL,
   request_id: string,
   options: RouterOptions,
+  logged: Promise<void>,
 ): Promise<Dispatched> {
   const configuration = parseConfiguration(options.env);
   const { replica, path } = splitReplica(url.pathname);
@@ -144,6 +158,8 @@ async function dispatch(
     return fail(problem("invalid-request", "the path has invalid percent-encoding"), name, token);
 
   const caller = callerOf(authenticated, configuration);
+  const excluded = limitProblem(route, params, caller);
+  if (excluded !== undefined) return fail(excluded, name, token);
   const cluster = new Cluster({
     configuration,
     transport: options.transport(configuration),
@@ -173,14 +189,23 @@ async function dispatch(
     pages: options.pages,
     retired: (cluster_id, name) => options.retired?.(configuration)(cluster_id, name) ?? [],
     warnings: new Warnings(),
+    logged: { audit: route.operationId },
   };
-  const result = await route.handle(context);
+  const audit = isAudited(route) ? context.logged : undefined;
+  // A client that disconnects must not end the invocation between a change and its log line.
+  if (audit !== undefined) options.waitUntil?.(logged);
+  let result: HandlerResult;
+  try {
+    result = await route.handle(context);
+  } catch (error) {
+    result = unexpected(error, request_id);
+  }
   // A stopped replica must refuse every request under its own path, even if the router could answer without it.
   if (replica !== undefined && route.worksWhileStopped !== true && !cluster.ownAsked) {
     const alive = await cluster.observe(replica, "leadership");
-    if (!alive.ok) return fail(alive.problem, name, token);
+    if (!alive.ok) result = alive.problem;
   }
-  return { result, route: name, token };
+  return { result, route: name, token, audit };
 }
 
 function unexpected(error: unknown, request_id: string): Problem {
@@ -239,11 +264,13 @@ export async function route(request: Request, options: RouterOptions): Promise<R
       headers: { ...cors, "x-request-id": request_id },
     });
   }
+  const logged = Promise.withResolvers<void>();
   const {
     result,
     route: name,
     token,
-  } = await dispatch(request, url, request_id, options).catch(
+    audit,
+  } = await dispatch(request, url, request_id, options, logged.promise).catch(
     (error: unknown): Dispatched => ({ result: unexpected(error, request_id), route: "-", token: "-" }),
   );
   const discardBytesMax = token === "-" ? ANONYMOUS_DISCARD_BYTES_MAX : undefined;
@@ -254,10 +281,11 @@ export async function route(request: Request, options: RouterOptions): Promise<R
   const ms = Date.now() - started;
   countRequest(request.method, name, status, ms);
   if (configuration !== undefined) reportCounts(name, request_id, configuration, options);
-  if (status >= 400 || configuration?.request_log !== "failed") {
+  if (status >= 400 || audit !== undefined || configuration?.request_log !== "failed") {
     const origin = { replica: "router", request_id, token: token === "-" ? undefined : token };
-    log({ ...origin, method: request.method, path: loggedPath(instance), status, ms });
+    log({ ...origin, method: request.method, path: loggedPath(instance), status, ms, ...audit });
   }
+  logged.resolve();
   // The headers of a WebSocket response cannot be changed.
   if (sent instanceof Response && status === 101) return sent;
   const headers = { ...cors, "x-request-id": request_id };

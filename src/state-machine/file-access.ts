@@ -9,7 +9,7 @@ import {
 } from "./file-records.ts";
 import { parentIds } from "./graph-records.ts";
 import { type Refused, refused } from "./outcomes.ts";
-import type { Caller } from "./owners.ts";
+import { type Caller, mayUseCircuit } from "./owners.ts";
 import type { TaskRecord } from "./records.ts";
 import { RULE } from "./rules.ts";
 import { CIRCUITS, resultOf } from "./state/file-register.ts";
@@ -22,6 +22,27 @@ export function fileNotFound(file_id: string, name?: string): Refused {
   return refused("file-not-found", detail);
 }
 
+/** The circuits that have this file as a key or program. */
+export function circuitsWith(state: State, { file_id, references }: FileRecord): readonly string[] {
+  const circuits = references.some(([referrer]) => referrer === CIRCUITS) ? state.circuits.all() : [];
+  return circuits.flatMap(({ name, files }) => (files?.includes(file_id) ? name : []));
+}
+
+/**
+ * Tells whether the caller's limit to circuits admits the file. Ownership is not enough, because a token of the same name may have
+ * had more circuits. A file names only its newest tasks, so if it names none of its users, only an upload under way admits it.
+ */
+export function isWithinLimit(state: State, file: FileRecord, by: Caller | undefined): boolean {
+  if (by?.circuits === undefined || file.references.length === 0) return true;
+  const { tasks = [] } = file;
+  const circuits = circuitsWith(state, file);
+  if (tasks.length + circuits.length === 0) return state.files.holds(file) > 0;
+  if (circuits.some((circuit) => mayUseCircuit(circuit, by))) return true;
+  for (const [, task] of state.findTasks(tasks.map(([task_id]) => ({ task_id }))))
+    if (task !== undefined && mayUseCircuit(task.circuit, by)) return true;
+  return false;
+}
+
 /** A result belongs to the owner of its task, and no longer to the prover that uploaded it. */
 function owns({ owner, references }: FileRecord, by: Caller | undefined): boolean {
   if (by === undefined) return true;
@@ -29,23 +50,22 @@ function owns({ owner, references }: FileRecord, by: Caller | undefined): boolea
   return ofTasks.length === 0 ? owner === by.owner : ofTasks.some(([referrer]) => referrer === by.owner);
 }
 
-function hasLeaseFor(state: State, file_id: string, { owner }: Caller): boolean {
+/** The tasks of the caller's circuits that are leased to its workers. */
+function* leasedTasks(state: State, by: Caller): Iterable<TaskRecord> {
   for (const worker of state.workers.all()) {
-    if (worker.owner !== owner) continue;
-    if (state.leasesOf(worker.worker_id).some(({ task }) => storedIds(task.files).includes(file_id)))
-      return true;
+    if (worker.owner !== by.owner) continue;
+    for (const { task } of state.leasesOf(worker.worker_id)) if (mayUseCircuit(task.circuit, by)) yield task;
   }
+}
+
+function hasLeaseFor(state: State, file_id: string, by: Caller): boolean {
+  for (const task of leasedTasks(state, by)) if (storedIds(task.files).includes(file_id)) return true;
   return false;
 }
 
 /** Returns the parents of the tasks that are leased to the caller's workers. */
-export function leasedParents(state: State, { owner }: Caller): ReadonlySet<string> {
-  const ids = new Set<string>();
-  for (const worker of state.workers.all()) {
-    if (worker.owner !== owner) continue;
-    for (const { task } of state.leasesOf(worker.worker_id)) for (const id of parentIds(task)) ids.add(id);
-  }
-  return ids;
+export function leasedParents(state: State, by: Caller): ReadonlySet<string> {
+  return new Set([...leasedTasks(state, by)].flatMap(parentIds));
 }
 
 /** Tells whether the file is the result of one of these parents. */
@@ -58,13 +78,15 @@ function isLeasedResult(state: State, file: FileRecord, by: Caller): boolean {
 
 export function uploadedBy(state: State, file_id: string, by: Caller | undefined): FileRecord | undefined {
   const file = state.files.get(file_id);
-  return by === undefined || file?.owner === by.owner ? file : undefined;
+  return by === undefined || (file?.owner === by.owner && isWithinLimit(state, file, by)) ? file : undefined;
 }
 
 /** A file that the caller may list and delete, also while it is uploaded. */
 export function managedBy(state: State, file_id: string, by: Caller | undefined): FileRecord | undefined {
   const file = state.files.get(file_id);
-  return file !== undefined && (by?.operator === true || owns(file, by)) ? file : undefined;
+  return file !== undefined && (by?.operator === true || owns(file, by)) && isWithinLimit(state, file, by)
+    ? file
+    : undefined;
 }
 
 /** Returns the file if the caller may download it. @param prover whether the caller's token has the prover role */
@@ -76,8 +98,11 @@ export function readableBy(
 ): FileRecord | undefined {
   const file = state.files.get(file_id);
   if (file?.state !== "complete") return undefined;
-  if (by === undefined || by.operator || owns(file, by)) return file;
-  const ofCircuit = file.references.some(([referrer]) => referrer === CIRCUITS);
+  if (by === undefined || by.operator || (owns(file, by) && isWithinLimit(state, file, by))) return file;
+  const ofCircuit =
+    by.circuits === undefined
+      ? file.references.some(([referrer]) => referrer === CIRCUITS)
+      : circuitsWith(state, file).some((circuit) => mayUseCircuit(circuit, by));
   return prover && (ofCircuit || hasLeaseFor(state, file_id, by) || isLeasedResult(state, file, by))
     ? file
     : undefined;
@@ -91,7 +116,7 @@ export function nameableBy(
 ): StoredReference | undefined {
   const file = state.files.get(file_id);
   if (file?.state !== "complete" || (file.owner !== by?.owner && !owns(file, by))) return undefined;
-  return { file_id, sha256: file.sha256, bytes: file.bytes };
+  return isWithinLimit(state, file, by) ? { file_id, sha256: file.sha256, bytes: file.bytes } : undefined;
 }
 
 /** Why a task or circuit cannot have these files; undefined if it can. */

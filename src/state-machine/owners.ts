@@ -11,6 +11,8 @@ export interface Caller {
   readonly operator?: true;
   /** The caller does not see records of other owners. */
   readonly separate?: true;
+  /** The token is limited to the circuits whose names match one of these patterns. */
+  readonly circuits?: readonly string[];
 }
 
 export interface WithCaller {
@@ -27,7 +29,34 @@ export function mayChange({ owner }: Owned, by: Caller | undefined): boolean {
   return by === undefined || by.operator === true || owner === undefined || owner === by.owner;
 }
 
-export function maySee(record: Owned, by: Caller | undefined): boolean {
+/** `*` in a pattern stands for any text. */
+function matches(pattern: string, name: string): boolean {
+  const [first = "", ...middle] = pattern.split("*");
+  const last = middle.pop();
+  if (last === undefined) return name === first;
+  if (!name.startsWith(first)) return false;
+  let at = first.length;
+  for (const part of middle) {
+    const found = name.indexOf(part, at);
+    if (found < 0) return false;
+    at = found + part.length;
+  }
+  return name.slice(at).endsWith(last);
+}
+
+export function mayUseCircuit(circuit: string, by: Pick<Caller, "circuits"> | undefined): boolean {
+  return by?.circuits?.some((pattern) => matches(pattern, circuit)) ?? true;
+}
+
+/** A token that is limited to circuits sees the records of these circuits. Of records without a circuit it sees only its own. */
+export function maySee(
+  record: Owned & { readonly circuit?: string | undefined },
+  by: Caller | undefined,
+): boolean {
+  if (by?.circuits !== undefined) {
+    const { circuit, owner } = record;
+    if (circuit === undefined ? owner !== by.owner : !mayUseCircuit(circuit, by)) return false;
+  }
   return by?.separate !== true || mayChange(record, by);
 }
 

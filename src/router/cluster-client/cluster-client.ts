@@ -31,6 +31,7 @@ import type {
   ReplicaStreams,
   WorkerHeartbeat,
 } from "../../protocol/rpc.ts";
+import { LIMITED_HEADER } from "../../protocol/rpc.ts";
 import { sleep } from "../../protocol/sleep.ts";
 import type { Command } from "../../state-machine/commands.ts";
 import type { Refused } from "../../state-machine/outcomes.ts";
@@ -62,6 +63,14 @@ const OBSERVE_MS = 2_000;
 const SOCKET_PAUSE_MS = 50;
 /** Before a replica is removed, it finishes its requests, and the others catch up. */
 const CHANGE_MS = 35_000;
+
+const LIMIT_IGNORED: Result<never> = {
+  ok: false,
+  problem: problem(
+    "version-unknown",
+    "the token is limited to circuits, and the replica runs older code that ignores the limit: try again after the deployment",
+  ),
+};
 
 export interface Reported {
   readonly node_id: ReplicaName;
@@ -201,10 +210,10 @@ export class Cluster {
     });
   }
 
-  async pull(pull: Pull): Promise<Result<Applied>> {
+  async pull(pull: Pull): Promise<Result<Applied | Refused>> {
     const { wait_ms } = pull;
     this.extend(wait_ms);
-    const request = (left: TimeLeft): Pull => ({ ...pull, wait_ms: left.wait_ms });
+    const request = (left: TimeLeft): Pull => ({ ...pull, ...this.#caller, wait_ms: left.wait_ms });
     return this.#resultOf(await this.#forward("/pull", request, { writes: true, wait_ms }));
   }
 
@@ -215,7 +224,8 @@ export class Cluster {
   }): Promise<Result<Response | Refused>> {
     const { deadline } = this;
     const group = this.#group;
-    const path = `/hints?${new URLSearchParams(listener)}`;
+    const { by } = this.#caller;
+    const path = `/hints?${new URLSearchParams({ ...listener, ...(by && { by: JSON.stringify(by) }) })}`;
     let { leader } = group.hint;
     while (Date.now() < deadline) {
       if (leader === undefined) {
@@ -240,7 +250,8 @@ export class Cluster {
   }
 
   async heartbeat(beat: WorkerHeartbeat): Promise<Result<Answer<HeartbeatResult> | Refused>> {
-    return this.#resultOf(await this.#forward("/heartbeat", () => beat, { writes: true }));
+    const request = { ...beat, ...this.#caller };
+    return this.#resultOf(await this.#forward("/heartbeat", () => request, { writes: true }));
   }
 
   /** The leader changes the members, or hands its leadership over. */
@@ -277,6 +288,7 @@ export class Cluster {
       (left) => ({ query: asked, consistency, wait_ms: left.wait_ms }),
       { writes: false, only, wait_ms },
     );
+    if (this.#isLimited && read.type === "answer" && !read.value.limited) return LIMIT_IGNORED;
     return this.#resultOf(read);
   }
 
@@ -422,7 +434,16 @@ export class Cluster {
       only: this.#own !== undefined,
       wait_ms,
     });
+    const stream = forwarded.type === "answer" ? forwarded.value : undefined;
+    if (this.#isLimited && stream instanceof Response && !stream.headers.has(LIMITED_HEADER)) {
+      await stream.body?.cancel();
+      return LIMIT_IGNORED;
+    }
     return this.#resultOf(forwarded);
+  }
+
+  get #isLimited(): boolean {
+    return this.#caller.by?.circuits !== undefined;
   }
 
   #run<Value>(call: CallOptions & Pick<ForwardCall<Value>, "attempt">): Promise<Forwarded<Value>> {

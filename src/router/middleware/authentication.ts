@@ -10,7 +10,7 @@ import {
   roleOf,
   type TokenEntry,
 } from "../../config/tokens.ts";
-import type { Caller } from "../../state-machine/owners.ts";
+import { type Caller, mayUseCircuit } from "../../state-machine/owners.ts";
 import { equalDigests, sha256Hex } from "../compute/digest.ts";
 import type { Access, Route } from "../route.ts";
 
@@ -21,6 +21,8 @@ interface Identity {
   readonly token: string;
   /** Absent if no tokens are configured. Then all routes may be called. */
   readonly role?: Role;
+  /** Patterns of the circuits to which the token is limited. */
+  readonly circuits?: readonly string[];
 }
 
 export type Authenticated =
@@ -113,11 +115,14 @@ export function whileAuthenticated(
 }
 
 /** The caller as the state machine needs it for ownership checks. */
-export function callerOf({ token, role }: Identity, { tenants }: Configuration): Caller | undefined {
+export function callerOf(
+  { token, role, circuits }: Identity,
+  { tenants }: Configuration,
+): Caller | undefined {
   if (role === undefined) return undefined;
   // A backup reads what an operator reads. No route that changes anything accepts its role.
   if (role === "operator" || role === "backup") return { owner: token, operator: true };
-  return tenants === "separate" ? { owner: token, separate: true } : { owner: token };
+  return { owner: token, ...(tenants === "separate" && { separate: true }), ...(circuits && { circuits }) };
 }
 
 /** Operators may call every route, because they could create tokens with the other roles anyway. */
@@ -133,6 +138,29 @@ function rolesFor(access: Access): string {
   return ROLES.filter((role) => mayCall(access, role))
     .join(", ")
     .replace(/, (?=\w+$)/, " or ");
+}
+
+function limitOf({ owner, circuits = [] }: Caller): string {
+  return `the token ${owner} is limited to the circuits ${circuits.join(", ")}`;
+}
+
+export function circuitProblem(circuit: string, caller: Caller | undefined): Problem | undefined {
+  if (caller === undefined || mayUseCircuit(circuit, caller)) return undefined;
+  return problem("circuit-not-allowed", `${limitOf(caller)}, which excludes ${circuit.slice(0, 128)}`);
+}
+
+export function limitProblem(
+  { method, path, limit = "refused" }: Route,
+  { circuit = "" }: Readonly<Record<string, string>>,
+  caller: Caller | undefined,
+): Problem | undefined {
+  if (caller?.circuits === undefined) return undefined;
+  if (limit === "path") return circuitProblem(circuit, caller);
+  if (limit !== "refused") return undefined;
+  return problem(
+    "circuit-not-allowed",
+    `${method} ${path} needs a token for all circuits; ${limitOf(caller)}`,
+  );
 }
 
 export function roleProblem(

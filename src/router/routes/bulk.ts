@@ -91,6 +91,7 @@ async function changeTasks(
     const result = await propose(context, { type: "change-tasks", action, task_ids: slice }, "tasks-changed");
     if (!result.ok) return { ok: false, problem: interrupted(result.problem, changed) };
     changed += result.value.changed;
+    context.logged.changed = changed;
     skipped += result.value.skipped;
     pace.took(Date.now() - began);
   }
@@ -109,6 +110,8 @@ export const bulkRoutes: readonly Route[] = [
     method: "POST",
     path: "/api/v1/tasks/bulk",
     access: "submitter",
+    limit: "filtered",
+    audited: true,
     operationId: "changeTasks",
     tag: "Tasks",
     summary: "Cancel, retry or delete all tasks that match a filter",
@@ -119,12 +122,13 @@ export const bulkRoutes: readonly Route[] = [
     responses: { 200: { description: "How many tasks matched and were changed.", body: bulkDone } },
     problems: ["count-mismatch", "too-large", ...WRITE_PROBLEMS],
     handle: async (context, { body }) => {
+      const { action, filter, dry_run, expected_count, cursor } = body;
+      Object.assign(context.logged, { action, filter: JSON.stringify(filter), dry_run });
       context.cluster.extend(BULK_MS);
       const too_old = body.action === "delete" ? await requireRules(context, 8) : undefined;
       if (too_old !== undefined) return too_old;
       const found = await findTasks(context, body);
       if (!found.ok) return found.problem;
-      const { action, dry_run, expected_count, cursor } = body;
       const { matched, others, task_ids } = found.value;
       const expected = expected_count ?? matched;
       if (cursor === undefined ? matched !== expected : matched > expected) {

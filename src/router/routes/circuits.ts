@@ -21,12 +21,14 @@ import { checkInSteps, circuitDefinition, immutablePart, vkHash } from "../../pr
 import { isVerified } from "../../proofs/systems/catalog.ts";
 import { systemNamed, systemOf } from "../../proofs/systems/index.ts";
 import { storedIds } from "../../state-machine/file-records.ts";
+import { mayUseCircuit } from "../../state-machine/owners.ts";
 import type { CircuitView } from "../../state-machine/views.ts";
 import { circuitNamed } from "../compute/circuits.ts";
 import { proofChecks, statements, tooBusy } from "../compute/concurrency-limiter.ts";
 import { sha256Hex } from "../compute/digest.ts";
 import { definitionWithFiles } from "../compute/named-files.ts";
 import { verify } from "../compute/verify-proof.ts";
+import { circuitProblem } from "../middleware/authentication.ts";
 import { BODY_BYTES_MAX } from "../middleware/request-body.ts";
 import { json, NO_CONTENT } from "../reply.ts";
 import { createRoute, READ_HEADERS, READ_PROBLEMS, type Route, WRITE_PROBLEMS } from "../route.ts";
@@ -86,6 +88,7 @@ export const circuitRoutes: readonly Route[] = [
     method: "GET",
     path: "/api/v1/circuits",
     access: "any",
+    limit: "filtered",
     operationId: "listCircuits",
     tag: "Circuits",
     summary: "List the available circuits",
@@ -100,16 +103,18 @@ export const circuitRoutes: readonly Route[] = [
       if (!read.ok) return read.problem;
       const { items, next_cursor, paused } = read.value.result;
       const builtIn = cursor === undefined ? [...circuitsOf(context.configuration).values()] : [];
-      const all = [...builtIn.map(renderBuiltIn), ...items.map(renderRegistered)].map((circuit) =>
-        withPause(circuit, paused),
-      );
-      return json(context, 200, withoutUndefined({ items: all, next_cursor }), readHeaders(read.value));
+      const all = [...builtIn.map(renderBuiltIn), ...items.map(renderRegistered)]
+        .filter(({ name }) => mayUseCircuit(name, context.caller))
+        .map((circuit) => withPause(circuit, paused));
+      const list = withoutUndefined({ items: all, next_cursor, limited_to: context.caller?.circuits });
+      return json(context, 200, list, readHeaders(read.value));
     },
   }),
   createRoute({
     method: "GET",
     path: "/api/v1/circuits/:circuit",
     access: "any",
+    limit: "path",
     operationId: "getCircuit",
     tag: "Circuits",
     summary: "Get a circuit with its verifying key",
@@ -222,6 +227,7 @@ export const circuitRoutes: readonly Route[] = [
     method: "POST",
     path: "/api/v1/proofs/verify",
     access: "any",
+    limit: "filtered",
     operationId: "verifyProof",
     tag: "Circuits",
     summary: "Verify a proof",
@@ -230,8 +236,10 @@ export const circuitRoutes: readonly Route[] = [
     body: proofCheck,
     bodyBytesMax: BODY_BYTES_MAX,
     responses: { 200: { description: "Whether the proof is valid.", body: verdict } },
-    problems: ["circuit-unknown", "circuit-retired", "overloaded"],
+    problems: ["circuit-unknown", "circuit-not-allowed", "circuit-retired", "overloaded"],
     handle: async (context, { body: { circuit: name, proof, public_inputs } }) => {
+      const excluded = circuitProblem(name, context.caller);
+      if (excluded !== undefined) return excluded;
       const circuit = await circuitNamed(context, name);
       if (!circuit.ok) return circuit.problem;
       if (public_inputs === undefined && circuit.value.signal_count > 0)

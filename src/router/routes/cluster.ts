@@ -115,6 +115,7 @@ export const clusterRoutes: readonly Route[] = [
     method: "GET",
     path: "/api/v1/overview",
     access: "any",
+    limit: "filtered",
     operationId: "getOverview",
     tag: "Cluster",
     summary: "Get the state of all replicas, of the queue and of the workers",
@@ -128,15 +129,23 @@ export const clusterRoutes: readonly Route[] = [
     method: "GET",
     path: "/api/v1/session",
     access: "any",
+    limit: "unaffected",
     operationId: "getSession",
     tag: "Cluster",
     summary: "Get the role of your token",
     responses: { 200: { description: "What the token may do, and what can be done here.", body: session } },
     worksWhileStopped: true,
     handle: (context) => {
-      const { token, role, configuration } = context;
+      const { token, role, caller, configuration } = context;
       const { faults, version } = configuration;
-      return json(context, 200, { token, role, faults, version, file_extensions: true });
+      return json(context, 200, {
+        token,
+        role,
+        circuits: caller?.circuits,
+        faults,
+        version,
+        file_extensions: true,
+      });
     },
   }),
   createRoute({
@@ -186,6 +195,7 @@ export const clusterRoutes: readonly Route[] = [
     method: "GET",
     path: "/status",
     access: "any",
+    limit: "unaffected",
     operationId: "getStatus",
     tag: "Cluster",
     summary: "Get the Raft status of the leader or of one replica",
@@ -200,6 +210,7 @@ export const clusterRoutes: readonly Route[] = [
     method: "GET",
     path: "/metrics",
     access: "any",
+    limit: "refused",
     operationId: "getMetrics",
     tag: "Cluster",
     summary: "Get Prometheus metrics",
@@ -256,6 +267,7 @@ export const clusterRoutes: readonly Route[] = [
       if (!request.ok) return request.problem;
       const { action, delay_ms = 0, drop_rate = 0 } = request.value;
       const wanted = action === "degrade" ? { action, delay_ms, drop_rate } : { action };
+      Object.assign(context.logged, wanted);
       const done = await cluster.fault(replica, wanted);
       return done.ok
         ? json(context, 200, { success: true, replica, action, state: done.value })

@@ -11,6 +11,7 @@ export const historyRoutes: readonly Route[] = [
     method: "GET",
     path: "/api/v1/history",
     access: "any",
+    limit: "refused",
     operationId: "getHistory",
     tag: "Cluster",
     summary: "Count tasks and measure their times by minute or hour",

@@ -30,6 +30,7 @@ async function changeCluster(
   status: number,
   change: Change,
 ): Promise<HandlerResult> {
+  Object.assign(context.logged, change);
   const changed = await context.cluster.change(change);
   if (!changed.ok) return changed.problem;
   const { type: _, ...fields } = changed.value;
@@ -50,6 +51,7 @@ export const memberRoutes: readonly Route[] = [
     method: "GET",
     path: "/api/v1/cluster",
     access: "any",
+    limit: "unaffected",
     operationId: "getCluster",
     tag: "Cluster",
     summary: "Get the members of the cluster and its fault tolerance",

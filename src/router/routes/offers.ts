@@ -7,8 +7,10 @@ import { taskContext } from "../../proofs/context.ts";
 import { verbatim } from "../../proofs/exact-numbers.ts";
 import { circuitsOf } from "../../proofs/index.ts";
 import type { LeaseGrant } from "../../state-machine/outcomes.ts";
+import { mayUseCircuit } from "../../state-machine/owners.ts";
 import { LEASE_PERIODS_UNTIL_DEAD } from "../../state-machine/records.ts";
 import { knownLeases } from "../cluster-client/known-leases.ts";
+import type { RequestContext } from "../route.ts";
 
 /** The input of a registered circuit, as the client sent it. */
 function renderInput(stored: unknown): LeaseOffer["input"] {
@@ -48,13 +50,16 @@ function renderOffer(grant: LeaseGrant, lease_ms: number): LeaseOffer {
   };
 }
 
+/** A worker can still have leases of other circuits from before its token was limited. They are left out. */
 export function renderOffers(
+  { caller, configuration: { lease_ms } }: Pick<RequestContext, "caller" | "configuration">,
   worker_id: string,
   grants: readonly LeaseGrant[],
-  lease_ms: number,
 ): readonly LeaseOffer[] {
-  return grants.map((grant) => {
-    knownLeases.granted(worker_id, grant);
-    return renderOffer(grant, lease_ms);
-  });
+  return grants
+    .filter(({ circuit }) => mayUseCircuit(circuit, caller))
+    .map((grant) => {
+      knownLeases.granted(worker_id, grant);
+      return renderOffer(grant, lease_ms);
+    });
 }

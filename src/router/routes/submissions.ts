@@ -38,6 +38,7 @@ import {
   type TaskWithStatement,
 } from "../compute/new-task.ts";
 import { singleTask, taskOfBatch } from "../compute/submitted-task.ts";
+import { circuitProblem } from "../middleware/authentication.ts";
 import { BODY_BYTES_MAX, ITEM_BYTES_MAX, type JsonBody, readJson } from "../middleware/request-body.ts";
 import { json } from "../reply.ts";
 import { createRoute, type RequestContext, type Route, WRITE_PROBLEMS } from "../route.ts";
@@ -282,6 +283,7 @@ const lenientRoutes: readonly Route[] = [
     method: "POST",
     path: "/api/v1/tasks/:circuit",
     access: "submitter",
+    limit: "path",
     operationId: "submitTask",
     tag: "Tasks",
     summary: "Submit a task for a circuit",
@@ -338,6 +340,7 @@ const lenientRoutes: readonly Route[] = [
     method: "POST",
     path: "/api/v1/tasks/batch",
     access: "submitter",
+    limit: "filtered",
     operationId: "submitBatch",
     tag: "Tasks",
     summary: "Submit up to 500 tasks",
@@ -354,8 +357,13 @@ const lenientRoutes: readonly Route[] = [
         headers: ["Idempotency-Replayed"],
       },
     },
-    problems: ["no-file-store", "idempotency-key-reused", ...WRITE_PROBLEMS],
+    problems: ["circuit-not-allowed", "no-file-store", "idempotency-key-reused", ...WRITE_PROBLEMS],
     handle: async (context, { body: { items }, received }) => {
+      // The whole batch is refused, so that an idempotency key cannot replay the answer to a token with more circuits.
+      for (const circuit of items.map(circuitOfItem)) {
+        const excluded = circuit === "" ? undefined : circuitProblem(circuit, context.caller);
+        if (excluded !== undefined) return excluded;
+      }
       const key = await clientKey(context, "POST /api/v1/tasks/batch", received.bytes);
       if (!key.ok) return key.problem;
       const results = new Map<number, BatchResult>();

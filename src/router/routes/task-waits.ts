@@ -31,6 +31,7 @@ export const taskWaitRoutes: readonly Route[] = [
     method: "POST",
     path: "/api/v1/tasks/batch/wait",
     access: "any",
+    limit: "filtered",
     operationId: "waitForTasks",
     tag: "Tasks",
     summary: "Wait until one of many tasks has ended",

@@ -20,6 +20,8 @@ import {
 } from "../../api/workers.ts";
 import { circuitsOf } from "../../proofs/index.ts";
 import { PARENTS_CAPABILITY } from "../../state-machine/graph-records.ts";
+import { mayUseCircuit } from "../../state-machine/owners.ts";
+import { circuitProblem } from "../middleware/authentication.ts";
 import { ITEM_BYTES_MAX } from "../middleware/request-body.ts";
 import { json, NO_CONTENT } from "../reply.ts";
 import { createRoute, READ_HEADERS, READ_PROBLEMS, type Route, WRITE_PROBLEMS } from "../route.ts";
@@ -40,6 +42,7 @@ export const workerRoutes: readonly Route[] = [
     method: "POST",
     path: "/api/v1/workers",
     access: "prover",
+    limit: "filtered",
     operationId: "registerWorker",
     tag: "Provers",
     summary: "Register a worker",
@@ -68,10 +71,13 @@ export const workerRoutes: readonly Route[] = [
       if (read?.ok === false) return read.problem;
       const registeredKeys = read?.value.result ?? {};
       const keyOf = (name: string) => known.get(name)?.vk_hash ?? registeredKeys[name];
-      const shared = worker.circuits.filter(({ name, vk_hash }) => keyOf(name) === vk_hash);
+      const shared = worker.circuits.filter(
+        ({ name, vk_hash }) => keyOf(name) === vk_hash && mayUseCircuit(name, context.caller),
+      );
       const circuits = [...new Set(shared.map(({ name }) => name))];
       for (const { name } of worker.circuits)
-        if (!circuits.includes(name)) context.warnings.add(leftOut(name, keyOf(name)));
+        if (!circuits.includes(name))
+          context.warnings.add(circuitProblem(name, context.caller)?.detail ?? leftOut(name, keyOf(name)));
       const traits = [...capabilities, ...recipients];
       const able = traits.length === 0 ? {} : { capabilities: traits };
       const places =
@@ -94,7 +100,7 @@ export const workerRoutes: readonly Route[] = [
         circuits,
         ...able,
         ...withoutUndefined({ features }),
-        leases: renderOffers(worker.worker_id, leases, lease_ms),
+        leases: renderOffers(context, worker.worker_id, leases),
       });
     },
   }),
@@ -102,6 +108,7 @@ export const workerRoutes: readonly Route[] = [
     method: "GET",
     path: "/api/v1/workers",
     access: "any",
+    limit: "filtered",
     operationId: "listWorkers",
     tag: "Provers",
     summary: "List workers, by name",
@@ -122,6 +129,7 @@ export const workerRoutes: readonly Route[] = [
     method: "GET",
     path: "/api/v1/workers/:worker_id",
     access: "any",
+    limit: "filtered",
     operationId: "getWorker",
     tag: "Provers",
     summary: "Get a worker",
@@ -140,6 +148,7 @@ export const workerRoutes: readonly Route[] = [
     method: "DELETE",
     path: "/api/v1/workers/:worker_id",
     access: "prover",
+    limit: "filtered",
     operationId: "removeWorker",
     tag: "Provers",
     summary: "Remove a worker",
@@ -155,6 +164,7 @@ export const workerRoutes: readonly Route[] = [
     method: "POST",
     path: "/api/v1/workers/:worker_id/pull",
     access: "prover",
+    limit: "filtered",
     operationId: "pullLeases",
     tag: "Provers",
     summary: "Pull tasks",
@@ -165,7 +175,7 @@ export const workerRoutes: readonly Route[] = [
       200: { description: "Leases, with the inputs of their tasks.", body: pulled },
       204: { description: "No task was available within `wait`." },
     },
-    problems: ["worker-unknown", "boot-superseded", ...WRITE_PROBLEMS],
+    problems: ["worker-unknown", "not-owner", "boot-superseded", ...WRITE_PROBLEMS],
     handle: async (context, { params: { worker_id }, body: { boot_id, max, wait, change_ms } }) => {
       const wait_ms = Math.round(wait * 1_000);
       const command_id = crypto.randomUUID();
@@ -178,12 +188,13 @@ export const workerRoutes: readonly Route[] = [
         ...withoutUndefined({ change_ms }),
       });
       if (!applied.ok) return applied.problem;
+      if (applied.value.type === "refused") return refusal(applied.value);
       const granted = outcomeOf(applied.value.outcome, "granted");
       if (!granted.ok) return granted.problem;
       const { leases } = granted.value;
       if (leases.length === 0) return NO_CONTENT;
       return json(context, 200, {
-        leases: renderOffers(worker_id, leases, context.configuration.lease_ms),
+        leases: renderOffers(context, worker_id, leases),
       });
     },
   }),
@@ -191,6 +202,7 @@ export const workerRoutes: readonly Route[] = [
     method: "GET",
     path: "/api/v1/workers/:worker_id/hints",
     access: "prover",
+    limit: "filtered",
     operationId: "waitForHints",
     tag: "Provers",
     summary: "Receive a notification when there are tasks to pull",
@@ -198,7 +210,7 @@ export const workerRoutes: readonly Route[] = [
       'A WebSocket. The server sends `{"type":"work"}` when a pull would return a lease, immediately if that is already the case, and then not again until the worker has pulled. The server answers `ping` with `pong`. It sends `{"type":"over"}` before it closes the socket, for example after a change of leader: then connect again and pull once. An open socket keeps a worker without leases alive without heartbeats, and lets the cluster become idle.',
     query: hintParameters,
     responses: { 101: { description: "Messages as JSON text." } },
-    problems: ["worker-unknown", "boot-superseded", "upgrade-required", "no-leader"],
+    problems: ["worker-unknown", "not-owner", "boot-superseded", "upgrade-required", "no-leader"],
     handle: async ({ request, cluster }, { params: { worker_id }, query: { boot_id } }) => {
       if (request.headers.get("upgrade")?.toLowerCase() !== "websocket") {
         const detail =
@@ -214,6 +226,7 @@ export const workerRoutes: readonly Route[] = [
     method: "POST",
     path: "/api/v1/workers/:worker_id/heartbeat",
     access: "prover",
+    limit: "filtered",
     operationId: "heartbeat",
     tag: "Provers",
     summary: "Extend leases",
@@ -224,7 +237,7 @@ export const workerRoutes: readonly Route[] = [
     // Each of a thousand leases can have a note, for example that the store refuses its result.
     bodyBytesMax: ITEM_BYTES_MAX,
     responses: { 200: { description: "A directive for each lease.", body: heartbeatAnswer } },
-    problems: ["worker-unknown", "boot-superseded", ...WRITE_PROBLEMS],
+    problems: ["worker-unknown", "not-owner", "boot-superseded", ...WRITE_PROBLEMS],
     handle: async (context, { params: { worker_id }, body }) => {
       const leases = body.leases.map(withoutUndefined);
       const beat = await context.cluster.heartbeat({ worker_id, boot_id: body.boot_id, leases });
@@ -237,6 +250,8 @@ export const workerRoutes: readonly Route[] = [
     method: "POST",
     path: "/api/v1/workers/:worker_id/drain",
     access: "prover",
+    limit: "filtered",
+    audited: true,
     operationId: "drainWorker",
     tag: "Provers",
     summary: "Stop assigning tasks to a worker",

@@ -1,6 +1,6 @@
 /** Files are announced, get their parts, are checked, and at last are swept from the store. */
 import type { Command } from "../commands.ts";
-import { fileNotFound, managedBy, uploadedBy } from "../file-access.ts";
+import { fileNotFound, isWithinLimit, managedBy, uploadedBy } from "../file-access.ts";
 import { type FileOutcome, type FileRecord, PART_MS_MAX } from "../file-records.ts";
 import { type Outcome, refused } from "../outcomes.ts";
 import { ownedBy } from "../owners.ts";
@@ -30,7 +30,8 @@ function revised({ checked: _, ...file }: FileRecord, change: Partial<FileRecord
 export function openFile(state: State, { file, hold_ms, limits, instead_of, by }: Of<"open-file">): Outcome {
   const due = state.now + hold_ms;
   const known = state.files.withContent({ ...file, ...ownedBy(by) });
-  if (known !== undefined && known.file_id !== instead_of)
+  // A hash alone must not give a limited token the file of another circuit, so it uploads the bytes itself.
+  if (known !== undefined && known.file_id !== instead_of && isWithinLimit(state, known, by))
     return put(state, { ...known, holds: state.files.holds(known) + 1, due });
   // A very late repeat of this command must not revive its file.
   if (state.get("files", file.file_id) !== undefined) return fileNotFound(file.file_id);

@@ -5,7 +5,7 @@
 
 import { CHILDREN_MAX, type Parents, parentIds } from "../graph-records.ts";
 import { type Refused, refused } from "../outcomes.ts";
-import type { Caller } from "../owners.ts";
+import { type Caller, mayUseCircuit } from "../owners.ts";
 import type { TaskRecord } from "../records.ts";
 import { RULE } from "../rules.ts";
 import { RELATIVE_BYTES } from "../state/graph-register.ts";
@@ -33,7 +33,8 @@ export function relative(state: State, task_id: string): TaskRecord | undefined 
  * Tells whether the caller may name this task as a parent. A submission can be answered with a task from before there were
  * tokens, which has no owner. Its proof is no secret, but its result file may be.
  */
-function mayFollow({ owner, verified }: TaskRecord, by: Caller | undefined): boolean {
+function mayFollow({ owner, verified, circuit }: TaskRecord, by: Caller | undefined): boolean {
+  if (!mayUseCircuit(circuit, by)) return false;
   return by === undefined || owner === by.owner || (owner === undefined && verified !== false);
 }
 

@@ -178,7 +178,9 @@ export class Feed {
       if (isEvent) seq = next.seq;
       else if (ordinal !== undefined) ordinal++;
       characters += text.length;
-      if (!maySee(next, by) || (read_up_to !== undefined && !isBefore(read_up_to, position))) continue;
+      const circuit = isEvent ? undefined : next.body.circuit?.toString();
+      if (!maySee({ ...next, circuit }, by) || (read_up_to !== undefined && !isBefore(read_up_to, position)))
+        continue;
       const id = ordinal === undefined ? String(seq) : this.#idOf(position);
       items.push({ id, index: position.index, time: isEvent ? next.time : next.at, text });
     }

@@ -1,8 +1,8 @@
 /** The files that a caller owns, with what keeps each of them. */
 
-import { managedBy } from "../file-access.ts";
+import { circuitsWith, managedBy } from "../file-access.ts";
 import { type FileRecord, type FileView, partLength } from "../file-records.ts";
-import type { Caller } from "../owners.ts";
+import { type Caller, mayUseCircuit } from "../owners.ts";
 import { CIRCUITS } from "../state/file-register.ts";
 import type { State } from "../state/state.ts";
 import type { Page } from "../views.ts";
@@ -14,7 +14,13 @@ function viewOf(state: State, file: FileRecord, by: Caller | undefined): FileVie
   const { file_id, sha256, bytes, owner, references, tasks = [] } = file;
   const seesAll = by === undefined || by.operator === true;
   const ofTasks = references.filter(([name]) => (seesAll ? name !== CIRCUITS : name === by.owner));
-  const circuits = references.some(([name]) => name === CIRCUITS) ? state.circuits.all() : [];
+  const own = tasks.flatMap(([task_id, name]) => (seesAll || name === by.owner ? { task_id } : []));
+  const shown =
+    by?.circuits === undefined
+      ? own
+      : [...state.findTasks(own)].flatMap(([, task]) =>
+          task && mayUseCircuit(task.circuit, by) ? task : [],
+        );
   return {
     file_id,
     sha256,
@@ -25,8 +31,10 @@ function viewOf(state: State, file: FileRecord, by: Caller | undefined): FileVie
     holds: state.files.holds(file),
     ...(references.length === 0 && { kept_until: file.due }),
     task_count: ofTasks.reduce((sum, [, count]) => sum + count, 0),
-    tasks: tasks.flatMap(([task_id, name]) => (seesAll || name === by.owner ? task_id : [])),
-    circuits: circuits.flatMap(({ name, files }) => (files?.includes(file_id) ? name : [])).sort(),
+    tasks: shown.map(({ task_id }) => task_id),
+    circuits: circuitsWith(state, file)
+      .filter((circuit) => mayUseCircuit(circuit, by))
+      .sort(),
   };
 }
 

@@ -1,6 +1,6 @@
 /** The relatives of a task, and who may fetch the result of a parent. */
 import { leasedParents } from "../file-access.ts";
-import { type Caller, maySee } from "../owners.ts";
+import { type Caller, maySee, mayUseCircuit } from "../owners.ts";
 import type { OpenTask } from "../record-store.ts";
 import { resultOf } from "../state/file-register.ts";
 import type { State } from "../state/state.ts";
@@ -21,7 +21,7 @@ export function relativesOf(
   const named = Object.entries(task.after ?? {}).map(([name, id]) => ({ name, task_id: id }));
   const parents = Array.from(state.findTasks(named), ([place, parent]) => ({
     name: place.name,
-    ...relativeOf(place.task_id, parent),
+    ...relativeOf(place.task_id, parent && mayUseCircuit(parent.circuit, by) ? parent : undefined),
   }));
   const ids = state.graphs.children(task_id, Number(cursor), limit);
   const children: Relative[] = [];
@@ -39,7 +39,8 @@ export function resultFor(
 ): TaskResult | null {
   const task = state.task(task_id);
   if (task?.status !== "completed") return null;
-  const isOwn = by === undefined || by.operator || task.owner === by.owner;
+  const isOwn =
+    by === undefined || by.operator || (task.owner === by.owner && mayUseCircuit(task.circuit, by));
   if (!isOwn && !(prover && leasedParents(state, by).has(task_id))) return null;
   const { circuit, proof, public_inputs, public_values } = task;
   const file = resultOf(task);
