@@ -1,7 +1,7 @@
 /** Schemas for tasks that wait for others. */
 import { z } from "zod";
 import { countedFirst, FILE_NAME } from "../proofs/systems/fields.ts";
-import { PARENTS_MAX, type Parents } from "../state-machine/graph-records.ts";
+import { PARENTS_MAX, type Parents, PIPELINE_TASKS_MAX } from "../state-machine/graph-records.ts";
 import { taskStatuses } from "./constants.ts";
 import { consistencyParameter, limitParameter, taskId } from "./fields.ts";
 import { storedFile } from "./files.ts";
@@ -48,6 +48,35 @@ export const relativesParameters = z.object({
     .regex(/^\d{1,9}$/, { error: "must be the next_cursor of an earlier page" })
     .optional(),
 });
+
+const pipelineStep = z.object({
+  task_id: z.uuid(),
+  circuit: z.string(),
+  status: z.enum(taskStatuses),
+  after: z.record(z.string(), z.string()).optional().describe("The ids of its parents, by name."),
+  failed_parent: z.string().optional().describe("The ancestor because of which it has failed."),
+  progress: z.number().optional().describe("From 0 to 1, if its worker reports it."),
+});
+export type PipelineStep = z.output<typeof pipelineStep>;
+
+export const pipeline = z
+  .object({
+    steps: z.array(pipelineStep).describe("The task and those that are connected with it, oldest first."),
+    truncated: z
+      .boolean()
+      .describe(
+        `There are more. The steps are the ancestors and the nearest others, at most ${PIPELINE_TASKS_MAX}.`,
+      ),
+    first_cause: z
+      .object({ task_id: z.uuid(), error: z.string().optional() })
+      .optional()
+      .describe(
+        "The step because of which the task has failed, or else the first that ended without a result.",
+      ),
+    request_id: z.string(),
+  })
+  .meta({ id: "Pipeline" });
+export type Pipeline = z.output<typeof pipeline>;
 
 export const taskResult = z
   .object({

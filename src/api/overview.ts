@@ -157,7 +157,14 @@ export const overview = z
     capacity: z
       .object({ total: count, used: count, available: count })
       .optional()
-      .describe("Task slots of all workers that are not dead."),
+      .describe("Places for leases of all workers that are not dead, including those for prefetching."),
+    fleet: z
+      .object({
+        pools: count.describe("Pools with an active worker. A worker of your own counts as one."),
+        slots: count.describe("Proofs that the workers that are not dead can compute at once."),
+        busy: count.describe("The slots that have a task."),
+      })
+      .optional(),
     request_id: z.string(),
   })
   .meta({ id: "Overview" });

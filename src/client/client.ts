@@ -13,7 +13,7 @@ import type {
 } from "../api/cluster.ts";
 import type { Appended, CriticalEvent, EphemeralEvent, EventList } from "../api/events.ts";
 import type { Imported } from "../api/exports.ts";
-import type { Relatives } from "../api/graphs.ts";
+import type { Pipeline, Relatives } from "../api/graphs.ts";
 import type { History } from "../api/history.ts";
 import type {
   CheckpointsTaken,
@@ -110,6 +110,8 @@ export interface TaskCalls {
     task_id: string,
     options?: ReadOptions & { readonly limit?: number; readonly cursor?: string },
   ): Promise<Relatives>;
+  /** The tasks that are connected with a task through `after`, and the first cause of a failure. */
+  pipeline(task_id: string, options?: ReadOptions): Promise<Pipeline>;
   /** A worker that has the task is told with its next heartbeat. */
   cancel(task_id: string, options?: CallOptions): Promise<TaskChanged>;
   /** Puts a failed, cancelled or expired task into the queue again. A scheduled task becomes due at once. */

@@ -77,6 +77,8 @@ export function createClient(options: ClientOptions): Client {
         }),
       attempts: (task_id, options = {}) =>
         get(at`/api/v1/tasks/${task_id}/attempts` + query({ consistency: options.consistency }), options),
+      pipeline: (task_id, { consistency, ...options } = {}) =>
+        get(at`/api/v1/tasks/${task_id}/pipeline` + query({ consistency }), options),
       relatives: (task_id, { consistency, limit, cursor, ...options } = {}) =>
         get(at`/api/v1/tasks/${task_id}/relatives` + query({ consistency, limit, cursor }), options),
       proof: async (task_id, { consistency, file, signal, retry_for_ms } = {}) => {

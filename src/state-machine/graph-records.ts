@@ -3,6 +3,8 @@
 export const PARENTS_MAX = 256;
 /** Bounds the records that go when a parent is deleted. */
 export const CHILDREN_MAX = 100_000;
+/** The most tasks that the view of a pipeline has. */
+export const PIPELINE_TASKS_MAX = 2_000;
 /** The capability that a worker needs for a task with parents. */
 export const PARENTS_CAPABILITY = "after";
 

@@ -56,6 +56,8 @@ export type Query = WithCaller & Question;
 type Question =
   | { readonly type: "task"; readonly task_id: string }
   | { readonly type: "relatives"; readonly task_id: string; readonly limit: number; readonly cursor?: string }
+  | { readonly type: "pipeline"; readonly task_id: string }
+  | ({ readonly type: "dependents" } & DependentsQuery)
   /** Reads the result of a task. `prover` says whether the caller's token has the prover role. */
   | { readonly type: "result"; readonly task_id: string; readonly prover: boolean }
   /** Up to `limit` of these tasks that have ended or do not exist. */
@@ -123,6 +125,8 @@ type Question =
 export interface QueryAnswers {
   readonly task: TaskView | null;
   readonly relatives: Relatives | null;
+  readonly pipeline: Pipeline | null;
+  readonly dependents: Dependents;
   readonly result: TaskResult | null;
   readonly "ended-tasks": EndedTasks;
   readonly tasks: Page<TaskSummary>;
@@ -166,6 +170,39 @@ export interface Relatives {
   readonly children: readonly Relative[];
   readonly open_children: number;
   readonly next_cursor?: string;
+}
+
+export interface PipelineStep
+  extends Pick<TaskRecord, "task_id" | "circuit" | "status" | "after" | "failed_parent"> {
+  /** Only the leader knows it. */
+  readonly progress?: number;
+}
+
+export interface Pipeline {
+  /** In order of submission. */
+  readonly steps: readonly PipelineStep[];
+  /** More tasks are connected than the steps. */
+  readonly truncated: boolean;
+  /** The step because of which the task has failed, or else the first one that ended without a result. */
+  readonly first_cause?: Pick<TaskRecord, "task_id" | "error">;
+}
+
+/** A parent, and the position of the first child that has not been looked at. */
+interface UnreadChildren {
+  readonly task_id: string;
+  readonly position: number;
+}
+
+/** Finds the blocked descendants of these tasks that the caller would not cancel with this filter. */
+export interface DependentsQuery extends WithCaller {
+  readonly from: readonly UnreadChildren[];
+  readonly filter: TaskFilter;
+}
+
+export interface Dependents {
+  readonly found: readonly string[];
+  /** Where the search goes on. */
+  readonly rest: readonly UnreadChildren[];
 }
 
 export type TaskResult = Pick<TaskRecord, "task_id" | "circuit"> &
@@ -419,6 +456,8 @@ export interface Counts {
    * `used`: leases held. `available` = `total` − `used`.
    */
   readonly capacity: { readonly total: number; readonly used: number; readonly available: number };
+  /** The pools with an active worker, and the slots of all workers that are not dead, without the places for prefetching. */
+  readonly fleet: { readonly pools: number; readonly slots: number; readonly busy: number };
   /** Tasks that have not ended, and the bytes of their inputs. */
   readonly backlog: Backlog;
   /** Circuits that have waiting or leased tasks, or workers, or are paused, in any order. */

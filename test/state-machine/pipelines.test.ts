@@ -1,5 +1,8 @@
 /** Priority, deadlines and retries apply to a pipeline as a whole. */
 import { expect, test } from "vitest";
+import type { RequestContext } from "../../src/router/route.ts";
+import { warnOfDependents } from "../../src/router/routes/cancel-warning.ts";
+import type { Pipeline, Query } from "../../src/state-machine/views.ts";
 import { Graphs, settle } from "./graphs.ts";
 import { taskOf } from "./machine.ts";
 
@@ -173,4 +176,55 @@ test("rules 9 raise, report and reopen nothing", () => {
     [0],
     ["failed"],
   ]);
+});
+
+const pipelineOf = (m: Graphs, task_id: string) =>
+  m.coordinator.query({ type: "pipeline", task_id }) as Pipeline;
+
+test("the view of a pipeline has all connected tasks, and the cause of the task's own failure", () => {
+  const m = Graphs.begun();
+  for (const leaf of ["a", "b", "unrelated"]) m.add(leaf);
+  m.add("join", ["b", "a"]);
+  m.add("of-b", ["b"]);
+  for (const lease_id of m.grant("w", 2)) {
+    m.fail(lease_id, "w", false);
+    m.pass(1);
+  }
+  const { steps, truncated, first_cause } = pipelineOf(m, "of-b");
+  expect([steps.map(({ task_id }) => task_id), truncated]).toEqual([["a", "b", "join", "of-b"], false]);
+  expect(first_cause).toEqual({ task_id: "b", error: "prover: out of memory" });
+  expect(pipelineOf(m, "b").first_cause?.task_id).toBe("a");
+});
+
+test("the view of a large pipeline is cut, and keeps the ancestors", () => {
+  const m = Graphs.begun();
+  m.chain(3);
+  for (let nth = 0; nth < 2_100; nth++) m.add(`c${nth}`, ["t2"]);
+  const { steps, truncated } = pipelineOf(m, "c2099");
+  expect([steps.length, steps[0]?.task_id, steps.at(-1)?.task_id, truncated]).toEqual([
+    2_000,
+    "t0",
+    "c2099",
+    true,
+  ]);
+});
+
+test("a cancellation by tag counts the other tasks that fail with it, each once and in several reads", async () => {
+  const m = Graphs.begun();
+  m.add("shared", [], { tags: ["old", "new"] });
+  m.add("old", ["shared"], { tags: ["old"] });
+  for (let nth = 0; nth < 2_200; nth++) m.add(`c${nth}`, ["shared"], { tags: ["new"] });
+  m.add("last", ["c0", "c2199", "old"]);
+  m.change("cancel-task", "c1");
+  const warnings: string[] = [];
+  const read = async (query: Query) => ({ ok: true, value: { result: m.coordinator.query(query) } });
+  const context = { cluster: { read }, warnings: { add: (text: string) => warnings.push(text) } };
+  const selection = { task_ids: ["old", "shared"], filter: { tag: "old" } };
+  await warnOfDependents(context as unknown as RequestContext, selection, true);
+  expect(warnings).toEqual([
+    expect.stringMatching(/^2200 tasks without that tag would fail .*troika retry c0/),
+  ]);
+  m.apply({ type: "change-tasks", action: "cancel", task_ids: selection.task_ids });
+  m.pass(1);
+  expect(m.coordinator.counts.tasks.failed).toBe(2_200);
 });

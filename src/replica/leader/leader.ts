@@ -22,7 +22,7 @@ import type { Command } from "../../state-machine/commands.ts";
 import { type CommandBody, commandOf, type StateMachine } from "../../state-machine/index.ts";
 import type { Refused } from "../../state-machine/outcomes.ts";
 import { BACKOFF_MAX_MS } from "../../state-machine/state/task-lifecycle.ts";
-import type { WorkerView } from "../../state-machine/views.ts";
+import type { Pipeline, WorkerView } from "../../state-machine/views.ts";
 import type { WakeAlarm } from "../consensus/alarm.ts";
 import type { Applier } from "../consensus/apply.ts";
 import type { LeadershipState } from "../consensus/leadership.ts";
@@ -203,6 +203,10 @@ export class Leader {
     if (type === "tasks") {
       const page = answer as QueryAnswers["tasks"];
       return { ...page, items: page.items.map((task) => this.#withProgress(task)) };
+    }
+    if (type === "pipeline") {
+      const pipeline = answer as Pipeline;
+      return { ...pipeline, steps: pipeline.steps.map((step) => this.#withProgress(step)) };
     }
     if (type !== "workers") return answer;
     const page = answer as QueryAnswers["workers"];

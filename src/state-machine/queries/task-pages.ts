@@ -158,7 +158,7 @@ function costOf(task: OpenTask | undefined): number {
   return RECORD_BYTES + (input ? input_bytes : 0) + public_inputs.join("").length + public_values.length;
 }
 
-function matches(task: OpenTask, filter: TaskFilter & WithCaller): boolean {
+export function matches(task: OpenTask, filter: TaskFilter & WithCaller): boolean {
   const { statuses, circuit, worker_id, tag, created_before, created_after, by } = filter;
   if (!maySee(task, by)) return false;
   if (statuses !== undefined && !statuses.includes(task.status)) return false;

@@ -1,4 +1,5 @@
 /** Counts for metrics and health. Each getter computes its value from the current state. */
+import { byPool, slotUse } from "../pools.ts";
 import type { Counts } from "../views.ts";
 import type { State } from "./state.ts";
 
@@ -19,6 +20,20 @@ export class CountsOf implements Counts {
 
   get capacity(): Counts["capacity"] {
     return this.#state.capacity.slots;
+  }
+
+  get fleet(): Counts["fleet"] {
+    const { workers, capacity } = this.#state;
+    const fleet = { pools: 0, slots: 0, busy: 0 };
+    for (const pool of byPool([...workers.all()]).values()) {
+      if (pool.some(({ state }) => state === "active")) fleet.pools++;
+      for (const worker of pool.filter(({ state }) => state !== "dead")) {
+        const { busy, slots } = slotUse(worker, capacity.leases(worker.worker_id).size);
+        fleet.slots += slots;
+        fleet.busy += busy;
+      }
+    }
+    return fleet;
   }
 
   get backlog(): Counts["backlog"] {

@@ -1,0 +1,34 @@
+/** A pipeline can share steps with the tasks that a bulk request cancels, and then fails with them. The answer says so. */
+import type { TaskFilter } from "../../protocol/rpc.ts";
+import type { RequestContext } from "../route.ts";
+
+const PARENTS_PER_READ = 2_000;
+/** After this time the count is given as a lower bound. */
+const COUNT_MS = 2_000;
+
+/** Must be called before the tasks are cancelled. A failed read ends the count, and not the request. */
+export async function warnOfDependents(
+  context: RequestContext,
+  { task_ids, filter }: { readonly task_ids: readonly string[]; readonly filter: TaskFilter },
+  dry_run: boolean,
+): Promise<void> {
+  const found = new Set<string>();
+  const unread = task_ids.map((task_id) => ({ task_id, position: 0 }));
+  for (const until = Date.now() + COUNT_MS; unread.length > 0 && Date.now() < until; ) {
+    const from = unread.slice(-PARENTS_PER_READ);
+    const read = await context.cluster.read({ type: "dependents", from, filter }, "leader");
+    // A replica with older code answers with nothing.
+    if (!read.ok || read.value.result?.found === undefined) break;
+    const { result } = read.value;
+    const again = new Set(result.found.filter((task_id) => found.has(task_id)));
+    unread.splice(-from.length, from.length, ...result.rest.filter(({ task_id }) => !again.has(task_id)));
+    for (const task_id of result.found) found.add(task_id);
+  }
+  const [first] = found;
+  if (first === undefined) return;
+  const tasks = `${unread.length > 0 ? "at least " : ""}${found.size} ${found.size === 1 ? "task" : "tasks"}`;
+  const which = filter.tag === undefined ? "outside the filter" : "without that tag";
+  context.warnings.add(
+    `${tasks} ${which} ${dry_run ? "would" : "will"} fail with the cancelled ones. To go on with them, retry them by their own tag or by id, as in "troika retry ${first}". That also retries the steps that they need`,
+  );
+}

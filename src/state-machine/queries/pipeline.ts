@@ -1,0 +1,68 @@
+/** The tasks that are connected with a task through `after`. Their number and the bytes that are read for them are limited. */
+import { PIPELINE_TASKS_MAX, parentIds } from "../graph-records.ts";
+import { lacksResult } from "../graphs/blocking.ts";
+import { type Caller, maySee } from "../owners.ts";
+import type { TaskRecord } from "../records.ts";
+import type { State } from "../state/state.ts";
+import { attemptBytes, statementBytes } from "../state/statement-bytes.ts";
+import type { Pipeline, PipelineStep } from "../views.ts";
+
+const READ_BYTES_MAX = 8_000_000;
+/** The estimated size of an ordinary record. */
+const RECORD_BYTES = 2_048;
+
+/** Yields the ancestors first, and otherwise the nearest tasks. A task that is gone or hidden is undefined. */
+function* connected(
+  state: State,
+  start: TaskRecord,
+  by: Caller | undefined,
+): Iterable<TaskRecord | undefined> {
+  const seen = new Set<string>();
+  const parents = [start.task_id, start.failed_parent ?? start.task_id];
+  const children = new Set<string>();
+  const unvisited = children.values();
+  for (let up = 0; ; ) {
+    const task_id = up < parents.length ? parents[up++] : unvisited.next().value;
+    if (task_id === undefined) return;
+    if (seen.has(task_id)) continue;
+    seen.add(task_id);
+    const found = state.task(task_id);
+    const task = found && maySee(found, by) ? found : undefined;
+    yield task;
+    if (task === undefined) continue;
+    parents.push(...parentIds(task));
+    // More children than these are never reached, because the caller stops at the limit.
+    if (children.size <= PIPELINE_TASKS_MAX)
+      for (const child_id of state.graphs.children(task_id, 0, PIPELINE_TASKS_MAX + 1))
+        children.add(child_id);
+  }
+}
+
+export function pipelineOf(
+  state: State,
+  { task_id, by }: { readonly task_id: string; readonly by?: Caller },
+): Pipeline | null {
+  const start = state.task(task_id);
+  if (start === undefined || !maySee(start, by)) return null;
+  const steps: (readonly [sequence: number, step: PipelineStep])[] = [];
+  let cause: TaskRecord | undefined;
+  let [read, bytes, truncated] = [0, 0, false];
+  for (const task of connected(state, start, by)) {
+    truncated = ++read > PIPELINE_TASKS_MAX || bytes > READ_BYTES_MAX;
+    if (truncated) break;
+    if (task === undefined) continue;
+    const { circuit, status, after, failed_parent, completed_at = 0, public_values = "" } = task;
+    bytes += RECORD_BYTES + statementBytes(task) + attemptBytes(task, state.rules) + public_values.length;
+    const step = { task_id: task.task_id, circuit, status, ...(after && { after }) };
+    steps.push([task.sequence, failed_parent === undefined ? step : { ...step, failed_parent }]);
+    if (!lacksResult(task) || failed_parent !== undefined) continue;
+    const is_own = task.task_id === start.failed_parent;
+    const is_earlier = start.failed_parent === undefined && completed_at < (cause?.completed_at ?? Infinity);
+    if (is_own || is_earlier) cause = task;
+  }
+  return {
+    steps: steps.sort(([a], [b]) => a - b).map(([, step]) => step),
+    truncated,
+    ...(cause && { first_cause: { task_id: cause.task_id, ...(cause.error && { error: cause.error }) } }),
+  };
+}
