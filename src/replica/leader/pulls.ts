@@ -42,6 +42,7 @@ export class Pulls {
   #closed_with: Declined | undefined;
   /** The state that reports changed workers. */
   #watched: StateMachine | undefined;
+  #unwatch: (() => void) | undefined;
 
   constructor(options: PullsOptions) {
     this.#options = options;
@@ -80,7 +81,7 @@ export class Pulls {
 
   close(answer: Declined): void {
     this.#closed_with = answer;
-    this.#watched?.watchWorkers(undefined);
+    this.#unwatch?.();
     for (const waiting of this.#waiting.takeAll()) waiting.answer(answer);
   }
 
@@ -89,7 +90,7 @@ export class Pulls {
     const stateMachine = this.#stateMachine;
     if (stateMachine === this.#watched) return;
     this.#watched = stateMachine;
-    stateMachine.watchWorkers((worker_id) => this.#markChanged(worker_id));
+    this.#unwatch = stateMachine.watchWorkers((worker_id) => this.#markChanged(worker_id));
     for (const worker_id of this.#waiting.workers) this.#markChanged(worker_id);
   }
 

@@ -31,8 +31,8 @@ export function isWorking({ state, draining, paused_until, max_concurrent_tasks 
 }
 
 export class WorkerCapacity {
-  /** Called whenever the record or the leases of a worker change. */
-  onWorkerChanged: ((worker_id: string) => void) | undefined;
+  /** These are called whenever the record or the leases of a worker change. */
+  readonly watchers = new Set<(worker_id: string) => void>();
   /** Rises with each change that can alter which worker a failed task awaits, apart from the workers' leases. */
   revision = 0;
   readonly #usage_by_worker = new Map<string, WorkerUsage>();
@@ -188,7 +188,7 @@ export class WorkerCapacity {
       usage.idle = idle;
     }
     if (worker === undefined && leases.size === 0) this.#usage_by_worker.delete(worker_id);
-    this.onWorkerChanged?.(worker_id);
+    for (const changed of this.watchers) changed(worker_id);
   }
 
   #serve(usage: WorkerUsage, circuits: readonly string[], slots: number): void {
