@@ -24,6 +24,7 @@ import { Machine } from "./machine.ts";
 import { PoolMetrics } from "./metrics.ts";
 import { createPool } from "./pool.ts";
 import { pause } from "./session.ts";
+import { spread } from "./spread.ts";
 import { openStorage, type Storage } from "./storage.ts";
 import { tokenFile } from "./token-file.ts";
 
@@ -127,7 +128,7 @@ export async function runPool(given: PoolOptions): Promise<void> {
   const options = file ? { ...given, token: tokenFile(file) } : given;
   const worker_id = options.worker_id ?? `pool-${randomBytes(4).toString("hex")}`;
   const log = options.log ?? createPoolLog(worker_id);
-  const client = createClient(options);
+  const client = createClient({ ...options, url: "", urls: spread(addresses(options), worker_id) });
   const identities = await poolIdentities(options.identity_file ?? process.env.TROIKA_IDENTITY_FILE);
   const storage = await openStorage(
     { ...options, urls: addresses(options), store: client.files },

@@ -8,6 +8,7 @@ import { createPoolLog } from "./log.ts";
 import { PoolMetrics, serveMetrics } from "./metrics.ts";
 import { createPoolGroup } from "./pool-group.ts";
 import { PoolRefused } from "./session.ts";
+import { spread } from "./spread.ts";
 
 /** Node undoes what `nohup` does to SIGHUP. Its only trace is that the output goes to a file, or to /dev/null. */
 function outlivesTerminal(): boolean {
@@ -31,7 +32,7 @@ export async function runPool(env: NodeJS.ProcessEnv): Promise<void> {
   const log = createPoolLog(worker_id);
   for (const warning of misspeltVariables(Object.keys(env), known)) log(warning, {}, "warn");
   const metrics = new PoolMetrics();
-  const client = createClient({ urls, ...(token === undefined ? {} : { token }) });
+  const client = createClient({ urls: spread(urls, worker_id), ...(token === undefined ? {} : { token }) });
   const pool = await createPoolGroup({ configuration, client, metrics, log, env });
   let asked = false;
   for (const signal of ["SIGTERM", "SIGINT"] as const) {
