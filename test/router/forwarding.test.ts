@@ -5,6 +5,7 @@ import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
 import { encode } from "../../src/protocol/json-text.ts";
 import { startAttempt } from "../../src/router/cluster-client/call.ts";
 import { FORWARD_MS } from "../../src/router/cluster-client/cluster-client.ts";
+import { Forwarding } from "../../src/router/cluster-client/leader-request.ts";
 import { overloadedError } from "../support/production-rules.ts";
 import {
   applied,
@@ -16,6 +17,7 @@ import {
   noLeader,
   notLeader,
   PROPOSE,
+  timed,
 } from "./fake-group.ts";
 
 beforeEach(() => {
@@ -354,6 +356,39 @@ describe("the result of a write without a definite response", () => {
     const { result, ms } = await fake.forward({ wait_ms: 20_000 });
     expect(result.type).toBe("answer");
     expect(ms).toBeGreaterThanOrEqual(20_000);
+  });
+
+  it("of pulls that wait costs no more probes than that of reads that wait", async () => {
+    async function probes(writes: boolean): Promise<number> {
+      const fake = fakeGroup("coordinator-1");
+      fake.behave("coordinator-1", later(4_000, applied(1)));
+      for (const name of NAMES)
+        fake.observed(name, {
+          term: 2,
+          leads: name === "coordinator-1",
+          ready: true,
+          leader: "coordinator-1",
+        });
+      const poll = async (nth: number) => {
+        await new Promise((resolve) => setTimeout(resolve, 130 * nth));
+        const call = {
+          attempt: () =>
+            startAttempt(fake.group.transport, "coordinator-1", "/propose", encode(PROPOSE), {
+              request_id: "r",
+            }),
+        };
+        return new Forwarding(fake.group, {
+          ...call,
+          request_id: "r",
+          deadline: Date.now() + 9_000,
+          wait_ms: 4_000,
+          writes,
+        }).run();
+      };
+      await timed(Promise.all(Array.from({ length: 10 }, (_, nth) => poll(nth))));
+      return fake.observations.length;
+    }
+    expect(await probes(true)).toBeLessThanOrEqual(await probes(false));
   });
 
   it("of a long poll comes from the next leader within the remaining waiting time", async () => {

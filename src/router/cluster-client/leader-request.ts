@@ -19,8 +19,8 @@ const PROBE_PAUSE_MS_MAX = 5_000;
 /** The pause between probes until there is a leader that can commit. All requests of the isolate share the probes. */
 const NO_LEADER_PAUSE_MS = 50;
 /**
- * The pause between probes for reads that wait. There may be thousands, and their timers would take all the time of a busy
- * isolate.
+ * The pause between probes for reads and pulls that wait. There may be thousands, and their timers would take all the time of a
+ * busy isolate.
  */
 const WAITING_PAUSE_MS = 1_000;
 const BACKOFF_MS_MIN = 20;
@@ -275,9 +275,9 @@ export class Forwarding<Value> {
     const grace_ms = leader_stickiness_ms / 6;
     const observe = () => probeLeader(this.#group, request_id, timeout_ms, grace_ms);
     const seen = this.#probedAt;
-    // Many reads may wait for a long time, so their probes are rare.
+    // The silence of a request that waits is no sign of a failure, so its probes are rare. They are billed.
     const asked =
-      wait_ms > 0 && !writes
+      wait_ms > 0 && (!writes || this.#failures === 0)
         ? observations.newerThan(seen, "leader", observe, WAITING_PAUSE_MS, WAITING_PAUSE_MS)
         : observations.newerThan(seen, "new leader", observe, NO_LEADER_PAUSE_MS);
     this.#probing = asked.then((probe) => ({ type: "probed", probe }));
