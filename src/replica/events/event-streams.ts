@@ -20,6 +20,13 @@ const PIECE_ITEMS = 500;
 const PIECE_CHARACTERS = 128 * 1024;
 /** How long a client waits before it comes back. */
 const RETRY_MS = 1_000;
+/**
+ * Writing to a stream costs the same for one event as for many. So after sending events, a replica collects further ones for this
+ * long for each open stream. Streams then take about a tenth of its time, however many there are.
+ */
+const COLLECT_MS_PER_STREAM = 2;
+/** A shorter timer would take this long in workerd, so a few streams get each event at once. */
+const COLLECT_MS_MIN = 10;
 
 /** Why a stream ends; the client may resume it, here or elsewhere. */
 export type StreamEnd = "replica-stopped" | "subscriber-too-slow" | "events-compacted" | "overloaded";
@@ -41,6 +48,8 @@ export class EventStreams {
   readonly #waitingReads = new Set<() => void>();
   #length: number;
   #closed = false;
+  /** Set while new events are collected. `is_behind`: there are some. */
+  #collecting: { is_behind: boolean } | undefined;
 
   constructor(options: EventStreamsOptions) {
     this.#options = options;
@@ -62,7 +71,24 @@ export class EventStreams {
     if (length === this.#length) return;
     this.#length = length;
     for (const wake of [...this.#waitingReads]) wake();
-    if (this.#streams.size > 0) void this.#showDurable();
+    this.#showSoon();
+  }
+
+  #showSoon(): void {
+    if (this.#collecting !== undefined) {
+      this.#collecting.is_behind = true;
+      return;
+    }
+    if (this.#streams.size === 0) return;
+    void this.#showDurable();
+    const collect_ms = COLLECT_MS_PER_STREAM * this.#streams.size;
+    if (collect_ms < COLLECT_MS_MIN) return;
+    const collecting = { is_behind: false };
+    this.#collecting = collecting;
+    setTimeout(() => {
+      this.#collecting = undefined;
+      if (collecting.is_behind) this.#showSoon();
+    }, collect_ms);
   }
 
   /** The platform holds an answer back until earlier writes are durable, but not the rest of an answer that has begun. */
