@@ -4,23 +4,23 @@
  */
 import { linkSync, mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { z } from "zod";
 import { Problem } from "./problem.ts";
 import { lives, statOf } from "./proc.ts";
 
-const lockSchema = z.object({
-  v: z.literal(1),
-  pid: z.number().int().positive(),
-  /** Start time of the process in clock ticks since boot. Only on Linux. */
-  started: z.string().optional(),
-  router_url: z.string(),
-  members: z.array(z.object({ name: z.string(), url: z.string() })),
-  log_directory: z.string(),
+export interface Running {
+  readonly router_url: string;
+  readonly members: readonly { readonly name: string; readonly url: string }[];
+  readonly log_directory: string;
   /** With https, clients must trust this certificate. */
-  certificate: z.string().optional(),
-});
+  readonly certificate?: string | undefined;
+}
 
-export type Running = Omit<z.output<typeof lockSchema>, "v" | "pid" | "started">;
+interface Held extends Running {
+  readonly v: 1;
+  readonly pid: number;
+  /** Start time of the process in clock ticks since boot. Only on Linux. */
+  readonly started?: string;
+}
 
 export interface Lock {
   /** True when a launcher that is no longer alive had left its lock. */
@@ -32,9 +32,11 @@ function lockFile(directory: string): string {
   return join(directory, "lock.json");
 }
 
-function readLock(file: string): z.output<typeof lockSchema> | undefined {
+/** Only a launcher writes this file. Nearly every command reads it, and loading a schema would double the time of such a command. */
+function readLock(file: string): Held | undefined {
   try {
-    return lockSchema.parse(JSON.parse(readFileSync(file, "utf8")));
+    const held = JSON.parse(readFileSync(file, "utf8")) as Held;
+    return held.v === 1 && Number.isInteger(held.pid) && held.pid > 0 ? held : undefined;
   } catch {
     return undefined;
   }
