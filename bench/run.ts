@@ -13,6 +13,7 @@
 
 import { parseArgs } from "node:util";
 import { compareWith } from "./against/against.ts";
+import { COST_ROWS } from "./against/cost-rows.ts";
 import { POOL_ROWS } from "./against/pool-rows.ts";
 import { ROWS } from "./against/rows.ts";
 import { figuresOf, jsonOf, lineOf, type Section } from "./figure.ts";
@@ -49,7 +50,7 @@ const note = (text: string) => (flags.json ? console.error(text) : console.log(`
 
 if (flags.against !== undefined) {
   const options = { pairs: Number(flags.pairs), json: flags.json, note };
-  const failed = await compareWith(flags.against, chosen([...ROWS, ...POOL_ROWS]), options);
+  const failed = await compareWith(flags.against, chosen([...ROWS, ...POOL_ROWS, ...COST_ROWS]), options);
   if (failed) process.exitCode = 1;
 } else {
   const { quick } = flags;

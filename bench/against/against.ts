@@ -7,7 +7,7 @@
 import { checkOut } from "../../test/support/checkout.ts";
 import { startTroika } from "../../test/support/troika.ts";
 import { median, rounded } from "../figure.ts";
-import { type Comparison, measureInPairs } from "./pairs.ts";
+import { type Comparison, measureInPairs, type Side, type Start } from "./pairs.ts";
 import type { Row } from "./rows.ts";
 import { LEAST_RATIO, PAIRS_MAX, PAIRS_MIN, type Verdict, verdictOf } from "./verdict.ts";
 
@@ -30,9 +30,10 @@ export async function compareWith(
   note(
     "ratio: median speed of new / old (below 1: new is slower); [95 % interval: t on the pairs' log ratios]",
   );
-  const starts = {
-    new: () => startTroika(),
-    old: async () => Object.assign(await startTroika({}, [], entry), { checkout: new URL("..", entry) }),
+  const starts: Record<Side, Start> = {
+    new: (variables) => startTroika(variables),
+    old: async (variables) =>
+      Object.assign(await startTroika(variables, [], entry), { checkout: new URL("..", entry) }),
   };
   const results: Verdict["result"][] = [];
   for (const row of rows) {

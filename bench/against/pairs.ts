@@ -4,7 +4,7 @@ import type { Workerd } from "../../test/support/workerd.ts";
 import type { Reading, Row, Subject } from "./rows.ts";
 
 export type Side = "new" | "old";
-export type Start = () => Promise<Workerd>;
+export type Start = (variables?: Readonly<Record<string, string>>) => Promise<Workerd>;
 
 /** The figure of both versions in each pair. */
 export interface Comparison extends Pick<Reading, "name" | "unit" | "better"> {

@@ -42,7 +42,10 @@ export interface Row {
    */
   readonly lasting?: true;
   /** @param measurements how often it will be measured, warm-ups aside */
-  open(start: () => Promise<Started>, measurements: number): Promise<Subject>;
+  open(
+    start: (variables?: Readonly<Record<string, string>>) => Promise<Started>,
+    measurements: number,
+  ): Promise<Subject>;
 }
 
 /** Short, so that the load of other programs changes little between two versions' turns. */
