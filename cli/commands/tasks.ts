@@ -112,6 +112,7 @@ async function showTasks(flags: TasksFlags): Promise<void> {
   const page = await orProblem("The tasks cannot be listed", newest(client, filter));
   if (json) return printJson(page);
   const failed = page.items.some(({ error }) => error !== undefined);
+  const owned = page.items.some(({ owner }) => owner !== undefined);
   const tagged = page.items.some(({ tags = [] }) => tags.length > 0);
   console.log(
     table([
@@ -119,6 +120,7 @@ async function showTasks(flags: TasksFlags): Promise<void> {
         "TASK",
         "STATUS",
         "CIRCUIT",
+        ...(owned ? ["OWNER"] : []),
         "WORKER",
         "CREATED",
         "COMPLETED",
@@ -132,6 +134,7 @@ async function showTasks(flags: TasksFlags): Promise<void> {
           (task.paused ? ", paused" : "") +
           (task.unmatched ? ", unmatched" : ""),
         task.circuit,
+        ...(owned ? [task.owner ?? ""] : []),
         task.worker_id ?? "",
         task.created_at,
         task.completed_at ?? "",

@@ -274,6 +274,10 @@ export const taskView = z.object({
   started_at: time.optional(),
   completed_at: time.optional(),
   circuit: z.string(),
+  owner: z
+    .string()
+    .optional()
+    .describe("Name of the token that submitted the task. Only for operators and backups."),
   priority: z.number(),
   max_attempts: z.number(),
   attempts_spent: z.number(),

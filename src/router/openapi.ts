@@ -105,6 +105,9 @@ export function problemsOf(route: Route): readonly ProblemCode[] {
       ...(hasParameters ? (["invalid-request"] as const) : []),
       ...(access === "open" ? [] : (["unauthorized"] as const)),
       ...(access === "open" || access === "any" ? [] : (["role-not-allowed"] as const)),
+      ...(["refused", "totals", "path"].includes(route.limit ?? "")
+        ? (["circuit-not-allowed"] as const)
+        : []),
       "rate-limited",
       ...(method === "GET" ? [] : (["origin-not-allowed"] as const)),
       ...problems,

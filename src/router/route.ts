@@ -22,12 +22,18 @@ export type Access = "open" | "any" | "writer" | Exclude<Role, "viewer">;
 /**
  * What a route does for a token that is limited to circuits.
  * - `refused`: the router answers 403.
+ * - `totals`: the same, and also for a separate tenant, because the answer covers all circuits and tenants.
  * - `path`: the router answers 403 unless the token has the circuit of the path parameter `circuit`.
  * - `filtered`: the handler or the replica leaves out or refuses what belongs to other circuits.
  * - `lease`: the secret lease id is enough, so that any pool can deliver a spooled result.
  * - `unaffected`: request and answer have nothing of a single circuit.
  */
-export type Limit = "refused" | "path" | "filtered" | "lease" | "unaffected";
+export type Limit = "refused" | "totals" | "path" | "filtered" | "lease" | "unaffected";
+
+/** A route that a limited token's role may call must state its {@link Limit}. Operators and backups cannot be limited. */
+type Guard =
+  | { readonly access: "open" | "backup" | "operator"; readonly limit?: never }
+  | { readonly access: Access; readonly limit: Limit };
 
 export const tags = {
   Tasks: "Submit proof tasks and follow them until they end.",
@@ -84,9 +90,6 @@ interface Declaration {
   readonly method: "GET" | "POST" | "PUT" | "DELETE";
   /** `:name` is a path parameter. */
   readonly path: string;
-  readonly access: Access;
-  /** Absent: `refused`, unless the route is open. */
-  readonly limit?: Limit;
   /** Requests are logged with every `REQUEST_LOG`. So are all deletions, and the routes of operators and backups. */
   readonly audited?: true;
   /** Unique, in camel case. Generated clients use it as the name of the method. */
@@ -146,9 +149,10 @@ export interface RequestContext {
 
 export type HandlerResult = Reply | Response | Problem;
 
-export interface Route extends Declaration {
-  readonly handle: (context: RequestContext) => Promise<HandlerResult> | HandlerResult;
-}
+export type Route = Declaration &
+  Guard & {
+    readonly handle: (context: RequestContext) => Promise<HandlerResult> | HandlerResult;
+  };
 
 type ParameterNames<Path extends string> = Path extends `${string}:${infer Name}/${infer Rest}`
   ? Name | ParameterNames<`/${Rest}`>
@@ -239,7 +243,7 @@ export function createRoute<
   const Path extends string,
   Query extends z.ZodObject = never,
   Body extends z.ZodType = never,
->(options: RouteOptions<Path, Query, Body>): Route {
+>(options: RouteOptions<Path, Query, Body> & Guard): Route {
   return {
     ...options,
     handle: async (context) => {

@@ -75,6 +75,7 @@ function Header({ task, changed }: { readonly task: Task; readonly changed: () =
           {task.sealed_to !== undefined && <span title={`to ${task.sealed_to}`}>sealed</span>}
           {took_ms !== undefined && <span>after {duration(took_ms)}</span>}
           <a href={href("circuits", circuit)}>{circuit}</a>
+          {task.owner !== undefined && <span>owner {task.owner}</span>}
           {priority !== 0 && <span>priority {priority}</span>}
           {task.requires !== undefined && (
             <span>

@@ -154,9 +154,13 @@ export function limitProblem(
   { circuit = "" }: Readonly<Record<string, string>>,
   caller: Caller | undefined,
 ): Problem | undefined {
+  if (limit === "totals" && caller?.separate) {
+    const detail = `${method} ${path} covers all tenants, so with TENANTS=separate it needs a token with the role operator`;
+    return problem("role-not-allowed", detail);
+  }
   if (caller?.circuits === undefined) return undefined;
   if (limit === "path") return circuitProblem(circuit, caller);
-  if (limit !== "refused") return undefined;
+  if (limit !== "refused" && limit !== "totals") return undefined;
   return problem(
     "circuit-not-allowed",
     `${method} ${path} needs a token for all circuits; ${limitOf(caller)}`,

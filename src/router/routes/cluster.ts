@@ -210,7 +210,7 @@ export const clusterRoutes: readonly Route[] = [
     method: "GET",
     path: "/metrics",
     access: "any",
-    limit: "refused",
+    limit: "totals",
     operationId: "getMetrics",
     tag: "Cluster",
     summary: "Get Prometheus metrics",
@@ -225,11 +225,6 @@ export const clusterRoutes: readonly Route[] = [
     },
     problems: READ_PROBLEMS,
     handle: async (context) => {
-      if (context.caller?.separate) {
-        const detail =
-          "the metrics cover all tenants, so with TENANTS=separate they need a token with the role operator";
-        return problem("role-not-allowed", detail);
-      }
       const view = await observe(context, "metrics");
       if (!view.ok) return view.problem;
       const text = view.value.endsWith("\n") ? view.value : `${view.value}\n`;

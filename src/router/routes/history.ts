@@ -1,6 +1,5 @@
 /** The history of the cluster's work. */
 import { history, historyParameters } from "../../api/history.ts";
-import { problem } from "../../api/problem.ts";
 import { withoutUndefined } from "../../api/render.ts";
 import { json } from "../reply.ts";
 import { createRoute, READ_HEADERS, READ_PROBLEMS, type Route } from "../route.ts";
@@ -11,7 +10,7 @@ export const historyRoutes: readonly Route[] = [
     method: "GET",
     path: "/api/v1/history",
     access: "any",
-    limit: "refused",
+    limit: "totals",
     operationId: "getHistory",
     tag: "Cluster",
     summary: "Count tasks and measure their times by minute or hour",
@@ -23,11 +22,6 @@ export const historyRoutes: readonly Route[] = [
     },
     problems: READ_PROBLEMS,
     handle: async (context, { query: { consistency, step, from } }) => {
-      if (context.caller?.separate) {
-        const detail =
-          "the history counts the tasks of all tenants, so with TENANTS=separate it needs a token with the role operator";
-        return problem("role-not-allowed", detail);
-      }
       const asked = { type: "history", step, to: Date.now(), ...withoutUndefined({ from }) } as const;
       const read = await context.cluster.read(asked, consistency);
       if (!read.ok) return read.problem;
