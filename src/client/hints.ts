@@ -118,6 +118,8 @@ export class WorkHints {
       this.#signal.addEventListener("abort", stop, { once: true });
       socket.addEventListener("open", () => {
         opened = true;
+        // From the first ping on, the leader notices when they end.
+        socket.send("ping");
         this.connections++;
         this.#open = true;
         this.#tell();

@@ -72,7 +72,9 @@ export class Replica extends DurableObject<Env> {
   #failures: FailureRecord;
   /** The observations outlive the engine, because event streams go on while the replica is stopped and started. */
   readonly #observations = new Observations();
-  readonly #notifier = new WorkNotifier();
+  readonly #notifier = new WorkNotifier((socket) =>
+    this.ctx.getWebSocketAutoResponseTimestamp(socket as WebSocket)?.getTime(),
+  );
   readonly #arrivals: ArrivalOrder;
   readonly #link = new FaultInjector(() => this.#fault);
   #memberCommands = new MemberCommands();
@@ -188,12 +190,18 @@ export class Replica extends DurableObject<Env> {
     return engine;
   }
 
-  override webSocketClose(socket: WebSocket): void {
+  /** The socket was its worker's only sign of life, so an idle group wakes to run the worker's timeout. */
+  override async webSocketClose(socket: WebSocket): Promise<void> {
     this.#notifier.disconnected(ownerOf(socket).worker_id, socket);
+    if (this.#retirement !== undefined) return;
+    this.#depth.entered(OUTSIDE);
+    const engine = this.#onRequest();
+    if (engine === undefined || engine.closed || engine.leadership.leader !== engine.id) return;
+    if (this.#notifier.awaitsWorker(engine.stateMachine)) await engine.quiescence.wake();
   }
 
-  override webSocketError(socket: WebSocket): void {
-    this.webSocketClose(socket);
+  override webSocketError(socket: WebSocket): Promise<void> {
+    return this.webSocketClose(socket);
   }
 
   /** Opens a socket for a worker that waits for tasks. Only the leader does so, or the replica that led when the group became idle. */

@@ -153,6 +153,23 @@ describe("a worker with an open notification socket", () => {
   });
 });
 
+test("a socket that closes while the replicas are evicted starts its worker's timeout, and then the group is idle again", async () => {
+  const prover = await worker("killed");
+  const killed = new AbortController();
+  await listen(prover, killed.signal);
+  await groupIdle();
+  await cluster.evict();
+  const metrics = async () => (await cluster.fetch("/metrics")).text();
+  expect(await metrics()).toContain('troika_circuit_slots{circuit="noop"} 1\n');
+  await cluster.evict();
+  killed.abort();
+  await eventually("the gauge has no slots", async () =>
+    (await metrics()).includes('troika_circuit_slots{circuit="noop"} 0\n'),
+  );
+  await groupIdle();
+  await prover.remove();
+});
+
 /** A socket whose client has disappeared: it never responds to a closing frame. */
 async function openAndVanish({ worker_id, boot_id }: TestProver): Promise<Duplex> {
   const asked = request(`${cluster.url}/api/v1/workers/${worker_id}/hints?boot_id=${boot_id}`, {

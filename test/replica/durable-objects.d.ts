@@ -34,6 +34,7 @@ interface DurableObjectState {
   abort(reason: string): void;
   acceptWebSocket(socket: WebSocket): void;
   getWebSockets(): WebSocket[];
+  getWebSocketAutoResponseTimestamp(socket: WebSocket): Date | null;
   setWebSocketAutoResponse(pair: WebSocketRequestResponsePair): void;
 }
 
@@ -73,7 +74,7 @@ declare module "cloudflare:workers" {
     protected readonly env: Env;
     fetch?(request: Request): Promise<Response>;
     alarm?(): Promise<void>;
-    webSocketClose?(socket: WebSocket): void;
-    webSocketError?(socket: WebSocket): void;
+    webSocketClose?(socket: WebSocket): void | Promise<void>;
+    webSocketError?(socket: WebSocket): void | Promise<void>;
   }
 }

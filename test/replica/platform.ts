@@ -212,6 +212,8 @@ export class Instance {
           throw new Error("there are no sockets here");
         },
         setWebSocketAutoResponse: () => {},
+        getWebSocketAutoResponseTimestamp: (socket: WebSocket & { pinged_at?: Date }) =>
+          socket.pinged_at ?? null,
       },
       this.#platform.namespaceOf(this),
       this.#platform.namespaceOf(this, ELSEWHERE),

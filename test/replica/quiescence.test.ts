@@ -257,6 +257,72 @@ describe("workers", () => {
     expect(read).toMatchObject({ result: { items: [{ worker_id: "w1", state: "active" }] } });
   });
 
+  describe("of a pool", () => {
+    const pool = { ...worker, worker: { ...worker.worker, capabilities: ["phases"] } };
+    const state = async () => (await group.time.outcome(group.read(group.leader))) as { result: object };
+
+    /** The pool is registered, and its socket is at an idle group that has just been evicted. */
+    async function startWithSocket(pinged_at: () => Date): Promise<void> {
+      await startGroup();
+      await group.apply(pool);
+      const socket = {
+        readyState: WebSocket.OPEN,
+        deserializeAttachment: () => ({ worker_id: "w1", boot_id: "b1" }),
+        send: () => {},
+        close: () => {},
+        get pinged_at() {
+          return pinged_at();
+        },
+      };
+      group.platform.sockets = [socket as unknown as WebSocket];
+      evict(...NAMES);
+      await group.apply(EVENT);
+      await group.time.pass(2 * SLEEP_AFTER_MS);
+      expect((await observed(group.leader)).asleep).toBe(true);
+      evict(...NAMES);
+    }
+
+    test("cost an idle group nothing while their socket is open", async () => {
+      await startWithSocket(() => new Date(Date.now()));
+      const before = callsMade();
+      await group.time.pass(HOUR);
+      expect(callsMade()).toBe(before);
+      await group.apply(EVENT);
+      await group.time.pass(2 * SLEEP_AFTER_MS);
+      expect((await observed(group.leader)).asleep).toBe(true);
+      expect(await state()).toMatchObject({ result: { items: [{ state: "active" }] } });
+    });
+
+    test.each([
+      ["open no socket at the next leader", () => []],
+      ["have vanished without closing their socket", () => group.platform.sockets],
+    ])("are declared dead if they %s, and then the group is idle", async (_, sockets) => {
+      let last_ping: Date | undefined;
+      await startWithSocket(() => last_ping ?? new Date(Date.now()));
+      last_ping = new Date(Date.now());
+      group.platform.sockets = sockets();
+      await group.time.pass(HOUR);
+      await group.apply(EVENT);
+      await group.time.pass(HOUR);
+      expect((await observed(group.leader)).asleep).toBe(true);
+      expect(await state()).toMatchObject({ result: { items: [{ state: "dead" }] } });
+    });
+
+    test("keep a lease without a socket, by heartbeats, through a change of leader", async () => {
+      await startGroup();
+      await group.apply(pool);
+      await group.apply({ type: "submit-task", task: taskOf({ task_id: "t1" }) });
+      await group.apply({ type: "grant-leases", worker_id: "w1", boot_id: "b1", max: 1, nonce: "" });
+      evict(group.leader);
+      for (let beat = 0; beat < 9; beat++) {
+        await group.time.pass(LEASE_MS / 3);
+        const heartbeat = { worker_id: "w1", boot_id: "b1", leases: [{ lease_id: "t1.1" }] };
+        await group.time.outcome(group.call(group.leader, "/heartbeat", heartbeat));
+      }
+      expect(await state()).toMatchObject({ result: { items: [{ state: "active", leases: ["t1.1"] }] } });
+    });
+  });
+
   test("that are suspect keep the group active until they are dead", async () => {
     await startGroup();
     await group.apply(worker);

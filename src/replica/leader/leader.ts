@@ -99,13 +99,15 @@ export class Leader {
     });
   }
 
-  /** The group must not become idle while a worker proves or waits, or while one is suspect, which it would then stay forever. */
+  /** The group must not become idle while a worker proves or waits, or while one may be gone, because timeouts would stop. */
   get isBusy(): boolean {
-    const { counts } = this.#options.applier.stateMachine;
+    const { applier, notifier } = this.#options;
+    const { counts } = applier.stateMachine;
     return (
       counts.capacity.used > 0 ||
       counts.workers.suspect > 0 ||
       this.#pulls.busy ||
+      notifier.awaitsWorker(applier.stateMachine) ||
       this.#inProgress.size > 0 ||
       this.#notifiesSoon
     );

@@ -39,11 +39,25 @@ export const OVER = JSON.stringify({ type: "over" });
 const TRY_AGAIN = 1013;
 const REPLACED = 4000;
 const HEAD_START_MS = 500;
+/** A pool pings every ten seconds. */
+const SILENT_MS = 60_000;
+const SILENCE_CHECK_MS = 10_000;
 
 export class WorkNotifier {
   readonly #connections = new Map<string, Connection>();
   /** How many changes of the list of circuits the workers have been told about. */
   #circuitChanges = 0;
+
+  /** Workers that should have a socket, and may have none. */
+  readonly #awaited = new Set<string>();
+  #registrations = -1;
+  #checkedAt = Number.NEGATIVE_INFINITY;
+  readonly #pingedAt: (socket: WorkerSocket) => number | undefined;
+
+  /** @param pingedAt when the platform last answered a ping on this socket, by the wall clock */
+  constructor(pingedAt: (socket: WorkerSocket) => number | undefined) {
+    this.#pingedAt = pingedAt;
+  }
 
   get listeners(): Iterable<Listener> {
     return this.#connections.values();
@@ -66,6 +80,37 @@ export class WorkNotifier {
 
   disconnected(worker_id: string, socket: WorkerSocket): void {
     if (this.#connections.get(worker_id)?.socket === socket) this.#connections.delete(worker_id);
+    this.#awaited.add(worker_id);
+  }
+
+  /**
+   * Whether a worker lacks its socket and is not dead yet. The group must not become idle then, because the worker's timeout would stop.
+   * A new leader does not know who had a socket, so it awaits all pools. They announce phases, and poll if they can open none.
+   */
+  awaitsWorker(stateMachine: StateMachine): boolean {
+    if (this.#registrations !== stateMachine.registrations) {
+      this.#registrations = stateMachine.registrations;
+      for (const { worker_id, capabilities } of stateMachine.workerRecords())
+        if (capabilities?.includes("phases")) this.#awaited.add(worker_id);
+    }
+    for (const worker_id of this.#awaited) {
+      const { state = "dead" } = stateMachine.workerRecord(worker_id) ?? {};
+      if (state !== "dead" && !this.isListening(worker_id)) return true;
+      this.#awaited.delete(worker_id);
+    }
+    return false;
+  }
+
+  /** A machine that vanishes closes no socket, but its pings end. */
+  #closeSilent(): void {
+    const now = Date.now();
+    if (Math.abs(now - this.#checkedAt) < SILENCE_CHECK_MS) return;
+    this.#checkedAt = now;
+    for (const { worker_id, socket } of this.#connections.values()) {
+      if (now - (this.#pingedAt(socket) ?? now) < SILENT_MS) continue;
+      this.disconnected(worker_id, socket);
+      end(socket, TRY_AGAIN, "no ping has arrived for a minute");
+    }
   }
 
   /** The worker is notified again of tasks that come after this pull. */
@@ -79,6 +124,7 @@ export class WorkNotifier {
 
   /** Notifies workers that could be granted a task, but no more workers than there are tasks. */
   notify(stateMachine: StateMachine, now: number): void {
+    this.#closeSilent();
     const { circuitChanges } = stateMachine;
     if (circuitChanges !== this.#circuitChanges) {
       this.#circuitChanges = circuitChanges;
@@ -102,7 +148,7 @@ export class WorkNotifier {
       if (attempt(() => socket.send(WORK))) {
         connection.notified_at = now;
         tasks--;
-      } else this.#connections.delete(worker_id);
+      } else this.disconnected(worker_id, socket);
     }
   }
 
@@ -125,9 +171,10 @@ export class WorkNotifier {
   }
 
   closeAll(reason: string): void {
-    const connections = [...this.#connections.values()];
-    this.#connections.clear();
-    for (const { socket } of connections) end(socket, TRY_AGAIN, reason);
+    for (const { worker_id, socket } of this.#connections.values()) {
+      this.disconnected(worker_id, socket);
+      end(socket, TRY_AGAIN, reason);
+    }
   }
 }
 

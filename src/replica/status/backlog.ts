@@ -14,6 +14,7 @@ export function backlogMetrics(
   const counts = new Map(circuits.map((circuit) => [circuit.name, circuit]));
   const demand = stateMachine.demand(now);
   const running = stateMachine.leases.running();
+  const workloads = stateMachine.workloads(now, configuration.scaling_target_ms);
   const names = new Set([
     ...circuitsOf(configuration).keys(),
     ...stateMachine.servedCircuits(),
@@ -32,6 +33,11 @@ export function backlogMetrics(
     (circuit: string): number =>
       Number(counts.get(circuit)?.[field] ?? 0);
   return [
+    byCircuit(
+      "troika_circuit_wanted_slots",
+      "Slots that would do the due and running work within SCALING_TARGET_MS.",
+      (circuit) => workloads.get(circuit)?.wanted_slots ?? 0,
+    ),
     byCircuit(
       "troika_circuit_waiting",
       "Tasks that wait for a worker, without delayed ones.",
