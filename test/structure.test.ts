@@ -43,7 +43,7 @@ const STATE_MACHINE_LAYERS = [
   ["records.ts"],
   ["record-store.ts", "export-format.ts", "outcomes.ts"],
   ["commands.ts", "outcome-digest.ts"],
-  ["views.ts", "versions.ts"],
+  ["views.ts", "versions.ts", "pools.ts"],
   ["scheduling"],
   ["state"],
   ["file-access.ts", "graphs", "legacy", "worker-access.ts"],

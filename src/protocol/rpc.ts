@@ -228,6 +228,7 @@ export type ClusterReport = Pick<
   | "workers"
   | "failing_workers"
   | "capacity"
+  | "fleet"
 >;
 
 export interface Observe {

@@ -78,7 +78,7 @@ function groupOf(reported: readonly Reported[], configured: number, separate: bo
   // A replica that was restarted is idle too. Only a majority can say that the cluster is.
   const idle = reports.filter((report) => report.replica.asleep).length;
   const asleep = idle >= Math.min(quorum, reported.length);
-  const { applied_at, leader_since, voters, failures_tolerated_now, workers, capacity } = cluster;
+  const { applied_at, leader_since, voters, failures_tolerated_now, workers, capacity, fleet } = cluster;
   const shared = {
     applied_at,
     leader_since,
@@ -87,6 +87,7 @@ function groupOf(reported: readonly Reported[], configured: number, separate: bo
     failures_tolerated_now,
     workers,
     capacity,
+    fleet,
   };
   return {
     source: replica.node_id,

@@ -37,6 +37,7 @@ const ALLOWED: Readonly<Record<string, readonly Caller[]>> = {
   "GET /api/v1/tasks/:task_id/attempts": ANY_TOKEN,
   "GET /api/v1/tasks/:task_id/proof": ANY_TOKEN,
   "GET /api/v1/tasks/:task_id/relatives": ANY_TOKEN,
+  "GET /api/v1/tasks/:task_id/pipeline": ANY_TOKEN,
   "GET /api/v1/tasks/:task_id/result": ANY_TOKEN,
   "GET /api/v1/workers": ANY_TOKEN,
   "GET /api/v1/workers/:worker_id": ANY_TOKEN,

@@ -15,7 +15,7 @@ const PAGE = 1_000;
 const CANCEL = { action: "cancel", filter: { tag: "a" } } as const;
 
 interface Call {
-  readonly query?: { readonly cursor?: string; readonly limit: number };
+  readonly query?: { readonly type: string; readonly cursor?: string; readonly limit: number };
   readonly command?: { readonly task_ids: readonly string[] };
 }
 
@@ -32,6 +32,7 @@ function history(length: number, step: number, call_ms: number) {
         outcome: { type: "tasks-changed", changed, skipped: task_ids.length - changed },
       };
     }
+    if (query.type === "dependents") return { type: "answer", result: { found: [], rest: [] } };
     const items: string[] = [];
     let at = Number(query.cursor ?? length);
     for (const end = Math.max(0, at - PAGE); at > end && items.length < query.limit; )
@@ -67,7 +68,7 @@ function history(length: number, step: number, call_ms: number) {
 it("other events get a turn between pages and between entries, also when the leader answers at once", async () => {
   const { fake, send } = history(2_000, 100, 0);
   const done = send(CANCEL);
-  for (const calls of [1, 3, 4]) {
+  for (const calls of [1, 4, 5]) {
     await new Promise((resolve) => setImmediate(resolve));
     expect(fake.calls).toHaveLength(calls);
     vi.advanceTimersByTime(1);

@@ -16,8 +16,8 @@ import { Status } from "../parts/status.tsx";
 import { Tags } from "../parts/tags.tsx";
 import { TaskActions } from "../parts/task/actions.tsx";
 import { Files } from "../parts/task/files.tsx";
+import { Pipeline } from "../parts/task/pipeline.tsx";
 import { ProofCheck } from "../parts/task/proof-check.tsx";
-import { Relatives } from "../parts/task/relatives.tsx";
 import { Statement } from "../parts/task/statement.tsx";
 import { TaskTimeline } from "../parts/task/timeline.tsx";
 import { Waiting } from "../parts/task/waiting.tsx";
@@ -113,10 +113,10 @@ function Loaded({ found: { task, attempts }, changed }: { found: Found; changed:
         </p>
       )}
       <Waiting task={task} />
+      <Pipeline task={task} />
       <Panel title="Timeline">
         <TaskTimeline task={task} attempts={attempts} />
       </Panel>
-      <Relatives task={task} />
       <Files task={task} />
       {task.verified === false ? (
         <p class="note muted">

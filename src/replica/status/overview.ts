@@ -96,6 +96,7 @@ function queueOf(view: ReplicaView, { stateMachine, logClock }: Engine): Omit<Cl
     workers: counts.workers,
     failing_workers: failingWorkers(stateMachine),
     capacity: counts.capacity,
+    fleet: counts.fleet,
   };
 }
 

@@ -14,6 +14,7 @@ import { FORWARD_MS } from "../cluster-client/cluster-client.ts";
 import { json } from "../reply.ts";
 import { createRoute, type RequestContext, type Route, WRITE_PROBLEMS } from "../route.ts";
 import { BulkPace } from "./bulk-pace.ts";
+import { warnOfDependents } from "./cancel-warning.ts";
 import { propose, requireRules } from "./requests.ts";
 
 const IDS_PER_READ = 5_000;
@@ -36,10 +37,13 @@ interface Matches {
   readonly next_cursor: string | undefined;
 }
 
+function conditionsOf({ filter: { status, ...rest } }: Bulk): TaskFilter {
+  return withoutUndefined({ statuses: status && [status].flat(), ...rest });
+}
+
 /** With a cursor it stops when it has enough tasks or has searched long enough. Without one it counts all matches. */
 async function findTasks(context: RequestContext, request: Bulk): Promise<Result<Matches>> {
-  const { status, ...rest } = request.filter;
-  const conditions: TaskFilter = withoutUndefined({ statuses: status && [status].flat(), ...rest });
+  const conditions = conditionsOf(request);
   const countsAll = request.cursor === undefined;
   const until = Date.now() + (countsAll ? SEARCH_MS.whole : SEARCH_MS.part);
   const found = new Set<string>();
@@ -115,7 +119,7 @@ export const bulkRoutes: readonly Route[] = [
     operationId: "changeTasks",
     tag: "Tasks",
     summary: "Cancel, retry or delete all tasks that match a filter",
-    description: `\`cancel\` applies to open tasks; \`retry\` applies to failed, cancelled, expired and scheduled tasks; \`delete\` applies to ended tasks. One request changes at most ${BULK_TASKS_MAX.toLocaleString("en")} tasks. Repeat it until \`remaining\` is 0. Such a request counts all matches first, and gets 413 if that takes more than ${SEARCH_MS.whole / 1_000} s. With \`cursor\` it works on one part of the tasks instead: repeat it with each \`next_cursor\` until there is none. Tasks of other tokens are skipped, unless the token has the role operator.`,
+    description: `\`cancel\` applies to open tasks; \`retry\` applies to failed, cancelled, expired and scheduled tasks; \`delete\` applies to ended tasks. One request changes at most ${BULK_TASKS_MAX.toLocaleString("en")} tasks. Repeat it until \`remaining\` is 0. Such a request counts all matches first, and gets 413 if that takes more than ${SEARCH_MS.whole / 1_000} s. With \`cursor\` it works on one part of the tasks instead: repeat it with each \`next_cursor\` until there is none. Tasks of other tokens are skipped, unless the token has the role operator. For \`cancel\`, \`warnings\` says how many other tasks fail because they wait for these.`,
     body: bulkRequest,
     // A condition or safeguard that was meant to have a value would select more tasks.
     refusesNull: true,
@@ -135,6 +139,8 @@ export const bulkRoutes: readonly Route[] = [
         const detail = `the filter matches ${matched} tasks, not ${expected}; no task was changed`;
         return problem("count-mismatch", detail, { extra: { matched } });
       }
+      if (action === "cancel")
+        await warnOfDependents(context, { task_ids, filter: conditionsOf(body) }, dry_run);
       const done = await changeTasks(context, action, dry_run ? [] : task_ids);
       if (!done.ok) return done.problem;
       const { changed, skipped } = done.value;

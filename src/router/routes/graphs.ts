@@ -1,6 +1,6 @@
 /** The parents and children of a task, and the result that a child's prover gets. */
 import { LIST_LIMIT_DEFAULT } from "../../api/fields.ts";
-import { relatives, relativesParameters, taskResult } from "../../api/graphs.ts";
+import { pipeline, relatives, relativesParameters, taskResult } from "../../api/graphs.ts";
 import { problem } from "../../api/problem.ts";
 import { withoutUndefined } from "../../api/render.ts";
 import { json, jsonWithoutId } from "../reply.ts";
@@ -35,6 +35,32 @@ export const graphRoutes: readonly Route[] = [
         result ?? { parents: [], children: [], open_children: 0 },
         readHeaders(read.value),
       );
+    },
+  }),
+  createRoute({
+    method: "GET",
+    path: "/api/v1/tasks/:task_id/pipeline",
+    access: "any",
+    limit: "filtered",
+    operationId: "getTaskPipeline",
+    tag: "Tasks",
+    summary: "Get all steps of a task's pipeline",
+    query: relativesParameters.pick({ consistency: true }),
+    responses: {
+      200: {
+        description: "The tasks that are connected with it through `after`.",
+        body: pipeline,
+        headers: READ_HEADERS,
+      },
+    },
+    problems: ["task-not-found", ...READ_PROBLEMS],
+    handle: async (context, { params: { task_id }, query }) => {
+      const read = await context.cluster.read({ type: "pipeline", task_id }, query.consistency);
+      if (!read.ok) return read.problem;
+      const { result } = read.value;
+      if (result === null) return problem("task-not-found", "Task not found");
+      // A replica with older code answers with nothing.
+      return json(context, 200, result ?? { steps: [], truncated: true }, readHeaders(read.value));
     },
   }),
   createRoute({

@@ -72,13 +72,20 @@ export async function changeAll(action: TaskAction, filter: Filter): Promise<voi
   let changed = 0;
   const selection = { action, filter: bulkFilter(filter) };
   for (;;) {
-    const total = await act(actions[action].verb, () => countMatches(client.peek().tasks.bulk, selection));
+    const warnings: string[] = [];
+    const total = await act(actions[action].verb, () =>
+      countMatches(async (request) => {
+        const part = await client.peek().tasks.bulk(request);
+        warnings.push(...(part.warnings ?? []).map((warning) => `${warning}. `));
+        return part;
+      }, selection),
+    );
     if (total === undefined) return;
     if (total === 0) {
       notify(changed === 0 ? `No task that matches can be ${actions[action].done}` : result(action, changed));
       return;
     }
-    if (!(await ask(action, total, before))) return;
+    if (!(await ask(action, total, before + warnings.join("")))) return;
     const stopping = new AbortController();
     const onChanged = (done: number): void => {
       progress.value = { action, changed: done, total, stop: () => stopping.abort() };

@@ -1,0 +1,112 @@
+/** Lays a pipeline out in rows from top to bottom. A wide level, or a long run of levels, is folded into one box. */
+import type { PipelineStep } from "../../../api/graphs.ts";
+import { hasEnded } from "../../../state-machine/task-status.ts";
+
+/** One task, a folded row, or a lane that carries the edges of a box past a row. */
+export interface Cell {
+  readonly key: string;
+  /** Empty for a lane. */
+  readonly steps: readonly PipelineStep[];
+  /** The cell's share of the row's width, and its middle. Both are between 0 and 1. */
+  readonly width: number;
+  readonly x: number;
+  /** The middles of the cells in the row above that lead here. */
+  readonly from: readonly number[];
+}
+
+export interface Row {
+  /** The first and the last level in the row, from 1. */
+  readonly levels: readonly [first: number, last: number];
+  readonly folded: boolean;
+  readonly cells: readonly Cell[];
+}
+
+/** A pipeline with more levels keeps only those that matter as rows of their own. */
+const LEVELS_MAX = 10;
+const LANE_WEIGHT = 0.15;
+
+const parentsOf = ({ after = {} }: PipelineStep): readonly string[] => Object.values(after);
+
+/** @param steps in order of submission, so that parents come before their children */
+function levelsOf(steps: readonly PipelineStep[]): readonly (readonly PipelineStep[])[] {
+  const levels: PipelineStep[][] = [];
+  const level_of = new Map<string, number>();
+  for (const step of steps) {
+    const level = 1 + Math.max(-1, ...parentsOf(step).map((id) => level_of.get(id) ?? -1));
+    level_of.set(step.task_id, level);
+    if (levels[level]?.push(step) === undefined) levels[level] = [step];
+  }
+  return levels;
+}
+
+interface Band {
+  readonly levels: [first: number, last: number];
+  readonly steps: PipelineStep[];
+}
+
+/** Joins the levels between the first, the last, the first open one, and those with a marked task. */
+function bandsOf(steps: readonly PipelineStep[], marked: readonly string[]): readonly Band[] {
+  const levels = levelsOf(steps);
+  const open = levels.findIndex((level) => level.some(({ status }) => !hasEnded(status)));
+  const kept = levels.map(
+    (level, nth) =>
+      levels.length <= LEVELS_MAX ||
+      [0, open, levels.length - 1].includes(nth) ||
+      level.some(({ task_id }) => marked.includes(task_id)),
+  );
+  const bands: Band[] = [];
+  for (const [nth, level] of levels.entries()) {
+    const band = kept[nth] || kept[nth - 1] ? undefined : bands.at(-1);
+    if (band === undefined) bands.push({ levels: [nth + 1, nth + 1], steps: [...level] });
+    else {
+      band.levels[1] = nth + 1;
+      band.steps.push(...level);
+    }
+  }
+  return bands;
+}
+
+/** @param columns the most tasks that fit side by side @param marked the ids of tasks whose levels are not joined with others */
+export function layoutOf(
+  steps: readonly PipelineStep[],
+  columns: number,
+  marked: readonly string[],
+): readonly Row[] {
+  const bands = bandsOf(steps, marked).map(({ levels, steps: all }) => {
+    const folded = all.length > columns || levels[0] < levels[1];
+    return { levels, folded, boxes: folded ? [all] : all.map((step) => [step]) };
+  });
+  // A box is known by the id of its first task.
+  const box_of = new Map<string, string>();
+  const last_row = new Map<string, number>();
+  const boxRows = bands.map(({ boxes }, row) =>
+    boxes.map((box) => {
+      const key = box[0]?.task_id ?? "";
+      const sources = new Set(box.flatMap(parentsOf).flatMap((id) => box_of.get(id) ?? []));
+      for (const { task_id } of box) box_of.set(task_id, key);
+      for (const source of sources) last_row.set(source, row);
+      return { key, steps: box, sources: [...sources] };
+    }),
+  );
+  let above = new Map<string, number>();
+  return bands.map(({ levels, folded }, row) => {
+    const lanes = [...above.keys()].filter((key) => (last_row.get(key) ?? 0) > row);
+    const lane_weight = Math.min(LANE_WEIGHT, 1 / lanes.length);
+    const items = [...(boxRows[row] ?? []), ...lanes.map((key) => ({ key, steps: [], sources: [key] }))]
+      .map(({ key, steps: box, sources }) => {
+        const from = sources.flatMap((source) => above.get(source) ?? []);
+        const middle = from.reduce((sum, x) => sum + x, 0) / Math.max(1, from.length);
+        const weight = box.length === 0 ? lane_weight : folded ? columns : 1;
+        return { key, steps: box, from, middle, weight };
+      })
+      .sort((a, b) => a.middle - b.middle);
+    const total = items.reduce((sum, { weight }) => sum + weight, 0);
+    let left = 0;
+    const cells = items.map(({ key, steps: box, from, weight }): Cell => {
+      left += weight;
+      return { key, steps: box, from, width: weight / total, x: (left - weight / 2) / total };
+    });
+    above = new Map(cells.map(({ key, x }) => [key, x]));
+    return { levels, folded, cells };
+  });
+}
