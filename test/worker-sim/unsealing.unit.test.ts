@@ -1,18 +1,21 @@
 /** What passes between a pool and the prover of a sealed task. test/cluster/sealed.test.ts has the whole way of such a task. */
 import { execFileSync } from "node:child_process";
+import { randomBytes } from "node:crypto";
 import {
   existsSync,
+  linkSync,
   mkdirSync,
   mkdtempSync,
+  readdirSync,
   readFileSync,
   rmSync,
-  symlinkSync,
   writeFileSync,
 } from "node:fs";
+import { open } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { buffer, text } from "node:stream/consumers";
-import { expect, onTestFinished, test } from "vitest";
+import { expect, onTestFinished, test, vi } from "vitest";
 import { decryptStream, streamOf } from "../../src/client/age.ts";
 import { newIdentity, seal } from "../../src/client/sealed.ts";
 import type { ProofJob, Prover } from "../../worker-sim/prover/index.ts";
@@ -32,6 +35,7 @@ async function proveWith(prove: Prover["prove"], given = job) {
     begin: nothing,
     limit: () => undefined,
     end() {},
+    worksIn() {},
     proved: () => void told.push("the time limit ends"),
     stalled: (note?: string) => void told.push(note),
   };
@@ -59,20 +63,28 @@ test("a lease that an older router has rendered is not proved, and spends no att
 test("a result outlasts a full disk, and then exists only sealed", async () => {
   const folder = mkdtempSync(join(tmpdir(), "troika-unsealing-"));
   onTestFinished(() => rmSync(folder, { recursive: true }));
-  const plain = join(folder, "output");
-  writeFileSync(plain, "the witness");
-  // Linux has a device that is always full. The first try removes the link to it.
-  const is_full = existsSync("/dev/full");
-  if (is_full) symlinkSync("/dev/full", `${plain}.age`);
+  const [plain, witness] = [join(folder, "output"), randomBytes(2_500_000)];
+  writeFileSync(plain, witness);
+  const file = await open(plain);
+  const write = vi.spyOn(Object.getPrototypeOf(file), "write");
+  write.mockRejectedValueOnce(Object.assign(new Error("full"), { code: "ENOSPC" }));
+  onTestFinished(() => write.mockRestore());
+  await file.close();
   const { output = "", told } = await proveWith(async () => ({ ...PROVED, output: plain }));
-  expect(told).toEqual([
-    "the time limit ends",
-    ...(is_full ? ["The result waits for room on the disk to be sealed."] : []),
-  ]);
-  expect(await text(await decryptStream(streamOf(new Blob([readFileSync(output)])), [identity]))).toBe(
-    "the witness",
-  );
-  expect(existsSync(plain)).toBe(false);
+  expect(told).toEqual(["the time limit ends", "The result waits for room on the disk to be sealed."]);
+  const opened = await buffer(await decryptStream(streamOf(new Blob([readFileSync(output)])), [identity]));
+  expect(opened.equals(witness)).toBe(true);
+  expect(readdirSync(folder)).toEqual(["output.age"]);
+});
+
+test("sealing leaves another name of the result as it is", async () => {
+  const folder = mkdtempSync(join(tmpdir(), "troika-unsealing-"));
+  onTestFinished(() => rmSync(folder, { recursive: true }));
+  writeFileSync(join(folder, "kept"), "the witness");
+  linkSync(join(folder, "kept"), join(folder, "output"));
+  const { output = "" } = await proveWith(async () => ({ ...PROVED, output: join(folder, "output") }));
+  const opened = await text(await decryptStream(streamOf(new Blob([readFileSync(output)])), [identity]));
+  expect([opened, readFileSync(join(folder, "kept"), "utf8")]).toEqual(["the witness", "the witness"]);
 });
 
 test("a result that is a folder is sealed as its tar file, and then removed", async () => {
@@ -80,10 +92,13 @@ test("a result that is a folder is sealed as its tar file, and then removed", as
   onTestFinished(() => rmSync(folder, { recursive: true }));
   const plain = join(folder, "output");
   mkdirSync(join(plain, "part"), { recursive: true });
-  writeFileSync(join(plain, "part", "witness"), "the witness");
+  const contents = [700_000, 3, 1_500_000].map((bytes) => randomBytes(bytes));
+  for (const [nth, content] of contents.entries()) writeFileSync(join(plain, "part", String(nth)), content);
   const { output = "" } = await proveWith(async () => ({ ...PROVED, output: plain }));
   const input = await buffer(await decryptStream(streamOf(new Blob([readFileSync(output)])), [identity]));
-  expect(execFileSync("tar", ["-xOf", "-", "part/witness"], { input, encoding: "utf8" })).toBe("the witness");
+  expect(execFileSync("tar", ["-xOf", "-"], { input, maxBuffer: 1e7 }).equals(Buffer.concat(contents))).toBe(
+    true,
+  );
   expect(existsSync(plain)).toBe(false);
 });
 

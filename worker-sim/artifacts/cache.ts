@@ -11,11 +11,12 @@
 
 import { randomUUID } from "node:crypto";
 import { rmSync } from "node:fs";
-import { chmod, cp, link, mkdtemp, rename, rm, utimes, writeFile } from "node:fs/promises";
-import { join, parse, sep } from "node:path";
+import { chmod, cp, link, mkdtemp, rename, rm, truncate, utimes, writeFile } from "node:fs/promises";
+import { join, parse } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { hasExited, THIS_PROCESS } from "../../process/proc.ts";
 import { removeAfterExit } from "../../process/remove-after-exit.ts";
+import { type Fetching, unlessCrawling } from "./crawl.ts";
 import { type Artifact, type FetchOptions, fetchFile, hashOf } from "./fetch-file.ts";
 import type { DownloadRules } from "./hosts.ts";
 import { ArtifactProblem, withName } from "./problem.ts";
@@ -23,6 +24,7 @@ import {
   diskBytes,
   type Entry,
   entries,
+  isFull,
   isStale,
   makeRoom,
   type Need,
@@ -32,6 +34,7 @@ import {
   TOUCH_MS,
 } from "./room.ts";
 import type { Store } from "./stored.ts";
+import { Workspaces } from "./workspaces.ts";
 
 export type { Artifact };
 
@@ -41,6 +44,7 @@ export interface ArtifactCache {
   /** The directory for temporary files of this pool. It is removed when the pool ends, also after a crash. */
   readonly scratch: string;
   readonly store?: Store | undefined;
+  readonly workspaces: Workspaces;
   /**
    * The path of the file, which stays until it is released. Downloads the file where it is missing or was changed; calls
    * for the same file share one download. Rejects with `ArtifactProblem`.
@@ -103,8 +107,7 @@ export async function openArtifactCache(options: ArtifactCacheOptions): Promise<
   const own_parts = new Set<string>();
   /** The bytes that each download has yet to write, by path and in the order in which the downloads began. */
   const unwritten = new Map<string, number>();
-  /** The directories of attempts, oldest first. */
-  const attempts = new Set<string>();
+  const workspaces = new Workspaces(directory);
   const files = join(directory, "files");
   const parts = join(directory, "parts");
 
@@ -122,16 +125,18 @@ export async function openArtifactCache(options: ArtifactCacheOptions): Promise<
   }
 
   /** Downloads that began earlier come first, so that two of them never wait for each other. */
-  async function roomFor(path: string, need: Omit<Need, "promised">): Promise<ArtifactProblem | undefined> {
+  async function roomFor(
+    path: string,
+    need: Omit<Need, "promised">,
+    reserved = 0,
+  ): Promise<ArtifactProblem | undefined> {
     unwritten.set(path, need.bytes);
-    let promised = 0;
+    let promised = reserved;
     for (const [other, bytes] of [...unwritten]) {
       if (other === path) break;
       promised += bytes;
     }
-    const problem = await makeRoom(directory, { ...need, promised });
-    if (problem !== undefined) unwritten.delete(path);
-    return problem;
+    return makeRoom(directory, { ...need, promised });
   }
 
   async function fetchCircuitFile(artifact: Artifact, path: string): Promise<void> {
@@ -143,20 +148,40 @@ export async function openArtifactCache(options: ArtifactCacheOptions): Promise<
     await fetchFile(artifact, path, how).finally(() => unwritten.delete(path));
   }
 
-  /** An input that lacks room waits for the attempts that began before its own, because their files go with them. */
-  async function fetchInput(artifact: Artifact, path: string, signal: AbortSignal, onStall?: OnStall) {
+  /** An input that lacks room waits for the attempts ahead of its own, because their files go with them. */
+  async function fetchInput(artifact: Artifact, path: string, options: Fetching): Promise<void> {
+    const { signal, onStall } = options;
+    const own = workspaces.of(path);
+    const input_bytes = own?.input_bytes ?? 0;
+    // Later attempts are not awaited, because they may never stop coming.
+    const known = new Set(workspaces.ahead(own));
+    const ahead = () => workspaces.ahead(own).filter((other) => known.has(other));
+    function wait(): Promise<void> {
+      onStall?.("The input waits until earlier tasks have left room on the disk.", "room");
+      return sleep(WAIT_MS, undefined, { signal });
+    }
     async function room(bytes: number): Promise<void> {
       for (;;) {
-        const earlier = [...attempts].findIndex((place) => path.startsWith(place + sep)) > 0;
-        const problem = await roomFor(path, { url: artifact.url, bytes, bytes_max: Infinity });
-        if (problem === undefined) return;
-        if (!earlier || bytes > (await diskBytes(directory))) throw problem;
-        onStall?.("The input waits until earlier tasks have left room on the disk.", "room");
-        await sleep(WAIT_MS, undefined, { signal });
+        const others = ahead();
+        const need = { url: artifact.url, bytes, bytes_max: Infinity };
+        const problem = await roomFor(path, need, workspaces.reserved(others));
+        if (problem === undefined) break;
+        if (others.length === 0 || bytes > (await diskBytes(directory))) throw problem;
+        await wait();
       }
+      if (own !== undefined) own.input_bytes = input_bytes + artifact.bytes;
     }
-    const how = { rules, store, signal, retry_for_ms: INPUT_RETRY_FOR_MS, makeRoom: room, onStall };
-    await fetchFile(artifact, path, how).finally(() => unwritten.delete(path));
+    for (;;) {
+      const others = ahead().length;
+      try {
+        return await fetchFile(artifact, path, { ...options, makeRoom: room });
+      } catch (error) {
+        if (others === 0 || !isFull(Object(error).cause)) throw error;
+      }
+      // A proof has written more than was expected, and it needs the room more.
+      await truncate(path);
+      while (ahead().length >= others) await wait();
+    }
   }
 
   /** Whether the file that this pool holds has the right content. It is read again when anything about it changed. */
@@ -247,6 +272,7 @@ export async function openArtifactCache(options: ArtifactCacheOptions): Promise<
 
   return {
     store,
+    workspaces,
     scratch: held,
     take(artifact) {
       const under_way = taking.get(artifact.sha256);
@@ -261,19 +287,20 @@ export async function openArtifactCache(options: ArtifactCacheOptions): Promise<
     async attempt(use) {
       await makeDirectories();
       const place = await mkdtemp(join(held, "proof-"));
-      attempts.add(place);
+      let has_result = false;
       try {
-        const result = await use(place);
+        const result = await workspaces.run(place, () => use(place));
         if (!("output" in result) || typeof result.output !== "string") return result;
         const output = join(held, `output-${randomUUID()}`);
         // A folder that a container has made belongs to another user, so this one cannot move it.
         const made = result.output;
         await rename(made, output).catch(() => cp(made, output, { recursive: true }));
+        has_result = true;
         return { ...result, output };
       } finally {
         // A container can leave files that this user cannot remove. That must not cost the proof.
         await rm(place, { recursive: true, force: true, maxRetries: 3 }).catch(process.emitWarning);
-        attempts.delete(place);
+        workspaces.removed(place, has_result);
       }
     },
     async place(artifact, path, signal, onStall) {
@@ -282,12 +309,21 @@ export async function openArtifactCache(options: ArtifactCacheOptions): Promise<
       const named = (message: string) => withName(message, parse(path).name, artifact);
       const stalled: typeof onStall =
         onStall && ((message, ...rest) => onStall(message && named(message), ...rest));
-      await fetchInput(artifact, path, AbortSignal.any([signal, over.signal]), stalled).catch(
-        (error: unknown) => {
-          if (error instanceof ArtifactProblem) error.message = named(error.message);
-          throw error;
-        },
-      );
+      const how = {
+        rules,
+        store,
+        signal: AbortSignal.any([signal, over.signal]),
+        retry_for_ms: INPUT_RETRY_FOR_MS,
+        onStall: stalled,
+      };
+      try {
+        await unlessCrawling(artifact, path, how, (watched) => fetchInput(artifact, path, watched));
+      } catch (error) {
+        if (error instanceof ArtifactProblem) error.message = named(error.message);
+        throw error;
+      } finally {
+        unwritten.delete(path);
+      }
     },
     async diskProblem() {
       const probe = join(held, `probe-${randomUUID()}`);
@@ -303,7 +339,7 @@ export async function openArtifactCache(options: ArtifactCacheOptions): Promise<
         return undefined;
       } catch (error) {
         const { code } = error as NodeJS.ErrnoException;
-        const state = code === "ENOSPC" || code === "EDQUOT" ? "is full" : `cannot be written (${code})`;
+        const state = isFull(error) ? "is full" : `cannot be written (${code})`;
         return `The disk of ${directory} ${state}. Correct this, or set ARTIFACTS_DIR to another disk.`;
       } finally {
         await rm(probe, { force: true }).catch(() => {});

@@ -7,6 +7,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { backoff } from "../../src/client/backoff.ts";
 import { cut, type DownloadOptions, download } from "./download.ts";
 import { ArtifactProblem } from "./problem.ts";
+import { isFull } from "./room.ts";
 import { downloadStored, type Store } from "./stored.ts";
 
 export interface Artifact {
@@ -123,9 +124,8 @@ function anotherFile(url: string, difference: string, encoding: string | undefin
 }
 
 function ofDisk(url: string, cause: unknown): ArtifactProblem {
-  const { code, message } = cause as NodeJS.ErrnoException;
-  const full = code === "ENOSPC" || code === "EDQUOT";
-  const what = full ? "the disk is full" : `the file cannot be written (${message})`;
+  const { message } = cause as Error;
+  const what = isFull(cause) ? "the disk is full" : `the file cannot be written (${message})`;
   return new ArtifactProblem(url, `${what}. Correct this, or set ARTIFACTS_DIR to another disk.`, {
     cause,
     of_disk: true,

@@ -3,7 +3,7 @@
  * does.
  */
 import type { Stats } from "node:fs";
-import { chmod, mkdir, readdir, rm, stat, statfs } from "node:fs/promises";
+import { chmod, lstat, mkdir, readdir, rm, stat, statfs } from "node:fs/promises";
 import { join } from "node:path";
 import { hasExited } from "../../process/proc.ts";
 import { ArtifactProblem } from "./problem.ts";
@@ -69,7 +69,7 @@ export async function removeStale(directory: string): Promise<void> {
 }
 
 /** Returns how many bytes may still be written to the disk of this directory. */
-async function freeBytes(directory: string): Promise<number> {
+export async function freeBytes(directory: string): Promise<number> {
   const disk = await statfs(directory).catch(() => undefined);
   // Some network and FUSE file systems report no size at all.
   return disk === undefined || disk.blocks === 0 ? Infinity : disk.bavail * disk.bsize;
@@ -79,6 +79,24 @@ async function freeBytes(directory: string): Promise<number> {
 export async function diskBytes(directory: string): Promise<number> {
   const { blocks, bsize } = await statfs(directory);
   return blocks * bsize;
+}
+
+export function isFull(error: unknown): boolean {
+  return ["ENOSPC", "EDQUOT"].includes(Object(error).code);
+}
+
+/** The room that the files in a directory take, while a program may change them. A file with several names counts once. */
+export async function bytesIn(directory: string): Promise<number> {
+  const sizes = new Map<bigint, number>();
+  const open = [directory];
+  for (let next = open.pop(); next !== undefined; next = open.pop()) {
+    for (const name of await readdir(next).catch(() => [])) {
+      const found = await lstat(join(next, name), { bigint: true }).catch(() => undefined);
+      if (found?.isDirectory()) open.push(join(next, name));
+      else if (found !== undefined) sizes.set(found.ino, Number(found.size));
+    }
+  }
+  return [...sizes.values()].reduce((sum, size) => sum + size, 0);
 }
 
 const shown = (bytes: number): string =>

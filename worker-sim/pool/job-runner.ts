@@ -6,6 +6,7 @@
 import { once } from "node:events";
 import { setTimeout as sleep } from "node:timers/promises";
 import type { HeartbeatAnswer, LeaseOffer, PullRequest } from "../../src/api/workers.ts";
+import type { Workspace, Workspaces } from "../artifacts/workspaces.ts";
 import type { Proved, Prover } from "../prover/index.ts";
 import { withParentFiles } from "../prover/parent-results.ts";
 import { ProverError } from "../prover/prover-error.ts";
@@ -99,6 +100,8 @@ export function createJobRunner(options: JobRunnerOptions): JobRunner {
   const in_slot = new Set<Job>();
   /** The results of the jobs that are being delivered. */
   const results = new WeakMap<Job, Finished>();
+  /** Where jobs keep their files, until their results are delivered. */
+  const disks = new WeakMap<Job, { readonly own: Workspace; readonly all: Workspaces }>();
   const progress = new Progress();
   let depth = 1;
   let last_proof_ms = Infinity;
@@ -206,8 +209,19 @@ export function createJobRunner(options: JobRunnerOptions): JobRunner {
     }
     return {
       slot,
+      worksIn(directory, all) {
+        const own = all.of(directory);
+        if (own === undefined) return;
+        own.occupant = { circuit: job.lease.circuit, giveUp: () => giveUp(job) };
+        disks.set(job, { own, all });
+      },
       async begin() {
         await slot();
+        const disk = disks.get(job);
+        await disk?.all.begin(disk.own, job.abort.signal, () => {
+          job.note = "The proof waits until other tasks have left room on the disk.";
+        });
+        job.note = undefined;
         job.state = "starting";
         jobs.wake();
         const held_ms = performance.now() - job.received_at;
@@ -242,7 +256,10 @@ export function createJobRunner(options: JobRunnerOptions): JobRunner {
 
   async function proveAndDeliver(job: Job): Promise<void> {
     const result = await prove(job);
-    if (!(result instanceof ProverError)) return deliver(job, await store(job, result));
+    if (!(result instanceof ProverError)) await deliver(job, await store(job, result));
+    const disk = disks.get(job);
+    disk?.all.close(disk.own);
+    if (!(result instanceof ProverError)) return;
     if (INTERRUPTED.includes(result.code) && !isEnding()) await sleep(SIGNAL_MS);
     if (job.abort.signal.aborted) return jobs.remove(job);
     // Whatever ends the pool has probably ended the prover.

@@ -26,10 +26,18 @@ function headerOf(path: string, size: number, found: Stats): Buffer {
   return needs_pax ? Buffer.concat([new Pax({ path, size }).encode(), block]) : block;
 }
 
-/** @param folder holds only regular files and folders. Its content is at the top of the archive */
-export async function tarOf(folder: string): Promise<FileSource> {
+export interface Archive extends FileSource {
   /** Each part is a header or the path of a file. All bytes between the parts are zeros. */
-  const parts: { readonly at: number; readonly size: number; readonly content: Buffer | string }[] = [];
+  readonly parts: readonly {
+    readonly at: number;
+    readonly size: number;
+    readonly content: Buffer | string;
+  }[];
+}
+
+/** @param folder holds only regular files and folders. Its content is at the top of the archive */
+export async function tarOf(folder: string): Promise<Archive> {
+  const parts: Archive["parts"][number][] = [];
   let at = 0;
   function add(content: Buffer | string, size: number): void {
     parts.push({ at, size, content });
@@ -62,5 +70,5 @@ export async function tarOf(folder: string): Promise<FileSource> {
     }
     return bytes.buffer;
   }
-  return { size: total, slice: (start, end) => ({ arrayBuffer: () => read(start, end) }) };
+  return { parts, size: total, slice: (start, end) => ({ arrayBuffer: () => read(start, end) }) };
 }

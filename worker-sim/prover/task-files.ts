@@ -25,6 +25,7 @@ export async function fetchTaskFiles(
   signal: AbortSignal,
   turn?: Turn,
 ): Promise<Readonly<Record<string, string>>> {
+  turn?.worksIn(directory, cache.workspaces);
   const paths: Record<string, string> = {};
   for (const [name, named] of Object.entries(files)) {
     const { extension, key } = "parent" in named ? {} : named;

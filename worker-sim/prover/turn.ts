@@ -1,5 +1,9 @@
+import type { Workspaces } from "../artifacts/workspaces.ts";
+
 /** How a prover that has files to download takes its turn, so that its downloads hold no slot of the pool. */
 export interface Turn {
+  /** Call it before the downloads. The pool then keeps room on the disk for what the proof writes into this directory. */
+  worksIn(directory: string, workspaces: Workspaces): void;
   /** Call it when the files are there. Resolves when the pool has a slot for the proof. */
   slot(): Promise<void>;
   /** Call it last before the proof. Waits for the slot and for the cluster's consent, and starts the time limit. */

@@ -1,14 +1,16 @@
 /** Decrypts the files of a sealed task and encrypts its result, a piece at a time. */
-import { open, rm } from "node:fs/promises";
+import { type FileHandle, open, rm, stat, truncate } from "node:fs/promises";
 import { setTimeout as sleep } from "node:timers/promises";
-import { decryptStream, encryptStream, streamOf } from "../../src/client/age.ts";
+import { type Bytes, decryptStream, encryptStream, streamOf } from "../../src/client/age.ts";
 import { backoff } from "../../src/client/backoff.ts";
-import { sourceOf } from "../../src/client/files.ts";
+import { sourceOf, writeAt } from "../../src/client/files.ts";
 import { writeStream } from "../../src/client/sealed-files.ts";
+import { isFull } from "../artifacts/room.ts";
 import { tarOf } from "../prover/tar.ts";
 import { sealedError } from "./failures.ts";
 
-const FULL_DISK_PAUSES = { first_ms: 1_000, max_ms: 300_000 };
+const FULL_DISK_PAUSES = { first_ms: 1_000, max_ms: 30_000 };
+const PIECE_BYTES = 2 ** 20;
 
 /**
  * Needs no further room on the disk. The plain text is shorter than the encrypted one, so it overwrites only what has been read.
@@ -27,37 +29,91 @@ export async function decryptInPlace(path: string, key: string, signal: AbortSig
   }
 }
 
-async function encryptCopy(path: string, sealed: string, recipient: string): Promise<void> {
+interface Sealing {
+  readonly signal: AbortSignal | undefined;
+  readonly onFull: () => void;
+}
+
+/** The result may have cost hours, so a full disk is waited out, and `signal` ends only this wait. */
+async function patiently<Result>(write: () => Promise<Result>, { signal, onFull }: Sealing): Promise<Result> {
+  for (let failures = 0; ; failures++) {
+    try {
+      return await write();
+    } catch (error) {
+      if (!isFull(error)) throw error;
+      onFull();
+      await sleep(backoff(failures, FULL_DISK_PAUSES), undefined, { signal });
+    }
+  }
+}
+
+/** Leaves a file alone that has another name, as in a prover's own cache, or that belongs to another user. */
+async function shorten(path: string, size: number): Promise<void> {
+  if ((await stat(path)).nlink === 1) await truncate(path, size).catch(() => {});
+}
+
+/** Moves a file, or the tar file of a folder, to `stack` in pieces, the last one first. Returns their sizes in this order. */
+async function moveToStack(path: string, stack: FileHandle, sealing: Sealing): Promise<number[]> {
   const from = await open(path, "r");
   try {
-    const source = (await from.stat()).isDirectory() ? await tarOf(path) : await sourceOf(from, path);
-    const stream = await encryptStream(streamOf(source), recipient);
-    const to = await open(sealed, "w", 0o600);
-    await writeStream(stream, to).finally(() => to.close());
+    const found = await from.stat();
+    const { parts, ...source } = found.isDirectory()
+      ? await tarOf(path)
+      : { ...(await sourceOf(from, path)), parts: [{ at: 0, size: found.size, content: path }] };
+    const sizes: number[] = [];
+    for (let end = source.size; end > 0; end -= PIECE_BYTES) {
+      const start = Math.max(0, end - PIECE_BYTES);
+      const piece = new Uint8Array(await source.slice(start, end).arrayBuffer());
+      for (const { at, size, content } of parts)
+        if (typeof content === "string" && at < end && at + size > start)
+          await shorten(content, Math.max(0, start - at));
+      await patiently(() => writeAt(stack, piece, source.size - end), sealing);
+      sizes.push(piece.length);
+    }
+    return sizes;
   } finally {
     await from.close();
   }
 }
 
+/** Takes the pieces off the stack, and so gives them in their first order. */
+async function unstack(stack: FileHandle, path: string, sizes: number[]): Promise<Bytes> {
+  const source = await sourceOf(stack, path);
+  let end = source.size;
+  return new ReadableStream({
+    async pull(controller) {
+      const size = sizes.pop();
+      if (size === undefined) return controller.close();
+      const piece = new Uint8Array(await source.slice(end - size, end).arrayBuffer());
+      end -= size;
+      await shorten(path, end);
+      controller.enqueue(piece);
+    },
+  });
+}
+
 /**
- * Returns the path of the encrypted copy, which for a folder is that of its tar file. The result may have cost hours, so a full disk
- * is waited out, and `signal` ends only this wait.
+ * Returns the path of the encrypted result, which for a folder is that of its tar file. The plain result is used up, so that the
+ * disk never holds both. A file can only shrink at its end, and encryption needs its start first: so it goes through a stack.
  */
-export async function encryptResult(
-  path: string,
-  recipient: string,
-  { signal, onFull }: { readonly signal: AbortSignal | undefined; readonly onFull: () => void },
-): Promise<string> {
-  const sealed = `${path}.age`;
-  for (let failures = 0; ; failures++) {
-    try {
-      await encryptCopy(path, sealed, recipient);
-      return sealed;
-    } catch (error) {
-      await rm(sealed, { force: true });
-      if (!["ENOSPC", "EDQUOT"].includes((error as NodeJS.ErrnoException).code ?? "")) throw error;
-      onFull();
-      await sleep(backoff(failures, FULL_DISK_PAUSES), undefined, { signal });
+export async function encryptResult(path: string, recipient: string, sealing: Sealing): Promise<string> {
+  const [stacked, sealed] = [`${path}.stack`, `${path}.age`];
+  const files: FileHandle[] = [];
+  try {
+    for (const name of [stacked, sealed]) files.push(await patiently(() => open(name, "w+", 0o600), sealing));
+    const [stack, to] = files as [FileHandle, FileHandle];
+    const plain = await unstack(stack, stacked, await moveToStack(path, stack, sealing));
+    let position = 0;
+    for await (const bytes of await encryptStream(plain, recipient)) {
+      await patiently(() => writeAt(to, bytes, position), sealing);
+      position += bytes.length;
     }
+    return sealed;
+  } catch (error) {
+    await rm(sealed, { force: true });
+    throw error;
+  } finally {
+    for (const file of files) await file.close();
+    await rm(stacked, { force: true });
   }
 }

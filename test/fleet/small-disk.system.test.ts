@@ -1,0 +1,90 @@
+/** A real pool on a real disk of 20 MB, and with downloads that crawl. Mounting the disk needs root. */
+import { execFileSync, spawnSync } from "node:child_process";
+import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { afterAll, beforeAll, describe, expect, type TestContext, test } from "vitest";
+import { newIdentity, seal } from "../../src/client/sealed.ts";
+import { type Cluster, eventually, ready, startCluster } from "../cluster/harness.ts";
+import { openWorkshop, script } from "./workshop.ts";
+
+let cluster: Cluster;
+beforeAll(async () => {
+  cluster = await startCluster();
+  await ready(cluster);
+});
+afterAll(() => cluster.stop());
+
+async function open(context: TestContext) {
+  const shop = await openWorkshop(cluster.url);
+  context.onTestFinished(shop.close);
+  return { ...shop, name: await shop.circuit() };
+}
+
+function smallDisk(context: TestContext): string {
+  const directory = mkdtempSync(join(tmpdir(), "troika-disk-"));
+  const { status } = spawnSync("mount", ["-t", "tmpfs", "-o", "size=20000000", "none", directory]);
+  context.onTestFinished(() => {
+    if (status === 0) execFileSync("umount", ["--lazy", directory]);
+    rmSync(directory, { recursive: true });
+  });
+  context.skip(status !== 0, "this user may not mount a disk");
+  return directory;
+}
+
+describe.concurrent("transfers leave the provers their room and their places", () => {
+  test.for([
+    ["8 MB, and a result of 7 MB", 8e6, 'sleep 0.5; head -c 7000000 /dev/urandom > "$0"'],
+    [
+      "4 MB, and 13 MB that the prover removes again",
+      4e6,
+      'trap "rm scratch" EXIT; sleep 0.5; head -c 13000000 /dev/zero > scratch && sleep 0.5 && echo $TROIKA_TASK_ID > "$0"',
+    ],
+  ] as const)("with inputs of %s, at most one proof fails", async ([, bytes, prove], context) => {
+    const ARTIFACTS_DIR = smallDisk(context);
+    const shop = await open(context);
+    const file = shop.file("x".repeat(bytes));
+    const task_ids: string[] = [];
+    while (task_ids.length < 6) task_ids.push(await shop.submit(shop.name, { files: { trace: file } }));
+    const pool = await shop.pool({ [shop.name]: script(prove) }, { env: { ARTIFACTS_DIR } });
+    const count = (message: string) => pool.log.filter((line) => line.startsWith(message)).length;
+    await eventually("all are proved", async () => count("completed") === 6 || count("failed") > 1, 90_000);
+    expect(count("failed"), pool.log.join("\n")).toBeLessThanOrEqual(1);
+  });
+
+  test.for([
+    ["files", 'head -c 8000000 /dev/urandom > "$0"'],
+    ["folders", 'mkdir "$0"; head -c 8000000 /dev/urandom > "$0/proof"'],
+  ])("two sealed %s of 8 MB that end together both complete", async ([, write], context) => {
+    const ARTIFACTS_DIR = smallDisk(context);
+    const shop = await open(context);
+    const { identity, recipient } = await newIdentity();
+    const TROIKA_IDENTITY_FILE = join(ARTIFACTS_DIR, "identity");
+    writeFileSync(TROIKA_IDENTITY_FILE, identity, { mode: 0o600 });
+    const together = "echo >> ~/written; until [ $(wc -l < ~/written) = 2 ]; do sleep 0.05; done";
+    const entry = script(`${write}; ${together}`, { slots: 2 });
+    await shop.pool({ [shop.name]: entry }, { env: { ARTIFACTS_DIR, TROIKA_IDENTITY_FILE } });
+    const ended = [1, 2].map(async (n) => {
+      const body = await seal(shop.name, { input: { n } }, { recipient, result_to: recipient });
+      return (await shop.ended(await shop.submit(shop.name, body))).status;
+    });
+    expect(await Promise.all(ended)).toEqual(["completed", "completed"]);
+  });
+
+  test("a task passes two downloads that bring a byte in three seconds", async (context) => {
+    const shop = await open(context);
+    shop.bucket.answer = (_, response) => {
+      const timer = setInterval(() => response.write("x"), 3_000);
+      return Boolean(response.on("close", () => clearInterval(timer)));
+    };
+    const crawling = () => shop.submit(shop.name, { files: { trace: shop.file("x".repeat(1e6)) } });
+    const [first = ""] = [await crawling(), await crawling()];
+    await shop.pool({ [shop.name]: script('echo $TROIKA_TASK_ID > "$0"') });
+    await eventually("both downloads have begun", async () => shop.bucket.requests.length === 2);
+    const task_id = await shop.submit(shop.name);
+    expect((await shop.client.tasks.wait(task_id, { timeout_ms: 60_000 })).status).toBe("completed");
+    await eventually("the task says why it waits", async () =>
+      JSON.stringify(await shop.client.tasks.get(first)).includes("less than 10 kB a second"),
+    );
+  });
+});
