@@ -43,6 +43,7 @@ const COMMANDS: Readonly<Record<string, Readonly<Record<string, () => Promise<De
     smoke: async () => (await import("./commands/smoke.ts")).smokeCommand,
     status: async () => (await import("./commands/status.ts")).statusCommand,
     cluster: async () => (await import("./commands/cluster.ts")).clusterCommand,
+    backup: async () => (await import("./commands/backup-folder.ts")).backupCommand,
     export: async () => (await import("./commands/backup.ts")).exportCommand,
     import: async () => (await import("./commands/backup.ts")).importCommand,
   },

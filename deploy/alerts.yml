@@ -182,3 +182,13 @@ groups:
         annotations:
           summary: "The certificate of the host of {{ $labels.node }} expires in less than 30 days"
           runbook: "docs/hosts.md, Certificates"
+      - alert: TroikaBackupMissing
+        # The systemd job reports through the node exporter, and the CronJob through kube-state-metrics.
+        expr: >-
+          absent(time() - troika_backup_completed_seconds < 26 * 3600
+          or time() - kube_cronjob_status_last_successful_time{cronjob="troika-backup"} < 26 * 3600)
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: No backup is known to have succeeded in the last 26 hours
+          runbook: "docs/backup.md, Watch the job"

@@ -1,4 +1,4 @@
-# Three hosts and a pool on one machine. docs/hosts.md says how to write the folder `hosts` first.
+# Three hosts and a pool on one machine. docs/containers.md says how to write the folder `hosts` first.
 name: troika
 
 x-service: &service

@@ -30,9 +30,12 @@ async function save(file: string, text: AsyncIterable<string>): Promise<void> {
   }
 }
 
-async function exportTo(file: string, flags: TargetFlags & { readonly stale: boolean }): Promise<void> {
-  if (file === "-" && process.stdout.isTTY)
-    throw new UsageProblem("An export has secrets: name a file for it.");
+type ExportFlags = TargetFlags & { readonly stale: boolean };
+
+export async function saveExport(
+  file: string,
+  flags: ExportFlags,
+): Promise<{ readonly lines: number; readonly bytes: number }> {
   const { cluster } = clientFor(flags);
   let lines = 0;
   let bytes = 0;
@@ -48,13 +51,20 @@ async function exportTo(file: string, flags: TargetFlags & { readonly stale: boo
     "The export failed",
     withProgress("Exporting", (report) => save(file, text(report))),
   );
+  return { lines, bytes };
+}
+
+async function exportTo(file: string, flags: ExportFlags): Promise<void> {
+  if (file === "-" && process.stdout.isTTY)
+    throw new UsageProblem("An export has secrets: name a file for it.");
+  const { lines, bytes } = await saveExport(file, flags);
   if (isPipe(file)) return;
   if (flags.json) printJson({ file, lines, bytes });
   else print(`${file} has ${lines} lines, ${megabytes(bytes)}.`);
 }
 
 /** Yields the lines that are not blank. The encoding is detected, because PowerShell's `>` writes UTF-16. */
-async function* linesIn(file: string): AsyncGenerator<string> {
+export async function* linesIn(file: string): AsyncGenerator<string> {
   let decoder: InstanceType<typeof TextDecoder> | undefined;
   let rest = "";
   for await (const chunk of file === "-" ? process.stdin : createReadStream(file)) {

@@ -320,6 +320,23 @@ export const cases: readonly Case[] = [
     after_s: 300,
   },
   { alert: "TroikaFilesUndeleted", when: "all files are removed", series: { troika_undeleted_files: [0] } },
+  ...[
+    "troika_backup_completed_seconds",
+    'kube_cronjob_status_last_successful_time{cronjob="troika-backup"}',
+  ].flatMap((metric): Case[] => {
+    const alone = { alert: "TroikaBackupMissing", without: "another backup" };
+    return [
+      { ...alone, when: `${metric} is 27 hours old`, series: { [metric]: [-27 * 3_600] }, after_s: 300 },
+      { ...alone, when: `${metric} is 25 hours old`, series: { [metric]: [-25 * 3_600] } },
+    ];
+  }),
+  {
+    alert: "TroikaBackupMissing",
+    when: "only another job has ever succeeded",
+    series: { 'kube_cronjob_status_last_successful_time{cronjob="other"}': [0] },
+    without: "another backup",
+    after_s: 300,
+  },
   {
     alert: "TroikaPoolMemory",
     when: "a pool takes 91 % of its memory",

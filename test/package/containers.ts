@@ -35,16 +35,28 @@ export function composeServices({ path }: Folder): Readonly<Record<string, Servi
   return JSON.parse(execFileSync("docker-compose", ["config", "--format", "json"], options)).services;
 }
 
-/** Validates the Deployment against the schema of Kubernetes. `given` has the values of secrets and fields. */
+/**
+ * Validates all manifests against the schemas of Kubernetes; of KEDA's objects, only the job. Returns the pool of the StatefulSet.
+ * `given` has the values of secrets and fields.
+ */
 export async function podService(folder: Folder, given: Variables): Promise<Omit<Service, "volumes">> {
   folder.write(
     "validate.mjs",
     `import { readFileSync } from "node:fs";
-    import { Deployment } from "kubernetes-models/apps/v1/Deployment";
-    import { parse } from "yaml";
-    const deployment = parse(readFileSync("kubernetes.yaml", "utf8"));
-    new Deployment(deployment).validate();
-    console.log(JSON.stringify(deployment.spec.template.spec.containers[0]));`,
+    import { StatefulSet } from "kubernetes-models/apps/v1/StatefulSet";
+    import { CronJob } from "kubernetes-models/batch/v1/CronJob";
+    import { JobSpec } from "kubernetes-models/batch/v1/JobSpec";
+    import { PersistentVolumeClaim } from "kubernetes-models/v1/PersistentVolumeClaim";
+    import { parseAllDocuments } from "yaml";
+    const read = (file) => parseAllDocuments(readFileSync(file, "utf8")).map((one) => one.toJS());
+    const [pools] = read("kubernetes.yaml");
+    const [scaled, , spool] = read("keda.yaml");
+    const [backup, volume] = read("backup/cronjob.yaml");
+    new StatefulSet(pools).validate();
+    new JobSpec(scaled.spec.jobTargetRef).validate();
+    new CronJob(backup).validate();
+    for (const claim of [spool, volume]) new PersistentVolumeClaim(claim).validate();
+    console.log(JSON.stringify(pools.spec.template.spec.containers[0]));`,
   );
   const { args, env }: Container = JSON.parse(await folder.run("node validate.mjs"));
   const values = env.map(({ name, value, valueFrom: from }) => [

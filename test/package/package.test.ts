@@ -4,7 +4,7 @@
  */
 import { execFileSync, spawnSync } from "node:child_process";
 import { existsSync, readFileSync } from "node:fs";
-import { join } from "node:path";
+import { join, matchesGlob } from "node:path";
 import { pathToFileURL } from "node:url";
 import { afterAll, afterEach, beforeAll, describe, expect, onTestFinished, test, vi } from "vitest";
 import manifest from "../../package.json" with { type: "json" };
@@ -209,12 +209,16 @@ describe("installed from the packed file", () => {
       const missing = composeMissing();
       if (missing !== undefined) skip(missing);
       const ports = { 8443: await freePort(), 9443: await freePort(), 9464: await freePort() };
-      const steps = blocksOf("docs/hosts.md", "sh").find((code) => code.includes("PROVER_TOKEN")) ?? "false";
+      const steps = blocksOf("docs/containers.md", "sh").slice(0, 2).join("");
       const local = onLoopback(steps, ports).replace("hosts init", `$& --public-port ${ports[8443]}`);
       await project.run(`set -e\n${local.replaceAll(/^docker .*$/gm, "")}`);
       const deploy = user.folder("my project/deploy");
-      expect([PACKED, ".dockerignore"].filter((name) => !existsSync(join(deploy.path, name)))).toEqual([]);
-      expect(await deploy.run("npx dockerfile-utils lint Dockerfile")).toBe("");
+      const context = [PACKED, "package.json", "package-lock.json"];
+      expect(context.filter((name) => !existsSync(join(deploy.path, name)))).toEqual([]);
+      const admitted = (await deploy.run("sed -n 's/^!//p' .dockerignore")).trim().split("\n");
+      expect(context.filter((name) => !admitted.some((pattern) => matchesGlob(name, pattern)))).toEqual([]);
+      for (const file of ["Dockerfile", "gpu/Dockerfile"])
+        expect(await deploy.run(`../node_modules/.bin/dockerfile-utils lint ${file}`)).toBe("");
 
       const { pool, ...hosts } = composeServices(deploy);
       if (pool?.environment === undefined) throw new Error("compose.yaml has no pool");
@@ -232,7 +236,7 @@ describe("installed from the packed file", () => {
         const submit = `TROIKA_TOKEN=$(cat token) npx troika submit preimage '{"preimage":["1","${nth}"]}'`;
         expect(await deploy.run(submit, asOperator)).toMatch(/proof verified/);
         if (service !== pool)
-          expect((await fetch(`http://127.0.0.1:${ports[9464]}/metrics`)).status).toBe(200);
+          expect((await fetch(`http://127.0.0.1:${ports[9464]}/readyz`)).status).toBe(200);
         running.child.kill("SIGTERM");
         expect(await running.ended).toMatch(/ ended\n$/);
       }

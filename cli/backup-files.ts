@@ -1,0 +1,77 @@
+/** The copy of the file store in a backup. It has the layout of the bucket, so a restore copies it back as it is. */
+import { spawn } from "node:child_process";
+import { once } from "node:events";
+import { open, readdir, rm, stat } from "node:fs/promises";
+import { join } from "node:path";
+import { Problem } from "../process/problem.ts";
+import { type Client, ClientError } from "../src/client/index.ts";
+import { type FileRecord, partLength } from "../src/state-machine/file-records.ts";
+
+const FILE_ID = /^[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}$/;
+
+/**
+ * rclone prints its own errors. Its exit code decides nothing, because it also fails for an object that the cluster deletes during
+ * the copy: {@link goneFiles} judges the result.
+ */
+export async function copyFiles(from: string, folder: string): Promise<void> {
+  // Objects never change, so their size tells whether a copy is whole.
+  const rclone = spawn("rclone", ["copy", "--size-only", "--", from, folder], { stdio: ["ignore", 2, 2] });
+  await once(rclone, "exit").catch((error: Error) => {
+    throw new Problem(`--files-from needs the program rclone: ${error.message}.`);
+  });
+}
+
+export async function flush(path: string): Promise<void> {
+  const file = await open(path);
+  await file.sync().finally(() => file.close());
+}
+
+/** Returns the offset of the first part that the copy lacks. The parts before it are on the disk afterwards. */
+async function firstGap(folder: string, file: FileRecord): Promise<number | undefined> {
+  for (const [part, tag] of file.parts.entries()) {
+    const path = join(folder, file.file_id, `${part}.${tag}`);
+    const copied = await stat(path).catch(() => undefined);
+    if (copied?.size !== partLength(file, part)) return part * file.part_bytes;
+    await flush(path);
+  }
+  return undefined;
+}
+
+async function isServed({ files }: Client, file_id: string, offset: number): Promise<boolean> {
+  try {
+    for await (const _ of files.read(file_id, { offset })) break;
+    return true;
+  } catch (error) {
+    if (error instanceof ClientError && ["file-not-found", "file-lost"].includes(error.code)) return false;
+    throw error;
+  }
+}
+
+/**
+ * Returns the ids of the files that neither the copy nor the cluster has. A busy cluster deletes some between export and copy.
+ * @throws {Problem} if the copy lacks a file that the cluster still serves
+ */
+export async function goneFiles(
+  client: Client,
+  folder: string,
+  files: readonly FileRecord[],
+): Promise<readonly string[]> {
+  const gone: string[] = [];
+  for (const file of files) {
+    const gap = file.state === "complete" ? await firstGap(folder, file) : undefined;
+    if (gap === undefined) continue;
+    if (await isServed(client, file.file_id, gap))
+      throw new Problem(
+        `The last backup stays, because file ${file.file_id} was not copied. --files-from must name the folder files in the cluster's bucket, and ${folder} must have room.`,
+      );
+    gone.push(file.file_id);
+  }
+  return gone;
+}
+
+/** Otherwise the backup would keep every secret input that the cluster has erased. */
+export async function removeOtherFiles(folder: string, files: readonly FileRecord[]): Promise<void> {
+  const needed = new Set(files.map(({ file_id }) => file_id));
+  for (const name of await readdir(folder))
+    if (FILE_ID.test(name) && !needed.has(name)) await rm(join(folder, name), { recursive: true });
+}

@@ -1,0 +1,20 @@
+# An example of an image with a GPU prover. Build the image troika:0.3.0 first, put your program beside this file as `prover`, then:
+#   docker build -t troika-gpu:0.3.0 .
+FROM troika:0.3.0 AS troika
+
+# Choose the version of CUDA that your prover needs. The driver comes from the node.
+FROM nvidia/cuda:12.8.1-runtime-ubuntu24.04
+RUN apt-get update && apt-get install -y --no-install-recommends ca-certificates tini && rm -rf /var/lib/apt/lists/* \
+  && install -d -o 1000 -g 1000 /home/node
+COPY --from=troika /usr/local/bin/node /usr/local/bin/
+COPY --from=troika /opt/troika /opt/troika
+COPY prover provers.json /opt/prover/
+
+# SP1 downloads its GPU server and its Groth16 files into the home folder. A volume there saves that for the next pod.
+ENV HOME=/home/node PATH=/opt/troika/node_modules/.bin:$PATH
+# Without CIRCUITS, the pool would also spend the machine on built-in circuits, and be ready although its prover cannot start.
+ENV PROVERS_FILE=/opt/prover/provers.json CIRCUITS=range-v1
+USER 1000:1000
+WORKDIR /home/node
+ENTRYPOINT ["tini", "--", "troika"]
+CMD ["pool"]

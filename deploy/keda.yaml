@@ -1,0 +1,103 @@
+# GPU pools that KEDA starts from zero, and that end by themselves. See docs/autoscaling.md.
+# Set `image`, the trigger's `url` and the name of the circuit, and create the secret first:
+#   kubectl create secret generic troika --from-literal=url=https://… --from-literal=token=… --from-literal=metrics-token=…
+# `token` has the role prover. `metrics-token` has the role viewer, or operator with TENANTS=separate.
+# For hosts with their own authority, add --from-file=hosts/authority/ca.pem, and make KEDA's operator trust that file too.
+# Otherwise remove NODE_EXTRA_CA_CERTS.
+apiVersion: keda.sh/v1alpha1
+kind: ScaledJob
+metadata:
+  name: troika-pool
+spec:
+  pollingInterval: 15
+  maxReplicaCount: 10
+  # By default, a change of this file would delete the running pools.
+  rollout: { strategy: gradual }
+  successfulJobsHistoryLimit: 3
+  failedJobsHistoryLimit: 10
+  triggers:
+    - type: metrics-api
+      authenticationRef: { name: troika }
+      metadata:
+        url: https://troika.example/metrics
+        format: prometheus
+        valueLocation: troika_circuit_wanted_slots{circuit="range-v1"}
+        # The slots of one pod.
+        targetValue: "1"
+        authMode: bearer
+  jobTargetRef:
+    # KEDA starts another job if one is still wanted.
+    backoffLimit: 0
+    template:
+      metadata:
+        labels: { app.kubernetes.io/name: troika-job }
+        # Node autoscalers must not move a pod in the middle of its proof.
+        annotations:
+          cluster-autoscaler.kubernetes.io/safe-to-evict: "false"
+          karpenter.sh/do-not-disrupt: "true"
+      spec:
+        restartPolicy: Never
+        terminationGracePeriodSeconds: 30
+        automountServiceAccountToken: false
+        enableServiceLinks: false
+        tolerations: [{ key: nvidia.com/gpu, operator: Exists, effect: NoSchedule }]
+        securityContext:
+          runAsNonRoot: true
+          fsGroup: 1000
+          fsGroupChangePolicy: OnRootMismatch
+          seccompProfile: { type: RuntimeDefault }
+        containers:
+          - name: pool
+            # From gpu/Dockerfile.
+            image: troika-gpu:0.3.0
+            args: [pool]
+            env:
+              - { name: TROIKA_URL, valueFrom: { secretKeyRef: { name: troika, key: url } } }
+              - { name: TROIKA_TOKEN, valueFrom: { secretKeyRef: { name: troika, key: token } } }
+              - { name: WORKER_ID, valueFrom: { fieldRef: { fieldPath: metadata.name } } }
+              - { name: NODE_EXTRA_CA_CERTS, value: /etc/troika/ca.pem }
+              - { name: CIRCUITS, value: range-v1 }
+              - { name: IDLE_EXIT_MS, value: "120000" }
+              # Below the notice of a spot node, which can be 15 s, so that the pool has time to give its tasks back.
+              - { name: DRAIN_MS, value: "5000" }
+              - { name: SPOOL_DIR, value: /spool }
+              - { name: METRICS_PORT, value: "9464" }
+            ports:
+              - { name: metrics, containerPort: 9464 }
+            readinessProbe:
+              httpGet: { path: /readyz, port: metrics }
+            resources:
+              requests: { cpu: "4", memory: 32Gi }
+              limits: { memory: 32Gi, nvidia.com/gpu: 1 }
+            securityContext:
+              allowPrivilegeEscalation: false
+              readOnlyRootFilesystem: true
+              capabilities: { drop: [ALL] }
+            volumeMounts:
+              - { name: spool, mountPath: /spool }
+              - { name: home, mountPath: /home/node }
+              - { name: tmp, mountPath: /tmp }
+              - { name: authority, mountPath: /etc/troika, readOnly: true }
+        volumes:
+          - { name: spool, persistentVolumeClaim: { claimName: troika-spool } }
+          # Each pod downloads its proving keys anew.
+          - { name: home, emptyDir: {} }
+          - { name: tmp, emptyDir: {} }
+          - name: authority
+            secret: { secretName: troika, optional: true, items: [{ key: ca.pem, path: ca.pem }] }
+---
+apiVersion: keda.sh/v1alpha1
+kind: TriggerAuthentication
+metadata:
+  name: troika
+spec:
+  secretTargetRef: [{ parameter: token, name: troika, key: metrics-token }]
+---
+# All pools share this spool, so the next one delivers the proof of a pod that is gone. Its storage class must allow ReadWriteMany.
+apiVersion: v1
+kind: PersistentVolumeClaim
+metadata:
+  name: troika-spool
+spec:
+  accessModes: [ReadWriteMany]
+  resources: { requests: { storage: 20Gi } }

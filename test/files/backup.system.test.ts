@@ -1,0 +1,116 @@
+/**
+ * The shipped backup job, with the role `backup`, rclone and a real S3 server. The command line comes from the systemd unit, and the
+ * settings from its file. systemd and Kubernetes themselves do not run here.
+ */
+import { execFile, spawnSync } from "node:child_process";
+import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { parseEnv, promisify } from "node:util";
+import { afterAll, beforeAll, describe, expect, onTestFinished, test } from "vitest";
+import { INSTALLATION as ROOT } from "../../process/installation.ts";
+import { type Client, createClient } from "../../src/client/index.ts";
+import { hasS3, type S3Server, startS3 } from "../support/s3.ts";
+import { startWorkerd, type Workerd } from "../support/workerd.ts";
+import { bytesOf, hashOfStored } from "./support.ts";
+
+type Variables = Readonly<Record<string, string>>;
+
+const shipped = (name: string): string => readFileSync(join(ROOT, "deploy/backup", name), "utf8");
+const hasRclone = spawnSync("rclone", ["version"]).status === 0;
+
+describe.runIf(hasS3() && hasRclone)("the backup job", () => {
+  const directory = mkdtempSync(join(tmpdir(), "troika-backup-"));
+  const folder = join(directory, "my backup");
+  const exported = join(folder, "backup.jsonl");
+  let s3: S3Server;
+  let cluster: Workerd;
+  let client: Client;
+  let operator: string;
+  let secrets: Variables;
+  let settings: NodeJS.ProcessEnv;
+
+  async function run(program: string, args: readonly string[], variables: Variables = {}) {
+    const env = { PATH: process.env.PATH, HOME: directory, ...settings, ...variables };
+    return promisify(execFile)(program, args, { cwd: directory, env });
+  }
+  const troika = (args: readonly string[], variables?: Variables) =>
+    run(process.execPath, [join(ROOT, "cli/troika.js"), ...args], variables);
+
+  function job(variables: Variables = {}) {
+    const [, line = ""] = /^ExecStart=\S+ (.*)/m.exec(shipped("troika-backup.service")) ?? [];
+    const args = line.split(" ").map((word) => {
+      const [, name = ""] = /^\$\{(\w+)\}$/.exec(word) ?? [];
+      return variables[name] ?? settings[name] ?? word.replace("/var/lib/troika-backup", folder);
+    });
+    return troika(args, variables);
+  }
+
+  beforeAll(async () => {
+    const create = async (name: string, role: string) =>
+      (await troika(["token", name, role, "--file", "tokens.json"])).stdout.trim();
+    s3 = await startS3();
+    operator = await create("ops", "operator");
+    const TROIKA_TOKEN = await create("nightly", "backup");
+    secrets = JSON.parse(readFileSync(join(directory, "tokens.json"), "utf8"));
+    cluster = await startWorkerd({ ...secrets, ...s3.variables, FILE_PART_KIB: "64" });
+    client = createClient({ url: cluster.url, token: operator });
+    settings = {
+      ...parseEnv(shipped("backup.env")),
+      TROIKA_URL: cluster.url,
+      TROIKA_TOKEN,
+      FILES_FROM: "store:troika/files",
+      RCLONE_CONFIG_STORE_ENDPOINT: new URL(s3.variables.S3_URL).origin,
+      RCLONE_CONFIG_STORE_ACCESS_KEY_ID: s3.variables.S3_ACCESS_KEY_ID,
+      RCLONE_CONFIG_STORE_SECRET_ACCESS_KEY: s3.variables.S3_SECRET_ACCESS_KEY,
+    };
+  }, 120_000);
+  afterAll(async () => {
+    await Promise.all([cluster?.close(), s3?.stop()]);
+    rmSync(directory, { recursive: true });
+  });
+
+  test("its backup is restored into a second cluster with its files, and that cluster's does not replace it", async () => {
+    const key = await client.files.upload(bytesOf("key", 200_000));
+    const trace = await client.files.upload(bytesOf("trace", 70_000));
+    const empty = await client.files.upload(new Uint8Array());
+    await client.circuits.put("blocks", { system: "external", artifacts: { key } });
+    const { task_id } = await client.tasks.submit("blocks", { input: { n: 1 }, files: { trace, empty } });
+    expect((await job()).stdout).toMatch(/and 3 files\.\n$/);
+    expect([exported, join(folder, "files")].map((path) => statSync(path).mode & 0o077)).toEqual([0, 0]);
+
+    const S3_URL = `${s3.variables.S3_URL}-second`;
+    expect((await s3.fetch("-second", { method: "PUT" })).ok).toBe(true);
+    const second = await startWorkerd({ ...secrets, ...s3.variables, S3_URL, CLUSTER_ID: "second" });
+    onTestFinished(() => second.close());
+    await expect(job({ TROIKA_URL: second.url })).rejects.toThrow("it is of another cluster");
+
+    await run("rclone", ["copy", join(folder, "files"), "store:troika-second/files"]);
+    const imported = await troika(["import", exported], { TROIKA_URL: second.url, TROIKA_TOKEN: operator });
+    expect(imported.stderr).toBe("");
+    const restored = createClient({ url: second.url, token: operator });
+    expect((await restored.tasks.get(task_id)).status).toBe("pending");
+    for (const { file_id, sha256 } of [key, trace, empty])
+      expect(await hashOfStored(restored, file_id)).toBe(sha256);
+  });
+
+  test("the last backup stays if a file is not copied", async () => {
+    const last = readFileSync(exported, "utf8");
+    const { file_id } = await client.files.upload(bytesOf("new", 100));
+    for (const FILES_FROM of ["store:troika/elsewhere", ""])
+      await expect(job({ FILES_FROM })).rejects.toThrow(`file ${file_id} was not copied`);
+    expect(readFileSync(exported, "utf8")).toBe(last);
+    expect(readdirSync(folder).toSorted()).toEqual(["backup.jsonl", "files"]);
+  });
+
+  test("a deleted file leaves the backup, and one that the store has lost does not stop it", async () => {
+    const secret = await client.files.upload(bytesOf("secret", 100));
+    await job();
+    expect(existsSync(join(folder, "files", secret.file_id))).toBe(true);
+    await client.files.delete(secret.file_id);
+    const lost = await client.files.upload(bytesOf("lost", 100));
+    await run("rclone", ["delete", `store:troika/files/${lost.file_id}`]);
+    expect((await job()).stderr).toContain(`the backup lacks file ${lost.file_id}`);
+    expect(existsSync(join(folder, "files", secret.file_id))).toBe(false);
+  });
+});
