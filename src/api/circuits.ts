@@ -85,6 +85,7 @@ export const circuitList = listOf(circuitView)
       ),
   })
   .meta({ id: "CircuitList" });
+export type CircuitList = z.output<typeof circuitList>;
 
 const more = {
   verifying_key: z.unknown().describe("In the format of snarkjs. Absent for programs."),

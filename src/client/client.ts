@@ -1,6 +1,6 @@
 /** The interface of the client. Methods throw only `ClientError`, or the reason of the caller's abort signal. */
 
-import type { CircuitAnswer, CircuitDefinition, CircuitPaused, CircuitView } from "../api/circuits.ts";
+import type { CircuitAnswer, CircuitDefinition, CircuitList, CircuitPaused } from "../api/circuits.ts";
 import type {
   Fault,
   FaultAction,
@@ -252,9 +252,7 @@ export interface OperationCalls {
 
 export interface CircuitCalls {
   /** Lists the built-in circuits, and then up to 100 registered circuits at a time. */
-  list(
-    options?: ReadOptions & { readonly limit?: number; readonly cursor?: string },
-  ): Promise<List<CircuitView>>;
+  list(options?: ReadOptions & { readonly limit?: number; readonly cursor?: string }): Promise<CircuitList>;
   /** Returns a circuit with its verifying key. */
   get(circuit: string, options?: ReadOptions): Promise<CircuitAnswer>;
   /** Registers a circuit. Needs a token with the role operator. */

@@ -232,7 +232,6 @@ type HiddenOfTask =
   | "content_hash"
   | "context"
   | "expected_values"
-  | "owner"
   | "proof_digest"
   | "attempts";
 

@@ -140,6 +140,7 @@ export async function createPoolGroup(options: PoolGroupOptions): Promise<PoolGr
         log,
         signal: over.signal,
         subpoolOf,
+        wanted: circuits ?? [...built_in, ...commands.keys()],
         downloading,
         messages: () => subpools.reduce((sum, { pool }) => sum + (pool.hints?.messages ?? 0), 0),
         nextMessage: () => {

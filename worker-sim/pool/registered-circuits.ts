@@ -7,6 +7,7 @@ import { backoff } from "../../src/client/backoff.ts";
 import { askedPause } from "../../src/client/errors.ts";
 import type { Client } from "../../src/client/index.ts";
 import { ClientError } from "../../src/client/index.ts";
+import { mayUseCircuit } from "../../src/state-machine/owners.ts";
 import type { ArtifactCache } from "../artifacts/cache.ts";
 import { ArtifactProblem } from "../artifacts/problem.ts";
 import {
@@ -42,6 +43,8 @@ export interface FollowOptions {
   readonly signal: AbortSignal;
   /** Returns undefined for a circuit that this pool does not prove. */
   readonly subpoolOf: (circuit: RegisteredCircuit) => Subpool | undefined;
+  /** The circuits that the pool has built in or was told to prove. It warns of those that its token excludes. */
+  readonly wanted?: readonly string[];
   /** Counts the coordinator's messages so far. A message comes when the list has changed. */
   readonly messages: () => number;
   /** Returns undefined while the coordinator cannot send messages. Then the list is polled. */
@@ -65,7 +68,8 @@ interface Known {
 /** Runs until `signal` is aborted. */
 export async function followCircuits(options: FollowOptions): Promise<void> {
   const { client, cache, log, signal, subpoolOf, messages, nextMessage, downloading } = options;
-  const { read_every_ms = READ_EVERY_MS } = options;
+  const { read_every_ms = READ_EVERY_MS, wanted = [] } = options;
+  let reported_limit: string | undefined;
   const known = new Map<string, Known>();
 
   async function prepare(entry: Known): Promise<void> {
@@ -134,8 +138,19 @@ export async function followCircuits(options: FollowOptions): Promise<void> {
     await subpool.pool.announce();
   }
 
+  function reportLimit(circuits: readonly string[] | undefined): void {
+    const limited_to = circuits?.join(",");
+    if (limited_to === reported_limit) return;
+    reported_limit = limited_to;
+    if (circuits === undefined) return;
+    const excluded = wanted.filter((name) => !mayUseCircuit(name, { circuits })).join(",");
+    if (excluded === "") log("the token is limited to some circuits", { limited_to });
+    else log("the token excludes circuits that this pool could prove", { excluded, limited_to }, "warn");
+  }
+
   async function look(): Promise<void> {
-    const listed = await registeredCircuits(client, signal);
+    const { listed, limited_to } = await registeredCircuits(client, signal);
+    reportLimit(limited_to);
     const names = new Set(listed.map(({ name }) => name));
     for (const [name, entry] of known) if (!names.has(name)) await forget(name, entry);
     for (const circuit of listed) {
@@ -197,7 +212,14 @@ function isOfDisk(error: unknown): boolean {
 }
 
 /** The smallest circuits come first, so that most are ready soon although one is large. */
-async function registeredCircuits(client: Client, signal: AbortSignal): Promise<RegisteredCircuit[]> {
+async function registeredCircuits(
+  client: Client,
+  signal: AbortSignal,
+): Promise<{
+  readonly listed: readonly RegisteredCircuit[];
+  readonly limited_to: readonly string[] | undefined;
+}> {
+  let limited_to: readonly string[] | undefined;
   const found: RegisteredCircuit[] = [];
   const size = ({ artifacts }: RegisteredCircuit) =>
     Object.values(artifacts).reduce((sum, { bytes }) => sum + bytes, 0);
@@ -212,6 +234,7 @@ async function registeredCircuits(client: Client, signal: AbortSignal): Promise<
       if (parsed.success) found.push(parsed.data);
     }
     cursor = page.next_cursor;
+    limited_to = page.limited_to;
   }
-  return found.sort((a, b) => size(a) - size(b));
+  return { listed: found.sort((a, b) => size(a) - size(b)), limited_to };
 }

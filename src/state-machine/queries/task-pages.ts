@@ -39,11 +39,11 @@ export function idMatcher(id = ""): (task_id: string) => boolean {
 
 /** Lists tasks, the newest first. The cursor is the sequence of the last task that was read. */
 export function tasksPage(state: State, query: TasksQuery): Page<TaskSummary> {
-  const { limit, cursor, statuses, worker_id, id, unmatched } = query;
+  const { limit, cursor, statuses, id, unmatched } = query;
   const before = cursor === undefined ? undefined : Number(cursor);
   const waitDetails = waitDetailsIn(state);
   const shown = (task: TaskRecord): TaskSummary => ({
-    ...taskSummary(task, worker_id),
+    ...taskSummary(task, query),
     ...waitDetails(task),
   });
   const hasId = idMatcher(id);
@@ -189,8 +189,8 @@ function wholeOf(state: State, task: TaskRecord | OpenTask): TaskRecord {
   return whole;
 }
 
-function taskSummary(task: TaskRecord, worker_id: string | undefined): TaskSummary {
-  const { attempts, proof: _, public_values: _v, ...rest } = withoutHidden(task);
+function taskSummary(task: TaskRecord, { worker_id, by }: TasksQuery): TaskSummary {
+  const { attempts, proof: _, public_values: _v, ...rest } = withoutHidden(task, by);
   const outcome = attempts.findLast((attempt) => attempt.worker_id === worker_id)?.outcome;
   return outcome === undefined ? rest : { ...rest, worker_outcome: outcome };
 }

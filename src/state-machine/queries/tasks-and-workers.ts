@@ -1,6 +1,6 @@
 /** Tasks and workers without the fields that the caller may not see. */
 import { shownFiles } from "../file-access.ts";
-import { type Caller, mayChange, maySee } from "../owners.ts";
+import { type Caller, mayChange, maySee, mayUseCircuit } from "../owners.ts";
 import { PageBuilder } from "../page-builder.ts";
 import type { AttemptRecord, TaskRecord, WorkerRecord } from "../records.ts";
 import type { State } from "../state/state.ts";
@@ -26,8 +26,8 @@ export function workersPage(
   return { items: page.items };
 }
 
-/** Removes a task's secrets, and the fields that only the state machine and routers need. */
-export function withoutHidden(task: TaskRecord) {
+/** Removes a task's secrets, and the fields that only the state machine and routers need. Only operators see its owner. */
+export function withoutHidden(task: TaskRecord, by: Caller | undefined) {
   const {
     registered: _,
     takes_turns: _t,
@@ -41,15 +41,15 @@ export function withoutHidden(task: TaskRecord) {
     content_hash: _h,
     context: _c,
     expected_values: _e,
-    owner: _o,
+    owner,
     proof_digest: _d,
     ...rest
   } = task;
-  return rest;
+  return by?.operator && owner !== undefined ? { ...rest, owner } : rest;
 }
 
 export function taskView(task: TaskRecord, by?: Caller): TaskView {
-  const { attempts, ...rest } = withoutHidden(task);
+  const { attempts, ...rest } = withoutHidden(task, by);
   return { ...rest, ...shownFiles(task, by), history: attempts.map(attemptView) };
 }
 
@@ -88,7 +88,7 @@ export function workerView(state: State, worker: WorkerRecord, by: Caller | unde
     paused_until: until = 0,
     ...rest
   } = worker;
-  const leases = state.leasesOf(worker.worker_id);
+  const leases = state.leasesOf(worker.worker_id).filter(({ task }) => mayUseCircuit(task.circuit, by));
   return {
     ...rest,
     labels: mayChange(worker, by) ? labels : {},
