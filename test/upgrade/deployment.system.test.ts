@@ -2,10 +2,6 @@
  * A deployment as clients see it: the new router at once, then one replica after the other, each with the code of an older
  * commit until it is reset. The load's ledger says whether what was acknowledged is there, once.
  */
-import { mkdtemp, rm, writeFile } from "node:fs/promises";
-import { tmpdir } from "node:os";
-import { join } from "node:path";
-import { fileURLToPath, pathToFileURL } from "node:url";
 import { expect, test } from "vitest";
 import { checkRunning } from "../../cli/commands/running-versions.ts";
 import { RULES_VERSION } from "../../src/state-machine/index.ts";
@@ -14,34 +10,10 @@ import { Group, REPLICAS } from "../support/group.ts";
 import { pause } from "../support/load/clients.ts";
 import { startLoad } from "../support/load/load.ts";
 import { differences } from "../support/records.ts";
-import { startWorkerd, type Workerd } from "../support/workerd.ts";
-import { recorded } from "./recorded.ts";
+import { startOlder } from "./older-replicas.ts";
 
-const UPGRADING = fileURLToPath(new URL("../support/upgrading-worker.ts", import.meta.url));
 /** Longer than a client waits between two attempts. */
 const BETWEEN_MS = 700;
-
-async function startOlder(commit: string): Promise<Workerd> {
-  const scratch = await mkdtemp(join(tmpdir(), "troika-upgrade-"));
-  try {
-    await writeFile(join(scratch, "older.js"), await recorded(commit, "replica.js"));
-    const entry = join(scratch, "worker.ts");
-    const lines = [
-      `import { upgradable } from ${JSON.stringify(UPGRADING)};`,
-      'import { Replica as Older } from "./older.js";',
-      `export { default } from ${JSON.stringify(UPGRADING)};`,
-      "export const Replica = upgradable(Older);",
-    ];
-    await writeFile(entry, lines.join("\n"));
-    return await startWorkerd(
-      { BENCH: "on", INPUT_RETENTION: "until-proved", CHECKPOINT_ENTRIES: "50" },
-      [],
-      pathToFileURL(entry),
-    );
-  } finally {
-    await rm(scratch, { recursive: true });
-  }
-}
 
 /** Where the replicas' newest checkpoints are, each place once. */
 async function checkpointsAt(url: string): Promise<readonly number[]> {

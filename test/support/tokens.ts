@@ -1,0 +1,13 @@
+/** Entries of `TROIKA_TOKENS` for tests. They spell out the stored format, which must never change. */
+import { createHash } from "node:crypto";
+
+/** @param token the secret; by default the name */
+export function entryOf(name: string, role: string, circuits?: readonly string[], token = name) {
+  const text = role === "backup" || circuits !== undefined ? `restricted ${token}` : token;
+  return {
+    name,
+    ...(role === "backup" ? { role: "viewer", backup: true } : { role }),
+    ...(circuits && { circuits }),
+    sha256: createHash("sha256").update(text).digest("hex"),
+  };
+}

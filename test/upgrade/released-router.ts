@@ -1,0 +1,59 @@
+/**
+ * `npm run released-tokens`: the router of the last release reads a file of today's `troika token`. It must refuse the tokens whose
+ * rights it does not know, and accept the others. It needs git history. A checkout of the release can be the argument.
+ */
+import assert from "node:assert/strict";
+import { execFileSync } from "node:child_process";
+import { mkdtempSync, readFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { fileURLToPath, pathToFileURL } from "node:url";
+import { ready, startCluster } from "../cluster/harness.ts";
+import { checkOut } from "../support/checkout.ts";
+import { directoryEndsWithUs } from "../support/children.ts";
+
+const [, , given] = process.argv;
+const released = given
+  ? pathToFileURL(join(given, "src/worker.ts"))
+  : (await checkOut("5eeb8dfa", console.log)).entry;
+const current = new URL("../../src/worker.ts", import.meta.url);
+const file = join(directoryEndsWithUs(mkdtempSync(join(tmpdir(), "troika-tokens-"))), "tokens.json");
+
+function token(worker: URL, ...args: readonly string[]): string {
+  const program = fileURLToPath(new URL("../cli/main.ts", worker));
+  return execFileSync(process.execPath, [program, "token", ...args, "--file", file], { stdio: "pipe" })
+    .toString()
+    .trim();
+}
+
+async function expectStatuses(
+  worker: URL,
+  tokens: readonly string[],
+  expected: readonly number[],
+): Promise<void> {
+  const variables = { REPLICAS: "1", ...JSON.parse(readFileSync(file, "utf8")) };
+  const cluster = await startCluster({ variables }, worker);
+  try {
+    await ready(cluster);
+    const asked = tokens.map((one) =>
+      cluster.json("/api/v1/tasks", { headers: { authorization: `Bearer ${one}` } }),
+    );
+    assert.deepEqual(
+      (await Promise.all(asked)).map(({ status }) => status),
+      expected,
+    );
+  } finally {
+    await cluster.stop();
+  }
+}
+
+const plain = [token(released, "old", "prover"), token(current, "new", "submitter")];
+const newer = [token(current, "gpu", "prover", "--circuits", "range-*"), token(current, "night", "backup")];
+const prefixed = newer.map((one) => `restricted ${one}`);
+await expectStatuses(current, [...plain, ...newer], [200, 200, 200, 200]);
+await expectStatuses(released, [...plain, ...newer, ...prefixed], [200, 200, 401, 401, 401, 401]);
+console.log("The released router accepts the plain tokens, and refuses the limited one and the backup's.");
+
+token(released, "later", "viewer");
+await expectStatuses(current, [...plain, ...newer], [200, 200, 401, 401]);
+console.log("After the released command has dropped their fields, today's router refuses them too.");
