@@ -8,3 +8,8 @@ export function difference(publicInputs: unknown, expected: readonly string[]): 
   const different = expected.findIndex((signal, i) => signal !== publicInputs[i]);
   return different < 0 ? undefined : `public input ${different} is not the task's`;
 }
+
+/** Whether a proof was refused because it states something else than its task. The reasons of all systems end in these words. */
+export function missesStatement(reason: string): boolean {
+  return reason.endsWith(" not the task's");
+}

@@ -94,10 +94,11 @@ export interface Arrival {
   readonly task: TaskRecord | OpenTask | undefined;
 }
 
-/** What scheduling needs of a task's `avoids`. */
+/** What scheduling needs of a task's failures. */
 export interface Avoiding {
   /** The key is equal for tasks that the same workers may take. */
   readonly key: string;
+  readonly doubted?: true;
   /** When the key changes. */
   readonly step_at?: number;
   readonly queued_at?: number;

@@ -13,7 +13,7 @@ export const RULES_VERSION = 10;
 
 /**
  * The version from which each rule holds. Code compares with these names, as in `rules >= RULE.resumesLeases`. What only older
- * rules need is in `legacy/` and `scheduling/strict-priority.ts`. `test/state-machine/old-logs.test.ts` checks that no
+ * rules need is in `legacy/`, `scheduling/legacy/` and `scheduling/strict-priority.ts`. `test/state-machine/old-logs.test.ts` checks that no
  * released number changes.
  */
 export const RULE = {
@@ -55,7 +55,7 @@ export const RULE = {
   // Rules 9, in alphabetical order.
   /** A task can wait for others (`graphs/`). */
   after: 9,
-  /** Only a task's own failures spend its attempts, and it avoids the workers on which it failed (`apply/failures.ts`). */
+  /** Only a task's own failures spend its attempts, and it avoids the workers on which it failed (`legacy/failures.ts`). */
   avoidsWorkers: 9,
   /** The attempts of a task count against the bytes that one command may change. */
   countsAttemptBytes: 9,

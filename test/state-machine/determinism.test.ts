@@ -69,9 +69,9 @@ test("the same commands give the same state, with any checkpoints and restarts i
       const machine = new Machine();
       const answers = steps.map((step) => copy(take(machine, step)));
       machine.coordinator.takeChanges();
-      for (const { attempts, avoids } of machine.tasks()) {
+      for (const { attempts, failing } of machine.tasks()) {
         for (const { phase, outcome } of attempts) met.add(`${phase} ${outcome}`);
-        met.add(`awaits ${avoids?.awaits}`);
+        for (const name of Object.keys(failing ?? {})) met.add(name);
       }
       const other = replay(machine.log, plan);
       expect(other.machine.coordinator.queueBytes).toBe(machine.coordinator.queueBytes);
@@ -93,7 +93,7 @@ test("the same commands give the same state, with any checkpoints and restarts i
     }),
     { numRuns: 200 },
   );
-  const kinds = ["waiting released", "delivering completed", "proving failed", "awaits busy", "awaits idle"];
+  const kinds = ["waiting released", "delivering completed", "proving failed", "failed_at", "queued_at"];
   expect([...met]).toEqual(expect.arrayContaining(kinds));
 });
 

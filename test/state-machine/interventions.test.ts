@@ -229,7 +229,9 @@ describe("retrying by hand", () => {
     machine.submit({ task_id: "backing-off" });
     machine.grant("w", 1);
     machine.fail("backing-off.1", "w");
-    expect(machine.task("backing-off").not_before).toBe(START + backoff("backing-off", 1));
+    expect(machine.task("backing-off").failing?.workers[0]?.repeat_at).toBe(
+      START + backoff("backing-off", 1),
+    );
     retry(machine, "delayed");
     retry(machine, "backing-off");
     expect(machine.grant("w", 2)).toEqual(["delayed.1", "backing-off.2"]);

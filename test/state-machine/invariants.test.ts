@@ -2,10 +2,12 @@
  * Invariants after every command of any history: no worker exceeds its capacity, attempts add up, ended tasks do not
  * change, and leases go to the right tasks. At the end all leases have ended and all tasks have a result.
  */
+
 import { expect, test } from "vitest";
 import { WorkerLiveness } from "../../src/replica/leader/worker-liveness.ts";
 import { COMMAND_MS } from "../../src/state-machine/apply/idempotency.ts";
 import type { Applied, TaskRecord, WorkerRecord } from "../../src/state-machine/index.ts";
+import { isDoubted } from "../../src/state-machine/records.ts";
 import { CREDIT_MS_MAX, PRIORITY_RUN_MS } from "../../src/state-machine/scheduling/fair-share.ts";
 import { PRIORITY_STEP_MS } from "../../src/state-machine/scheduling/task-queue.ts";
 import fc from "../support/properties.ts";
@@ -123,8 +125,8 @@ function checkDemand(machine: Machine, now: number): void {
   expect(machine.coordinator.demand(now)).toEqual(expected);
 }
 
-function rank({ created_at, avoids, priority }: TaskRecord): number {
-  return (avoids?.queued_at ?? created_at) - priority * PRIORITY_STEP_MS;
+function rank({ created_at, failing, priority }: TaskRecord): number {
+  return (failing?.queued_at ?? created_at) - priority * PRIORITY_STEP_MS;
 }
 
 /** By looking at every task and every worker, what the next grant must hand out anew. */
@@ -133,49 +135,37 @@ function expectedGrant(machine: Machine, worker: WorkerRecord, max: number, now:
   const leases = (worker_id: string) =>
     all(machine).filter((task) => holds(task) && task.worker_id === worker_id).length;
   const held = leases(worker.worker_id);
-  const pauses = worker.paused_until !== undefined;
-  const free = Math.min(pauses ? 1 : Infinity, Math.max(0, worker.max_concurrent_tasks - held));
+  const free = Math.max(0, worker.max_concurrent_tasks - held);
   const keptForOthers = (task: TaskRecord): boolean => {
-    const { workers = [], backoff_until, awaits } = task.avoids ?? {};
+    const { workers = [], hurries, overdue_at } = task.failing ?? {};
     const entryOf = ({ worker_id }: WorkerRecord) => workers.find((one) => one.worker_id === worker_id);
-    const tries = (one: WorkerRecord) => {
-      const entry = entryOf(one);
-      if (entry === undefined || (entry.recovered_at ?? one.recovered_at) !== one.recovered_at) return 0;
-      return entry.earlier ? 1 : 2;
-    };
     const own = entryOf(worker);
-    if (own && (backoff_until ?? own.rest_until) !== undefined) return true;
-    const place = (one: WorkerRecord) => {
-      const entry = entryOf(one);
-      const turn = entry?.rest_until ? 2.5 : tries(one) + (awaits === "trusted" && one.failures ? 0.5 : 0);
-      const may_pass =
-        !entry || entry.cause === "transient" || (entry.cause === "machine" && !entry.rest_until);
-      return turn + (awaits === "trusted" && !may_pass ? 3 : 0);
-    };
-    return [...coordinator.workerRecords()].some(
-      (other) =>
-        place(other) < place(worker) &&
-        other.state === "active" &&
-        other.paused_until === undefined &&
-        other.max_concurrent_tasks > 0 &&
-        !other.draining &&
-        canTake(other, task) &&
-        (awaits === "idle" ? leases(other.worker_id) < other.max_concurrent_tasks : awaits !== undefined),
+    if (own === undefined || own.repeat_at !== undefined) return own !== undefined;
+    const online = [...coordinator.workerRecords()].filter(
+      (other) => !hurries && other.state !== "dead" && !other.draining && canTake(other, task),
     );
+    const is_last = task.attempts_spent + 1 === task.max_attempts;
+    if (own.spent && is_last && online.some((other) => !entryOf(other)?.spent)) return true;
+    return (own.lacks_memory || overdue_at !== undefined) && online.some((other) => !entryOf(other));
   };
-  if (worker.draining || now < (worker.paused_until ?? 0)) return [];
+  if (worker.draining) return [];
   const eligible = all(machine)
     .filter(({ status }) => status === "pending" || status === "scheduled")
     .filter(({ not_before = 0, deadline = now + 1 }) => not_before <= now && now < deadline)
     .filter((task) => canTake(worker, task) && !keptForOthers(task))
     .sort((a, b) => rank(a) - rank(b) || a.sequence - b.sequence);
-  return inTurn(machine, eligible)
+  return inTurn(machine, eligible, worker, now)
     .slice(0, Math.max(0, Math.min(max, free)))
     .map(({ task_id, grants }) => `${task_id}.${grants + 1}`);
 }
 
 /** One after the other from the circuit that has been given least, as scheduling/fair-share.ts promises it. */
-function inTurn(machine: Machine, eligible: readonly TaskRecord[]): readonly TaskRecord[] {
+function inTurn(
+  machine: Machine,
+  eligible: readonly TaskRecord[],
+  worker: WorkerRecord,
+  now: number,
+): readonly TaskRecord[] {
   machine.coordinator.takeChanges();
   const { shares = {}, paused = [], turns = [] } = machine.records.get("meta", "meta") ?? {};
   const lines = new Map(turns);
@@ -187,8 +177,12 @@ function inTurn(machine: Machine, eligible: readonly TaskRecord[]): readonly Tas
   const chosen: TaskRecord[] = [];
   while (waiting.length > 0) {
     waiting.sort((a, b) => turn(a) - turn(b) || rank(a) - rank(b) || a.sequence - b.sequence);
-    const heads = waiting.filter(
-      ({ circuit }, at) => waiting.findIndex((one) => one.circuit === circuit) === at,
+    const { paused_until, yields_until = 0 } = worker;
+    const withheld = paused_until !== undefined && (now < paused_until || chosen.some(isDoubted));
+    const yields = now < yields_until && !waiting.every(isDoubted);
+    const allowed = withheld || yields ? waiting.filter((task) => !isDoubted(task)) : waiting;
+    const heads = allowed.filter(
+      ({ circuit }, at) => allowed.findIndex((one) => one.circuit === circuit) === at,
     );
     const latest = Math.max(...heads.map(({ circuit }) => (served.get(circuit) ?? 0) - run(circuit)));
     for (const { circuit } of heads)

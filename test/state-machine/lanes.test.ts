@@ -71,7 +71,7 @@ test("a failed task is not kept for workers that cannot take it", () => {
   machine.submit({ task_id: "t", requires: LARGE, max_attempts: 2 });
   machine.grant("large", 1);
   machine.fail("t.1", "large");
-  machine.time += 2_000;
+  machine.pass(2_000);
   expect(machine.grant("large", 1)).toEqual(["t.2"]);
 });
 

@@ -137,6 +137,11 @@ export class Machine {
   }
 }
 
+/** Writes the commands of release 0.3.0. */
+export class MachineOfRules9 extends Machine {
+  override v = 9;
+}
+
 /** Newest first. */
 export function tasksOf(records: Records): readonly TaskRecord[] {
   const ids = Array.from(records.newestTasks()).flatMap(({ task }) => task?.task_id ?? []);

@@ -127,15 +127,13 @@ describe("a grant", () => {
 test("time never goes back, even if the clock of a new leader is slow", () => {
   const machine = new Machine();
   machine.register("w");
-  machine.submit({ task_id: "a" });
-  machine.grant("w", 1);
-  machine.fail("a.1", "w");
+  machine.submit({ task_id: "a", delay_ms: 1_000 });
   const due = machine.task("a").not_before ?? 0;
   machine.time = due;
   machine.submit({ task_id: "b" });
   machine.time = due - 60_000;
-  expect(machine.grant("w", 2)).toEqual(["a.2", "b.1"]);
-  expect(machine.task("a").attempts[1]?.granted_at).toBe(due);
+  expect(machine.grant("w", 2)).toEqual(["a.1", "b.1"]);
+  expect(machine.task("a").attempts[0]?.granted_at).toBe(due);
 });
 
 test("a queue frees the memory of removed tasks", () => {
@@ -192,13 +190,11 @@ test("the number of records that a command touches does not grow with tasks, lea
 test("a task is not leased early by a leader with a fast clock", () => {
   const machine = new Machine();
   machine.register("w");
-  machine.submit({ task_id: "a" });
-  machine.grant("w", 1);
-  machine.fail("a.1", "w");
+  machine.submit({ task_id: "a", delay_ms: 1_000 });
   expect(machine.coordinator.grantable("w", "boot-1", 1, machine.time + 3_600_000)).toBe("yes");
   expect(machine.grant("w", 1)).toEqual([]);
   machine.time = machine.task("a").not_before ?? 0;
-  expect(machine.grant("w", 1)).toEqual(["a.2"]);
+  expect(machine.grant("w", 1)).toEqual(["a.1"]);
 });
 
 describe("waiting time compensates for priority", () => {

@@ -87,7 +87,7 @@ describe("submission", () => {
 });
 
 describe("retries", () => {
-  test("a retryable failure spends an attempt and delays the task, twice as long each time, up to a minute", () => {
+  test("a retryable failure spends an attempt and keeps its worker from the task, twice as long each time, up to a minute", () => {
     const pauses = Array.from({ length: 10 }, (_, at) => backoff("some-task", at + 1));
     pauses.forEach((pause, at) => {
       const base = Math.min(60_000, 1_000 * 2 ** at);
@@ -104,13 +104,12 @@ describe("retries", () => {
     const due = machine.time + backoff("a", 1);
     expect(machine.task("a")).toMatchObject({
       attempts_spent: 1,
-      not_before: due,
       error: "prover: out of memory",
     });
-    expect(machine.coordinator.nextDue).toBe(due);
-    machine.time = due - 1;
+    expect(machine.coordinator.nextAdvance).toBe(due);
+    machine.pass(due - 1 - machine.time);
     expect(machine.grant("w", 1)).toEqual([]);
-    machine.time = due;
+    machine.pass(1);
     expect(machine.grant("w", 1)).toEqual(["a.2"]);
   });
 
@@ -120,7 +119,7 @@ describe("retries", () => {
     machine.submit({ task_id: "a", max_attempts: 2 });
     machine.grant("w", 1);
     machine.apply({ type: "reject-proof", lease_id: "a.1", worker_id: "w", reason: "pairing check failed" });
-    machine.time += 60_000;
+    machine.pass(60_000);
     machine.grant("w", 1);
     expect(machine.fail("a.2", "w")).toMatchObject({ status: "failed" });
     expect(machine.task("a")).toMatchObject({

@@ -17,6 +17,7 @@ import {
   release,
   reportRepairs,
 } from "../../api/workers.ts";
+import { missesStatement } from "../../proofs/expected.ts";
 import { isVerified } from "../../proofs/systems/catalog.ts";
 import { type LeaseStanding, newNonce } from "../../protocol/rpc.ts";
 import type { CommandBody, CompleteLease } from "../../state-machine/commands.ts";
@@ -199,9 +200,12 @@ export const leaseRoutes: readonly Route[] = [
       const verified = await verifyFor(context, task, { proof, public_inputs });
       if (verified.type === "problem") return verified.problem;
       if (verified.type === "invalid" && !accepted) {
-        // This counts as a failed attempt if the lease is current.
+        // This counts as a failed attempt if the lease is current. No repair makes a task's expectation true.
         const { reason } = verified;
-        const rejection = { type: "reject-proof", lease_id, worker_id, reason } as const;
+        const wait = !missesStatement(reason) && {
+          fault_wait_ms: context.configuration.machine_fault_wait_ms,
+        };
+        const rejection = { type: "reject-proof", lease_id, worker_id, reason, ...wait } as const;
         const rejected = await propose(context, rejection, "attempt-ended");
         return rejected.ok
           ? problem("proof-invalid", `the proof was not accepted: ${reason}`)

@@ -3,6 +3,7 @@
 import { firstByRules8 } from "../legacy/kept-retries.ts";
 import type { Instant, TaskRecord, WorkerRecord } from "../records.ts";
 import { RULE } from "../rules.ts";
+import { doubtedFor } from "../scheduling/avoidance.ts";
 import type { Waiting } from "../scheduling/task-queue.ts";
 import type { State } from "../state/state.ts";
 import { LEASED_STATEMENT_BYTES, statementBytes } from "../state/statement-bytes.ts";
@@ -24,17 +25,22 @@ export class Candidates {
   readonly #now: Instant;
   readonly #by_circuit = new Map<string, Candidate>();
   readonly #passed_over: Waiting[] = [];
+  #doubted: ReturnType<typeof doubtedFor>;
 
   constructor(state: State, worker: WorkerRecord, now: Instant, circuits = worker.circuits) {
     this.#state = state;
     this.#worker = worker;
     this.#now = now;
+    this.#doubted = doubtedFor(worker, now);
     for (const circuit of circuits) if (!this.#by_circuit.has(circuit)) this.#fill(circuit);
   }
 
   all(): readonly Candidate[] {
     const is_full = this.#state.tasks.leased_statement_bytes >= LEASED_STATEMENT_BYTES;
-    return [...this.#by_circuit.values()].filter(({ task }) => !is_full || statementBytes(task) === 0);
+    const all = [...this.#by_circuit.values()].filter(({ task }) => !is_full || statementBytes(task) === 0);
+    if (this.#doubted === "in-order") return all;
+    const undoubted = all.filter(({ entry }) => !entry.doubted);
+    return this.#doubted === "last" && undoubted.length === 0 ? all : undoubted;
   }
 
   /** The candidate that the queue serves first, without fair sharing between circuits. */
@@ -50,6 +56,8 @@ export class Candidates {
   /** Grants the candidate. The next task of its circuit takes its place. */
   take({ circuit, entry }: Candidate): void {
     this.#state.tasks.queue.served(entry);
+    // A worker that fails task after task gets one doubted task for each pause.
+    if (entry.doubted && this.#worker.paused_until !== undefined) this.#doubted = "withheld";
     this.#by_circuit.delete(circuit);
     this.#fill(circuit);
   }
@@ -73,8 +81,9 @@ export class Candidates {
   }
 
   #first(circuit: string): Waiting | undefined {
+    const pop = (doubted: boolean) => this.#state.tasks.queue.pop(circuit, this.#now, this.#worker, doubted);
     for (let expired = 0; expired < EXPIRED_MAX; expired++) {
-      const entry = this.#state.tasks.queue.pop(circuit, this.#now, this.#worker);
+      const entry = pop(this.#doubted === "in-order") ?? (this.#doubted === "last" ? pop(true) : undefined);
       if (entry?.deadline === undefined || entry.deadline > this.#now) return entry;
       this.#passed_over.push(entry);
     }

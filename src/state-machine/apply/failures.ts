@@ -1,156 +1,166 @@
 /**
- * What a failure means for its task. Only the task's own failures spend attempts. After any failure the task avoids that worker
- * (`scheduling/avoidance.ts`). Faults of machines end a task only after a long time, and only if all its workers have tried it.
+ * What a failure means. A broken driver exits like a bad input, so these rules ask what else has failed: a failure among failures spends
+ * no attempt. A task whose failures spend none ends when it has been failing for long, and all its workers have failed it once more.
  */
-import type {
-  AttemptRecord,
-  Avoidance,
-  FailedWorker,
-  Instant,
-  TaskRecord,
-  WorkerRecord,
+import {
+  type AttemptRecord,
+  type Failing,
+  type Instant,
+  isDoubted,
+  type Streaks,
+  type TaskRecord,
+  type WorkerFailure,
 } from "../records.ts";
-import { avoidanceAt, TURN, turnOf } from "../scheduling/avoidance.ts";
+import { failingAt } from "../scheduling/avoidance.ts";
 import { needsOf } from "../scheduling/needs.ts";
 import type { State } from "../state/state.ts";
-import { backoff, spends, taskEnd } from "../state/task-lifecycle.ts";
-import { PAUSE_MAX_MS } from "./worker-pauses.ts";
+import { BACKOFF_MAX_MS, backoff, spends, taskEnd } from "../state/task-lifecycle.ts";
+import type { LeaseView } from "../views.ts";
+import { clearFailures, countFailure } from "./worker-pauses.ts";
 
 export const FAULT_WAIT_MS_DEFAULT = 24 * 3_600_000;
-/** An idle worker that has not asked for the task within this time is probably gone. */
-export const AWAITS_IDLE_MS = 10_000;
-/** A worker may take a task again after this multiple of its last attempt, so the task takes at most a tenth of its time. */
-const REST_FACTOR = 9;
-/** The number of failed workers that a task remembers. */
-const FAILED_WORKERS_MAX = 128;
-/**
- * Bounds the lists of failed workers of all waiting tasks. A whole backlog can fail on a whole fleet, and the report of a
- * failure cannot be refused.
- */
+/** A failure is excused if so many other tasks have failed since the last proof. */
+const IN_A_ROW = 2;
+/** A task that has spent so many attempts says nothing about a machine. Such tasks gather at the end of a queue. */
+const GUILTY_ATTEMPTS = 2;
+const STREAK_CIRCUITS_MAX = 100;
+/** After a doubted task, a worker prefers others for this multiple of the try, so doubted ones take a tenth of its time. */
+const YIELD_FACTOR = 9;
+/** A gap between two failures counts for at most the wait divided by this, so that time without workers counts little. */
+const GAPS_PER_WAIT = 10;
+export const FAILED_WORKERS_MAX = 128;
+/** Bounds the keys of all waiting tasks. A whole backlog can fail on a whole fleet, and the report of a failure cannot be refused. */
 export const AVOIDANCE_BYTES_MAX = 16_000_000;
 
 export interface Fault {
-  /** The machine has too little memory, which neither a restart nor a proof of another task changes. */
   readonly lacks_memory?: boolean;
+  /** Absent if the failure is never excused, and excuses no other. */
   readonly fault_wait_ms?: number | undefined;
 }
 
-/** Decides which workers a task avoids, or ends it. @param task is pending again, because its last `attempt` has failed */
+function othersIn(streaks: Streaks = [], { circuit, sequence }: TaskRecord): readonly number[] {
+  return streaks.find(([name]) => name === circuit)?.[1].filter((one) => one !== sequence) ?? [];
+}
+
+function withoutCircuit(streaks: Streaks = [], circuit: string): Streaks {
+  return streaks.filter(([name]) => name !== circuit);
+}
+
+function withTask(streaks: Streaks | undefined, task: TaskRecord): Streaks {
+  const streak = [...othersIn(streaks, task).slice(-IN_A_ROW), task.sequence];
+  return [...withoutCircuit(streaks, task.circuit), [task.circuit, streak] as const].slice(
+    -STREAK_CIRCUITS_MAX,
+  );
+}
+
+/** The worker's streak finds a broken machine among good ones, and the circuit's finds broken machines with ever new ids. */
+export function isExcused(state: State, { task, attempt }: LeaseView, { fault_wait_ms = 0 }: Fault): boolean {
+  if (task.max_attempts === 1 || fault_wait_ms === 0) return false;
+  const lists = [state.workers.get(attempt.worker_id)?.streaks, state.streaks];
+  return lists.some((streaks) => othersIn(streaks, task).length >= IN_A_ROW);
+}
+
+/** Only an accepted proof ends a streak. */
+export function recordProof(state: State, worker_id: string, circuit: string): void {
+  clearFailures(state, worker_id);
+  if (state.streaks.length > 0) state.streaks = withoutCircuit(state.streaks, circuit);
+  const worker = state.workers.get(worker_id);
+  if (worker?.streaks?.some(([name]) => name === circuit))
+    state.workers.putSilently({ ...worker, streaks: withoutCircuit(worker.streaks, circuit) });
+}
+
+/** What a failed or lost attempt means for its worker. @param task as it was before the attempt ended */
+export function recordFailure(state: State, task: TaskRecord, attempt: AttemptRecord, fault: Fault): void {
+  const is_evidence = fault.fault_wait_ms !== undefined && task.attempts_spent < GUILTY_ATTEMPTS;
+  if (is_evidence) state.streaks = withTask(state.streaks, task);
+  const before = state.workers.get(attempt.worker_id);
+  if (before === undefined) return;
+  // While a task was only prefetched, the worker spent its time on other proofs.
+  const tried_ms = attempt.phase === "waiting" ? 0 : state.now - (attempt.proving_at ?? attempt.granted_at);
+  const yields_until = Math.max(before.yields_until ?? 0, state.now + YIELD_FACTOR * tried_ms);
+  const worker = {
+    ...before,
+    ...(is_evidence && { streaks: withTask(before.streaks, task) }),
+    ...(isDoubted(task) && { yields_until }),
+  };
+  if (spends(attempt)) countFailure(state, worker, task);
+  else state.workers.putSilently(worker);
+}
+
+/** Decides who may take the task next, or ends it. @param pending is so because its last `attempt` has failed or was lost */
 export function afterFailure(
   state: State,
-  task: TaskRecord,
+  pending: TaskRecord,
   attempt: AttemptRecord,
   fault: Fault,
 ): TaskRecord {
   const { now } = state;
-  const { task_id, circuit, avoids: before, deadline, not_before = now } = task;
-  const { worker_id, cause } = attempt;
-  const serving = [...state.capacity.serving(circuit, needsOf(task))];
-  const again = before?.workers.some((one) => one.worker_id === worker_id) === true;
-  const first_fault_at = before?.first_fault_at ?? (cause && now);
-  const { fault_wait_ms = FAULT_WAIT_MS_DEFAULT } = fault;
-  const overdue = first_fault_at !== undefined && now >= first_fault_at + fault_wait_ms;
-  // A worker may have been repaired since it failed, so all try the task once more when the wait is over.
-  const round = before?.last_round ? "goes-on" : overdue ? "begins" : "begins-with-a-repeat";
-  // Half of the time until a deadline is left to the workers that have failed.
-  const latest = deadline === undefined ? Number.POSITIVE_INFINITY : Math.floor((now + deadline) / 2);
-  const repeats = again && cause !== undefined;
-  const backoff_until = repeats ? now + backoff(task_id, task.grants) : (before?.backoff_until ?? now);
-  // In the last round, a paused worker must get the chance to pull the task before those that have tried it.
-  const yields_until = overdue ? backoff_until + 2 * PAUSE_MAX_MS : now;
-  const rest_until = repeats
-    ? Math.min(Math.max(yields_until, now + restMs(task, attempt, now)), latest)
-    : now;
-  const workers = failedWorkers(
-    before?.workers ?? [],
-    state.workers.get(worker_id),
-    { cause: fault.lacks_memory ? undefined : cause, round, rest_until },
-    serving,
-  );
-  if (
-    cause &&
-    overdue &&
-    before?.first_fault_at !== undefined &&
-    allHaveTried(workers, serving, first_fault_at + fault_wait_ms)
-  ) {
-    const error = `no-capable-worker: the task has failed on all its workers since ${new Date(first_fault_at).toISOString()}; the last fault, on ${worker_id}: ${attempt.error}`;
-    const { not_before: _, avoids: _a, ...rest } = task;
-    return { ...rest, status: "failed", ...taskEnd(state), worker_id, error };
-  }
-
-  const is_last = task.attempts_spent > 0 && task.attempts_spent + 1 === task.max_attempts;
-  const awaits_busy = cause === "machine" || before?.awaits === "busy" || overdue;
-  const awaits = is_last ? "trusted" : awaits_busy ? "busy" : "idle";
-  const awaits_until = awaits === "idle" ? Math.max(not_before, backoff_until) + AWAITS_IDLE_MS : latest;
-  // Such a task goes to the end of the queue, because the workers that it forgets would try it before all others again.
-  const forgets = workers.length > 1 && state.tasks.queue.retry_bytes >= AVOIDANCE_BYTES_MAX;
-  const queued_at = repeats || forgets ? Math.max(now, backoff_until) : before?.queued_at;
-  const avoids: Avoidance = {
-    workers: forgets ? workers.filter((one) => one.worker_id === worker_id) : workers,
-    backoff_until,
-    awaits,
-    ...(Number.isFinite(awaits_until) && { awaits_until }),
-    ...(first_fault_at !== undefined && { first_fault_at }),
-    ...(overdue && { last_round: true }),
-    ...(queued_at !== undefined && { queued_at }),
+  const { avoids: _, ...task } = pending;
+  const { hurries: _h, ...before }: Failing = task.failing ?? { failures: 0, workers: [] };
+  const failures = before.failures + 1;
+  const counted: Failing = {
+    ...before,
+    failures,
+    ...(isDoubted(task) && { queued_at: now }),
+    ...(task.deadline !== undefined && { hurries_at: Math.floor((now + task.deadline) / 2) }),
   };
-  return { ...task, avoids: avoidanceAt(avoids, now) };
+  if (!spends(attempt)) return { ...task, failing: failingAt(counted, now) };
+
+  const { worker_id, cause } = attempt;
+  const has_spent =
+    cause === undefined || before.workers.some((one) => one.worker_id === worker_id && one.spent);
+  const repeat_at = now + Math.min(BACKOFF_MAX_MS, backoff(task.task_id, failures));
+  const { fault_wait_ms = FAULT_WAIT_MS_DEFAULT } = fault;
+  const timed = cause ? withFailingTime(counted, now, fault_wait_ms) : counted;
+  // The only good machine may have been busy during the whole wait. One lost connection there must not complete the round.
+  if (cause === "transient" && timed.overdue_at !== undefined && !hasWaitedTwice(timed, fault_wait_ms))
+    return { ...task, not_before: repeat_at, failing: failingAt(timed, now) };
+  const failing = withWorker(state, timed, {
+    worker_id,
+    repeat_at,
+    ...(has_spent && { spent: true }),
+    ...(fault.lacks_memory && cause !== undefined && { lacks_memory: true }),
+  });
+  if (!cause || !isRoundOver(state, task, failing, fault_wait_ms))
+    return { ...task, not_before: now, failing: failingAt(failing, now) };
+  const error = `no-capable-worker: the task has failed ${failures} times, and on all its workers; the last fault, on ${worker_id}: ${attempt.error}`;
+  const { not_before: _n, failing: _f, ...rest } = task;
+  return { ...rest, status: "failed", ...taskEnd(state), worker_id, error };
 }
 
-/**
- * Returns how long the worker must leave the task alone. Its second attempt follows the first without a rest, so the rest
- * after the second is doubled.
- */
-function restMs({ attempts }: TaskRecord, attempt: AttemptRecord, now: Instant): number {
-  // The task was only prefetched, so the worker has spent this time on other proofs.
-  if (attempt.phase === "waiting") return 0;
-  const tries = attempts.filter((one) => one.worker_id === attempt.worker_id && spends(one)).length;
-  const tried_ms = now - (attempt.proving_at ?? attempt.granted_at);
-  return (tries <= 2 ? 2 : 1) * REST_FACTOR * tried_ms;
+/** Adds the gap since the last free failure. When the sum reaches the wait, the last round begins, in which all workers try again. */
+function withFailingTime(failing: Failing, now: Instant, wait_ms: number): Failing {
+  if (failing.failed_at === undefined) return { ...failing, failed_at: now };
+  // A backoff counts in full, or a short wait would take ten of them.
+  const gap_max_ms = Math.max(BACKOFF_MAX_MS, Math.floor(wait_ms / GAPS_PER_WAIT));
+  const failing_ms = (failing.failing_ms ?? 0) + Math.min(now - failing.failed_at, gap_max_ms);
+  const begins = failing_ms >= wait_ms && failing.overdue_at === undefined;
+  return { ...failing, failed_at: now, failing_ms, ...(begins && { overdue_at: now, workers: [] }) };
 }
 
-interface Failure {
-  /** Undefined if a recovery of the worker would not help. */
-  readonly cause: FailedWorker["cause"];
-  readonly round: "goes-on" | "begins" | "begins-with-a-repeat";
-  readonly rest_until: Instant;
+function hasWaitedTwice({ failing_ms = 0 }: Failing, wait_ms: number): boolean {
+  return failing_ms >= 2 * wait_ms;
 }
 
-/** Adds the worker to those on which the task has failed. Its recovery earns it an early turn only once. */
-function failedWorkers(
-  before: readonly FailedWorker[],
-  worker: WorkerRecord | undefined,
-  { cause, round, rest_until }: Failure,
-  serving: readonly WorkerRecord[],
-): readonly FailedWorker[] {
-  if (worker === undefined) return before;
-  const { worker_id, recovered_at = 0 } = worker;
-  const own = before.find((one) => one.worker_id === worker_id);
-  const may_recover = cause !== undefined && (own === undefined || own.recovered_at === recovered_at);
-  let others = before.filter((one) => one !== own);
-  const begins =
-    round === "begins" || (round === "begins-with-a-repeat" && turnOf(own, worker) === TURN.latest);
-  if (begins) others = others.map((one) => ({ ...one, earlier: true }));
-  if (others.length >= FAILED_WORKERS_MAX) {
-    const online = new Set(serving.map((one) => one.worker_id));
-    others = others.filter((one) => online.has(one.worker_id)).slice(0, FAILED_WORKERS_MAX - 1);
-  }
-  const failed = { worker_id, rest_until, ...(cause && { cause }), ...(may_recover && { recovered_at }) };
-  return [...others, failed].sort((a, b) => (a.worker_id < b.worker_id ? -1 : 1));
+function withWorker(state: State, failing: Failing, own: WorkerFailure): Failing {
+  const others = failing.workers.filter((one) => one.worker_id !== own.worker_id);
+  const room = state.tasks.queue.retry_bytes < AVOIDANCE_BYTES_MAX ? FAILED_WORKERS_MAX - 1 : 0;
+  const workers = [...others.slice(0, room), own].sort((a, b) => (a.worker_id < b.worker_id ? -1 : 1));
+  return {
+    ...failing,
+    workers,
+    ...(others.length > room && failing.overdue_at !== undefined && { forgot: true }),
+  };
 }
 
-/**
- * Tells whether every worker has had its turn. Workers that registered after the wait do not count, because machines with ever
- * new ids would keep the task open forever.
- */
-function allHaveTried(
-  failed: readonly FailedWorker[],
-  serving: readonly WorkerRecord[],
-  wait_end: Instant,
-): boolean {
-  const by_id = new Map(failed.map((one) => [one.worker_id, one]));
-  const counted = serving.filter(({ first_registered_at = 0 }) => first_registered_at <= wait_end);
-  const awaited = counted.filter((worker) => turnOf(by_id.get(worker.worker_id), worker) !== TURN.latest);
-  // The task cannot remember more workers.
-  return awaited.length <= Math.max(0, counted.length - FAILED_WORKERS_MAX);
+/** Workers that joined during the round do not count, because machines with ever new ids would keep the task open for ever. */
+function isRoundOver(state: State, task: TaskRecord, failing: Failing, wait_ms: number): boolean {
+  const { workers, overdue_at, forgot } = failing;
+  if (overdue_at === undefined) return false;
+  if (workers.length >= FAILED_WORKERS_MAX || (forgot && hasWaitedTwice(failing, wait_ms))) return true;
+  const failed = new Set(workers.map((one) => one.worker_id));
+  const online = [...state.capacity.serving(task.circuit, needsOf(task))];
+  return online.every(
+    ({ worker_id, first_registered_at = 0 }) => failed.has(worker_id) || first_registered_at > overdue_at,
+  );
 }

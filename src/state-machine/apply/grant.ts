@@ -60,7 +60,7 @@ export function grant(
   });
   if (fresh.length > 0) {
     state.workers.countGranted(worker, fresh.length);
-    recordGrant(state, worker.worker_id);
+    recordGrant(state, worker.worker_id, tasks);
   }
   return [...again, ...fresh].map((lease) => leaseGrant(lease, state));
 }

@@ -13,11 +13,12 @@ import type {
   StartLeases,
 } from "../commands.ts";
 import { resultNamed } from "../file-access.ts";
+import { afterFailureByRules9, recordFailureByRules9 } from "../legacy/failures.ts";
 import { uncountedByRules8 } from "../legacy/uncounted-failures.ts";
 import { recordFailureByRules8 } from "../legacy/worker-pauses.ts";
 import type { LeaseGrant, Outcome, Refused } from "../outcomes.ts";
 import { bootSuperseded, refused, workerUnknown } from "../outcomes.ts";
-import type { AttemptOutcome, AttemptRecord, FailureCause, TaskRecord } from "../records.ts";
+import type { AttemptOutcome, FailureCause, TaskRecord } from "../records.ts";
 import { RULE } from "../rules.ts";
 import type { State } from "../state/state.ts";
 import {
@@ -36,11 +37,17 @@ import {
 } from "../state/task-lifecycle.ts";
 import { hasEnded } from "../task-status.ts";
 import type { LeaseView } from "../views.ts";
-import { afterFailure, type Fault } from "./failures.ts";
+import {
+  afterFailure,
+  FAULT_WAIT_MS_DEFAULT,
+  type Fault,
+  isExcused,
+  recordFailure,
+  recordProof,
+} from "./failures.ts";
 import { type Asked, grant } from "./grant.ts";
 import { giveBackIfHalted } from "./prefetching.ts";
 import { holderOf } from "./tasks.ts";
-import { clearFailures, recordFailure } from "./worker-pauses.ts";
 
 export function grantLeases(state: State, command: GrantLeases): Outcome {
   const { worker_id, boot_id } = command;
@@ -96,7 +103,7 @@ export function completeLease(state: State, command: CompleteLease): Outcome {
   if (result !== undefined && "type" in result) return result;
   if (result !== undefined) state.files.endHold([result.file_id]);
   state.putTask(complete(task, command.lease_id, result ? { ...command, proof: result } : command, state));
-  clearFailures(state, command.worker_id);
+  recordProof(state, command.worker_id, task.circuit);
   if (state.rules >= RULE.countsEndedLeases) {
     state.workers.countEnded(command.worker_id, "leases_completed");
     if (attempt.outcome !== undefined && countsAsFailedAssignment(attempt.outcome))
@@ -116,27 +123,42 @@ export function rejectProof(state: State, command: RejectProof): Outcome {
   if ("type" in lease) return lease;
   if (lease.attempt.outcome === "completed") return proofMismatch(command.lease_id);
   if (!lease.current) return superseded(lease);
-  return endLease(state, lease, { outcome: "proof-invalid", error: `proof-invalid: ${command.reason}` });
+  const fault = { fault_wait_ms: command.fault_wait_ms };
+  const error = `proof-invalid: ${command.reason}`;
+  return endLease(
+    state,
+    lease,
+    { outcome: "proof-invalid", error, uncounted: excuse(state, lease, fault) },
+    fault,
+  );
 }
 
 export function failLease(state: State, command: FailLease): Outcome {
   const lease = ownLease(state, command);
   if ("type" in lease) return lease;
   if (!lease.current) return endedAs(lease, "failed");
-  const { error_code, message, retryable, lacks, fault_wait_ms } = command;
+  const { error_code, message, retryable, lacks, fault_wait_ms = FAULT_WAIT_MS_DEFAULT } = command;
   const reported = retryable ? command.cause : "task";
   const uncounted =
     state.rules >= RULE.avoidsWorkers
       ? uncountedFailure(lease, reported)
       : uncountedByRules8(state, lease, reported);
+  // A pool reports a timeout like any failure. No repair shortens the proof.
+  const is_timeout = error_code === "timed-out" && !uncounted && state.rules >= RULE.blamesByEvidence;
+  const lacks_memory = lacks === "memory" || MEMORY_CODES.includes(error_code);
+  const fault = is_timeout ? {} : { lacks_memory, fault_wait_ms };
   const end = {
     outcome: "failed",
     error: `${error_code}: ${message}`,
-    uncounted,
+    uncounted: uncounted ?? (retryable ? excuse(state, lease, fault) : undefined),
     final: !uncounted && !retryable,
   } as const;
-  const lacks_memory = lacks === "memory" || MEMORY_CODES.includes(error_code);
-  return endLease(state, lease, end, { lacks_memory, fault_wait_ms });
+  return endLease(state, lease, end, fault);
+}
+
+function excuse(state: State, lease: LeaseView, fault: Fault): AttemptEnd["uncounted"] {
+  if (state.rules < RULE.blamesByEvidence || !isExcused(state, lease, fault)) return undefined;
+  return { cause: "machine", excused: true, delay_ms: 0 };
 }
 
 /** Pools of earlier releases report a lack of memory only through these error codes. */
@@ -199,21 +221,20 @@ function endLease(state: State, lease: LeaseView, given: AttemptEnd, fault: Faul
   let next = endAttempt(task, end, state);
   const attempt = next.attempts.at(-1);
   if (attempt === undefined) throw new Error(`task ${task.task_id} has no attempts after one ended`);
-  const avoids = state.rules >= RULE.avoidsWorkers && spends(attempt);
-  if (avoids && next.status === "pending") next = afterFailure(state, next, attempt, fault);
+  const by_evidence = state.rules >= RULE.blamesByEvidence;
+  // The loss of a draining worker was announced, so it says nothing about the task.
+  const is_loss = mayGoOn(attempt) && state.workers.get(worker_id)?.draining !== true;
+  const counts = !end.final && (spends(attempt) || (by_evidence && is_loss));
+  if (counts && next.status === "pending" && state.rules >= RULE.avoidsWorkers)
+    next = (by_evidence ? afterFailure : afterFailureByRules9)(state, next, attempt, fault);
   state.putTask(next);
   if (countsAsFailedAssignment(end.outcome)) {
     state.assignments_failed++;
     if (state.rules >= RULE.countsEndedLeases) state.workers.countEnded(worker_id, "leases_failed");
   }
   if (state.rules < RULE.avoidsWorkers) recordFailureByRules8(state, task, attempt);
-  else if (avoids && !end.final) recordFailure(state, worker_id, suspectsMachine(task, attempt, fault));
+  else if (counts) (by_evidence ? recordFailure : recordFailureByRules9)(state, task, attempt, fault);
   return { type: "attempt-ended", task_id: task.task_id, status: next.status, attempt };
-}
-
-/** A task that is too large, that cannot be downloaded, or that has failed by its own fault before says little about the machine. */
-function suspectsMachine(before: TaskRecord, { cause }: AttemptRecord, { lacks_memory }: Fault): boolean {
-  return cause === undefined ? before.attempts_spent === 0 : cause === "machine" && !lacks_memory;
 }
 
 /** The lease is not current. If it ended with the same outcome, this is a repeat, and the worker gets the same answer. */

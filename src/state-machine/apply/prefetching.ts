@@ -45,7 +45,7 @@ export function recallable(state: State, worker: WorkerRecord, max: number): Tas
   for (const circuit of worker.circuits) {
     for (const task_id of prefetched.get(circuit) ?? []) {
       const task = state.queuedTask(task_id);
-      if (task.worker_id === worker.worker_id || task.avoids?.workers.some(isOwn)) continue;
+      if (task.worker_id === worker.worker_id || (task.failing ?? task.avoids)?.workers.some(isOwn)) continue;
       if (task.avoids?.awaits === "trusted" && worker.failures !== undefined) continue;
       if (task.attempts.filter(isOwn).length >= leases_max || !meets(worker, needsOf(task))) continue;
       if (oldest === undefined || task.sequence < oldest.sequence) oldest = task;

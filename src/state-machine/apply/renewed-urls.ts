@@ -21,7 +21,7 @@ export function renewUrls(
   });
   if (!of_input && of_files.length === 0) return;
   // The old URL may have caused the task's failures, so the task no longer avoids any worker.
-  const { avoids: _, ...unfailed } = open;
+  const { avoids: _, failing: _f, ...unfailed } = open;
   const task: TaskRecord = {
     ...unfailed,
     attempts: open.attempts.map((one) => (mayGoOn(one) ? { ...one, outdated: true } : one)),

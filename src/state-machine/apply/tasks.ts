@@ -237,7 +237,9 @@ function retryOne(state: State, task: TaskRecord): Changed | Refused {
   if (task.status === "blocked") return retryWithAncestors(state, task);
   if (isWaiting(task.status)) {
     const delayed =
-      task.status === "scheduled" || (task.not_before ?? 0) > state.now || task.avoids !== undefined;
+      task.status === "scheduled" ||
+      (task.not_before ?? 0) > state.now ||
+      (task.failing ?? task.avoids) !== undefined;
     return delayed ? put(state, retry(task, state.now)) : { task, changed: false };
   }
   if (task.status === "completed" && state.rules >= RULE.pipelinesActAsOne) {

@@ -1,6 +1,7 @@
 /** Commands about workers. A dead or removed worker has no leases but imported ones. */
 
 import type { DrainWorker, RegisterWorker, RemoveWorker, SetWorkerState } from "../commands.ts";
+import { recoveryByRules9 } from "../legacy/worker-pauses.ts";
 import type { Outcome } from "../outcomes.ts";
 import { notOwner, workerUnknown } from "../outcomes.ts";
 import { mayChange, maySee, ownedBy } from "../owners.ts";
@@ -11,7 +12,6 @@ import { leaseGrant } from "../state/task-lifecycle.ts";
 import { newestThatFit } from "./grant.ts";
 import { endLeasesOf } from "./leases.ts";
 import { giveBackIfHalted } from "./prefetching.ts";
-import { recovery } from "./worker-pauses.ts";
 
 /** With more workers than this, dead ones are deleted, in order of their registration. */
 export const WORKERS_MAX = 10_000;
@@ -33,11 +33,12 @@ export function registerWorker(state: State, { worker, by }: RegisterWorker): Ou
     ...ownedBy(by, before),
     state: "active",
     draining: same_process ? before.draining : poolDrains(state, worker),
-    ...leaseCounts(state.workers.get(worker_id)),
+    ...lasting(state.workers.get(worker_id)),
+    ...(same_process && before.failed_task !== undefined ? { failed_task: before.failed_task } : {}),
     ...(same_process && before.failures !== undefined ? { failures: before.failures } : {}),
     ...(same_process && before.paused_until !== undefined ? { paused_until: before.paused_until } : {}),
     ...(same_process && before.recovered_at !== undefined ? { recovered_at: before.recovered_at } : {}),
-    ...(same_process ? {} : recovery(state, before)),
+    ...(same_process ? {} : recoveryByRules9(state, before)),
     ...(state.rules >= RULE.avoidsWorkers && {
       first_registered_at: before ? (before.first_registered_at ?? 0) : state.now,
     }),
@@ -67,17 +68,21 @@ export function setWorkerState(state: State, command: SetWorkerState): Outcome {
     );
   }
   // Ending the worker's leases may have changed its counts.
-  state.workers.put({ ...worker, ...leaseCounts(state.workers.get(worker.worker_id)), state: command.state });
+  state.workers.put({ ...worker, ...lasting(state.workers.get(worker.worker_id)), state: command.state });
   return { type: "done" };
 }
 
-/** Returns the counts of a worker's leases, which carry over to its next registration. */
-function leaseCounts({
+/** Returns what carries over to a worker's next registration. A restart is no evidence of a repair. */
+function lasting({
+  streaks,
+  yields_until,
   leases_granted,
   leases_completed,
   leases_failed,
 }: Partial<WorkerRecord> = {}): Partial<WorkerRecord> {
   return {
+    ...(streaks === undefined ? {} : { streaks }),
+    ...(yields_until === undefined ? {} : { yields_until }),
     ...(leases_granted === undefined ? {} : { leases_granted }),
     ...(leases_completed === undefined ? {} : { leases_completed }),
     ...(leases_failed === undefined ? {} : { leases_failed }),

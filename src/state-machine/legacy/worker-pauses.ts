@@ -33,3 +33,11 @@ export function recordFailureByRules8(state: State, before: TaskRecord, attempt:
 export function trialSlotsByRules8({ capacity }: State, { worker_id }: WorkerRecord): number {
   return Math.max(0, FAILURES_MAX - capacity.leases(worker_id).size);
 }
+
+/** Marks the worker as recovered, which only rules 9 do. The time always differs from the last one, because tasks compare it for equality. */
+export function recoveryByRules9(
+  { now, rules }: State,
+  before: WorkerRecord | undefined,
+): Pick<WorkerRecord, "recovered_at"> {
+  return rules === RULE.avoidsWorkers ? { recovered_at: Math.max(now, (before?.recovered_at ?? 0) + 1) } : {};
+}

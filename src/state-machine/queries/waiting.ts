@@ -1,7 +1,10 @@
 /** What an open task waits for. */
+
 import { isWhole, type OpenTask } from "../record-store.ts";
-import type { AttemptRecord, Instant, TaskRecord } from "../records.ts";
-import { Avoided, avoidingOf } from "../scheduling/avoidance.ts";
+import { type AttemptRecord, type Instant, isDoubted, type TaskRecord } from "../records.ts";
+import { RULE } from "../rules.ts";
+import { avoidedBy, avoidingOf } from "../scheduling/avoidance.ts";
+import { barredUntilByRules9 } from "../scheduling/legacy/avoidance.ts";
 import { needsOf } from "../scheduling/needs.ts";
 import type { State } from "../state/state.ts";
 import { currentAttempt, spends } from "../state/task-lifecycle.ts";
@@ -57,29 +60,31 @@ function waitOf(state: State, task: TaskRecord): Wait {
     return { for: imported_at === undefined ? OF_PHASE[phase] : "heartbeat", ...(note && { note }) };
   }
   const last = task.attempts.at(-1);
-  const fault = last?.cause && spends(last) && { fault: { worker_id: last.worker_id, cause: last.cause } };
-  return { ...queuedWait(state, task), ...fault };
+  const wait = queuedWait(state, task);
+  if (last?.cause === undefined || !spends(last)) return wait;
+  const { worker_id, cause, excused } = last;
+  return { ...wait, fault: { worker_id, cause, ...(excused && { excused }) } };
 }
 
 function queuedWait(state: State, task: TaskRecord): Wait {
-  const { circuit, status, not_before = 0, avoids } = task;
-  const { capacity, now } = state;
+  const { circuit, status, not_before = 0, avoids, failing } = task;
+  const { capacity, now, rules } = state;
   if (state.tasks.queue.paused.has(circuit)) return { for: "resume" };
   if (status === "scheduled") return { for: "start-time", until: not_before };
   const needs = needsOf(task);
   const key = avoidingOf(task)?.key;
-  const avoided = key ? new Avoided(key) : undefined;
+  const avoided = key ? avoidedBy(key) : undefined;
   const rivals = capacity.rivals(circuit, needs);
   let soonest: { readonly at: Instant; readonly for: Wait["for"] } | undefined;
   let awaited = false;
   for (const worker of capacity.serving(circuit, needs)) {
-    const obstacle = avoided?.obstacle(worker, rivals);
+    const obstacle = avoided?.obstacle(worker, rivals, rules);
     awaited ||= obstacle === "rival";
     if (obstacle === "rival") continue;
-    const { rest_until = 0 } = avoids?.workers.find((one) => one.worker_id === worker.worker_id) ?? {};
-    const barred_until = obstacle === undefined ? 0 : Math.max(rest_until, avoids?.backoff_until ?? 0);
+    const { repeat_at = 0 } = failing?.workers.find((one) => one.worker_id === worker.worker_id) ?? {};
+    const barred_until = obstacle && avoids ? barredUntilByRules9(avoids, worker.worker_id) : repeat_at;
     const retry_at = Math.max(not_before, barred_until);
-    const { paused_until = 0 } = worker;
+    const { paused_until = 0 } = rules < RULE.blamesByEvidence || isDoubted(task) ? worker : {};
     const at = Math.max(retry_at, paused_until, now);
     if (soonest === undefined || at < soonest.at)
       soonest = { at, for: paused_until > retry_at ? "paused-worker" : "retry" };
@@ -89,7 +94,8 @@ function queuedWait(state: State, task: TaskRecord): Wait {
     return capacity.provers.get(circuit) > 0 ? { for: "matching-worker" } : noWorker(state, circuit);
   if (soonest.at > now) return { for: soonest.for, until: soonest.at };
   if (!awaited) return { for: "turn" };
-  return { for: "other-worker", ...(avoids?.awaits_until !== undefined && { until: avoids.awaits_until }) };
+  const until = failing?.hurries_at ?? avoids?.awaits_until;
+  return { for: "other-worker", ...(until !== undefined && { until }) };
 }
 
 /** The task waits for a worker. If a worker has said that it cannot prove the circuit, the answer names it. */

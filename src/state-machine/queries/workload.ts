@@ -1,9 +1,9 @@
 /** How much work each circuit has: the slots that an autoscaler should provide, and the time until the work is done. */
 import { PARENTS_CAPABILITY } from "../graph-records.ts";
 import type { Instant } from "../records.ts";
+import { isDoubted } from "../records.ts";
 import type { Traited } from "../scheduling/needs.ts";
 import { Tally } from "../scheduling/tally.ts";
-import { hasFailedTwice } from "../scheduling/task-queue.ts";
 import type { State } from "../state/state.ts";
 
 export interface Workload {
@@ -68,7 +68,7 @@ function tasksByCircuit(state: State, now: Instant): ReadonlyMap<string, Tasks> 
     const place = `${task.circuit} ${worker_id}`;
     const runs = phase !== "waiting" && begun.get(place) < max_concurrent_tasks - prefetch;
     if (runs) begun.add(place, 1);
-    if (hasFailedTwice(task)) tasks[runs ? "doubtful_running" : "doubtful"]++;
+    if (isDoubted(task)) tasks[runs ? "doubtful_running" : "doubtful"]++;
     else if (runs) tasks.running_ms.push(Math.max(0, now - proving_at));
     else if (phase !== "delivering") tasks.queued++;
   }

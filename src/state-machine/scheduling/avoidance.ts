@@ -1,130 +1,91 @@
 /**
- * Which workers may take a task that has failed. It goes to the workers that have tried it least: first to those that have not failed
- * it, then to all others in turn. A worker that has restarted or delivered a proof since its failure counts as one that has not failed.
+ * Which workers may take a task that has failed. One that has not failed it may take it at once. The others wait for their backoff, and
+ * leave the task to another online worker in three cases: for its last attempt, after a lack of memory, and in its last round.
  *
  * The answer depends on the workers and on a key, but not on time: `advance-tasks` changes the task when one of its times has passed.
  * So the queue keeps tasks with the same key together, and a worker skips all of them at once.
  */
+
 import { type Avoiding, isWhole, type OpenTask } from "../record-store.ts";
-import type { Avoidance, FailedWorker, Instant, WorkerRecord } from "../records.ts";
+import { type Failing, type Instant, isDoubted, type WorkerFailure, type WorkerRecord } from "../records.ts";
+import { AvoidedByRules9, avoidingByRules9, type RivalsByRules9 } from "./legacy/avoidance.ts";
 
-/** The turn of a worker at a task that has failed. Workers with a lower number go first. */
-export const TURN = { untried: 0, earlier: 1, latest: 2 } as const;
-type Turn = (typeof TURN)[keyof typeof TURN];
-
-export function turnOf(failed: FailedWorker | undefined, { recovered_at = 0 }: WorkerRecord): Turn {
-  if (failed === undefined || (failed.recovered_at ?? recovered_at) !== recovered_at) return TURN.untried;
-  return failed.earlier ? TURN.earlier : TURN.latest;
+/** The workers of one circuit that could be granted a task. */
+export interface Rivals extends RivalsByRules9 {
+  online(): readonly WorkerRecord[];
 }
 
-/** The workers of one circuit that could take a task. */
-export interface Rivals {
-  /** Yields the workers that are active and do not fail all their tasks. */
-  working(): Iterable<WorkerRecord>;
-  isIdle(worker: WorkerRecord): boolean;
+/** The lists have ids of workers. They are empty where they have no effect, so that many tasks share a key. */
+interface Key {
+  readonly doubted: boolean;
+  readonly backing_off: readonly string[];
+  /** These leave the task to any worker that is not among them. */
+  readonly spent: readonly string[];
+  /** These leave the task to any worker that is not among the `failed`. */
+  readonly leaving: readonly string[];
+  readonly failed: readonly string[];
 }
 
-type StoredKey = readonly [
-  backs_off: number,
-  awaits: Avoidance["awaits"] | "",
-  ...workers: (readonly [
-    worker_id: string,
-    earlier: number,
-    rests: number,
-    comes_last: number,
-    recovered_at?: Instant,
-  ])[],
-];
-
-/** Each turn has two places in the order of the workers. */
-const LAST_PLACE = 2 * TURN.latest + 1;
-
-/** Whether all others go before this worker for a last attempt. Only transient failures are worth waiting for the end of a rest. */
-function comesLast({ cause, rest_until }: FailedWorker): boolean {
-  return cause === undefined || (cause === "machine" && rest_until !== undefined);
+/** Where doubted tasks stand for a worker: it gets none, gets them only if there are no others, or gets them like any task. */
+export function doubtedFor(worker: WorkerRecord, now: Instant): "withheld" | "last" | "in-order" {
+  if (now < (worker.paused_until ?? now)) return "withheld";
+  return now < (worker.yields_until ?? now) ? "last" : "in-order";
 }
 
-/** Returns what the queue needs of a task's `avoids`; undefined if any worker may take the task in its usual order. */
+/** Returns what the queue needs of a task's failures; undefined if it has none. */
 export function avoidingOf(task: OpenTask): Avoiding | undefined {
   if (!isWhole(task)) return task.avoiding;
-  if (task.avoids === undefined) return undefined;
-  const { workers, backoff_until, awaits = "", awaits_until, queued_at } = task.avoids;
-  const listed = workers.map((one) => [
-    one.worker_id,
-    Number(one.earlier === true),
-    Number(one.rest_until !== undefined),
-    Number(awaits === "trusted" && comesLast(one)),
-    ...(one.recovered_at === undefined ? [] : [one.recovered_at]),
-  ]);
-  const pauses = [backoff_until, ...workers.map((one) => one.rest_until)].filter((at) => at !== undefined);
-  const times = awaits_until === undefined ? pauses : [...pauses, awaits_until];
-  const is_free = pauses.length === 0 && awaits === "";
+  if (task.failing === undefined) return task.avoids && avoidingByRules9(task.avoids);
+  const { workers, hurries, hurries_at, overdue_at, queued_at } = task.failing;
+  const ids = (has: (one: WorkerFailure) => unknown): string[] =>
+    workers.filter(has).map((one) => one.worker_id);
+  const doubted = isDoubted(task);
+  const backing_off = ids((one) => one.repeat_at);
+  const is_last = task.attempts_spent + 1 === task.max_attempts;
+  const spent = ids((one) => !hurries && is_last && one.spent);
+  const leaving = ids((one) => !hurries && (one.lacks_memory || overdue_at !== undefined));
+  const key: Key = { doubted, backing_off, spent, leaving, failed: ids(() => leaving.length > 0) };
+  const is_left = spent.length + leaving.length > 0;
+  const times = [...workers.map((one) => one.repeat_at), is_left ? hurries_at : undefined].filter(
+    (at) => at !== undefined,
+  );
   return {
-    key: is_free ? "" : JSON.stringify([Number(backoff_until !== undefined), awaits, ...listed]),
+    key: doubted || is_left || backing_off.length > 0 ? JSON.stringify(key) : "",
+    ...(doubted && { doubted }),
     ...(times.length > 0 && { step_at: Math.min(...times) }),
     ...(queued_at !== undefined && { queued_at }),
   };
 }
 
-/** Returns `avoids` without the times that have passed. */
-export function avoidanceAt(avoids: Avoidance, now: Instant): Avoidance {
-  const { backoff_until = now, awaits, awaits_until, ...lasting } = avoids;
-  const workers = avoids.workers.flatMap(({ rest_until = now, ...rested }): FailedWorker[] => {
-    if (rest_until > now) return [{ ...rested, rest_until }];
-    // The last round waits for this worker, so workers that keep joining must not go before it.
-    return avoids.last_round && rested.earlier ? [] : [rested];
-  });
-  return {
-    ...lasting,
-    workers,
-    ...(backoff_until > now && { backoff_until }),
-    ...(awaits && awaits_until === undefined && { awaits }),
-    ...(awaits && awaits_until !== undefined && awaits_until > now && { awaits, awaits_until }),
-  };
+/** Returns `failing` without the times that have passed. */
+export function failingAt({ hurries_at, ...failing }: Failing, now: Instant): Failing {
+  const workers = failing.workers.map(({ repeat_at = now, ...one }) =>
+    repeat_at > now ? { ...one, repeat_at } : one,
+  );
+  if (hurries_at === undefined) return { ...failing, workers };
+  return { ...failing, workers, ...(hurries_at > now ? { hurries_at } : { hurries: true }) };
 }
 
 /** The parsed form of a key of {@link avoidingOf}. */
-export class Avoided {
-  readonly awaits: StoredKey[1];
-  readonly #backs_off: boolean;
-  readonly #failed = new Map<
-    string,
-    FailedWorker & { readonly rests: boolean; readonly comes_last: boolean }
-  >();
-
-  constructor(key: string) {
-    const [backs_off, awaits, ...workers] = JSON.parse(key) as StoredKey;
-    this.#backs_off = backs_off === 1;
-    this.awaits = awaits;
-    for (const [worker_id, earlier, rests, comes_last, recovered_at] of workers) {
-      const marks = {
-        ...(earlier === 1 && { earlier: true as const }),
-        ...(recovered_at !== undefined && { recovered_at }),
-      };
-      this.#failed.set(worker_id, { worker_id, rests: rests === 1, comes_last: comes_last === 1, ...marks });
-    }
-  }
-
+export interface Avoided {
+  readonly doubted: boolean;
+  /** By rules 9, a task can await only idle workers. */
+  readonly awaits?: AvoidedByRules9["awaits"];
   /** Why the worker does not get the task now; undefined if it does. */
-  obstacle(worker: WorkerRecord, rivals: Rivals): "backoff" | "rest" | "rival" | undefined {
-    const failed = this.#failed.get(worker.worker_id);
-    if (failed !== undefined && this.#backs_off) return "backoff";
-    if (failed?.rests) return "rest";
-    const place = this.#placeOf(worker);
-    if (this.awaits === "" || place === 0) return undefined;
-    for (const rival of rivals.working())
-      if (this.#placeOf(rival) < place && (this.awaits !== "idle" || rivals.isIdle(rival))) return "rival";
-    return undefined;
-  }
+  obstacle(worker: WorkerRecord, rivals: Rivals, rules: number): "backoff" | "rest" | "rival" | undefined;
+}
 
-  /**
-   * Workers with a lower place go first, and one that rests loses its turn. Broken machines must not spend a task's last attempt.
-   * So for that, a worker comes later if its last task failed, and still later by {@link comesLast}.
-   */
-  #placeOf(worker: WorkerRecord): number {
-    const failed = this.#failed.get(worker.worker_id);
-    const is_doubted = this.awaits === "trusted" && worker.failures !== undefined;
-    const place = failed?.rests ? LAST_PLACE : 2 * turnOf(failed, worker) + Number(is_doubted);
-    return failed?.comes_last ? LAST_PLACE + 1 + place : place;
-  }
+export function avoidedBy(key: string): Avoided {
+  if (key.startsWith("[")) return new AvoidedByRules9(key);
+  const { doubted, backing_off, spent, leaving, failed } = JSON.parse(key) as Key;
+  return {
+    doubted,
+    obstacle({ worker_id }, rivals) {
+      const hasRivalBeside = (ids: readonly string[]) =>
+        rivals.online().some((one) => !ids.includes(one.worker_id));
+      if (spent.includes(worker_id) && hasRivalBeside(spent)) return "rival";
+      if (leaving.includes(worker_id) && hasRivalBeside(failed)) return "rival";
+      return backing_off.includes(worker_id) ? "backoff" : undefined;
+    },
+  };
 }

@@ -3,7 +3,7 @@
  * is remembered until a task arrives or the workers change, so these tasks cost its pulls nothing.
  */
 import type { WorkerRecord } from "../records.ts";
-import { Avoided, type Rivals } from "./avoidance.ts";
+import { type Avoided, avoidedBy, type Rivals } from "./avoidance.ts";
 import { Heap } from "./heap.ts";
 
 export interface RetryGroup<Entry> {
@@ -13,6 +13,14 @@ export interface RetryGroup<Entry> {
   readonly ready: Heap<Entry>;
   /** The number of tasks, including delayed ones. */
   tasks: number;
+}
+
+/** Who asks for a task. */
+export interface Asker {
+  readonly worker: WorkerRecord;
+  /** Whether it takes doubted tasks. */
+  readonly doubted: boolean;
+  readonly rules: number;
 }
 
 const GROUP_BYTES = 500;
@@ -25,8 +33,8 @@ export class Retries<Entry> {
   bytes = 0;
   readonly #groups = new Map<string, RetryGroup<Entry>>();
   readonly #before: (a: Entry, b: Entry) => boolean;
-  /** Workers that may take no task, as of a revision of the workers. */
-  readonly #barred = new Set<string>();
+  /** Workers that may take no task, as of a revision of the workers and the rules, and whether that includes doubted ones. */
+  readonly #barred = new Map<string, boolean>();
   #revision = -1;
 
   constructor(before: (a: Entry, b: Entry) => boolean) {
@@ -41,7 +49,7 @@ export class Retries<Entry> {
   enter(key: string): RetryGroup<Entry> {
     let group = this.#groups.get(key);
     if (group === undefined) {
-      group = { key, avoided: new Avoided(key), ready: new Heap(this.#before), tasks: 0 };
+      group = { key, avoided: avoidedBy(key), ready: new Heap(this.#before), tasks: 0 };
       this.#groups.set(key, group);
       this.bytes += bytesOf(key);
     }
@@ -70,26 +78,27 @@ export class Retries<Entry> {
    * @param top gives the first entry of a heap that is not stale
    */
   first(
-    worker: WorkerRecord,
+    { worker, doubted, rules }: Asker,
     revision: number,
     rivals: () => Rivals,
     top: (heap: Heap<Entry>) => Entry | undefined,
   ): Entry | undefined {
     if (revision !== this.#revision) this.#barred.clear();
     this.#revision = revision;
-    if (this.#barred.has(worker.worker_id)) return undefined;
+    const barred = this.#barred.get(worker.worker_id);
+    if (barred === true || barred === doubted) return undefined;
     const others = rivals();
     let first: Entry | undefined;
     // Whether a worker is idle changes without a new revision.
     let lasts = true;
     for (const { avoided, ready } of this.#groups.values()) {
-      const entry = top(ready);
+      const entry = avoided.doubted && !doubted ? undefined : top(ready);
       if (entry === undefined || (first !== undefined && this.#before(first, entry))) continue;
-      const obstacle = avoided.obstacle(worker, others);
+      const obstacle = avoided.obstacle(worker, others, rules);
       if (obstacle === undefined) first = entry;
       else if (obstacle === "rival" && avoided.awaits === "idle") lasts = false;
     }
-    if (first === undefined && lasts) this.#barred.add(worker.worker_id);
+    if (first === undefined && lasts) this.#barred.set(worker.worker_id, doubted);
     return first;
   }
 }

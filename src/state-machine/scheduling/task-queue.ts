@@ -6,11 +6,11 @@
 import type { Avoiding, OpenTask } from "../record-store.ts";
 import type { Instant, MetaRecord, WorkerRecord } from "../records.ts";
 import { RULE } from "../rules.ts";
-import { avoidingOf, type Rivals } from "./avoidance.ts";
+import type { Rivals } from "./avoidance.ts";
 import { Heap } from "./heap.ts";
 import { type Lane, Lanes } from "./lanes.ts";
 import { needsOf, type Traited } from "./needs.ts";
-import { Retries, type RetryGroup } from "./retries.ts";
+import { type Asker, Retries, type RetryGroup } from "./retries.ts";
 import { higherBefore } from "./strict-priority.ts";
 import { Tally } from "./tally.ts";
 
@@ -23,13 +23,13 @@ export interface Waiting {
   readonly sequence: number;
   readonly not_before: Instant;
   readonly deadline: Instant | undefined;
-  /** Where the task has its place in the order: its submission, or the end of its last rest. */
+  /** Where the task has its place in the order: its submission, or its last failure as a doubted task. */
   readonly queued_at: Instant;
+  readonly doubted: boolean;
   /** Undefined if the task avoids no worker. */
   readonly group: RetryGroup<Waiting> | undefined;
   /** Workers that had a lease of the task. Only rules before version 9 need them. */
   readonly tried_by: readonly string[];
-  readonly failed_twice: boolean;
   /** False while the entry is taken out of the heaps by `pop`. */
   queued: "ready" | "delayed" | false;
 }
@@ -70,10 +70,6 @@ function dueSince({ created_at, not_before }: Waiting): Instant {
 
 function waitsLonger(a: Waiting, b: Waiting): boolean {
   return dueSince(a) < dueSince(b);
-}
-
-export function hasFailedTwice(task: OpenTask): boolean {
-  return task.attempts.length >= 2 && avoidingOf(task) !== undefined;
 }
 
 /** The tasks of a circuit whose delay or backoff is over. */
@@ -164,12 +160,12 @@ export class WaitingQueue {
       not_before,
       deadline,
       queued_at: avoiding?.queued_at ?? created_at,
+      doubted: avoiding?.doubted === true,
       group: avoiding?.key ? this.#enterRetries(lane, avoiding.key) : undefined,
       tried_by,
-      failed_twice: hasFailedTwice(task),
       queued: false,
     };
-    if (!entry.failed_twice) lane.promising++;
+    if (!entry.doubted) lane.promising++;
     this.#waiting.set(task_id, entry);
     this.by_circuit.add(circuit, 1);
     const by_age = this.#by_age.get(circuit) ?? new Heap(waitsLonger);
@@ -209,7 +205,7 @@ export class WaitingQueue {
     if (this.by_circuit.get(circuit) === 0) this.#lanes.delete(circuit);
     this.#trimAges(circuit);
     if (entry.queued === "delayed") this.#countDelayed(entry, -1);
-    if (!entry.failed_twice) lane.promising--;
+    if (!entry.doubted) lane.promising--;
     if (!entry.queued) return;
     this.#stale++;
     if (this.#stale > this.#waiting.size + STALE_MAX) this.#clean();
@@ -247,14 +243,14 @@ export class WaitingQueue {
     return due;
   }
 
-  /** Takes out the first due task of a circuit that the worker can take. `restore` puts it back. */
-  pop(circuit: string, now: Instant, worker: WorkerRecord): Waiting | undefined {
+  /** Takes out the first due task of a circuit that the worker can take, with or without `doubted` ones. `restore` puts it back. */
+  pop(circuit: string, now: Instant, worker: WorkerRecord, doubted = true): Waiting | undefined {
     this.#promote(now);
     const lanes = this.#lanes.get(circuit);
     if (lanes === undefined || this.paused.has(circuit)) return undefined;
     const met = lanes.metBy(worker);
     for (;;) {
-      const first = this.#first(circuit, lanes, met, worker);
+      const first = this.#first(circuit, lanes, met, { worker, doubted, rules: this.#rules });
       if (first === undefined) return undefined;
       (first.group ?? first.lane).ready.pop();
       first.queued = false;
@@ -264,12 +260,7 @@ export class WaitingQueue {
     }
   }
 
-  #first(
-    circuit: string,
-    lanes: Lanes<Waiting>,
-    met: readonly string[],
-    worker: WorkerRecord,
-  ): Waiting | undefined {
+  #first(circuit: string, lanes: Lanes<Waiting>, met: readonly string[], asker: Asker): Waiting | undefined {
     const fleet = this.#fleet;
     for (const tenant of lanes.line) {
       let first: Waiting | undefined;
@@ -277,8 +268,8 @@ export class WaitingQueue {
         const lane = lanes.lane(needs, tenant);
         if (lane === undefined) continue;
         const retry = lane.retries?.first(
-          worker,
-          fleet.revision,
+          asker,
+          fleet.revision + asker.rules,
           () => fleet.rivals(circuit, needs),
           this.#topOf,
         );
@@ -323,8 +314,8 @@ export class WaitingQueue {
         tasks.add(circuit, lane.promising);
       }
     }
-    this.#eachFallenDue(now, ({ circuit, lane, failed_twice }) => {
-      if (!failed_twice && served.has(lane)) tasks.add(circuit, 1);
+    this.#eachFallenDue(now, ({ circuit, lane, doubted }) => {
+      if (!doubted && served.has(lane)) tasks.add(circuit, 1);
     });
     return tasks;
   }
@@ -372,9 +363,9 @@ export class WaitingQueue {
     else lane.retries?.push(group, entry);
   }
 
-  #countDelayed({ circuit, lane, failed_twice }: Waiting, more: 1 | -1): void {
+  #countDelayed({ circuit, lane, doubted }: Waiting, more: 1 | -1): void {
     this.#delayed_by_circuit.add(circuit, more);
-    if (!failed_twice) lane.promising -= more;
+    if (!doubted) lane.promising -= more;
   }
 
   /** Number of entries in memory, including stale ones. */

@@ -19,7 +19,15 @@ import type {
   Table,
   TaskSearch,
 } from "../record-store.ts";
-import type { EndedEntry, EndedStatus, ImportRecord, Instant, MetaRecord, TaskRecord } from "../records.ts";
+import type {
+  EndedEntry,
+  EndedStatus,
+  ImportRecord,
+  Instant,
+  MetaRecord,
+  Streaks,
+  TaskRecord,
+} from "../records.ts";
 import { RULE } from "../rules.ts";
 import { FairShare, type Round } from "../scheduling/fair-share.ts";
 import { hasEnded, isQueued } from "../task-status.ts";
@@ -73,6 +81,8 @@ export class State {
   /** The replica that was elected last. */
   leader: string | undefined;
   imported: ImportRecord | undefined;
+  /** The tasks that have failed in a row on any worker. */
+  streaks: Streaks;
   /** Ended tasks in the order in which they ended, so that the oldest can be deleted first. */
   readonly ended: BucketQueue<EndedEntry>;
   onTaskEnded: ((task_id: string) => void) | undefined;
@@ -108,6 +118,7 @@ export class State {
     this.#rules = meta.rules ?? 1;
     this.#last_sequence = meta.last_sequence ?? 0;
     this.imported = meta.imported;
+    this.streaks = meta.streaks ?? [];
     this.erasures = new Erasures(meta);
     this.ended = new BucketQueue(bucketsOf(this, "ended"), meta.ended ?? NO_RING);
     this.#shares = new FairShare(meta.shares ?? {});
@@ -456,6 +467,7 @@ export class State {
       tasks_ended: { completed, failed, cancelled, expired } satisfies Record<EndedStatus, number>,
       ...beside,
       ...this.tasks.queue.stored,
+      ...(this.streaks.length === 0 ? {} : { streaks: this.streaks }),
       ...this.erasures.stored,
       ...this.graphs.stored,
       last_sequence: this.#last_sequence,

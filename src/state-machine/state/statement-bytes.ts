@@ -35,8 +35,8 @@ function signalBytes(public_inputs: TaskRecord["public_inputs"]): number {
 }
 
 /** Memory of a task's attempts and of the workers that it avoids, if it has more than one attempt. A day of faults leaves up to 80 kB. */
-export function attemptBytes({ attempts, avoids }: TaskRecord, rules: number): number {
+export function attemptBytes({ attempts, avoids, failing }: TaskRecord, rules: number): number {
   if (attempts.length <= 1 || rules < RULE.countsAttemptBytes) return 0;
-  const listed = FAILED_WORKER_BYTES * (avoids?.workers.length ?? 0);
+  const listed = FAILED_WORKER_BYTES * ((failing ?? avoids)?.workers.length ?? 0);
   return attempts.reduce((bytes, { error = "" }) => bytes + ATTEMPT_BYTES + error.length, listed);
 }

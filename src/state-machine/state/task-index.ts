@@ -24,7 +24,7 @@ export class TaskIndex {
   readonly imported = new Deadlines();
   /** The leased tasks that wait behind another proof, by circuit. */
   readonly prefetched = new Map<string, Set<string>>();
-  /** Waiting tasks by the time of their next change: the end of a delay, or of one of the times in `avoids`. */
+  /** Waiting tasks by the time of their next change: the end of a delay, or of one of the times in `failing`. */
   readonly scheduled = new Deadlines();
   /** Open tasks by their deadline. */
   readonly expiries = new Deadlines();

@@ -4,7 +4,8 @@ import type { CompleteLease, LeaseReport } from "../commands.ts";
 import type { LeaseGrant } from "../outcomes.ts";
 import type { AttemptOutcome, AttemptRecord, Instant, TaskRecord, WorkerRecord } from "../records.ts";
 import { RULE } from "../rules.ts";
-import { avoidanceAt } from "../scheduling/avoidance.ts";
+import { failingAt } from "../scheduling/avoidance.ts";
+import { avoidanceAt } from "../scheduling/legacy/avoidance.ts";
 import { shortened } from "../shortened.ts";
 import { isLeased } from "../task-status.ts";
 import type { LeaseView } from "../views.ts";
@@ -236,6 +237,7 @@ export function resume({ task, attempt }: LeaseView, now: Instant): TaskRecord {
     started_at: open.granted_at,
     worker_id: open.worker_id,
     losses: task.losses - 1,
+    ...(task.failing && { failing: { ...task.failing, failures: Math.max(0, task.failing.failures - 1) } }),
     attempts: [...task.attempts.filter((other) => other !== attempt), { started_at: now, ...open }],
   };
 }
@@ -246,7 +248,11 @@ export interface AttemptEnd {
   readonly final?: boolean;
   /** The failure spends no attempt, and no worker gets the task for `delay_ms`. */
   readonly uncounted?:
-    | { readonly cause: NonNullable<AttemptRecord["cause"]>; readonly delay_ms: number }
+    | {
+        readonly cause: NonNullable<AttemptRecord["cause"]>;
+        readonly delay_ms: number;
+        readonly excused?: true;
+      }
     | undefined;
 }
 
@@ -271,6 +277,7 @@ export function endAttempt(task: TaskRecord, end: AttemptEnd, moment: Moment): T
       outcome: end.outcome,
       ...(error === undefined ? {} : { error }),
       ...(cause && { cause }),
+      ...(end.uncounted?.excused && { excused: true as const }),
     },
   ];
   const attempts_spent = task.attempts_spent + (SPENDING.has(end.outcome) && !cause ? 1 : 0);
@@ -357,9 +364,14 @@ function hash(text: string): number {
   return (h ^ (h >>> 16)) >>> 0;
 }
 
-/** Makes a waiting task pending, and removes the times in its `avoids` that have passed. */
+/** Makes a waiting task pending, and removes the times of its failures that have passed. */
 export function endDelay(task: TaskRecord, now: Instant): TaskRecord {
-  return { ...task, status: "pending", ...(task.avoids && { avoids: avoidanceAt(task.avoids, now) }) };
+  return {
+    ...task,
+    status: "pending",
+    ...(task.failing && { failing: failingAt(task.failing, now) }),
+    ...(task.avoids && { avoids: avoidanceAt(task.avoids, now) }),
+  };
 }
 
 export function cancel(task: TaskRecord, moment: Moment): TaskRecord {
@@ -387,6 +399,7 @@ export function retry(task: TaskRecord, now: Instant): TaskRecord {
     completed_at: _c,
     ended_index: _i,
     avoids: _a,
+    failing: _f,
     deadline,
     ...rest
   } = task;

@@ -117,8 +117,10 @@ export class WorkerCapacity {
   }
 
   rivals(circuit: string, needs: string): Rivals {
+    let online: readonly WorkerRecord[] | undefined;
     let working: readonly WorkerRecord[] | undefined;
     return {
+      online: () => (online ??= [...this.serving(circuit, needs)]),
       working: () => (working ??= [...this.serving(circuit, needs)].filter(isWorking)),
       isIdle: (worker) => this.idleSlots(worker) > 0,
     };
@@ -217,6 +219,8 @@ export class WorkerCapacity {
 function isSameRival(before: WorkerRecord | undefined, after: WorkerRecord | undefined): boolean {
   if (before === undefined || after === undefined) return before === after;
   return (
+    before.state === after.state &&
+    before.draining === after.draining &&
     isWorking(before) === isWorking(after) &&
     before.recovered_at === after.recovered_at &&
     (before.failures === undefined) === (after.failures === undefined) &&

@@ -91,7 +91,10 @@ export const stateMachine: readonly Mutation[] = [
     file: "src/state-machine/apply/worker-pauses.ts",
     before: "if (now < worker.paused_until) return 0;",
     after: "if (now < worker.paused_until) return free;",
-    killer: test("test/state-machine/worker-pauses.test.ts", "gets a few tasks a minute, not thousands"),
+    killer: test(
+      "test/state-machine/rules-9/worker-pauses.test.ts",
+      "gets a few tasks a minute, not thousands",
+    ),
   },
   {
     id: "pause-stays",
@@ -100,7 +103,7 @@ export const stateMachine: readonly Mutation[] = [
     before: "if (worker?.failures === undefined) return;",
     after: "if (worker?.failures === undefined || worker.paused_until !== undefined) return;",
     killer: test(
-      "test/state-machine/worker-pauses.test.ts",
+      "test/state-machine/rules-9/worker-pauses.test.ts",
       "gets tasks as usual after one accepted proof or a restart",
     ),
   },
@@ -269,19 +272,19 @@ export const stateMachine: readonly Mutation[] = [
   {
     id: "same-worker-again",
     fault: "a failed task goes back to the worker that failed it, while others are free",
-    file: "src/state-machine/scheduling/avoidance.ts",
+    file: "src/state-machine/scheduling/legacy/avoidance.ts",
     before: 'if (this.awaits === "" || place === 0) return undefined;',
     after: "if (place >= 0) return undefined;",
-    killer: test("test/state-machine/retries.test.ts", "goes to another worker that could take it"),
+    killer: test("test/state-machine/rules-9/retries.test.ts", "goes to another worker that could take it"),
   },
   {
     id: "broken-worker-ends-tasks",
     fault: "a broken worker ends tasks that another worker could prove, while that one is busy",
-    file: "src/state-machine/apply/failures.ts",
+    file: "src/state-machine/legacy/failures.ts",
     before: "task.attempts_spent + 1 === task.max_attempts",
     after: "task.attempts_spent === task.max_attempts",
     killer: test(
-      "test/state-machine/retries.test.ts",
+      "test/state-machine/rules-9/retries.test.ts",
       "waits for the other one, so that a broken worker cannot end the task",
     ),
   },
@@ -292,7 +295,7 @@ export const stateMachine: readonly Mutation[] = [
     before: "this.#earlier(first, this.#top(lane.ready))",
     after: "lane.retries ? first : this.#earlier(first, this.#top(lane.ready))",
     killer: test(
-      "test/state-machine/retries.test.ts",
+      "test/state-machine/rules-9/retries.test.ts",
       "does not delay new tasks, also if there are hundreds like it",
     ),
   },

@@ -1,10 +1,10 @@
 /** Faults of machines spend no attempts, send a task to other workers, and end it only after a long time. */
 import { describe, expect, test, vi } from "vitest";
-import { AVOIDANCE_BYTES_MAX, FAULT_WAIT_MS_DEFAULT } from "../../src/state-machine/apply/failures.ts";
-import type { FailLease, TaskView } from "../../src/state-machine/index.ts";
-import { Avoided } from "../../src/state-machine/scheduling/avoidance.ts";
-import { CHANGED_STATEMENT_BYTES } from "../../src/state-machine/state/statement-bytes.ts";
-import { Machine } from "./machine.ts";
+import type { FailLease, TaskView } from "../../../src/state-machine/index.ts";
+import { AVOIDANCE_BYTES_MAX, FAULT_WAIT_MS_DEFAULT } from "../../../src/state-machine/legacy/failures.ts";
+import { AvoidedByRules9 as Avoided } from "../../../src/state-machine/scheduling/legacy/avoidance.ts";
+import { CHANGED_STATEMENT_BYTES } from "../../../src/state-machine/state/statement-bytes.ts";
+import { MachineOfRules9 as Machine } from "../machine.ts";
 
 const MINUTE = 60_000;
 const HOUR = 60 * MINUTE;

@@ -1,7 +1,7 @@
 /** Which worker gets a task that has failed. */
 import { beforeEach, describe, expect, test } from "vitest";
-import { AWAITS_IDLE_MS } from "../../src/state-machine/apply/failures.ts";
-import { Machine } from "./machine.ts";
+import { AWAITS_IDLE_MS } from "../../../src/state-machine/legacy/failures.ts";
+import { MachineOfRules9 as Machine } from "../machine.ts";
 
 describe("a retry", () => {
   function failed(others: (machine: Machine) => void): Machine {

@@ -1,8 +1,8 @@
 /** Workers that fail all tasks, and tasks that fail on all workers. */
 import { describe, expect, test } from "vitest";
-import { PAUSE_MAX_MS } from "../../src/state-machine/apply/worker-pauses.ts";
-import type { QueryAnswers } from "../../src/state-machine/index.ts";
-import { Machine } from "./machine.ts";
+import { PAUSE_MAX_MS } from "../../../src/state-machine/apply/worker-pauses.ts";
+import type { QueryAnswers } from "../../../src/state-machine/index.ts";
+import { MachineOfRules9 as Machine } from "../machine.ts";
 
 const MINUTE_MS = 60_000;
 

@@ -1,0 +1,190 @@
+/**
+ * What a failure means by rules 9. Only the task's own failures spend attempts. After any failure the task avoids that worker
+ * (`scheduling/legacy/avoidance.ts`). Faults of machines end a task only after a long time, and only if all its workers have tried it.
+ */
+
+import type {
+  AttemptRecord,
+  Avoidance,
+  FailedWorker,
+  Instant,
+  TaskRecord,
+  WorkerRecord,
+} from "../records.ts";
+import { avoidanceAt, TURN, turnOf } from "../scheduling/legacy/avoidance.ts";
+import { needsOf } from "../scheduling/needs.ts";
+import type { State } from "../state/state.ts";
+import { backoff, spends, taskEnd } from "../state/task-lifecycle.ts";
+
+export const FAULT_WAIT_MS_DEFAULT = 24 * 3_600_000;
+/** An idle worker that has not asked for the task within this time is probably gone. */
+export const AWAITS_IDLE_MS = 10_000;
+/** A worker may take a task again after this multiple of its last attempt, so the task takes at most a tenth of its time. */
+const REST_FACTOR = 9;
+/** The number of failed workers that a task remembers. */
+const FAILED_WORKERS_MAX = 128;
+/**
+ * Bounds the lists of failed workers of all waiting tasks. A whole backlog can fail on a whole fleet, and the report of a
+ * failure cannot be refused.
+ */
+export const AVOIDANCE_BYTES_MAX = 16_000_000;
+
+interface Fault {
+  /** The machine has too little memory, which neither a restart nor a proof of another task changes. */
+  readonly lacks_memory?: boolean;
+  readonly fault_wait_ms?: number | undefined;
+}
+
+/** Decides which workers a task avoids, or ends it. @param task is pending again, because its last `attempt` has failed */
+export function afterFailureByRules9(
+  state: State,
+  task: TaskRecord,
+  attempt: AttemptRecord,
+  fault: Fault,
+): TaskRecord {
+  const { now } = state;
+  const { task_id, circuit, avoids: before, deadline, not_before = now } = task;
+  const { worker_id, cause } = attempt;
+  const serving = [...state.capacity.serving(circuit, needsOf(task))];
+  const again = before?.workers.some((one) => one.worker_id === worker_id) === true;
+  const first_fault_at = before?.first_fault_at ?? (cause && now);
+  const { fault_wait_ms = FAULT_WAIT_MS_DEFAULT } = fault;
+  const overdue = first_fault_at !== undefined && now >= first_fault_at + fault_wait_ms;
+  // A worker may have been repaired since it failed, so all try the task once more when the wait is over.
+  const round = before?.last_round ? "goes-on" : overdue ? "begins" : "begins-with-a-repeat";
+  // Half of the time until a deadline is left to the workers that have failed.
+  const latest = deadline === undefined ? Number.POSITIVE_INFINITY : Math.floor((now + deadline) / 2);
+  const repeats = again && cause !== undefined;
+  const backoff_until = repeats ? now + backoff(task_id, task.grants) : (before?.backoff_until ?? now);
+  // In the last round, a paused worker must get the chance to pull the task before those that have tried it.
+  const yields_until = overdue ? backoff_until + 2 * PAUSE_MAX_MS : now;
+  const rest_until = repeats
+    ? Math.min(Math.max(yields_until, now + restMs(task, attempt, now)), latest)
+    : now;
+  const workers = failedWorkers(
+    before?.workers ?? [],
+    state.workers.get(worker_id),
+    { cause: fault.lacks_memory ? undefined : cause, round, rest_until },
+    serving,
+  );
+  if (
+    cause &&
+    overdue &&
+    before?.first_fault_at !== undefined &&
+    allHaveTried(workers, serving, first_fault_at + fault_wait_ms)
+  ) {
+    const error = `no-capable-worker: the task has failed on all its workers since ${new Date(first_fault_at).toISOString()}; the last fault, on ${worker_id}: ${attempt.error}`;
+    const { not_before: _, avoids: _a, ...rest } = task;
+    return { ...rest, status: "failed", ...taskEnd(state), worker_id, error };
+  }
+
+  const is_last = task.attempts_spent > 0 && task.attempts_spent + 1 === task.max_attempts;
+  const awaits_busy = cause === "machine" || before?.awaits === "busy" || overdue;
+  const awaits = is_last ? "trusted" : awaits_busy ? "busy" : "idle";
+  const awaits_until = awaits === "idle" ? Math.max(not_before, backoff_until) + AWAITS_IDLE_MS : latest;
+  // Such a task goes to the end of the queue, because the workers that it forgets would try it before all others again.
+  const forgets = workers.length > 1 && state.tasks.queue.retry_bytes >= AVOIDANCE_BYTES_MAX;
+  const queued_at = repeats || forgets ? Math.max(now, backoff_until) : before?.queued_at;
+  const avoids: Avoidance = {
+    workers: forgets ? workers.filter((one) => one.worker_id === worker_id) : workers,
+    backoff_until,
+    awaits,
+    ...(Number.isFinite(awaits_until) && { awaits_until }),
+    ...(first_fault_at !== undefined && { first_fault_at }),
+    ...(overdue && { last_round: true }),
+    ...(queued_at !== undefined && { queued_at }),
+  };
+  return { ...task, avoids: avoidanceAt(avoids, now) };
+}
+
+/**
+ * Returns how long the worker must leave the task alone. Its second attempt follows the first without a rest, so the rest
+ * after the second is doubled.
+ */
+function restMs({ attempts }: TaskRecord, attempt: AttemptRecord, now: Instant): number {
+  // The task was only prefetched, so the worker has spent this time on other proofs.
+  if (attempt.phase === "waiting") return 0;
+  const tries = attempts.filter((one) => one.worker_id === attempt.worker_id && spends(one)).length;
+  const tried_ms = now - (attempt.proving_at ?? attempt.granted_at);
+  return (tries <= 2 ? 2 : 1) * REST_FACTOR * tried_ms;
+}
+
+interface Failure {
+  /** Undefined if a recovery of the worker would not help. */
+  readonly cause: FailedWorker["cause"];
+  readonly round: "goes-on" | "begins" | "begins-with-a-repeat";
+  readonly rest_until: Instant;
+}
+
+/** Adds the worker to those on which the task has failed. Its recovery earns it an early turn only once. */
+function failedWorkers(
+  before: readonly FailedWorker[],
+  worker: WorkerRecord | undefined,
+  { cause, round, rest_until }: Failure,
+  serving: readonly WorkerRecord[],
+): readonly FailedWorker[] {
+  if (worker === undefined) return before;
+  const { worker_id, recovered_at = 0 } = worker;
+  const own = before.find((one) => one.worker_id === worker_id);
+  const may_recover = cause !== undefined && (own === undefined || own.recovered_at === recovered_at);
+  let others = before.filter((one) => one !== own);
+  const begins =
+    round === "begins" || (round === "begins-with-a-repeat" && turnOf(own, worker) === TURN.latest);
+  if (begins) others = others.map((one) => ({ ...one, earlier: true }));
+  if (others.length >= FAILED_WORKERS_MAX) {
+    const online = new Set(serving.map((one) => one.worker_id));
+    others = others.filter((one) => online.has(one.worker_id)).slice(0, FAILED_WORKERS_MAX - 1);
+  }
+  const failed = { worker_id, rest_until, ...(cause && { cause }), ...(may_recover && { recovered_at }) };
+  return [...others, failed].sort((a, b) => (a.worker_id < b.worker_id ? -1 : 1));
+}
+
+/**
+ * Tells whether every worker has had its turn. Workers that registered after the wait do not count, because machines with ever
+ * new ids would keep the task open forever.
+ */
+function allHaveTried(
+  failed: readonly FailedWorker[],
+  serving: readonly WorkerRecord[],
+  wait_end: Instant,
+): boolean {
+  const by_id = new Map(failed.map((one) => [one.worker_id, one]));
+  const counted = serving.filter(({ first_registered_at = 0 }) => first_registered_at <= wait_end);
+  const awaited = counted.filter((worker) => turnOf(by_id.get(worker.worker_id), worker) !== TURN.latest);
+  // The task cannot remember more workers.
+  return awaited.length <= Math.max(0, counted.length - FAILED_WORKERS_MAX);
+}
+
+/** The pause where the task is the likelier cause. It only limits the rate of failures. */
+const SHORT_PAUSE_MS = 1_000;
+const PAUSE_MAX_MS = 60_000;
+
+/** Every tenth failure adds a second. */
+function pauseMs(failures: number, most_ms: number): number {
+  return Math.min(most_ms, 1_000 * Math.floor(failures / 10));
+}
+
+/** Counts a failure of the worker, and pauses it. @param task as it was before the attempt ended */
+export function recordFailureByRules9(
+  state: State,
+  task: TaskRecord,
+  attempt: AttemptRecord,
+  fault: Fault,
+): void {
+  const worker = state.workers.get(attempt.worker_id);
+  if (worker === undefined) return;
+  const { failures: before = 0 } = worker;
+  const suspect = suspectsMachine(task, attempt, fault);
+  const most_ms = suspect ? PAUSE_MAX_MS : SHORT_PAUSE_MS;
+  const failures = suspect || pauseMs(before, most_ms) < most_ms ? before + 1 : before;
+  const pause_ms = pauseMs(failures, most_ms);
+  const next = { ...worker, failures, ...(pause_ms > 0 && { paused_until: state.now + pause_ms }) };
+  // Only a longer pause than the last one is an event.
+  if (pause_ms > pauseMs(before, most_ms)) state.workers.put(next);
+  else state.workers.putSilently(next);
+}
+
+/** A task that is too large, that cannot be downloaded, or that has failed by its own fault before says little about the machine. */
+function suspectsMachine(before: TaskRecord, { cause }: AttemptRecord, { lacks_memory }: Fault): boolean {
+  return cause === undefined ? before.attempts_spent === 0 : cause === "machine" && !lacks_memory;
+}
