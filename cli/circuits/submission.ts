@@ -1,16 +1,16 @@
 import { ExactNumber } from "../../src/proofs/exact-numbers.ts";
 
 /** Tells the field `files` of a request from a circuit's signal with the same name. */
-function namesFiles({ files }: { readonly files?: unknown }): boolean {
+export function namesFiles({ files }: { readonly files?: unknown }): boolean {
   return Object.values(files ?? {}).some((file) => file?.file_id !== undefined || file?.url !== undefined);
 }
 
 /** Tells the field `sealed` of a request from a circuit's signal with the same name. */
 export function isSealed({ sealed }: { readonly sealed?: unknown }): boolean {
-  return typeof Object(sealed).envelope === "string";
+  return typeof (Object(sealed).envelope ?? Object(sealed).Envelope) === "string";
 }
 
-function namesParents({ after }: { readonly after?: unknown }): boolean {
+export function namesParents({ after }: { readonly after?: unknown }): boolean {
   return Object.values(after ?? {}).some((id) => /^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$/i.test(id));
 }
 

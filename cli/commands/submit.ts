@@ -4,13 +4,14 @@ import type { Command } from "commander";
 import { UsageProblem } from "../../process/problem.ts";
 import { stateRootOf } from "../directories.ts";
 import { required, type TargetFlags, withTarget, withTimeout } from "../flags.ts";
-import { checkBareInput } from "../submit/bare-input.ts";
+import { checkInput } from "../submit/bare-input.ts";
 import { readInput } from "../submit/input.ts";
+import { examineInputFile } from "../submit/input-file.ts";
 import { requestBody, type TaskFlags, withTaskFlags } from "../submit/request.ts";
 import { type SealFlags, sealingOf, uploadSealed, withSealFlags } from "../submit/sealing.ts";
 import { uploadAll } from "../transfers.ts";
 import { printJson } from "./output.ts";
-import { clientFor, orProblem, type Target } from "./target.ts";
+import { clientFor, orProblem, type Target, warnOnce } from "./target.ts";
 import { follow, waitingClient } from "./watch.ts";
 
 export interface SubmitOptions extends Target, TaskFlags, SealFlags {
@@ -29,7 +30,7 @@ export async function submit(stateRoot: string, options: SubmitOptions): Promise
   const client = waitingClient(options, stateRoot);
   const circuit = await orProblem("The circuit cannot be read", client.circuits.get(options.circuit));
   try {
-    checkBareInput(given, circuit);
+    for (const text of checkInput(given, circuit)) warnOnce(text);
   } catch (error) {
     throw error instanceof SyntaxError ? new UsageProblem(`The input ${error.message}.`) : error;
   }
@@ -38,6 +39,8 @@ export async function submit(stateRoot: string, options: SubmitOptions): Promise
     circuit,
     flags: options,
     sealing,
+    place: options.input,
+    returned: await examineInputFile(options.file?.input, circuit),
     client: clientFor(options, stateRoot),
     upload: (paths) => (sealing ? uploadSealed : uploadAll)(clientFor(options, stateRoot), paths),
   });
@@ -98,7 +101,7 @@ export function submitCommand(command: Command): void {
     )
     .option(
       "--each <file|folder>",
-      "submit each line of a JSONL file, or each file of a folder, and save the results in --out; waits without a limit unless --timeout is given",
+      "submit each line of a JSONL file, each item of a JSON list or each file of a folder, and save the results in --out; waits without a limit unless --timeout is given",
     )
     .option("--out <dir>", "save the result there, as `proof --out` does")
     .option("--no-wait", "do not wait for the proof")

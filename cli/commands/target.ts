@@ -24,6 +24,12 @@ export function urlOf({ url }: Target): string | undefined {
 /** Each warning is shown once, because many inputs can cause the same one. */
 const warned = new Set<string>();
 
+/** @param shown the text with more details than the cluster's */
+export function warnOnce(text: string, shown = text): void {
+  if (!warned.has(text)) warn(shown);
+  warned.add(text);
+}
+
 /** Prints the warnings in answers to POST. In other answers, `warnings` describes a circuit or the cluster, and their commands show it. */
 const fetchAndWarn: typeof fetch = async (url, init) => {
   const response = await fetch(url, init);
@@ -33,10 +39,7 @@ const fetchAndWarn: typeof fetch = async (url, init) => {
       .json()
       .catch(() => undefined);
     const { warnings } = (body ?? {}) as { readonly warnings?: unknown };
-    for (const text of Array.isArray(warnings) ? warnings.map(String) : []) {
-      if (!warned.has(text)) warn(text);
-      warned.add(text);
-    }
+    for (const text of Array.isArray(warnings) ? warnings.map(String) : []) warnOnce(text);
   }
   return response;
 };

@@ -1,22 +1,21 @@
 /**
- * Finds the fields of a request that were written beside the inputs, instead of beside `input`. An `expect` there would go to the
- * prover as one more input, and the proof would be accepted without its condition.
+ * An input is bare, or a request with the inputs in `input`. This finds a mixture of both: a field of the request among the inputs
+ * would go to the prover and check nothing, and an input beside `input` would be dropped.
  */
 import { z } from "zod";
 import type { CircuitAnswer } from "../../src/api/circuits.ts";
-import { registeredSubmission as requestFields, submissionOptions } from "../../src/api/tasks.ts";
+import { OPTION_NAMES } from "../../src/api/task-options.ts";
+import { lettersOf, nearMiss } from "../../src/config/near-miss.ts";
 import { ExactNumber } from "../../src/proofs/exact-numbers.ts";
-import { rootOf } from "../../src/proofs/signal-input.ts";
+import { blankWarnings, rootOf } from "../../src/proofs/signal-input.ts";
 import { factsOf } from "../../src/proofs/systems/catalog.ts";
-import { registeredSubmission } from "../circuits/submission.ts";
-import { warn } from "../commands/output.ts";
+import { isSealed, namesFiles, namesParents, registeredSubmission } from "../circuits/submission.ts";
 
-const FIELDS = Object.keys({ ...submissionOptions.shape, ...requestFields.shape }).filter(
-  (name) => name !== "input",
-);
 const OUTPUT_CONDITIONS = ["sha256", "prefix", "equals"];
 const named = z.array(z.object({ name: z.string() })).catch([]);
-const warned = new Set<string>();
+
+const isObject = (value: unknown): value is object =>
+  typeof value === "object" && value !== null && !Array.isArray(value) && !(value instanceof ExactNumber);
 
 /** The cluster knows all parameters of a Noir program, but only the public signals of other circuits. */
 function knownInputs(circuit: object): readonly string[] {
@@ -29,41 +28,67 @@ function knownInputs(circuit: object): readonly string[] {
 
 /** Tells the field `expect` from a private input of that name: a condition names a public signal or a program's output. */
 function isCondition(value: unknown, system: string, signals: readonly string[]): boolean {
-  if (typeof value !== "object" || value === null || Array.isArray(value) || value instanceof ExactNumber)
-    return false;
+  if (!isObject(value)) return false;
   if (system === "noir") return true;
   const conditions = factsOf(system)?.input === "signals" ? signals : OUTPUT_CONDITIONS;
   return Object.keys(value).some((name) => conditions.includes(rootOf(name)));
 }
 
+/** The option that has this name in another case, as Go writes it. */
+const spelt = (name: string): string | undefined =>
+  OPTION_NAMES.find((option) => lettersOf(option) === lettersOf(name));
+
 const wrapped = (field: string): string => `{"input":{…},"${field}":…}`;
 
-/**
- * Warns once of each field that may be meant as an input, because a circuit can have a private input called `priority`.
- * @param place names one of many inputs
- * @throws {SyntaxError} if a field cannot be meant so. The message continues a sentence like "The input …".
- */
-export function checkBareInput(given: object, circuit: CircuitAnswer, place?: string): void {
-  if (circuit.source === "built-in") return;
-  const { input } = registeredSubmission(given);
+function checkRequest(given: object, circuit: string): void {
+  // An item of a batch names its circuit.
+  const [other] =
+    Object.entries(given).find(
+      ([name, value]) =>
+        !OPTION_NAMES.includes(name) && value !== null && !(name === "circuit" && value === circuit),
+    ) ?? [];
+  if (other === undefined) return;
+  const field = ["input", "sealed", "files", "after"].find((name) => name in given) ?? "input";
+  const meant = nearMiss(other, OPTION_NAMES);
+  const inputs = field === "input" ? `{"input":{"${other}":…,"input":…}}` : wrapped(field);
+  const otherwise =
+    meant === undefined ? "If it is not, leave it out" : `If it is the option, call it ${meant}`;
+  throw new SyntaxError(
+    `has ${other} beside ${field}, where it would be dropped. If it is an input, write ${inputs}. ${otherwise}`,
+  );
+}
+
+/** A circuit can have a private input called `priority`, so only a field that cannot be meant as an input is refused. */
+function checkBare(given: object, system: string, known: readonly string[]): readonly string[] {
   const names = Object.keys(given);
-  if (input !== given) {
-    if (names.includes("input") || names.every((name) => FIELDS.includes(name))) return;
-    const field = ["sealed", "files", "after"].find((name) => names.includes(name)) ?? "files";
-    throw new SyntaxError(`has ${field} beside its inputs, which would not be sent. Write ${wrapped(field)}`);
-  }
-  const suspects = FIELDS.filter((name) => names.includes(name));
-  if (suspects.length === 0) return;
-  const known = knownInputs(circuit);
-  for (const name of suspects) {
-    if (known.includes(name)) continue;
-    if (name === "expect" && isCondition(Object(given).expect, circuit.system ?? "", known))
-      throw new SyntaxError(
-        `has expect among its inputs, where it would check nothing. Write ${wrapped(name)}`,
-      );
-    if (warned.has(name)) continue;
-    warned.add(name);
-    const where = place === undefined ? "" : `In ${place}, and perhaps in later inputs, `;
-    warn(`${where}${name} is sent as a part of the input. If you mean the option, write ${wrapped(name)}.`);
-  }
+  return Object.entries(given).flatMap(([name, value]) => {
+    const meant = nearMiss(name, OPTION_NAMES);
+    if (meant === undefined || known.includes(name)) return [];
+    const field = { [meant]: value };
+    const isOption =
+      (meant === "expect" && isCondition(value, system, known)) ||
+      (meant === "input" && name !== meant && isObject(value) && names.length > 1 && names.every(spelt)) ||
+      namesFiles(field) ||
+      namesParents(field) ||
+      isSealed(field);
+    const form = meant === "input" ? '{"input":{…}}' : wrapped(meant);
+    if (isOption)
+      throw new SyntaxError(`has ${name} among its inputs, where it would have no effect. Write ${form}`);
+    if (meant === "input" ? !isObject(value) : spelt(name) === undefined) return [];
+    return [`${name} is sent as a part of the input. If you mean the option, write ${form}.`];
+  });
+}
+
+/**
+ * Returns warnings. It finds blank signals too, because the router knows no lines, and cannot read a sealed input.
+ * @throws {SyntaxError} whose message continues a sentence like "The input …"
+ */
+export function checkInput(given: object, circuit: CircuitAnswer): readonly string[] {
+  if (circuit.source === "built-in") return [];
+  const { system = "" } = circuit;
+  const { input } = registeredSubmission(given);
+  const blanks = factsOf(system)?.input === "signals" ? blankWarnings(input, circuit.signals) : [];
+  if (input !== given) checkRequest(given, circuit.name);
+  const mayBeMixed = input === given && Object.keys(given).some((name) => nearMiss(name, OPTION_NAMES));
+  return mayBeMixed ? [...checkBare(given, system, knownInputs(circuit)), ...blanks] : blanks;
 }

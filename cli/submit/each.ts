@@ -3,6 +3,7 @@
  * others again, to which the cluster answers with the tasks that it has. Sealed tasks are found in the journal instead.
  */
 
+import { worded } from "../../process/installation.ts";
 import { Problem } from "../../process/problem.ts";
 import type { CircuitAnswer } from "../../src/api/circuits.ts";
 import { headline } from "../../src/api/headline.ts";
@@ -11,13 +12,14 @@ import { pause } from "../../src/client/channel.ts";
 import { type Client, ClientError, type FileProgress, type StoredFile } from "../../src/client/index.ts";
 import type { SealedFile, Sealing } from "../../src/client/sealed.ts";
 import { hasEnded } from "../../src/state-machine/task-status.ts";
-import { print, printJson } from "../commands/output.ts";
+import { print, printJson, shellWord } from "../commands/output.ts";
 import { clientFor, explained, orProblem, type Target } from "../commands/target.ts";
 import { errorWithCause } from "../commands/task-error.ts";
 import { missingWorker, WORKER_MISSING_MS } from "../commands/watch.ts";
 import { megabytes, withProgress } from "../progress.ts";
 import type { NamedPaths } from "../transfers.ts";
 import { noteUpload } from "../uploads.ts";
+import { examineInputFile } from "./input-file.ts";
 import { INPUT_REFUSALS, Journal, type Sent } from "./journal.ts";
 import { type Input, type Plan, planRun } from "./plan.ts";
 import { progressBar } from "./progress-bar.ts";
@@ -28,7 +30,7 @@ import { type SealFlags, sealFiles, sealingOf } from "./sealing.ts";
 
 export interface EachOptions extends Target, TaskFlags, SealFlags {
   readonly circuit: string;
-  /** A file with one input on each line, or a folder. */
+  /** A file with one input on each line, a JSON list, or a folder. */
   readonly each: string;
   /** The folder for the results is required with `wait`. */
   readonly out?: string;
@@ -53,12 +55,15 @@ interface RunParts {
   readonly plan: Plan;
   readonly flags: TaskFlags & SealFlags;
   readonly sealing: Sealing | undefined;
+  readonly returned: unknown;
   readonly journal: Journal | undefined;
   readonly signal: AbortSignal;
 }
 
 /** So many submissions are enough for the leader to write several together. */
 const SUBMISSIONS_AT_ONCE = 8;
+const SIGNALS = ["SIGINT", "SIGTERM"] as const;
+const GOES_ON = "The submitted tasks go on, and the same command continues the run.";
 const PAUSE_MS = { first_ms: 250, max_ms: 10_000 };
 
 /** Has at most `limit` calls under way, and yields each result as it comes. */
@@ -176,7 +181,7 @@ class Run {
   /** Returns the id of the task, or undefined if the input is refused. */
   async #submit({ given, ...input }: Input): Promise<string | undefined> {
     try {
-      const task_id = await this.#taskOf(given, input.digest);
+      const task_id = await this.#taskOf({ given, ...input });
       const sharing = this.#awaited.get(task_id) ?? [];
       sharing.push(input);
       this.#awaited.set(task_id, sharing);
@@ -190,8 +195,8 @@ class Run {
     }
   }
 
-  async #taskOf(given: object, digest: string): Promise<string> {
-    const { client, circuit, flags, sealing, journal, signal } = this.#parts;
+  async #taskOf({ given, digest, place }: Input): Promise<string> {
+    const { client, circuit, flags, sealing, returned, journal, signal } = this.#parts;
     const options = { signal, retry_for_ms: 0 };
     const prepare = async (): Promise<Sent> => ({
       body: await requestBody(given, {
@@ -199,6 +204,8 @@ class Run {
         circuit,
         flags,
         sealing,
+        place,
+        returned,
         upload: (paths) => this.#hold(paths),
       }),
       idempotency_key: crypto.randomUUID(),
@@ -289,6 +296,11 @@ function summarize(
   else print(`${saved + succeeded} of ${total} inputs are submitted${before}.`);
 }
 
+function cancelAdvice({ circuit, tag: [tag] = [] }: EachOptions): string {
+  const [which, flag] = tag === undefined ? ["", ""] : [" with this tag", ` --tag ${shellWord(tag)}`];
+  return `To cancel all tasks of the circuit${which}: npm run troika -- cancel --circuit ${shellWord(circuit)}${flag}`;
+}
+
 export async function submitEach(stateRoot: string, options: EachOptions): Promise<void> {
   const { each, file, out, wait, timeout_ms } = options;
   const client = clientFor(options, stateRoot);
@@ -302,23 +314,43 @@ export async function submitEach(stateRoot: string, options: EachOptions): Promi
     planRun({ parents: options.after, each, circuit, file, results }),
   );
   await orProblem("Nothing was submitted", Promise.resolve(results?.create()));
+  const returned = await examineInputFile(file?.input, circuit);
 
   const stop = new AbortController();
   const late = () => stop.abort(new Problem(`The run has not ended after ${Number(timeout_ms) / 1_000} s.`));
   const timer = timeout_ms === undefined ? undefined : setTimeout(late, timeout_ms);
-  const run = new Run({ client, circuit, plan, flags: options, sealing, journal, signal: stop.signal });
+  const run = new Run({
+    client,
+    circuit,
+    plan,
+    flags: options,
+    sealing,
+    returned,
+    journal,
+    signal: stop.signal,
+  });
   const work = withProgress(wait ? "Proving" : "Submitting", (report, note) => {
     run.report = report;
     run.note = note;
     if (!wait || results === undefined) return run.submitAll();
     return run.proveAll(results).finally(adviseOnWaiting(client, circuit, note));
   });
+  // Results and journal survive an end at any moment, so the command says its last words and ends by the signal.
+  const interrupted = (signal: NodeJS.Signals): void => {
+    run.note(`The run was interrupted. ${GOES_ON}`);
+    run.note(worded(cancelAdvice(options)));
+    summarize(plan, run, options);
+    for (const name of SIGNALS) process.off(name, interrupted);
+    process.kill(process.pid, signal);
+  };
+  for (const name of SIGNALS) process.on(name, interrupted);
   try {
     await orProblem("The run has stopped", work);
   } catch (error) {
     if (!(error instanceof Problem)) throw error;
-    throw new Problem(`${error.message}\nThe submitted tasks go on, and the same command continues the run.`);
+    throw new Problem(`${error.message}\n${GOES_ON}`);
   } finally {
+    for (const name of SIGNALS) process.off(name, interrupted);
     clearTimeout(timer);
     stop.abort();
     summarize(plan, run, options);

@@ -1,13 +1,13 @@
-/** The inputs of `submit --each`: the lines of a file, or the files of a folder. Only one is in memory at a time. */
+/** The inputs of `submit --each`: the lines of a file, the items of a JSON list, or the files of a folder. Only one is in memory at a time. */
 import { createReadStream } from "node:fs";
 import { readdir, readFile, stat } from "node:fs/promises";
 import { join } from "node:path";
 import { Problem } from "../../process/problem.ts";
 import { encodingOf } from "../../src/api/json-file.ts";
-import { warn } from "../commands/output.ts";
+import { shellWord, warn } from "../commands/output.ts";
 
 export interface Unparsed {
-  /** The name of its result: the number of the line, or the name of the file without its extension. */
+  /** The name of its result: the number of the line or item, or the name of the file without its extension. */
   readonly name: string;
   /** Names the input in messages, as `inputs.jsonl:7` or as the path of its file. */
   readonly place: string;
@@ -25,30 +25,97 @@ const SKIPPED_SHOWN_MAX = 3;
 const tooLarge = (place: string): Problem =>
   new Problem(`${place} is far larger than the 1 MiB of an input: send large inputs as files, with --file.`);
 
-/** Node's `readline` would also end a line at U+2028, which JSON allows in a string. */
-async function* linesOf(path: string): AsyncGenerator<Unparsed> {
+const LINE_BREAK = /\r\n|\n|\r(?!$)/;
+
+async function* textOf(path: string): AsyncGenerator<string> {
   let decoder: InstanceType<typeof TextDecoder> | undefined;
-  let rest = "";
-  let number = 0;
-  function* take(bytes: Uint8Array | undefined): Generator<Unparsed> {
+  const decode = (bytes: Uint8Array | undefined): string => {
     decoder ??= new TextDecoder(encodingOf(bytes ?? new Uint8Array()), { fatal: true });
     try {
-      rest += decoder.decode(bytes, { stream: bytes !== undefined });
+      return decoder.decode(bytes, { stream: bytes !== undefined });
     } catch {
-      const where = number === 0 ? "" : ` after line ${number}`;
-      throw new Problem(`${path} is neither UTF-8 nor UTF-16${where}: save it as UTF-8.`);
+      throw new Problem(`${path} is neither UTF-8 nor UTF-16: save it as UTF-8.`);
     }
-    // A carriage return at the end may be the first half of a line break.
-    const lines = rest.split(/\r\n|\n|\r(?!$)/);
-    rest = bytes === undefined ? "" : (lines.pop() ?? "");
-    for (const content of lines) {
+  };
+  for await (const bytes of createReadStream(path, { highWaterMark: 2 ** 18 })) yield decode(bytes);
+  yield decode(undefined);
+}
+
+/** Node's `readline` would also end a line at U+2028, which JSON allows in a string. */
+async function* linesOf(path: string): AsyncGenerator<Unparsed> {
+  let rest = "";
+  let number = 0;
+  function* take(lines: readonly string[]): Generator<Unparsed> {
+    for (const line of lines) {
       number++;
+      const content = line.trimEnd().replace(/,$/, "");
       if (/[^\s\0]/.test(content)) yield { name: String(number), place: `${path}:${number}`, content };
     }
+  }
+  for await (const text of textOf(path)) {
+    // A carriage return at the end may be the first half of a line break.
+    const lines = (rest + text).split(LINE_BREAK);
+    rest = lines.pop() ?? "";
+    yield* take(lines);
     if (rest.length > INPUT_BYTES_MAX) throw tooLarge(`${path}:${number + 1}`);
   }
-  for await (const bytes of createReadStream(path, { highWaterMark: 2 ** 18 })) yield* take(bytes);
-  yield* take(undefined);
+  yield* take([rest]);
+}
+
+/** Cuts a JSON list at its commas, because it can be too large to parse at once. Each item is parsed later. */
+async function* itemsOf(path: string): AsyncGenerator<Unparsed> {
+  const at = { level: 0, line: 1, items: 0, in_string: false, escaped: false, closed: false };
+  let content = "";
+  let place = "";
+  let previous = "";
+  for await (const text of textOf(path)) {
+    for (const character of text) {
+      if (character === "\r" || (character === "\n" && previous !== "\r")) at.line++;
+      previous = character;
+      if (content === "" && /[\s\0]/.test(character)) continue;
+      if (at.closed) throw new Problem(`${path}:${at.line} goes on after the end of the list.`);
+      if (at.level === 0) at.level = 1;
+      else if (at.level === 1 && !at.in_string && ",]".includes(character)) {
+        if (content !== "") yield { name: String(++at.items), place, content };
+        content = "";
+        at.closed = character === "]";
+      } else {
+        if (content === "") place = `${path}:${at.line} (item ${at.items + 1})`;
+        content += character;
+        if (!at.in_string) at.level += Number("[{".includes(character)) - Number("]}".includes(character));
+        if (character === '"' && !at.escaped) at.in_string = !at.in_string;
+        at.escaped = character === "\\" && !at.escaped;
+      }
+    }
+    if (content.length > INPUT_BYTES_MAX) throw tooLarge(place);
+  }
+  if (!at.closed)
+    throw new Problem(
+      `The list in ${path} does not end: look for a missing bracket or quote from ${place || "its start"} on.`,
+    );
+}
+
+/** The first line shows the form of the file. One that has no inputs is refused in one sentence, and not line by line. */
+async function inputsIn(path: string): Promise<InputSet> {
+  let start = "";
+  for await (const text of textOf(path)) {
+    start = text.trimStart();
+    if (start !== "") break;
+  }
+  const [first = ""] = start.split(/[\r\n]/, 1);
+  if (first.startsWith("[")) return () => itemsOf(path);
+  if (first.trim() === "{")
+    throw new Problem(
+      `${path} has an input of several lines. Put each on one line, or all into a JSON list.`,
+    );
+  if (!first.startsWith("{") && (/\.[ct]sv$/i.test(path) || /^[^#/{]*[,;\t][^{]*$/.test(first))) {
+    const separator = { ";": "semicolon", "\t": "tab" }[/[,;\t]/.exec(start)?.[0] ?? ""] ?? "comma";
+    const command = `mlr --icsv --ifs ${separator} --ojsonl -S cat ${shellWord(path)} > inputs.jsonl`;
+    throw new Problem(
+      `${path} is a table, and --each takes JSON. Convert it, for example with Miller: ${command}`,
+    );
+  }
+  return () => linesOf(path);
 }
 
 async function filesIn(folder: string): Promise<InputSet> {
@@ -83,6 +150,6 @@ async function filesIn(folder: string): Promise<InputSet> {
 export async function openInputs(path: string): Promise<InputSet> {
   const found = path === "-" ? undefined : await stat(path);
   if (found?.isDirectory()) return filesIn(path);
-  if (found?.isFile()) return () => linesOf(path);
+  if (found?.isFile()) return inputsIn(path);
   throw new Problem("--each reads its inputs twice, so it takes no pipe: save them in a file first.");
 }

@@ -5,6 +5,10 @@ import { parseToml } from "../../process/toml.ts";
 import { parseExactJson } from "../../src/api/json-file.ts";
 import { ExactNumber } from "../../src/proofs/exact-numbers.ts";
 
+const A_LIST = "must be a JSON object, and is a list";
+
+export const isProverToml = (name: string): boolean => /\.toml$/i.test(name);
+
 /** @throws {SyntaxError} whose message continues a sentence like "The input …", and quotes nothing of it */
 export function parseInput(source: Uint8Array | string): object {
   let value: unknown;
@@ -13,14 +17,15 @@ export function parseInput(source: Uint8Array | string): object {
   } catch (error) {
     throw new SyntaxError(`is not valid JSON (${error instanceof Error ? error.message : String(error)})`);
   }
-  if (typeof value !== "object" || value === null || Array.isArray(value) || value instanceof ExactNumber)
+  if (Array.isArray(value)) throw new SyntaxError(A_LIST);
+  if (typeof value !== "object" || value === null || value instanceof ExactNumber)
     throw new SyntaxError("must be a JSON object");
   return value;
 }
 
 /** A TOML file is always a bare input, like Noir's Prover.toml. @throws {SyntaxError} as {@link parseInput} does */
 export function parseInputFile(name: string, source: Uint8Array | string): object {
-  if (!/\.toml$/i.test(name)) return parseInput(source);
+  if (!isProverToml(name)) return parseInput(source);
   try {
     return { input: parseToml(source) };
   } catch (error) {
@@ -48,9 +53,10 @@ export function readInput(argument: string): object {
   } catch (error) {
     if (!(error instanceof SyntaxError)) throw error;
     if (/^@.*\.toml$/is.test(argument)) throw new UsageProblem(`${argument.slice(1)} ${error.message}.`);
-    const advice = /\.(jsonl|ndjson)$/i.test(argument)
-      ? "submit a file with one input on each line with --each and --out"
-      : `use '{"leaves":["0x12"]}', @file, or - for standard input`;
+    const advice =
+      error.message === A_LIST || /\.(jsonl|ndjson|csv)$/i.test(argument)
+        ? "submit a file of many inputs with --each and --out"
+        : `use '{"leaves":["0x12"]}', @file, or - for standard input`;
     throw new UsageProblem(`The input ${error.message}: ${advice}.`);
   }
 }

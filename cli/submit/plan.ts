@@ -5,9 +5,10 @@ import { Problem } from "../../process/problem.ts";
 import type { CircuitAnswer } from "../../src/api/circuits.ts";
 import { canonicalJson, sha256Hex } from "../../src/router/compute/digest.ts";
 import { openSource } from "../circuits/source.ts";
+import { warnOnce } from "../commands/target.ts";
 import { withProgress } from "../progress.ts";
 import type { NamedPaths } from "../transfers.ts";
-import { checkBareInput } from "./bare-input.ts";
+import { checkInput } from "./bare-input.ts";
 import { parseInputFile } from "./input.ts";
 import { openInputs, type Unparsed } from "./input-set.ts";
 import { contentOf } from "./request.ts";
@@ -41,11 +42,24 @@ interface PlanOptions {
 type Finding = Input | "saved" | { readonly mistake: string };
 
 const MISTAKES_SHOWN_MAX = 10;
+const PLACES_SHOWN_MAX = 5;
 
-function adviceFor({ content }: Unparsed, each: string): string {
-  if (typeof content !== "string") return "";
-  if (/^\s*\[/.test(content)) return `. For a list of inputs, use the output of: jq -c '.[]' ${each}`;
-  return content.trim() === "{" ? ". Each input must be on one line" : "";
+/** Each warning is shown once, with the first places that cause it. */
+class PlacedWarnings {
+  readonly #found = new Map<string, { readonly places: string[]; count: number }>();
+
+  add(text: string, place: string): void {
+    const found = this.#found.get(text) ?? { places: [], count: 0 };
+    if (found.count++ < PLACES_SHOWN_MAX) found.places.push(place);
+    if (this.#found.size < MISTAKES_SHOWN_MAX) this.#found.set(text, found);
+  }
+
+  print(): void {
+    for (const [text, { places, count }] of this.#found) {
+      const more = count > places.length ? ` and ${count - places.length} more` : "";
+      warnOnce(text, `In ${places.join(", ")}${more}, ${text}`);
+    }
+  }
 }
 
 export async function planRun({ each, circuit, file = {}, parents, results }: PlanOptions): Promise<Plan> {
@@ -53,13 +67,13 @@ export async function planRun({ each, circuit, file = {}, parents, results }: Pl
   const hashes: Record<string, string> = {};
   for (const [name, path] of Object.entries(file)) hashes[name] = (await openSource(path, tmpdir())).sha256;
 
-  async function examine(unparsed: Unparsed): Promise<Finding> {
+  async function examine(unparsed: Unparsed, warnings?: PlacedWarnings): Promise<Finding> {
     const { name, place, content } = unparsed;
     let given: object;
     let text: string;
     try {
       given = parseInputFile(place, content);
-      checkBareInput(given, circuit, place);
+      for (const warning of checkInput(given, circuit)) warnings?.add(warning, place);
       text = canonicalJson([
         circuit.name,
         circuit.vk_hash,
@@ -70,7 +84,7 @@ export async function planRun({ each, circuit, file = {}, parents, results }: Pl
     } catch (error) {
       if (error instanceof RangeError) return { mistake: `${place} is nested too deeply` };
       if (!(error instanceof SyntaxError)) throw error;
-      return { mistake: `${place} ${error.message}${adviceFor(unparsed, each)}` };
+      return { mistake: `${place} ${error.message}` };
     }
     const digest = await sha256Hex(text);
     const found = await results?.contentOf(name, digest);
@@ -82,15 +96,17 @@ export async function planRun({ each, circuit, file = {}, parents, results }: Pl
 
   const counts = { total: 0, saved: 0, wrong: 0 };
   const mistakes: string[] = [];
+  const warnings = new PlacedWarnings();
   await withProgress(`Checking ${each}`, async (report) => {
     for await (const unparsed of inputs()) {
-      const finding = await examine(unparsed);
+      const finding = await examine(unparsed, warnings);
       report(`${++counts.total} inputs`);
       if (finding === "saved") counts.saved++;
       else if ("mistake" in finding && counts.wrong++ < MISTAKES_SHOWN_MAX)
         mistakes.push(`${finding.mistake}.`);
     }
   });
+  warnings.print();
   if (counts.wrong > mistakes.length) mistakes.push(`There are ${counts.wrong - mistakes.length} more.`);
   if (counts.wrong > 0) throw new Problem(["Nothing was submitted:", ...mistakes].join("\n"));
   if (counts.total === 0) throw new Problem(`${each} has no inputs.`);

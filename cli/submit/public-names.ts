@@ -9,6 +9,7 @@ import { Problem } from "../../process/problem.ts";
 import type { RegisteredCircuit } from "../../src/api/circuits.ts";
 import { decodeText, parseJson } from "../../src/api/json-file.ts";
 import { rootOf } from "../../src/proofs/signal-input.ts";
+import { RETURN } from "../../src/proofs/systems/noir/abi.ts";
 import { reading } from "../circuits/source.ts";
 
 const signals = z.array(z.object({ name: z.string(), from: z.string().optional() }));
@@ -47,6 +48,17 @@ async function namesIn(path: string): Promise<readonly string[]> {
   );
 }
 
+const withoutIndexes = (name: string): string => `${name}.`.replaceAll(/\[\d+\]/g, "");
+
+/** Replaces the name of a structure by those of its public fields. With this, the cluster can only keep more in the envelope. */
+export function narrowed(names: readonly string[], circuit: RegisteredCircuit): readonly string[] {
+  const inputs = inputsAmong(circuit.signals ?? []);
+  return names.flatMap((name) => {
+    const below = inputs.filter((input) => withoutIndexes(input).startsWith(withoutIndexes(name)));
+    return below.length > 0 ? below : [name];
+  });
+}
+
 /** @param flag the value of `--public`: names, or `@file` */
 export async function publicNames(
   name: string,
@@ -60,7 +72,7 @@ export async function publicNames(
   const names = file === undefined ? listed(flag ?? "") : await namesIn(file);
   const roots = new Set(names.map(rootOf));
   const source = file ?? "--public";
-  const secret = [...roots].find((one) => !needed.has(one));
+  const secret = [...roots].find((one) => !needed.has(one) && !(one === RETURN && circuit.system === "noir"));
   if (secret !== undefined)
     throw new Problem(`Nothing was sent: ${source} names ${secret}, which is no public input of ${name}.`);
   if (names.length > 0 && [...needed].every((one) => roots.has(one))) return names;

@@ -2,16 +2,25 @@
 
 import type { Command } from "commander";
 import { Problem, UsageProblem } from "../../process/problem.ts";
-import type { CircuitAnswer } from "../../src/api/circuits.ts";
+import type { CircuitAnswer, RegisteredCircuit } from "../../src/api/circuits.ts";
+import { type OptionName, optionsWith } from "../../src/api/task-options.ts";
 import { submissionOptions } from "../../src/api/tasks.ts";
+import { notSent } from "../../src/client/encode.ts";
 import type { Client, StoredFile } from "../../src/client/index.ts";
 import { type SealedRequest, type Sealing, seal } from "../../src/client/sealed.ts";
+import { checkClearInput, type PublicParts } from "../../src/proofs/systems/clear-input.ts";
 import { FILE_NAME } from "../../src/proofs/systems/fields.ts";
+import { type Abi, RETURN } from "../../src/proofs/systems/noir/abi.ts";
+import { fieldOf } from "../../src/proofs/systems/noir/values.ts";
+import { InvalidField } from "../../src/proofs/systems/system.ts";
 import { isSealed, registeredSubmission } from "../circuits/submission.ts";
 import { wholeId } from "../commands/task-id.ts";
 import { withExtensions } from "../extensions.ts";
 import { repeated, wholeNumber } from "../flags.ts";
 import { type NamedPaths, namedPath } from "../transfers.ts";
+import { isProverToml } from "./input.ts";
+import { withReturn } from "./input-file.ts";
+import { narrowed } from "./public-names.ts";
 
 type Labels = Readonly<Record<string, string>>;
 
@@ -34,6 +43,10 @@ export interface RequestParts {
   readonly client: Client;
   readonly circuit: CircuitAnswer;
   readonly flags: TaskFlags;
+  /** Where the input is from: the argument of `submit`, or a place in `--each`. */
+  readonly place: string;
+  /** The `return` in the file `input` of a Noir program. */
+  readonly returned: unknown;
   /** If the task is sealed, `upload` must upload sealed files. */
   readonly sealing: Sealing | undefined;
   /** Uploads the files of `--file`. The cluster holds a file for one task, so each request calls it. */
@@ -41,7 +54,7 @@ export interface RequestParts {
 }
 
 const DAY_S = 86_400;
-const SCHEDULING = ["priority", "max_attempts", "max_runtime_ms", "tags", "requires", "delay_ms", "deadline"];
+const SCHEDULING = optionsWith("decides_result", false);
 
 function addLabels(text: string, before: Labels = {}): Labels {
   const labels = text.split(",").map((label) => {
@@ -122,10 +135,10 @@ export function requireFits({ file, after }: TaskFlags, circuit: CircuitAnswer):
 }
 
 /** Flags replace the options of the input, but tags, parents and files are added to its own. */
-export async function requestBody(
+async function withFlags(
   given: object,
   { client, circuit, flags, sealing, upload }: RequestParts,
-): Promise<object> {
+): Promise<Readonly<Record<string, unknown>>> {
   const { file, tag, maxRuntime, delay } = flags;
   requireFits(flags, circuit);
   const submission = submissionOf(given, circuit);
@@ -153,10 +166,43 @@ export async function requestBody(
       ...(submission.files as object | undefined),
       ...(sealing ? uploaded : await withExtensions(client, file, uploaded ?? {})),
     },
-  };
-  const request = {
+  } satisfies Record<Exclude<OptionName, "input" | "expect" | "sealed">, unknown>;
+  return {
     ...submission,
     ...Object.fromEntries(Object.entries(options).filter(([, value]) => value !== undefined)),
   };
-  return sealing === undefined ? request : seal(circuit.name, request as SealedRequest, sealing);
+}
+
+/** The names that are sent in the clear. Noir's `return` is among them, but not only because the cluster calls the circuit Noir. */
+function clearNames(
+  input: unknown,
+  circuit: RegisteredCircuit,
+  { sealing, place, flags }: RequestParts,
+): readonly string[] {
+  const names = narrowed(sealing?.public ?? [], circuit);
+  if (names.length > 0 || circuit.system !== "noir" || fieldOf(input, RETURN) === undefined) return names;
+  if ([place, flags.file?.input ?? ""].some(isProverToml)) return [RETURN];
+  throw new InvalidField(`input.${RETURN}`, `is a public signal, so give --public ${RETURN}`);
+}
+
+/** @throws {ClientError} `invalid-request`, as the cluster would for the input. A secret in the clear is refused before it is sent. */
+export async function requestBody(given: object, parts: RequestParts): Promise<object> {
+  const { circuit, sealing, returned } = parts;
+  const request = { ...(await withFlags(given, parts)) };
+  if (circuit.source === "built-in") return request;
+  const definition = circuit as PublicParts;
+  try {
+    if (returned !== undefined) request.input = withReturn(request.input, returned, definition.abi as Abi);
+    const body =
+      sealing === undefined
+        ? request
+        : await seal(circuit.name, request as SealedRequest, {
+            ...sealing,
+            public: clearNames(request.input, circuit, parts),
+          });
+    if (isSealed(body)) checkClearInput(definition, body.input as object);
+    return body;
+  } catch (error) {
+    throw error instanceof InvalidField ? notSent(error.message) : error;
+  }
 }

@@ -1,4 +1,6 @@
 /** `troika/client/sealed`: tasks whose inputs only the team's provers can read. It is an entry of its own, because it brings a library. */
+import { type OptionWith, optionsWith } from "../api/task-options.ts";
+import type { BatchItem } from "../api/tasks.ts";
 import { ExactNumber } from "../proofs/exact-numbers.ts";
 import { encryptText, isRecipient } from "./age.ts";
 import { encodeBody, notSent } from "./encode.ts";
@@ -10,24 +12,18 @@ export { downloadResult, readResult, type SealedFile, type SealedUpload, sealFil
 export interface Sealing {
   /** The key of the pools, from your own configuration. */
   readonly recipient: string;
-  /** The names of the circuit's public inputs. They are sent in the clear, so never take them from the cluster. */
+  /** The names of the circuit's public inputs. They are sent in the clear, so never take them from the cluster. Noir's `return` is one of them. */
   readonly public?: readonly string[] | undefined;
   /** Who can open the result of an external circuit. Such a task fails without it. */
   readonly result_to?: string | undefined;
 }
 
-export interface SealedRequest {
+type ClearOptions = { readonly [Name in OptionWith<"clear">]?: Exclude<BatchItem[Name], undefined> };
+
+export interface SealedRequest extends ClearOptions {
   /** All inputs, public and private. */
   readonly input?: object;
-  readonly expect?: unknown;
   readonly files?: Readonly<Record<string, SealedUpload>>;
-  readonly priority?: number;
-  readonly max_attempts?: number;
-  readonly max_runtime_ms?: number;
-  readonly tags?: string[];
-  readonly requires?: Readonly<Record<string, string>>;
-  readonly delay_ms?: number;
-  readonly deadline?: string;
 }
 
 export interface SealedBody extends Omit<SealedRequest, "files"> {
@@ -36,16 +32,7 @@ export interface SealedBody extends Omit<SealedRequest, "files"> {
   readonly sealed: { readonly recipient: string; readonly envelope: string };
 }
 
-/** Only these options are sent in the clear, because any other field could be a secret in the wrong place. */
-const CLEAR_OPTIONS: ReadonlySet<string> = new Set([
-  "priority",
-  "max_attempts",
-  "max_runtime_ms",
-  "tags",
-  "requires",
-  "delay_ms",
-  "deadline",
-] satisfies (keyof SealedRequest)[]);
+const CLEAR_OPTIONS = optionsWith("clear");
 
 function mapFiles<To>(files: SealedRequest["files"], to: (file: SealedUpload) => To) {
   const named = Object.entries(files ?? {});
@@ -82,11 +69,17 @@ export async function seal(circuit: string, request: SealedRequest, sealing: Sea
     if (!(await isRecipient(key))) throw notSent(`${field} is not a recipient like age1…`);
   if (typeof input !== "object" || Array.isArray(input)) throw notSent("input is not an object");
   const [other] =
-    Object.entries(options).find(([name, value]) => !CLEAR_OPTIONS.has(name) && value != null) ?? [];
+    Object.entries(options).find(([name, value]) => !CLEAR_OPTIONS.includes(name) && value != null) ?? [];
   if (other !== undefined) throw notSent(`a sealed task cannot have the field ${other}`);
   const [plain] = Object.entries(files ?? {}).find(([, file]) => typeof file?.key !== "function") ?? [];
   if (plain !== undefined) throw notSent(`the file ${plain} is not sealed`);
-  const clear = publicPart(input, [...new Set(names.map(pathOf))]) as object;
+  // A `return` pins the result of a Noir program, which is public. Only circuits without public inputs can have a secret of this name.
+  if ("return" in input && sealing.public === undefined && result_to === undefined)
+    throw notSent(
+      'the input has return: give public: ["return"] for a Noir program, and public: [] for others',
+    );
+  const paths = (names.length > 0 ? [...names, "return"] : []).map(pathOf);
+  const clear = publicPart(input, [...new Set(paths)]) as object;
   const text = encodeBody({
     circuit,
     input,

@@ -1,8 +1,8 @@
 /** Chooses the path of a submission. */
+import { optionsWith } from "../api/task-options.ts";
 import { ClientError } from "./errors.ts";
 
-/** A cluster that ignored one of these fields would prove another task than the one that was meant. */
-const ESSENTIAL_FIELDS = ["after", "sealed"] as const;
+const ESSENTIAL_FIELDS = optionsWith("needs_strict");
 
 /** Sends tasks with an essential field to the strict form of `path`, which refuses them where the field is unknown. */
 export async function submitting<Answer>(

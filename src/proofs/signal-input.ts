@@ -1,6 +1,7 @@
 // Reads the input of a circuit as circom does. The router takes the public signals from it, and the pool all signals, so both
 // understand it alike. Errors name a signal and never show a value.
 
+import { ExactNumber } from "./exact-numbers.ts";
 import { SIGNALS_MAX } from "./systems/catalog.ts";
 import { InvalidField } from "./systems/system.ts";
 
@@ -14,6 +15,7 @@ export type SignalValues = ReadonlyMap<string, readonly Literal[]>;
 const LEVELS_MAX = 32;
 const NAME_LENGTH_MAX = 256;
 const LITERAL_LENGTH_MAX = 4_096;
+const BLANKS_NAMED_MAX = 5;
 const INTEGER = /^\s*(?:[+-]?[0-9]+|0x[0-9a-f]+|0o[0-7]+|0b[01]+)\s*$/i;
 
 /** The name under which the main component declares it: `p` for `p[0].x`. */
@@ -57,7 +59,7 @@ export function readSignals(
   const invalid = (name: string, detail: string) => new InvalidField(`${field}.${name}`, detail);
   // snarkjs reads a blank string as 0, and inputs are padded with it. In a statement it is more likely a value that was forgotten.
   const accepts = (value: unknown): value is Literal =>
-    isLiteral(value) || (isPublic === undefined && typeof value === "string" && value.trim() === "");
+    isLiteral(value) || (isPublic === undefined && isBlank(value));
 
   function read(name: string, value: unknown): void {
     // Each level makes the name longer, so this also bounds the recursion.
@@ -89,6 +91,50 @@ export function readSignals(
   }
   refuseOverlap(signals, field);
   return signals;
+}
+
+const isBlank = (value: unknown): boolean => typeof value === "string" && value.trim() === "";
+
+/** The path to the first blank string in a value, such as `[2].x`. */
+function blankIn(value: unknown, levels: number): string | undefined {
+  if (isBlank(value)) return "";
+  if (typeof value !== "object" || value === null || levels === 0) return undefined;
+  for (const [key, part] of Array.isArray(value) ? value.entries() : Object.entries(value)) {
+    const rest = blankIn(part, levels - 1);
+    if (rest !== undefined) return `${typeof key === "number" ? `[${key}]` : `.${key}`}${rest}`;
+  }
+  return undefined;
+}
+
+/** A blank salt gives a valid proof that hides nothing. A blank public input is refused, and a context is replaced. */
+export function blankWarnings(
+  input: unknown,
+  signals: readonly { readonly name: string; readonly from?: string | undefined }[] = [],
+): readonly string[] {
+  const warnings: string[] = [];
+  for (const [root, value] of Object.entries(isRecord(input) ? input : {})) {
+    const rest = blankIn(value, LEVELS_MAX);
+    if (rest === undefined || signals.some(({ name, from }) => from && name === root)) continue;
+    warnings.push(`input.${(root + rest).slice(0, NAME_LENGTH_MAX)} is blank, which circom reads as 0`);
+    if (warnings.length === BLANKS_NAMED_MAX) break;
+  }
+  return warnings;
+}
+
+/** Whether it is a whole number of any size that JSON had without quotes, as Go writes a `big.Int`. */
+export function isUnquotedInteger(value: unknown): boolean {
+  return (typeof value === "number" || value instanceof ExactNumber) && /^-?\d+$/.test(String(value));
+}
+
+/** A copy that {@link readSignals} reads exactly. The value must be from a parser that has kept all digits. */
+export function withQuotedIntegers(value: unknown, levels = LEVELS_MAX): unknown {
+  if (Number.isSafeInteger(value)) return value;
+  if (value instanceof ExactNumber || isUnquotedInteger(value)) return String(value);
+  if (typeof value !== "object" || value === null || levels === 0) return value;
+  if (Array.isArray(value)) return value.map((part) => withQuotedIntegers(part, levels - 1));
+  return Object.fromEntries(
+    Object.entries(value).map(([key, part]) => [key, withQuotedIntegers(part, levels - 1)]),
+  );
 }
 
 /** @throws {InvalidField} if a bus is given both as a flat list and by its fields */

@@ -4,6 +4,7 @@
  */
 import { z } from "zod";
 import type { Problem } from "../api/problem.ts";
+import { optionsWith } from "../api/task-options.ts";
 import { unwrapped } from "../api/tidy.ts";
 import { fieldName, invalid, pointer } from "../api/validation.ts";
 import { lettersOf, nearMiss } from "../config/near-miss.ts";
@@ -19,7 +20,7 @@ const WORDS_FOR_EXPECT =
   /^(except|expect(ation|(ed)?(public)?(output|value|signal|input|journal|result))s?)$/;
 
 /** Optional fields that say what is proved. Without one, the task would be another. */
-const CONTENTS: readonly string[] = ["files", "input", "leaf_index"];
+const CONTENTS: readonly string[] = [...optionsWith("decides_result"), "leaf_index"];
 const WORDS_FOR_FILES = /^inputfiles?$/;
 
 type Path = readonly (string | number)[];
@@ -47,19 +48,25 @@ function safeguardLike(name: string, objects: readonly z.ZodObject[]): string | 
   return nearMiss(WORDS_FOR_EXPECT.test(lettersOf(name)) ? "expect" : name, safeguards);
 }
 
+/** Go writes null or `{}` for a map that has nothing. */
+function isUnset(value: unknown): boolean {
+  return value === undefined || (typeof value === "object" && Object.keys(value ?? {}).length === 0);
+}
+
 /**
- * Returns the content field that `name` probably means. Returns undefined if nothing is lost: the object has the right
- * field too, or the value equals the default.
+ * Returns the content field that `name` probably means. Returns undefined if nothing is lost: the value equals the default, or the
+ * name only resembles a field that the object has too, as `input_id` does.
  */
 function contentLike(name: string, fields: object, objects: readonly z.ZodObject[]): string | undefined {
   const given = fields as Readonly<Record<string, unknown>>;
   const has = (field: string): boolean => objects.some(({ shape }) => field in shape);
-  // Only registered circuits take files, and only they have `expect`.
-  const absent = CONTENTS.filter(
-    (field) => has(field === "files" ? "expect" : field) && (given[field] ?? null) === null,
-  );
-  const meant = nearMiss(WORDS_FOR_FILES.test(lettersOf(name)) ? "files" : name, absent);
-  return given[name] === null || (meant === "leaf_index" && given[name] === 0) ? undefined : meant;
+  // Only registered circuits take files, and only they have `expect`. Every task has `after`, and refuses an envelope or takes it.
+  const taken = CONTENTS.filter((field) => has({ files: "expect", sealed: "after" }[field] ?? field));
+  const meant = nearMiss(WORDS_FOR_FILES.test(lettersOf(name)) ? "files" : name, taken);
+  if (meant === undefined || isUnset(given[name]) || (meant === "leaf_index" && given[name] === 0))
+    return undefined;
+  const isAbsent = meant === "input" ? (given.input ?? null) === null : isUnset(given[meant]);
+  return isAbsent || lettersOf(name) === lettersOf(meant) ? meant : undefined;
 }
 
 const namesOf = (objects: readonly z.ZodObject[]): readonly string[] =>

@@ -4,12 +4,12 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
 import { openNoirSource } from "../../cli/circuits/noir-source.ts";
-import { checkBareInput } from "../../cli/submit/bare-input.ts";
+import { checkInput } from "../../cli/submit/bare-input.ts";
 import type { CircuitAnswer } from "../../src/api/circuits.ts";
 
 const TASK = "00000000-0000-4000-8000-000000000000";
 const check = (system: string, given: object, more?: object) => () =>
-  checkBareInput(given, { source: "registered", system, ...more } as CircuitAnswer);
+  checkInput(given, { source: "registered", system, ...more } as CircuitAnswer);
 
 test.each([
   ["groth16", "expect", { winner: 3 }],
@@ -22,6 +22,22 @@ test.each([
   const circuit = { signals: [{ name: "winner" }] };
   expect(check(system, { bids: [1], [field]: value }, circuit)).toThrow(`{"input":{…},"${field}":…}`);
   expect(check(system, { input: { bids: [1] }, [field]: value })).not.toThrow();
+});
+
+test.each([
+  { n: 1, After: { first: TASK } },
+  { n: 1, file: { input: { file_id: TASK } } },
+  { n: 1, Expect: { prefix: "0x01" } },
+  { Sealed: { Envelope: "…" } },
+  { Input: { n: 1 }, After: null, MaxAttempts: 0 },
+])("a misspelt field of a request is not taken for an input in %j", (given) => {
+  expect(check("sp1", given)).toThrow("where it would have no effect");
+});
+
+test("an input that only resembles a field of a request is sent, and an item of a batch is a request", () => {
+  expect(check("sp1", { tag: "a", file: "b", after_block: 1, input_id: 2 })()).toEqual([]);
+  expect(check("sp1", { inputs: { n: 1 } })()).toEqual([expect.stringContaining("inputs is sent as a part")]);
+  expect(check("sp1", { circuit: "block", input: {}, After: null }, { name: "block" })()).toEqual([]);
 });
 
 test("a circuit may have an input called expect, and a request with files needs no input", () => {

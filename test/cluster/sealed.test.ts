@@ -42,8 +42,8 @@ beforeAll(async () => {
 }, 60_000);
 afterAll(() => setting?.close());
 
-const sealEcho = (request: Parameters<typeof seal>[1], names: readonly string[] = []): Promise<SealedBody> =>
-  seal("echo", request, { recipient, public: names, result_to: mine.result_to });
+const sealEcho = (request: Parameters<typeof seal>[1]): Promise<SealedBody> =>
+  seal("echo", request, { recipient, result_to: mine.result_to });
 
 async function sealedFile(content: string) {
   const file = await sealFile(Buffer.from(content));
@@ -115,9 +115,7 @@ test("an external command gets exact numbers and its file, and only the submitte
 
 test("the client seals items of a batch, equal bodies are one task, and it opens the result", async () => {
   const { client, at } = setting;
-  const body = await sealEcho({ input: { a: BigInt(SECRET), n: new ExactNumber("18446744073709551615") } }, [
-    "n",
-  ]);
+  const body = await sealEcho({ input: { a: BigInt(SECRET), n: new ExactNumber("18446744073709551615") } });
   const { items } = await client.tasks.batch([{ circuit: "echo", ...body }]);
   const { task_id, status } = await client.tasks.submit("echo", body);
   expect([items, status]).toMatchObject([[{ task_id }], "cached"]);
@@ -132,14 +130,11 @@ test("the client seals items of a batch, equal bodies are one task, and it opens
 
 test("a copied envelope is refused before any prover runs, alike for a right and a wrong guess", async () => {
   const [data, other] = [await sealedFile(SECRET), await sealedFile("other")];
-  const { files, ...echo } = await sealEcho({ input: { secret: "1", a: 1 }, files: { data } }, ["a"]);
+  const { files, ...echo } = await sealEcho({ input: { secret: "1", a: 1 }, files: { data } });
   const hash = await seal("hash", { input: INPUT }, { recipient, public: ["context"] });
   const runs = setting.runs();
   const copies: readonly (readonly [string, object])[] = [
     ["gossip", { ...echo, files }],
-    ["echo", { ...echo, files, input: { a: 2 } }],
-    ["echo", { ...echo, files, input: { a: 1, secret: "1" } }],
-    ["echo", { ...echo, files, input: { a: 1, secret: "2" } }],
     ["echo", { ...echo, files: { data: { file_id: other.file_id } } }],
     ["echo", { ...echo, files: { renamed: files?.data } }],
     ["echo", echo],
@@ -153,6 +148,10 @@ test("a copied envelope is refused before any prover runs, alike for a right and
     answers.add(`${status} ${attempt} ${error}`);
   }
   expect([...answers]).toEqual([expect.stringMatching(/^failed 1 .*was sealed for another task/)]);
+  for (const secret of ["1", "2"])
+    await expect(setting.ended("echo", { ...echo, files, input: { secret } })).rejects.toThrow(
+      "input.secret is not a public signal",
+    );
   expect(setting.runs()).toBe(runs);
   const pinned = await seal(
     "hash",
@@ -314,7 +313,7 @@ test("what cannot be sealed is refused with the reason, and a mistake sends no s
       ["hash", input, "--seal", recipient, "--public", "context,preimage"],
       /preimage, which is no public input/,
     ],
-    [["echo", `{"input":{},"secret":"${SECRET}"}`, "--seal", recipient], /cannot have the field secret/],
+    [["echo", `{"input":{},"secret":"${SECRET}"}`, "--seal", recipient], /has secret beside input/],
     [["echo", '{"files":{"a":{"file_id":"a"}}}', "--seal", recipient], /file a is not sealed/],
   ];
   for (const [args, reason] of mistakes) expect((await troika("submit", ...args)).text).toMatch(reason);

@@ -78,6 +78,7 @@ test("the options have the names and bounds of the API", () => {
   expect(options.map(({ name }) => name)).toEqual([
     "priority",
     "max_attempts",
+    "max_runtime_ms",
     "delay_ms",
     "deadline",
     "tags",

@@ -1,5 +1,6 @@
 /** What a submission consists of: the fields of the circuit, and the options that every task has. */
 import type { CircuitView, RegisteredCircuit } from "../../api/circuits.ts";
+import type { OptionWith } from "../../api/task-options.ts";
 import { factsOf } from "../../proofs/systems/catalog.ts";
 import { exampleOf, type Field, fieldOf, type Json, type ObjectField, type Property } from "./schema.ts";
 
@@ -19,6 +20,12 @@ const options = fieldOf({
       maximum: 100,
       title: "Attempts",
       description: "After this number of failed attempts, the task fails.",
+    },
+    max_runtime_ms: {
+      type: "integer",
+      format: "milliseconds",
+      title: "Time limit",
+      description: "An attempt that proves for longer fails. By default, the limit of the circuit applies.",
     },
     delay_ms: {
       type: "integer",
@@ -44,12 +51,17 @@ const options = fieldOf({
       description:
         "Only a prover with all these labels gets the task, for example `size` with the value `large`. Up to 8.",
     },
-  },
+  } satisfies Record<OptionWith<"decides_result", false>, Json>,
 });
 
 function propertiesOf(field: Field): readonly Property[] {
   return field.kind === "object" ? field.properties : [];
 }
+
+/** The names of all options, for the heading of their part of the form. */
+export const OPTIONS_TITLE = propertiesOf(options)
+  .map(({ label }, nth) => (nth === 0 ? label : label.toLowerCase()))
+  .join(", ");
 
 export function isOption(name: string): boolean {
   return propertiesOf(options).some((option) => option.name === name);

@@ -15,9 +15,10 @@ import { type Judged, judged } from "../../proofs/malformed.ts";
 import { circuitDefinition, statementOf } from "../../proofs/registered/index.ts";
 import { inOneStep } from "../../proofs/steps.ts";
 import { isVerified } from "../../proofs/systems/catalog.ts";
+import { checkClearInput, type PublicParts } from "../../proofs/systems/clear-input.ts";
 import { shallowJson } from "../../proofs/systems/fields.ts";
 import { systemNamed, systemOf } from "../../proofs/systems/index.ts";
-import type { Accepted } from "../../proofs/systems/system.ts";
+import { type Accepted, InvalidField } from "../../proofs/systems/system.ts";
 import type { SubmittedTask } from "../../state-machine/records.ts";
 import type { CircuitView } from "../../state-machine/views.ts";
 import type { Cluster } from "../cluster-client/cluster-client.ts";
@@ -167,6 +168,16 @@ const SEALED_WITH_CONTEXT = {
   detail: "is not for a circuit with a context signal: a copy of the envelope would get a new valid proof",
 };
 
+function secretInClear(definition: PublicParts, input: object): InvalidField | undefined {
+  try {
+    checkClearInput(definition, input);
+    return undefined;
+  } catch (error) {
+    if (error instanceof InvalidField) return error;
+    throw error;
+  }
+}
+
 function registeredCircuit({ name, vk_hash, definition: stored = {} }: CircuitView): TaskCircuit {
   const { binds: _, warnings: _w, ...rest } = stored;
   const definition = circuitDefinition.parse(rest);
@@ -192,7 +203,10 @@ function registeredCircuit({ name, vk_hash, definition: stored = {} }: CircuitVi
         if (input.sealed === undefined && definition.sealed_only) return NOT_SEALED;
         if (input.sealed !== undefined && hasContext) return SEALED_WITH_CONTEXT;
         const result = statement(input, "0");
-        return result.ok ? undefined : result;
+        if (!result.ok) return result;
+        return input.sealed === undefined
+          ? undefined
+          : secretInClear(definition as PublicParts, input.input as object);
       }),
     statement: ({ task_id, input }) =>
       inOneStep(() => {

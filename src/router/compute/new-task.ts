@@ -6,7 +6,7 @@ import { withoutUndefined } from "../../api/render.ts";
 import type { Sealed, SealedInput } from "../../api/sealed.ts";
 import type { submissionOptions } from "../../api/tasks.ts";
 import { invalid } from "../../api/validation.ts";
-import { hasExactNumbers, writeExactJson } from "../../proofs/exact-numbers.ts";
+import { hasExactNumbers, replaceExactNumbers, writeExactJson } from "../../proofs/exact-numbers.ts";
 import { type CanonicalInput, newBlinding, type Steps } from "../../proofs/index.ts";
 import { utf8Length } from "../../proofs/utf8.ts";
 import type { SubmitTask } from "../../state-machine/commands.ts";
@@ -75,7 +75,8 @@ export async function newTask(request: TaskWithStatement, defaultMaxAttempts: nu
     ? ({
         troika_envelope: sealed.envelope,
         input: clear,
-        ...withoutUndefined({ expect: input.expect }),
+        // A pool compares it with that of the envelope in the numbers of JavaScript. The statement has the exact ones.
+        ...withoutUndefined({ expect: replaceExactNumbers(input.expect, Number) }),
       } satisfies SealedInput)
     : clear;
   const { max_attempts = defaultMaxAttempts, ...given } = options;

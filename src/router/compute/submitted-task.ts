@@ -1,9 +1,11 @@
 /** Validates one task of a request: the body of a single submission, or an item of a batch. */
 import { z } from "zod";
 import type { FieldError, Problem, Result } from "../../api/problem.ts";
+import { type OptionName, TASK_OPTIONS } from "../../api/task-options.ts";
 import { batchItem, registeredSubmission, submissionOptions } from "../../api/tasks.ts";
 import { unwrapped } from "../../api/tidy.ts";
 import { invalid, validate, validateBody } from "../../api/validation.ts";
+import { nearMiss } from "../../config/near-miss.ts";
 import { factsOf } from "../../proofs/systems/catalog.ts";
 import type { Warnings } from "../warnings.ts";
 import type { TaskCircuit } from "./circuits.ts";
@@ -11,7 +13,8 @@ import type { Options, TaskRequest } from "./new-task.ts";
 
 type Fields = Readonly<Record<string, unknown>>;
 
-export interface SubmittedTask {
+/** A task as the request has it, before validation. */
+export interface ReceivedTask {
   readonly value: unknown;
   /** `value` with exact numbers, which only the input of a registered circuit may have. */
   readonly exact: unknown;
@@ -32,6 +35,11 @@ interface Layout {
 const builtInItem = batchItem.omit({ expect: true, sealed: true });
 const builtInBody = builtInItem.omit({ circuit: true });
 const registeredBody = submissionOptions.extend(registeredSubmission.shape);
+
+// A field without a row in the table does not compile, and neither does a row without a field.
+TASK_OPTIONS satisfies Record<keyof typeof registeredBody.shape | keyof typeof builtInBody.shape, unknown>;
+registeredBody.shape satisfies Record<OptionName, unknown>;
+batchItem.shape satisfies Record<OptionName, unknown>;
 
 function isObject(value: unknown): value is Fields {
   return typeof value === "object" && value !== null && !Array.isArray(value);
@@ -65,21 +73,39 @@ function expectOf({ circuit_type }: TaskCircuit, expect: unknown): unknown {
   return Object.fromEntries(Object.entries(expect).filter(([, condition]) => condition !== null));
 }
 
-function registeredInput(circuit: TaskCircuit, { value, exact }: SubmittedTask) {
+function registeredInput(circuit: TaskCircuit, { value, exact }: ReceivedTask) {
   const given = withDefaultInput(exact);
   if (!isObject(given) || !isObject(value)) return validate(circuit.input, value);
   return validate(circuit.input, {
     input: given.input,
-    expect: expectOf(circuit, value.expect),
+    expect: expectOf(
+      circuit,
+      factsOf(circuit.circuit_type)?.input === "signals" ? given.expect : value.expect,
+    ),
     sealed: value.sealed ?? undefined,
   });
+}
+
+function ownFields(circuit: TaskCircuit): readonly string[] {
+  const own = unwrapped(circuit.input);
+  return own instanceof z.ZodObject ? Object.keys(own.shape) : [];
 }
 
 /** A built-in circuit takes its fields beside the options, or in `input`. */
 function isWrapped(circuit: TaskCircuit, value: unknown): value is Fields {
   if (!isObject(value) || !isObject(value.input)) return false;
-  const own = unwrapped(circuit.input);
-  return own instanceof z.ZodObject && !Object.keys(own.shape).some((name) => Object.hasOwn(value, name));
+  return !ownFields(circuit).some((name) => Object.hasOwn(value, name));
+}
+
+/** Returns a problem if a built-in circuit's field is only in the place that is not read, where its default would replace it. */
+function misplacedProblem(circuit: TaskCircuit, value: unknown, isNested: boolean): Problem | undefined {
+  if (circuit.registered || !isObject(value) || !isObject(value.input)) return undefined;
+  const [read, ignored] = isNested ? [value.input, value] : [value, value.input];
+  const absent = ownFields(circuit).filter((name) => (read[name] ?? null) === null);
+  const [name] = Object.entries(ignored).find(([key, given]) => given && nearMiss(key, absent)) ?? [];
+  if (name === undefined) return undefined;
+  const detail = `${nearMiss(name, absent)} must be beside the other fields of the circuit`;
+  return invalid([{ pointer: isNested ? "" : "/input", detail }]);
 }
 
 function deadlineError({ deadline, delay_ms = 0 }: Options): FieldError | undefined {
@@ -107,13 +133,14 @@ function errorsOf(result: Result<unknown>, pointer = ""): readonly FieldError[] 
 
 function validTask(
   circuit: TaskCircuit,
-  submitted: SubmittedTask,
+  submitted: ReceivedTask,
   { path, schemas, nested, options }: Layout,
 ): Result<TaskRequest> {
   const { value, warnings } = submitted;
   const problem =
     sealingProblem(circuit, value) ??
     warnings.checkFields(value, schemas, path) ??
+    misplacedProblem(circuit, value, nested !== undefined) ??
     (nested && warnings.checkFields(nested.input, [circuit.input], [...path, "input"]));
   if (problem !== undefined) return refused(problem);
   const pointer = nested ? "/input" : "";
@@ -129,7 +156,7 @@ function validTask(
   return { ok: true, value: { circuit, input: input.value, options: options.value, pointer } };
 }
 
-export function singleTask(circuit: TaskCircuit, submitted: SubmittedTask): Result<TaskRequest> {
+export function singleTask(circuit: TaskCircuit, submitted: ReceivedTask): Result<TaskRequest> {
   const { value } = submitted;
   const nested = !circuit.registered && isWrapped(circuit, value) ? { input: value.input } : undefined;
   const builtIn = nested ? [builtInBody] : [circuit.input, submissionOptions];
@@ -143,7 +170,7 @@ export function singleTask(circuit: TaskCircuit, submitted: SubmittedTask): Resu
 
 export function taskOfBatch(
   circuits: ReadonlyMap<string, Result<TaskCircuit>>,
-  submitted: SubmittedTask,
+  submitted: ReceivedTask,
   index: number,
 ): Result<TaskRequest> {
   const item = validateBody(batchItem, withDefaultInput(submitted.value));

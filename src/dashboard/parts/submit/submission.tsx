@@ -20,7 +20,7 @@ import {
   withEntry,
 } from "../../model/form.ts";
 import { isObject, type Json, type ObjectField } from "../../model/schema.ts";
-import { bodyFieldOf, exampleBodyOf, isOption } from "../../model/submission.ts";
+import { bodyFieldOf, exampleBodyOf, isOption, OPTIONS_TITLE } from "../../model/submission.ts";
 import { Actions } from "../actions.tsx";
 import { Button, Failure } from "../basics.tsx";
 import { Command } from "../command.tsx";
@@ -104,7 +104,7 @@ export function Submission({ circuit }: { readonly circuit: CircuitView }) {
           showsOptions.value = currentTarget.open;
         }}
       >
-        <summary>Priority, attempts, delay, deadline, tags, required labels</summary>
+        <summary>{OPTIONS_TITLE}</summary>
         <Entries entries={entries.filter(({ name }) => isOption(name))} {...shared} />
       </details>
       <Errors of={errorsAt(errors.value, "", pointers)} />

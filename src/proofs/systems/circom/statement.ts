@@ -3,31 +3,46 @@
 
 import { ExactNumber } from "../../exact-numbers.ts";
 import {
+  blankWarnings,
   declaredValues,
   elementNames,
   exceedsField,
+  isUnquotedInteger,
   type Literal,
   readSignals,
   rootOf,
   type SignalValues,
   toElement,
+  withQuotedIntegers,
 } from "../../signal-input.ts";
 import { inputObject } from "../fields.ts";
 import { InvalidField, type RegisteredStatement, type TaskRequest } from "../system.ts";
 import type { KeyedDefinition, SignalDefinition } from "./definition.ts";
 
-/** Circom's own tools would round a number above 2^53. */
-function isExact(value: unknown): boolean {
-  if (typeof value === "number") return Number.isSafeInteger(value);
-  if (value instanceof ExactNumber) return false;
-  return typeof value !== "object" || value === null || Object.values(value).every(isExact);
+const ROUNDED = "must have only whole numbers, with those above 2^53 as strings, because JSON rounds them";
+
+/** The first field of `input` that has a number which is not allowed. */
+function fieldWithout(input: unknown, isAllowed: (number: unknown) => boolean): string | undefined {
+  const fits = (value: unknown): boolean => {
+    if (typeof value === "number" || value instanceof ExactNumber) return isAllowed(value);
+    return typeof value !== "object" || value === null || Object.values(value).every(fits);
+  };
+  return Object.entries(input ?? {}).find(([, value]) => !fits(value))?.[0];
 }
 
-export const circuitInput = inputObject.superRefine((input, context) => {
-  const name = Object.keys(input).find((key) => !isExact(input[key]));
-  const message = "must have only whole numbers, with those above 2^53 as strings, because JSON rounds them";
-  if (name !== undefined) context.addIssue({ code: "custom", path: [name], message });
-});
+function inputWith(isAllowed: (number: unknown) => boolean, message: string) {
+  return inputObject.superRefine((input, context) => {
+    const name = fieldWithout(input, isAllowed);
+    if (name !== undefined) context.addIssue({ code: "custom", path: [name], message });
+  });
+}
+
+/** For provers that read their input with JavaScript's numbers. */
+export const circuitInput = inputWith(Number.isSafeInteger, ROUNDED);
+export const integerInput = inputWith(
+  isUnquotedInteger,
+  "must have only whole numbers, written with all their digits",
+);
 
 /** Returns why these are not the signals of the statement, or undefined if they are. Accepts values of any type. */
 export function signalDifference(
@@ -50,9 +65,11 @@ export function circuitStatement(
   { input, context, expect = {} }: TaskRequest,
 ): RegisteredStatement {
   const { signals } = definition;
-  const inputs = inputValues(definition, input);
-  const pinned = pinnedValues(signals, expect);
-  const warnings: string[] = [];
+  // Circom's tools round a number above 2^53. A circuit without their wasm has a command, such as gnark, which gets every digit.
+  const isCircom = "wasm" in definition.artifacts;
+  const inputs = inputValues(definition, isCircom ? unrounded(input) : withQuotedIntegers(input));
+  const pinned = pinnedValues(signals, isCircom ? unrounded(expect, "expect") : withQuotedIntegers(expect));
+  const warnings = [...blankWarnings(input, signals)];
   const elements = (field: string, values: readonly Literal[] | undefined): readonly string[] => {
     if (values === undefined)
       throw new InvalidField(field, "is missing: it is a public input of the circuit");
@@ -71,6 +88,12 @@ export function circuitStatement(
       : Array(count).fill(equals ?? null);
   });
   return warnings.length === 0 ? { public_inputs } : { public_inputs, warnings };
+}
+
+function unrounded(values: unknown, field = "input"): unknown {
+  const name = fieldWithout(values, Number.isSafeInteger);
+  if (name !== undefined) throw new InvalidField(`${field}.${name}`, ROUNDED);
+  return values;
 }
 
 /** Private values are left to the pool: a command that proves the circuit may have a format of its own. */

@@ -5,7 +5,7 @@ import { Malformed } from "../../malformed.ts";
 import type { ProofSystem, ProverOutput } from "../system.ts";
 import { checkSignals, definitionOf, type KeyedDefinition, type KeyedSchema, orIssue } from "./definition.ts";
 import { curveOf, keyVerifier, type Protocol, verifyingPart } from "./protocol.ts";
-import { circuitInput, circuitStatement, signalDifference } from "./statement.ts";
+import { circuitStatement, integerInput, signalDifference } from "./statement.ts";
 
 const UNBOUND =
   "No public signal comes from the input: a prover may prove another input. Use a circuit with a public input, " +
@@ -13,6 +13,13 @@ const UNBOUND =
 const NO_SETUP = "`setup` does not say who made the keys: their maker may be able to forge proofs.";
 /** This capability needs no announcement, because workers proved it before capabilities existed. */
 const IMPLIED = "groth16-bn128";
+
+/** gnark's wrappers often print field elements in hexadecimal. A task keeps decimals, and the verifier checks their range. */
+function inDecimal<Signals>(signals: Signals): Signals {
+  if (!Array.isArray(signals)) return signals;
+  const isHex = (signal: unknown) => typeof signal === "string" && /^0x[0-9a-f]{1,64}$/i.test(signal);
+  return signals.map((signal) => (isHex(signal) ? BigInt(signal).toString() : signal)) as Signals;
+}
 
 function outputOf({ dialect }: Protocol): z.ZodType<ProverOutput> {
   const proof = z.record(z.string(), z.unknown());
@@ -27,7 +34,7 @@ function outputOf({ dialect }: Protocol): z.ZodType<ProverOutput> {
       const signals = output.public_inputs ?? output.publicSignals ?? output.public;
       return orIssue(context, () => ({
         proof: output.proof,
-        public_inputs: signals && (dialect?.signals(signals, output.proof) ?? signals),
+        public_inputs: signals && (dialect ? inDecimal(dialect.signals(signals, output.proof)) : signals),
       }));
     })
     .pipe(z.object({ proof, public_inputs: z.array(z.string()) }));
@@ -40,7 +47,7 @@ export function circuitSystem<Name extends string>(
     [`${protocol.name}-${curve}`].filter((name) => name !== IMPLIED);
   return {
     definition: definitionOf(protocol),
-    input: circuitInput,
+    input: integerInput,
     output: outputOf(protocol),
     capabilities: protocol.curves.flatMap(capabilitiesOn),
     *check({ verifying_key, signals, setup }) {
@@ -59,8 +66,10 @@ export function circuitSystem<Name extends string>(
       circuitStatement(definition, curveOf(protocol, definition.verifying_key).Fr.ORDER, task),
     verifier({ verifying_key, signals }) {
       const verify = keyVerifier(protocol, verifying_key);
-      return function* (statement, { proof: given, public_inputs = [] }) {
-        const reason = signalDifference(signals, statement.public_inputs, public_inputs);
+      return function* (statement, { proof: given, public_inputs: submitted = [] }) {
+        const public_inputs = protocol.dialect ? inDecimal(submitted) : submitted;
+        // The route that verifies without a task takes the statement from its caller.
+        const reason = signalDifference(signals, inDecimal(statement.public_inputs), public_inputs);
         if (reason !== undefined) throw new Malformed(reason);
         const proof = protocol.dialect ? yield* protocol.dialect.proof(given, verifying_key) : given;
         const verdict = yield* verify(proof, public_inputs);

@@ -106,20 +106,28 @@ export function valueWords(type: AbiType, value: unknown, place: string): bigint
   ];
 }
 
-/** Noir would ignore a misspelt field, but here that would leave a value to the prover that the client meant to pin. */
-function refuseUnknownFields(type: AbiType, value: unknown, place: string): void {
+function refuseUnknownFields(type: AbiType, value: unknown, place: string, detail: string): void {
   if (type.kind === "struct" && isTable(value)) {
     for (const [name, part] of Object.entries(value)) {
       const field = type.fields.find((known) => known.name === name);
-      if (field === undefined) throw new InvalidField(`${place}.${name}`, "is not returned by the program");
-      refuseUnknownFields(field.type, part, `${place}.${name}`);
+      if (field === undefined) throw new InvalidField(`${place}.${name}`, detail);
+      refuseUnknownFields(field.type, part, `${place}.${name}`, detail);
     }
   } else if ((type.kind === "array" || type.kind === "tuple") && Array.isArray(value)) {
     for (const [i, item] of value.entries()) {
       const inner = type.kind === "array" ? type.type : type.fields[i];
-      if (inner !== undefined) refuseUnknownFields(inner, item, `${place}[${i}]`);
+      if (inner !== undefined) refuseUnknownFields(inner, item, `${place}[${i}]`, detail);
     }
   }
+}
+
+const returnField = ({ return_type }: Abi) =>
+  return_type === null ? [] : [{ name: RETURN, type: return_type.abi_type }];
+
+/** @throws {InvalidField} for a part of the input that is in no public parameter and not in the return value */
+export function refuseSecretFields(abi: Abi, input: unknown, detail: string): void {
+  const fields = [...abi.parameters.filter(({ visibility }) => visibility === "public"), ...returnField(abi)];
+  refuseUnknownFields({ kind: "struct", fields }, input, "input", detail);
 }
 
 /** The words that `holder.return` pins, with null for each that it leaves to the prover. @throws {InvalidField} */
@@ -139,8 +147,13 @@ export function publicInputs(abi: Abi, input: unknown, expect: unknown = {}): (s
     .filter(({ visibility }) => visibility === "public")
     .flatMap(({ name, type }) => valueWords(type, fieldOf(input, name), `input.${name}`));
   if (!isTable(expect)) throw new InvalidField("expect", `must be an object with the field ${RETURN}`);
-  const returned = abi.return_type === null ? [] : [{ name: RETURN, type: abi.return_type.abi_type }];
-  refuseUnknownFields({ kind: "struct", fields: returned }, expect, "expect");
+  // Noir would ignore a misspelt field, but here that would leave a value to the prover that the client meant to pin.
+  refuseUnknownFields(
+    { kind: "struct", fields: returnField(abi) },
+    expect,
+    "expect",
+    "is not returned by the program",
+  );
   const inInput = pinnedWords(abi, input, "input");
   const pinned = pinnedWords(abi, expect, "expect").map((word, i) => {
     const other = inInput[i] ?? null;
