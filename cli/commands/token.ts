@@ -6,8 +6,11 @@ import { Argument, type Command, Option } from "commander";
 import { worded } from "../../process/installation.ts";
 import { Problem, UsageProblem } from "../../process/problem.ts";
 import {
+  CIRCUIT_PATTERN,
   hashedText,
   hasNewerRights,
+  LIMITED_ROLES,
+  PATTERNS_MAX,
   ROLES,
   type Role,
   roleOf,
@@ -23,6 +26,8 @@ export interface TokenOptions {
   readonly name: string;
   /** A token that is rotated keeps its role by default. */
   readonly role: Role | undefined;
+  /** A token that is rotated keeps its limit by default. */
+  readonly circuits?: readonly string[];
   readonly file: string;
   readonly json: boolean;
   readonly rotate?: boolean;
@@ -38,6 +43,21 @@ function duration(text: string): number {
   if (amount === undefined)
     throw new UsageProblem(`--overlap is "${text}", but it must be like 90s, 30m, 12h or 7d.`);
   return Number(amount) * (UNITS_MS[unit] ?? 0);
+}
+
+/** The option can be repeated. */
+function patterns(text: string, earlier: readonly string[] = []): readonly string[] {
+  const all = new Set([...earlier, ...text.split(",").map((pattern) => pattern.trim())]);
+  const wrong = [...all].find((pattern) => !CIRCUIT_PATTERN.test(pattern));
+  if (wrong !== undefined)
+    throw new UsageProblem(
+      `--circuits has ${JSON.stringify(wrong)}, but it takes names of circuits, in which * stands for any text.`,
+    );
+  if (all.size > PATTERNS_MAX)
+    throw new UsageProblem(
+      `--circuits has ${all.size} names, and ${PATTERNS_MAX} are allowed: use * to cover several.`,
+    );
+  return [...all];
 }
 
 const outlasts = ({ expires }: TokenEntry, time: number): boolean =>
@@ -61,6 +81,7 @@ function stepsFor(file: string): string {
 export async function makeToken({
   name,
   role: given,
+  circuits: asked,
   file,
   json,
   rotate = false,
@@ -79,6 +100,12 @@ export async function makeToken({
     );
   const role = given ?? (old && roleOf(old));
   if (role === undefined) throw new UsageProblem(`The role is missing: use one of ${ROLES.join(", ")}.`);
+  const limit = asked ?? old?.circuits;
+  const circuits = limit?.includes("*") ? undefined : limit;
+  if (circuits !== undefined && !LIMITED_ROLES.includes(role))
+    throw new UsageProblem(
+      `A token with the role ${role} cannot be limited to circuits. To lift a limit, add --circuits '*'.`,
+    );
 
   const now = Date.now();
   const expires = new Date(now + overlap).toISOString();
@@ -86,19 +113,19 @@ export async function makeToken({
     .map((entry) => (entry.name === name && outlasts(entry, now + overlap) ? { ...entry, expires } : entry))
     .filter((entry) => outlasts(entry, now));
   const token = randomBytes(TOKEN_BYTES).toString("base64url");
-  const rights = storedRole(role);
+  const rights = { ...storedRole(role), ...(circuits && { circuits }) };
   const sha256 = createHash("sha256")
     .update(hashedText(token, hasNewerRights(rights)))
     .digest("hex");
   await writeTokens(file, [...kept, { name, ...rights, sha256 }]);
   protectOutput();
   if (json) {
-    printJson({ name, role, token, file, ...(rotate && { old_expires: expires }) });
+    printJson({ name, role, circuits, token, file, ...(rotate && { old_expires: expires }) });
     return;
   }
   print(token);
   console.error(
-    `This is the token of ${name} (${role}). Save it now: it is not shown again, and ${file} has only its hash.`,
+    `This is the token of ${name} (${role}${circuits ? `, limited to ${circuits.join(", ")}` : ""}). Save it now: it is not shown again, and ${file} has only its hash.`,
   );
   if (rotate)
     console.error(
@@ -123,6 +150,11 @@ export function tokenCommand(command: Command): void {
     .argument("<name>", "who uses the token")
     .addArgument(new Argument("[role]", "what a new token may do").choices(ROLES))
     .requiredOption("--file <file>", "the secrets file (required)")
+    .option(
+      "--circuits <names>",
+      "limit the token to these circuits, like 'range-*,merkle'; '*' lifts a limit",
+      patterns,
+    )
     .option("--rotate", "replace the token; the new one owns what the old one owned")
     .option(
       "--overlap <time>",

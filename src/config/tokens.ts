@@ -10,6 +10,11 @@ export const ROLES = ["submitter", "prover", "viewer", "backup", "operator"] as 
 export type Role = (typeof ROLES)[number];
 
 export const TOKEN_NAME = /^[A-Za-z0-9._-]{1,64}$/;
+/** The name of a circuit, in which `*` stands for any text. */
+export const CIRCUIT_PATTERN = /^[A-Za-z0-9._:*-]{1,128}$/;
+/** An entry must fit into one secret of Cloudflare. */
+export const PATTERNS_MAX = 32;
+export const LIMITED_ROLES: readonly Role[] = ["submitter", "prover", "viewer"];
 export const tokensAllowed =
   "a JSON list of {name, role, sha256} as `troika token` writes it, with role one of submitter, prover, viewer, operator and sha256 the 64 hex digits of the token's SHA-256";
 
@@ -19,13 +24,15 @@ export interface TokenEntry {
   readonly role: Exclude<Role, "backup">;
   /** The token has the role `backup`, and `role` is `viewer`. */
   readonly backup?: true;
+  /** The token is limited to the circuits that match one of these patterns. */
+  readonly circuits?: readonly string[];
   /** SHA-256 of {@link hashedText}, 64 lower-case hex digits. */
   readonly sha256: string;
   /** RFC 3339. A token that was rotated is accepted until then. */
   readonly expires?: string;
 }
 
-type Rights = Pick<TokenEntry, "role" | "backup">;
+type Rights = Pick<TokenEntry, "role" | "backup" | "circuits">;
 
 export function roleOf({ role, backup }: Rights): Role {
   return backup ? "backup" : role;
@@ -37,8 +44,8 @@ export function storedRole(role: Role): Rights {
 }
 
 /** Tells whether older routers would give the token other rights than it has. */
-export function hasNewerRights({ backup }: Rights): boolean {
-  return backup !== undefined;
+export function hasNewerRights({ backup, circuits }: Rights): boolean {
+  return backup !== undefined || circuits !== undefined;
 }
 
 /** No release accepts a token with a space, so the holder cannot send the prefixed text itself to an older router. */
@@ -51,13 +58,15 @@ const tokenEntry = z
     name: z.string().regex(TOKEN_NAME),
     role: z.enum(ROLES).exclude(["backup"]),
     backup: z.literal(true).exactOptional(),
+    circuits: z.array(z.string().regex(CIRCUIT_PATTERN)).min(1).max(PATTERNS_MAX).exactOptional(),
     sha256: z
       .string()
       .regex(/^[0-9a-fA-F]{64}$/)
       .transform((text) => text.toLowerCase()),
     expires: z.iso.datetime({ offset: true }).exactOptional(),
   })
-  .refine(({ role, backup }) => backup === undefined || role === "viewer");
+  .refine(({ role, backup }) => backup === undefined || role === "viewer")
+  .refine((entry) => entry.circuits === undefined || LIMITED_ROLES.includes(roleOf(entry)));
 
 /** A secret of Cloudflare holds about 45 tokens. Further ones are in `TROIKA_TOKENS_2` and so on. */
 export const MORE_TOKENS = /^TROIKA_TOKENS_\d+$/;

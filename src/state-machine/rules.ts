@@ -75,6 +75,8 @@ export const RULE = {
   separatesUploads: 9,
 
   // Rules 10, in alphabetical order.
+  /** A command's token can be limited to circuits, and only a worker's own token gets leases with a completion. */
+  limitsTokens: 10,
   /** A failure among failures spends no attempt, and tasks that keep failing hold up no others (`apply/failures.ts`). */
   blamesByEvidence: 10,
   /** Duplicates and children raise priorities and learn of earlier deadlines, and a retry reopens descendants (`graphs/`). */

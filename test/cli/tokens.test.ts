@@ -7,6 +7,7 @@ import { readTokens, requireDeployable } from "../../cli/secrets-file.ts";
 import { createClient } from "../../src/client/index.ts";
 import { tokenFile } from "../../worker-sim/pool/token-file.ts";
 import { type Cluster, ready, startCluster } from "../cluster/harness.ts";
+import { entryOf } from "../support/tokens.ts";
 import { troika } from "./in-process.ts";
 
 let directory: string;
@@ -104,4 +105,23 @@ test("a secret that is too large is not deployed, and one that has become empty 
   await token("prover-46", "--revoke");
   expect(secrets()).toMatchObject({ OTHER: "kept", TROIKA_TOKENS_2: "[]" });
   expect(readTokens(file)).toHaveLength(45);
+});
+
+test("--circuits limits a token, a rotation keeps the limit, and '*' lifts it", async () => {
+  const limited = await token("gpu", "prover", "--circuits", "range-*, merkle", "--circuits", "a:b");
+  const circuits = ["range-*", "merkle", "a:b"];
+  expect(readTokens(file)).toEqual([entryOf("gpu", "prover", circuits, limited)]);
+  const rotated = await token("gpu", "--rotate", "--overlap", "0");
+  expect(readTokens(file)).toEqual([entryOf("gpu", "prover", circuits, rotated)]);
+  await expect(token("gpu", "operator", "--rotate")).rejects.toThrow("cannot be limited");
+  await expect(token("night", "backup", "--circuits", "a")).rejects.toThrow("cannot be limited");
+  for (const wrong of ["", "a,", "a b", "range-?"])
+    await expect(token("other", "prover", "--circuits", wrong)).rejects.toThrow("--circuits has");
+  const lifted = await token("gpu", "--rotate", "--overlap", "0", "--circuits", "*");
+  await token("night", "backup");
+  const backup = await token("night", "--rotate", "--overlap", "0");
+  expect(readTokens(file)).toEqual([
+    entryOf("gpu", "prover", undefined, lifted),
+    entryOf("night", "backup", undefined, backup),
+  ]);
 });

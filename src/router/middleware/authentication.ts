@@ -95,7 +95,8 @@ export async function authenticate(request: Request, configuration: Configuratio
   const [, token] = /^Bearer +([\x21-\x7e]{1,512}) *$/i.exec(header) ?? [];
   const entry = token === undefined ? NOT_VALID : await entryOf(token, tokens);
   if (typeof entry === "string") return unauthorized(entry, 'Bearer realm="troika", error="invalid_token"');
-  return { ok: true, token: entry.name, role: roleOf(entry) };
+  const { name, circuits } = entry;
+  return { ok: true, token: name, role: roleOf(entry), ...(circuits && { circuits }) };
 }
 
 /** Ends an endless answer when its token is revoked. On Cloudflare, the deployment of the new tokens does that. */

@@ -37,6 +37,7 @@ import {
 } from "../state/task-lifecycle.ts";
 import { hasEnded } from "../task-status.ts";
 import type { LeaseView } from "../views.ts";
+import { workerRefusal } from "../worker-access.ts";
 import {
   afterFailure,
   FAULT_WAIT_MS_DEFAULT,
@@ -90,7 +91,9 @@ export function completeLease(state: State, command: CompleteLease): Outcome {
   const accepted = { type: "completed", task_id } as const;
   const next = (): readonly LeaseGrant[] => {
     const { next: asked, worker_id } = command;
-    if (asked === undefined || state.workers.get(worker_id)?.boot_id !== asked.boot_id) return [];
+    const worker = state.workers.get(worker_id);
+    if (asked === undefined || worker?.boot_id !== asked.boot_id) return [];
+    if (state.rules >= RULE.limitsTokens && workerRefusal(worker, command.by) !== undefined) return [];
     return grantTo(state, worker_id, asked);
   };
   if (attempt.outcome === "completed") {

@@ -17,11 +17,11 @@ import { namingRefusal } from "../file-access.ts";
 import { storedIds } from "../file-records.ts";
 import { addChild, deletionRefusal, parentRefusal } from "../graphs/blocking.ts";
 import { raise } from "../graphs/raising.ts";
-import { retryChild } from "../graphs/retrying.ts";
+import { type RetryRefusal, retryChild } from "../graphs/retrying.ts";
 import { advanceGraphs } from "../graphs/steps.ts";
 import type { BatchOutcome, Outcome, Refused, Submitted } from "../outcomes.ts";
 import { notOwner, refused } from "../outcomes.ts";
-import { type Caller, mayChange, maySee, ownedBy } from "../owners.ts";
+import { type Caller, mayChange, maySee, mayUseCircuit, ownedBy } from "../owners.ts";
 import type { TaskRecord } from "../records.ts";
 import { RULE } from "../rules.ts";
 import type { Deadlines } from "../scheduling/deadlines.ts";
@@ -211,7 +211,7 @@ function changeOne(
   const task = state.task(task_id);
   if (task === undefined || !maySee(task, by)) return refused("task-not-found", "Task not found");
   if (!mayChange(task, by)) return notOwner(`task ${task_id}`);
-  return { cancel: cancelOne, retry: retryOne, delete: deleteOne }[action](state, task);
+  return { cancel: cancelOne, retry: retryOne, delete: deleteOne }[action](state, task, by);
 }
 
 function deleteOne(state: State, task: TaskRecord): Changed | Refused {
@@ -232,9 +232,9 @@ function cancelOne(state: State, task: TaskRecord): Changed | Refused {
   return put(state, cancel(task, state));
 }
 
-function retryOne(state: State, task: TaskRecord): Changed | Refused {
+function retryOne(state: State, task: TaskRecord, by: Caller | undefined): Changed | Refused {
   const { task_id } = task;
-  if (task.status === "blocked") return retryWithAncestors(state, task);
+  if (task.status === "blocked") return retryWithAncestors(state, task, by);
   if (isWaiting(task.status)) {
     const delayed =
       task.status === "scheduled" ||
@@ -251,11 +251,15 @@ function retryOne(state: State, task: TaskRecord): Changed | Refused {
     return refused("task-conflict", `task ${task_id} is ${task.status}: there is nothing to retry`);
   const refusal = retryRefusal(state, task);
   if (refusal !== undefined) return refusal;
-  return task.after === undefined ? put(state, retry(task, state.now)) : retryWithAncestors(state, task);
+  return task.after === undefined ? put(state, retry(task, state.now)) : retryWithAncestors(state, task, by);
 }
 
-function retryWithAncestors(state: State, task: TaskRecord): Changed | Refused {
-  return retryChild(state, task, retryRefusal) ?? { task: state.queuedTask(task.task_id), changed: true };
+function retryWithAncestors(state: State, task: TaskRecord, by: Caller | undefined): Changed | Refused {
+  const refusalOf: RetryRefusal = (_, ancestor) =>
+    mayUseCircuit(ancestor.circuit, by)
+      ? retryRefusal(state, ancestor)
+      : refused("task-conflict", "this token excludes its circuit");
+  return retryChild(state, task, refusalOf) ?? { task: state.queuedTask(task.task_id), changed: true };
 }
 
 function fullBacklogRefusal(): Refused {
