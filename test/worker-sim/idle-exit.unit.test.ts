@@ -14,22 +14,28 @@ const result = {
   duration_ms: 1,
 };
 
-async function looksUntilDrained(isBusy: (look: number, metrics: PoolMetrics, spool: Spooled) => boolean) {
+async function looksUntilDrained(
+  isBusy: (look: number, metrics: PoolMetrics, spool: Spooled) => boolean,
+  first_pull = 0,
+) {
   const metrics = new PoolMetrics();
   const spool: Spooled = { kept: new Map(), redeliveries: new Map() };
   let looks = 0;
   let drained_at: number | undefined;
-  await drainWhenIdle({
-    idle_exit_ms: 300,
-    isBusy: () => isBusy(++looks, metrics, spool),
-    metrics,
-    spool,
-    drain: () => {
-      drained_at = looks;
+  await drainWhenIdle(
+    {
+      idle_exit_ms: 300,
+      isBusy: () => isBusy(++looks, metrics, spool),
+      metrics,
+      spool,
+      drain: () => {
+        drained_at = looks;
+      },
+      log: () => {},
+      hasPulled: () => looks >= first_pull,
     },
-    log: () => {},
-    signal: new AbortController().signal,
-  });
+    new AbortController().signal,
+  );
   return drained_at;
 }
 
@@ -42,6 +48,10 @@ test.concurrent.each([
     return look === 3;
   };
   expect(await looksUntilDrained(isBusy)).toBe(looks);
+});
+
+test.concurrent("the time begins with the first answer to a pull", async () => {
+  expect(await looksUntilDrained(() => false, 5)).toBe(7);
 });
 
 test.concurrent("a pool stays until the results of its spool are delivered", async () => {

@@ -5,31 +5,34 @@ import type { PoolMetrics } from "./metrics.ts";
 import type { Spool } from "./spool.ts";
 
 const LOOK_EVERY_MS = 100;
+/** A pool has this long to ask for its first task. One that cannot, for example with a wrong address, must not run forever. */
+const START_MS = 60_000;
 
 export interface IdleExitOptions {
   readonly idle_exit_ms: number;
   /** Whether the pool holds a lease or downloads a circuit. */
   readonly isBusy: () => boolean;
+  readonly hasPulled: () => boolean;
   readonly metrics: Pick<PoolMetrics, "count">;
   readonly spool: Pick<Spool, "kept" | "redeliveries">;
   readonly drain: () => void;
   readonly log: PoolLog;
-  readonly signal: AbortSignal;
 }
 
 /**
  * Calls `drain` when the pool has been idle for `idle_exit_ms` since its last accepted proof. A failure does not restart that time,
  * because the retries of a task that no machine can prove would keep every machine rented.
  */
-export async function drainWhenIdle(options: IdleExitOptions): Promise<void> {
-  const { idle_exit_ms, isBusy, metrics, spool, drain, log, signal } = options;
+export async function drainWhenIdle(options: IdleExitOptions, signal: AbortSignal): Promise<void> {
+  const { idle_exit_ms, isBusy, hasPulled, metrics, spool, drain, log } = options;
+  const started_by = performance.now() + START_MS;
   let idle_ms = 0;
   let proofs = 0;
   let warned = false;
   while (await sleep(LOOK_EVERY_MS, true, { signal }).catch(() => false)) {
     if (metrics.count("taken") > proofs) idle_ms = 0;
     proofs = metrics.count("taken");
-    if (isBusy()) continue;
+    if (isBusy() || (!hasPulled() && performance.now() < started_by)) continue;
     idle_ms += LOOK_EVERY_MS;
     if (idle_ms < idle_exit_ms) continue;
     const results = spool.kept.size + spool.redeliveries.size;

@@ -216,9 +216,9 @@ async function work(
   signal.addEventListener("abort", pool.drain, { once: true });
   const over = new AbortController();
   const { idle_exit_ms } = options;
-  const isBusy = () => pool.held > 0;
+  const watched = { isBusy: () => pool.held > 0, hasPulled: () => pool.pulled, drain: pool.drain };
   if (idle_exit_ms !== undefined)
-    void drainWhenIdle({ idle_exit_ms, isBusy, metrics, spool, drain: pool.drain, log, signal: over.signal });
+    void drainWhenIdle({ idle_exit_ms, ...watched, metrics, spool, log }, over.signal);
   try {
     await pool.run();
   } finally {

@@ -132,8 +132,12 @@ export async function createPoolGroup(options: PoolGroupOptions): Promise<PoolGr
     async run() {
       const downloading = new Set<RegisteredCircuit>();
       const isBusy = () => held() > 0 || downloading.size > 0;
+      function hasPulled(): boolean {
+        const serving = subpools.filter(({ prover }) => prover.circuits.length > 0);
+        return serving.length > 0 && serving.every(({ pool }) => pool.pulled);
+      }
       if (idle_exit_ms !== undefined)
-        void drainWhenIdle({ idle_exit_ms, isBusy, metrics, spool, drain, log, signal: over.signal });
+        void drainWhenIdle({ idle_exit_ms, isBusy, hasPulled, metrics, spool, drain, log }, over.signal);
       const following = followCircuits({
         client,
         cache,

@@ -71,6 +71,8 @@ export interface Pool {
   readonly hints: WorkHints | undefined;
   /** Whether the cluster has accepted a circuit in the last registration. */
   readonly ready: boolean;
+  /** Whether the cluster has answered a request for tasks. */
+  readonly pulled: boolean;
   /** Leases held now. Only results that wait in the spool can make them more than `slots`. */
   readonly held: number;
   readonly slots: number;
@@ -116,6 +118,7 @@ export function createPool(options: PoolOptions): Pool {
   let lease_ms: number | undefined;
   let hints: WorkHints | undefined;
   let begun = false;
+  let pulled = false;
   let ready = false;
   /**
    * The number of the socket's connection during which the cluster was of an older release. A deployment closes the socket, and then
@@ -243,6 +246,7 @@ export function createPool(options: PoolOptions): Pool {
         const request = { boot_id, ...wanted, wait: listening ? 0 : PULL_WAIT_S };
         const leases = await client.workers.pull(worker_id, request, { signal, retry_for_ms: 0 });
         failures = 0;
+        pulled = true;
         if (runner.take(leases) === 0 && leases.length > 0) await pause(1, signal);
         // The leader announces new tasks.
         if (leases.length === 0 && listening) await newsOrAbort(hints, signal);
@@ -299,6 +303,9 @@ export function createPool(options: PoolOptions): Pool {
     },
     get ready() {
       return ready;
+    },
+    get pulled() {
+      return pulled;
     },
     get held() {
       return jobs.size;
