@@ -2,7 +2,7 @@
  * How long real pools and a real cluster take for a backlog, against the least time that its proofs allow. The provers sleep, and
  * the bucket and the cluster's store are slow on purpose. The last release does the same work in the same run. It comes from git,
  * or from the folder that `RELEASE_CHECKOUT` names. `FLEET_CASES=keys,many` chooses cases, and `--quick` leaves
- * the release out. Each case runs once, because sleeping varies little.
+ * the release out. `FLEET_RUNS` says how often each case runs.
  */
 import { randomUUID } from "node:crypto";
 import { setTimeout as sleep } from "node:timers/promises";
@@ -11,8 +11,9 @@ import { eventually, ready, startCluster } from "../../test/cluster/harness.ts";
 import { openWorkshop, resident, script } from "../../test/fleet/workshop.ts";
 import { checkOut } from "../../test/support/checkout.ts";
 import type { Figure, Section } from "../figure.ts";
+import { measureUrgent, URGENT_TITLE } from "./fleet-urgent.ts";
 
-const RELEASE = "ffbbf97";
+const RELEASE = "5eeb8dfa";
 
 interface Case {
   readonly name: string;
@@ -29,11 +30,11 @@ interface Case {
 }
 
 const CASES: readonly Case[] = [
-  { name: "downloads", target: 1.1, tasks: 6, proof_ms: 2_000, download_ms: 1_500 },
-  { name: "uploads", target: 1.1, tasks: 6, proof_ms: 2_000, upload_ms: 1_500 },
-  { name: "short", target: 1.1, tasks: 80, proof_ms: 100, load_ms: 0 },
-  { name: "keys", target: 1.25, tasks: 20, proof_ms: 200, load_ms: 2_000, circuits: 2 },
-  { name: "many", target: 1.25, tasks: 100, proof_ms: 2_000, load_ms: 4_000, circuits: 5, workers: 20 },
+  { name: "downloads", target: 1.08, tasks: 6, proof_ms: 2_000, download_ms: 1_500 },
+  { name: "uploads", target: 1.08, tasks: 6, proof_ms: 2_000, upload_ms: 1_500 },
+  { name: "short", target: 1.08, tasks: 80, proof_ms: 100, load_ms: 0 },
+  { name: "keys", target: 1.08, tasks: 20, proof_ms: 200, load_ms: 2_000, circuits: 2 },
+  { name: "many", target: 1.15, tasks: 100, proof_ms: 2_000, load_ms: 4_000, circuits: 5, workers: 20 },
 ];
 
 /** Nothing overlaps the first download and the last upload. Each worker loads a key, and each key is loaded. */
@@ -119,7 +120,7 @@ async function measure(work: Case, url: string, checkout?: URL): Promise<{ ms: n
 export const fleet: Section = {
   name: "fleet",
   async run(bench) {
-    const { RELEASE_CHECKOUT: folder, FLEET_CASES: only } = process.env;
+    const { RELEASE_CHECKOUT: folder, FLEET_CASES: only, FLEET_RUNS: runs = "1" } = process.env;
     const start = async (from?: URL) => {
       const cluster = await startCluster({}, from);
       await bench.keep(Promise.resolve({ close: cluster.stop }));
@@ -136,21 +137,38 @@ export const fleet: Section = {
       versions.push({ label: `: ${RELEASE}`, url: await start(entry), checkout: new URL("..", entry) });
     }
     const figures: Figure[] = [];
-    for (const work of CASES.filter(({ name }) => only?.split(",").includes(name) ?? true)) {
+    const isChosen = (name: string): boolean => only?.split(",").includes(name) ?? true;
+    for (const work of CASES.filter(({ name }) => isChosen(name))) {
       const bound = lowerBound(work);
       for (const { label, url, checkout } of versions) {
-        const { ms, loads } = await measure(work, url, checkout);
-        bench.note(
-          `${work.name}${label}: ${ms} ms, at least ${bound} ms${work.load_ms ? `; ${loads} loads` : ""}`,
-        );
+        const samples: number[] = [];
+        while (samples.length < Number(runs)) {
+          const { ms, loads } = await measure(work, url, checkout);
+          bench.note(
+            `${work.name}${label}: ${ms} ms, at least ${bound} ms${work.load_ms ? `; ${loads} loads` : ""}`,
+          );
+          samples.push(ms / bound);
+        }
         figures.push({
           name: `backlog of ${titleOf(work)}${label}`,
           unit: "× bound",
           better: "lower",
           ...(checkout === undefined && { must: work.target }),
-          samples: [ms / bound],
+          samples,
         });
       }
+    }
+    for (const { label, url, checkout } of isChosen("urgent") ? versions : []) {
+      const samples: number[] = [];
+      while (samples.length < Number(runs)) {
+        const { slots, waits_ms, ms } = await measureUrgent(url, checkout);
+        bench.note(
+          `urgent${label}: slots ${slots.join(" ")}; waits ${waits_ms.join(" ")} ms; all in ${ms} ms`,
+        );
+        samples.push(Math.max(...slots));
+      }
+      const must = checkout === undefined && { must: 2 };
+      figures.push({ name: URGENT_TITLE + label, unit: "free slot", better: "lower", ...must, samples });
     }
     return figures;
   },

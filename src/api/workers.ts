@@ -126,6 +126,10 @@ const leaseOffer = z
       .optional()
       .describe("For a registered circuit with a signal from the context: the value of that signal."),
     expires_at: time.describe("Without a heartbeat, the lease ends at this time."),
+    ahead_of: z
+      .string()
+      .optional()
+      .describe("For a worker that prefetches: start this task before that lease and all later ones."),
     max_runtime_ms: z.number().optional(),
   })
   .meta({ id: "LeaseOffer" });

@@ -128,11 +128,19 @@ export interface LeaseReport {
   readonly phase: LeasePhase;
   readonly note?: string;
 }
+/** The worker awaits the answer before it starts its prefetched tasks, so they can be refused. */
+export interface Consent {
+  /** As in its last pull. */
+  readonly change_ms?: ChangeCosts;
+  /** Its leases that are still on their way to it. */
+  readonly unlisted: readonly string[];
+}
 /** Leases listed by a heartbeat for the first time, for the first time since they were lost, or with another phase. */
 export interface StartLeases extends CommandBase {
   readonly type: "start-leases";
   readonly lease_ids: readonly string[];
   readonly reports?: readonly LeaseReport[];
+  readonly consent?: Consent;
 }
 /** The proof was verified against the task's own statement before this was proposed. */
 export interface CompleteLease extends CommandBase {

@@ -20,6 +20,8 @@ export interface LeaseGrant {
   readonly granted_at: Instant;
   /** Added by the leader when it answers; not part of the state. */
   readonly expires_at?: Instant;
+  /** Added likewise: the first of the worker's prefetched leases that is less urgent. */
+  readonly ahead_of?: string;
   readonly max_runtime_ms?: number;
 }
 

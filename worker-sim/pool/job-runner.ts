@@ -172,6 +172,7 @@ export function createJobRunner(options: JobRunnerOptions): JobRunner {
   function setStalled(job: Job, by: Job["stalled"]): void {
     if (job.stalled === by) return;
     job.stalled = by;
+    jobs.wake();
     options.onResize();
   }
 
@@ -195,8 +196,7 @@ export function createJobRunner(options: JobRunnerOptions): JobRunner {
       job.state = "waiting";
       job.fetch_ms = stalled_once ? 0 : performance.now() - job.received_at;
       endDownloads();
-      const next = () => jobs.all.find((other) => other.state === "waiting" && !in_slot.has(other));
-      while (in_slot.size >= threads || next() !== job) {
+      while (jobs.next(threads - in_slot.size, in_slot) !== job) {
         job.abort.signal.throwIfAborted();
         await jobs.changed();
       }
@@ -390,6 +390,7 @@ export function createJobRunner(options: JobRunnerOptions): JobRunner {
         track(giveBack(delivery, lease));
         continue;
       }
+      job.keeps_slot = lease.ahead_of !== undefined && in_slot.size < threads;
       log("assigned", { task_id, lease_id, attempt });
       const kept = spool?.kept.get(task_id);
       spool?.kept.delete(task_id);
@@ -440,6 +441,7 @@ export function createJobRunner(options: JobRunnerOptions): JobRunner {
         const newer = missing.find((id) => id.startsWith(`${task_id}.`) && !jobs.knows(id));
         if (newer !== undefined && jobs.continueUnder({ ...job.lease, lease_id: newer })) continue;
         log("told to stop", { task_id, lease_id, directive });
+        if (job.state === "starting" && directive === "lost") jobs.refused();
         stop(job);
       }
       jobs.wake();

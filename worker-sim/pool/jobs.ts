@@ -6,6 +6,7 @@ import type { LeaseOffer } from "../../src/api/workers.ts";
 import { deferred } from "../../src/client/deferred.ts";
 import type { Lease } from "../../src/client/index.ts";
 import type { LeasePhase } from "../../src/state-machine/records.ts";
+import { FRESH_MS } from "./decisions.ts";
 
 export interface Job {
   lease: Lease;
@@ -25,6 +26,8 @@ export interface Job {
   reported_waiting?: boolean;
   /** Its result is safe in the spool and the cluster knows that, so it takes no place. */
   placeless?: boolean;
+  /** It is urgent and has found a slot free, so no later task takes that slot during its downloads. */
+  keeps_slot?: boolean;
   /** The time that its downloads took. */
   fetch_ms?: number;
   /** When the proof began, by `performance.now()`. */
@@ -47,6 +50,7 @@ export class Jobs {
   readonly #jobs = new Map<string, Job>();
   readonly #finished = new Set<string>();
   #changed = deferred<void>();
+  #awaits_lease: NodeJS.Timeout | undefined;
 
   constructor(places: number) {
     this.places = places;
@@ -87,9 +91,35 @@ export class Jobs {
       abort: new AbortController(),
       cancel: new AbortController(),
     };
-    this.#jobs.set(lease.lease_id, job);
-    this.wake();
+    const place = [...this.#jobs.keys()].indexOf(lease.ahead_of ?? "");
+    for (const moved of [job, ...(place < 0 ? [] : this.all.slice(place))]) {
+      this.#jobs.delete(moved.lease.lease_id);
+      this.#jobs.set(moved.lease.lease_id, moved);
+    }
+    this.#stopAwaiting();
     return job;
+  }
+
+  /** The cluster has refused a start, probably for a more urgent task. Its slot stays free for a moment, until a lease comes. */
+  refused(): void {
+    clearTimeout(this.#awaits_lease);
+    this.#awaits_lease = setTimeout(() => this.#stopAwaiting(), FRESH_MS).unref();
+  }
+
+  #stopAwaiting(): void {
+    clearTimeout(this.#awaits_lease);
+    this.#awaits_lease = undefined;
+    this.wake();
+  }
+
+  /** The job that takes the next of so many free slots, if any. */
+  next(free_slots: number, has_slot: ReadonlySet<Job>): Job | undefined {
+    let free = free_slots - Number(this.#awaits_lease !== undefined);
+    for (const job of this.#jobs.values()) {
+      if (job.state === "waiting" && !has_slot.has(job)) return free > 0 ? job : undefined;
+      if (job.state === "fetching" && job.keeps_slot && job.stalled === undefined) free--;
+    }
+    return undefined;
   }
 
   /** Lets a job go on under a new lease of the same task. Returns false if no job can. */

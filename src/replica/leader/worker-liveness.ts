@@ -4,7 +4,7 @@
  * of a period if the proposal was not applied.
  */
 
-import type { CommandBody, LeaseReport } from "../../state-machine/commands.ts";
+import type { ChangeCosts, CommandBody, LeaseReport } from "../../state-machine/commands.ts";
 import type { Refused } from "../../state-machine/outcomes.ts";
 import { bootSuperseded, workerUnknown } from "../../state-machine/outcomes.ts";
 import {
@@ -31,6 +31,8 @@ interface WatchedWorker {
   readonly omitted: Map<string, Instant>;
   /** The progress of each lease, as the last heartbeat reported it. */
   progress: ReadonlyMap<string, number>;
+  /** What the worker stated when it last asked for tasks. */
+  change_ms: ChangeCosts | undefined;
   proposed: { readonly state: WorkerState; readonly at: Instant } | undefined;
   /** When to check this worker next. Earlier entries of the agenda no longer count. */
   check_at: Instant | undefined;
@@ -144,7 +146,7 @@ export class WorkerLiveness {
 
   /**
    * The command that lets prefetched tasks of this heartbeat start; undefined if it starts none. The heartbeat is answered after
-   * it was applied, because until then an idle worker can get such a task.
+   * it was applied, because such a task can still go to an idle worker, or be refused for a more urgent one.
    */
   starts({ worker_id, boot_id, leases }: Heartbeat): CommandBody | undefined {
     const reports = leases.flatMap((one) => {
@@ -154,7 +156,22 @@ export class WorkerLiveness {
       return (is_own && isPrefetched(lease.attempt) && reportOf(lease, one)) || [];
     });
     if (reports.length === 0) return undefined;
-    return { type: "start-leases", lease_ids: reports.map(({ lease_id }) => lease_id), reports };
+    const listed = new Set(leases.map(({ lease_id }) => lease_id));
+    const unlisted = this.#stateMachine
+      .leasesOf(worker_id)
+      .flatMap(({ attempt: { lease_id, phase } }) =>
+        phase === "granted" && !listed.has(lease_id) ? lease_id : [],
+      );
+    const change_ms = this.#watched.get(worker_id)?.change_ms;
+    const consent = { unlisted, ...(change_ms && { change_ms }) };
+    return { type: "start-leases", lease_ids: reports.map(({ lease_id }) => lease_id), reports, consent };
+  }
+
+  /** The worker has asked for tasks. */
+  pulled(worker_id: string, boot_id: string, now: Instant, change_ms: ChangeCosts | undefined): void {
+    this.heard(worker_id, boot_id, now);
+    const watched = this.#watched.get(worker_id);
+    if (watched?.boot_id === boot_id) watched.change_ms = change_ms;
   }
 
   /** Another sign of life, such as a pull. It does not extend leases. */
@@ -282,6 +299,7 @@ export class WorkerLiveness {
       heartbeat_at: before?.heartbeat_at ?? now,
       omitted: before?.omitted ?? new Map(),
       progress: before?.progress ?? new Map(),
+      change_ms: before?.change_ms,
       proposed: undefined,
       check_at: undefined,
     };

@@ -46,7 +46,12 @@ function renderOffer(grant: LeaseGrant, lease_ms: number): LeaseOffer {
       : renderSealed(grant.sealed_to, input as SealedInput)),
     public_inputs: [...public_inputs],
     expires_at: renderTime(expires_at),
-    ...withoutUndefined({ ...filesAndParents(grant), context: grant.context, max_runtime_ms }),
+    ...withoutUndefined({
+      ...filesAndParents(grant),
+      context: grant.context,
+      max_runtime_ms,
+      ahead_of: grant.ahead_of,
+    }),
   };
 }
 

@@ -23,6 +23,11 @@ const RUN_MS_FIRST = 1_000;
 /** Weight of the last run in the average. */
 const RUN_WEIGHT = 1 / 8;
 
+/** What a worker says that a change to this circuit costs it. */
+export function changeMs(costs: ChangeCosts | undefined, circuit: string): number {
+  return costs && Object.hasOwn(costs, circuit) ? Math.min(costs[circuit] ?? 0, CHANGE_MS_MAX) : 0;
+}
+
 /** The first waiting task of a circuit. */
 interface Candidate {
   readonly circuit: string;
@@ -106,8 +111,7 @@ export class Round {
     let first: { readonly candidate: Each; readonly tag: number; readonly run_ms: number } | undefined;
     for (const candidate of candidates) {
       const { circuit, priority } = candidate;
-      const change_ms = Object.hasOwn(this.#change_ms, circuit) ? (this.#change_ms[circuit] ?? 0) : 0;
-      const lead_ms = LEAD_FACTOR * Math.min(change_ms, CHANGE_MS_MAX);
+      const lead_ms = LEAD_FACTOR * changeMs(this.#change_ms, circuit);
       const served = Math.max(this.#served(circuit), latest - CREDIT_MS_MAX - lead_ms);
       this.#taken.set(circuit, served);
       const tag = served + lead_ms - priority * PRIORITY_RUN_MS;
@@ -121,6 +125,11 @@ export class Round {
 
   grant(circuit: string): void {
     this.#taken.set(circuit, this.#served(circuit) + this.#shares.runMs(circuit));
+  }
+
+  /** Undoes the grant of a task that has gone back to the queue. */
+  refund(circuit: string): void {
+    this.#taken.set(circuit, Math.max(0, this.#served(circuit) - this.#shares.runMs(circuit)));
   }
 
   commit(): void {

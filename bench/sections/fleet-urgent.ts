@@ -1,0 +1,77 @@
+/** Urgent tasks arrive at four busy workers whose proofs differ in length. The provers sleep, and write down when they begin. */
+import { randomUUID } from "node:crypto";
+import { setTimeout as sleep } from "node:timers/promises";
+import { eventually } from "../../test/cluster/harness.ts";
+import { openWorkshop, script } from "../../test/fleet/workshop.ts";
+
+const WORKERS = 4;
+const BACKLOG = 42;
+const PROOFS_S = [1.5, 2, 9, 1.5, 3, 2, 2.5] as const;
+const URGENT = 6;
+const URGENT_EVERY_MS = 3_700;
+const DOWNLOAD_MS = 300;
+
+export const URGENT_TITLE = `latest start of ${URGENT} urgent tasks among ${BACKLOG} of 1.5 to 9 s, ${WORKERS} workers`;
+
+export interface Urgent {
+  /** For each urgent task: at which of the slots that became free after its first download it began, from 1. */
+  readonly slots: readonly number[];
+  /** For each: the time from its submission until it began. */
+  readonly waits_ms: readonly number[];
+  /** The time for all tasks. */
+  readonly ms: number;
+}
+
+export async function measureUrgent(url: string, checkout?: URL): Promise<Urgent> {
+  const shop = await openWorkshop(url, checkout);
+  try {
+    const downloaded_at = new Map<string, number>();
+    shop.bucket.answer = (path, response) => {
+      if (!downloaded_at.has(path)) downloaded_at.set(path, Date.now() + DOWNLOAD_MS);
+      return Boolean(setTimeout(() => response.end(shop.bucket.files.get(path)), DOWNLOAD_MS));
+    };
+    const circuit = await shop.circuit();
+    const prove = script(
+      'echo $TROIKA_TASK_ID $(date +%s%3N) >> ~/starts; sleep $(cat files/seconds); echo $TROIKA_TASK_ID > "$0"',
+    );
+    const pools = await Promise.all(Array.from({ length: WORKERS }, () => shop.pool({ [circuit]: prove })));
+    await eventually(
+      "all workers are there",
+      async () => (await shop.client.workers.list({ circuit })).items.length === WORKERS,
+      120_000,
+    );
+    const start = Date.now();
+    const { items } = await shop.client.tasks.batch(
+      Array.from({ length: BACKLOG }, (_, n) => ({
+        circuit,
+        input: { n: randomUUID() },
+        files: { seconds: shop.file(String(PROOFS_S[n % PROOFS_S.length])) },
+      })),
+    );
+    const urgent: { task_id: string; path: string; at: number }[] = [];
+    while (urgent.length < URGENT) {
+      await sleep(URGENT_EVERY_MS);
+      const [seconds, at] = [shop.file("1.5"), Date.now()];
+      const task_id = await shop.submit(circuit, { priority: 100, files: { seconds } });
+      urgent.push({ task_id, path: new URL(seconds.url).pathname, at });
+    }
+    let end = start;
+    for (const item of [...items.toReversed(), ...urgent]) {
+      if (!("task_id" in item)) throw new Error(`a task was refused: ${JSON.stringify(item)}`);
+      const { status, error, completed_at = "" } = await shop.ended(item.task_id);
+      if (status !== "completed") throw new Error(`task ${item.task_id} is ${status}: ${error}`);
+      end = Math.max(end, Date.parse(completed_at));
+    }
+    const lines = pools.flatMap((pool) => pool.lines("starts")).map((line) => line.split(" "));
+    const began = new Map(lines.map(([task_id, at]) => [task_id, Number(at)]));
+    const beganAt = (task_id: string): number => began.get(task_id) ?? Infinity;
+    // With a backlog, each slot that becomes free begins a task.
+    const slots = urgent.map(({ task_id, path }) => {
+      const from = downloaded_at.get(path) ?? 0;
+      return 1 + [...began.values()].filter((at) => at > from && at < beganAt(task_id)).length;
+    });
+    return { slots, waits_ms: urgent.map(({ task_id, at }) => beganAt(task_id) - at), ms: end - start };
+  } finally {
+    await shop.close();
+  }
+}
