@@ -24,6 +24,8 @@ export interface Listener {
 
 interface Connection extends Listener {
   readonly socket: WorkerSocket;
+  /** Older connections are notified first, so that a trickle of tasks leaves the other pools idle and they can end. */
+  readonly number: number;
   /** When the worker was notified; undefined if it has pulled since. */
   notified_at?: number | undefined;
   /** The costs that the worker stated in its last pull. */
@@ -47,6 +49,10 @@ export class WorkNotifier {
   readonly #connections = new Map<string, Connection>();
   /** How many changes of the list of circuits the workers have been told about. */
   #circuitChanges = 0;
+  /** The workers that may have a free slot. A full one is left out until its record or leases change, so that it costs an event nothing. */
+  #maybeFree = new Set<string>();
+  #watched: StateMachine | undefined;
+  #opened = 0;
 
   /** Workers that should have a socket, and may have none. */
   readonly #awaited = new Set<string>();
@@ -75,7 +81,8 @@ export class WorkNotifier {
   connected({ worker_id, boot_id }: Listener, socket: WorkerSocket): void {
     const before = this.#connections.get(worker_id);
     if (before) end(before.socket, REPLACED, "another socket of the same worker was opened");
-    this.#connections.set(worker_id, { worker_id, boot_id, socket });
+    this.#connections.set(worker_id, { worker_id, boot_id, socket, number: this.#opened++ });
+    this.#maybeFree.add(worker_id);
   }
 
   disconnected(worker_id: string, socket: WorkerSocket): void {
@@ -141,6 +148,7 @@ export class WorkNotifier {
         continue;
       }
       const preview = stateMachine.grantable(worker_id, boot_id, 1, now);
+      if (preview === "no-slot") this.#maybeFree.delete(worker_id);
       // Whether a worker gets a prefetched task back depends on how many tasks it asks for.
       const recalls =
         preview === "no-task" && max > 1 && stateMachine.grantable(worker_id, boot_id, max, now) === "yes";
@@ -163,11 +171,24 @@ export class WorkNotifier {
       const due = circuits.filter((circuit) => stateMachine.dueTasks(circuit, now) > 0);
       return Math.min(Number.MAX_SAFE_INTEGER, ...due.map((circuit) => change_ms[circuit] ?? 0));
     };
-    const costs = Array.from(this.#connections.values(), (connection) => ({
-      connection,
-      cost_ms: costOf(connection),
-    }));
-    return costs.sort((a, b) => a.cost_ms - b.cost_ms);
+    this.#watch(stateMachine);
+    const costs: { connection: Connection; cost_ms: number }[] = [];
+    for (const worker_id of this.#maybeFree) {
+      const connection = this.#connections.get(worker_id);
+      if (connection === undefined) this.#maybeFree.delete(worker_id);
+      else costs.push({ connection, cost_ms: costOf(connection) });
+    }
+    return costs.sort((a, b) => a.cost_ms - b.cost_ms || a.connection.number - b.connection.number);
+  }
+
+  /** The state may have been rebuilt since the last time. */
+  #watch(stateMachine: StateMachine): void {
+    if (stateMachine === this.#watched) return;
+    this.#watched = stateMachine;
+    this.#maybeFree = new Set(this.#connections.keys());
+    stateMachine.watchWorkers((worker_id) => {
+      if (this.#connections.has(worker_id)) this.#maybeFree.add(worker_id);
+    });
   }
 
   closeAll(reason: string): void {
