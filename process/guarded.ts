@@ -12,6 +12,8 @@ export interface Ended {
 }
 
 export interface Guarded {
+  /** The process id of the guard, which is the program's parent. */
+  readonly guard: number | undefined;
   /** Null unless the program was started with `stdin`. */
   readonly stdin: Writable | null;
   readonly stdout: Readable;
@@ -109,6 +111,7 @@ export function startGuarded(program: Program, spare?: SpareGuard): Guarded {
     guard.kill("SIGTERM");
   };
   return {
+    guard: guard.pid,
     stdin,
     stdout,
     stderr,

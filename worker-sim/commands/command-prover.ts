@@ -13,6 +13,7 @@ import { writeExactJson } from "../../src/proofs/exact-numbers.ts";
 import { factsOf, isVerified } from "../../src/proofs/systems/catalog.ts";
 import type { ArtifactCache } from "../artifacts/cache.ts";
 import { changeCosts, needsRestart, type Timings } from "../pool/decisions.ts";
+import type { PoolLog } from "../pool/log.ts";
 import type { WorkerProblem } from "../pool/problems.ts";
 import { externalResult } from "../prover/external-result.ts";
 import {
@@ -30,19 +31,24 @@ import {
   threadJobOf,
 } from "../prover/index.ts";
 import { withInputFile } from "../prover/input-file.ts";
+import type { Measured } from "../prover/prover-error.ts";
 import { fetchTaskFiles, INPUTS_FOLDER, OUTPUT_FILE } from "../prover/task-files.ts";
 import type { Turn } from "../prover/turn.ts";
+import type { FailedOutputs } from "./failed-outputs.ts";
 import { checkTaskFiles, filled, missingFiles, placeholdersOf, taskFileValues } from "./placeholders.ts";
 import type { Command, CommandGroup } from "./provers-file.ts";
 import { startResident } from "./resident-program.ts";
 import { readResult } from "./result.ts";
-import { type CommandEnded, type Launch, runCommand } from "./run-command.ts";
+import { type CommandEnded, type Launch, runCommand, type Spectator } from "./run-command.ts";
 import { createSlots, type Slot } from "./slots.ts";
-import { notStarted, obstacleTo } from "./startable.ts";
+import { notStarted, obstacleTo, pathsWithoutFolder } from "./startable.ts";
 
 const INPUT_HAS_NO_PROOF = 65;
 /** A circuit is not announced for so long after its command failed to start for a hidden reason, such as a missing loader. */
 const NOT_STARTED_MS = 30_000;
+const LOAD_S_DEFAULT = 600;
+const UNDOCUMENTED =
+  "a line of the program that begins with { was taken as its answer, but is no documented one. If it is a log line, results can be incomplete: write logs to stderr";
 const MAY_QUOTE_SECRETS = "The reason is withheld, because the same program has proved sealed tasks.";
 
 export interface CommandProverOptions {
@@ -52,6 +58,9 @@ export interface CommandProverOptions {
   readonly threads: Pick<ThreadProver, "writeWitness">;
   /** The pool's own environment, without its token. */
   readonly env: NodeJS.ProcessEnv;
+  readonly log?: PoolLog;
+  readonly failed_outputs?: FailedOutputs | undefined;
+  readonly spectator?: Spectator;
 }
 
 export interface CommandProver extends OpenProver {
@@ -72,6 +81,15 @@ interface Fetched {
   readonly task_files: Readonly<Record<string, string>>;
 }
 
+/** One attempt in its slot. */
+interface Run {
+  readonly slot: Slot;
+  readonly spare: SpareGuard | undefined;
+  readonly load_allowance_ms: number | undefined;
+  /** How its command and its check have ended. */
+  readonly ends: CommandEnded[];
+}
+
 /** The devices of a group; undefined stands for a slot without one. */
 function devicesOf({ commands }: CommandGroup): readonly (string | undefined)[] {
   const [first] = Object.values(commands);
@@ -79,13 +97,25 @@ function devicesOf({ commands }: CommandGroup): readonly (string | undefined)[] 
 }
 
 export function createCommandProver(options: CommandProverOptions): CommandProver {
-  const { group, cache, threads, env } = options;
+  const { group, cache, threads, env, log, failed_outputs, spectator } = options;
   const circuits = new Map<string, RegisteredCircuit>();
   const slots = createSlots(devicesOf(group), (circuit) => circuits.has(circuit));
   const over = new AbortController();
   const running = new Set<Promise<unknown>>();
   const timings = new Map<string, Timings>();
   const not_started = new Map<string, { readonly reason: string; readonly until: number }>();
+  /** The circuits whose programs have given an answer that is not documented. */
+  const warned = new Set<string>();
+  const missing_scripts = new Map<string, string>();
+  for (const [circuit, { run, check = [] }] of Object.entries(group.commands)) {
+    const found = [run, check].flatMap((line) =>
+      group.folder ? pathsWithoutFolder(line, group.folder) : [],
+    );
+    for (const { reason, certain } of found) {
+      log?.(reason, { circuit }, "warn");
+      if (certain) missing_scripts.set(circuit, reason);
+    }
+  }
 
   /** Returns the resident program of the slot, and starts it if it does not run. */
   async function residentIn(slot: Slot, circuit: string, launch: Omit<Launch, "directory">, done?: string) {
@@ -123,11 +153,10 @@ export function createCommandProver(options: CommandProverOptions): CommandProve
   }
 
   async function proveIn(
-    slot: Slot,
+    { slot, spare, load_allowance_ms = 0, ends }: Run,
     { circuit, command, place, input, input_bytes, files, task_files }: Fetched,
     job: ProofJob,
     { signal, onProgress, turn }: ProveOptions & { readonly signal: AbortSignal },
-    spare: SpareGuard | undefined,
   ): Promise<Proved> {
     const { circuit: name, task_id, attempt } = job;
     const began_ms = performance.now();
@@ -160,6 +189,7 @@ export function createCommandProver(options: CommandProverOptions): CommandProve
     const launch = {
       run: withPaths(command.run),
       grace_ms: command.grace_s * 1_000,
+      spectator,
       env: {
         ...env,
         TROIKA_CIRCUIT: name,
@@ -169,7 +199,7 @@ export function createCommandProver(options: CommandProverOptions): CommandProve
     const limits = {
       directory: place,
       disk_bytes_max: command.disk_gb * 1e9 + input_bytes,
-      runtimeLimit: turn?.limit ?? (() => job.max_runtime_ms),
+      runtimeLimit: () => ((turn ? turn.limit() : job.max_runtime_ms) ?? Infinity) + load_allowance_ms,
       signal,
       onProgress,
     };
@@ -182,12 +212,19 @@ export function createCommandProver(options: CommandProverOptions): CommandProve
       const resident = await residentIn(slot, name, launch, command.done);
       if (job.sealed !== undefined) resident.knows_secrets = true;
       const asked_ms = performance.now();
-      ended = await resident.program.prove({ ...limits, line: filled(command.job, { ...values, task_id }) });
+      const answered = await resident.program.prove({
+        ...limits,
+        line: filled(command.job, { ...values, task_id }),
+      });
+      if (answered.undocumented && !warned.has(name)) log?.(UNDOCUMENTED, { circuit: name }, "warn");
+      if (answered.undocumented) warned.add(name);
+      ended = answered;
       const timing = { [resident.used ? "later_ms" : "first_ms"]: performance.now() - asked_ms };
       if (ended.code === 0 || !resident.used) timings.set(name, { ...timings.get(name), ...timing });
       resident.used = true;
     }
     signal.throwIfAborted();
+    ends.push(ended);
     const failure = failureOf(ended, command);
     if (failure !== undefined) throw failure;
     const result = await (output === undefined
@@ -196,6 +233,7 @@ export function createCommandProver(options: CommandProverOptions): CommandProve
     if (command.check !== undefined) {
       const checked = await runCommand({ ...once, run: withPaths(command.check), onProgress: undefined });
       signal.throwIfAborted();
+      ends.push(checked);
       const refusal = failureOf(checked, { ...command, run: command.check }, "check");
       if (refusal !== undefined)
         throw new ProverError("check-failed", refusal.message, { fault: refusal.fault });
@@ -203,13 +241,22 @@ export function createCommandProver(options: CommandProverOptions): CommandProve
     return { ...result, duration_ms: Math.round(performance.now() - began_ms) };
   }
 
-  /** Ends a resident program that seems broken, so that the next proof starts a new one. */
-  async function afterFailure({ resident }: Slot, circuit: string, error: ProverError): Promise<void> {
-    if (error.code === "not-started")
-      not_started.set(circuit, { reason: error.message, until: Date.now() + NOT_STARTED_MS });
-    // That an input has no proof says nothing about the program.
-    if (resident === undefined || !error.retryable) return;
-    if (needsRestart(error.fault, ++resident.errors)) await resident.program.end();
+  /** Counts a failure or a refused proof against the program and its GPU. Returns whether the GPU rests now. */
+  function suspect(slot: Slot, resident: Slot["resident"], fault: ProverError["fault"]): boolean {
+    const rests = fault !== "transient" && slots.failed(slot);
+    if (resident !== undefined && (needsRestart(fault, ++resident.errors) || rests)) resident.broken = true;
+    return rests;
+  }
+
+  /** The memory that a proof takes can depend on its input, so it is withheld like the output. */
+  async function measure({ ends }: Run, is_secret: boolean, failed: boolean): Promise<Measured> {
+    const peak = Math.max(0, ...ends.map(({ peak_memory_bytes = 0 }) => peak_memory_bytes));
+    const keeps = failed && ends.length > 0 && (!is_secret || failed_outputs?.keeps_sealed);
+    const text = keeps && ends.map(({ transcript }) => transcript).join("\n==== check ====\n");
+    return {
+      peak_memory_bytes: is_secret || peak === 0 ? undefined : peak,
+      output_file: text ? await failed_outputs?.keep(text) : undefined,
+    };
   }
 
   async function fetchAndProve(
@@ -238,21 +285,47 @@ export function createCommandProver(options: CommandProverOptions): CommandProve
   ): Promise<Proved> {
     const { signal, turn } = options;
     return slots.with(job.circuit, signal, async (slot) => {
-      await turn?.begin();
-      try {
-        const proved = await proveIn(slot, fetched, job, options, spare);
-        if (slot.resident !== undefined) slot.resident.errors = 0;
-        return proved;
-      } catch (error) {
-        if (!(error instanceof ProverError)) throw error;
-        const may_quote = slot.resident?.knows_secrets && job.sealed === undefined;
-        await afterFailure(slot, job.circuit, error);
-        throw may_quote ? error.withMessage(MAY_QUOTE_SECRETS) : error;
+      const { job: line, load_s = LOAD_S_DEFAULT } = fetched.command;
+      const loads = line !== undefined && !slot.resident?.used;
+      const run: Run = {
+        slot,
+        spare,
+        ends: [],
+        load_allowance_ms: loads ? Math.ceil(load_s * 1_000) : undefined,
+      };
+      await turn?.begin(run.load_allowance_ms);
+      const result = await proveIn(run, fetched, job, options).catch((error: unknown) => {
+        if (error instanceof ProverError) return error;
+        throw error;
+      });
+      const { resident } = slot;
+      const is_secret = job.sealed !== undefined || resident?.knows_secrets === true;
+      const measured = await measure(run, is_secret, result instanceof ProverError);
+      if (result instanceof ProverError) throw Object.assign(afterFailure(slot, job, result), { measured });
+      async function onVerdict(accepted: boolean): Promise<Measured> {
+        if (accepted) slots.accepted(slot);
+        else suspect(slot, resident, "task");
+        if (accepted && resident !== undefined) resident.errors = 0;
+        return measure(run, is_secret, !accepted);
       }
+      return { ...result, measured, onVerdict };
     });
   }
 
+  /** Returns the failure as the cluster may see it. */
+  function afterFailure(slot: Slot, { circuit, sealed }: ProofJob, error: ProverError): ProverError {
+    const { resident } = slot;
+    if (error.code === "not-started")
+      not_started.set(circuit, { reason: error.message, until: Date.now() + NOT_STARTED_MS });
+    // That an input has no proof says nothing about the program or its GPU.
+    const rests = error.retryable && suspect(slot, resident, error.fault);
+    const message = resident?.knows_secrets && sealed === undefined ? MAY_QUOTE_SECRETS : error.message;
+    // Otherwise a task could spend all its attempts on a dead GPU, while the others are busy.
+    return error.withMessage(message, rests ? "machine" : error.fault);
+  }
+
   async function startProblem(circuit: string): Promise<string | undefined> {
+    if (missing_scripts.has(circuit)) return missing_scripts.get(circuit);
     for (const field of ["run", "check"] as const) {
       const [program] = group.commands[circuit]?.[field] ?? [];
       const obstacle = program && (await obstacleTo(program, env.PATH));
@@ -267,10 +340,16 @@ export function createCommandProver(options: CommandProverOptions): CommandProve
 
   return {
     slots: slots.count,
+    get resting() {
+      return slots.resting.length;
+    },
     async findProblems() {
       const reason = await cache.diskProblem();
       if (reason !== undefined) return [{ reason }];
-      const problems: WorkerProblem[] = [];
+      const problems: WorkerProblem[] = slots.resting.map((gpu) => ({
+        reason: `GPU ${gpu} rests, because it failed three times in a row while another GPU proved. It is tried again within ten minutes.`,
+        partial: true,
+      }));
       for (const circuit of [...circuits.keys()]) {
         const reason = await startProblem(circuit);
         if (reason !== undefined) problems.push({ circuit, reason });

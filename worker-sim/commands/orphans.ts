@@ -18,6 +18,10 @@ function ofDeadPool(mark: string): boolean {
   return hasExited(mark.split("/")[0] ?? "") === true;
 }
 
+export function hasMark(pid: number, mark: string): boolean {
+  return listOf(pid, "environ").includes(`${MARK}=${mark}`);
+}
+
 function marked(isWanted: (mark: string) => boolean): readonly number[] {
   return processIds().filter((pid) => {
     const variable = listOf(pid, "environ").find((variable) => variable.startsWith(`${MARK}=`));

@@ -35,6 +35,12 @@ const command = z
       .optional()
       .describe("Like `run`. A result is delivered only if this ends with exit code 0."),
     done: z.string().min(1).optional().describe("With `job`: the end of the line that follows a proof."),
+    load_s: z
+      .number()
+      .min(0.001)
+      .max(3_600)
+      .optional()
+      .describe("With `job`: a program's first job may exceed its time limit by so much; 600 where absent."),
     empty_output: z.boolean().optional().describe("An external result may have 0 bytes."),
     slots: z.int().min(1).max(256).optional().describe("Proofs at the same time; 1 where absent."),
     gpus: z
@@ -55,6 +61,7 @@ const command = z
     error: "has both slots and gpus: each GPU is one slot",
   })
   .refine(({ job, done }) => job !== undefined || done === undefined, { error: "has done, but no job" })
+  .refine(({ job, load_s }) => job !== undefined || load_s === undefined, { error: "has load_s, but no job" })
   .refine(({ run, job }) => job === undefined || !run.some((part) => OF_ONE_PROOF.test(part)), {
     error: "names a path of one proof in run: if there is a job, it belongs there",
   });
@@ -82,6 +89,8 @@ export interface CommandGroup {
   /** A group is named after the first of its circuits. */
   readonly name: string;
   readonly commands: Readonly<Record<string, Command>>;
+  /** The folder of the provers file. */
+  readonly folder?: string;
 }
 
 export interface ProversFile {
@@ -121,7 +130,10 @@ export function readProversFile(path: string): ProversFile {
     const check = found.check && { check: withFolder(found.check, folder) };
     return [circuit, { ...found, ...line, ...check, run: withFolder(found.run, folder) }] as const;
   });
-  return { groups: groupsOf(commands, wrong), hosts: parsed.data.hosts };
+  return {
+    groups: groupsOf(commands, wrong).map((group) => ({ ...group, folder })),
+    hosts: parsed.data.hosts,
+  };
 }
 
 /** A command starts in a directory of its own, so paths are completed here. */

@@ -3,15 +3,14 @@
  * and writes one to stdout when it is done.
  */
 
-import { z } from "zod";
-import { objectsIn } from "./json-in-log.ts";
+import { answerIn, type JobAnswer } from "./job-answer.ts";
+import { createTail, type OnProgress, Transcript } from "./output.ts";
 import {
   type CommandEnded,
-  createTail,
+  drain,
   type Launch,
   type Limits,
   launch,
-  type OnProgress,
   RESULT_BYTES_MAX,
   withinLimits,
 } from "./run-command.ts";
@@ -27,13 +26,12 @@ export interface ResidentProgram {
   /** Whether the program still runs. If not, the next job needs a new one. */
   readonly runs: boolean;
   /** Proves one job at a time, and resolves as for a command that ran for this job alone. */
-  prove(job: ResidentJob): Promise<CommandEnded>;
+  prove(job: ResidentJob): Promise<CommandEnded & Pick<JobAnswer, "undocumented">>;
   /** Resolves when no process is left. */
   end(): Promise<void>;
 }
 
-/** What a program answers instead of a proof. `exit` has the meaning of an exit code. */
-const failure = z.object({ error: z.string(), exit: z.int().min(1).max(255).default(1) });
+type Answered = JobAnswer & { readonly line: string };
 
 /** @param done ends the line after a proof. Without it, this line is a JSON object. */
 export function startResident(options: Launch, done: string | undefined): ResidentProgram {
@@ -41,25 +39,38 @@ export function startResident(options: Launch, done: string | undefined): Reside
   const { stdin, stdout, stderr } = program;
   let runs = true;
   let tail = createTail(undefined);
-  let answer = (_: string): void => {};
+  let transcript = new Transcript();
+  let answer = (_: Answered): void => {};
   const ended = program.ended.then((outcome) => {
     runs = false;
     return outcome;
   });
   // If the program ends before it has read the line, `ended` says so.
   stdin?.on("error", () => {});
-  stderr.setEncoding("utf8").on("data", (chunk: string) => tail.take(chunk));
+  stderr.setEncoding("utf8").on("data", (chunk: string) => {
+    tail.take(chunk);
+    transcript.stderr.take(chunk);
+  });
   let rest = "";
   stdout.setEncoding("utf8").on("data", (chunk: string) => {
+    transcript.stdout.take(chunk);
     const lines = (rest + chunk.replaceAll("\0", "")).split("\n");
     rest = lines.pop() ?? "";
-    const last = lines.find((line) => (done === undefined ? isAnswer(line) : line.trimEnd().endsWith(done)));
-    if (last !== undefined) answer(done === undefined ? last : "");
+    for (const line of lines) {
+      const found = done === undefined ? answerIn(line) : undefined;
+      if (found !== undefined) answer({ ...found, line });
+      if (done !== undefined && line.trimEnd().endsWith(done)) answer({ line: "" });
+    }
     if (rest.length <= RESULT_BYTES_MAX) return;
     rest = "";
     tail.take(`\nstdout has a line of more than ${RESULT_BYTES_MAX} bytes\n`);
     void program.end();
   });
+
+  async function end(): Promise<void> {
+    await program.end();
+    await ended;
+  }
 
   return {
     get runs() {
@@ -67,42 +78,31 @@ export function startResident(options: Launch, done: string | undefined): Reside
     },
     async prove({ directory, line, onProgress, ...limits }) {
       tail = createTail(onProgress);
-      const answered = new Promise<string>((resolve) => {
+      transcript = new Transcript();
+      await program.memory.reset();
+      const answered = new Promise<Answered>((resolve) => {
         answer = resolve;
       });
+      options.spectator?.asked(line);
       stdin?.write(`${line}\n`);
-      const { result, stopped } = await withinLimits(
+      const { result, watched } = await withinLimits(
         program,
         [options.directory, directory],
         limits,
         Promise.race([answered, ended]),
       );
-      if (typeof result !== "string" || stopped.stopped !== undefined) {
-        return { ...(await ended), ...stopped, stdout: "", stderr: tail.text() };
+      const seen = { ...watched, transcript, stdout: "" };
+      if (!("line" in result) || watched.stopped !== undefined) {
+        const outcome = await ended;
+        await drain(program);
+        return { ...outcome, ...seen, stderr: tail.text() };
       }
-      const failed = failureIn(result);
-      if (failed !== undefined) return { code: failed.exit, signal: null, stdout: "", stderr: failed.error };
-      return { code: 0, signal: null, stdout: result, stderr: tail.text() };
+      const { failure, may_be_log, undocumented = false } = result;
+      // The real answer would be taken for that of the next job.
+      if (may_be_log) await end();
+      if (failure !== undefined) return { ...seen, ...failure };
+      return { ...seen, code: 0, signal: null, stdout: result.line, stderr: tail.text(), undocumented };
     },
-    async end() {
-      await program.end();
-      await ended;
-    },
+    end,
   };
-}
-
-/** Loggers that write JSON give each line a `level`. */
-function isAnswer(line: string): boolean {
-  if (!line.startsWith("{")) return false;
-  const [object = {}] = objectsIn(line);
-  return !("level" in object) || ["proof", "seal", "exit"].some((field) => field in object);
-}
-
-function failureIn(line: string): z.output<typeof failure> | undefined {
-  try {
-    return failure.safeParse(JSON.parse(line)).data;
-  } catch {
-    // A line that is not JSON is no proof either, which the reader of proofs reports.
-    return undefined;
-  }
 }

@@ -2,16 +2,18 @@
 import { randomUUID } from "node:crypto";
 import { lstat, readdir } from "node:fs/promises";
 import { join } from "node:path";
+import { createInterface } from "node:readline";
 import type { Readable } from "node:stream";
 import { finished } from "node:stream/promises";
 import { setTimeout as sleep } from "node:timers/promises";
 import { type Ended, type Guarded, type SpareGuard, startGuarded } from "../../process/guarded.ts";
+import { processIds } from "../../process/proc.ts";
+import { MemoryMeter } from "./memory.ts";
 import { killOrphansOf, MARK, markOf } from "./orphans.ts";
+import { createTail, type OnProgress, Transcript } from "./output.ts";
 
 /** The limit applies to a proof with its public signals, or to the output of a program. */
 export const RESULT_BYTES_MAX = 4_000_000;
-const MESSAGE_BYTES_MAX = 2_000;
-const LINE_LENGTH_MAX = 200;
 const DISK_EVERY_MS = 500;
 const LIMIT_EVERY_MS = 5_000;
 /** More files than this count as a full disk: to look at them all takes too long. */
@@ -26,6 +28,18 @@ export interface Launch {
   readonly env: NodeJS.ProcessEnv;
   readonly grace_ms: number;
   readonly spare?: SpareGuard | undefined;
+  readonly spectator?: Spectator | undefined;
+}
+
+/** Shows what happens to a person who tries a command. */
+export interface Spectator {
+  started(run: readonly string[]): void;
+  asked(job: string): void;
+  printed(line: string): void;
+}
+
+export interface Launched extends Guarded {
+  readonly memory: MemoryMeter;
 }
 
 /** A program is stopped when it reaches one of these limits. */
@@ -38,8 +52,6 @@ export interface Limits {
   readonly signal: AbortSignal;
 }
 
-export type OnProgress = ((share: number) => void) | undefined;
-
 export interface CommandRun extends Launch, Limits {
   readonly onProgress?: OnProgress;
 }
@@ -49,8 +61,10 @@ export interface CommandEnded extends Ended {
   readonly stopped?: "timed-out" | "disk-limit" | "aborted";
   /** The output has at least its first and its last {@link RESULT_BYTES_MAX} bytes. */
   readonly stdout: string;
-  /** The end of what was written to stderr. */
+  /** The part of stderr that says why it failed. */
   readonly stderr: string;
+  readonly transcript: Transcript;
+  readonly peak_memory_bytes: number | undefined;
 }
 
 /** Resolves when no process of the command is left. */
@@ -59,22 +73,31 @@ export async function runCommand(options: CommandRun): Promise<CommandEnded> {
   const { stdout, stderr } = program;
   const output = collect(stdout);
   const tail = createTail(options.onProgress);
+  const transcript = new Transcript();
   stderr.setEncoding("utf8").on("data", tail.take);
-  const { result, stopped } = await withinLimits(program, [options.directory], options, program.ended);
+  stdout.on("data", (chunk: string) => transcript.stdout.take(chunk));
+  stderr.on("data", (chunk: string) => transcript.stderr.take(chunk));
+  const { result, watched } = await withinLimits(program, [options.directory], options, program.ended);
+  await drain(program);
+  return { ...result, ...watched, stdout: output(), stderr: tail.text(), transcript };
+}
+
+/** Reads the rest of the output of a program that has ended. */
+export async function drain({ stdout, stderr }: Guarded): Promise<void> {
   await Promise.race([
     Promise.allSettled([finished(stdout), finished(stderr)]),
     sleep(PIPE_MS, undefined, { ref: false }),
   ]);
   stdout.destroy();
   stderr.destroy();
-  return { ...result, ...stopped, stdout: output(), stderr: tail.text() };
 }
 
 /** `ended` resolves when no process of the program is left. */
 export function launch(
-  { run: [command, ...args], directory, env, grace_ms, spare }: Launch,
+  { run: [command, ...args], directory, env, grace_ms, spare, spectator }: Launch,
   { stdin }: { readonly stdin: boolean },
-): Guarded {
+): Launched {
+  const older = processIds();
   const mark = markOf(randomUUID());
   const guarded = startGuarded(
     {
@@ -87,21 +110,31 @@ export function launch(
     },
     spare,
   );
+  if (spectator !== undefined) {
+    spectator.started([command, ...args]);
+    for (const input of [guarded.stdout, guarded.stderr])
+      createInterface({ input }).on("line", spectator.printed);
+  }
+  const memory = new MemoryMeter(mark, guarded.guard, older);
   const ended = guarded.ended.then(async (outcome) => {
+    memory.close();
     // A process that left the group, for example with setsid, still has the mark.
     await killOrphansOf(mark);
     return outcome;
   });
-  return { ...guarded, ended };
+  return { ...guarded, ended, memory };
 }
 
 /** Waits for `work`, and ends the program when it reaches a limit. */
 export async function withinLimits<Result>(
-  program: Guarded,
+  program: Launched,
   directories: readonly string[],
   { disk_bytes_max, runtimeLimit, signal }: Limits,
   work: Promise<Result>,
-): Promise<{ readonly result: Result; readonly stopped: Pick<CommandEnded, "stopped"> }> {
+): Promise<{
+  readonly result: Result;
+  readonly watched: Pick<CommandEnded, "stopped" | "peak_memory_bytes">;
+}> {
   let stopped: Pick<CommandEnded, "stopped"> = {};
   const stop = (why: NonNullable<CommandEnded["stopped"]>) => {
     stopped = { stopped: why, ...stopped };
@@ -120,12 +153,13 @@ export async function withinLimits<Result>(
   }
   watchTime();
   const watching = watchDisk(directories, disk_bytes_max, over.signal, () => stop("disk-limit"));
+  const peak = program.memory.peakUntil(over.signal);
   const result = await work;
   over.abort();
   clearTimeout(timer);
   signal.removeEventListener("abort", abort);
   await watching;
-  return { result, stopped };
+  return { result, watched: { ...stopped, peak_memory_bytes: await peak } };
 }
 
 /** Leaves out the middle of a long log. */
@@ -137,37 +171,6 @@ function collect(stream: Readable): () => string {
     else [older, newer] = [older === "" ? newer : `\n…\n${newer}`, chunk];
   });
   return () => first + older + newer;
-}
-
-interface Tail {
-  take(chunk: string): void;
-  text(): string;
-}
-
-/** Keeps the end of a text. Lines like `progress 0.4` are for the coordinator, and are left out. */
-export function createTail(onProgress: OnProgress): Tail {
-  let text = "";
-  let line = "";
-  return {
-    take(chunk) {
-      for (const part of chunk.split(/(?<=\n)/)) {
-        line = (line + part).slice(0, LINE_LENGTH_MAX);
-        text = (text + part).slice(-2 * MESSAGE_BYTES_MAX);
-        if (!part.endsWith("\n")) continue;
-        const share = Number(/^progress (\d(?:\.\d+)?)\s*$/.exec(line)?.[1] ?? Number.NaN);
-        if (share >= 0 && share <= 1) {
-          onProgress?.(share);
-          text = text.slice(0, -line.length);
-        }
-        line = "";
-      }
-    },
-    text() {
-      const end = Buffer.from(text.trim()).subarray(-MESSAGE_BYTES_MAX);
-      // The cut can be inside a character.
-      return end.toString().replace(/^\uFFFD+/, "");
-    },
-  };
 }
 
 async function watchDisk(

@@ -1,6 +1,7 @@
 /** Whether a program of the operator can be started, found out without starting it. */
+import { existsSync } from "node:fs";
 import { access, constants, open, stat } from "node:fs/promises";
-import { delimiter, isAbsolute, join } from "node:path";
+import { basename, delimiter, isAbsolute, join, normalize } from "node:path";
 
 /** The kernel reads no more of a script's first line. */
 const FIRST_LINE_BYTES = 256;
@@ -11,6 +12,26 @@ export function notStarted(program: string, reason: string, field: string): stri
     ? `Allow it with \`chmod +x ${program}\``
     : `Correct "${field}" in the PROVERS_FILE of the pool`;
   return `${program} could not be started: ${reason}. ${remedy}.`;
+}
+
+const INTERPRETER = /^(?:python[\d.]*|node|(?:ba|da|z)?sh|ruby|perl|bun)$/;
+
+/**
+ * Finds the arguments that name a file beside the provers file, where a command does not start. An interpreter is `certain` to miss
+ * its script, while another program may mean another file of that name.
+ */
+export function pathsWithoutFolder(
+  [program = "", ...args]: readonly string[],
+  folder: string,
+): readonly { readonly reason: string; readonly certain: boolean }[] {
+  return args.flatMap((path, nth) => {
+    if (isAbsolute(path) || !/\w[./]\w|^\.\.?\/\w/.test(path) || !existsSync(join(folder, path))) return [];
+    const reason = `A command starts in an empty directory, so ${basename(program)} will not find ${path}. Write "{folder}/${normalize(path)}" in the PROVERS_FILE of the pool.`;
+    return {
+      reason,
+      certain: INTERPRETER.test(basename(program)) && args.slice(0, nth).every((flag) => flag === "-u"),
+    };
+  });
 }
 
 /** Why the program cannot be started; undefined if nothing speaks against it. */

@@ -1,5 +1,6 @@
 /** The decisions of a pool. These functions have no I/O and no clock, so a simulation can run them in virtual time. */
 import type { FailureCause } from "../../src/state-machine/records.ts";
+import { blamingText } from "./failure-reason.ts";
 
 /** The prover was asked to end, by someone other than the pool. Shells report a signal as 128 plus its number. */
 export const INTERRUPTED: readonly string[] = [
@@ -43,7 +44,7 @@ const OF_THE_MACHINE: readonly string[] = [
  * program.
  */
 const NO_MEMORY =
-  /out.?of.?memory|(?:cannot|can't|could not|unable to|failed to) (?:alloc|malloc)|bad_alloc|AllocError|memory allocation of|allocation failed|Memory(?:Error|Allocation)|[mc]alloc\b(?!\.c|.*assert).{0,40}\bfail/i;
+  /out.?of.?memory|(?:cannot|can't|could not|unable to|failed to) (?:alloc|malloc)|failed calling malloc|bad_alloc|AllocError|memory allocation of|allocation failed|Memory(?:Error|Allocation)|[mc]alloc\b(?!\.c|.*assert).{0,40}\bfail/i;
 const NO_DISK_OR_GPU =
   /no space left|disk quota exceeded|no CUDA.{0,10}(?:device|GPU)|CUDA_?Error_?No_?Device|no NVIDIA driver|CUDA driver version is insufficient/i;
 
@@ -57,12 +58,13 @@ export interface Blame {
 
 /**
  * Whose fault a failure is.
- * @param message the end of the prover's stderr
+ * @param message what the prover has printed. Words count only in its fatal error, or else in its last lines
  * @param stated the cause, if the prover knows it
  */
 export function blame(code: string, message: string, stated?: FailureCause): Blame {
-  const memory = OF_MEMORY.includes(code) || NO_MEMORY.test(message);
-  const cause = stated ?? causeOf(code, memory || NO_DISK_OR_GPU.test(message));
+  const text = blamingText(message);
+  const memory = OF_MEMORY.includes(code) || NO_MEMORY.test(text);
+  const cause = stated ?? causeOf(code, memory || NO_DISK_OR_GPU.test(text));
   const retryable = cause !== "task" || !FINAL.includes(code);
   return { cause, retryable, ...(cause === "machine" && memory && { lacks: "memory" }) };
 }

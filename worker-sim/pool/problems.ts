@@ -2,7 +2,10 @@
 import type { PoolLog } from "./log.ts";
 import type { Offer } from "./session.ts";
 
-export type WorkerProblem = NonNullable<Offer["problems"]>[number];
+export type WorkerProblem = NonNullable<Offer["problems"]>[number] & {
+  /** The problem concerns one slot, so the worker keeps its circuits. */
+  readonly partial?: true;
+};
 
 /** How often a broken machine looks whether it was repaired. */
 const CHECK_EVERY_MS = 2_000;
@@ -37,8 +40,8 @@ export function watchProblems({ find, onChange, log, signal }: ProblemsOptions):
     const changed = JSON.stringify(now) !== JSON.stringify(found);
     found = now;
     if (changed && found.length === 0) log("takes tasks again");
-    for (const { circuit, reason } of changed ? found : [])
-      log("takes no tasks", { circuit, reason }, "warn");
+    for (const { circuit, reason, partial } of changed ? found : [])
+      log(partial ? "takes fewer tasks" : "takes no tasks", { circuit, reason }, "warn");
     clearTimeout(timer);
     const again = async () => signal.aborted || ((await check()) && onChange());
     if (found.length > 0) timer = setTimeout(again, CHECK_EVERY_MS).unref();
@@ -54,8 +57,13 @@ export function watchProblems({ find, onChange, log, signal }: ProblemsOptions):
       return true;
     },
     applyTo(served) {
-      const circuits = served.filter(({ name }) => !found.some(({ circuit = name }) => circuit === name));
-      const problems = [...found, ...Array.from(unprepared, ([circuit, reason]) => ({ circuit, reason }))];
+      const circuits = served.filter(
+        ({ name }) => !found.some(({ circuit = name, partial }) => circuit === name && !partial),
+      );
+      const problems = [
+        ...found.map(({ partial: _, ...problem }) => problem),
+        ...Array.from(unprepared, ([circuit, reason]) => ({ circuit, reason })),
+      ];
       return { circuits, ...(problems.length > 0 && { problems: problems.slice(0, PROBLEMS_MAX) }) };
     },
   };

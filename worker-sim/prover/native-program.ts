@@ -4,7 +4,7 @@ import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { constants, setPriority } from "node:os";
 import { signalGroup } from "../../process/guard.ts";
-import { createTail } from "../commands/run-command.ts";
+import { createTail } from "../commands/output.ts";
 import { ProverError } from "./prover-error.ts";
 
 export interface NativeProgram {

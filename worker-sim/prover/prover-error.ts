@@ -27,6 +27,13 @@ export type ProverErrorCode =
   | `exit-${number}`
   | `killed-${string}`;
 
+/** What the pool has seen of a command's attempt. */
+export interface Measured {
+  readonly peak_memory_bytes?: number | undefined;
+  /** The private file with the output of a command that has failed. */
+  readonly output_file?: string | undefined;
+}
+
 export class ProverError extends Error {
   override readonly name = "ProverError";
   readonly code: ProverErrorCode;
@@ -35,6 +42,7 @@ export class ProverError extends Error {
   readonly lacks: "memory" | undefined;
   /** Whether the task may succeed elsewhere or later. */
   readonly retryable: boolean;
+  measured: Measured = {};
 
   constructor(
     code: ProverErrorCode,
@@ -50,7 +58,7 @@ export class ProverError extends Error {
   }
 
   /** Returns the same failure with another text, from which its cause is not judged again. */
-  withMessage(message: string): ProverError {
-    return Object.assign(new ProverError(this.code, message, { fault: this.fault }), { lacks: this.lacks });
+  withMessage(message: string, fault = this.fault): ProverError {
+    return Object.assign(new ProverError(this.code, message, { fault }), { lacks: this.lacks });
   }
 }

@@ -5,7 +5,7 @@ import { circuitsOf } from "../../src/proofs/index.ts";
 import { noop } from "../../src/proofs/noop/circuit.ts";
 import type { ArtifactCache } from "../artifacts/cache.ts";
 import { createNoirProver, noirJobOf, requireNoir } from "./noir/prover.ts";
-import { ProverError } from "./prover-error.ts";
+import { type Measured, ProverError } from "./prover-error.ts";
 import { proveNatively, type Rapidsnark } from "./rapidsnark.ts";
 import { filesOf, type RegisteredCircuit, threadJobOf } from "./registered-circuit.ts";
 import { fetchTaskFiles } from "./task-files.ts";
@@ -23,6 +23,9 @@ export interface Proved {
   readonly duration_ms: number;
   /** Path of the file or folder that is the result of an external circuit. It takes the place of `proof`. */
   readonly output?: string;
+  readonly measured?: Measured;
+  /** Call it with the cluster's verdict, because a program or a GPU can begin to make invalid proofs. */
+  readonly onVerdict?: (accepted: boolean) => Promise<Measured>;
 }
 
 export interface ProveOptions {
@@ -49,6 +52,8 @@ export interface Prover {
    * costs, but none was measured yet.
    */
   changeCosts?(coming: readonly string[]): Record<string, number> | undefined;
+  /** The number of slots that take no proofs for now, because they seem broken. */
+  readonly resting?: number;
   /** Ends all proofs under way, which reject with an `AbortError`. */
   close(): Promise<void>;
 }

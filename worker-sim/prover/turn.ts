@@ -6,8 +6,11 @@ export interface Turn {
   worksIn(directory: string, workspaces: Workspaces): void;
   /** Call it when the files are there. Resolves when the pool has a slot for the proof. */
   slot(): Promise<void>;
-  /** Call it last before the proof. Waits for the slot and for the cluster's consent, and starts the time limit. */
-  begin(): Promise<void>;
+  /**
+   * Call it last before the proof. Waits for the slot and for the cluster's consent, and starts the time limit.
+   * @param load_allowance_ms the limit is longer by this much, because a program first loads its key
+   */
+  begin(load_allowance_ms?: number): Promise<void>;
   /** Frees the slot before the prover has cleaned up. Otherwise the pool does that afterwards. */
   end(): void;
   /** The result exists, and only has to be prepared for its delivery. This ends the time limit and frees the slot. */

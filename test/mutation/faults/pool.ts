@@ -167,8 +167,8 @@ export const pool: readonly Mutation[] = [
     id: "gpu-shared",
     fault: "all proofs of a pool run on its first GPU",
     file: "worker-sim/commands/slots.ts",
-    before: "const [slot] = free.splice(Math.max(prepared, 0), 1);",
-    after: "const slot = free[Math.max(prepared, 0)];",
+    before: "const [slot] = free.splice(bestFor(circuit), 1);",
+    after: "const slot = free[bestFor(circuit)];",
     killer: test(
       "test/worker-sim/commands/command-prover.test.ts",
       "a GPU runs one proof at a time, and the command sees only its own GPU",

@@ -1,0 +1,224 @@
+/** Scripts that print what real provers print when they fail, and what the pool makes of it. */
+import { randomUUID } from "node:crypto";
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { afterAll, beforeAll, describe, expect, onTestFinished, test } from "vitest";
+import { type ArtifactCache, openArtifactCache } from "../../../worker-sim/artifacts/cache.ts";
+import { createCommandProver } from "../../../worker-sim/commands/command-prover.ts";
+import { readProversFile } from "../../../worker-sim/commands/provers-file.ts";
+import { failureMessage } from "../../../worker-sim/pool/failure-message.ts";
+import type { ProofJob, ProverError } from "../../../worker-sim/prover/index.ts";
+
+const root = mkdtempSync(join(tmpdir(), "troika-output-test-"));
+let cache: ArtifactCache;
+beforeAll(async () => {
+  const rules = { hosts: {}, loopback: true };
+  cache = await openArtifactCache({ directory: join(root, "cache"), bytes_max: 1e9, rules });
+});
+afterAll(async () => {
+  await cache.close();
+  rmSync(root, { recursive: true });
+});
+
+function written(text: string, name: string = randomUUID()): string {
+  writeFileSync(join(root, name), text);
+  return join(root, name);
+}
+
+function serve(command: object, { keeps_sealed = false } = {}) {
+  const [group] = readProversFile(written(JSON.stringify({ circuits: { c: command } }))).groups;
+  if (group === undefined) throw new Error("no group");
+  const [logged, kept]: [string[], string[]] = [[], []];
+  const prover = createCommandProver({
+    group,
+    cache,
+    threads: { writeWitness: () => Promise.reject(new Error("no witness is needed")) },
+    env: process.env,
+    log: (message) => void logged.push(message),
+    failed_outputs: { keeps_sealed, keep: async (text) => `file ${kept.push(text)}` },
+  });
+  prover.add({
+    name: "c",
+    source: "registered",
+    vk_hash: "",
+    system: "external",
+    signals: [],
+    artifacts: {},
+  });
+  onTestFinished(() => prover.close());
+  const prove = (job: Partial<ProofJob> = {}) =>
+    prover.prove({ circuit: "c", task_id: "t", input: {}, ...job });
+  const failure = (job: Partial<ProofJob> = {}): Promise<ProverError> =>
+    prove(job).then(
+      () => Promise.reject(new Error("it proved")),
+      (error) => error,
+    );
+  return { prover, prove, failure, logged, kept };
+}
+
+const lines = (count: number, line: (nth: number) => string) =>
+  `${Array.from({ length: count }, (_, nth) => line(nth)).join("\n")}\n`;
+const LOG = lines(100, (nth) => `INFO shard ${nth} is done`);
+const GOROUTINES = `\n${lines(60, (nth) => `goroutine ${nth} [select]:\nmain.(*pool).work(0xc0, {0x1?})\n\t/src/pool.go:${nth} +0x4c\ncreated by main.run in goroutine 1\n`)}`;
+const BACKTRACE = `tack backtrace:\n${lines(80, (nth) => `  ${nth}: host::step_${nth}\n             at ./src/step.rs:1:1`)}`;
+const NODE_TRACE = `----- Native stack trace -----\n\n${lines(60, (nth) => `${String(nth).padStart(2)}: 0xb7a940 v8::internal::Step${nth}() [node]`)}`;
+
+describe("the reason of a failure", () => {
+  test.each([
+    ["Go without memory", "machine", "", "fatal error: runtime: out of memory", `\n${GOROUTINES}`],
+    ["a Go panic", "task", LOG, "panic: index out of range [7]", `\n${GOROUTINES}`],
+    [
+      "a Rust panic",
+      "machine",
+      `${LOG}thread 'main' (7) panicked at a.rs:1:1:\n`,
+      "no CUDA device",
+      `\ns${BACKTRACE}`,
+    ],
+    [
+      "a Rust error",
+      "machine",
+      `${LOG}Error: no proof\n\nCaused by:\n    `,
+      "No space left",
+      `\n\nS${BACKTRACE}`,
+    ],
+    ["a panic before a long log", "task", "thread 'w' panicked at a.rs:1:1:\n", "bad leaf", `\n${LOG}`],
+    ["Node without memory", "machine", LOG, "FATAL ERROR: JavaScript heap out of memory", `\n${NODE_TRACE}`],
+    ["a failed malloc", "machine", "", "failed calling malloc", ""],
+    ["a warning about the GPU", "task", "WARN no CUDA device, so the CPU proves\n", "Error: bad leaf", ""],
+    ["words of blame in an earlier log", "task", `no CUDA device\n${LOG.slice(0, 400)}`, "bad leaf", ""],
+    ["an SP1 guest", "task", "stderr: ", "memory allocation of 80 bytes failed", "\nError: exit code 1"],
+    [
+      "a RISC Zero guest",
+      "task",
+      "memory allocation of 8 bytes failed\nError: ",
+      "Guest panicked: Out of memory!",
+      "",
+    ],
+  ])("is kept for %s, a fault of the %s", async (_, fault, before, reason, after) => {
+    const stderr = written(before + reason + after);
+    const error = await serve({ run: ["sh", "-c", 'cat "$0" >&2; exit 2', stderr] }).failure();
+    expect(failureMessage(error.message, {})).toContain(reason);
+    expect(error.message).not.toContain("goroutine");
+    expect(error.fault).toBe(fault);
+  });
+
+  test("is kept when a job's program dies, and has no value of the input", async () => {
+    const stderr = written(`panic: 123456789012 is no leaf\n${GOROUTINES.repeat(20)}`);
+    const { failure } = serve({ run: ["sh", "-c", 'read _; cat "$0" >&2; exit 2', stderr], job: "go" });
+    expect(failureMessage((await failure()).message, { key: 123456789012 })).toBe(
+      "panic: [input] is no leaf",
+    );
+  });
+});
+
+describe("the output of a failed command", () => {
+  const sealed = { recipient: "", envelope: "" };
+
+  test("is kept with the beginning and the end of both streams", async () => {
+    const print = (name: string) => `echo ${name} begins; yes | head -c 900000; echo ${name} ends`;
+    const { failure, kept } = serve({ run: ["sh", "-c", `${print("out")}; (${print("err")}) >&2; exit 1`] });
+    const error = await failure();
+    expect(error.measured.output_file).toBe("file 1");
+    expect(error.message).not.toContain("out ends");
+    expect(kept[0]?.match(/(out|err) (begins|ends)/g)).toEqual([
+      "out begins",
+      "out ends",
+      "err begins",
+      "err ends",
+    ]);
+    expect(kept[0]?.length).toBeLessThan(300_000);
+  });
+
+  test.each([false, true])(
+    "is kept after a sealed task only with LOG_SEALED_ERRORS: %s",
+    async (keeps_sealed) => {
+      const run = ["sh", "-c", `while read _; do echo '{"error":"secret"}'; done`];
+      const { failure, kept } = serve({ run, job: "go" }, { keeps_sealed });
+      const errors = [await failure({ sealed }), await failure()];
+      expect(kept).toHaveLength(keeps_sealed ? 2 : 0);
+      expect(errors.map(({ measured }) => measured.peak_memory_bytes)).toEqual([undefined, undefined]);
+    },
+  );
+});
+
+describe("a job's program", () => {
+  /** Prints the task's id, which is the line under test. It finishes its result and answers only if the input says so. */
+  const SCRIPT = `while read -r output input line; do
+    printf half > "$output"; printf '%s\\n' "$line"
+    if grep -q logs "$input"; then sleep 0.1; printf whole > "$output"; echo '{}'; fi
+  done`;
+  const program = () => serve({ run: ["sh", "-c", SCRIPT], job: "{output} {input} {task_id}" });
+
+  test.each([
+    ['{"error":"killed","exit":-9}', "killed-SIGKILL", "killed"],
+    ['{"error":"lost","exit":null}', "exit-1", "lost"],
+    ['{"error":"odd","exit":0}', "exit-1", "odd"],
+    ['{"error":{"code":7},"exit":65}', "invalid-input", '{"code":7}'],
+    ['{"exit":null}', "exit-1", '"exit": null'],
+    ['{"error":"","exit":3}', "exit-3", '"exit": 3'],
+    ['{"ok":false}', "exit-1", '"ok": false'],
+    ['{"success":false,"msg":"no leaf"}', "exit-1", "no leaf"],
+    ["{'error': 'printed by Python'}", "exit-1", "printed by Python"],
+  ])("fails with the answer %s", async (task_id, code, message) => {
+    expect(await program().failure({ task_id })).toMatchObject({
+      code,
+      message: expect.stringContaining(message),
+    });
+  });
+
+  test("succeeds with an empty error, and is warned once of an answer that is not documented", async () => {
+    const { prove, logged } = program();
+    for (const task_id of ["{}", '{"error":"","exit":0}', '{"error":null}', '{"ok":true,"msg":"done"}'])
+      await prove({ task_id });
+    expect(logged).toEqual([]);
+    for (const task_id of ['{"took":3}', '{"took":4}']) await prove({ task_id });
+    expect(logged).toEqual([expect.stringContaining("answer")]);
+  });
+
+  test("may log JSON while it writes", async () => {
+    const { prove } = program();
+    for (const task_id of ['{"lvl":"info"}', '{"severity":"INFO","error":null}', '{"msg":"writing"}']) {
+      const { output = "" } = await prove({ task_id, input: { logs: true } });
+      expect(readFileSync(output, "utf8")).toBe("whole");
+    }
+  });
+
+  test("does not answer the next task with what follows a logged error", async () => {
+    const { prove, failure } = program();
+    await failure({ task_id: '{"lvl":"warn","error":"slow"}', input: { logs: true } });
+    const { output = "" } = await prove({ task_id: '{"lvl":"info"}', input: { logs: true } });
+    expect(readFileSync(output, "utf8")).toBe("whole");
+  });
+
+  test("that never loads is ended after its allowance", async () => {
+    const { failure } = serve({ run: ["sleep", "600"], job: "go", load_s: 0.1 });
+    expect(await failure({ max_runtime_ms: 100 })).toMatchObject({ code: "timed-out" });
+  });
+});
+
+test.runIf(process.platform === "linux")(
+  "peak memory is that of all processes, and of each job",
+  async () => {
+    const hold = written(
+      "b = Buffer.alloc(1e8, 1); console.log(); process.stdin.resume(); setTimeout(() => {}, 6e5)",
+    );
+    // Both hold their memory before the pause, in which the pool looks. One has left the process group.
+    const both = `mkfifo p; "$0" "$1" > p & a=$!; setsid "$0" "$1" > p & head -n 2 p; sleep 0.6; kill $a $!; wait`;
+    const script = `while read -r size output; do [ $size = small ] || { ${both}; }; sleep 0.1; echo r > "$output"; echo {}; done`;
+    const { prove } = serve({ run: ["sh", "-c", script, process.execPath, hold], job: "{task_id} {output}" });
+    const peak = async (task_id: string) => (await prove({ task_id })).measured?.peak_memory_bytes;
+    expect(await peak("large")).toSatisfy((bytes: number) => bytes > 2e8 && bytes < 4e8);
+    expect(await peak("small")).toBeLessThan(2e7);
+  },
+);
+
+test("a script beside the provers file needs {folder}, and no task is taken without it", async () => {
+  written("", "prove.sh");
+  const { prover, logged } = serve({ run: ["sh", "prove.sh"] });
+  expect(logged).toEqual([expect.stringContaining('"{folder}/prove.sh"')]);
+  expect(await prover.findProblems()).toEqual([{ circuit: "c", reason: logged[0] }]);
+  const mention = serve({ run: ["echo", "prove.sh"] });
+  expect([mention.logged.length, await mention.prover.findProblems()]).toEqual([1, []]);
+  expect(serve({ run: ["sh", "{folder}/prove.sh"] }).logged).toEqual([]);
+});

@@ -1,0 +1,90 @@
+/** The memory of a program with all its processes, sampled from /proc. Other systems than Linux show nothing. */
+import { readFile, writeFile } from "node:fs/promises";
+import { setTimeout as sleep } from "node:timers/promises";
+import { processIds, statOf } from "../../process/proc.ts";
+import { hasMark } from "./orphans.ts";
+
+const FIRST_PAUSE_MS = 10;
+const PAUSE_MS_MAX = 250;
+/** To count shared pages once, the kernel walks all page tables, which takes about a second for 100 GB. */
+const PAUSE_PER_SAMPLE_TIME = 10;
+/** While one process has so much of the sum, pages that are counted twice do not matter. */
+const DOMINANT_SHARE = 0.95;
+
+/** Returns 0 for a process that has ended. */
+async function bytesOf(pid: number, file: "status" | "smaps_rollup"): Promise<(field: string) => number> {
+  const text = await readFile(`/proc/${pid}/${file}`, "utf8").catch(() => "");
+  return (field) => 1_024 * Number(new RegExp(`^${field}:\\s*(\\d+) kB`, "m").exec(text)?.[1] ?? 0);
+}
+
+const sum = (all: readonly number[]): number => all.reduce((total, bytes) => total + bytes, 0);
+const meters = new Set<MemoryMeter>();
+
+/** The bytes that all commands of this process hold now. */
+export async function memoryOfCommands(): Promise<number> {
+  return sum(await Promise.all(Array.from(meters, async (meter) => (await meter.sample()).now)));
+}
+
+export class MemoryMeter {
+  readonly #mark: string;
+  readonly #guard: number | undefined;
+  /** Whether each process belongs to the program. */
+  #known: ReadonlyMap<number, boolean>;
+
+  /** @param older the processes that ran before the program was started */
+  constructor(mark: string, guard: number | undefined, older: readonly number[]) {
+    this.#mark = mark;
+    this.#guard = guard;
+    this.#known = new Map(older.map((pid) => [pid, false]));
+    meters.add(this);
+  }
+
+  close(): void {
+    meters.delete(this);
+  }
+
+  /** A daemon has lost its parent, and a process with a new environment its mark, so either one counts. */
+  #processes(): readonly number[] {
+    const known = new Map<number, boolean>();
+    const isOwn = (pid: number): boolean => {
+      const parent = statOf(pid)?.parent ?? 0;
+      return parent === this.#guard || known.get(parent) === true || hasMark(pid, this.#mark);
+    };
+    for (const pid of processIds().toSorted((a, b) => a - b))
+      known.set(pid, this.#known.get(pid) ?? (pid !== this.#guard && isOwn(pid)));
+    this.#known = known;
+    return [...known.keys()].filter((pid) => known.get(pid));
+  }
+
+  /** `peak` also covers what a single process held between two samples. */
+  async sample(): Promise<{ readonly now: number; readonly peak: number }> {
+    const pids = this.#processes();
+    const states = await Promise.all(pids.map((pid) => bytesOf(pid, "status")));
+    const resident = states.map((field) => field("VmRSS"));
+    let now = sum(resident);
+    if (Math.max(0, ...resident) < DOMINANT_SHARE * now) {
+      const shares = await Promise.all(pids.map((pid) => bytesOf(pid, "smaps_rollup")));
+      now = sum(shares.map((field, nth) => field("Pss") || (resident[nth] ?? 0)));
+    }
+    return { now, peak: Math.max(now, ...states.map((field) => field("VmHWM"))) };
+  }
+
+  /** Makes the kernel forget the peaks of earlier jobs. See proc_pid_clear_refs(5). */
+  async reset(): Promise<void> {
+    await Promise.allSettled(this.#processes().map((pid) => writeFile(`/proc/${pid}/clear_refs`, "5")));
+  }
+
+  /** Samples until `signal` is aborted. Returns undefined if no process was seen. */
+  async peakUntil(signal: AbortSignal): Promise<number | undefined> {
+    let peak = 0;
+    for (let pause_ms = FIRST_PAUSE_MS; ; pause_ms = Math.min(pause_ms * 1.2, PAUSE_MS_MAX)) {
+      const [began, is_last] = [performance.now(), signal.aborted];
+      const sampled = await this.sample();
+      peak = Math.max(peak, sampled.peak);
+      if (is_last) return peak || undefined;
+      // The bound by size keeps a busy machine, on which every read is slow, from spreading the samples.
+      const costly_ms = Math.min(PAUSE_PER_SAMPLE_TIME * (performance.now() - began), sampled.now / 1e7);
+      await sleep(Math.max(pause_ms, costly_ms), undefined, { signal }).catch(() => {});
+    }
+  }
+}
