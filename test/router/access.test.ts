@@ -1,122 +1,145 @@
 /**
- * Which roles may call which route. The list is written by hand on purpose: a new route or a changed role fails here
- * until the list is updated.
+ * Which tokens may call which route. The expected answers are the table "Who may do what" of the manual. The routes of its rows are
+ * listed by hand on purpose: a new route or a changed role fails here until it has a row.
  */
-import { createHash } from "node:crypto";
+import { readFileSync } from "node:fs";
 import { afterEach, expect, test, vi } from "vitest";
+import { LIMITED_ROLES, ROLES } from "../../src/config/tokens.ts";
 import { route } from "../../src/router/router.ts";
 import { routes } from "../../src/router/routes/index.ts";
+import { entryOf } from "../support/tokens.ts";
 
-const CALLERS = ["no token", "unknown token", "submitter", "prover", "viewer", "backup", "operator"] as const;
-type Caller = (typeof CALLERS)[number];
+const OPEN = [
+  "GET /",
+  "GET /livez",
+  "GET /readyz",
+  "GET /ready",
+  "GET /health",
+  "GET /openapi.json",
+  "GET /docs",
+  "GET /docs/viewer.js",
+  "GET /dashboard",
+  "GET /dashboard/:file",
+];
 
-const ALL_CALLERS: readonly Caller[] = CALLERS;
-const ANY_TOKEN: readonly Caller[] = ["submitter", "prover", "viewer", "backup", "operator"];
-const SUBMITTERS: readonly Caller[] = ["submitter", "operator"];
-const PROVERS: readonly Caller[] = ["prover", "operator"];
-const WRITERS: readonly Caller[] = ["submitter", "prover", "operator"];
-const OPERATORS: readonly Caller[] = ["operator"];
-
-const ALLOWED: Readonly<Record<string, readonly Caller[]>> = {
-  "GET /": ALL_CALLERS,
-  "GET /livez": ALL_CALLERS,
-  "GET /readyz": ALL_CALLERS,
-  "GET /ready": ALL_CALLERS,
-  "GET /health": ALL_CALLERS,
-  "GET /openapi.json": ALL_CALLERS,
-  "GET /docs": ALL_CALLERS,
-  "GET /docs/viewer.js": ALL_CALLERS,
-  "GET /dashboard": ALL_CALLERS,
-  "GET /dashboard/:file": ALL_CALLERS,
-
-  "GET /status": ANY_TOKEN,
-  "GET /metrics": ANY_TOKEN,
-  "GET /events": ANY_TOKEN,
-  "GET /api/v1/tasks": ANY_TOKEN,
-  "GET /api/v1/tasks/:task_id": ANY_TOKEN,
-  "GET /api/v1/tasks/:task_id/attempts": ANY_TOKEN,
-  "GET /api/v1/tasks/:task_id/proof": ANY_TOKEN,
-  "GET /api/v1/tasks/:task_id/relatives": ANY_TOKEN,
-  "GET /api/v1/tasks/:task_id/pipeline": ANY_TOKEN,
-  "GET /api/v1/tasks/:task_id/result": ANY_TOKEN,
-  "GET /api/v1/workers": ANY_TOKEN,
-  "GET /api/v1/workers/:worker_id": ANY_TOKEN,
-  "GET /api/v1/operations": ANY_TOKEN,
-  "GET /api/v1/operations/:operation_id": ANY_TOKEN,
-  "GET /api/v1/operations/export": ANY_TOKEN,
-  "GET /api/v1/circuits": ANY_TOKEN,
-  "GET /api/v1/circuits/:circuit": ANY_TOKEN,
-  "PUT /api/v1/circuits/:circuit": OPERATORS,
-  "DELETE /api/v1/circuits/:circuit": OPERATORS,
-  "POST /api/v1/circuits/:circuit/pause": OPERATORS,
-  "POST /api/v1/circuits/:circuit/resume": OPERATORS,
-  "POST /api/v1/proofs/verify": ANY_TOKEN,
-  "GET /api/v1/cluster": ANY_TOKEN,
-  "GET /api/v1/overview": ANY_TOKEN,
-  "GET /api/v1/history": ANY_TOKEN,
-  "GET /api/v1/session": ANY_TOKEN,
-
-  "POST /api/v1/files": WRITERS,
-  "PUT /api/v1/files/:file_id/parts/:n": WRITERS,
-  "POST /api/v1/files/:file_id/complete": WRITERS,
-  // The state machine decides who may read which.
-  "GET /api/v1/files/:file_id": ANY_TOKEN,
-  "GET /api/v1/files": ANY_TOKEN,
-  "DELETE /api/v1/files/:file_id": WRITERS,
-  "POST /api/v1/files/:file_id/release": WRITERS,
-
-  "POST /events": SUBMITTERS,
-  "POST /api/v1/tasks/:circuit": SUBMITTERS,
-  "POST /api/v1/tasks/batch": SUBMITTERS,
-  "POST /api/v1/tasks/:circuit/strict": SUBMITTERS,
-  "POST /api/v1/tasks/batch/strict": SUBMITTERS,
-  "POST /api/v1/tasks/bulk": SUBMITTERS,
-  "POST /api/v1/tasks/batch/wait": ANY_TOKEN,
-  "POST /api/v1/tasks/:task_id/cancel": SUBMITTERS,
-  "POST /api/v1/tasks/:task_id/retry": SUBMITTERS,
-  "DELETE /api/v1/tasks/:task_id": SUBMITTERS,
-  "PUT /api/v1/operations/:operation_id": SUBMITTERS,
-
-  "POST /api/v1/workers": PROVERS,
-  "DELETE /api/v1/workers/:worker_id": PROVERS,
-  "POST /api/v1/workers/:worker_id/pull": PROVERS,
-  "GET /api/v1/workers/:worker_id/hints": PROVERS,
-  "POST /api/v1/workers/:worker_id/heartbeat": PROVERS,
-  "POST /api/v1/workers/:worker_id/drain": PROVERS,
-  "POST /api/v1/leases/:lease_id/complete": PROVERS,
-  "POST /api/v1/leases/:lease_id/fail": PROVERS,
-  "POST /api/v1/leases/:lease_id/release": PROVERS,
-
-  // Exports hold the secret inputs of all submitters.
-  "GET /api/v1/cluster/export": ["backup", "operator"],
-  "POST /api/v1/cluster/import": OPERATORS,
-  "DELETE /api/v1/cluster/retired/:cluster_id": OPERATORS,
-  "POST /api/v1/cluster/members": OPERATORS,
-  "POST /api/v1/cluster/members/:id/promote": OPERATORS,
-  "DELETE /api/v1/cluster/members/:id": OPERATORS,
-  "POST /api/v1/cluster/leader/transfer": OPERATORS,
-  "POST /api/v1/cluster/checkpoint": OPERATORS,
-  "POST /api/v1/faults/:replica": OPERATORS,
+const ROWS: Readonly<Record<string, readonly string[]>> = {
+  "read the status of the cluster and of the token": [
+    "GET /status",
+    "GET /api/v1/cluster",
+    "GET /api/v1/session",
+  ],
+  "read the overview": ["GET /api/v1/overview"],
+  "read metrics and history": ["GET /metrics", "GET /api/v1/history"],
+  "read tasks, proofs and events": [
+    "GET /events",
+    "GET /api/v1/tasks",
+    "GET /api/v1/tasks/:task_id",
+    "GET /api/v1/tasks/:task_id/attempts",
+    "GET /api/v1/tasks/:task_id/proof",
+    "GET /api/v1/tasks/:task_id/relatives",
+    "GET /api/v1/tasks/:task_id/pipeline",
+    "POST /api/v1/tasks/batch/wait",
+  ],
+  "read circuits, and verify proofs": [
+    "GET /api/v1/circuits",
+    "GET /api/v1/circuits/:circuit",
+    "POST /api/v1/proofs/verify",
+  ],
+  "read workers": ["GET /api/v1/workers", "GET /api/v1/workers/:worker_id"],
+  "read the files and results that [it may see](#who-sees-what)": [
+    "GET /api/v1/files",
+    "GET /api/v1/files/:file_id",
+    "GET /api/v1/tasks/:task_id/result",
+  ],
+  "read operations": [
+    "GET /api/v1/operations",
+    "GET /api/v1/operations/:operation_id",
+    "GET /api/v1/operations/export",
+  ],
+  "upload and delete files": [
+    "POST /api/v1/files",
+    "PUT /api/v1/files/:file_id/parts/:n",
+    "POST /api/v1/files/:file_id/complete",
+    "DELETE /api/v1/files/:file_id",
+    "POST /api/v1/files/:file_id/release",
+  ],
+  "submit, cancel, retry and delete tasks": [
+    "POST /api/v1/tasks/:circuit",
+    "POST /api/v1/tasks/batch",
+    "POST /api/v1/tasks/:circuit/strict",
+    "POST /api/v1/tasks/batch/strict",
+    "POST /api/v1/tasks/bulk",
+    "POST /api/v1/tasks/:task_id/cancel",
+    "POST /api/v1/tasks/:task_id/retry",
+    "DELETE /api/v1/tasks/:task_id",
+  ],
+  "write events and operations": ["POST /events", "PUT /api/v1/operations/:operation_id"],
+  "register, run, drain and remove workers": [
+    "POST /api/v1/workers",
+    "DELETE /api/v1/workers/:worker_id",
+    "POST /api/v1/workers/:worker_id/pull",
+    "GET /api/v1/workers/:worker_id/hints",
+    "POST /api/v1/workers/:worker_id/heartbeat",
+    "POST /api/v1/workers/:worker_id/drain",
+  ],
+  "complete, fail and release a lease": [
+    "POST /api/v1/leases/:lease_id/complete",
+    "POST /api/v1/leases/:lease_id/fail",
+    "POST /api/v1/leases/:lease_id/release",
+  ],
+  export: ["GET /api/v1/cluster/export"],
+  "register, pause and retire circuits": [
+    "PUT /api/v1/circuits/:circuit",
+    "DELETE /api/v1/circuits/:circuit",
+    "POST /api/v1/circuits/:circuit/pause",
+    "POST /api/v1/circuits/:circuit/resume",
+  ],
+  "import, and change the cluster": [
+    "POST /api/v1/cluster/import",
+    "DELETE /api/v1/cluster/retired/:cluster_id",
+    "POST /api/v1/cluster/members",
+    "POST /api/v1/cluster/members/:id/promote",
+    "DELETE /api/v1/cluster/members/:id",
+    "POST /api/v1/cluster/leader/transfer",
+    "POST /api/v1/cluster/checkpoint",
+    "POST /api/v1/faults/:replica",
+  ],
 };
 
-const TROIKA_TOKENS = JSON.stringify(
-  ANY_TOKEN.map((role) => ({
-    name: role,
-    ...(role === "backup" ? { role: "viewer", backup: true } : { role }),
-    sha256: createHash("sha256")
-      .update(role === "backup" ? "restricted backup" : role)
-      .digest("hex"),
-  })),
+/** The statements of a route that each text of the last column stands for. */
+const LIMITS: Readonly<Record<string, readonly (string | undefined)[]>> = {
+  yes: ["unaffected", "lease"],
+  no: ["refused", "totals", undefined],
+  "its circuits": ["path", "filtered"],
+  "its own": ["filtered"],
+  "without tasks": ["filtered"],
+};
+
+const page = readFileSync(new URL("../../docs/security.md", import.meta.url), "utf8");
+const [header = [], , ...lines] = (/^\| action \|.*?\n\n/ms.exec(page)?.[0] ?? "")
+  .trim()
+  .split("\n")
+  .map((line) => line.split(/ *\| */).slice(1, -1));
+const MANUAL = new Map(
+  lines.map((cells) => [cells[0], Object.fromEntries(header.map((name, at) => [name, cells[at]]))]),
 );
+
+const TROIKA_TOKENS = JSON.stringify([
+  ...ROLES.map((role) => entryOf(role, role)),
+  ...LIMITED_ROLES.map((role) => entryOf(`limited-${role}`, role, ["x*"])),
+]);
+const ENVS = { shared: { TROIKA_TOKENS }, separate: { TROIKA_TOKENS, TENANTS: "separate" } };
+const nameOf = ({ method, path }: (typeof routes)[number]) => `${method} ${path}`;
 
 afterEach(() => void vi.restoreAllMocks());
 
 /** Whether the request gets as far as the replicas; otherwise the status with which it was refused. */
-async function outcomeOf(method: string, path: string, caller: Caller): Promise<"allowed" | number> {
+async function outcomeOf(request: string, token: string | undefined, env: Record<string, unknown>) {
   let connected = false;
-  const headers = caller === "no token" ? {} : { authorization: `Bearer ${caller.replace(" ", "-")}` };
+  const [method = "", path = ""] = request.split(" ");
+  const headers = token === undefined ? {} : { authorization: `Bearer ${token}` };
   const { status } = await route(new Request(`https://troika.example${path}`, { method, headers }), {
-    env: { TROIKA_TOKENS },
+    env,
     pages: { viewer: "", dashboard: {} },
     transport: () => {
       connected = true;
@@ -126,23 +149,45 @@ async function outcomeOf(method: string, path: string, caller: Caller): Promise<
   return connected ? "allowed" : status;
 }
 
-test("the list contains exactly all routes", () => {
-  expect(routes.map(({ method, path }) => `${method} ${path}`).toSorted()).toEqual(
-    Object.keys(ALLOWED).toSorted(),
-  );
+test("each route has exactly one row, and the rows are those of the manual", () => {
+  expect(routes.map(nameOf).toSorted()).toEqual([...OPEN, ...Object.values(ROWS).flat()].toSorted());
+  expect([...MANUAL.keys()]).toEqual(Object.keys(ROWS));
+  expect(header).toEqual(["action", ...ROLES, "limited token"]);
 });
 
-test.each(Object.entries(ALLOWED))("%s accepts only the roles in the list", async (name, allowed) => {
-  vi.spyOn(console, "log").mockImplementation(() => undefined);
-  const [method = "", pattern = ""] = name.split(" ");
-  const path = pattern.replaceAll(/:\w+/g, "x");
-  for (const prefix of ["", "/replicas/coordinator-2"]) {
-    const outcomes: Record<string, unknown> = {};
-    const expected: Record<string, unknown> = {};
-    for (const caller of CALLERS) {
-      outcomes[caller] = await outcomeOf(method, prefix + path, caller);
-      expected[caller] = allowed.includes(caller) ? "allowed" : caller.endsWith(" token") ? 401 : 403;
+test.each(routes.map((each) => [nameOf(each), each] as const))(
+  "%s accepts only the roles in the list",
+  async (name, { limit }) => {
+    vi.spyOn(console, "log").mockImplementation(() => undefined);
+    const row = MANUAL.get(Object.keys(ROWS).find((action) => ROWS[action]?.includes(name)));
+    const isOpen = OPEN.includes(name);
+    const limited = row?.["limited token"] ?? "";
+    if (!isOpen) expect(LIMITS[limited]).toContain(limit);
+    for (const [tenants, env] of Object.entries(ENVS)) {
+      const may = (role: string) => isOpen || ["yes", `if ${tenants}`].includes(row?.[role] ?? "");
+      for (const prefix of ["", "/replicas/coordinator-2"]) {
+        const request = name.replace(" ", ` ${prefix}`);
+        const check = async (token: string | undefined, allowed: boolean, refusal = 403, parameter = "x") =>
+          expect(
+            await outcomeOf(request.replaceAll(/:\w+/g, parameter), token, env),
+            `${token}, ${tenants}`,
+          ).toBe(allowed ? "allowed" : refusal);
+        for (const token of [undefined, "unknown"]) await check(token, isOpen, 401);
+        for (const role of ROLES) await check(role, may(role));
+        for (const role of LIMITED_ROLES) {
+          await check(`limited-${role}`, may(role) && limited !== "no");
+          if (name.includes(":circuit")) await check(`limited-${role}`, false, 403, "other");
+        }
+      }
     }
-    expect(outcomes, prefix + path).toEqual(expected);
-  }
+  },
+);
+
+test("a token is refused if its entry has lost or gained its limit, or if the holder sends the hashed text", async () => {
+  vi.spyOn(console, "log").mockImplementation(() => undefined);
+  const { circuits: _, ...lost } = entryOf("lost", "prover", ["a"]);
+  const gained = { ...entryOf("gained", "prover"), circuits: ["a"] };
+  const env = { TROIKA_TOKENS: JSON.stringify([lost, gained]) };
+  for (const token of ["lost", "gained", "restricted lost"])
+    expect(await outcomeOf("GET /status", token, env)).toBe(401);
 });
