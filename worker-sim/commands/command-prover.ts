@@ -141,7 +141,7 @@ export function createCommandProver(options: CommandProverOptions): CommandProve
       names.includes("input") || !names.some((used) => ["witness", "file:input", "files"].includes(used));
     const signals_file =
       readsInput && factsOf(circuit.system)?.input === "signals" ? task_files.input : undefined;
-    const input = await withInputFile(inputOf(circuit, job), signals_file);
+    const input = await withInputFile(inputOf(circuit, job), signals_file, !("wasm" in circuit.artifacts));
     const input_file = inputFileOf(circuit, job);
     const files = await filesOf(circuit, cache);
     const path = join(place, input_file === undefined ? "input.json" : "input.bin");

@@ -2,19 +2,20 @@
 import { constants } from "node:buffer";
 import { readFile, stat } from "node:fs/promises";
 import { isDeepStrictEqual } from "node:util";
-import { parseJson } from "../../src/api/json-file.ts";
+import { parseExactJson, parseJson } from "../../src/api/json-file.ts";
 import {
   InvalidField,
   readSignals,
   refuseOverlap,
   type SignalValues,
+  withQuotedIntegers,
 } from "../../src/proofs/signal-input.ts";
 import { ProverError } from "./prover-error.ts";
 
 const FIELD = "files.input";
 
 /** @throws {InvalidField} */
-export async function readInputFile(path: string): Promise<unknown> {
+export async function readInputFile(path: string, parse = parseJson): Promise<unknown> {
   if ((await stat(path)).size > constants.MAX_STRING_LENGTH) {
     throw new InvalidField(
       FIELD,
@@ -22,7 +23,7 @@ export async function readInputFile(path: string): Promise<unknown> {
     );
   }
   try {
-    return parseJson(await readFile(path));
+    return parse(await readFile(path));
   } catch (error) {
     throw error instanceof SyntaxError ? new InvalidField(FIELD, `is not JSON: ${error.message}`) : error;
   }
@@ -50,28 +51,30 @@ function isRounded(value: unknown): boolean {
 /**
  * Joins the inline input and the file into one object, for a command that calculates the witness itself and may have its own format
  * for values.
+ * @param exact whether the command reads numbers of any size, as gnark does
  * @throws {ProverError}
  */
 export async function withInputFile(
   inline: Readonly<Record<string, unknown>>,
   path: string | undefined,
+  exact = false,
 ): Promise<object> {
   if (path === undefined) return inline;
   try {
-    const file = await readInputFile(path);
+    const file = await readInputFile(path, exact ? parseExactJson : parseJson);
     if (typeof file !== "object" || file === null || Array.isArray(file))
       throw new InvalidField(FIELD, "is not an object");
     const all: Record<string, unknown> = { ...file, ...inline };
     for (const [name, value] of Object.entries(file)) {
-      if (isRounded(value))
+      if (!exact && isRounded(value))
         throw new InvalidField(
           `${FIELD}.${name}`,
           "has a number that is too large for JSON: put it in quotes",
         );
       if (isDeepStrictEqual(value, all[name])) continue;
       // The two may differ only in how they write the same numbers.
-      const given = readSignals({ [name]: all[name] }, "input");
-      if (joinedSignals(given, { [name]: value }).size > given.size)
+      const given = readSignals({ [name]: withQuotedIntegers(all[name]) }, "input");
+      if (joinedSignals(given, { [name]: withQuotedIntegers(value) }).size > given.size)
         throw new InvalidField(`${FIELD}.${name}`, `has fields that input.${name} lacks`);
     }
     return all;

@@ -1,0 +1,22 @@
+/** The input that a command gets from a task's inline signals and its file `input`. */
+import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { expect, onTestFinished, test } from "vitest";
+import { ExactNumber, writeExactJson } from "../../src/proofs/exact-numbers.ts";
+import { withInputFile } from "../../worker-sim/prover/input-file.ts";
+
+const LARGE = "340282366920938463463374607431768211457";
+
+test("gnark gets the large numbers of a file with all their digits, and a command of circom never a rounded one", async () => {
+  const folder = mkdtempSync(join(tmpdir(), "troika-input-"));
+  onTestFinished(() => rmSync(folder, { recursive: true }));
+  const path = join(folder, "input.json");
+  writeFileSync(path, `{"Root":"${LARGE}","Key":${LARGE}}`);
+  const joined = await withInputFile({ Root: new ExactNumber(LARGE) }, path, true);
+  expect(writeExactJson(joined)).toBe(`{"Root":${LARGE},"Key":${LARGE}}`);
+  await expect(
+    withInputFile({ Root: new ExactNumber(`${LARGE.slice(0, -1)}8`) }, path, true),
+  ).rejects.toThrow("differs");
+  await expect(withInputFile({ Root: LARGE }, path)).rejects.toThrow("put it in quotes");
+});
