@@ -3,6 +3,7 @@ import type { Command } from "commander";
 import { Problem } from "../../process/problem.ts";
 import type { Health } from "../../src/api/cluster.ts";
 import type { ClusterView } from "../../src/api/members.ts";
+import type { Overview } from "../../src/api/overview.ts";
 import { type Client, ClientError } from "../../src/client/index.ts";
 import { stateRootOf } from "../directories.ts";
 import { type TargetFlags, withTarget } from "../flags.ts";
@@ -73,18 +74,21 @@ async function showCluster({
     Promise.all(group.members.map(({ node_id }) => viewOf(client, node_id))),
   );
   if (json) printJson({ health, group, replicas });
-  else printCluster(health, group, replicas);
+  else printCluster(health, group, replicas, await orProblem(what, client.overview()));
   const summary = summaryOf(health, group, replicas);
   if (check && summary !== "healthy") throw new Problem(`The cluster is ${summary}.`);
 }
 
-function printCluster(health: Health, group: ClusterView, replicas: readonly View[]): void {
-  const { workers, capacity } = health;
+function printCluster(
+  health: Health,
+  group: ClusterView,
+  replicas: readonly View[],
+  { fleet }: Overview,
+): void {
   print(summaryOf(health, group, replicas));
-  if (workers !== undefined && capacity !== undefined) {
-    console.log(
-      `${workers.active} of ${workers.total} workers active, ${capacity.used} of ${capacity.total} slots in use`,
-    );
+  if (fleet !== undefined) {
+    const { pools, busy, slots } = fleet;
+    console.log(`${pools} ${pools === 1 ? "pool" : "pools"} active, ${busy} of ${slots} slots busy`);
   }
   if (group.voters !== undefined) console.log(toleranceLine(group));
   for (const warning of group.warnings) print(`warning: ${warning}`);

@@ -1,7 +1,6 @@
 /** Output of the commands: tables for people, JSON for programs. */
 
 import { fchmodSync, fstatSync } from "node:fs";
-import type { WorkerView } from "../../src/api/workers.ts";
 import { printable } from "../../src/telemetry/printable.ts";
 
 export function table(cells: readonly (readonly string[])[]): string {
@@ -43,23 +42,6 @@ export function printJson(value: unknown): void {
   print(JSON.stringify(value));
 }
 
-export function workerTable(workers: readonly WorkerView[]): string {
-  const rows = workers.map((worker) => [
-    worker.worker_id,
-    [worker.state, ...(worker.draining ? ["draining"] : []), ...(worker.paused ? ["paused"] : [])].join(", "),
-    leasesOf(worker),
-    worker.circuits.join(","),
-    worker.registered_at,
-  ]);
-  const reasons = workers.flatMap(({ worker_id, problems = [] }) =>
-    problems.map(({ circuit, reason }) =>
-      printable(`${worker_id} takes no tasks${circuit === undefined ? "" : ` of ${circuit}`}: ${reason}`),
-    ),
-  );
-  const listed = table([["WORKER", "STATE", "LEASES", "CIRCUITS", "SINCE"], ...rows]);
-  return reasons.length === 0 ? listed : [listed, "", ...reasons].join("\n");
-}
-
 export function short(text: string, length = 22): string {
   return text.length <= length ? text : `${text.slice(0, length)}…`;
 }
@@ -68,11 +50,4 @@ export function short(text: string, length = 22): string {
 export function protectOutput(): void {
   const { fd = 1 } = process.stdout;
   if (fstatSync(fd).isFile()) fchmodSync(fd, 0o600);
-}
-
-/** Formats a worker's leases and slots. Leases that are prefetched or being delivered follow a plus sign. */
-function leasesOf({ leases, max_concurrent_tasks, prefetch = 0 }: WorkerView): string {
-  const slots = max_concurrent_tasks - prefetch;
-  const more = prefetch > 0 ? leases.length - slots : 0;
-  return more > 0 ? `${slots}/${slots}+${more}` : `${leases.length}/${slots}`;
 }

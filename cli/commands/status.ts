@@ -6,10 +6,11 @@ import type { WorkerView } from "../../src/api/workers.ts";
 import { type Client, ClientError } from "../../src/client/index.ts";
 import { stateRootOf } from "../directories.ts";
 import { type TargetFlags, withTarget } from "../flags.ts";
-import { print, printJson, table, workerTable } from "./output.ts";
+import { print, printJson, table } from "./output.ts";
 import { roleOf } from "./replica-role.ts";
 import { requireRunning } from "./running.ts";
 import { clientFor, explained, orProblem, urlOf } from "./target.ts";
+import { workerTable } from "./worker-table.ts";
 
 type ReplicaReport =
   | { readonly name: string; readonly url: string; readonly status: Status; readonly health: Health }
@@ -27,7 +28,7 @@ async function askReplica(client: Client, name: string, url: string): Promise<Re
 
 async function askWorkers(client: Client): Promise<readonly WorkerView[] | string> {
   try {
-    return (await client.workers.list({ consistency: "stale", retry_for_ms: 0 })).items;
+    return (await client.workers.list({ consistency: "stale", limit: 500, retry_for_ms: 0 })).items;
   } catch (error) {
     if (!(error instanceof ClientError)) throw error;
     return explained(error);

@@ -1,20 +1,39 @@
 import type { Command } from "commander";
+import type { WorkerView } from "../../src/api/workers.ts";
+import type { Client } from "../../src/client/index.ts";
+import { byPool } from "../../src/state-machine/pools.ts";
 import { type TargetFlags, withTarget } from "../flags.ts";
-import { print, printJson, workerTable } from "./output.ts";
+import { print, printJson } from "./output.ts";
 import { clientFor, orProblem } from "./target.ts";
+import { workerTable } from "./worker-table.ts";
+
+async function allWorkers(client: Client): Promise<readonly WorkerView[]> {
+  const workers: WorkerView[] = [];
+  for (let page: { readonly cursor?: string } = {}; ; ) {
+    const listed = client.workers.list({ limit: 500, ...page });
+    const { items, next_cursor } = await orProblem("The workers cannot be listed", listed);
+    workers.push(...items);
+    if (next_cursor === undefined) return workers;
+    page = { cursor: next_cursor };
+  }
+}
 
 async function showWorkers(worker_id: string | undefined, { json, ...target }: TargetFlags): Promise<void> {
   const client = clientFor(target);
-  const items =
-    worker_id === undefined
-      ? (await orProblem("The workers cannot be listed", client.workers.list({ limit: 500 }))).items
-      : [await orProblem(`Worker ${worker_id} cannot be shown`, client.workers.get(worker_id))];
-  if (json) return printJson(worker_id === undefined ? { items } : items[0]);
-  console.log(workerTable(items));
+  if (worker_id === undefined) {
+    const items = await allWorkers(client);
+    return json ? printJson({ items }) : console.log(workerTable(items));
+  }
+  const worker = await orProblem(`Worker ${worker_id} cannot be shown`, client.workers.get(worker_id));
+  if (json) return printJson(worker);
+  console.log(workerTable(byPool(await allWorkers(client)).get(worker_id) ?? [worker]));
 }
 
 export function workersCommand(command: Command): void {
-  withTarget(command).description("show workers").argument("[worker]", "id of a worker").action(showWorkers);
+  withTarget(command)
+    .description("show pools and their workers")
+    .argument("[worker]", "id of a pool or a worker")
+    .action(showWorkers);
 }
 
 export function drainCommand(command: Command): void {

@@ -32,7 +32,8 @@ export function byPool<Worker extends Named>(
   for (const worker of workers) {
     const { worker_id, labels } = worker;
     const prefix = worker_id.slice(0, Math.max(0, worker_id.lastIndexOf(".")));
-    const pool_id = labels.pool_id ?? (ids.has(prefix) ? prefix : worker_id);
+    const named = labels.pool_id ?? (ids.has(prefix) ? prefix : worker_id);
+    const pool_id = worker_id.startsWith(`${named}.`) ? named : worker_id;
     if (pools.get(pool_id)?.push(worker) === undefined) pools.set(pool_id, [worker]);
   }
   return pools;

@@ -161,7 +161,7 @@ describe.skipIf(browserMissing() !== undefined)("the controls of the dashboard",
       /one failed after .* because of its machine; this costs no attempt/,
     );
     await page.goto("/dashboard#/");
-    await page.locator(".legend li", { hasText: "Failed tasks 1" }).waitFor();
+    await page.locator(".legend li", { hasText: "Failed, also if retried later 1" }).waitFor();
     expect((await page.locator(".plot path[style*=failed]").boundingBox())?.height).toBeGreaterThan(10);
   });
 

@@ -158,7 +158,9 @@ test("tasks, workers and cluster print tables, or JSON with --json", async () =>
     const { output: shown } = await troika(["cluster"]);
     return shown.startsWith("healthy\n") && shown;
   });
-  expect(output).toMatch(/^healthy\n1 of 1 workers active.*\n3 voters, quorum 2, tolerates 1 failure\n/);
+  expect(output).toMatch(
+    /^healthy\n1 pool active, \d of \d slots busy\n3 voters, quorum 2, tolerates 1 failure\n/,
+  );
   expect(output.match(/ leader /g)).toHaveLength(1);
 });
 

@@ -111,3 +111,12 @@ test("failed tasks are grouped by reason, prover and circuit", () => {
     "pool-a reported “crash”: Traceback: … KeyError: 7",
   ]);
 });
+
+test("no worker is said to report a failure that the cluster has decided, and causes come first", () => {
+  const lost = "given up after 10 workers were lost with it; the last one: gpu";
+  const errors = ["parent-failed: task a ended as failed", "parent-failed: task b ended as expired", lost];
+  expect(failureGroups(errors.map((error) => ({ error, circuit: "c" }))).map(detailOf)).toEqual([
+    lost,
+    expect.stringMatching(/^An earlier step of the pipeline/),
+  ]);
+});

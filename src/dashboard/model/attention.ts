@@ -6,8 +6,8 @@ import { endingOf } from "./tasks/timeline.ts";
 type Failed = Pick<TaskView, "error" | "worker_id" | "circuit" | "completed_at">;
 
 export interface FailureGroup {
-  /** Continues a sentence that begins with the name of the prover. */
-  readonly reason: string;
+  /** Continues a sentence that begins with the name of the worker. Undefined if the cluster itself has failed the tasks. */
+  readonly reason: string | undefined;
   /** The prover, if the task names one. */
   readonly worker_id: string | undefined;
   readonly circuit: string;
@@ -21,34 +21,41 @@ export interface FailureGroup {
 }
 
 /** An error is a code, a colon and a sentence. Provers have codes of their own. */
-function reasonOf({ error }: Failed): string {
-  const code = error?.split(":")[0];
-  if (code === undefined) return "gave no reason";
+function reasonOf({ error }: Failed): string | undefined {
+  if (error === undefined) return "gave no reason";
+  const [code = ""] = error.split(":");
+  if (code === "parent-failed" || code.startsWith("given up ")) return undefined;
   return endingOf(code)?.words ?? `reported “${code}”`;
 }
 
+const WITH_ANCESTOR = "An earlier step of the pipeline ended without a result. A task's page shows which.";
+
 function messageOf({ error = "" }: Failed): string | undefined {
+  if (error.startsWith("parent-failed")) return WITH_ANCESTOR;
+  if (error.startsWith("given up ")) return headline(error);
   return headline(error.slice(error.indexOf(":") + 1)) || undefined;
 }
 
-/** Groups the tasks by their reasons, with the largest group first. */
+/** Groups the tasks by their reasons, with the largest group first, but causes before the tasks that failed with them. */
 export function failureGroups(tasks: readonly Failed[]): readonly FailureGroup[] {
   const groups = new Map<string, FailureGroup>();
   for (const task of tasks) {
     const { worker_id, circuit, completed_at } = task;
     const reason = reasonOf(task);
-    const key = JSON.stringify([reason, worker_id, circuit]);
+    const key = JSON.stringify([reason ?? task.error?.split(":")[0], worker_id, circuit]);
     const own = { last: completed_at, message: messageOf(task) };
     const { count, last, message, alike } = groups.get(key) ?? { count: 0, alike: true, ...own };
     const newest = (completed_at ?? "") > (last ?? "") ? own : { last, message };
     const same = alike && message === own.message;
     groups.set(key, { reason, worker_id, circuit, count: count + 1, alike: same, ...newest });
   }
-  return [...groups.values()].sort((one, other) => other.count - one.count);
+  const follows = ({ message }: FailureGroup): number => Number(message === WITH_ANCESTOR);
+  return [...groups.values()].sort((one, other) => follows(one) - follows(other) || other.count - one.count);
 }
 
 /** Shows a message as that of the whole group only if all its tasks have it. */
 export function detailOf({ worker_id, reason, message, alike }: FailureGroup): string {
+  if (reason === undefined) return message ?? "";
   const what = `${worker_id ?? "A prover"} ${reason}`;
   if (message === undefined) return what;
   return alike ? `${what}: ${message}` : `${what}, with different messages. One of them: ${message}`;

@@ -1,5 +1,6 @@
 /** Provers and their slots, as cells of a drawing. */
 import type { WorkerView } from "../../api/workers.ts";
+import { slotUse } from "../../state-machine/pools.ts";
 
 /** `off`: free, but the prover receives no tasks now. */
 export const slotStates = ["busy", "silent", "free", "off"] as const;
@@ -17,18 +18,14 @@ export function stateOf({ state, draining, paused }: WorkerView): ProverState {
 
 export type SlotCounts = Readonly<Record<SlotState, number>>;
 
-/** Places for prefetching do not count as slots. The leases beyond the slots only wait or are being delivered. */
-export function slotUse({ leases, max_concurrent_tasks, prefetch = 0 }: WorkerView): {
-  busy: number;
-  slots: number;
-} {
-  const slots = max_concurrent_tasks - prefetch;
-  return { busy: prefetch > 0 ? Math.min(leases.length, slots) : leases.length, slots };
+/** A pool is in the best state of its workers. */
+export function poolState(workers: readonly WorkerView[]): ProverState {
+  return proverStates.findLast((state) => workers.some((worker) => stateOf(worker) === state)) ?? "dead";
 }
 
 function slotsOf(prover: WorkerView): SlotCounts {
   const state = stateOf(prover);
-  const { busy, slots } = slotUse(prover);
+  const { busy, slots } = slotUse(prover, prover.leases.length);
   const others = Math.max(0, slots - busy);
   if (state === "dead" || state === "suspect") return { busy: 0, silent: busy + others, free: 0, off: 0 };
   const takesMore = state === "active" && prover.circuits.length > 0;

@@ -61,19 +61,24 @@ function Figure({
   );
 }
 
-/** Returns the note below the number of active provers. */
+/** Returns the note below the number of active pools. */
 function proversNote({ workers, failing_workers = [] }: Overview): string {
   const silent = workers?.suspect ?? 0;
-  if (silent > 0) return `and ${shortCount(silent)} silent`;
-  return failing_workers.length > 0 ? `active, ${failing_workers.length} failing` : "active";
+  if (silent > 0) return `active, ${plural(silent, "worker")} silent`;
+  return failing_workers.length > 0
+    ? `active, ${plural(failing_workers.length, "worker")} failing`
+    : "active";
 }
 
 function Figures(seen: Overview) {
-  const { tasks, capacity, workers } = seen;
+  const { tasks, fleet, workers } = seen;
   if (tasks === undefined) return null;
   const list = (status: string) => href("tasks", undefined, { status });
   const { scheduled = 0 } = tasks;
   const waiting = countIn("waiting", tasks);
+  const leased = countIn("leased", tasks);
+  const { busy = leased, slots = 0, pools = workers?.active ?? 0 } = fleet ?? {};
+  const others = leased > busy ? `, and ${shortCount(leased - busy)} more assigned` : "";
   return (
     <div class="figures">
       <Figure
@@ -89,8 +94,8 @@ function Figures(seen: Overview) {
       />
       <Figure
         title="Proving"
-        value={countIn("leased", tasks)}
-        of={capacity && capacity.total > 0 ? `of ${plural(capacity.total, "slot")}` : "no slots"}
+        value={busy}
+        of={fleet && (slots > 0 ? `of ${plural(slots, "slot")}${others}` : "no slots")}
         to={list(PROVING)}
         tone="running"
       />
@@ -104,17 +109,11 @@ function Figures(seen: Overview) {
       <Figure
         title="Failed"
         value={tasks.failed ?? 0}
-        of={(tasks.expired ?? 0) > 0 ? `and ${shortCount(tasks.expired ?? 0)} expired` : "in total"}
+        of={(tasks.expired ?? 0) > 0 ? `and ${shortCount(tasks.expired ?? 0)} expired` : "and not retried"}
         to={list("failed")}
         tone="failed"
       />
-      <Figure
-        title="Provers"
-        value={workers?.active ?? 0}
-        of={proversNote(seen)}
-        to={href("provers")}
-        tone=""
-      />
+      <Figure title="Pools" value={pools} of={proversNote(seen)} to={href("provers")} tone="" />
     </div>
   );
 }
@@ -133,22 +132,22 @@ export function OverviewView() {
         <>
           <Figures {...seen} />
           <DrillResult />
-          <Panel title="Replicas" aside={<a href={href("cluster")}>Details</a>}>
-            <ReplicaList overview={seen} />
-            <Ring overview={seen} />
-            <DrillButton />
-          </Panel>
           {seen.source === undefined ? (
             <Attention seen={seen} />
           ) : hasTasks(seen) ? (
             <>
-              <BeingProved number={countIn("leased", seen.tasks)} />
               <Attention seen={seen} />
-              <HistoryPanel />
+              <BeingProved number={countIn("leased", seen.tasks)} />
             </>
           ) : (
             <TryIt provers={seen.workers?.active ?? 0} />
           )}
+          <Panel title="Replicas" name="of-replicas" aside={<a href={href("cluster")}>Details</a>}>
+            <ReplicaList overview={seen} />
+            <Ring overview={seen} />
+            <DrillButton />
+          </Panel>
+          {seen.source !== undefined && hasTasks(seen) && <HistoryPanel />}
         </>
       )}
     </div>

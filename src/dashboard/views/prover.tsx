@@ -43,7 +43,7 @@ function Facts({ prover }: { readonly prover: WorkerView }) {
       <div>
         <dt>Slots</dt>
         <dd>
-          <Busy prover={prover} />
+          <Busy of={[prover]} />
         </dd>
       </div>
       <div>
@@ -181,7 +181,7 @@ export function ProverView({ id }: DetailProps) {
         )}
         {prover !== undefined && (
           <Actions needs="prover">
-            <ProverActions prover={prover} changed={reload} />
+            <ProverActions name={id} workers={[prover]} changed={reload} />
           </Actions>
         )}
       </header>

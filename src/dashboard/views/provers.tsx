@@ -1,11 +1,12 @@
 /** All provers: which slots are busy, which provers are silent, and how to connect another one. */
 import { useSignal } from "@preact/signals";
 import type { WorkerView } from "../../api/workers.ts";
+import { byPool } from "../../state-machine/pools.ts";
 import { mayAct, session } from "../live/permission.ts";
 import { useEveryRefresh, useQuery } from "../live/query.ts";
 import { client } from "../live/session.ts";
 import { count, plural } from "../model/format.ts";
-import { countSlots, type ProverState, proverStates, slotStates, stateOf, totalOf } from "../model/slots.ts";
+import { countSlots, poolState, proverStates, slotStates, totalOf } from "../model/slots.ts";
 import { Button, Empty, Failure, Loading, Panel } from "../parts/basics.tsx";
 import { Dialog } from "../parts/dialog.tsx";
 import { Connect } from "../parts/provers/connect.tsx";
@@ -70,7 +71,7 @@ function Filters({ provers }: { readonly provers: readonly WorkerView[] }) {
   const circuits = [
     ...new Set(provers.flatMap((prover) => prover.circuits).concat(query.circuit ?? [])),
   ].sort();
-  const counts = Map.groupBy(provers, stateOf);
+  const counts = Map.groupBy(byPool(provers).values(), poolState);
   const choose = (name: string) => (event: { readonly currentTarget: HTMLSelectElement }) =>
     go(href("provers", undefined, { ...query, [name]: event.currentTarget.value }));
   return (
@@ -102,12 +103,12 @@ function Filters({ provers }: { readonly provers: readonly WorkerView[] }) {
 }
 
 function matches(
-  prover: WorkerView,
+  pool: readonly WorkerView[],
   { state, circuit }: { readonly state?: string; readonly circuit?: string },
 ): boolean {
   return (
-    (state === undefined || stateOf(prover) === (state as ProverState)) &&
-    (circuit === undefined || prover.circuits.includes(circuit))
+    (state === undefined || poolState(pool) === state) &&
+    (circuit === undefined || pool.some(({ circuits }) => circuits.includes(circuit)))
   );
 }
 
@@ -120,7 +121,7 @@ export function ProversView() {
   const { answer, reload } = query;
   const connecting = useSignal(false);
   const { value: provers, error, stale } = answer.value;
-  const found = provers?.filter((prover) => matches(prover, place.value.query)) ?? [];
+  const found = [...byPool(provers ?? [])].filter(([, pool]) => matches(pool, place.value.query));
   return (
     <div class="provers">
       <header class="head">
@@ -145,7 +146,7 @@ export function ProversView() {
       )}
       {provers !== undefined && provers.length > 0 && (
         <div class={stale ? "provers stale" : "provers"}>
-          <SlotSummary provers={found.filter(({ state }) => state !== "dead")} />
+          <SlotSummary provers={found.flatMap(([, pool]) => pool).filter(({ state }) => state !== "dead")} />
           {provers.length > 1 && <Filters provers={provers} />}
           {found.length === 0 ? (
             <Empty title="No prover matches">
@@ -153,7 +154,7 @@ export function ProversView() {
             </Empty>
           ) : (
             <ProverTable
-              provers={found}
+              pools={found}
               mayChange={session.value !== undefined && mayAct("prover")}
               changed={reload}
             />

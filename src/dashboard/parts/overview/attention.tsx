@@ -103,7 +103,7 @@ function Failures() {
       const { reason, worker_id, circuit, count, last } = group;
       return (
         <Item
-          key={`${reason} ${worker_id} ${circuit}`}
+          key={`${reason ?? group.message} ${worker_id} ${circuit}`}
           icon="cross"
           tone="failed"
           at={last}

@@ -55,7 +55,12 @@ function throughput({ times, circuits, bounds_ms }: History): Omit<PlotProps, "t
   }));
   const { failed } = together(circuits, bounds_ms);
   if (sum(failed) > 0)
-    series.push({ label: "Failed tasks", colour: "failed", values: failed, total: count(sum(failed)) });
+    series.push({
+      label: "Failed, also if retried later",
+      colour: "failed",
+      values: failed,
+      total: count(sum(failed)),
+    });
   return { times, series, shape: "stacked" };
 }
 

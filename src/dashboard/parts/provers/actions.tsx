@@ -5,47 +5,45 @@ import { plural } from "../../model/format.ts";
 import { Button } from "../basics.tsx";
 import { confirm } from "../dialog.tsx";
 
-/** The buttons that drain and remove a prover. `changed` runs after either action. */
+/** The buttons that drain and remove a pool or one worker. `changed` runs after either action. */
 export function ProverActions({
-  prover: { worker_id, draining, state, leases },
+  name,
+  workers,
   changed,
 }: {
-  readonly prover: WorkerView;
+  readonly name: string;
+  readonly workers: readonly WorkerView[];
   readonly changed: () => unknown;
 }) {
+  const leases = workers.flatMap((worker) => worker.leases);
+  const living = workers.filter(({ state }) => state !== "dead");
+  const forAll = (action: "drain" | "remove", some: readonly WorkerView[]) => () =>
+    Promise.all(some.map(({ worker_id }) => client.peek().workers[action](worker_id)));
   const running = plural(leases.length, "running task");
   const drain = async (): Promise<void> => {
     const sure = await confirm({
-      title: `Drain ${worker_id}?`,
+      title: `Drain ${name}?`,
       text: `It receives no new tasks${leases.length === 0 ? "" : ` and finishes its ${running}`}. It receives tasks again after a restart of its process.`,
       yes: "Drain",
     });
     if (!sure) return;
-    await act(
-      `Drain ${worker_id}`,
-      () => client.peek().workers.drain(worker_id),
-      `${worker_id} receives no new tasks`,
-    );
+    await act(`Drain ${name}`, forAll("drain", living), `${name} receives no new tasks`);
     await changed();
   };
   const remove = async (): Promise<void> => {
     const sure = await confirm({
-      title: `Remove ${worker_id}?`,
-      text: `${leases.length === 0 ? "It has no running task." : `Other provers start its ${running} again from the beginning. This does not count as a failed attempt.`}${state === "dead" ? "" : " If its process still runs, it connects again: stop it first."}`,
+      title: `Remove ${name}?`,
+      text: `${leases.length === 0 ? "It has no running task." : `Other provers start its ${running} again from the beginning. This does not count as a failed attempt.`}${living.length === 0 ? "" : " If its process still runs, it connects again: stop it first."}`,
       yes: "Remove",
       dangerous: true,
     });
     if (!sure) return;
-    await act(
-      `Remove ${worker_id}`,
-      () => client.peek().workers.remove(worker_id),
-      `${worker_id} is removed`,
-    );
+    await act(`Remove ${name}`, forAll("remove", workers), `${name} is removed`);
     await changed();
   };
   return (
     <>
-      {!draining && state !== "dead" && <Button onClick={drain}>Drain</Button>}
+      {living.some(({ draining }) => !draining) && <Button onClick={drain}>Drain</Button>}
       <Button onClick={remove}>Remove</Button>
     </>
   );

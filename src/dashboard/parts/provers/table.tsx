@@ -1,7 +1,9 @@
 import { useSignal } from "@preact/signals";
 import type { WorkerView } from "../../../api/workers.ts";
+import { slotUse } from "../../../state-machine/pools.ts";
 import { age, count, plural } from "../../model/format.ts";
-import { slotUse, stateOf } from "../../model/slots.ts";
+import { sum } from "../../model/history.ts";
+import { poolState, stateOf } from "../../model/slots.ts";
 import { PROVING } from "../../model/tasks/phases.ts";
 import { href } from "../../routes.ts";
 import { Actions } from "../actions.tsx";
@@ -27,18 +29,21 @@ export function Heard({ prover: { state, heard_ms_ago } }: { readonly prover: Wo
   ) : null;
 }
 
-export function Busy({ prover }: { readonly prover: WorkerView }) {
-  const { busy, slots } = slotUse(prover);
-  return <>{`${busy} of ${slots} busy`}</>;
+export function Busy({ of: workers }: { readonly of: readonly WorkerView[] }) {
+  const uses = workers.map((worker) => slotUse(worker, worker.leases.length));
+  return <>{`${sum(uses.map(({ busy }) => busy))} of ${sum(uses.map(({ slots }) => slots))} busy`}</>;
 }
 
 /** Why the machine takes no tasks, or none of a circuit. */
-export function Problems({ of: { problems = [] } }: { readonly of: WorkerView }) {
+export function Problems({ of: { circuits, problems = [] } }: { readonly of: WorkerView }) {
   return (
     <>
       {problems.map(({ circuit, reason }) => (
         <small class="prover-problem" key={`${circuit} ${reason}`}>
-          Takes no tasks{circuit !== undefined && ` of ${circuit}`}: {reason}
+          {circuit === undefined
+            ? circuits.length === 0 && "Takes no tasks: "
+            : `Takes no tasks of ${circuit}: `}
+          {reason}
         </small>
       ))}
     </>
@@ -94,23 +99,100 @@ export function EndedTasks({ of: { worker_id, completed, failed } }: { readonly 
   );
 }
 
+/** The cells of a worker's row after its name. */
+function WorkerCells({ worker }: { readonly worker: WorkerView }) {
+  return (
+    <>
+      <td>
+        <Status of={stateOf(worker)} />
+        <Heard prover={worker} />
+      </td>
+      <td>
+        <Busy of={[worker]} />
+      </td>
+      <td>
+        <Circuits names={worker.circuits} />
+        {worker.labels.gpu_devices !== undefined && <small>on GPU {worker.labels.gpu_devices}</small>}
+        <Problems of={worker} />
+      </td>
+      <td>
+        <CurrentTasks of={worker} />
+      </td>
+      <td>
+        <EndedTasks of={worker} />
+      </td>
+    </>
+  );
+}
+
+/** One row for a machine. If it has several workers, each has a row below it. @param changed undefined if the user may change nothing */
+function Pool(props: {
+  readonly id: string;
+  readonly workers: readonly WorkerView[];
+  readonly changed: (() => unknown) | undefined;
+}) {
+  const { id, workers, changed } = props;
+  const link = ({ worker_id }: WorkerView) => <a href={href("provers", worker_id)}>{worker_id}</a>;
+  const only = workers.length === 1 ? workers[0] : undefined;
+  const living = workers.filter(({ state }) => state !== "dead");
+  const { pool_id: _p, threads: _t, slots: _s, gpu_devices: _g, ...labels } = workers[0]?.labels ?? {};
+  return (
+    <>
+      <tr>
+        <td>
+          <strong>{only === undefined ? id : link(only)}</strong>
+          <Labels of={labels} />
+        </td>
+        {only === undefined ? (
+          <>
+            <td>
+              <Status of={poolState(workers)} />
+            </td>
+            <td>
+              <Busy of={living.length > 0 ? living : workers} />
+            </td>
+            <td colSpan={3} />
+          </>
+        ) : (
+          <WorkerCells worker={only} />
+        )}
+        {changed !== undefined && (
+          <td class="row-actions">
+            <Actions needs="prover">
+              <ProverActions name={only?.worker_id ?? id} workers={workers} changed={changed} />
+            </Actions>
+          </td>
+        )}
+      </tr>
+      {only === undefined &&
+        workers.map((worker) => (
+          <tr key={worker.worker_id} class="of-pool">
+            <td>{link(worker)}</td>
+            <WorkerCells worker={worker} />
+            {changed !== undefined && <td />}
+          </tr>
+        ))}
+    </>
+  );
+}
+
 export function ProverTable({
-  provers,
+  pools,
   mayChange,
   changed,
 }: {
-  readonly provers: readonly WorkerView[];
+  readonly pools: readonly (readonly [pool_id: string, workers: readonly WorkerView[]])[];
   readonly mayChange: boolean;
   readonly changed: () => unknown;
 }) {
   const limit = useSignal(ROWS_FIRST);
-  const shown = provers.slice(0, limit.value);
+  const shown = pools.slice(0, limit.value);
   return (
     <>
       <table class="prover-table">
         <thead>
           <tr>
-            <th>Prover</th>
+            <th>Pool</th>
             <th>State</th>
             <th>Slots</th>
             <th>Circuits</th>
@@ -124,43 +206,14 @@ export function ProverTable({
           </tr>
         </thead>
         <tbody>
-          {shown.map((prover) => (
-            <tr key={prover.worker_id}>
-              <td>
-                <a href={href("provers", prover.worker_id)}>{prover.worker_id}</a>
-                <Labels of={prover.labels} />
-              </td>
-              <td>
-                <Status of={stateOf(prover)} />
-                <Heard prover={prover} />
-              </td>
-              <td>
-                <Busy prover={prover} />
-              </td>
-              <td>
-                <Circuits names={prover.circuits} />
-                <Problems of={prover} />
-              </td>
-              <td>
-                <CurrentTasks of={prover} />
-              </td>
-              <td>
-                <EndedTasks of={prover} />
-              </td>
-              {mayChange && (
-                <td class="row-actions">
-                  <Actions needs="prover">
-                    <ProverActions prover={prover} changed={changed} />
-                  </Actions>
-                </td>
-              )}
-            </tr>
+          {shown.map(([pool_id, workers]) => (
+            <Pool key={pool_id} id={pool_id} workers={workers} changed={mayChange ? changed : undefined} />
           ))}
         </tbody>
       </table>
-      {provers.length > shown.length && (
+      {pools.length > shown.length && (
         <p class="muted">
-          {shown.length} of {plural(provers.length, "prover")} are shown.{" "}
+          {shown.length} of {plural(pools.length, "pool")} are shown.{" "}
           {limit.value < ROWS_MAX ? (
             <Button
               onClick={() => {

@@ -31,13 +31,15 @@ function Step({ step, scene }: { readonly step: PipelineStep; readonly scene: Sc
   const name = scene.names.get(task_id);
   return (
     <a
-      class={`step ${toneOf(status)} ${failed_parent === undefined ? "" : "follows"}`}
+      class={`step ${toneOf(status)} ${failed_parent === undefined ? "" : "follows"} ${task_id === scene.cause ? "cause" : ""}`}
       href={href("tasks", task_id)}
       title={`${task_id} (${circuit})`}
       aria-current={task_id === scene.current ? "page" : undefined}
     >
       <strong>{circuit}</strong>
-      <small>{name ?? task_id.slice(0, 8)}</small>
+      <small>
+        {name} <span>…{task_id.slice(-4)}</span>
+      </small>
       <Status of={status} />
       {failed_parent !== undefined && <span class="hidden">because of an ancestor</span>}
       {progress !== undefined && <progress value={progress} aria-label={`Progress of ${task_id}`} />}
@@ -164,7 +166,7 @@ export function Pipeline({ task: { task_id, after = {} } }: { readonly task: Tas
   const aside = `${count(completed)} of ${truncated ? "the nearest " : ""}${count(steps.length)} tasks completed`;
   return (
     <Panel title="Pipeline" name="pipeline" aside={aside}>
-      <FirstCause found={found} />
+      {cause !== task_id && <FirstCause found={found} />}
       <ol>
         {layoutOf(steps, columns, [task_id, cause ?? task_id]).map((row) => (
           <Level key={row.levels[0]} row={row} scene={scene} />

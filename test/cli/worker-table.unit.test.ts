@@ -1,0 +1,48 @@
+/** One machine is one row, and all screens count the same slots. */
+import { expect, test } from "vitest";
+import { workerTable } from "../../cli/commands/worker-table.ts";
+import { renderWorker } from "../../src/api/render.ts";
+import { countSlots, totalOf } from "../../src/dashboard/model/slots.ts";
+import { Machine } from "../state-machine/machine.ts";
+
+function fleet(): Machine {
+  const m = new Machine();
+  const join = (worker_id: string, slots: number, circuit: string, labels: Record<string, string>) => {
+    const places = { max_concurrent_tasks: 2 * slots, prefetch: slots, capabilities: ["phases"] };
+    m.apply({
+      type: "register-worker",
+      worker: { worker_id, boot_id: "boot-1", circuits: [circuit], labels, ...places },
+    });
+  };
+  join("gpu-2", 4, "range", { pool_id: "gpu-2" });
+  join("gpu-2-b", 1, "range", { pool_id: "gpu-2-b" });
+  join("gpu-2.agg", 1, "merkle", { pool_id: "gpu-2" });
+  join("gpu-2.blocks", 2, "blocks", { pool_id: "gpu-2", gpu_devices: "0,1" });
+  for (const task_id of ["a", "b"]) m.submit({ task_id });
+  m.grant("gpu-2.agg", 2);
+  return m;
+}
+
+test("a pool is one row, with its circuits and GPUs below it, also for a token that sees no labels", () => {
+  const workers = fleet().coordinator.workers().map(renderWorker);
+  const rows = (text: string) => text.split("\n").map((line) => line.split(/ {2,}/).slice(0, 4).join(" | "));
+  expect(rows(workerTable(workers))).toEqual([
+    "POOL | STATE | SLOTS | CIRCUITS",
+    "gpu-2 | active | 1/7+1",
+    "├ gpu-2 | active | 0/4 | range",
+    "├ gpu-2.agg | active | 1/1+1 | merkle",
+    "└ gpu-2.blocks | active | 0/2 | blocks on GPU 0,1",
+    "gpu-2-b | active | 0/1 | range",
+  ]);
+  expect(rows(workerTable(workers.map((worker) => ({ ...worker, labels: {} }))))[1]).toBe(
+    "gpu-2 | active | 1/7+1",
+  );
+});
+
+test("the overview counts the slots of the list of workers, and the released `capacity` keeps its places", () => {
+  const { coordinator } = fleet();
+  const slots = countSlots(coordinator.workers().map(renderWorker));
+  expect([slots.busy, totalOf(slots)]).toEqual([1, 8]);
+  expect(coordinator.counts.fleet).toEqual({ pools: 2, busy: 1, slots: 8 });
+  expect(coordinator.counts.capacity).toMatchObject({ total: 16, used: 2 });
+});
