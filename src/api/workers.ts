@@ -165,6 +165,14 @@ export const pulled = z
   .meta({ id: "Leases" });
 export type PullRequest = z.input<typeof pull>;
 
+export const LOAD_ALLOWANCE_MS_MAX = 3_600_000;
+
+const peakMemory = z
+  .int()
+  .min(0)
+  .optional()
+  .describe("The most memory that the prover held. It is shown with the attempt. Omit it for a sealed task.");
+
 export const heartbeat = z.object({
   boot_id: identifier,
   leases: z
@@ -184,6 +192,14 @@ export const heartbeat = z.object({
             "With the capability `phases`. `fetching`: a slot is free, and the files are on their way. `waiting`: other proofs take all slots, so the cluster may give the task to an idle worker. `proving`: the time limit runs. `delivering`: the result is on its way, and takes no slot.",
           ),
         note: note.optional().describe("Why the phase does not end. It is shown with the task."),
+        load_allowance_ms: z
+          .int()
+          .min(0)
+          .max(LOAD_ALLOWANCE_MS_MAX)
+          .optional()
+          .describe(
+            "With the capability `phases`, if the prover first loads its key. The attempt's time limit is longer by this much, and the attempt does not count toward the circuit's usual time.",
+          ),
       }),
     )
     .max(LEASES_MAX)
@@ -242,6 +258,7 @@ export const completion = z.object({
     .min(0)
     .optional()
     .describe("How long the proof took. It is shown with the attempt, as `proved_ms`."),
+  peak_memory_bytes: peakMemory,
   next: z
     .object({
       max: z.number().int().min(0).max(LEASES_MAX),
@@ -285,6 +302,7 @@ export const failure = z.object({
     .describe(
       "Beside the cause `machine`, if the machine has too little memory for this task. The task then waits for a worker that has not failed it.",
     ),
+  peak_memory_bytes: peakMemory,
 });
 export type FailureRequest = z.input<typeof failure>;
 
@@ -304,7 +322,10 @@ export const reportRepairs: Repairs = {
   progress: (given) => (typeof given === "number" ? Math.min(Math.max(given, 0), 1) : undefined),
   phase: dropped,
   note: dropped,
+  load_allowance_ms: (given) =>
+    typeof given === "number" && given > 0 ? Math.min(Math.ceil(given), LOAD_ALLOWANCE_MS_MAX) : undefined,
   duration_ms: dropped,
+  peak_memory_bytes: dropped,
   next: dropped,
   error_code: errorCodeLike,
   message: dropped,

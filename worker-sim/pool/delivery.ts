@@ -105,12 +105,13 @@ async function uploadResult(
 interface Completing extends Repeating {
   /** The pull that goes with the completion. */
   readonly next?: () => CompletionRequest["next"];
+  readonly peak_memory_bytes?: number | undefined;
 }
 
 export async function deliverProof(
   { client, log, signal }: Sender,
   { worker_id, lease_id, founding_id, proof, public_inputs, duration_ms, output }: Finished,
-  { next, ...repeating }: Completing = {},
+  { next, peak_memory_bytes, ...repeating }: Completing = {},
 ): Promise<Delivered> {
   const { cancelled = signal } = repeating;
   // Programs have no public signals: their output is in the proof.
@@ -130,7 +131,7 @@ export async function deliverProof(
       completion.proof = { file_id: (await uploadResult(client, lease_id, output, upload)).file_id };
     }
     // This request is not cancelled: it may itself have ended the task, and its answer brings the next lease.
-    return client.workers.complete(lease_id, { ...completion, next: next?.() }, options);
+    return client.workers.complete(lease_id, { ...completion, peak_memory_bytes, next: next?.() }, options);
   }
   try {
     return {

@@ -59,7 +59,8 @@ export interface JobRunnerOptions {
   readonly jobs: Jobs;
   readonly prover: Prover;
   readonly unsealing: Unsealing;
-  readonly threads: number;
+  /** The number of proofs that may run now. */
+  readonly threads: () => number;
   /** How many leases may wait for a slot. */
   readonly prefetch: () => number;
   readonly spool: Spool | undefined;
@@ -196,7 +197,7 @@ export function createJobRunner(options: JobRunnerOptions): JobRunner {
       job.state = "waiting";
       job.fetch_ms = stalled_once ? 0 : performance.now() - job.received_at;
       endDownloads();
-      while (jobs.next(threads - in_slot.size, in_slot) !== job) {
+      while (jobs.next(threads() - in_slot.size, in_slot) !== job) {
         job.abort.signal.throwIfAborted();
         await jobs.changed();
       }
@@ -215,7 +216,8 @@ export function createJobRunner(options: JobRunnerOptions): JobRunner {
         own.occupant = { circuit: job.lease.circuit, giveUp: () => giveUp(job) };
         disks.set(job, { own, all });
       },
-      async begin() {
+      async begin(load_allowance_ms) {
+        job.load_allowance_ms = load_allowance_ms;
         await slot();
         const disk = disks.get(job);
         await disk?.all.begin(disk.own, job.abort.signal, () => {
@@ -230,6 +232,9 @@ export function createJobRunner(options: JobRunnerOptions): JobRunner {
         ) {
           report();
           await until(job, () => job.reported?.phase === "proving");
+        } else if (load_allowance_ms !== undefined) {
+          // The cluster leaves a load out of the circuit's usual time only if it has heard of it.
+          report();
         }
         job.abort.signal.throwIfAborted();
         job.state = "proving";
@@ -292,7 +297,10 @@ export function createJobRunner(options: JobRunnerOptions): JobRunner {
     }
   }
 
-  async function store({ lease, founding_id, fetch_ms = 0 }: Job, proved: Proved): Promise<Finished> {
+  async function store(job: Job, made: Proved): Promise<Finished> {
+    const { lease, founding_id, fetch_ms = 0 } = job;
+    const { measured: _m, onVerdict: _v, ...proved } = made;
+    job.proved = made;
     const { task_id, lease_id } = lease;
     // A single long proof may only have loaded a key.
     depth = prefetchDepth(depth, fetch_ms, Math.min(last_proof_ms, proved.duration_ms));
@@ -301,7 +309,7 @@ export function createJobRunner(options: JobRunnerOptions): JobRunner {
     const result = { ...proved, worker_id, task_id, lease_id, founding_id };
     const finished = (await spool?.put(result, delivery.signal)) ?? result;
     log("proved", { task_id, lease_id, duration_ms: proved.duration_ms });
-    progress.took(lease.circuit, proved.duration_ms);
+    if (job.load_allowance_ms === undefined) progress.took(lease.circuit, proved.duration_ms);
     metrics.proved(lease.circuit, proved.duration_ms);
     return finished;
   }
@@ -313,7 +321,7 @@ export function createJobRunner(options: JobRunnerOptions): JobRunner {
     job.state = "delivering";
     results.set(job, finished);
     // An upload takes a while, and the next task can use its place meanwhile. A deep prefetch has places to spare.
-    if (finished.output !== undefined && options.prefetch() <= 2 * threads) report();
+    if (finished.output !== undefined && options.prefetch() <= 2 * threads()) report();
     const proved_at = Date.now();
     const delivered = await deliverProof(
       delivery,
@@ -323,6 +331,7 @@ export function createJobRunner(options: JobRunnerOptions): JobRunner {
           const next = wanted(1);
           return next.max > 0 && !job.placeless ? { ...next, max: 1, boot_id } : undefined;
         },
+        peak_memory_bytes: job.proved?.measured?.peak_memory_bytes,
         cancelled: job.cancel.signal,
         onTrouble(reason) {
           job.note = `The result is not delivered yet: ${reason}`;
@@ -338,6 +347,7 @@ export function createJobRunner(options: JobRunnerOptions): JobRunner {
     if (delivered.type === "completed") {
       const { answer } = delivered;
       metrics.ended("taken");
+      await job.proved?.onVerdict?.(true);
       const late = answer.accepted_late === true ? "yes" : undefined;
       log("completed", { task_id, lease_id, delivery_ms: Date.now() - proved_at, late });
       // Only now is the place free, and the next lease may have it.
@@ -348,7 +358,9 @@ export function createJobRunner(options: JobRunnerOptions): JobRunner {
     const { code, message } = delivered;
     metrics.ended("refused");
     const level = code === "lease-superseded" ? "info" : "error";
-    log("proof not taken", { task_id, lease_id, code, error: message }, level);
+    const refused = code === "proof-invalid" ? await job.proved?.onVerdict?.(false) : undefined;
+    log("proof not taken", { task_id, lease_id, code, error: message, output: refused?.output_file }, level);
+    if (prover.resting) await options.onMachineFault();
     if (code === "invalid-request" || code === "too-large") {
       await deliverFailure(delivery, lease, { error_code: "not-deliverable", message, retryable: true });
     }
@@ -369,13 +381,21 @@ export function createJobRunner(options: JobRunnerOptions): JobRunner {
   async function reportFailure({ lease }: Job, error: ProverError): Promise<void> {
     const { task_id, lease_id } = lease;
     const { code, fault: cause, lacks, retryable } = error;
+    const { peak_memory_bytes, output_file } = error.measured;
     const text = failureMessage(error.message, lease.input, lease.input_json);
     const message = lease.sealed === undefined ? text : sealedMessage(code);
     const logged = options.unsealing.logs_errors ? text : message;
-    log("failed", { task_id, lease_id, code, cause, error: logged }, "error");
+    log("failed", { task_id, lease_id, code, cause, error: logged, output: output_file }, "error");
     metrics.ended("failed");
     if (cause === "machine") await options.onMachineFault();
-    await deliverFailure(delivery, lease, { error_code: code, message, retryable, cause, lacks });
+    await deliverFailure(delivery, lease, {
+      error_code: code,
+      message,
+      retryable,
+      cause,
+      lacks,
+      peak_memory_bytes,
+    });
   }
 
   function take(leases: readonly LeaseOffer[]): number {
@@ -390,7 +410,7 @@ export function createJobRunner(options: JobRunnerOptions): JobRunner {
         track(giveBack(delivery, lease));
         continue;
       }
-      job.keeps_slot = lease.ahead_of !== undefined && in_slot.size < threads;
+      job.keeps_slot = lease.ahead_of !== undefined && in_slot.size < threads();
       log("assigned", { task_id, lease_id, attempt });
       const kept = spool?.kept.get(task_id);
       spool?.kept.delete(task_id);
@@ -413,7 +433,7 @@ export function createJobRunner(options: JobRunnerOptions): JobRunner {
     listing: reportPhases({
       jobs,
       progress,
-      freeSlots: () => Math.min(threads - in_slot.size, room()),
+      freeSlots: () => Math.min(threads() - in_slot.size, room()),
       report,
       signal: delivery.signal,
     }),

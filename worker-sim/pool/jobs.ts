@@ -6,6 +6,7 @@ import type { LeaseOffer } from "../../src/api/workers.ts";
 import { deferred } from "../../src/client/deferred.ts";
 import type { Lease } from "../../src/client/index.ts";
 import type { LeasePhase } from "../../src/state-machine/records.ts";
+import type { Proved } from "../prover/index.ts";
 import { FRESH_MS } from "./decisions.ts";
 
 export interface Job {
@@ -32,6 +33,10 @@ export interface Job {
   fetch_ms?: number;
   /** When the proof began, by `performance.now()`. */
   proving_since?: number;
+  /** Its program first loads a key, so its time limit is longer by this much. */
+  load_allowance_ms?: number | undefined;
+  /** What the prover has returned beside its result. */
+  proved?: Pick<Proved, "measured" | "onVerdict">;
   /** Share of the proof that is done, if the prover reports it. */
   share?: number;
   /** Stops downloads and the proof. */
@@ -132,7 +137,8 @@ export class Jobs {
     // A restored cluster counts the attempts from those in its backup.
     const older = lease.attempt < job.lease.attempt && job.founding_id === this.founding_id;
     const proving_ms = job.state === "proving" ? performance.now() - (job.proving_since ?? 0) : -1;
-    if (older || proving_ms >= (lease.max_runtime_ms ?? Infinity)) return false;
+    if (older || proving_ms >= (lease.max_runtime_ms ?? Infinity) + (job.load_allowance_ms ?? 0))
+      return false;
     this.remove(job);
     job.lease = lease;
     job.placeless = false;

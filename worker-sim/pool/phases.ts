@@ -52,12 +52,12 @@ export function reportPhases({ jobs, progress, freeSlots, report, signal }: Phas
 
   return () =>
     phases().map(([job, phase]) => {
-      const { lease, proving_since, share, note } = job;
+      const { lease, proving_since, share, note, load_allowance_ms } = job;
       if (phase === "waiting") job.reported_waiting = true;
       const typical =
         proving_since === undefined
           ? undefined
           : progress.of(lease.circuit, performance.now() - proving_since);
-      return { lease_id: lease.lease_id, progress: share ?? typical, phase, note };
+      return { lease_id: lease.lease_id, progress: share ?? typical, phase, note, load_allowance_ms };
     });
 }

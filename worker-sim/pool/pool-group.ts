@@ -8,6 +8,7 @@ import { hostname } from "node:os";
 import type { Client } from "../../src/client/index.ts";
 import { isProvedByPool, isVerified } from "../../src/proofs/systems/catalog.ts";
 import { createCommandProver } from "../commands/command-prover.ts";
+import { openFailedOutputs } from "../commands/failed-outputs.ts";
 import { killOrphansOfDeadPools } from "../commands/orphans.ts";
 import { createProver, type OpenProver, type RegisteredCircuit, servedCircuits } from "../prover/index.ts";
 import { MEMORY_PER_ROW } from "../prover/noir/prover.ts";
@@ -87,8 +88,16 @@ export async function createPoolGroup(options: PoolGroupOptions): Promise<PoolGr
   };
   const commands = new Map<string, Subpool>();
   const subpools: { readonly prover: OpenProver; readonly pool: Pool }[] = [first];
+  const failed_outputs = groups.length === 0 ? undefined : openFailedOutputs(common.unsealing.logs_errors);
   for (const group of groups) {
-    const prover = createCommandProver({ group, cache, threads: first.prover, env: withoutSecrets(env) });
+    const prover = createCommandProver({
+      group,
+      cache,
+      threads: first.prover,
+      env: withoutSecrets(env),
+      log,
+      failed_outputs,
+    });
     const { slots } = prover;
     const pool = createPool({
       ...common,
@@ -161,12 +170,13 @@ export async function createPoolGroup(options: PoolGroupOptions): Promise<PoolGr
         over.abort();
         for (const { prover } of subpools.toReversed()) await prover.close();
         await cache.close();
+        failed_outputs?.close();
       }
     },
   };
 }
 
-function withoutSecrets({
+export function withoutSecrets({
   TROIKA_TOKEN: _,
   TROIKA_TOKEN_FILE: _file,
   TROIKA_IDENTITY_FILE: _identities,

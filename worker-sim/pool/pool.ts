@@ -102,10 +102,10 @@ async function newsOrAbort(hints: WorkHints | undefined, signal: AbortSignal): P
 export function createPool(options: PoolOptions): Pool {
   const { client, prover, worker_id, boot_id, log, capabilities = [], machine = new Machine() } = options;
   const { unsealing = { identities: new Map(), logs_errors: false, isExternal: () => false } } = options;
-  const threads = Math.min(options.threads, machine.max_proofs ?? Infinity);
+  const threads = () => Math.min(options.threads - (prover.resting ?? 0), machine.max_proofs ?? Infinity);
   /** Whether the cluster knows the phases of leases. */
   let phases = false;
-  const jobs = new Jobs(threads + prefetch());
+  const jobs = new Jobs(threads() + prefetch());
   const drainAsked = deferred<void>();
   /** Resolves when there is a circuit to announce, or a reason why there is none. */
   const hasNews = deferred<void>();
@@ -171,7 +171,7 @@ export function createPool(options: PoolOptions): Pool {
     offer: () => ({
       ...problems.applyTo(prover.circuits.map(({ name, vk_hash }) => ({ name, vk_hash }))),
       max_concurrent_tasks: places(),
-      prefetch: places() - threads,
+      prefetch: places() - threads(),
     }),
     signal: ended.signal,
     holdsLeases: () => jobs.size > 0,
@@ -209,7 +209,7 @@ export function createPool(options: PoolOptions): Pool {
 
   /** A download that waits for its server gets a place of its own, so that it keeps no other task from a slot. */
   function places(): number {
-    return Math.min(threads + prefetch() + (phases ? runner.stalled : 0), Math.max(LEASES_MAX, threads));
+    return Math.min(threads() + prefetch() + (phases ? runner.stalled : 0), Math.max(LEASES_MAX, threads()));
   }
 
   function resize(): void {
