@@ -35,6 +35,7 @@ const GUIDES = [
   "events",
   "circuit-versions",
   "loaded-keys",
+  "autoscaling",
 ] as const;
 const TOKEN = "of-the-operator-who-reads-guides";
 const POOL = "guide-pool";
