@@ -1,0 +1,41 @@
+/** A limited token during a deployment. The replicas of the last release do not know its limit. */
+import { expect, onTestFinished, test } from "vitest";
+import { createClient } from "../../src/client/index.ts";
+import { REPLICAS } from "../support/group.ts";
+import { entryOf } from "../support/tokens.ts";
+import { startOlder } from "./older-replicas.ts";
+
+test("a limited token gets nothing from a released replica, and works once all are upgraded", async () => {
+  const TROIKA_TOKENS = JSON.stringify([entryOf("root", "operator"), entryOf("ann", "submitter", ["noop"])]);
+  const workerd = await startOlder("5eeb8dfa", { TROIKA_TOKENS });
+  onTestFinished(() => workerd.close());
+  const { url } = workerd;
+  const ask = (token: string, path: string, body?: object) =>
+    fetch(url + path, {
+      headers: { authorization: `Bearer ${token}` },
+      ...(body && { method: "POST", body: JSON.stringify(body) }),
+    });
+  const codeOf = async (path: string, body?: object) => {
+    const response = await ask("ann", path, body);
+    const text = await response.text();
+    expect(text).not.toContain("preimage");
+    return response.ok ? "ok" : JSON.parse(text).code;
+  };
+  const reads = (replica: string) =>
+    Promise.all(
+      ["/api/v1/tasks?", "/events?include=system&"].map((path) =>
+        codeOf(`/replicas/${replica}${path}consistency=stale`),
+      ),
+    );
+  const submission = () => codeOf("/api/v1/tasks/noop", { data: "mine" });
+  await createClient({ url, token: "root" }).tasks.submit("preimage", { preimage: ["1", "2"] });
+
+  for (const name of REPLICAS) {
+    await expect.poll(submission, { timeout: 20_000 }).toBe("version-unknown");
+    expect(await reads(name)).toEqual(["version-unknown", "version-unknown"]);
+    await fetch(`${url}/upgrade/${name}`, { method: "POST" });
+    await (await ask("root", `/api/v1/faults/${name}`, { action: "reset" })).text();
+    await expect.poll(() => reads(name), { timeout: 20_000 }).toEqual(["ok", "ok"]);
+  }
+  await expect.poll(submission, { timeout: 20_000 }).toBe("ok");
+});
