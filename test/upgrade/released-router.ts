@@ -8,9 +8,11 @@ import { mkdtempSync, readFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { fileURLToPath, pathToFileURL } from "node:url";
+import type { Route } from "../../src/router/route.ts";
 import { ready, startCluster } from "../cluster/harness.ts";
 import { checkOut } from "../support/checkout.ts";
 import { directoryEndsWithUs } from "../support/children.ts";
+import { entryOf } from "../support/tokens.ts";
 
 const [, , given] = process.argv;
 const released = given
@@ -24,6 +26,30 @@ function token(worker: URL, ...args: readonly string[]): string {
   return execFileSync(process.execPath, [program, "token", ...args, "--file", file], { stdio: "pipe" })
     .toString()
     .trim();
+}
+
+/** The requests that each of the released roles may not make. */
+async function refusals(worker: URL, TENANTS: string): Promise<readonly string[]> {
+  const { routes }: { routes: readonly Route[] } = await import(
+    new URL("router/routes/index.ts", released).href
+  );
+  const roles = ["submitter", "prover", "viewer", "operator"];
+  const TROIKA_TOKENS = JSON.stringify(roles.map((role) => entryOf(role, role)));
+  const cluster = await startCluster({ variables: { REPLICAS: "1", TROIKA_TOKENS, TENANTS } }, worker);
+  try {
+    await ready(cluster);
+    const refused = [];
+    for (const role of roles)
+      for (const { method, path } of routes) {
+        const headers = { authorization: `Bearer ${role}` };
+        const response = await cluster.fetch(path.replaceAll(/:\w+/g, "x"), { method, headers });
+        await response.text();
+        if ([401, 403].includes(response.status)) refused.push(`${role} ${method} ${path}`);
+      }
+    return refused;
+  } finally {
+    await cluster.stop();
+  }
 }
 
 async function expectStatuses(
@@ -57,3 +83,11 @@ console.log("The released router accepts the plain tokens, and refuses the limit
 token(released, "later", "viewer");
 await expectStatuses(current, [...plain, ...newer], [200, 200, 401, 401]);
 console.log("After the released command has dropped their fields, today's router refuses them too.");
+
+for (const tenants of ["shared", "separate"]) {
+  const before = await refusals(released, tenants);
+  assert.deepEqual(await refusals(current, tenants), before);
+  console.log(
+    `With ${tenants} tenants, both routers refuse the same ${before.length} pairs of role and route.`,
+  );
+}
