@@ -30,7 +30,7 @@ const entries: readonly Entry[] = [
   { view: "tasks", title: "Tasks", icon: "tasks", key: "g t" },
   { view: "circuits", title: "Circuits", icon: "circuits", key: "g i" },
   { view: "files", title: "Files", icon: "files", key: "g f" },
-  { view: "provers", title: "Provers", icon: "provers", key: "g p" },
+  { view: "provers", title: "Workers", icon: "provers", key: "g p" },
   { view: "cluster", title: "Cluster", icon: "cluster", key: "g c" },
   { view: "log", title: "Log", icon: "log", key: "g l" },
 ];
@@ -40,7 +40,7 @@ const titles: Readonly<Record<ViewName, string>> = {
   tasks: "Tasks",
   circuits: "Circuits",
   files: "Files",
-  provers: "Provers",
+  provers: "Workers",
   cluster: "Cluster",
   log: "Log",
   submit: "New task",
@@ -75,8 +75,8 @@ function Search() {
         <input
           id="search"
           type="search"
-          aria-label="Find tasks, tags, provers and circuits"
-          placeholder="Task, tag, prover, circuit"
+          aria-label="Find tasks, tags, workers and circuits"
+          placeholder="Task, tag, worker, circuit"
           value={text}
           onInput={({ currentTarget }) => {
             text.value = currentTarget.value;

@@ -1,4 +1,4 @@
-/** Where a search leads: to a task, a prover or a circuit, or to the list of tasks with a filter. */
+/** Where a search leads: to a task, a worker or a circuit, or to the list of tasks with a filter. */
 
 import { client } from "./live/session.ts";
 import { href } from "./routes.ts";
@@ -8,7 +8,7 @@ const UUID = /^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$/i;
 const PART_OF_ID = /^[0-9a-f-]{4,36}((…|\.{3})[0-9a-f-]{0,32})?$/i;
 const FILTERS = new Set(["id", "status", "circuit", "tag", "worker_id"]);
 /** Words of the page for fields of the API. */
-const ALIASES: Readonly<Record<string, string>> = { prover: "worker_id" };
+const ALIASES: Readonly<Record<string, string>> = { worker: "worker_id", prover: "worker_id" };
 
 const AT_ONCE = { consistency: "stale", retry_for_ms: 0 } as const;
 
@@ -30,7 +30,7 @@ async function placeOfName(name: string): Promise<string> {
   return href("tasks", undefined, PART_OF_ID.test(name) && !isTag ? { id: name } : { tag: name });
 }
 
-/** Accepts a task's id or a part of it, a tag, the name of a prover or circuit, or filters like `status:failed tag:night`. */
+/** Accepts a task's id or a part of it, a tag, the name of a worker or circuit, or filters like `status:failed tag:night`. */
 export async function findPlace(text: string): Promise<string> {
   const words = text.trim().split(/\s+/);
   const [first = ""] = words;

@@ -38,11 +38,11 @@ describe.skipIf(browserMissing() !== undefined)("the controls of the dashboard",
     await client.workers.register({ worker_id, boot_id: "boot", max_concurrent_tasks: 4, circuits, labels });
   }
 
-  test("a warning about provers does not offer to wake the idle cluster", async () => {
+  test("a warning about workers does not offer to wake the idle cluster", async () => {
     const task_id = await submit("alone");
     await eventually("the cluster is idle", async () => (await client.overview()).asleep);
     await page.goto("/dashboard");
-    await page.getByRole("heading", { name: "No prover for noop" }).waitFor();
+    await page.getByRole("heading", { name: "No worker for noop" }).waitFor();
     await page.getByRole("button", { name: "Idle" }).waitFor();
     expect(await page.getByRole("button", { name: "Wake it" }).count()).toBe(0);
     await client.tasks.cancel(task_id);
@@ -53,7 +53,7 @@ describe.skipIf(browserMissing() !== undefined)("the controls of the dashboard",
     const task_id = await submit("paused");
     await page.goto("/dashboard#/circuits");
     const row = page.locator("[data-circuit=noop]");
-    await row.filter({ hasText: /Active.*1 waiting.*oldest.*0 proving.*1 prover.*4 slots/ }).waitFor();
+    await row.filter({ hasText: /Active.*1 waiting.*oldest.*0 proving.*1 worker.*4 slots/ }).waitFor();
     await row.getByRole("button", { name: "Pause" }).click();
     await click("Pause the circuit");
     await row.getByText("Paused").waitFor();
@@ -99,7 +99,7 @@ describe.skipIf(browserMissing() !== undefined)("the controls of the dashboard",
     await page.locator(".run", { hasText: /3 of 3 tasks ended.*3 cancelled/ }).waitFor();
   });
 
-  test("a task requires a label, and is shown as unmatched until a prover has it", async () => {
+  test("a task requires a label, and is shown as unmatched until a worker has it", async () => {
     await connect("small", "merkle", { size: "small" });
     await client.tasks.submit("merkle", { leaves: ["0x01"] });
     await page.goto("/dashboard#/submit/merkle");
@@ -119,15 +119,15 @@ describe.skipIf(browserMissing() !== undefined)("the controls of the dashboard",
     await enter("", "large");
     await page.getByText("this value needs a name").waitFor();
     await enter("size", "large");
-    const note = page.locator(".note", { hasText: /No prover matches this task.*size=large/ });
+    const note = page.locator(".note", { hasText: /No worker matches this task.*size=large/ });
     await note.getByRole("link").click();
     await page.getByRole("row", { name: "size=small" }).waitFor();
 
     await page.goto("/dashboard#/");
-    await page.getByRole("heading", { name: "No prover matches 1 task" }).waitFor();
-    await page.getByRole("link", { name: "1 merkle task matches no prover" }).click();
+    await page.getByRole("heading", { name: "No worker matches 1 task" }).waitFor();
+    await page.getByRole("link", { name: "1 merkle task matches no worker" }).click();
     const row = page.locator("[data-task]");
-    expect(await row.textContent()).toMatch(/no prover matches.*size=large/s);
+    expect(await row.textContent()).toMatch(/no worker matches.*size=large/s);
     await row.getByRole("checkbox").check();
     expect(await page.getByRole("toolbar").textContent()).not.toContain("Select all");
     await row.getByRole("link").click();
@@ -150,9 +150,9 @@ describe.skipIf(browserMissing() !== undefined)("the controls of the dashboard",
       await client.workers.fail(lease?.lease_id ?? "", { worker_id, error_code: "out-of-memory", cause });
       if (cause !== "machine") continue;
       await page.goto("/dashboard#/log");
-      await page.getByText("waits for a prover again: one reported “out-of-memory”").waitFor();
+      await page.getByText("waits for a worker again: one reported “out-of-memory”").waitFor();
       await page.goto("/dashboard#/");
-      await page.getByText("A prover reported “out-of-memory”").waitFor();
+      await page.getByText("A worker reported “out-of-memory”").waitFor();
       await page.getByRole("link", { name: "1 noop task needs another attempt" }).click();
       await page.getByTitle(task_id).waitFor();
     }
@@ -165,7 +165,7 @@ describe.skipIf(browserMissing() !== undefined)("the controls of the dashboard",
     expect((await page.locator(".plot path[style*=failed]").boundingBox())?.height).toBeGreaterThan(10);
   });
 
-  test("the search finds a task by the id that lists show, and a prover whose name looks like one", async () => {
+  test("the search finds a task by the id that lists show, and a worker whose name looks like one", async () => {
     const task_id = await submit("wanted");
     await connect("c0ffee123456", "range");
     await page.goto("/dashboard#/tasks");
@@ -215,7 +215,7 @@ describe.skipIf(browserMissing() !== undefined)("the controls of the dashboard",
       .waitFor();
   });
 
-  test("a prover is removed, and the page takes the empty answer as a success", async () => {
+  test("a worker is removed, and the page takes the empty answer as a success", async () => {
     await connect("spare", "range");
     await page.goto("/dashboard#/provers/spare");
     await click("Remove");

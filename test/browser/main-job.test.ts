@@ -12,7 +12,7 @@ import { openStage, type Stage } from "./stage.ts";
 const PROOF_MS_MAX = 60_000;
 const CIRCUITS = ["merkle", "semaphore", "credential", "range", "preimage"] as const;
 
-describe.skipIf(browserMissing() !== undefined)("the dashboard with a prover", () => {
+describe.skipIf(browserMissing() !== undefined)("the dashboard with a worker", () => {
   let stage: Stage;
   let page: Page;
   /** Tasks that the tests have had proved, by circuit. */
@@ -75,7 +75,7 @@ describe.skipIf(browserMissing() !== undefined)("the dashboard with a prover", (
     },
   );
 
-  test("the list of provers says how many tasks a prover has completed, and leads to them", async () => {
+  test("the list of provers says how many tasks a worker has completed, and leads to them", async () => {
     await page.goto("/dashboard#/provers");
     await page.getByRole("row", { name: "pool-a" }).getByText(`${proved.size} completed`).click();
     await page.waitForURL(/#\/tasks/);

@@ -42,7 +42,7 @@ describe.skipIf(browserMissing() !== undefined)("the dashboard without a majorit
     await page.getByRole("row", { name: "coordinator-1" }).getByRole("button", { name: "Start" }).waitFor();
     await page.getByRole("link", { name: "Tasks", exact: true }).click();
     await page.getByRole("cell", { name: "Waiting" }).waitFor();
-    await page.getByRole("link", { name: "Provers", exact: true }).click();
+    await page.getByRole("link", { name: "Workers", exact: true }).click();
     await page.getByRole("cell", { name: "prover-1" }).first().waitFor();
     expect(await offeredChanges(page, "provers/prover-1", `tasks/${task_id}`)).toEqual([]);
     await page.locator(".timeline").getByText("on 1 replica; 2 do not answer").waitFor();

@@ -6,7 +6,7 @@ const VIEWS = ["", "tasks", "circuits", "provers", "cluster", "log", "submit/mer
 const CHANGES =
   /^(prove|cancel|delete|pause|resume|retry|start now|drain|remove|stop the leader|hand leadership over|write a checkpoint)/i;
 
-/** The changes that can be chosen, on every view and on those of a task and a prover. */
+/** The changes that can be chosen, on every view and on those of a task and a worker. */
 export async function offeredChanges(page: Page, ...more: readonly string[]): Promise<readonly string[]> {
   const offered: string[] = [];
   for (const view of [...VIEWS, ...more]) {

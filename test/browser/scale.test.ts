@@ -21,7 +21,7 @@ describe.skipIf(browserMissing() !== undefined)("the dashboard of a large cluste
   let stage: Stage;
   let seen: Visit;
   let page: Page;
-  /** A task that a prover has. */
+  /** A task that a worker has. */
   let task_id: string;
 
   async function submit(tags: readonly string[], first = 0, length = 1): Promise<void> {

@@ -101,7 +101,7 @@ describe.skipIf(browserMissing() !== undefined)("the dashboard of a cluster with
     await eventually("the page follows the events", async () =>
       sent.some((request) => request.headers().accept === "text/event-stream"),
     );
-    for (const view of ["Tasks", "Provers", "Cluster", "Overview"]) {
+    for (const view of ["Tasks", "Workers", "Cluster", "Overview"]) {
       await page.getByRole("link", { name: view, exact: true }).first().click();
       await page.getByRole("heading").first().waitFor();
     }

@@ -1,4 +1,4 @@
-/** What an operator sees when something is wrong: a prover that fails all its tasks, a stopped replica, long names and long reasons. */
+/** What an operator sees when something is wrong: a worker that fails all its tasks, a stopped replica, long names and long reasons. */
 import type { Page } from "playwright-core";
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from "vitest";
 import { noop } from "../../src/proofs/noop/circuit.ts";
@@ -8,7 +8,7 @@ import { snarkjsFixture } from "../proofs/registered/fixtures.ts";
 import { browserMissing, type Visit, visit } from "./browser.ts";
 import { openStage, type Stage } from "./stage.ts";
 
-/** They fail at first, and another prover completes them. */
+/** They fail at first, and another worker completes them. */
 const RETRIED = 10;
 /** They have one attempt. */
 const FAILED = 12;
@@ -81,7 +81,7 @@ describe.skipIf(browserMissing() !== undefined)("the dashboard of a cluster in t
       await broken.fail(lease_id, { message: REASON });
     await good.register({ circuits });
     let completed = 0;
-    await eventually("the other prover has completed all tasks", async () => {
+    await eventually("the other worker has completed all tasks", async () => {
       for (const { lease_id, public_inputs } of await good.take(RETRIED)) {
         await good.complete(lease_id, { proof: {}, public_inputs });
         completed += 1;
@@ -104,14 +104,14 @@ describe.skipIf(browserMissing() !== undefined)("the dashboard of a cluster in t
 
   const rows = () => page.locator("tbody tr");
 
-  test("the overview names a prover that fails all its tasks, and leads to its page", async () => {
+  test("the overview names a worker that fails all its tasks, and leads to its page", async () => {
     await page.goto("/dashboard");
     await page.getByRole("heading", { name: `${BROKEN} failed all recent tasks` }).waitFor();
     await page.locator(".attention a", { hasText: BROKEN }).first().click();
     await page.getByRole("heading", { name: BROKEN, exact: true }).waitFor();
   });
 
-  test("the page of a prover has the results of its own attempts, and who completed the tasks later", async () => {
+  test("the page of a worker has the results of its own attempts, and who completed the tasks later", async () => {
     await page.goto(`/dashboard#/provers/${BROKEN}`);
     await rows().first().waitFor();
     expect(

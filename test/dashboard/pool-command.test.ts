@@ -1,4 +1,4 @@
-/** The command of the dialog "Connect a prover". */
+/** The command of the dialog "Connect a worker". */
 import { expect, test } from "vitest";
 import { poolCommand } from "../../src/dashboard/model/pool-command.ts";
 import { absent, replica } from "./overviews.ts";

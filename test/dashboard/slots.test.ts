@@ -21,7 +21,7 @@ function prover(worker_id: string, fields: Partial<WorkerView> = {}): WorkerView
 
 const paused = { until: "2027-01-31T12:00:00.000Z", reason: "failures" };
 
-test("places for prefetching are no slots, and a prover without circuits has none free", () => {
+test("places for prefetching are no slots, and a worker without circuits has none free", () => {
   const prefetching = prover("a", { max_concurrent_tasks: 4, prefetch: 2, leases: ["a.1", "b.1", "c.1"] });
   expect(countSlots([prefetching, prover("b", { circuits: [] })])).toEqual({
     busy: 2,
@@ -31,7 +31,7 @@ test("places for prefetching are no slots, and a prover without circuits has non
   });
 });
 
-test("a prover that is not heard has no other state", () => {
+test("a worker that is not heard has no other state", () => {
   expect(stateOf(prover("a", { state: "suspect", draining: true, paused }))).toBe("suspect");
   expect(stateOf(prover("a", { draining: true, paused }))).toBe("draining");
   expect(stateOf(prover("a", { paused }))).toBe("paused");
@@ -77,7 +77,7 @@ test("cells lie side by side within the width, and lead to their prover", () => 
   expect(proverAt(drawing, 0, drawing.height + 1)).toBeUndefined();
 });
 
-test("a prover with more slots than a row can have continues in the next one", () => {
+test("a worker with more slots than a row can have continues in the next one", () => {
   const drawing = drawSlots([prover("a", { max_concurrent_tasks: 10 })], 100);
   expect(drawing.runs.map(({ y, cells }) => [y, cells])).toEqual([
     [0, 5],

@@ -60,7 +60,7 @@ describe("the timeline of a task", () => {
     ]);
   });
 
-  test("while a prover has the task, its row ends at the time of the last refresh", () => {
+  test("while a worker has the task, its row ends at the time of the last refresh", () => {
     const { granted_at, attempt, worker_id } = proved;
     const running = { attempt, worker_id, granted_at };
     const task = { status: "in_progress", created_at: at(0) } as const;
@@ -112,7 +112,7 @@ describe("the timeline of a task", () => {
     expect(rows[1]).toMatchObject({ bars: [{ from_ms: 0, to_ms: 0 }], open: true });
   });
 
-  test("a task that was cancelled before a prover had it waited until then", () => {
+  test("a task that was cancelled before a worker had it waited until then", () => {
     const task = { status: "cancelled", created_at: at(0), completed_at: at(900), ended_index: 7 } as const;
     const { rows } = timelineOf(task, [], START + 5_000);
     expect(rows.map(({ title, text, tone }) => [title, text, tone])).toEqual([

@@ -144,7 +144,7 @@ test("no further replica may fail: why, and what to do", () => {
   });
 });
 
-test("tasks that no prover can take", () => {
+test("tasks that no worker can take", () => {
   const circuits = {
     merkle: { waiting: 9, leased: 1, provers: 1, slots: 1 },
     semaphore: { waiting: 41, leased: 0, provers: 0, slots: 0 },
@@ -153,12 +153,12 @@ test("tasks that no prover can take", () => {
   for (const asleep of [false, true])
     expect(verdict({ circuits, asleep })).toEqual({
       mood: "warning",
-      headline: "No prover for semaphore",
-      detail: "41 tasks wait. Connect a prover that supports this circuit.",
+      headline: "No worker for semaphore",
+      detail: "41 tasks wait. Connect a worker that supports this circuit.",
     });
 });
 
-test("a prover that fails all its tasks is named, also while the cluster is idle", () => {
+test("a worker that fails all its tasks is named, also while the cluster is idle", () => {
   const failing_workers = [{ worker_id: "pool-c", failures: 12 }];
   for (const asleep of [false, true])
     expect(verdict({ failing_workers, asleep })).toEqual({
@@ -168,20 +168,20 @@ test("a prover that fails all its tasks is named, also while the cluster is idle
     });
 });
 
-test("scheduled tasks need no prover yet", () => {
+test("scheduled tasks need no worker yet", () => {
   const circuits = { semaphore: { waiting: 1, leased: 0, provers: 0, slots: 0 } };
   const tasks = { scheduled: 1, pending: 0 } as Overview["tasks"];
   expect(verdict({ circuits, tasks }).headline).toBe("Healthy");
 });
 
-test("tasks of several circuits that no prover can take", () => {
+test("tasks of several circuits that no worker can take", () => {
   const circuits = {
     credential: { waiting: 1, leased: 0, provers: 0, slots: 0 },
     semaphore: { waiting: 2, leased: 0, provers: 0, slots: 0 },
   };
   expect(verdict({ circuits })).toMatchObject({
-    headline: "No prover for credential and 1 other circuit",
-    detail: "3 tasks wait. Connect a prover that supports these circuits.",
+    headline: "No worker for credential and 1 other circuit",
+    detail: "3 tasks wait. Connect a worker that supports these circuits.",
   });
 });
 

@@ -69,7 +69,7 @@ async function listen(replica: string, started: number, signal: AbortSignal): Pr
   });
 }
 
-/** Tasks that provers have now. */
+/** Tasks that workers have now. */
 async function tasksUnderWay(replica: string): Promise<ReadonlySet<string>> {
   const filter = { status: PROVING, limit: PROOFS_MAX, consistency: "stale" } as const;
   const { items } = await asking(replica, ({ tasks }) => tasks.list({ ...filter, retry_for_ms: 0 }));

@@ -56,7 +56,7 @@ export function failureGroups(tasks: readonly Failed[]): readonly FailureGroup[]
 /** Shows a message as that of the whole group only if all its tasks have it. */
 export function detailOf({ worker_id, reason, message, alike }: FailureGroup): string {
   if (reason === undefined) return message ?? "";
-  const what = `${worker_id ?? "A prover"} ${reason}`;
+  const what = `${worker_id ?? "A worker"} ${reason}`;
   if (message === undefined) return what;
   return alike ? `${what}: ${message}` : `${what}, with different messages. One of them: ${message}`;
 }

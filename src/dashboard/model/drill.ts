@@ -8,7 +8,7 @@ export interface Drill {
   readonly next?: { readonly leader: string; readonly term: number; readonly at_ms: number };
   /** A write could be committed at `at_ms`, and not yet at `at_ms - resolution_ms`. */
   readonly writable?: { readonly at_ms: number; readonly resolution_ms: number };
-  /** Tasks that provers had at that time. */
+  /** Tasks that workers had at that time. */
   readonly proving: ReadonlySet<string>;
   /** The tasks of `proving` whose proofs the new leader has accepted. */
   readonly accepted: ReadonlySet<string>;

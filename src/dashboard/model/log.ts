@@ -3,7 +3,7 @@ import { statusesIn, type TaskStatus } from "../../state-machine/task-status.ts"
 import { shortened } from "./format.ts";
 import { endingOf } from "./tasks/timeline.ts";
 
-/** A word that leads to the page of a task or a prover. */
+/** A word that leads to the page of a task or a worker. */
 export type Word = string | { readonly task: string } | { readonly prover: string };
 
 export interface LogLine {
@@ -20,7 +20,7 @@ export interface LogLine {
 export const subjects = {
   task: "Tasks",
   circuit: "Circuits",
-  worker: "Provers",
+  worker: "Workers",
   replica: "Replicas",
   operation: "Operations",
 } as const;
@@ -48,14 +48,14 @@ const sentences: Readonly<Record<`task.${TaskStatus}`, Sentence> & Record<string
   "task.created": ({ task_id, circuit }) => [{ task: `${task_id}` }, ` was submitted for ${circuit}`],
   "task.blocked": ({ task_id }) => [{ task: `${task_id}` }, " waits for its parents"],
   "task.scheduled": ({ task_id }) => [{ task: `${task_id}` }, " waits for its time"],
-  "task.pending": (body) => [{ task: `${body.task_id}` }, " waits for a prover again", ...because(body)],
+  "task.pending": (body) => [{ task: `${body.task_id}` }, " waits for a worker again", ...because(body)],
   "task.assigned": ({ task_id, worker_id, attempt }) => [
     { prover: `${worker_id}` },
     " got ",
     { task: `${task_id}` },
     attempt === 1 ? "" : `, attempt ${attempt}`,
   ],
-  // This event also comes when a prover that was lost resumes its attempt.
+  // This event also comes when a worker that was lost resumes its attempt.
   "task.in_progress": ({ task_id, worker_id }) => [
     { prover: `${worker_id}` },
     " is proving ",
@@ -79,7 +79,7 @@ const sentences: Readonly<Record<`task.${TaskStatus}`, Sentence> & Record<string
   "worker.registered": ({ worker_id }) => [{ prover: `${worker_id}` }, " connected"],
   "worker.active": ({ worker_id }) => [{ prover: `${worker_id}` }, " is heard again"],
   "worker.suspect": ({ worker_id }) => [{ prover: `${worker_id}` }, " is silent"],
-  "worker.dead": ({ worker_id }) => [{ prover: `${worker_id}` }, " is lost, and other provers get its tasks"],
+  "worker.dead": ({ worker_id }) => [{ prover: `${worker_id}` }, " is lost, and other workers get its tasks"],
   "worker.draining": ({ worker_id }) => [{ prover: `${worker_id}` }, " takes no new tasks"],
   "worker.paused": ({ worker_id, failures }) => [
     { prover: `${worker_id}` },
@@ -98,7 +98,7 @@ const sentences: Readonly<Record<`task.${TaskStatus}`, Sentence> & Record<string
   "log.compacted": ({ entries_removed }) => [`${entries_removed} log entries in a checkpoint were deleted`],
 };
 
-/** An event that changes the state of a task, a prover or a replica is marked like that state. Other events have no mark. */
+/** An event that changes the state of a task, a worker or a replica is marked like that state. Other events have no mark. */
 const states: Readonly<Record<string, string>> = {
   ...Object.fromEntries(statusesIn("ended").map((status) => [`task.${status}`, status])),
   "circuit.paused": "paused",

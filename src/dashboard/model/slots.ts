@@ -6,7 +6,7 @@ import { slotUse } from "../../state-machine/pools.ts";
 export const slotStates = ["busy", "silent", "free", "off"] as const;
 export type SlotState = (typeof slotStates)[number];
 
-/** A prover has the first of these states that applies. The API has these facts in three fields. */
+/** A worker has the first of these states that applies. The API has these facts in three fields. */
 export const proverStates = ["dead", "suspect", "draining", "paused", "active"] as const;
 export type ProverState = (typeof proverStates)[number];
 
@@ -76,7 +76,7 @@ export interface Drawing {
   readonly runs: readonly Run[];
 }
 
-/** The cells of a prover stay together, unless they need more than a row. */
+/** The cells of a worker stay together, unless they need more than a row. */
 export function drawSlots(provers: readonly WorkerView[], width: number): Drawing {
   const all = provers.map(slotsOf);
   const total = all.reduce((sum, slots) => sum + totalOf(slots), 0);

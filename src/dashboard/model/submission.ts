@@ -49,7 +49,7 @@ const options = fieldOf({
       title: "Required labels",
       additionalProperties: { type: "string" },
       description:
-        "Only a prover with all these labels gets the task, for example `size` with the value `large`. Up to 8.",
+        "Only a worker with all these labels gets the task, for example `size` with the value `large`. Up to 8.",
     },
   } satisfies Record<OptionWith<"decides_result", false>, Json>,
 });

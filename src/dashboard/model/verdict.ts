@@ -85,7 +85,7 @@ function storageLost({ replicas }: Overview): Verdict | undefined {
   );
 }
 
-/** Tasks that no prover can take do not keep a cluster awake, nor do replicas that fail meanwhile. */
+/** Tasks that no worker can take do not keep a cluster awake, nor do replicas that fail meanwhile. */
 function idle(overview: Overview): Verdict | undefined {
   if (!overview.asleep) return undefined;
   const { applied_at, replicas, degraded } = overview;
@@ -172,8 +172,8 @@ function unproven(overview: Overview): Verdict | undefined {
   const waiting = found.reduce((sum, [, tasks]) => sum + tasks, 0);
   return {
     mood: "warning",
-    headline: `No prover for ${first[0]}${more}`,
-    detail: `${plural(waiting, "task waits", "tasks wait")}. Connect a prover that supports ${more === "" ? "this circuit" : "these circuits"}.`,
+    headline: `No worker for ${first[0]}${more}`,
+    detail: `${plural(waiting, "task waits", "tasks wait")}. Connect a worker that supports ${more === "" ? "this circuit" : "these circuits"}.`,
   };
 }
 
@@ -190,8 +190,8 @@ function unmatched(overview: Overview): Verdict | undefined {
   if (waiting === 0) return undefined;
   return {
     mood: "warning",
-    headline: `No prover matches ${plural(waiting, "task")}`,
-    detail: "Connect a prover with the required labels and capabilities. Other tasks are not held up.",
+    headline: `No worker matches ${plural(waiting, "task")}`,
+    detail: "Connect a worker with the required labels and capabilities. Other tasks are not held up.",
   };
 }
 
@@ -200,7 +200,7 @@ function failing({ failing_workers = [] }: Overview): Verdict | undefined {
   if (first === undefined) return undefined;
   return {
     mood: "warning",
-    headline: `${first.worker_id}${others.length === 0 ? "" : ` and ${plural(others.length, "other prover")}`} failed all recent tasks`,
+    headline: `${first.worker_id}${others.length === 0 ? "" : ` and ${plural(others.length, "other worker")}`} failed all recent tasks`,
     detail:
       others.length === 0
         ? "It gets few tasks until one succeeds. Find the cause, or remove it."

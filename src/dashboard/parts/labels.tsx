@@ -1,4 +1,4 @@
-/** What a prover has or a task requires, spelled as in the pool's `LABELS`. */
+/** What a worker has or a task requires, spelled as in the pool's `LABELS`. */
 export function Labels({ of = {} }: { readonly of: Readonly<Record<string, string>> | undefined }) {
   return (
     <span class="labels">

@@ -1,4 +1,4 @@
-/** The state of a task, an attempt, a prover or a replica: icon, word and colour say the same. */
+/** The state of a task, an attempt, a worker or a replica: icon, word and colour say the same. */
 import type { TaskStatus } from "../../api/tasks.ts";
 import type { AttemptOutcome } from "../../state-machine/records.ts";
 import { Icon, type IconName } from "./icon.tsx";

@@ -86,7 +86,7 @@ function Figures(seen: Overview) {
         value={waiting}
         of={
           scheduled === 0
-            ? "for a prover"
+            ? "for a worker"
             : `${scheduled === waiting ? "all" : `${shortCount(scheduled)} of them`} scheduled`
         }
         to={list(WAITING)}

@@ -169,7 +169,7 @@ export function ProverView({ id }: DetailProps) {
   return (
     <div class="provers">
       <a class="back" href={href("provers")}>
-        <Icon name="back" /> Provers
+        <Icon name="back" /> Workers
       </a>
       <header class="head">
         <h1>{id}</h1>
@@ -188,7 +188,7 @@ export function ProverView({ id }: DetailProps) {
       {error !== undefined && <Failure error={error} retry={reload} />}
       {value === undefined && error === undefined && <Loading />}
       {value !== undefined && prover === undefined && (
-        <p class="muted">No prover with this name is connected now.</p>
+        <p class="muted">No worker with this name is connected now.</p>
       )}
       <div class={stale ? "provers stale" : "provers"}>
         {prover !== undefined && <Facts prover={prover} />}

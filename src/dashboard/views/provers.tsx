@@ -1,4 +1,4 @@
-/** All provers: which slots are busy, which provers are silent, and how to connect another one. */
+/** All workers: which slots are busy, which provers are silent, and how to connect another one. */
 import { useSignal } from "@preact/signals";
 import type { WorkerView } from "../../api/workers.ts";
 import { byPool } from "../../state-machine/pools.ts";
@@ -17,7 +17,7 @@ import { go, href, place } from "../routes.ts";
 
 const PAGE = 500;
 const PROVERS_MAX = 5_000;
-/** The progress of tasks is kept up to date only while there are at most this many provers. */
+/** The progress of tasks is kept up to date only while there are at most this many workers. */
 const FEW = 50;
 
 async function readProvers(signal: AbortSignal): Promise<readonly WorkerView[]> {
@@ -125,7 +125,7 @@ export function ProversView() {
   return (
     <div class="provers">
       <header class="head">
-        <h1>Provers</h1>
+        <h1>Workers</h1>
         {provers !== undefined && provers.length > 0 && (
           <Button
             icon="plus"
@@ -133,14 +133,14 @@ export function ProversView() {
               connecting.value = true;
             }}
           >
-            Connect a prover
+            Connect a worker
           </Button>
         )}
       </header>
       {error !== undefined && <Failure error={error} retry={reload} />}
       {provers === undefined && error === undefined && <Loading />}
       {provers?.length === 0 && (
-        <Empty title="No prover is connected">
+        <Empty title="No worker is connected">
           <Connect />
         </Empty>
       )}
@@ -149,8 +149,8 @@ export function ProversView() {
           <SlotSummary provers={found.flatMap(([, pool]) => pool).filter(({ state }) => state !== "dead")} />
           {provers.length > 1 && <Filters provers={provers} />}
           {found.length === 0 ? (
-            <Empty title="No prover matches">
-              <a href={href("provers")}>Show all provers</a>
+            <Empty title="No worker matches">
+              <a href={href("provers")}>Show all workers</a>
             </Empty>
           ) : (
             <ProverTable
@@ -163,7 +163,7 @@ export function ProversView() {
       )}
       {connecting.value && (
         <Dialog
-          title="Connect a prover"
+          title="Connect a worker"
           close={() => {
             connecting.value = false;
           }}

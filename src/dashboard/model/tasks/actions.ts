@@ -15,14 +15,14 @@ export const actions: Readonly<Record<TaskAction, Words>> = {
     verb: "Retry",
     doing: "Retrying",
     done: "put into the queue again",
-    effect: "They wait for a prover again, and get one more attempt if they have none left.",
+    effect: "They wait for a worker again, and get one more attempt if they have none left.",
     dangerous: false,
   },
   cancel: {
     verb: "Cancel",
     doing: "Cancelling",
     done: "cancelled",
-    effect: "Provers that work on them stop with their next heartbeat. Cancelled tasks can be retried.",
+    effect: "Workers that work on them stop with their next heartbeat. Cancelled tasks can be retried.",
     dangerous: true,
   },
   delete: {

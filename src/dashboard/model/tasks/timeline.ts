@@ -53,7 +53,7 @@ const outcomes: Readonly<Record<Exclude<AttemptOutcome, "completed">, Ending>> =
   expired: { words: "reached the deadline", tone: "failed" },
 };
 
-/** How an attempt ended without a proof. Undefined for a prover's own code, and for an outcome of a later version. */
+/** How an attempt ended without a proof. Undefined for a worker's own code, and for an outcome of a later version. */
 export function endingOf(outcome: string): Ending | undefined {
   return Object.entries(outcomes).find(([known]) => known === outcome)?.[1];
 }
@@ -88,7 +88,7 @@ function moment(at_ms: number): Bar {
   return { from_ms: at_ms, to_ms: at_ms };
 }
 
-/** The times without a prover: before the first attempt, between attempts, and since the last one. */
+/** The times without a worker: before the first attempt, between attempts, and since the last one. */
 function waited(
   attempts: readonly AttemptView[],
   since: (time: string) => number,

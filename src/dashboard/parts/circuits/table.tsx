@@ -10,12 +10,12 @@ import { Age, Button } from "../basics.tsx";
 import { confirm } from "../dialog.tsx";
 import { Status } from "../status.tsx";
 
-const COLUMNS = ["Circuit", "State", "Backlog", "Now", "Provers"] as const;
+const COLUMNS = ["Circuit", "State", "Backlog", "Now", "Workers"] as const;
 
 async function pause(name: string): Promise<void> {
   const sure = await confirm({
     title: `Pause ${name}?`,
-    text: "Running proofs continue. New tasks are accepted, but no prover gets one until you resume the circuit. Deadlines still apply.",
+    text: "Running proofs continue. New tasks are accepted, but no worker gets one until you resume the circuit. Deadlines still apply.",
     yes: "Pause the circuit",
   });
   if (sure) await act(`Pause ${name}`, () => client.peek().circuits.pause(name), `${name} is paused`);
@@ -62,10 +62,10 @@ function Load({ row: { name: circuit, load } }: { readonly row: CircuitRow }) {
       </td>
       <td class="load">
         {provers === 0 ? (
-          <span class={waiting > 0 ? "lacking" : "muted"}>No prover</span>
+          <span class={waiting > 0 ? "lacking" : "muted"}>No worker</span>
         ) : (
           <>
-            <a href={href("provers", undefined, { circuit })}>{plural(provers, "prover")}</a>
+            <a href={href("provers", undefined, { circuit })}>{plural(provers, "worker")}</a>
             <small>{plural(slots, "slot")}</small>
           </>
         )}

@@ -1,4 +1,4 @@
-/** What an operator should look at: failed tasks with their reasons, silent provers, and tasks that no prover can take. */
+/** What an operator should look at: failed tasks with their reasons, silent workers, and tasks that no worker can take. */
 import type { ComponentChildren } from "preact";
 import { useRef } from "preact/hooks";
 import type { Overview, ReplicaOverview } from "../../../api/overview.ts";
@@ -150,7 +150,7 @@ function FailedAttempts() {
 
 function SilentProvers() {
   const silent = useListOf(
-    "silent provers",
+    "silent workers",
     (seen) => seen?.workers,
     (signal) =>
       client.peek().workers.list({ state: "suspect", consistency: "stale", limit: GROUPS_MAX, signal }),
@@ -160,7 +160,7 @@ function SilentProvers() {
       key={worker_id}
       icon="warning"
       tone="waiting"
-      detail="If it stays silent, other provers get its tasks."
+      detail="If it stays silent, other workers get its tasks."
     >
       <a href={href("provers", worker_id)}>{worker_id}</a> is silent
     </Item>
@@ -209,7 +209,7 @@ export function Attention({ seen }: { readonly seen: Overview }) {
             tone="waiting"
             detail={
               <>
-                No prover supports this circuit. <a href={href("provers")}>Connect one</a>
+                No worker supports this circuit. <a href={href("provers")}>Connect one</a>
               </>
             }
           >
@@ -223,10 +223,10 @@ export function Attention({ seen }: { readonly seen: Overview }) {
             key={circuit}
             icon="warning"
             tone="waiting"
-            detail="No prover has the required labels or capabilities."
+            detail="No worker has the required labels or capabilities."
           >
             <a href={href("tasks", undefined, { circuit, unmatched: "true" })}>
-              {plural(waiting, `${circuit} task matches`, `${circuit} tasks match`)} no prover
+              {plural(waiting, `${circuit} task matches`, `${circuit} tasks match`)} no worker
             </a>
           </Item>
         ))}

@@ -140,7 +140,7 @@ function Plots({ history, range }: { readonly history: History; readonly range: 
         list={href("tasks", undefined, { status: "completed,failed" })}
         {...throughput(steps)}
       />
-      <Plot title="Wait for a prover" {...timesOf(waiting, steps)} />
+      <Plot title="Wait for a worker" {...timesOf(waiting, steps)} />
       <Plot title="Time to prove" {...timesOf(proving, steps)} />
     </div>
   );

@@ -1,4 +1,4 @@
-/** The tasks that provers have now. */
+/** The tasks that workers have now. */
 import type { TaskView } from "../../../api/tasks.ts";
 import { useEveryRefresh, useQuery } from "../../live/query.ts";
 import { client } from "../../live/session.ts";

@@ -18,7 +18,7 @@ export function TryIt({ provers }: { readonly provers: number }) {
           {provers === 0 && (
             <>
               {" "}
-              The task will wait until you <a href={href("provers")}>connect a prover</a>.
+              The task will wait until you <a href={href("provers")}>connect a worker</a>.
             </>
           )}
         </p>

@@ -5,7 +5,7 @@ import { CLUSTER, token } from "../../live/session.ts";
 import { poolCommand } from "../../model/pool-command.ts";
 import { Command } from "../command.tsx";
 
-/** How another machine becomes a prover. */
+/** How another machine becomes a worker. */
 export function Connect() {
   const needsToken = token.value !== undefined || session.value?.role !== undefined;
   const { text, ownAuthority } = poolCommand(CLUSTER, overview.value?.replicas ?? [], needsToken);
@@ -16,7 +16,7 @@ export function Connect() {
       {needsToken && <p>Replace … by a token with the role prover.</p>}
       {ownAuthority && (
         <p>
-          Copy <code>ca.pem</code> from <code>hosts/authority</code> first: with it, the prover trusts the
+          Copy <code>ca.pem</code> from <code>hosts/authority</code> first: with it, the pool trusts the
           certificates of the hosts.
         </p>
       )}

@@ -22,7 +22,7 @@ function taskOf(lease_id: string): string {
   return lease_id.split(".")[0] ?? lease_id;
 }
 
-/** Shows when a silent prover was last heard. Other provers are heard all the time. */
+/** Shows when a silent worker was last heard. Other workers are heard all the time. */
 export function Heard({ prover: { state, heard_ms_ago } }: { readonly prover: WorkerView }) {
   return state === "suspect" && heard_ms_ago !== undefined ? (
     <small>last heard {age(0, heard_ms_ago)}</small>
@@ -61,7 +61,7 @@ function Circuits({ names }: { readonly names: readonly string[] }) {
   );
 }
 
-/** The tasks that a prover has now, with their progress. */
+/** The tasks that a worker has now, with their progress. */
 export function CurrentTasks({ of: { worker_id, leases, progress = {} } }: { readonly of: WorkerView }) {
   const more = leases.length - TASKS_SHOWN;
   if (leases.length === 0) return <span class="muted">–</span>;

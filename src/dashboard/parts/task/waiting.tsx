@@ -1,4 +1,4 @@
-/** Why a task has no prover yet. */
+/** Why a task has no worker yet. */
 
 import type { TaskView } from "../../../api/tasks.ts";
 import { isQueued } from "../../../state-machine/task-status.ts";
@@ -15,7 +15,7 @@ interface Props {
 function Unmatched({ task: { circuit, requires, files } }: Props) {
   return (
     <p class="note waiting">
-      <strong>No prover matches this task.</strong> It needs one for {circuit}
+      <strong>No worker matches this task.</strong> It needs one for {circuit}
       {requires !== undefined && (
         <>
           {" "}
@@ -23,7 +23,7 @@ function Unmatched({ task: { circuit, requires, files } }: Props) {
         </>
       )}
       {files !== undefined && " that supports files"}.{" "}
-      <a href={href("provers", undefined, { circuit })}>See the provers</a>
+      <a href={href("provers", undefined, { circuit })}>See the workers</a>
     </p>
   );
 }
@@ -35,14 +35,14 @@ function Queue({ task: { circuit } }: Props) {
   if (demand.slots === 0)
     return (
       <p class="note waiting">
-        <strong>No prover for {circuit}.</strong> The task waits until one is connected.{" "}
-        <a href={href("provers")}>Connect a prover</a>
+        <strong>No worker for {circuit}.</strong> The task waits until one is connected.{" "}
+        <a href={href("provers")}>Connect a worker</a>
       </p>
     );
   return (
     <p class="note waiting">
       <a href={list}>{plural(demand.waiting, "task")}</a> {demand.waiting === 1 ? "waits" : "wait"} for{" "}
-      {circuit}, this one included. <a href={href("provers")}>{plural(demand.provers, "prover")}</a> with{" "}
+      {circuit}, this one included. <a href={href("provers")}>{plural(demand.provers, "worker")}</a> with{" "}
       {plural(demand.slots, "slot")} {demand.provers === 1 ? "supports" : "support"} it, and{" "}
       {count(demand.leased)} of its tasks {demand.leased === 1 ? "is" : "are"} being proved.
     </p>
@@ -81,7 +81,7 @@ export function Waiting({ task }: Props) {
       {unmatched && <Unmatched task={task} />}
       {delayed && (
         <p class="note scheduled">
-          No prover gets this task before {moment(Date.parse(not_before), Date.now(), true)}.
+          No worker gets this task before {moment(Date.parse(not_before), Date.now(), true)}.
         </p>
       )}
       {!paused && !unmatched && !delayed && <Queue task={task} />}

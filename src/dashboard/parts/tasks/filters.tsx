@@ -21,12 +21,12 @@ const titles: Readonly<Record<Exclude<FilterName, "status" | keyof typeof switch
   id: "Id",
   circuit: "Circuit",
   tag: "Tag",
-  worker_id: "Prover",
+  worker_id: "Worker",
   created_after: "Created after",
   created_before: "Created before",
 };
 
-const switches = { unmatched: "No prover matches", attempted: "Had an attempt" } as const;
+const switches = { unmatched: "No worker matches", attempted: "Had an attempt" } as const;
 
 export function linkTo(filter: Filter): string {
   return href("tasks", undefined, filter);

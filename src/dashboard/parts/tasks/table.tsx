@@ -24,7 +24,7 @@ function proved({ status, started_at, completed_at }: TaskView): string {
   return duration(Date.parse(completed_at) - Date.parse(started_at));
 }
 
-/** Lost provers cost no attempt, so this is not the number of the last attempt. */
+/** Lost workers cost no attempt, so this is not the number of the last attempt. */
 function attempts({ status, attempts_spent, max_attempts }: TaskView): string {
   const current = isLeased(status) || status === "completed" ? 1 : 0;
   return `${attempts_spent + current} of ${max_attempts}`;
@@ -57,7 +57,7 @@ function Row({
         {task.verified === false && status === "completed" && <small>not verified</small>}
         {task.paused && <small>circuit paused</small>}
         {task.waiting?.fault && <small>after a fault of {task.waiting.fault.worker_id}</small>}
-        {task.unmatched && <small>no prover matches</small>}
+        {task.unmatched && <small>no worker matches</small>}
       </td>
       <td>
         <Id of={task_id} href={href("tasks", task_id)} />
@@ -119,7 +119,7 @@ export function TaskTable({
           <th>Status</th>
           <th>Task</th>
           <th>Circuit and tags</th>
-          <th>Prover</th>
+          <th>Worker</th>
           {failed ? (
             <th>Reason</th>
           ) : (
