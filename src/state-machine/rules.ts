@@ -81,4 +81,8 @@ export const RULE = {
   blamesByEvidence: 10,
   /** Duplicates and children raise priorities and learn of earlier deadlines, and a retry reopens descendants (`graphs/`). */
   pipelinesActAsOne: 10,
+  /** A free slot gets the best task that has not begun, even if a worker has prefetched it (`apply/urgency.ts`). */
+  prefetchIsHint: 10,
+  /** A worker loads no key for a task that a worker with the key will begin sooner (`apply/key-loads.ts`). */
+  sparesKeyLoads: 10,
 } as const;

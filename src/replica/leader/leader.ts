@@ -162,7 +162,7 @@ export class Leader {
   async pull(pull: Pull): Promise<ProposeAnswer> {
     const { configuration, leadership, notifier, now } = this.#options;
     notifier.pulled(pull.worker_id, pull.change_ms, pull.max);
-    this.#liveness.heard(pull.worker_id, pull.boot_id, now());
+    this.#liveness.pulled(pull.worker_id, pull.boot_id, now(), pull.change_ms);
     const wait_ms = Math.min(pull.wait_ms, Math.floor(PULL_LEASE_SHARE * configuration.lease_ms));
     const answer = await this.#pulls.pull({ ...pull, wait_ms }, now());
     if (answer.type === "applied") leadership.pulls++;
@@ -182,17 +182,26 @@ export class Leader {
   /** A worker that asks for new tasks together with a proof is alive, although it sends no pulls. */
   answered(command: Command, answer: ProposeAnswer): ProposeAnswer {
     if (command.type === "complete-lease" && command.next !== undefined)
-      this.#liveness.heard(command.worker_id, command.next.boot_id, this.#options.now());
+      this.#liveness.pulled(
+        command.worker_id,
+        command.next.boot_id,
+        this.#options.now(),
+        command.next.change_ms,
+      );
     return this.#withLeaseExpiry(answer);
   }
 
-  /** Adds to each lease in an answer until when its worker holds it. */
+  /** Adds to each lease in an answer until when its worker holds it, and which of its prefetched tasks should wait for it. */
   #withLeaseExpiry(answer: ProposeAnswer): ProposeAnswer {
     if (answer.type !== "applied" || !("leases" in answer.outcome)) return answer;
     const now = this.#options.now();
+    const overtaken = this.#stateMachine.leases.overtaken(
+      answer.outcome.leases.map(({ lease_id }) => lease_id),
+    );
     const leases = answer.outcome.leases.map((lease) => {
       const expires_at = this.#liveness.expiresAt(lease.lease_id, now);
-      return expires_at === undefined ? lease : { ...lease, expires_at };
+      const ahead_of = overtaken.get(lease.lease_id);
+      return expires_at === undefined ? lease : { ...lease, expires_at, ...(ahead_of && { ahead_of }) };
     });
     return { ...answer, outcome: { ...answer.outcome, leases } };
   }

@@ -133,9 +133,15 @@ export class Pulls {
 
   /** Answers a pull, or proposes a grant whose outcome will answer it. False if the pull has to wait. */
   #offer(waiting: WaitingPull, now: number): boolean {
-    const { worker_id, boot_id, max } = waiting.pull;
+    const { worker_id, boot_id, max, change_ms } = waiting.pull;
     const stateMachine = this.#stateMachine;
-    const grantable = stateMachine.grantable(worker_id, boot_id, max, this.#options.raft.entryTime);
+    const grantable = stateMachine.grantable(
+      worker_id,
+      boot_id,
+      max,
+      this.#options.raft.entryTime,
+      change_ms,
+    );
     const worker = stateMachine.workerRecord(worker_id);
     const circuits = worker?.circuits ?? [];
     const nothing = grantable === "no-task" || grantable === "no-slot";

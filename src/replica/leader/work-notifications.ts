@@ -147,11 +147,13 @@ export class WorkNotifier {
         if (cost_ms === 0 && connection.change_ms !== undefined && now < notified_at + HEAD_START_MS) tasks--;
         continue;
       }
-      const preview = stateMachine.grantable(worker_id, boot_id, 1, now);
+      const preview = stateMachine.grantable(worker_id, boot_id, 1, now, connection.change_ms);
       if (preview === "no-slot") this.#maybeFree.delete(worker_id);
       // Whether a worker gets a prefetched task back depends on how many tasks it asks for.
       const recalls =
-        preview === "no-task" && max > 1 && stateMachine.grantable(worker_id, boot_id, max, now) === "yes";
+        preview === "no-task" &&
+        max > 1 &&
+        stateMachine.grantable(worker_id, boot_id, max, now, connection.change_ms) === "yes";
       if (preview !== "yes" && preview !== "again" && !recalls) continue;
       if (attempt(() => socket.send(WORK))) {
         connection.notified_at = now;

@@ -11,7 +11,7 @@ import { LEASED_STATEMENT_BYTES, statementBytes } from "../state/statement-bytes
 /** Tasks past their deadline that one grant skips. The next `advance-tasks` command removes them. */
 const EXPIRED_MAX = 500;
 
-interface Candidate {
+export interface Candidate {
   readonly circuit: string;
   readonly priority: number;
   readonly entry: Waiting;

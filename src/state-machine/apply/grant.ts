@@ -1,15 +1,17 @@
 /** Selects tasks for a worker: at most as many as it has free slots, and shared fairly between its circuits. */
 
-import type { ChangeCosts, GrantLeases } from "../commands.ts";
+import type { GrantLeases } from "../commands.ts";
 import type { LeaseGrant } from "../outcomes.ts";
-import type { Instant, TaskRecord, WorkerRecord } from "../records.ts";
+import type { TaskRecord, WorkerRecord } from "../records.ts";
 import { RULE } from "../rules.ts";
 import type { Round } from "../scheduling/fair-share.ts";
 import type { State } from "../state/state.ts";
 import { assign, currentAttempt, leaseGrant } from "../state/task-lifecycle.ts";
 import type { LeaseView } from "../views.ts";
-import { Candidates } from "./candidates.ts";
-import { mayLease, recall, recallable } from "./prefetching.ts";
+import { type Candidate, Candidates } from "./candidates.ts";
+import { type Asking, leavesToLoaded } from "./key-loads.ts";
+import { giveBack, mayLease, recallable } from "./prefetching.ts";
+import { betterPrefetched } from "./urgency.ts";
 import { assignableSlots, recordGrant } from "./worker-pauses.ts";
 
 const GRANT_MAX = 500;
@@ -48,10 +50,12 @@ export function grant(
   const free = state.capacity.free(worker);
   const again = newestThatFit(state, newestUnstartedLeases(state, worker, max - free));
   const limit = Math.min(max, assignableSlots(state, worker, state.now), GRANT_MAX);
-  const { tasks, round } = select(state, worker, limit, change_ms);
+  const asking = { worker, change_ms, now: state.now };
+  const { tasks, round } = select(state, asking, limit, max);
   round?.commit();
-  const recalled = tasks.length === 0 && limit > 0 ? recall(state, worker, max) : undefined;
-  const fresh = (recalled === undefined ? tasks : [recalled]).map((task): LeaseView => {
+  const recalled = tasks.length === 0 && limit > 0 ? recallable(state, asking, max) : undefined;
+  const fresh = (recalled === undefined ? tasks : [recalled]).map((chosen): LeaseView => {
+    const task = currentAttempt(chosen) === undefined ? chosen : giveBack(state, chosen);
     const assigned = assign(task, worker, nonce, state);
     state.putTask(assigned, task);
     const attempt = currentAttempt(assigned);
@@ -71,7 +75,8 @@ export function grant(
  */
 export type GrantPreview = "yes" | "again" | "no-task" | "no-slot";
 
-export function previewGrant(state: State, worker: WorkerRecord, max: number, now: Instant): GrantPreview {
+export function previewGrant(state: State, asking: Asking, max: number): GrantPreview {
+  const { worker, now } = asking;
   if (worker.draining || worker.state === "dead") return "no-slot";
   const free = state.capacity.free(worker);
   if (max > free && state.capacity.unstarted(worker.worker_id).size > 0) return "again";
@@ -81,9 +86,10 @@ export function previewGrant(state: State, worker: WorkerRecord, max: number, no
     if (!mayLease(state, worker, circuit, [])) return false;
     const candidates = new Candidates(state, worker, now, [circuit]);
     candidates.restore();
-    return candidates.first() !== undefined;
+    const first = candidates.first();
+    return first !== undefined && mayTake(state, asking, first, []);
   });
-  return has_task || recallable(state, worker, max) !== undefined ? "yes" : "no-task";
+  return has_task || recallable(state, asking, max) !== undefined ? "yes" : "no-task";
 }
 
 function newestUnstartedLeases(state: State, worker: WorkerRecord, most: number): readonly LeaseView[] {
@@ -92,23 +98,34 @@ function newestUnstartedLeases(state: State, worker: WorkerRecord, most: number)
   return state.leasesOf(worker_id, state.capacity.unstarted(worker_id)).slice(-Math.min(most, GRANT_MAX));
 }
 
-function select(
+function mayTake(
   state: State,
-  worker: WorkerRecord,
-  most: number,
-  change_ms: ChangeCosts | undefined,
-): Selection {
+  asking: Asking,
+  { circuit, task }: Candidate,
+  taken: readonly TaskRecord[],
+): boolean {
+  const prefetches = taken.length >= state.capacity.idleSlots(asking.worker);
+  return mayLease(state, asking.worker, circuit, taken) && !leavesToLoaded(state, asking, task, prefetches);
+}
+
+/** @param max what the worker asks for. If that is no more than it prefetches, its machine may be busy with other workers' proofs */
+function select(state: State, asking: Asking, most: number, max: number): Selection {
+  const { worker, change_ms } = asking;
+  const free_slots = max > (worker.prefetch ?? 0) ? state.capacity.idleSlots(worker) : 0;
   const tasks: TaskRecord[] = [];
   const round = state.startRound(change_ms);
   if (!(most > 0)) return { tasks, round };
   const candidates = new Candidates(state, worker, state.now);
   let bytes = 0;
   while (tasks.length < most && bytes < grantBytes(state)) {
-    const allowed = candidates.all().filter(({ circuit }) => mayLease(state, worker, circuit, tasks));
+    const allowed = candidates.all().filter((candidate) => mayTake(state, asking, candidate, tasks));
     const first = round === undefined ? candidates.first() : round.next(allowed, candidates.before);
     if (first === undefined) break;
-    tasks.push(first.task);
-    bytes += first.task.input_bytes ?? 0;
+    const moved =
+      tasks.length < free_slots ? betterPrefetched(state, asking, first.task, allowed, tasks) : undefined;
+    tasks.push(moved ?? first.task);
+    bytes += (moved ?? first.task).input_bytes ?? 0;
+    if (moved !== undefined) continue;
     round?.grant(first.circuit);
     candidates.take(first);
   }

@@ -49,6 +49,7 @@ import {
 import { type Asked, grant } from "./grant.ts";
 import { giveBackIfHalted } from "./prefetching.ts";
 import { holderOf } from "./tasks.ts";
+import { refusesStart } from "./urgency.ts";
 
 export function grantLeases(state: State, command: GrantLeases): Outcome {
   const { worker_id, boot_id } = command;
@@ -58,7 +59,7 @@ export function grantLeases(state: State, command: GrantLeases): Outcome {
   return { type: "granted", leases: grantTo(state, worker_id, command) };
 }
 
-export function startLeases(state: State, { lease_ids, reports = [] }: StartLeases): Outcome {
+export function startLeases(state: State, { lease_ids, reports = [], consent }: StartLeases): Outcome {
   const reported = new Map(reports.map((report) => [report.lease_id, report]));
   for (const lease_id of lease_ids) {
     const lease = state.lease(lease_id);
@@ -67,6 +68,7 @@ export function startLeases(state: State, { lease_ids, reports = [] }: StartLeas
       resumeLease(state, lease);
     const started = state.lease(lease_id);
     if (!started?.current || state.rules < RULE.leasePhases) continue;
+    if (consent !== undefined && refusesStart(state, started, consent)) continue;
     const task = withReport(started.task, reported.get(lease_id), state.now);
     if (task !== started.task) state.putTask(task, started.task);
     giveBackIfHalted(state, task);

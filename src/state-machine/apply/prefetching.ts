@@ -5,9 +5,11 @@
 import type { TaskRecord, WorkerRecord } from "../records.ts";
 import { RULE } from "../rules.ts";
 import { meets, needsOf } from "../scheduling/needs.ts";
+import { PRIORITY_STEP_MS } from "../scheduling/task-queue.ts";
 import type { State } from "../state/state.ts";
 import { currentAttempt, endAttempt, isPrefetched } from "../state/task-lifecycle.ts";
 import { isWorking } from "../state/worker-capacity.ts";
+import { type Asking, leavesToLoaded } from "./key-loads.ts";
 
 /** Keeps a task from moving forever between workers that ask for it and then let it wait. */
 const LEASES_PER_WORKER_MAX = 8;
@@ -31,33 +33,51 @@ export function mayLease(
   return left > idle_others;
 }
 
+/** The place of a task in the order of the queue; the lowest goes first. */
+function rank({ failing, created_at, priority }: TaskRecord): number {
+  return (failing?.queued_at ?? created_at) - priority * PRIORITY_STEP_MS;
+}
+
+export function ranksBefore(a: TaskRecord, b: TaskRecord): boolean {
+  return (rank(a) - rank(b) || a.sequence - b.sequence) < 0;
+}
+
+/** Whether a free slot may take a task that another worker has prefetched. */
+export function mayRecall(
+  state: State,
+  asking: Asking,
+  task: TaskRecord,
+  leases_max = LEASES_PER_WORKER_MAX,
+): boolean {
+  const { worker } = asking;
+  const isOwn = (one: { readonly worker_id: string }): boolean => one.worker_id === worker.worker_id;
+  if (task.worker_id === worker.worker_id || (task.failing ?? task.avoids)?.workers.some(isOwn)) return false;
+  if (task.avoids?.awaits === "trusted" && worker.failures !== undefined) return false;
+  if (task.attempts.filter(isOwn).length >= leases_max || !meets(worker, needsOf(task))) return false;
+  return isWorking(worker) && !leavesToLoaded(state, asking, task, false);
+}
+
 /**
- * The oldest task that waits behind another worker's proof, and that this worker could start now. A worker without leases can share
+ * The first task that waits behind another worker's proof, and that this worker could start now. A worker without leases can share
  * its machine with one that proves. So it gets a task a second time only if it asks for more than it prefetches.
  * @param max the number of tasks that it asks for
  */
-export function recallable(state: State, worker: WorkerRecord, max: number): TaskRecord | undefined {
+export function recallable(state: State, asking: Asking, max: number): TaskRecord | undefined {
+  const { worker } = asking;
   const { prefetched } = state.tasks;
-  if (prefetched.size === 0 || !isWorking(worker) || state.capacity.idleSlots(worker) === 0) return undefined;
+  if (prefetched.size === 0 || state.capacity.idleSlots(worker) === 0) return undefined;
   const leases_max = max > (worker.prefetch ?? 0) ? LEASES_PER_WORKER_MAX : 1;
-  const isOwn = (one: { readonly worker_id: string }): boolean => one.worker_id === worker.worker_id;
-  let oldest: TaskRecord | undefined;
+  const before: typeof ranksBefore =
+    state.rules >= RULE.prefetchIsHint ? ranksBefore : (a, b) => a.sequence < b.sequence;
+  let first: TaskRecord | undefined;
   for (const circuit of worker.circuits) {
     for (const task_id of prefetched.get(circuit) ?? []) {
       const task = state.queuedTask(task_id);
-      if (task.worker_id === worker.worker_id || (task.failing ?? task.avoids)?.workers.some(isOwn)) continue;
-      if (task.avoids?.awaits === "trusted" && worker.failures !== undefined) continue;
-      if (task.attempts.filter(isOwn).length >= leases_max || !meets(worker, needsOf(task))) continue;
-      if (oldest === undefined || task.sequence < oldest.sequence) oldest = task;
+      if ((first === undefined || before(task, first)) && mayRecall(state, asking, task, leases_max))
+        first = task;
     }
   }
-  return oldest;
-}
-
-/** Takes the task that {@link recallable} finds away from its worker. */
-export function recall(state: State, worker: WorkerRecord, max: number): TaskRecord | undefined {
-  const task = recallable(state, worker, max);
-  return task && giveBack(state, task);
+  return first;
 }
 
 /** Puts a task back into the queue if its proof has not begun, and its circuit is paused or its worker drains. */
@@ -68,7 +88,7 @@ export function giveBackIfHalted(state: State, task: TaskRecord): void {
     giveBack(state, task);
 }
 
-function giveBack(state: State, task: TaskRecord): TaskRecord {
+export function giveBack(state: State, task: TaskRecord): TaskRecord {
   const waiting = endAttempt(task, { outcome: "released" }, state);
   state.putTask(waiting, task);
   return waiting;

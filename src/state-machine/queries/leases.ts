@@ -1,5 +1,6 @@
 /** What the leader needs to know of leases beyond their records. */
 import { takesResult } from "../apply/leases.ts";
+import { overtaken } from "../apply/urgency.ts";
 import type { Instant, TaskRecord } from "../records.ts";
 import type { Deadlines } from "../scheduling/deadlines.ts";
 import type { State } from "../state/state.ts";
@@ -35,6 +36,10 @@ export class LeaseQueries {
     let all = 0;
     for (const tasks of prefetched.values()) all += tasks.size;
     return all;
+  }
+
+  overtaken(lease_ids: readonly string[]): ReadonlyMap<string, string> {
+    return overtaken(this.#state, lease_ids);
   }
 
   limitOf(task: TaskRecord): number | undefined {

@@ -1,0 +1,52 @@
+/** Keeps a worker from loading a key for a task that a worker with the key loaded will begin sooner. */
+import type { ChangeCosts } from "../commands.ts";
+import type { Instant, TaskRecord, WorkerRecord } from "../records.ts";
+import { RULE } from "../rules.ts";
+import { changeMs } from "../scheduling/fair-share.ts";
+import { needsOf } from "../scheduling/needs.ts";
+import type { State } from "../state/state.ts";
+
+/** A worker that asks for tasks, and what a change of circuit costs it. */
+export interface Asking {
+  readonly worker: WorkerRecord;
+  readonly change_ms: ChangeCosts | undefined;
+  readonly now: Instant;
+}
+
+/**
+ * Whether the workers that prove the task's circuit will have begun all its tasks before this one has loaded the key. A proof that
+ * is overdue by more than that load is not counted on, so a wrong estimate costs little.
+ * @param prefetches whether this worker would first finish another proof
+ */
+export function leavesToLoaded(
+  state: State,
+  { worker, change_ms, now }: Asking,
+  task: TaskRecord,
+  prefetches: boolean,
+): boolean {
+  const { circuit } = task;
+  const [load_ms, usual_ms] = [changeMs(change_ms, circuit), state.runMs(circuit)];
+  if (state.rules < RULE.sparesKeyLoads || load_ms === 0 || usual_ms === undefined) return false;
+  const own_ms = load_ms + (prefetches ? usual_ms : 0);
+  let unstarted = state.tasks.queue.by_circuit.get(circuit);
+  const may_be_sooner = unstarted * usual_ms <= state.tasks.leased.get(circuit) * (own_ms + usual_ms);
+  if (!may_be_sooner || task.failing !== undefined) return false;
+  const free_in: number[] = [];
+  for (const other of state.capacity.serving(circuit, needsOf(task))) {
+    if (other.worker_id === worker.worker_id) continue;
+    const held = state
+      .leasesOf(other.worker_id)
+      .filter((lease) => lease.task.circuit === circuit && lease.attempt.phase !== "delivering");
+    const running = held
+      .flatMap(({ attempt: { phase, granted_at, proving_at } }) =>
+        phase === "waiting" ? [] : (proving_at ?? granted_at) + usual_ms - now,
+      )
+      .sort((a, b) => a - b)
+      .slice(0, other.max_concurrent_tasks - (other.prefetch ?? 0));
+    unstarted += held.length - running.length;
+    for (const left_ms of running) if (left_ms > -load_ms) free_in.push(Math.max(0, left_ms));
+  }
+  const [before, slots] = [Math.max(0, unstarted - 1), free_in.length];
+  const slot_ms = free_in.sort((a, b) => a - b)[before % slots];
+  return slot_ms !== undefined && slot_ms + Math.floor(before / slots) * usual_ms < own_ms;
+}

@@ -1,0 +1,143 @@
+/**
+ * A prefetch is a hint: a free slot gets the best task that has not begun, from the queue or from another worker. Moving a task
+ * wastes its download. So between equals the prefetch stands until it has waited too long, and a task is moved at most twice.
+ */
+import type { Consent } from "../commands.ts";
+import { type Instant, isDoubted, type TaskRecord } from "../records.ts";
+import { RULE } from "../rules.ts";
+import { changeMs, LEAD_FACTOR, PRIORITY_RUN_MS } from "../scheduling/fair-share.ts";
+import type { State } from "../state/state.ts";
+import { currentAttempt, isPrefetched } from "../state/task-lifecycle.ts";
+import type { LeaseView } from "../views.ts";
+import { type Candidate, Candidates } from "./candidates.ts";
+import { type Asking, leavesToLoaded } from "./key-loads.ts";
+import { giveBack, mayRecall, ranksBefore } from "./prefetching.ts";
+
+const MOVES_MAX = 2;
+/** A prefetched task has waited too long after so many of its circuit's usual proofs. */
+const PATIENCE = 2;
+
+function tenantOf({ takes_turns, owner }: TaskRecord): string {
+  return (takes_turns && owner) || "";
+}
+
+/** Whether a task goes first by its priority. That does not count between the tenants of a circuit, who take turns. */
+function passes(a: TaskRecord, b: TaskRecord): boolean {
+  const takes_turns = a.circuit === b.circuit && tenantOf(a) !== tenantOf(b);
+  return a.priority > b.priority && !takes_turns && !isDoubted(a) && ranksBefore(a, b);
+}
+
+function moves({ attempts }: TaskRecord): number {
+  return attempts.filter(({ outcome, phase }) => outcome === "released" && phase === "waiting").length;
+}
+
+/** For how long a task has been prefetched; 0 for one in the queue. */
+function waitedMs(task: TaskRecord, now: Instant): number {
+  return now - (currentAttempt(task)?.granted_at ?? now);
+}
+
+/** Deep prefetching makes all tasks wait for several proofs, and moving them would not help. So the rival's wait counts too. */
+function isOverdue(state: State, task: TaskRecord, rival: TaskRecord, now: Instant): boolean {
+  const waited_ms = waitedMs(task, now);
+  const usual_ms = Math.max(state.runMs(task.circuit) ?? Infinity, waitedMs(rival, now));
+  if (waited_ms >= PATIENCE * usual_ms) return true;
+  const { deadline = Infinity } = task;
+  const is_nearer = currentAttempt(rival) === undefined || deadline < (rival.deadline ?? Infinity);
+  return is_nearer && waited_ms >= deadline - now;
+}
+
+/**
+ * The best task of another worker that a free slot of this one should get instead of `rival`.
+ * @param queued the worker's candidates in the queue
+ */
+export function betterPrefetched(
+  state: State,
+  asking: Asking,
+  rival: TaskRecord,
+  queued: readonly Candidate[],
+  taken: readonly TaskRecord[] = [],
+): TaskRecord | undefined {
+  const { worker, change_ms, now } = asking;
+  if (state.rules < RULE.prefetchIsHint) return undefined;
+  let best: TaskRecord | undefined;
+  for (const circuit of worker.circuits) {
+    // While a circuit has a backlog of some priority, fair sharing decides when another circuit yields to it.
+    const backlog = circuit === rival.circuit ? undefined : queued.find((one) => one.circuit === circuit);
+    const lead_ms = circuit === rival.circuit ? 0 : LEAD_FACTOR * changeMs(change_ms, circuit);
+    for (const task_id of state.tasks.prefetched.get(circuit) ?? []) {
+      const task = state.queuedTask(task_id);
+      if (best !== undefined && ranksBefore(best, task)) continue;
+      const is_urgent = passes(task, rival) && task.priority > (backlog?.priority ?? -Infinity);
+      if (!is_urgent && (passes(rival, task) || !isOverdue(state, task, rival, now))) continue;
+      if (waitedMs(task, now) + (task.priority - rival.priority) * PRIORITY_RUN_MS < lead_ms && lead_ms > 0)
+        continue;
+      if (isDoubted(task) || moves(task) >= MOVES_MAX || taken.some((one) => one.task_id === task_id))
+        continue;
+      if (mayRecall(state, asking, task)) best = task;
+    }
+  }
+  return best;
+}
+
+/**
+ * Refuses the start of a prefetched task if a better one has not begun. A full pool does not pull, so this is how it learns of
+ * urgent tasks. Both tasks are then in the queue, and the worker's next pull decides between them.
+ */
+export function refusesStart(state: State, { task, attempt }: LeaseView, consent: Consent): boolean {
+  const worker = state.workers.get(attempt.worker_id);
+  if (state.rules < RULE.prefetchIsHint || attempt.phase !== "waiting" || !worker || moves(task) >= MOVES_MAX)
+    return false;
+  const asking = { worker, change_ms: consent.change_ms, now: state.now };
+  const candidates = new Candidates(state, worker, state.now);
+  candidates.restore();
+  const queued = candidates.all().filter((one) => !leavesToLoaded(state, asking, one.task, false));
+  const urgent = urgentInQueue(state, asking, { task, attempt }, queued);
+  const moved = betterPrefetched(state, asking, urgent ?? task, queued);
+  const coming = consent.unlisted.flatMap((lease_id) => state.lease(lease_id)?.task ?? []);
+  const better = moved ?? urgent ?? coming.find((other) => passes(other, task));
+  if (better === undefined) return false;
+  // The circuits' shares were charged with the grants. Only a task that yields to another circuit has used its turn.
+  const round = state.startRound();
+  for (const leaving of moved === undefined ? [task] : [moved, task]) {
+    giveBack(state, leaving);
+    if (leaving.circuit === better.circuit) round?.refund(leaving.circuit);
+  }
+  round?.commit();
+  return true;
+}
+
+/** Tasks of other circuits that were due when the lease was granted have been weighed against it then. */
+function urgentInQueue(
+  state: State,
+  { change_ms }: Asking,
+  { task, attempt }: Pick<LeaseView, "task" | "attempt">,
+  queued: readonly Candidate[],
+): TaskRecord | undefined {
+  const own = queued.find((one) => one.circuit === task.circuit && passes(one.task, task));
+  const held = { circuit: task.circuit, priority: task.priority, task };
+  const rivals = [own ?? held, ...queued.filter(({ circuit }) => circuit !== task.circuit)];
+  const first = state.startRound(change_ms)?.next(rivals, (a, b) => ranksBefore(a.task, b.task))?.task;
+  const is_new =
+    first !== undefined && Math.max(first.created_at, first.not_before ?? 0) >= attempt.granted_at;
+  return is_new && passes(first, task) ? first : own?.task;
+}
+
+/** For each of a worker's new leases that should begin before one that it has prefetched: the first such lease. */
+export function overtaken(state: State, lease_ids: readonly string[]): ReadonlyMap<string, string> {
+  const ahead_of = new Map<string, string>();
+  const worker_id = state.lease(lease_ids[0] ?? "")?.attempt.worker_id ?? "";
+  if (!state.workers.get(worker_id)?.prefetch) return ahead_of;
+  const held = state
+    .leasesOf(worker_id)
+    .filter(({ attempt }) => attempt.phase === "granted" || isPrefetched(attempt));
+  const fresh = new Set(lease_ids);
+  for (const { task, attempt } of held.filter(({ attempt }) => fresh.has(attempt.lease_id))) {
+    const has_moved = moves(task) > 0 && !isDoubted(task);
+    const first = held.find(
+      ({ task: other }) =>
+        passes(task, other) || (has_moved && task.circuit === other.circuit && ranksBefore(task, other)),
+    );
+    if (first !== undefined) ahead_of.set(attempt.lease_id, first.attempt.lease_id);
+  }
+  return ahead_of;
+}

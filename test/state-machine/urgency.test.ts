@@ -1,0 +1,228 @@
+/** A prefetch is a hint: which task a free slot gets, and which key a worker loads. The heartbeats go through the leader's code. */
+import { expect, test } from "vitest";
+import { WorkerLiveness } from "../../src/replica/leader/worker-liveness.ts";
+import type { ChangeCosts, LeasePhase } from "../../src/state-machine/index.ts";
+import { Machine } from "./machine.ts";
+
+type Task = Omit<Parameters<Machine["submit"]>[0], "task_id">;
+
+class Fleet extends Machine {
+  readonly #liveness = new WorkerLiveness(this.coordinator, 30_000, this.time);
+
+  join(worker_id: string, prefetch = 1, circuits = ["merkle", "range"]): void {
+    const places = { max_concurrent_tasks: 1 + prefetch, prefetch, capabilities: ["phases"] };
+    const worker = { worker_id, boot_id: "boot-1", circuits, labels: {}, ...places };
+    this.apply({ type: "register-worker", worker });
+  }
+
+  add(task_ids: string, task: Task = {}): void {
+    for (const task_id of task_ids.split(" ")) this.submit({ task_id, ...task });
+  }
+
+  pull(worker_id: string, max: number, change_ms?: ChangeCosts): readonly string[] {
+    const asked = { worker_id, boot_id: "boot-1", max, nonce: "", ...(change_ms && { change_ms }) };
+    const preview = this.coordinator.grantable(worker_id, "boot-1", max, this.time, change_ms);
+    this.#liveness.pulled?.(worker_id, "boot-1", this.time, change_ms);
+    const { outcome } = this.apply({ type: "grant-leases", ...asked });
+    const granted = "leases" in outcome ? outcome.leases.map(({ lease_id }) => lease_id) : [];
+    expect(preview === "yes").toBe(granted.length > 0);
+    return granted;
+  }
+
+  /** Returns the directive for the first lease. */
+  beat(worker_id: string, phases: Record<string, LeasePhase>): string | undefined {
+    const leases = Object.entries(phases).map(([lease_id, phase]) => ({ lease_id, phase }));
+    const heartbeat = { worker_id, boot_id: "boot-1", leases };
+    const starts = this.#liveness.starts(heartbeat);
+    if (starts !== undefined) this.apply(starts);
+    const answer = this.#liveness.heartbeat(heartbeat, this.time);
+    if ("type" in answer) throw new Error(answer.message);
+    for (const command of answer.propose) this.apply(command);
+    return answer.result.leases[0]?.directive;
+  }
+
+  /** A new worker proves one task, and has prefetched the next. */
+  busy(worker_id: string, running: string, prefetched: string, task: Task = {}): void {
+    this.join(worker_id);
+    this.add(running, { circuit: task.circuit ?? "merkle" });
+    this.beat(worker_id, { [this.pull(worker_id, 1)[0] ?? ""]: "proving" });
+    this.add(prefetched, task);
+    this.beat(worker_id, { [this.pull(worker_id, 1)[0] ?? ""]: "waiting" });
+  }
+
+  /** Gives the circuit its usual time. */
+  measure(circuit: string, ms: number): void {
+    this.register("once", { circuits: [circuit] });
+    this.add(`first-${circuit}`, { circuit });
+    const [lease_id = ""] = this.grant("once", 1);
+    this.pass(ms);
+    this.complete(lease_id, "once");
+    this.apply({ type: "remove-worker", worker_id: "once" });
+  }
+}
+
+test.each(["merkle", "range"])(
+  "an urgent task behind a long proof gets the next free slot of a pool that prefetches tasks of %s",
+  (circuit) => {
+    const fleet = new Fleet();
+    fleet.busy("slow", "long", "urgent", { priority: 100 });
+    fleet.busy("quick", "a", "b", { priority: -100, circuit });
+    fleet.add("c d", { priority: -100, circuit });
+    fleet.complete("a.1", "quick");
+    expect(fleet.beat("quick", { "b.1": "proving" })).toBe("lost");
+    expect(fleet.pull("quick", 2)).toEqual(["urgent.2", "b.2"]);
+    expect(fleet.beat("slow", { "urgent.1": "waiting" })).toBe("lost");
+    expect(fleet.task("b")).toMatchObject({ attempts_spent: 0, losses: 0 });
+  },
+);
+
+test("a free slot takes an urgent task from another worker before the queue's, also without phases", () => {
+  const fleet = new Fleet();
+  fleet.busy("slow", "long", "urgent", { priority: 100 });
+  fleet.add("a b", { priority: -100 });
+  fleet.register("plain");
+  expect(fleet.pull("plain", 2)).toEqual(["urgent.2", "a.1"]);
+});
+
+test.each(["merkle", "range"])(
+  "an urgent task of %s arrives at a pool that has prefetched six, and overtakes them",
+  (circuit) => {
+    const fleet = new Fleet();
+    fleet.join("w", 6);
+    fleet.add("a b c d e f g");
+    const [, ...prefetched] = fleet.pull("w", 7);
+    fleet.beat("w", { "a.1": "proving", ...Object.fromEntries(prefetched.map((id) => [id, "waiting"])) });
+    fleet.pass(1_000);
+    fleet.add("urgent", { priority: 50, circuit });
+    expect(fleet.beat("w", { "b.1": "proving" })).toBe("lost");
+    expect(fleet.pull("w", 1)).toEqual(["urgent.1"]);
+    expect([...fleet.coordinator.leases.overtaken(["urgent.1"])]).toEqual([["urgent.1", "c.1"]]);
+  },
+);
+
+test("a start is refused while a more urgent lease is on its way to the pool, but not once the pool has it", () => {
+  for (const [listed, directive] of [
+    [{}, "lost"],
+    [{ "urgent.1": "waiting" }, "continue"],
+  ] as const) {
+    const fleet = new Fleet();
+    fleet.busy("w", "a", "b");
+    fleet.add("urgent", { priority: 1 });
+    fleet.complete("a.1", "w", { next_max: 1 });
+    expect(fleet.beat("w", { "b.1": "proving", ...listed })).toBe(directive);
+  }
+});
+
+test("a task is refused at most twice", () => {
+  const fleet = new Fleet();
+  fleet.busy("w", "u0", "b");
+  const directives = [1, 2, 3].map((nth) => {
+    fleet.add(`u${nth}`, { priority: 100 });
+    const directive = fleet.beat("w", { [`b.${nth}`]: "proving" });
+    fleet.complete(`u${nth - 1}.1`, "w");
+    fleet.pull("w", directive === "lost" ? 2 : 1);
+    fleet.beat("w", { [`u${nth}.1`]: "proving", [`b.${nth + 1}`]: "waiting" });
+    return directive;
+  });
+  expect(directives).toEqual(["lost", "lost", "continue"]);
+});
+
+test.each([
+  ["has the same priority", {}],
+  ["is younger by more than its priority is worth", { priority: 1 }],
+  ["belongs to another tenant", { priority: 100, owner: "a", takes_turns: true }],
+  ["needs a label that the worker lacks", { priority: 100, requires: { gpu: "a100" } }],
+  ["is not due", { priority: 100, delay_ms: 60_000 }],
+] as const)("a start is not refused for a task that %s", (_, other) => {
+  const fleet = new Fleet();
+  fleet.busy("w", "a", "b");
+  fleet.pass(61_000);
+  fleet.add("other", other);
+  expect(fleet.beat("w", { "b.1": "proving" })).toBe("continue");
+});
+
+test("a proof that may have begun unasked is never refused", () => {
+  const fleet = new Fleet();
+  fleet.busy("w", "a", "b");
+  fleet.beat("w", { "b.1": "fetching" });
+  fleet.add("urgent", { priority: 100 });
+  expect(fleet.beat("w", { "b.1": "proving" })).toBe("continue");
+});
+
+test.each([
+  { waited_ms: 19_999, directive: "continue" },
+  { waited_ms: 20_000, directive: "lost" },
+  { waited_ms: 5_999, deadline_ms: 12_000, directive: "continue" },
+  { waited_ms: 6_000, deadline_ms: 12_000, directive: "lost" },
+])("between equals, with proofs of 10 s: %j", ({ waited_ms, deadline_ms, directive }) => {
+  const fleet = new Fleet();
+  fleet.measure("merkle", 10_000);
+  fleet.busy("slow", "long", "stuck", deadline_ms ? { deadline: fleet.time + deadline_ms } : {});
+  fleet.pass(waited_ms - 5_000);
+  fleet.busy("quick", "a", "b");
+  fleet.pass(5_000);
+  expect(fleet.beat("quick", { "b.1": "proving" })).toBe(directive);
+  expect(fleet.task("stuck").status).toBe(directive === "lost" ? "pending" : "in_progress");
+});
+
+test("tasks that have all waited for several proofs stay where they are", () => {
+  const fleet = new Fleet();
+  fleet.measure("merkle", 1_000);
+  fleet.busy("v", "a", "b");
+  fleet.pass(1_000);
+  fleet.busy("w", "c", "d");
+  fleet.pass(5_000);
+  expect(fleet.beat("w", { "d.1": "proving" })).toBe("continue");
+});
+
+test("two backlogs of unequal priority share the workers, and waste no prefetch", () => {
+  const fleet = new Fleet();
+  const ids = (prefix: string) => Array.from({ length: 150 }, (_, nth) => prefix + nth).join(" ");
+  fleet.add(ids("low"));
+  fleet.add(ids("high"), { circuit: "range", priority: 10 });
+  fleet.pass(1);
+  const pools = ["u", "v", "w"].map((id) => {
+    fleet.join(id);
+    const leases = [...fleet.pull(id, 2)];
+    fleet.beat(id, { [leases[0] ?? ""]: "proving", [leases[1] ?? ""]: "waiting" });
+    return { id, leases };
+  });
+  const refused: string[] = [];
+  for (let round = 0; round < 40; round++) {
+    for (const { id, leases } of pools) {
+      fleet.pass(3_000);
+      fleet.complete(leases.shift() ?? "", id);
+      if (fleet.beat(id, { [leases[0] ?? ""]: "proving" }) === "lost") refused.push(leases.shift() ?? "");
+      leases.push(...fleet.pull(id, 2 - leases.length));
+      fleet.beat(id, { [leases[0] ?? ""]: "proving", [leases[1] ?? ""]: "waiting" });
+    }
+  }
+  expect(refused).toEqual([]);
+});
+
+test("by rules 9 no start is refused", () => {
+  const fleet = new Fleet();
+  fleet.v = 9;
+  fleet.busy("w", "a", "b");
+  fleet.add("urgent", { priority: 100 });
+  expect(fleet.beat("w", { "b.1": "proving" })).toBe("continue");
+});
+
+test.each([
+  { load_ms: 4_000, queued: "", after_ms: 0, takes: [] },
+  { load_ms: 4_000, queued: "c", after_ms: 500, takes: [] },
+  { load_ms: 1_000, queued: "", after_ms: 0, takes: ["b.2"] },
+  { load_ms: 4_000, queued: "c d", after_ms: 0, takes: ["c.1"] },
+  { load_ms: 4_000, queued: "", after_ms: 6_000, takes: ["b.2"] },
+])(
+  "an idle worker loads a key only if the loaded one, with proofs of 2 s, would begin later or is overdue: %j",
+  ({ load_ms, queued, after_ms, takes }) => {
+    const fleet = new Fleet();
+    fleet.measure("merkle", 2_000);
+    fleet.busy("loaded", "a", "b");
+    if (queued !== "") fleet.add(queued);
+    fleet.join("idle");
+    fleet.pass(after_ms);
+    expect(fleet.pull("idle", 1, { merkle: load_ms })).toEqual(takes);
+  },
+);
