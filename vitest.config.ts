@@ -1,4 +1,5 @@
 import { globSync, readFileSync } from "node:fs";
+import { availableParallelism } from "node:os";
 import { fileURLToPath } from "node:url";
 import { defineConfig } from "vitest/config";
 import { layerOf } from "./test/support/layers.ts";
@@ -35,8 +36,8 @@ export default defineConfig({
     hookTimeout: 120_000,
     // A process that is paused for a second would exceed the default.
     expect: { poll: { timeout: 15_000 } },
-    // Two cores: more workers than that make clusters miss their heartbeats for want of a CPU.
-    maxWorkers: 2,
+    // A test's cluster needs a core beside the test, or it misses its heartbeats.
+    maxWorkers: Math.max(2, Math.floor(availableParallelism() / 2)),
     // Concurrent tests start a cluster each.
     maxConcurrency: 3,
     silent: "passed-only",

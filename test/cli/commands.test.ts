@@ -1,6 +1,7 @@
 /** The commands that talk to any coordinator, as processes against a real one with a real prover. */
 import { spawn } from "node:child_process";
 import { once } from "node:events";
+import { type AddressInfo, createServer } from "node:net";
 import { fileURLToPath } from "node:url";
 import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
 import { type Cluster, event, eventually, followersOf, ready, startCluster } from "../cluster/harness.ts";
@@ -107,11 +108,19 @@ test("an error is printed as one sentence, with exit code 1 or 2", async () => {
   expect([away.code, away.errors]).toEqual([1, expect.stringContaining("127.0.0.1:9 does not answer")]);
 });
 
-test("submit --timeout 1 ends in time if the address does not answer", async () => {
-  const began = Date.now();
-  const away = await troika(["submit", "merkle", "{}", "--url", "http://127.0.0.1:9", "--timeout", "1"]);
+test("submit --timeout 1 does not try for the usual 15 s if the address does not answer", async () => {
+  let tries = 0;
+  const server = createServer((socket) => socket.once("data", () => ++tries && socket.destroy())).listen(
+    0,
+    "127.0.0.1",
+  );
+  onTestFinished(() => void server.close());
+  await once(server, "listening");
+  const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
+  const away = await troika(["submit", "merkle", "{}", "--url", url, "--timeout", "1"]);
   expect([away.code, away.errors]).toEqual([1, expect.stringContaining("does not answer")]);
-  expect(Date.now() - began).toBeLessThan(12_000);
+  // The pauses begin at 0.1 s and double, so a second has room for five tries, and 15 s for ten.
+  expect(tries).toBeLessThanOrEqual(5);
 });
 
 // The terminal is that of util-linux's `script`.

@@ -17,6 +17,7 @@ import {
   settled,
   startCluster,
 } from "./harness.ts";
+import { beforeLongPoll } from "./long-polls.ts";
 import { openStream, type Received } from "./streams.ts";
 
 let cluster: Cluster;
@@ -196,10 +197,10 @@ describe("GET /events?after=&wait=", () => {
 
   test("responds at once if there are events", async () => {
     const { seq = 0 } = await append("N", { n: 1 });
-    const began = Date.now();
-    const { body } = await cluster.json<EventList>(`/events?after=${seq - 1}&wait=20`);
+    const { body } = await beforeLongPoll(cluster, () =>
+      cluster.json<EventList>(`/events?after=${seq - 1}&wait=20`),
+    );
     expect(body.count).toBe(1);
-    expect(Date.now() - began).toBeLessThan(5_000);
   });
 });
 

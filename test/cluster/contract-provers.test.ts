@@ -6,6 +6,7 @@
 import { afterAll, afterEach, beforeAll, describe, expect, test } from "vitest";
 import { circuitsOf } from "../../src/proofs/index.ts";
 import { allHealthy, type Cluster, eventually, ready, startCluster } from "./harness.ts";
+import { beforeLongPoll } from "./long-polls.ts";
 import { attemptsOf, submitTask, TestProver, taskOf } from "./provers.ts";
 
 let cluster: Cluster;
@@ -113,12 +114,12 @@ describe("POST /api/v1/workers/{id}/pull", () => {
 
   test("waits for a task that is submitted later", async () => {
     const prover = await worker("w");
-    const pulled = prover.pull(1, 20);
-    await roundTrips();
-    const [task_id] = await submit(1);
-    const began = Date.now();
-    expect((await pulled).body.leases).toMatchObject([{ task_id }]);
-    expect(Date.now() - began).toBeLessThan(5_000);
+    await beforeLongPoll(cluster, async () => {
+      const pulled = prover.pull(1, 20);
+      await roundTrips();
+      const [task_id] = await submit(1);
+      expect((await pulled).body.leases).toMatchObject([{ task_id }]);
+    });
   });
 
   test("is 204 after the whole waiting time if there is no task", async () => {

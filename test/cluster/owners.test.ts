@@ -5,6 +5,7 @@ import type { EventList } from "../../src/api/events.ts";
 import type { ProblemBody } from "../../src/api/problem.ts";
 import type { BulkDone, List, TaskView } from "../../src/api/tasks.ts";
 import { type Cluster, event, ready, startCluster } from "./harness.ts";
+import { beforeLongPoll } from "./long-polls.ts";
 import { expectProblem } from "./problems.ts";
 import { TestProver } from "./provers.ts";
 
@@ -145,10 +146,9 @@ test("with TENANTS=separate a token is shown what it owns, and the rest is not t
   await as("ben").post("/events", event("OfBen", {}));
 
   const ben = as("ben");
-  const asked_at = Date.now();
-  expectProblem(await ben.json<ProblemBody>(`/api/v1/tasks/${task_id}?wait=20`), 404, "task-not-found");
   // It is not held until the task ends: that would tell that there is one.
-  expect(Date.now() - asked_at).toBeLessThan(10_000);
+  const hidden = await beforeLongPoll(ben, () => ben.json<ProblemBody>(`/api/v1/tasks/${task_id}?wait=20`));
+  expectProblem(hidden, 404, "task-not-found");
   expectProblem(await ben.post<ProblemBody>(`/api/v1/tasks/${task_id}/cancel`, {}), 404, "task-not-found");
   expectProblem(await ben.json<ProblemBody>("/api/v1/workers/pool-1"), 404, "worker-unknown");
   expectProblem(await ben.json<ProblemBody>("/api/v1/operations/o-1"), 404, "operation-not-found");
