@@ -8,7 +8,7 @@ import {
   problemTitle,
 } from "../src/api/problem.ts";
 
-import { openApi, pathOf, problemsOf } from "../src/router/openapi.ts";
+import { documentedPath, openApi, pathOf, problemsOf } from "../src/router/openapi.ts";
 import { READ_PROBLEMS, type Route, tags, WRITE_PROBLEMS } from "../src/router/route.ts";
 import { routes } from "../src/router/routes/index.ts";
 
@@ -184,7 +184,7 @@ function problemsLine({ problems = [] }: Route): string {
 
 function operationSection(document: Document, route: Route): string {
   const path = pathOf(route);
-  const operation = document.paths[path]?.[route.method.toLowerCase()];
+  const operation = document.paths[documentedPath(route)]?.[route.method.toLowerCase()];
   if (operation === undefined) throw new Error(`${route.operationId} is not in the OpenAPI document`);
   const { summary, description, parameters = [], requestBody, responses } = operation;
   const own = parameters.filter((parameter) => parameter.in !== "path");

@@ -7,19 +7,38 @@ import { Problem } from "../../process/problem.ts";
 import type { RegisteredCircuit } from "../../src/api/circuits.ts";
 import { identifier } from "../../src/api/fields.ts";
 import { type Client, ClientError } from "../../src/client/index.ts";
-import { checkDefinition, circuitDefinition, vkHash } from "../../src/proofs/registered/index.ts";
+import { isReservedName } from "../../src/proofs/index.ts";
+import {
+  type CircuitDefinition,
+  checkDefinition,
+  circuitDefinition,
+  immutablePart,
+  vkHash,
+} from "../../src/proofs/registered/index.ts";
 import { orProblem } from "../commands/target.ts";
 import type { NamedPaths } from "../transfers.ts";
-import { unpublished } from "./publish.ts";
+import { requireStore, unpublished } from "./publish.ts";
 import { openSource } from "./source.ts";
 
 export async function describeAll(
+  client: Client,
   paths: NamedPaths,
 ): Promise<Record<string, ReturnType<typeof unpublished>>> {
   const files: Record<string, ReturnType<typeof unpublished>> = {};
-  for (const [name, path] of Object.entries(paths))
+  for (const [name, path] of Object.entries(paths)) {
+    await orProblem(`${path} cannot be uploaded`, requireStore(client));
     files[name] = unpublished(await openSource(path, tmpdir()));
+  }
   return files;
+}
+
+/** Every release refuses this name, after it has checked the token, the form, its verifiers and its file store. */
+const RESERVED = "batch";
+
+async function askCluster(client: Client, definition: unknown): Promise<void> {
+  await client.circuits.put(RESERVED, definition as CircuitDefinition).catch((error: unknown) => {
+    if (!(error instanceof ClientError) || error.code !== "circuit-exists") throw error;
+  });
 }
 
 /** @throws {Problem} for what the cluster would refuse */
@@ -27,6 +46,7 @@ export async function dryRun(client: Client, name: string, body: unknown): Promi
   const what = `Circuit ${name} cannot be registered`;
   const named = identifier.safeParse(name);
   if (!named.success) throw new Problem(`${what}: its name ${named.error.issues[0]?.message}.`);
+  await orProblem(what, askCluster(client, body));
   const { data: definition, error } = circuitDefinition.safeParse(body);
   if (definition === undefined)
     throw new Problem(`${what}: ${error.issues[0]?.path.join(".")}: ${error.issues[0]?.message}.`);
@@ -37,9 +57,17 @@ export async function dryRun(client: Client, name: string, body: unknown): Promi
     if (!(error instanceof ClientError) || error.code !== "circuit-unknown") throw error;
   });
   const known = await orProblem(what, lookup);
-  if (known && (known.source === "built-in" || known.retired || known.vk_hash !== vk_hash))
+  // Only the cluster knows the hash of a file that is named by its id.
+  const isComparable = Object.values(definition.artifacts).every(({ sha256 }) => sha256);
+  const differs = (other: object): boolean =>
+    isComparable && immutablePart(other as CircuitDefinition) !== immutablePart(definition);
+  if (
+    isReservedName(name) ||
+    (known && (known.source === "built-in" || known.retired || known.vk_hash !== vk_hash || differs(known)))
+  )
     throw new Problem(`${what}: its name is taken, so choose another.`);
-  const taken = known ? [`${name} exists with this key, so its signals and files must be the same too.`] : [];
+  const taken =
+    known && !isComparable ? [`${name} exists with this key, so its files must be the same too.`] : [];
   const findings = { binds: [...check.binds], warnings: [...check.warnings, ...taken] };
   return { source: "registered", name, vk_hash, ...definition, ...findings } as RegisteredCircuit;
 }

@@ -4,7 +4,7 @@ import { copyFileSync, mkdirSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { addresses } from "../../process/addresses.ts";
 import { Problem } from "../../process/problem.ts";
-import { ClientError } from "../../src/client/index.ts";
+import { type Client, ClientError } from "../../src/client/index.ts";
 import { requireRunning, runningAt } from "../commands/running.ts";
 import { clientFor, currentToken, explained, type Target, urlOf } from "../commands/target.ts";
 import { extensionField } from "../extensions.ts";
@@ -18,6 +18,14 @@ const NO_STORE: readonly string[] = ["no-file-store", "not-found"];
 /** The entry of a file in a dry run, which uploads nothing. */
 export function unpublished({ sha256, bytes }: Pick<Source, "sha256" | "bytes">) {
   return { url: `https://dry-run.invalid/${sha256}`, sha256, bytes };
+}
+
+/** Fails as an upload would on a cluster without a file store. */
+export async function requireStore(client: Client): Promise<void> {
+  await client.files.list({ limit: 1 }).catch((error: unknown) => {
+    // A cluster with older code stores files, but does not list them.
+    if (!(error instanceof ClientError) || error.code === "no-file-store") throw error;
+  });
 }
 
 interface Published {
@@ -44,7 +52,6 @@ async function place(
   stateRoot: string,
 ): Promise<Published> {
   if (isUrl(given)) return { url: given, sha256, bytes };
-  if (target.dryRun) return unpublished({ sha256, bytes });
   const address = urlOf(target);
   const local =
     address === undefined
@@ -52,9 +59,10 @@ async function place(
       : runningAt(stateRoot, addresses("The address", address));
   // Older pools download without their token, so a local cluster with tokens serves a copy to everyone on this machine.
   if (local === undefined || currentToken() === undefined) {
-    const { files } = clientFor(target, stateRoot);
+    const client = clientFor(target, stateRoot);
     try {
-      const file = await transfer(given, (options) => files.upload(path, { ...options, sha256 }));
+      if (target.dryRun) return await requireStore(client).then(() => unpublished({ sha256, bytes }));
+      const file = await transfer(given, (options) => client.files.upload(path, { ...options, sha256 }));
       return { ...file, ...(local && { url: `${local.router_url}/api/v1/files/${file.file_id}` }) };
     } catch (error) {
       if (!(error instanceof ClientError)) throw error;
@@ -63,6 +71,7 @@ async function place(
       if (local === undefined) throw new Problem(`${failure} Or put the file on a server, and give its URL.`);
     }
   }
+  if (target.dryRun) return unpublished({ sha256, bytes });
   const directory = localFilesDirectory(dirname(local.log_directory));
   mkdirSync(directory, { recursive: true });
   copyFileSync(path, join(directory, sha256));

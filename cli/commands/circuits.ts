@@ -11,6 +11,7 @@ import type {
   RegisteredCircuit,
 } from "../../src/api/circuits.ts";
 import type { CircuitOverview } from "../../src/api/overview.ts";
+import { isVerified } from "../../src/proofs/systems/catalog.ts";
 import { COMMITMENT_HASHES } from "../../src/proofs/systems/gnark/hashes.ts";
 import { TARGET_NAMES } from "../../src/proofs/systems/noir/format.ts";
 import type { Addition } from "../circuits/define.ts";
@@ -93,7 +94,7 @@ async function show(name: string, flags: TargetFlags): Promise<void> {
 }
 
 function describe(
-  { name, vk_hash, signals = [], warnings = [] }: RegisteredCircuit,
+  { name, system, vk_hash, artifacts = {}, signals = [], warnings = [] }: RegisteredCircuit,
   options: CircuitsOptions,
 ): readonly string[] {
   const origins = signals.slice(-SIGNALS_SHOWN_MAX).map(origin);
@@ -105,7 +106,12 @@ function describe(
   const example = options.action === "noir" ? "Prover.toml" : "input.json";
   return [
     ...(tried === undefined ? [] : [`${tried} was proved and verified on this machine.`]),
-    `${name} ${options.dryRun ? "would be" : "is"} registered, with the key ${vk_hash.slice(0, 16)}.`,
+    `${name} ${options.dryRun ? "would be" : "is"} registered, ${isVerified(system) ? `with the key ${vk_hash.slice(0, 16)}` : "as an external circuit"}.`,
+    ...(isVerified(system)
+      ? []
+      : Object.entries(artifacts).map(
+          ([file, { sha256 }]) => `Its file ${file} has the sha256 ${sha256.slice(0, 16)}.`,
+        )),
     ...(origins.length === 0 ? [] : [`Public signals: ${origins.join(", ")}.`]),
     ...(listed === undefined
       ? []
@@ -166,7 +172,8 @@ export async function circuits(stateRoot: string, options: CircuitsOptions): Pro
       const rows = items.map((circuit) => [
         circuit.name,
         sourceOf(circuit),
-        circuit.vk_hash.slice(0, 16),
+        // All external circuits have one `vk_hash`, because they have no key.
+        circuit.source === "built-in" || isVerified(circuit.system) ? circuit.vk_hash.slice(0, 16) : "none",
         workOf(loads.get(circuit.name)),
         circuit.description ?? "",
       ]);
@@ -197,7 +204,7 @@ export async function circuits(stateRoot: string, options: CircuitsOptions): Pro
       const artifacts = options.artifact && {
         ...(definition as CircuitDefinition | null)?.artifacts,
         ...(await (options.dryRun
-          ? describeAll(options.artifact)
+          ? describeAll(client, options.artifact)
           : withExtensions(client, options.artifact, await uploadAll(client, options.artifact)))),
       };
       const more = { ...(artifacts && { artifacts }), ...(options.sealedOnly && { sealed_only: true }) };

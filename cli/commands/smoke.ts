@@ -211,8 +211,16 @@ export async function smoke(options: SmokeOptions): Promise<void> {
   ];
   const terminal = createTerminal(Date.now(), options.json ? () => undefined : console.log);
   const results: { readonly check: string; readonly took_ms: number; readonly found: string }[] = [];
+  const skipped: string[] = [];
   for (const [name, check] of checks) {
-    if (check === file && !(await hasStore(client))) continue;
+    if (check === file && !(await hasStore(client))) {
+      skipped.push(name);
+      terminal.step(
+        name,
+        "skipped: the cluster has no file store, so it takes no uploads and no external circuits",
+      );
+      continue;
+    }
     const began = Date.now();
     try {
       const found = await withProgress(`Step ${name}`, () => check(deployment));
@@ -224,7 +232,8 @@ export async function smoke(options: SmokeOptions): Promise<void> {
       throw new Problem(`${name}: ${error instanceof ClientError ? explained(error) : error.message}`);
     }
   }
-  if (options.json) printJson({ ok: true, url, checks: results, ...(options.thorough && { timings }) });
+  if (options.json)
+    printJson({ ok: true, url, checks: results, skipped, ...(options.thorough && { timings }) });
   else terminal.step("passed", `${results.length} of ${results.length} steps at ${url}`);
 }
 

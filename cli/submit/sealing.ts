@@ -68,7 +68,9 @@ export async function sealingOf(
   }
   for (const [flag, key] of Object.entries({ seal: recipient, "result-to": resultTo ?? recipient }))
     if (!(await isRecipient(key)))
-      throw new UsageProblem(`--${flag} must be a recipient like age1…, as \`troika key\` prints it.`);
+      throw new UsageProblem(
+        `--${flag} must be a recipient like age1…, as \`troika key\` prints it, and no post-quantum, SSH or plugin key.`,
+      );
   if (circuit.source === "built-in")
     throw new UsageProblem(
       `--seal is only for registered circuits: the cluster must read the input of ${name}.`,

@@ -42,7 +42,7 @@ const registeredCircuit = z.looseObject({
         name: z.string(),
         from: z.string().optional(),
         equals: z.string().optional(),
-        count: z.number(),
+        count: z.int(),
       }),
     )
     .optional(),
@@ -52,7 +52,7 @@ const registeredCircuit = z.looseObject({
       z.object({
         url: z.string(),
         sha256: z.string(),
-        bytes: z.number(),
+        bytes: z.int(),
         file_id: z.string().optional(),
         extension: z.string().optional(),
       }),
@@ -61,7 +61,7 @@ const registeredCircuit = z.looseObject({
     .describe("Files that provers download, by name."),
   description: z.string().optional(),
   setup: setup.optional(),
-  max_runtime_ms: z.number().optional(),
+  max_runtime_ms: z.int().optional(),
   sealed_only: z.literal(true).optional().describe("The circuit takes only sealed tasks."),
   binds: z
     .array(z.string())

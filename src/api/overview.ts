@@ -50,7 +50,7 @@ const answeringReplica = z.object({
   fault: z
     .object({
       isolated: z.boolean().describe("The replica cannot communicate with other replicas."),
-      delay_ms: z.number().describe("Delay of each message to another replica."),
+      delay_ms: z.int().describe("Delay of each message to another replica."),
       drop_rate: z.number().describe("Fraction of the messages to other replicas that are lost."),
     })
     .optional()
@@ -132,7 +132,7 @@ export const overview = z
         "Tasks by status. Ended tasks are counted since the cluster was founded. With `TENANTS=separate` only operators see `tasks`, `backlog` and `circuits`.",
       ),
     backlog: z
-      .object({ tasks: count, bytes: z.number().describe("Size of the inputs of these tasks.") })
+      .object({ tasks: count, bytes: z.int().describe("Size of the inputs of these tasks.") })
       .optional()
       .describe("Tasks that have not ended."),
     circuits: z

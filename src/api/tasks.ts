@@ -132,7 +132,7 @@ export const registeredSubmission = z.object({
   input: z
     .record(z.string(), z.unknown())
     .describe(
-      "The inputs of the circuit by name, as the prover receives them. Numbers keep their value, whatever their size; circom circuits take those above 2^53 only as strings. A program can also have a file of up to 1 GB as its input: `{url, sha256, bytes}`.",
+      "The inputs of the circuit by name, as the prover receives them. Numbers keep their value, whatever their size; circom and Noir take those above 2^53 only as strings. A program can also have a file of up to 1 GB as its input: `{url, sha256, bytes}`.",
     ),
   expect: z
     .unknown()
@@ -144,7 +144,7 @@ export const registeredSubmission = z.object({
   sealed: sealed
     .optional()
     .describe(
-      "The whole input, encrypted to the pools. `input` then has only the public inputs, and may be left out. Send it to a path that ends with `/strict`.",
+      "The whole input, encrypted to the pools. `input` then has only public signals, and may be left out. Send it to a path that ends with `/strict`.",
     ),
 });
 
@@ -166,8 +166,8 @@ export type BatchItem = z.input<typeof batchItem>;
 export const batchRequest = z.object({ items: z.array(batchItem).min(1).max(BATCH_ITEMS_MAX) });
 
 const batchResult = z.union([
-  z.object({ index: z.number(), status: z.union([taskStatus, z.literal("cached")]), task_id: z.uuid() }),
-  z.object({ index: z.number(), problem: z.record(z.string(), z.unknown()) }),
+  z.object({ index: z.int(), status: z.union([taskStatus, z.literal("cached")]), task_id: z.uuid() }),
+  z.object({ index: z.int(), problem: z.record(z.string(), z.unknown()) }),
 ]);
 export const batchSubmitted = z.object({ items: z.array(batchResult), warnings, request_id: z.string() });
 export interface BatchSubmitted {
@@ -225,13 +225,13 @@ export const bulkDone = z.object({
   success: z.literal(true),
   action: z.enum(["cancel", "retry", "delete"]),
   dry_run: z.boolean(),
-  matched: z.number().describe("Number of matching tasks that this token may change."),
-  changed: z.number(),
+  matched: z.int().describe("Number of matching tasks that this token may change."),
+  changed: z.int(),
   skipped: z
-    .number()
+    .int()
     .describe("Matching tasks that belong to other tokens, or whose status changed during the request."),
   remaining: z
-    .number()
+    .int()
     .describe("Matching tasks beyond the limit of one request. Repeat the request to change them."),
   next_cursor: z
     .string()
@@ -278,11 +278,11 @@ export const taskView = z.object({
     .string()
     .optional()
     .describe("Name of the token that submitted the task. Only for operators and backups."),
-  priority: z.number(),
-  max_attempts: z.number(),
-  attempts_spent: z.number(),
+  priority: z.int().min(-100).max(100),
+  max_attempts: z.int().min(1).max(100),
+  attempts_spent: z.int(),
   losses: z
-    .number()
+    .int()
     .describe("Attempts that ended because the worker was lost. They do not count as failed attempts."),
   progress: z
     .number()
@@ -290,7 +290,7 @@ export const taskView = z.object({
     .describe(
       "Progress of the current attempt from 0 to 1, if the worker reports it. Only the leader knows it.",
     ),
-  max_runtime_ms: z.number().optional(),
+  max_runtime_ms: z.int().optional(),
   not_before: time.optional().describe("The task is not assigned before this time."),
   deadline: time.optional().describe("If the task has no proof by this time, it expires."),
   tags: z.array(z.string()).optional(),

@@ -130,7 +130,7 @@ const leaseOffer = z
       .string()
       .optional()
       .describe("For a worker that prefetches: start this task before that lease and all later ones."),
-    max_runtime_ms: z.number().optional(),
+    max_runtime_ms: z.int().optional(),
   })
   .meta({ id: "LeaseOffer" });
 export type LeaseOffer = z.output<typeof leaseOffer>;
@@ -217,7 +217,7 @@ export const heartbeatAnswer = z.object({
           "`cancel`: the task can use no result. `lost`: stop proving, but deliver a result that is finished. Go on proving if a `lost` comes with another `founding_id` than the last `continue` for this lease.",
         ),
       expires_at: time.optional(),
-      max_runtime_ms: z.number().optional().describe("The current time limit. A circuit's can change."),
+      max_runtime_ms: z.int().optional().describe("The current time limit. A circuit's can change."),
     }),
   ),
   missing: z
@@ -360,7 +360,7 @@ export const workerView = z
         `\`suspect\`: no heartbeat for one lease period. \`dead\`: no heartbeat for ${LEASE_PERIODS_UNTIL_DEAD} lease periods, so its leases were released.`,
       ),
     draining: z.boolean(),
-    max_concurrent_tasks: z.number(),
+    max_concurrent_tasks: z.int(),
     circuits: z.array(z.string()),
     labels: z
       .record(z.string(), z.string())
@@ -395,7 +395,7 @@ export const workerView = z
       .describe(
         "The worker fails task after task. Until the time `until`, it gets no task that has failed twice.",
       ),
-    prefetch: z.number().optional().describe("The part of `max_concurrent_tasks` that does not prove."),
+    prefetch: z.int().optional().describe("The part of `max_concurrent_tasks` that does not prove."),
     problems: z.array(problem).optional().describe("Why the machine takes no tasks, or none of a circuit."),
   } satisfies SchemasOf<shown.WorkerView, "v" | "leases_granted" | "leases_completed" | "leases_failed">)
   .meta({ id: "Worker" });

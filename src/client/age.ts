@@ -17,24 +17,43 @@ export async function newIdentity(): Promise<{ readonly identity: string; readon
   return { identity, recipient: await identityToRecipient(identity) };
 }
 
+/** Identities of age that cannot open a sealed task, which is always encrypted to an X25519 key. */
+const OTHER_KINDS = [
+  [/^AGE-SECRET-KEY-PQ-1/, "a post-quantum key"],
+  [/^AGE-PLUGIN-/, "the identity of a plugin"],
+  [/^-----BEGIN [A-Z ]*PRIVATE KEY-----/, "an SSH key"],
+] as const;
+const X25519_ONLY = "Troika uses only X25519 keys, as `troika key` and `age-keygen` without -pq make them";
+
 /**
  * Reads the content of a file of `troika key` or `age-keygen`, or of several that were joined.
+ * @param onSkipped is told of each key of another kind, with a text that continues the name of the file
  * @throws {SyntaxError} whose message continues the name of the file, and quotes nothing of it
  */
-export async function parseIdentities(content: string | Uint8Array): Promise<Identities> {
+export async function parseIdentities(
+  content: string | Uint8Array,
+  onSkipped?: (text: string) => void,
+): Promise<Identities> {
   const { identityToRecipient } = await library();
   const text = typeof content === "string" ? content : decodeText(content);
   const identities = new Map<string, string>();
+  const skipped: string[] = [];
+  let in_ssh_key = false;
   for (const [index, spaced] of text.split(/\r\n?|\n/).entries()) {
     const line = spaced.trim();
-    if (line === "" || line.startsWith("#")) continue;
+    const [, kind] = OTHER_KINDS.find(([pattern]) => pattern.test(line)) ?? [];
+    if (kind !== undefined) skipped.push(`has ${kind} in line ${index + 1}, and ${X25519_ONLY}`);
+    const isIgnored = in_ssh_key || kind !== undefined || line === "" || line.startsWith("#");
+    if (line.startsWith("-----")) in_ssh_key = kind !== undefined;
+    if (isIgnored) continue;
     const isKey = line.startsWith("AGE-SECRET-KEY-1");
     const recipient = isKey ? await identityToRecipient(line).catch(() => undefined) : undefined;
     if (recipient === undefined)
       throw new SyntaxError(`has no secret key like AGE-SECRET-KEY-1… in line ${index + 1}`);
     identities.set(recipient, line);
   }
-  if (identities.size === 0) throw new SyntaxError("has no secret key");
+  if (identities.size === 0) throw new SyntaxError(skipped[0] ?? "has no secret key");
+  for (const text of skipped) onSkipped?.(text);
   return identities;
 }
 

@@ -33,3 +33,8 @@ const withNoop = byName([...circuits.values(), noop]);
 export function circuitsOf({ bench }: { readonly bench: boolean }): ReadonlyMap<string, Circuit> {
   return bench ? withNoop : circuits;
 }
+
+/** No circuit can be registered under the name of a built-in one, or under one that is a route below `/api/v1/tasks`. */
+export function isReservedName(name: string): boolean {
+  return circuitsOf({ bench: true }).has(name) || name === "batch" || name === "bulk";
+}

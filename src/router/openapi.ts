@@ -2,6 +2,7 @@
 import { z } from "zod";
 import { problemSchema } from "../api/fields.ts";
 import { type ProblemCode, problemStatus, problemTitle } from "../api/problem.ts";
+import { optionsWith } from "../api/task-options.ts";
 import { VERSION } from "../config/version.ts";
 import { type ResponseDeclaration, type Route, responseHeaders, tags } from "./route.ts";
 
@@ -31,6 +32,10 @@ class Components {
         if (jsonSchema.additionalProperties === false) delete jsonSchema.additionalProperties;
         if (jsonSchema.format === "date-time" || jsonSchema.type !== "string") delete jsonSchema.pattern;
         delete jsonSchema.id;
+        // zod requires the keys of a record without describing them, and generators then make no fields of them.
+        const { required, properties, additionalProperties: value } = jsonSchema;
+        if (required && !properties && value)
+          jsonSchema.properties = Object.fromEntries(required.map((name) => [name, value]));
       },
     }) as Json & { readonly $defs?: Readonly<Record<string, Json>> };
     for (const [name, definition] of Object.entries($defs ?? {}))
@@ -243,8 +248,8 @@ Errors have the content type \`application/problem+json\` and a field \`code\`. 
 effect; repeat it with the same id or the same \`Idempotency-Key\`.
 
 Unknown fields and query parameters are ignored, and an answer that has a \`request_id\` lists them in \`warnings\`. They are refused
-with 400 where that would change the result: in a circuit's definition, a file and a bulk filter, and as near misses of \`files\`,
-\`input\`, \`leaf_index\`, \`expect\`, \`dry_run\` and \`expected_count\`.
+with 400 where that would change the result: in a circuit's definition, a file and a bulk filter, and as near misses of
+${[...optionsWith("decides_result"), "leaf_index", "dry_run"].map((name) => `\`${name}\``).join(", ")} and \`expected_count\`.
 
 In a request, \`null\` in an optional field means that it is absent, and \`null\` for a list that it is empty. A bulk request refuses
 \`null\`. In the \`input\` of a registered circuit, it is a value.
@@ -256,11 +261,19 @@ export function pathOf({ path }: Route): string {
   return path.replaceAll(/:(\w+)/g, "{$1}");
 }
 
+/**
+ * OpenAPI takes two paths that differ only in the name of a parameter for one. Renaming a parameter would break clients that are
+ * generated from the document, so the path of `submitTask` ends with a slash there, which the router ignores on every path.
+ */
+export function documentedPath(route: Route): string {
+  return route.operationId === "submitTask" ? `${pathOf(route)}/` : pathOf(route);
+}
+
 export function openApi(routes: readonly Route[]): Json {
   const components = new Components();
   const paths: Record<string, Json> = {};
   for (const route of routes) {
-    const path = pathOf(route);
+    const path = documentedPath(route);
     paths[path] = { ...paths[path], [route.method.toLowerCase()]: operation(components, route) };
   }
   const used = new Set(routes.map(({ tag }) => tag));

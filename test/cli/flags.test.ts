@@ -106,6 +106,23 @@ test("a dry run shows a mistake and leaves the name free, and a test then adds t
   expect(await output("circuits", "show", "preimage")).toMatch(/^example +\{"preimage":/m);
 });
 
+test("an external circuit is announced with its files, and a dry run knows whether its name is free", async () => {
+  const add = (name: string, file: string, ...more: readonly string[]) =>
+    output("circuits", "add", name, "--external", "--artifact", `program=${file}`, ...more);
+  expect(await add("outside", sym)).toMatch(
+    /^outside is registered, as an external circuit\.\nIts file program has the sha256 \w{16}\./,
+  );
+  expect(await output("circuits")).toMatch(/^outside +registered +none/m);
+  expect(await add("outside", sym, "--dry-run")).toContain("would be registered");
+  for (const name of ["outside", "bulk", "noop"])
+    await expect(add(name, wasm, "--dry-run")).rejects.toThrow("its name is taken");
+  await expect(run("circuits", "show", "batch")).rejects.toThrow("there is no circuit batch");
+});
+
+test("a built-in circuit cannot be removed, and the command says why", async () => {
+  await expect(run("circuits", "remove", "merkle")).rejects.toThrow(/merkle is built in.*pause it/);
+});
+
 test("submit --out saves the proof, an option beside a bare input gets a warning, and proof prints calldata", async () => {
   const out = join(cluster.directory, "my proof");
   const submitting = run("submit", "mul", '{"p":2,"s":3,"max_attempts":1}', "--out", out);

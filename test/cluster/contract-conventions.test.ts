@@ -286,7 +286,7 @@ describe("GET /openapi.json and GET /docs", () => {
     const first = await cluster.fetch("/openapi.json");
     expect([first.status, first.headers.get("content-type")]).toEqual([200, "application/json"]);
     const { openapi, paths } = (await first.json()) as { openapi: string; paths: Record<string, unknown> };
-    expect([openapi, Object.keys(paths).includes("/api/v1/tasks/{circuit}")]).toEqual(["3.1.0", true]);
+    expect([openapi, Object.keys(paths).includes("/api/v1/tasks/{task_id}")]).toEqual(["3.1.0", true]);
     const etag = first.headers.get("etag") ?? "";
     for (const known of [etag, `W/${etag}`, `"other", ${etag}`]) {
       const again = await cluster.fetch("/openapi.json", { headers: { "if-none-match": known } });

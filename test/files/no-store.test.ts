@@ -24,6 +24,28 @@ test("without a store, whatever needs one names the missing setting", async () =
   await expect(client.circuits.put("stark", { system: "external" })).rejects.toMatchObject(refusal);
 });
 
+test("a dry run of circuits add is refused as the real command is", async () => {
+  const { wasm, zkey, sym } = circuitFiles("mul");
+  for (const flags of [
+    ["--external"],
+    ["--external", "--artifact", `names=${sym}`],
+    ["--wasm", wasm, "--zkey", zkey, "--sym", sym],
+  ]) {
+    const add = (...more: readonly string[]) =>
+      troika("circuits", "add", "tried", ...flags, ...more, "--url", plain.url).catch(
+        ({ message }) => message.replace(/request [\w-]+/, ""),
+      );
+    expect(await add("--dry-run")).toEqual(await add());
+    expect(await add()).toContain("S3_URL");
+  }
+});
+
+test("smoke says that it has not tested a store", async () => {
+  expect((await troika("smoke", plain.url, "--no-proof")).output).toMatch(
+    /file +skipped: the cluster has no file store/,
+  );
+});
+
 test("circuits add asks for URLs, unless the cluster is a local one, which gets copies to serve", async () => {
   const { wasm, zkey, sym } = circuitFiles("mul");
   const root = join(plain.directory, "state");

@@ -61,7 +61,9 @@ export function incompatibilities(before: Document, after: Document): readonly s
         union.map((variant) => schemas(a, variant, side, at)).toSorted((x, y) => x.length - y.length)[0] ?? []
       );
     const found: string[] = [];
-    const types = listOf(b.type);
+    // A client that reads numbers also reads integers.
+    const narrowed = side === "response" && listOf(a.type).includes("number");
+    const types = listOf(b.type).map((type) => (narrowed && type === "integer" ? "number" : type));
     for (const type of listOf(a.type)) if (!types.includes(type)) found.push(`${at}: no longer ${type}`);
     if (side === "response" && a.type !== undefined)
       for (const type of types) if (!listOf(a.type).includes(type)) found.push(`${at}: can be ${type}`);
@@ -126,7 +128,8 @@ export function incompatibilities(before: Document, after: Document): readonly s
   return Object.entries(before.paths).flatMap(([path, methods]) =>
     Object.entries(methods).flatMap(([method, operation]) => {
       const at = `${method.toUpperCase()} ${path}`;
-      const now = after.paths[path]?.[method];
+      // The router ignores a slash at the end of a path.
+      const now = after.paths[path]?.[method] ?? after.paths[`${path}/`]?.[method];
       return now === undefined ? [`${at}: is gone`] : operations(fieldsOf(operation), fieldsOf(now), at);
     }),
   );

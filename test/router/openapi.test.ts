@@ -1,6 +1,6 @@
 /** The description of the contract: it validates, and no route is missing from it. */
 import { readFile } from "node:fs/promises";
-import { Validator } from "@seriousme/openapi-schema-validator";
+import { createConfig, lintFromString } from "@redocly/openapi-core";
 import { describe, expect, it } from "vitest";
 import { apiPage } from "../../scripts/make-api.ts";
 import { openApi } from "../../src/router/openapi.ts";
@@ -15,17 +15,41 @@ interface Document {
 const text = JSON.stringify(openApi(routes));
 const document = JSON.parse(text) as Document;
 
+/** The rules of the specification, and those that generators need beyond it. */
+async function lint(source: string): Promise<readonly string[]> {
+  const rules = {
+    "no-ambiguous-paths": "error",
+    "no-required-schema-properties-undefined": "error",
+  } as const;
+  const problems = await lintFromString({ source, config: await createConfig({ extends: ["spec"], rules }) });
+  return problems.map(({ ruleId, message }) => `${ruleId}: ${message}`);
+}
+
 describe("the OpenAPI document", () => {
   it("is valid OpenAPI 3.1", async () => {
-    const validator = new Validator();
-    const { valid, errors } = await validator.validate(JSON.parse(text));
-    expect(errors).toBeUndefined();
-    expect([valid, validator.version]).toEqual([true, "3.1"]);
+    expect(await lint(text)).toEqual([]);
+  });
+
+  it("would be invalid with two paths that differ only in the name of a parameter", async () => {
+    expect(
+      await lint(text.replace('"/api/v1/tasks/{circuit}/":', '"/api/v1/tasks/{circuit}":')),
+    ).toContainEqual(expect.stringContaining("no-identical-paths"));
+  });
+
+  it("does not answer with a float for a field that a request has as an integer", () => {
+    const typed = (type: string, isRequest: boolean): readonly string[] =>
+      Object.entries(document.components.schemas)
+        .filter(([name]) => /Request$|^NewTask$/.test(name) === isRequest)
+        .flatMap(([, schema]) => [...JSON.stringify(schema).matchAll(/"(\w+)":\{[^{}]*?"type":"(\w+)"/g)])
+        .flatMap(([, field = "", found]) => (found === type ? [field] : []));
+    const integers = typed("integer", true);
+    expect(integers).toContain("priority");
+    expect(typed("number", false).filter((field) => integers.includes(field))).toEqual([]);
   });
 
   it("has every route with a unique name", () => {
     const described = Object.entries(document.paths).flatMap(([path, methods]) =>
-      Object.keys(methods).map((method) => `${method.toUpperCase()} ${path}`),
+      Object.keys(methods).map((method) => `${method.toUpperCase()} ${path.replace(/(.)\/$/, "$1")}`),
     );
     const table = routes.map(({ method, path }) => `${method} ${path.replaceAll(/:(\w+)/g, "{$1}")}`);
     expect(described.toSorted()).toEqual([...new Set(table)].toSorted());

@@ -24,7 +24,7 @@ export async function witnessOf(job: ThreadJob): Promise<Witness> {
   try {
     const witness =
       task_files?.witness === undefined
-        ? witnessIn(await calculate(job, await signalsOf(job)), expected.length)
+        ? witnessIn(await calculate(job), expected.length)
         : await readWitness(task_files.witness, expected.length).catch((error: unknown) => {
             throw error instanceof BadFile ? new InvalidField("files.witness", error.message) : error;
           });
@@ -44,7 +44,16 @@ async function signalsOf(job: ThreadJob): Promise<SignalValues> {
   return joinedSignals(inline, await readInputFile(path));
 }
 
-async function calculate({ circuit, files }: ThreadJob, signals: SignalValues): Promise<Uint8Array> {
+/** A field such as `id` is no number either, but its fault is that the circuit has no such signal. */
+function asUnknownSignal(error: unknown, calculator: Calculator | undefined): unknown {
+  if (!(error instanceof InvalidField) || calculator === undefined) return error;
+  const [, name] = /^(?:files\.)?input\.(.+)/s.exec(error.field) ?? [];
+  if (name === undefined || calculator.locator(0)(name) !== undefined) return error;
+  return new InvalidField(error.field, "is not an input of the circuit");
+}
+
+async function calculate(job: ThreadJob): Promise<Uint8Array> {
+  const { circuit, files } = job;
   const { wasm } = files ?? builtInFiles(circuit);
   let kept = calculators.get(wasm);
   calculators.delete(wasm);
@@ -58,7 +67,11 @@ async function calculate({ circuit, files }: ThreadJob, signals: SignalValues): 
     kept = { calculator: await loadCalculator(code), bytes: code.length };
   }
   calculators.set(wasm, kept);
-  return kept.calculator?.calculate(signals) ?? calculateForCircom1(wasm, signals);
+  const { calculator } = kept;
+  const signals = await signalsOf(job).catch((error: unknown) =>
+    Promise.reject(asUnknownSignal(error, calculator)),
+  );
+  return calculator?.calculate(signals) ?? calculateForCircom1(wasm, signals);
 }
 
 async function calculateForCircom1(wasm: string, signals: SignalValues): Promise<Uint8Array> {

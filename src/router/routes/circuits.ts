@@ -16,7 +16,7 @@ import { identifier } from "../../api/fields.ts";
 import { problem } from "../../api/problem.ts";
 import { withoutUndefined } from "../../api/render.ts";
 import { invalid, pathPart, validate } from "../../api/validation.ts";
-import { type Circuit, circuitsOf } from "../../proofs/index.ts";
+import { type Circuit, circuitsOf, isReservedName } from "../../proofs/index.ts";
 import { checkInSteps, circuitDefinition, immutablePart, vkHash } from "../../proofs/registered/index.ts";
 import { isVerified } from "../../proofs/systems/catalog.ts";
 import { systemNamed, systemOf } from "../../proofs/systems/index.ts";
@@ -35,8 +35,6 @@ import { createRoute, READ_HEADERS, READ_PROBLEMS, type Route, WRITE_PROBLEMS } 
 import { propose, readHeaders } from "./requests.ts";
 
 const LIST_LIMIT_DEFAULT = 100;
-/** No circuit may have these names, because `POST /api/v1/tasks/…` has other meanings for them. */
-const RESERVED_NAMES: ReadonlySet<string> = new Set(["batch", "bulk"]);
 
 function renderBuiltIn(circuit: Circuit): BuiltInCircuit {
   const { name, circuit_type, description, vk_hash, setup, signals, input } = circuit;
@@ -170,7 +168,8 @@ export const circuitRoutes: readonly Route[] = [
       const whole = await definitionWithFiles(context, body);
       if (!whole.ok) return whole.problem;
       const definition = whole.value;
-      if (circuitsOf({ bench: true }).has(name) || RESERVED_NAMES.has(name))
+      // `circuits add --dry-run` sends a reserved name, so every check that depends on this deployment must come before.
+      if (isReservedName(name))
         return problem(
           "circuit-exists",
           `the name ${name} has a meaning in Troika itself: choose another name`,
@@ -213,6 +212,11 @@ export const circuitRoutes: readonly Route[] = [
     handle: async (context, { params }) => {
       const valid = validate(identifier, params.circuit, pathPart("circuit"));
       if (!valid.ok) return valid.problem;
+      if (circuitsOf(context.configuration).has(valid.value))
+        return problem(
+          "circuit-unknown",
+          `${valid.value} is built in, and only registered circuits can be retired: pause it instead`,
+        );
       const retired = await propose(context, { type: "retire-circuit", name: valid.value }, "done");
       return retired.ok ? NO_CONTENT : retired.problem;
     },

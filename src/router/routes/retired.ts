@@ -10,7 +10,7 @@ import { createRoute, type Route } from "../route.ts";
 const erasedCluster = z.object({
   cluster_id: z.string(),
   erased: z
-    .array(z.object({ node_id: z.string(), bytes: z.number() }))
+    .array(z.object({ node_id: z.string(), bytes: z.int() }))
     .describe("The replicas that had data. Empty if there is no such cluster, or it was erased before."),
   request_id: z.string(),
 });

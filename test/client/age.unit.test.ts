@@ -1,0 +1,27 @@
+/** Files of keys as age writes them. */
+import { generateHybridIdentity } from "age-encryption";
+import { expect, test } from "vitest";
+import { newIdentity, parseIdentities } from "../../src/client/age.ts";
+
+const { identity, recipient } = await newIdentity();
+const pem = (kind: string) =>
+  ["BEGIN", "END"].map((end) => `-----${end} ${kind} PRIVATE KEY-----`).join("\r\nbm8ga2V5\r\n");
+
+test.each([
+  ["a post-quantum key", await generateHybridIdentity()],
+  ["the identity of a plugin", "AGE-PLUGIN-YUBIKEY-1QQQQQQQQQQQQQQQQQQQQQQQQ"],
+  ["an SSH key", pem("OPENSSH")],
+  ["an SSH key", pem("RSA")],
+])("%s is named, and does not spoil the other keys of its file", async (kind, other) => {
+  const skipped: string[] = [];
+  const identities = await parseIdentities(`# keys\n${other}\n${identity}\n`, (text) => skipped.push(text));
+  const named = new RegExp(`^has ${kind} in line 2, and Troika uses only X25519 keys[^1]*$`);
+  expect([[...identities.keys()], skipped]).toEqual([[recipient], [expect.stringMatching(named)]]);
+  await expect(parseIdentities(`\n${other}`)).rejects.toThrow(named);
+});
+
+test("a line that is no key of any kind is still an error", async () => {
+  await expect(parseIdentities(`${pem("RSA")}\n${identity.slice(1)}\n${identity}`)).rejects.toThrow(
+    "in line 4",
+  );
+});
