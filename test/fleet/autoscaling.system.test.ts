@@ -1,0 +1,92 @@
+/**
+ * An autoscaler that reads only `troika_circuit_wanted_slots` starts real pools, as a ScaledJob of KEDA does: as many as the gauge
+ * asks for, less those that still run. It never stops one. KEDA itself does not run here.
+ */
+import { setTimeout as sleep } from "node:timers/promises";
+import { afterAll, beforeAll, expect, test } from "vitest";
+import { type Cluster, ready, startCluster } from "../cluster/harness.ts";
+import { ZKVM_WORKER } from "../proofs/registered/fixtures.ts";
+import { type Machine, PROVE, PROVE_SLOWLY, startFleet, until } from "./fleet.ts";
+
+const POOLS_MAX = 3;
+const PREEMPTED = 2;
+const NOTICE_MS = 2_000;
+const POLL_MS = 200;
+let cluster: Cluster;
+
+beforeAll(async () => {
+  const variables = { LEASE_MS: "2000", SLEEP_AFTER_MS: "500", SCALING_TARGET_MS: "3000" };
+  cluster = await startCluster({ variables }, ZKVM_WORKER);
+  await ready(cluster);
+});
+afterAll(() => cluster.stop());
+
+async function sample(series: string): Promise<number> {
+  const lines = (await (await cluster.fetch("/metrics")).text()).split("\n");
+  const line = lines.find((one) => one.startsWith(series));
+  if (line === undefined) throw new Error(`/metrics has no ${series}`);
+  return Number(line.split(" ").at(-1));
+}
+
+test("a fleet that follows the gauge grows from zero, loses machines at short notice, proves all tasks and ends", async (context) => {
+  const fleet = await startFleet({ url: cluster.url }, context);
+  const wanted = () => sample(`troika_circuit_wanted_slots{circuit="${fleet.circuit}"}`);
+  const machines: Machine[] = [];
+  const running = () => machines.filter(({ runs }) => runs).length;
+  const preemptions: Promise<void>[] = [];
+  let largest = 0;
+
+  async function preempt(machine: Machine): Promise<void> {
+    await until("the cluster knows that the machine proves", async () => {
+      const attempts = await Promise.all(task_ids.map((task_id) => fleet.client.tasks.attempts(task_id)));
+      const own = attempts
+        .flatMap(({ items }) => items)
+        .filter(({ worker_id }) => worker_id.startsWith(`${machine.env.WORKER_ID}.`));
+      return own.some(({ proving_at }) => proving_at !== undefined);
+    });
+    void machine.stop("SIGTERM");
+    await machine.logs("draining");
+    await sleep(NOTICE_MS);
+    await machine.stop("SIGKILL");
+  }
+
+  async function scale(): Promise<number> {
+    const slots = await wanted();
+    while (running() < Math.min(slots, POOLS_MAX)) {
+      // The first machines are in the middle of a proof at their notice. The others prove for longer than they may be idle.
+      const is_spot = machines.length < PREEMPTED;
+      const env = {
+        WORKER_ID: `machine-${machines.length}`,
+        IDLE_EXIT_MS: "2000",
+        DRAIN_MS: is_spot ? "600000" : "0",
+      };
+      const machine = await fleet.machine(is_spot ? PROVE_SLOWLY : `sleep 2.5; ${PROVE}`, { env });
+      machines.push(machine.start());
+      if (is_spot) preemptions.push(preempt(machine));
+    }
+    largest = Math.max(largest, running());
+    return slots;
+  }
+
+  expect(await scale()).toBe(0);
+  const task_ids = await Promise.all(Array.from({ length: 6 }, () => fleet.submit({ max_attempts: 1 })));
+  while ((await scale()) > 0 || running() > 0) await sleep(POLL_MS, undefined, { signal: context.signal });
+  await Promise.all(preemptions);
+
+  expect(largest).toBe(POOLS_MAX);
+  const attempts = [];
+  for (const task_id of task_ids) {
+    expect(await fleet.client.tasks.get(task_id)).toMatchObject({ status: "completed", attempts_spent: 0 });
+    attempts.push(...(await fleet.outcomes(task_id)));
+  }
+  expect(attempts.filter((outcome) => outcome === "worker-lost")).toHaveLength(PREEMPTED);
+  for (const { log } of machines.slice(PREEMPTED)) {
+    expect(log).toContain("no work, so the pool ends");
+    expect(log).toMatch(/draining.*held\W+0/);
+  }
+
+  await until("the cluster is idle", async () => (await sample("consensus_asleep")) === 1);
+  expect(await wanted()).toBe(0);
+  expect(await sample(`troika_circuit_slots{circuit="${fleet.circuit}"}`)).toBe(0);
+  expect(await sample("consensus_asleep")).toBe(1);
+}, 120_000);
