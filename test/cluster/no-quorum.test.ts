@@ -17,9 +17,6 @@ import {
 } from "./harness.ts";
 import { submitTask, TestProver, taskOf } from "./provers.ts";
 
-/** The contract's limit of 5 s, plus time for a busy machine. The exact time is tested with a fake clock, in test/router. */
-const DEADLINE_MS = 15_000;
-
 let cluster: Cluster;
 let running: string;
 let stopped: readonly string[];
@@ -81,14 +78,11 @@ describe("with two of three replicas stopped", () => {
     }
   });
 
-  test("writes and linearizable reads are refused within the time limit, and stale reads succeed", async () => {
+  // The time limit of the refusals is tested with a fake clock, in test/router.
+  test("writes and linearizable reads are refused, and stale reads succeed", async () => {
     await unready();
-    const timed = async <Body>(reply: Promise<Reply<Body>>) => {
-      const began = Date.now();
-      return { reply: await reply, ms: Date.now() - began };
-    };
-    const post = (path: string, body: object) => timed(cluster.post<ProblemBody>(path, body));
-    const get = (path: string) => timed(cluster.json<ProblemBody>(path));
+    const post = (path: string, body: object) => cluster.post<ProblemBody>(path, body);
+    const get = (path: string) => cluster.json<ProblemBody>(path);
     const refused = await Promise.all([
       post("/events", event("Refused", {})),
       post(`/replicas/${running}/events`, event("RefusedToo", {})),
@@ -105,11 +99,10 @@ describe("with two of three replicas stopped", () => {
       get(`/replicas/${running}/api/v1/tasks/${kept}`),
       get(`/api/v1/tasks/${kept}?wait=3`),
     ]);
-    for (const { reply, ms } of refused) {
+    for (const reply of refused) {
       expect([reply.status, reply.body.code], reply.text).toEqual([503, "no-leader"]);
       expect(reply.body.retryable).toBe(true);
       expect(reply.headers.get("retry-after")).toMatch(/^[1-9]/);
-      expect(ms).toBeLessThan(DEADLINE_MS);
     }
     expect(refused[0]?.reply.body).toMatchObject({
       success: false,
