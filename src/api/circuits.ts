@@ -80,9 +80,7 @@ export const circuitList = listOf(circuitView)
     limited_to: z
       .array(z.string())
       .optional()
-      .describe(
-        "The token is limited to these patterns. Other circuits are left out, so a page can be empty.",
-      ),
+      .describe("The token is limited to these patterns, and other circuits are left out."),
   })
   .meta({ id: "CircuitList" });
 export type CircuitList = z.output<typeof circuitList>;

@@ -76,6 +76,7 @@ async function prove(circuit: string) {
 
 test("no answer to a limited token names a task, file, worker or event of another circuit", async () => {
   const [open, secret] = await circuitsFor("reads");
+  await circuitsFor("reads-too");
   const input = await upload("ann", "secret input");
   const done = await submit("ann", secret, { files: { input }, tags: ["secret-tag"] });
   const result = await prove(secret);
@@ -93,7 +94,15 @@ test("no answer to a limited token names a task, file, worker or event of anothe
     "SecretEvent",
   ];
   const lists = ["tasks", `tasks?circuit=${secret}`, "tasks?status=pending", "files", "workers", "circuits"]
-    .concat("overview", "cluster", "session", "history", "operations", `tasks/${own}/relatives`)
+    .concat(
+      "circuits?limit=1&cursor=p",
+      "overview",
+      "cluster",
+      "session",
+      "history",
+      "operations",
+      `tasks/${own}/relatives`,
+    )
     .map((path) => `/api/v1/${path}`)
     .concat("/events?include=system", "/events", "/status", "/health", "/metrics");
   const singles = ["", "/attempts", "/proof", "/relatives", "/pipeline", "/result", "?wait=5"]

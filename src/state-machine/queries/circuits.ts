@@ -1,5 +1,6 @@
-/** Registered circuits, as they may be shown to everyone. */
+/** Registered circuits, as they may be shown to every token that has them. */
 
+import { mayUseCircuit } from "../owners.ts";
 import { PageBuilder } from "../page-builder.ts";
 import { type CircuitRecord, signalCount } from "../records.ts";
 import type { State } from "../state/state.ts";
@@ -21,12 +22,12 @@ export function circuitView({ circuits, tasks }: State, name: string): CircuitVi
  */
 export function circuitsPage(
   { circuits }: State,
-  { limit, cursor = "" }: Extract<Query, { readonly type: "circuits" }>,
+  { limit, cursor = "", by }: Extract<Query, { readonly type: "circuits" }>,
 ): Page<CircuitView> {
   const page = new PageBuilder<CircuitView>(limit);
   let signals = 0;
   for (const circuit of circuits.all()) {
-    if (circuit.name <= cursor || circuit.digest === undefined) continue;
+    if (circuit.name <= cursor || circuit.digest === undefined || !mayUseCircuit(circuit.name, by)) continue;
     const stored = circuits.definition(circuit.name) ?? {};
     const { verifying_key: _, ...definition } = stored;
     const full = page.full || signals >= SIGNALS_READ_MAX;

@@ -13,6 +13,14 @@ export const router: readonly Mutation[] = [
     killer: test(ACCESS, "%s accepts only the roles in the list"),
   },
   {
+    id: "limit-not-passed-on",
+    fault: "a token that is limited to circuits reads the tasks of all",
+    file: "src/router/middleware/authentication.ts",
+    before: "{ separate: true }), ...(circuits && { circuits })",
+    after: "{ separate: true }), ...(circuits && {})",
+    killer: test(ACCESS, "%s accepts only the roles in the list"),
+  },
+  {
     id: "any-token-passes",
     fault: "any token is accepted",
     file: "src/router/middleware/authentication.ts",
