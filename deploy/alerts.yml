@@ -99,7 +99,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: Half of the space for operations is used. When it is full, new operations fail
-          runbook: "docs/operations.md, Space for operations"
+          runbook: "docs/events.md, Space for operations"
       - alert: TroikaBacklogBytes
         expr: max(troika_backlog_bytes) > 0.8 * max(troika_backlog_bytes_max)
         for: 5m

@@ -185,7 +185,7 @@ function clockWarnings({ wrong, log_ahead_ms }: LogClock): readonly string[] {
   if (log_ahead_ms < LOG_AHEAD_MS_MIN) return warnings;
   return [
     ...warnings,
-    `the log's time is ${rounded(log_ahead_ms)} ahead of the clocks: nearer deadlines expire at once, and delays and leases take twice as long, for another ${rounded(2 * log_ahead_ms)}; see "A wrong clock" in docs/operations.md`,
+    `the log's time is ${rounded(log_ahead_ms)} ahead of the clocks: nearer deadlines expire at once, and delays and leases take twice as long, for another ${rounded(2 * log_ahead_ms)}; see "A wrong clock" in docs/troubleshooting.md`,
   ];
 }
 
