@@ -410,7 +410,7 @@ export function createJobRunner(options: JobRunnerOptions): JobRunner {
         track(giveBack(delivery, lease));
         continue;
       }
-      job.keeps_slot = lease.ahead_of !== undefined && in_slot.size < threads();
+      job.keeps_slot ||= lease.ahead_of !== undefined && in_slot.size < threads();
       log("assigned", { task_id, lease_id, attempt });
       const kept = spool?.kept.get(task_id);
       spool?.kept.delete(task_id);
@@ -461,7 +461,8 @@ export function createJobRunner(options: JobRunnerOptions): JobRunner {
         const newer = missing.find((id) => id.startsWith(`${task_id}.`) && !jobs.knows(id));
         if (newer !== undefined && jobs.continueUnder({ ...job.lease, lease_id: newer })) continue;
         log("told to stop", { task_id, lease_id, directive });
-        if (job.state === "starting" && directive === "lost") jobs.refused();
+        if (job.state === "starting" && directive === "lost")
+          jobs.refused(jobs.all.find(({ lease }) => !listed.has(lease.lease_id)));
         stop(job);
       }
       jobs.wake();

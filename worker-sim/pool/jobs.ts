@@ -28,7 +28,7 @@ export interface Job {
   /** Its result is safe in the spool and the cluster knows that, so it takes no place. */
   placeless?: boolean;
   /** It is urgent and has found a slot free, so no later task takes that slot during its downloads. */
-  keeps_slot?: boolean;
+  keeps_slot: boolean;
   /** The time that its downloads took. */
   fetch_ms?: number;
   /** When the proof began, by `performance.now()`. */
@@ -93,6 +93,7 @@ export class Jobs {
       received_at: performance.now(),
       founding_id: this.founding_id,
       state: "fetching",
+      keeps_slot: this.#awaits_lease !== undefined,
       abort: new AbortController(),
       cancel: new AbortController(),
     };
@@ -105,10 +106,14 @@ export class Jobs {
     return job;
   }
 
-  /** The cluster has refused a start, probably for a more urgent task. Its slot stays free for a moment, until a lease comes. */
-  refused(): void {
-    clearTimeout(this.#awaits_lease);
-    this.#awaits_lease = setTimeout(() => this.#stopAwaiting(), FRESH_MS).unref();
+  /**
+   * The cluster has refused a start, probably for a more urgent task. The slot is kept for the next lease, if that comes soon.
+   * @param arrived a job whose lease has come since the pool asked
+   */
+  refused(arrived: Job | undefined): void {
+    this.#stopAwaiting();
+    if (arrived !== undefined) arrived.keeps_slot = true;
+    else this.#awaits_lease = setTimeout(() => this.#stopAwaiting(), FRESH_MS).unref();
   }
 
   #stopAwaiting(): void {

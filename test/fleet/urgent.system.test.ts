@@ -1,0 +1,98 @@
+/** Real pools that prefetch, and urgent tasks. test/state-machine/urgency.test.ts has the rules. */
+import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { afterAll, beforeAll, describe, expect, type TestContext, test } from "vitest";
+import { runPool } from "../../worker-sim/pool/library.ts";
+import { type Cluster, eventually, ready, startCluster } from "../cluster/harness.ts";
+import { openWorkshop, type RunningPool, script } from "./workshop.ts";
+
+/** Proves until there is the file `all`. */
+const PROVE = script(
+  'echo $TROIKA_TASK_ID >> ~/starts; until [ -e ~/all ]; do sleep 0.02; done; echo $TROIKA_TASK_ID > "$0"',
+);
+
+let cluster: Cluster;
+beforeAll(async () => {
+  cluster = await startCluster();
+  await ready(cluster);
+});
+afterAll(() => cluster.stop());
+
+async function open(context: TestContext) {
+  const shop = await openWorkshop(cluster.url);
+  context.onTestFinished(shop.close);
+  const name = await shop.circuit();
+  async function submit(count: number, body: object = {}): Promise<string[]> {
+    const task_ids: string[] = [];
+    while (task_ids.length < count) task_ids.push(await shop.submit(name, body));
+    return task_ids;
+  }
+  const prefetched = (task_id = "") =>
+    eventually(`${task_id} is prefetched`, async () => {
+      const { waiting } = await shop.client.tasks.get(task_id);
+      return waiting?.for === "slot";
+    });
+  return { ...shop, name, submit, prefetched };
+}
+
+const started = (pool: RunningPool, count: number) =>
+  eventually(`${count} proofs have begun`, async () => pool.lines("starts").length >= count);
+
+describe.concurrent("a free slot gets the best task that has not begun", () => {
+  test("from behind the long proof of another pool", async (context) => {
+    const shop = await open(context);
+    const pools = [await shop.pool({ [shop.name]: PROVE }), await shop.pool({ [shop.name]: PROVE })];
+    await shop.submit(2);
+    for (const pool of pools) await started(pool, 1);
+    const [urgent = ""] = await shop.submit(1, {
+      priority: 100,
+      files: { trace: shop.file("x".repeat(5e6)) },
+    });
+    await shop.prefetched(urgent);
+    const [next] = await shop.submit(3, { priority: -100 });
+    await shop.prefetched(next);
+    for (const pool of pools.filter(({ log }) => !log.join().includes(urgent))) pool.touch("all");
+    const [quick] = await eventually("the next proof has begun", async () => {
+      const further = pools.filter((pool) => pool.lines("starts").length > 1);
+      return further.length > 0 && further;
+    });
+    expect(quick?.lines("starts")[1]).toBe(urgent);
+  });
+
+  test("from the queue, although the pool has prefetched six", async (context) => {
+    const shop = await open(context);
+    const artifacts_dir = mkdtempSync(join(tmpdir(), "troika-urgent-"));
+    const [over, first_ends] = [new AbortController(), Promise.withResolvers<void>()];
+    const starts: string[] = [];
+    const task_ids = await shop.submit(7, { files: { trace: shop.file() } });
+    const pool = runPool({
+      url: cluster.url,
+      prefetch: 6,
+      artifacts_dir,
+      signal: over.signal,
+      log() {},
+      circuits: {
+        async [shop.name]({ task_id, output = "" }) {
+          starts.push(task_id);
+          await first_ends.promise;
+          writeFileSync(output, task_id);
+        },
+      },
+    });
+    context.onTestFinished(async () => {
+      first_ends.resolve();
+      over.abort();
+      await pool;
+      rmSync(artifacts_dir, { recursive: true });
+    });
+    await eventually("a proof has begun", async () => starts.length > 0);
+    for (const task_id of task_ids) if (task_id !== starts[0]) await shop.prefetched(task_id);
+    const [urgent = ""] = await shop.submit(1, { priority: 100, files: { trace: shop.file() } });
+    first_ends.resolve();
+    await eventually("all have begun", async () => starts.length === 8);
+    expect(starts.indexOf(urgent)).toBe(1);
+    // Only the task that has made room is downloaded twice.
+    expect(shop.bucket.requests).toHaveLength(9);
+  });
+});
