@@ -125,6 +125,29 @@ function checkDemand(machine: Machine, now: number): void {
   expect(machine.coordinator.demand(now)).toEqual(expected);
 }
 
+/** With a target of 1 ms, every task that more machines could prove wants a whole slot. */
+function checkWantedSlots(machine: Machine, now: number): void {
+  const { coordinator } = machine;
+  const online = [...coordinator.workerRecords()].filter(
+    ({ state, draining }) => state !== "dead" && !draining,
+  );
+  const workloads = coordinator.workloads(now, 1);
+  for (const { name, paused, provers } of coordinator.counts.circuits) {
+    const tasks = all(machine).filter(({ circuit }) => circuit === name);
+    const leased = tasks.filter(holds);
+    const due = tasks.filter(
+      ({ status, not_before = 0 }) =>
+        !paused && ["pending", "scheduled"].includes(status) && not_before <= now,
+    );
+    const workers = provers === 0 ? [{ circuits: [name], labels: {} }] : online;
+    const promising = due.filter((task) => !isDoubted(task) && workers.some((one) => canTake(one, task)));
+    const wanted = workloads.get(name)?.wanted_slots ?? 0;
+    if (leased.length === 0) expect(wanted).toBe(promising.length + Number(due.length > promising.length));
+    else expect(wanted).toBeGreaterThanOrEqual(Math.max(1, promising.length));
+    expect(wanted).toBeLessThanOrEqual(due.length + leased.length);
+  }
+}
+
 function rank({ created_at, failing, priority }: TaskRecord): number {
   return (failing?.queued_at ?? created_at) - priority * PRIORITY_STEP_MS;
 }
@@ -256,6 +279,7 @@ test("no worker ever exceeds its capacity, attempts add up, and ended tasks do n
         checkWorkers(machine);
         checkIndexes(machine);
         checkDemand(machine, machine.coordinator.time + 500 * step.pause);
+        checkWantedSlots(machine, machine.coordinator.time + 500 * step.pause);
       }
       expect(new Set(all(machine).map(({ task_id }) => task_id))).toEqual(submitted);
     }),
