@@ -58,7 +58,7 @@ const tokenEntry = z
     name: z.string().regex(TOKEN_NAME),
     role: z.enum(ROLES).exclude(["backup"]),
     backup: z.literal(true).exactOptional(),
-    circuits: z.array(z.string().regex(CIRCUIT_PATTERN)).min(1).max(PATTERNS_MAX).exactOptional(),
+    circuits: z.array(z.string().regex(CIRCUIT_PATTERN)).min(1).max(PATTERNS_MAX).readonly().exactOptional(),
     sha256: z
       .string()
       .regex(/^[0-9a-fA-F]{64}$/)

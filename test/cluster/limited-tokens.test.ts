@@ -14,7 +14,7 @@ import { createPoolGroup } from "../../worker-sim/pool/pool-group.ts";
 import { troika } from "../cli/in-process.ts";
 import { bytesOf, hashOfStored } from "../files/support.ts";
 import { entryOf } from "../support/tokens.ts";
-import { type Cluster, event, ready, startCluster } from "./harness.ts";
+import { type Cluster, ready, startCluster } from "./harness.ts";
 
 const MINE = ["open-*"];
 const TROIKA_TOKENS = JSON.stringify([
@@ -82,7 +82,7 @@ test("no answer to a limited token names a task, file, worker or event of anothe
   const result = await prove(secret);
   const waiting = await submit("bob", secret);
   const own = await submit("ann-limited", open);
-  await as("bob").events.append(event("SecretEvent", {}).event);
+  await as("bob").events.append({ Critical: { SecretEvent: {} } });
   const hidden = [
     secret,
     done,
@@ -152,7 +152,8 @@ test("a limited submitter cannot submit to, change or build on another circuit",
   const input = await upload("ann", "another input");
   const items = [{ circuit: secret, input: { n: 1 }, files: { input }, tags: ["writes"] }];
   const key = { idempotency_key: "first" };
-  const parent = String((await as("ann").tasks.batch(items, key)).items[0]?.task_id);
+  const [first] = (await as("ann").tasks.batch(items, key)).items;
+  const parent = first && "task_id" in first ? first.task_id : "";
   const child = await submit("ann", open, { after: { parent }, tags: ["writes"] });
   const { tasks, files } = as("ann-limited");
 
