@@ -189,7 +189,7 @@ export const heartbeat = z.object({
           .enum(LEASE_PHASES)
           .optional()
           .describe(
-            "With the capability `phases`. `fetching`: a slot is free, and the files are on their way. `waiting`: other proofs take all slots, so the cluster may give the task to an idle worker. `proving`: the time limit runs. `delivering`: the result is on its way, and takes no slot.",
+            "With the capability `phases`. `fetching`: a slot is free, and the files are on their way. `waiting`: other proofs take all slots, so the cluster may give the task to another worker, or refuse its start for a more urgent one. `proving`: the time limit runs. `delivering`: the result is on its way, and takes no slot.",
           ),
         note: note.optional().describe("Why the phase does not end. It is shown with the task."),
         load_allowance_ms: z
