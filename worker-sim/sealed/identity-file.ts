@@ -12,7 +12,9 @@ export async function readIdentityFile(setting: string, path: string): Promise<I
   if (/AGE-SECRET-KEY-|AGE-PLUGIN-[A-Z0-9-]+-1\w{20}|PRIVATE KEY-----/i.test(path))
     throw new UsageProblem(`${setting} must be the path of a file, and not the key itself.`);
   try {
-    return await parseIdentities(await readFile(path), (text) => process.emitWarning(`${path} ${text}.`));
+    return await parseIdentities(await readFile(path), (text) =>
+      console.warn(`troika: warning: ${path} ${text}.`),
+    );
   } catch (error) {
     const reason = error instanceof SyntaxError ? error.message : `cannot be read (${Object(error).code})`;
     throw new UsageProblem(`${setting} is "${path}", but this file ${reason}.`);
