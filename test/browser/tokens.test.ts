@@ -3,19 +3,21 @@ import { createHash } from "node:crypto";
 import type { Request } from "playwright-core";
 import { afterAll, afterEach, beforeAll, describe, expect, test } from "vitest";
 import { eventually } from "../cluster/harness.ts";
+import { entryOf } from "../support/tokens.ts";
 import { browserMissing, type Visit, visit } from "./browser.ts";
 import { offeredChanges } from "./offers.ts";
 import { openStage, type Stage } from "./stage.ts";
 
 const TOKENS = { viewer: "token-of-eve", submitter: "token-of-ada", operator: "token-of-cid" } as const;
 type Role = keyof typeof TOKENS;
-const TROIKA_TOKENS = JSON.stringify(
-  Object.entries(TOKENS).map(([role, token]) => ({
+const TROIKA_TOKENS = JSON.stringify([
+  entryOf("limited", "viewer", ["range"]),
+  ...Object.entries(TOKENS).map(([role, token]) => ({
     name: `${role}-1`,
     role,
     sha256: createHash("sha256").update(token).digest("hex"),
   })),
-);
+]);
 
 describe.skipIf(browserMissing() !== undefined)("the dashboard of a cluster with tokens", () => {
   let stage: Stage;
@@ -74,6 +76,23 @@ describe.skipIf(browserMissing() !== undefined)("the dashboard of a cluster with
       { authorization: `Bearer ${TOKENS.viewer}` },
     );
     expect(status).toBe(403);
+  });
+
+  test("an operator sees the owner of a task", async () => {
+    const { page } = await open("operator", "#/tasks");
+    await page.locator("tbody a").first().click();
+    await page.locator(".task-header").getByText("owner submitter-1").waitFor();
+  });
+
+  test("a token that is limited to circuits gets the overview, and only its circuits", async () => {
+    seen = await visit(stage.browser, stage.cluster.url);
+    const { page } = seen;
+    await page.goto("/dashboard");
+    await enter("limited");
+    await page.getByText("coordinator-2").first().waitFor();
+    await page.getByRole("link", { name: "Circuits", exact: true }).first().click();
+    await page.getByRole("link", { name: "range", exact: true }).first().waitFor();
+    expect(await page.getByRole("link", { name: "merkle", exact: true }).count()).toBe(0);
   });
 
   test("a submitter can submit and cancel a task, but not stop a replica", async () => {
