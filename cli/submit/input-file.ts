@@ -2,6 +2,7 @@
 import { constants } from "node:buffer";
 import { readFile, stat } from "node:fs/promises";
 import { isDeepStrictEqual } from "node:util";
+import { Problem } from "../../process/problem.ts";
 import { parseToml } from "../../process/toml.ts";
 import type { CircuitAnswer } from "../../src/api/circuits.ts";
 import { decodeText, parseExactJson } from "../../src/api/json-file.ts";
@@ -15,14 +16,16 @@ import { warn } from "../commands/output.ts";
 /** A file is read only for warnings up to this size. */
 const SIGNALS_BYTES_MAX = 16 * 2 ** 20;
 
-/** Returns undefined for a file that cannot be read. The upload or the pool then says why. */
+/** Returns undefined for a file that is too large or no text. A prover may have its own format, or the pool says what is wrong. */
 async function contentOf(path: string, bytes_max: number): Promise<unknown> {
+  let text = "";
   try {
     if ((await stat(path)).size > bytes_max) return undefined;
-    const text = decodeText(await readFile(path));
+    text = decodeText(await readFile(path));
     return text.trimStart().startsWith("{") ? parseExactJson(text) : parseToml(text);
-  } catch {
-    return undefined;
+  } catch (error) {
+    if (!/\breturn"?\s*[=:.\]]/.test(text)) return undefined;
+    throw new Problem(`${path} has a ${RETURN}, but is neither JSON nor TOML: ${(error as Error).message}.`);
   }
 }
 

@@ -1,14 +1,19 @@
 /** `submit --each`: its files, and a run through a full backlog, failures, a lost leader and an interruption. */
+import { spawn } from "node:child_process";
+import { once } from "node:events";
 import { existsSync, mkdirSync, readdirSync, readFileSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
+import { text as textOf } from "node:stream/consumers";
 import { afterAll, beforeAll, expect, onTestFinished, test, vi } from "vitest";
 import { createProgram, run } from "../../cli/program.ts";
 import { openInputs } from "../../cli/submit/input-set.ts";
 import { progressBar } from "../../cli/submit/progress-bar.ts";
+import { LAUNCHER } from "../../process/installation.ts";
 import { Problem } from "../../process/problem.ts";
 import type { LeaseOffer } from "../../src/api/workers.ts";
 import { type Client, createClient, type StoredFile } from "../../src/client/index.ts";
-import { type Cluster, ready, startCluster } from "../cluster/harness.ts";
+import { type Cluster, eventually, ready, startCluster } from "../cluster/harness.ts";
+import { troika } from "./in-process.ts";
 
 let cluster: Cluster;
 let client: Client;
@@ -242,6 +247,26 @@ test.each(["\n", "\r\n", "\r"])(
     }
   },
 );
+
+test("Ctrl-C says that the tasks go on, and how to continue or cancel", async () => {
+  const flags = ["--each", written("stopped.jsonl", '{"n":777}'), "--out", path("stopped"), "--tag", "a run"];
+  const child = spawn(process.execPath, [...LAUNCHER, "submit", "echo", ...flags, "--url", cluster.url]);
+  onTestFinished(() => void child.kill());
+  const printed = Promise.all([textOf(child.stdout), textOf(child.stderr), once(child, "exit")]);
+  await eventually(
+    "the task",
+    async () => (await client.tasks.list({ tag: "a run" })).items.length === 1,
+    60_000,
+  );
+  child.kill("SIGINT");
+  expect(await printed).toEqual([
+    expect.stringContaining("0 of 1 results"),
+    expect.stringMatching(/the same command continues the run\.\n.* cancel --circuit echo --tag 'a run'\n$/),
+    [null, "SIGINT"],
+  ]);
+  await troika("cancel", "--circuit", "echo", "--tag", "a run", "--url", cluster.url);
+  expect((await client.tasks.list({ tag: "a run" })).items).toMatchObject([{ status: "cancelled" }]);
+}, 90_000);
 
 test("the time left follows the tasks that ended during the run, not the results from before", () => {
   const state = { total: 200, done: 150, failed: 2 };

@@ -112,8 +112,8 @@ describe("a request that is drawn from the table of options", () => {
     },
     noir: {
       names: ["n"],
-      input: fc.record({ n: number, a: secret, return: fc.constant(41) }, { requiredKeys: ["n", "a"] }),
-      expect: fc.record({ return: fc.constant("41") }),
+      input: fc.record({ n: number, a: secret, return: fc.constant(41) }),
+      expect: fc.record({ return: fc.constantFrom(null, null, "41") }),
     },
     gnark: {
       names: ["Root", "Tx.Amount"],
@@ -318,6 +318,10 @@ describe("the return value of a Noir program", () => {
     const file = ["--file", `input=${written("Prover.toml", TOML)}`];
     for (const flags of [file, [...file, "--seal", key.recipient, "--public", "n"]])
       expect(await signalsOf(await submitted("noir", '{"n":391}', ...flags))).toEqual(["391", "41"]);
+    const broken = `input=${written("Broken.toml", TOML.replaceAll("\n", "\r"))}`;
+    await expect(submit("noir", '{"n":391}', "--file", broken)).rejects.toThrow(
+      "has a return, but is neither",
+    );
     await expect(submit("noir", '{"n":391,"return":40}', ...file)).rejects.toThrow(
       "differs from input.return",
     );
@@ -356,8 +360,8 @@ describe("a sealed task", () => {
 });
 
 test.each([
-  ["external", { input: { n: 1 }, After: { left: crypto.randomUUID() } }, "mean after?"],
-  ["external", { input: { n: 1 }, after: {}, Afetr: { left: crypto.randomUUID() } }, "mean after?"],
+  ["external", { input: { n: 1 }, After: { left: "a task" } }, "mean after?"],
+  ["external", { input: { n: 1 }, after: {}, Afetr: { left: "a task" } }, "mean after?"],
   ["external", { input: { n: 1 }, Input: { n: 2 } }, "mean input?"],
   ["external", { input: {}, Sealed: { Envelope: "…" } }, "mean sealed?"],
   ["merkle", { input: { leaves: ["1"] }, Sealed: { Envelope: "…" } }, "mean sealed?"],
