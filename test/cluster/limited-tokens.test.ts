@@ -16,7 +16,7 @@ import { bytesOf, hashOfStored } from "../files/support.ts";
 import { entryOf } from "../support/tokens.ts";
 import { type Cluster, ready, startCluster } from "./harness.ts";
 
-const MINE = ["open-*"];
+const MINE = ["open-*", "preimage"];
 const TROIKA_TOKENS = JSON.stringify([
   entryOf("root", "operator"),
   entryOf("night", "backup"),
@@ -192,7 +192,7 @@ test("a limited prover gets only its circuits, and the parents' results of the t
 
   expect(await register("gpu-limited", "parents", [open, secret])).toMatchObject({
     circuits: [open],
-    warnings: [`the token gpu is limited to the circuits open-*, which excludes ${secret}`],
+    warnings: [`the token gpu is limited to the circuits open-*, preimage, which excludes ${secret}`],
   });
   expect(await pull("gpu-limited", "parents")).toEqual([]);
   expect(await hashOfStored(limited, key.file_id)).toBe(key.sha256);
@@ -261,9 +261,9 @@ test("another prover's token that knows the boot_id can deliver a result, but ge
   expect((await as("gpu").workers.complete(lease_id, completion)).leases).toHaveLength(1);
 });
 
-test("a pool names the circuits that its token excludes", async () => {
+test("a pool names the circuits that its token excludes, and proves what a limited submitter sends", async () => {
   const folder = mkdtempSync(join(tmpdir(), "troika-limited-"));
-  const env = { WORKER_ID: "pool", CONCURRENCY: "1", CIRCUITS: "secret-a,open-a", ARTIFACTS_DIR: folder };
+  const env = { WORKER_ID: "pool", CONCURRENCY: "1", CIRCUITS: "secret-a,preimage", ARTIFACTS_DIR: folder };
   const log = vi.fn();
   const configuration = readPoolConfiguration({ ...env, SPOOL_DIR: join(folder, "spool") });
   const client = as("gpu-limited");
@@ -278,9 +278,14 @@ test("a pool names the circuits that its token excludes", async () => {
     .poll(() => log.mock.calls, { timeout: 20_000 })
     .toContainEqual([
       "the token excludes circuits that this pool could prove",
-      { excluded: "secret-a", limited_to: "open-*" },
+      { excluded: "secret-a", limited_to: "open-*,preimage" },
       "warn",
     ]);
+  vi.stubEnv("TROIKA_URL", cluster.url).stubEnv("TROIKA_TOKEN", "ann-limited");
+  onTestFinished(() => void vi.unstubAllEnvs());
+  const { output } = await troika("submit", "preimage", '{"preimage":["1","2"]}', "--json");
+  expect(JSON.parse(output)).toMatchObject({ status: "completed" });
+  await expect(troika("submit", "merkle", '{"leaves":["01"]}')).rejects.toThrow("which excludes merkle");
 });
 
 test("a backup reads the export and every file, and only it and operators see a task's owner", async () => {

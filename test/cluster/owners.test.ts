@@ -126,7 +126,7 @@ test("reads are shared: every token sees all tasks and workers", async () => {
   for (const name of Object.keys(ROLES) as Name[]) {
     const list = await as(name).json<List<TaskView>>("/api/v1/tasks?tag=shared");
     expect(list.body.items.map((task) => task.task_id)).toEqual([task_id]);
-    expect(list.text).not.toContain("owner");
+    expect(list.text.includes("owner")).toBe(name === "ops");
   }
 });
 
