@@ -73,6 +73,8 @@ const attempt = z.strictObject({
   ended_index: position.optional(),
   proved_ms: count.optional(),
   verified_ms: count.optional(),
+  load_allowance_ms: count.optional(),
+  peak_memory_bytes: count.optional(),
 } satisfies FieldsOf<AttemptRecord>);
 
 const workerFailure = z.strictObject({

@@ -374,6 +374,14 @@ export const attemptView = z.object({
     .optional()
     .describe("How long the accepted proof took, as the worker reported it with `duration_ms`."),
   verified_ms: z.int().optional().describe("How long the verification of the accepted proof took."),
+  load_allowance_ms: z
+    .int()
+    .optional()
+    .describe("The prover first loaded its key, so the attempt's time limit was longer by this much."),
+  peak_memory_bytes: z
+    .int()
+    .optional()
+    .describe("The most memory that the prover's processes held together, if its worker reported that."),
 } satisfies SchemasOf<shown.AttemptView, "earlier_outcome" | "outdated" | "phase" | "note" | "imported_at">);
 export type AttemptView = z.output<typeof attemptView>;
 

@@ -126,6 +126,7 @@ export interface GrantLeases extends CommandBase {
 export interface LeaseReport {
   readonly lease_id: string;
   readonly phase: LeasePhase;
+  readonly load_allowance_ms?: number;
   readonly note?: string;
 }
 /** The worker awaits the answer before it starts its prefetched tasks, so they can be refused. */
@@ -156,6 +157,7 @@ export interface CompleteLease extends CommandBase {
   readonly proved_ms?: number;
   /** How long the router took to verify the proof. */
   readonly verified_ms?: number;
+  readonly peak_memory_bytes?: number | undefined;
   /**
    * Also grants up to `max` tasks to the worker. The `boot_id` must match, because the other fields of a completion are not
    * secret, and grants contain private inputs.
@@ -168,6 +170,7 @@ export interface RejectProof extends CommandBase {
   readonly lease_id: string;
   readonly worker_id: string;
   readonly reason: string;
+  readonly peak_memory_bytes?: number | undefined;
   /** The router's `MACHINE_FAULT_WAIT_MS`. Absent if the proof only misses what its task expects, which is never excused. */
   readonly fault_wait_ms?: number;
 }
@@ -181,6 +184,7 @@ export interface FailLease extends CommandBase {
   /** Whose fault the failure was; absent: the task's. */
   readonly cause?: FailureCause | undefined;
   readonly lacks?: "memory" | undefined;
+  readonly peak_memory_bytes?: number | undefined;
   /** The router's `MACHINE_FAULT_WAIT_MS`; absent: the default. */
   readonly fault_wait_ms?: number;
 }

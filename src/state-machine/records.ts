@@ -66,6 +66,10 @@ export interface AttemptRecord {
   readonly proved_ms?: number;
   /** How long the router verified the proof. */
   readonly verified_ms?: number;
+  /** The worker first loads the circuit's key, so the time limit is longer by this much. */
+  readonly load_allowance_ms?: number;
+  /** The most memory that the prover's processes held together, as the worker says. */
+  readonly peak_memory_bytes?: number;
 }
 
 /** A worker that has failed a task. */
@@ -440,6 +444,8 @@ export interface CircuitShare {
   readonly served_ms: number;
   /** Average run time of recent attempts; absent until one has ended. */
   readonly run_ms?: number;
+  /** The same for completed attempts that loaded no key; null until there was one. Absent before version 10 of the rules. */
+  readonly usual_ms?: number | null;
 }
 
 /** The import of another group's export. */

@@ -75,6 +75,8 @@ export const RULE = {
   separatesUploads: 9,
 
   // Rules 10, in alphabetical order.
+  /** An attempt has its peak memory, and more time if it loads a key. A circuit's usual time leaves out loads and failures. */
+  attemptMeasures: 10,
   /** A command's token can be limited to circuits, and only a worker's own token gets leases with a completion. */
   limitsTokens: 10,
   /** A failure among failures spends no attempt, and tasks that keep failing hold up no others (`apply/failures.ts`). */

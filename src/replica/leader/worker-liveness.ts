@@ -122,7 +122,7 @@ export class WorkerLiveness {
         expires_at,
         ...(max_runtime_ms !== undefined && { max_runtime_ms }),
       });
-      const report = reportOf(lease, one);
+      const report = reportOf(lease, one, stateMachine.rules);
       if (report !== undefined) reports.push(report);
       if (report || lease.task.status !== "in_progress" || lease.attempt.imported_at !== undefined)
         starting.push(lease_id);
@@ -396,11 +396,13 @@ function lastHeartbeatFor({ heartbeat_at }: WatchedWorker, { attempt }: LeaseVie
  */
 function reportOf(
   { attempt }: LeaseView,
-  { lease_id, phase = "proving", note }: Heartbeat["leases"][number],
+  { lease_id, phase = "proving", note, load_allowance_ms }: Heartbeat["leases"][number],
+  rules: number,
 ): LeaseReport | undefined {
-  if (attempt.phase === undefined || (attempt.phase === phase && attempt.note === (note || undefined)))
-    return undefined;
-  return { lease_id, phase, ...(note ? { note } : {}) };
+  const loads = rules >= RULE.attemptMeasures && load_allowance_ms && !attempt.load_allowance_ms;
+  const is_known = !loads && attempt.phase === phase && attempt.note === (note || undefined);
+  if (attempt.phase === undefined || is_known) return undefined;
+  return { lease_id, phase, ...(note ? { note } : {}), ...(loads ? { load_allowance_ms } : {}) };
 }
 
 function directiveFor(

@@ -56,7 +56,7 @@ export function backlogMetrics(
     ),
     byCircuit(
       "troika_circuit_usual_attempt_seconds",
-      "Average length of recent attempts; 0 until one has ended.",
+      "Average length of recent proofs, without failures and loads of a key; 0 until there was one.",
       (circuit) => (running(circuit).usual_ms ?? 0) / 1_000,
     ),
     byCircuit(

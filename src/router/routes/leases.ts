@@ -157,7 +157,7 @@ export const leaseRoutes: readonly Route[] = [
     tag: "Provers",
     summary: "Complete a task with its proof",
     description:
-      "The proof is verified against the coordinator's own key and the statement that was computed when the task was submitted. Sending the same proof again returns 200 with `duplicate`. A proof for an expired lease is accepted while the task is open, or has failed and was not submitted anew, with `accepted_late`. The problem `lease-unknown` has a `founding_id`: keep the proof if heartbeats named another one for this lease, because a restored cluster may yet import it. An invalid `duration_ms` or `next` is ignored, and named in `warnings`.",
+      "The proof is verified against the coordinator's own key and the statement that was computed when the task was submitted. Sending the same proof again returns 200 with `duplicate`. A proof for an expired lease is accepted while the task is open, or has failed and was not submitted anew, with `accepted_late`. The problem `lease-unknown` has a `founding_id`: keep the proof if heartbeats named another one for this lease, because a restored cluster may yet import it. An invalid `duration_ms`, `peak_memory_bytes` or `next` is ignored, and named in `warnings`.",
     body: completion,
     repairs: reportRepairs,
     bodyBytesMax: BODY_BYTES_MAX,
@@ -179,7 +179,8 @@ export const leaseRoutes: readonly Route[] = [
     handle: async (context, { params: { lease_id }, body }) => {
       const invalidId = checkLeaseId(lease_id);
       if (invalidId !== undefined) return invalidId;
-      const { worker_id, proof, public_inputs, duration_ms, next } = body;
+      const { worker_id, proof, public_inputs, duration_ms, peak_memory_bytes, next } = body;
+      const measured = withoutUndefined({ peak_memory_bytes });
       const lease = await readLease(context.cluster, lease_id);
       if (!lease.ok) return lease.problem;
       const task = lease.value;
@@ -205,7 +206,14 @@ export const leaseRoutes: readonly Route[] = [
         const wait = !missesStatement(reason) && {
           fault_wait_ms: context.configuration.machine_fault_wait_ms,
         };
-        const rejection = { type: "reject-proof", lease_id, worker_id, reason, ...wait } as const;
+        const rejection = {
+          type: "reject-proof",
+          lease_id,
+          worker_id,
+          reason,
+          ...wait,
+          ...measured,
+        } as const;
         const rejected = await propose(context, rejection, "attempt-ended");
         return rejected.ok
           ? problem("proof-invalid", `the proof was not accepted: ${reason}`)
@@ -216,7 +224,7 @@ export const leaseRoutes: readonly Route[] = [
         return problem("proof-mismatch", detail);
       }
       const completing = {
-        ...{ lease_id, worker_id, ...verified.accepted, ...nextPull(next) },
+        ...{ lease_id, worker_id, ...verified.accepted, ...measured, ...nextPull(next) },
         ...(duration_ms === undefined ? {} : { proved_ms: wholeMs(duration_ms) }),
       };
       const done = await propose(context, { type: "complete-lease", ...completing }, "completed");
@@ -241,7 +249,7 @@ export const leaseRoutes: readonly Route[] = [
     tag: "Provers",
     summary: "Report a failed attempt",
     description:
-      "An invalid `error_code`, `message`, `cause` or `lacks` does not fail the request: it is corrected or ignored, and named in `warnings`.",
+      "An invalid `error_code`, `message`, `cause`, `lacks` or `peak_memory_bytes` does not fail the request: it is corrected or ignored, and named in `warnings`.",
     body: failure,
     repairs: reportRepairs,
     bodyBytesMax: BODY_BYTES_MAX,

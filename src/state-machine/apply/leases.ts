@@ -69,7 +69,7 @@ export function startLeases(state: State, { lease_ids, reports = [], consent }: 
     const started = state.lease(lease_id);
     if (!started?.current || state.rules < RULE.leasePhases) continue;
     if (consent !== undefined && refusesStart(state, started, consent)) continue;
-    const task = withReport(started.task, reported.get(lease_id), state.now);
+    const task = withReport(started.task, reported.get(lease_id), state);
     if (task !== started.task) state.putTask(task, started.task);
     giveBackIfHalted(state, task);
   }
@@ -133,7 +133,12 @@ export function rejectProof(state: State, command: RejectProof): Outcome {
   return endLease(
     state,
     lease,
-    { outcome: "proof-invalid", error, uncounted: excuse(state, lease, fault) },
+    {
+      outcome: "proof-invalid",
+      error,
+      peak_memory_bytes: command.peak_memory_bytes,
+      uncounted: excuse(state, lease, fault),
+    },
     fault,
   );
 }
@@ -155,6 +160,7 @@ export function failLease(state: State, command: FailLease): Outcome {
   const end = {
     outcome: "failed",
     error: `${error_code}: ${message}`,
+    peak_memory_bytes: command.peak_memory_bytes,
     uncounted: uncounted ?? (retryable ? excuse(state, lease, fault) : undefined),
     final: !uncounted && !retryable,
   } as const;
@@ -189,9 +195,11 @@ export function expireLease(state: State, { lease_id, reason }: ExpireLease): Ou
   const lease = state.lease(lease_id);
   if (!lease?.current) return { type: "done" };
   if (reason === "timed-out" && provingSince(lease.attempt) === undefined) return { type: "done" };
+  const { load_allowance_ms } = lease.attempt;
+  const load = load_allowance_ms === undefined ? "" : `, and ${load_allowance_ms} ms to load the key`;
   const error =
     reason === "timed-out"
-      ? `timed-out: not finished within ${state.limitOf(lease.task)} ms`
+      ? `timed-out: not finished within ${state.limitOf(lease.task)} ms${load}`
       : `missing: worker ${lease.attempt.worker_id} no longer listed the lease`;
   return endLease(state, lease, { outcome: reason, error });
 }

@@ -8,7 +8,7 @@ import type { State } from "../state/state.ts";
 export interface Running {
   /** When the circuit's oldest current attempt was granted, or began to prove. Absent: there is none. */
   readonly since?: Instant;
-  /** Average of its recent attempts; absent until one has ended. */
+  /** Average of its recent proofs, without loads and failures; absent until there was one. */
   readonly usual_ms?: number | undefined;
 }
 

@@ -34,6 +34,10 @@ interface Candidate {
   readonly priority: number;
 }
 
+function average(before: number | undefined, ms: number): number {
+  return Math.max(1, Math.round(before === undefined ? ms : before + (ms - before) * RUN_WEIGHT));
+}
+
 export class FairShare {
   readonly #shares: Map<string, CircuitShare>;
 
@@ -54,9 +58,10 @@ export class FairShare {
     return this.#shares.get(circuit)?.run_ms ?? RUN_MS_FIRST;
   }
 
-  /** Average run time of recent attempts; undefined until one has ended. */
-  measuredMs(circuit: string): number | undefined {
-    return this.#shares.get(circuit)?.run_ms;
+  /** Average run time of recent proofs. Older rules kept only that of all attempts. */
+  usualMs(circuit: string): number | undefined {
+    const { run_ms, usual_ms = run_ms }: Partial<CircuitShare> = this.#shares.get(circuit) ?? {};
+    return usual_ms ?? undefined;
   }
 
   /** The circuit has waiting tasks again. It is not owed time for the period in which it had none. */
@@ -68,9 +73,15 @@ export class FairShare {
 
   /** Adds the run time of an ended attempt to the average. */
   recordRun(circuit: string, ms: Instant): void {
-    const run_ms = this.#shares.get(circuit)?.run_ms ?? ms;
-    const average = Math.max(1, Math.round(run_ms + (ms - run_ms) * RUN_WEIGHT));
-    this.#shares.set(circuit, { served_ms: this.servedMs(circuit), run_ms: average });
+    const share = this.#shares.get(circuit);
+    this.#shares.set(circuit, { served_ms: 0, ...share, run_ms: average(share?.run_ms, ms) });
+  }
+
+  /** Call it before `recordRun`. @param ms undefined for an attempt that failed or loaded a key */
+  recordUsual(circuit: string, ms: number | undefined): void {
+    const before = this.usualMs(circuit);
+    const usual_ms = ms === undefined ? (before ?? null) : average(before, ms);
+    this.#shares.set(circuit, { served_ms: 0, ...this.#shares.get(circuit), usual_ms });
   }
 
   startRound(change_ms: ChangeCosts = {}): Round {

@@ -298,9 +298,9 @@ export class State {
     return this.#shares.startRound(this.#rules >= RULE.leasePhases ? change_ms : {});
   }
 
-  /** Average run time of a circuit's recent attempts; undefined until one has ended. */
+  /** Average run time of a circuit's recent proofs, without loads and failures; undefined until there was one. */
   runMs(circuit: string): number | undefined {
-    return this.#shares.measuredMs(circuit);
+    return this.#shares.usualMs(circuit);
   }
 
   /** A circuit is not owed the time for which it was paused. */
@@ -331,7 +331,10 @@ export class State {
     if (now?.ended_at === undefined || !wasWork(now)) return;
     const held_ms = now.ended_at - (now.proving_at ?? now.granted_at);
     // A worker that prefetches holds a lease for longer than it proves.
-    this.#shares.recordRun(circuit, Math.min(held_ms, (now.phase && now.proved_ms) ?? held_ms));
+    const run_ms = Math.min(held_ms, (now.phase && now.proved_ms) ?? held_ms);
+    const is_usual = now.outcome === "completed" && now.load_allowance_ms === undefined;
+    if (this.#rules >= RULE.attemptMeasures) this.#shares.recordUsual(circuit, is_usual ? run_ms : undefined);
+    this.#shares.recordRun(circuit, run_ms);
   }
 
   /** Imports a task, without events. */

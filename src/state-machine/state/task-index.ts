@@ -149,7 +149,7 @@ export class TaskIndex {
     const since = provingSince(attempt);
     const limit_ms = this.#limitOf(task);
     if (since === undefined || limit_ms === undefined) this.deadlines.remove(attempt.lease_id);
-    else this.deadlines.add(attempt.lease_id, since + limit_ms);
+    else this.deadlines.add(attempt.lease_id, since + limit_ms + (attempt.load_allowance_ms ?? 0));
   }
 
   #unlistPrefetched({ circuit, task_id }: OpenTask): void {

@@ -186,7 +186,11 @@ export function start(task: TaskRecord, now: Instant): TaskRecord {
 const REPORT_MS = 1_000;
 
 /** Records what a heartbeat says of the current attempt. */
-export function withReport(task: TaskRecord, report: LeaseReport | undefined, now: Instant): TaskRecord {
+export function withReport(
+  task: TaskRecord,
+  report: LeaseReport | undefined,
+  { now, rules }: Moment,
+): TaskRecord {
   const current = currentAttempt(task);
   if (current === undefined) return task;
   const reports = report !== undefined && current.phase !== undefined;
@@ -197,6 +201,9 @@ export function withReport(task: TaskRecord, report: LeaseReport | undefined, no
     phase: report.phase,
     ...(report.note ? { note: report.note } : {}),
     ...(report.phase === "proving" && current.phase !== "proving" && { proving_at: began }),
+    ...(rules >= RULE.attemptMeasures && report.load_allowance_ms
+      ? { load_allowance_ms: report.load_allowance_ms }
+      : {}),
   };
   return { ...task, attempts: [...task.attempts.slice(0, -1), { ...attempt, ...reported }] };
 }
@@ -246,6 +253,7 @@ export interface AttemptEnd {
   readonly outcome: AttemptOutcome;
   readonly error?: string;
   readonly final?: boolean;
+  readonly peak_memory_bytes?: number | undefined;
   /** The failure spends no attempt, and no worker gets the task for `delay_ms`. */
   readonly uncounted?:
     | {
@@ -274,6 +282,7 @@ export function endAttempt(task: TaskRecord, end: AttemptEnd, moment: Moment): T
     {
       ...current,
       ...attemptEnd(moment),
+      ...peakMemory(end, moment),
       outcome: end.outcome,
       ...(error === undefined ? {} : { error }),
       ...(cause && { cause }),
@@ -309,7 +318,14 @@ export function complete(
     if (attempt.lease_id === lease_id) {
       const earlier = attempt.outcome === undefined ? {} : { earlier_outcome: attempt.outcome };
       const times = moment.rules >= RULE.timelines ? durations(accepted) : {};
-      return { ...withoutError(attempt), ...earlier, ...ended, outcome: "completed", ...times };
+      return {
+        ...withoutError(attempt),
+        ...earlier,
+        ...ended,
+        outcome: "completed",
+        ...times,
+        ...peakMemory(accepted, moment),
+      };
     }
     return attempt === holder ? { ...attempt, ...ended, outcome: "superseded" } : attempt;
   });
@@ -329,6 +345,13 @@ export function complete(
     ...(public_values === undefined ? {} : { public_values }),
     worker_id,
   };
+}
+
+function peakMemory(
+  { peak_memory_bytes }: Pick<AttemptEnd, "peak_memory_bytes">,
+  { rules }: Moment,
+): Pick<AttemptRecord, "peak_memory_bytes"> {
+  return peak_memory_bytes === undefined || rules < RULE.attemptMeasures ? {} : { peak_memory_bytes };
 }
 
 function durations({

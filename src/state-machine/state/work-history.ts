@@ -212,6 +212,8 @@ export class WorkHistory {
     if (status === "failed") this.#count(circuit, COUNTED.failed);
     if (status !== "completed") return;
     this.#count(circuit, COUNTED.completed);
+    // A load says nothing about how long the circuit's proofs take.
+    if (task.attempts.some((one) => one.outcome === "completed" && one.load_allowance_ms)) return;
     this.#count(circuit, COUNTED.proving + binOf(now - (task.started_at ?? now)));
   }
 

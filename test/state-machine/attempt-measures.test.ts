@@ -1,0 +1,86 @@
+/** What the cluster keeps of a worker's measurements: peak memory, the allowance for a load, and a circuit's usual time. */
+import { describe, expect, test } from "vitest";
+import { WorkerLiveness } from "../../src/replica/leader/worker-liveness.ts";
+import { RULES_VERSION } from "../../src/state-machine/index.ts";
+import { Machine, START } from "./machine.ts";
+
+function fleet(v = RULES_VERSION) {
+  const machine = new Machine();
+  machine.v = v;
+  const worker = { worker_id: "w", boot_id: "boot-1", circuits: ["merkle"], labels: {} };
+  machine.apply({
+    type: "register-worker",
+    worker: { ...worker, max_concurrent_tasks: 1, capabilities: ["phases"] },
+  });
+  const leader = new WorkerLiveness(machine.coordinator, 3_600_000, START);
+  function heartbeat(lease_id: string, load_allowance_ms?: number) {
+    const leases = [{ lease_id, phase: "proving" as const, ...(load_allowance_ms && { load_allowance_ms }) }];
+    const answer = leader.heartbeat({ ...worker, leases }, machine.time);
+    const proposed = "propose" in answer ? answer.propose : [];
+    for (const command of proposed) machine.apply(command);
+    return proposed;
+  }
+  function begin(task_id: string, load_allowance_ms?: number) {
+    machine.submit({ task_id, max_runtime_ms: 5_000 });
+    const [lease_id = ""] = machine.grant("w", 1);
+    heartbeat(lease_id, load_allowance_ms);
+    return { lease_id, worker_id: "w" };
+  }
+  const usual = () => machine.coordinator.leases.running()("merkle").usual_ms;
+  return { machine, begin, heartbeat, usual };
+}
+
+describe("an attempt that loads a key", () => {
+  test("times out later by its allowance, which further heartbeats do not raise", () => {
+    const { machine, begin, heartbeat } = fleet();
+    const { lease_id } = begin("a", 60_000);
+    expect(heartbeat(lease_id, 90_000)).toEqual([]);
+    expect(machine.coordinator.leases.deadlines.nextAfter(START)).toBe(START + 65_000);
+    machine.apply({ type: "expire-lease", lease_id, reason: "timed-out" });
+    expect(machine.task("a").error).toBe(
+      "timed-out: not finished within 5000 ms, and 60000 ms to load the key",
+    );
+  });
+
+  test("has no allowance under rules 9, and its heartbeats cost no log entries", () => {
+    const { machine, begin, heartbeat } = fleet(9);
+    expect(heartbeat(begin("a", 60_000).lease_id, 60_000)).toEqual([]);
+    expect(machine.coordinator.leases.deadlines.nextAfter(START)).toBe(START + 5_000);
+  });
+});
+
+test("the usual time leaves out loads and failures", () => {
+  const { machine, begin, usual } = fleet();
+  const loading = begin("a", 60_000);
+  machine.pass(40_000);
+  machine.complete(loading.lease_id, "w");
+  expect(usual()).toBeUndefined();
+  const plain = begin("b");
+  machine.pass(2_000);
+  machine.complete(plain.lease_id, "w");
+  machine.fail(begin("c").lease_id, "w", false);
+  expect(usual()).toBe(2_000);
+});
+
+test("the usual time of rules 9 outlasts the upgrade", () => {
+  const { machine, begin, usual } = fleet(9);
+  const { lease_id } = begin("a");
+  machine.pass(2_000);
+  machine.complete(lease_id, "w");
+  machine.v = RULES_VERSION;
+  machine.fail(begin("b").lease_id, "w", false);
+  expect(usual()).toBe(2_000);
+});
+
+test.each([
+  { type: "complete-lease", proof: {}, proof_digest: "p" },
+  { type: "reject-proof", reason: "wrong" },
+  { type: "fail-lease", error_code: "exit-2", message: "", retryable: true },
+] as const)("$type records the peak memory, but not under rules 9", (end) => {
+  const recorded = [RULES_VERSION, 9].map((v) => {
+    const { machine, begin } = fleet(v);
+    machine.apply({ ...end, ...begin("a"), peak_memory_bytes: 7e10 });
+    return machine.task("a").attempts[0]?.peak_memory_bytes;
+  });
+  expect(recorded).toEqual([7e10, undefined]);
+});
