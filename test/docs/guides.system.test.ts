@@ -35,6 +35,7 @@ const GUIDES = [
   "events",
   "circuit-versions",
   "loaded-keys",
+  "pipelines",
   "autoscaling",
 ] as const;
 const TOKEN = "of-the-operator-who-reads-guides";
