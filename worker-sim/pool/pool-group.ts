@@ -10,6 +10,7 @@ import { isProvedByPool, isVerified } from "../../src/proofs/systems/catalog.ts"
 import { createCommandProver } from "../commands/command-prover.ts";
 import { openFailedOutputs } from "../commands/failed-outputs.ts";
 import { killOrphansOfDeadPools } from "../commands/orphans.ts";
+import type { CommandGroup } from "../commands/provers-file.ts";
 import { createProver, type OpenProver, type RegisteredCircuit, servedCircuits } from "../prover/index.ts";
 import { MEMORY_PER_ROW } from "../prover/noir/prover.ts";
 import { poolIdentities } from "../sealed/unsealing.ts";
@@ -108,7 +109,7 @@ export async function createPoolGroup(options: PoolGroupOptions): Promise<PoolGr
       prefetch_adapts: true,
       prefetch_needs_phases: true,
       findProblems: prover.findProblems,
-      labels: { slots: String(slots), ...labels },
+      labels: withDevices(group, { slots: String(slots), ...labels }),
     });
     for (const name of Object.keys(group.commands)) commands.set(name, { prover, pool });
     subpools.push({ prover, pool });
@@ -176,7 +177,13 @@ export async function createPoolGroup(options: PoolGroupOptions): Promise<PoolGr
   };
 }
 
-export function withoutSecrets({
+export /** Adds the label from which lists of workers show the GPUs. A worker may have 32 labels of 256 characters, and the user's go first. */
+function withDevices({ commands }: CommandGroup, labels: Readonly<Record<string, string>>): typeof labels {
+  const gpu_devices = Object.values(commands)[0]?.gpus?.join(",").slice(0, 256);
+  return gpu_devices === undefined || Object.keys(labels).length >= 32 ? labels : { gpu_devices, ...labels };
+}
+
+function withoutSecrets({
   TROIKA_TOKEN: _,
   TROIKA_TOKEN_FILE: _file,
   TROIKA_IDENTITY_FILE: _identities,
