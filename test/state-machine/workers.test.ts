@@ -251,3 +251,52 @@ test("above ten thousand workers only dead ones are deleted", () => {
     dead: 0,
   });
 });
+
+describe("a worker that is lost while it drains", () => {
+  function preempt(machine: Machine): string {
+    machine.register("w", { boot_id: "boot-2" });
+    machine.register("w");
+    const [lease_id = ""] = machine.grant("w", 1);
+    machine.apply({ type: "drain-worker", worker_id: "w" });
+    setState(machine, "dead");
+    return lease_id;
+  }
+
+  function crash(machine: Machine): void {
+    machine.register("w", { boot_id: "boot-2" });
+    machine.register("w");
+    machine.pass(3_600_000);
+    expect(machine.grant("w", 1)).toHaveLength(1);
+    setState(machine, "dead");
+  }
+
+  test.each([
+    [10, "pending"],
+    [9, "failed"],
+  ])("under rules %i, leaves its task %s after ten times", (rules, status) => {
+    const machine = new Machine();
+    machine.v = rules;
+    machine.submit({ task_id: "a" });
+    for (let nth = 0; nth < 10; nth++) preempt(machine);
+    expect(machine.task("a")).toMatchObject({ status, attempts_spent: 0, losses: 10 });
+  });
+
+  test("leaves the task its ten other losses, and no more", () => {
+    const machine = new Machine();
+    machine.submit({ task_id: "a" });
+    for (let nth = 0; nth < 3; nth++) preempt(machine);
+    for (let nth = 0; nth < 9; nth++) crash(machine);
+    expect(machine.task("a").status).toBe("pending");
+    crash(machine);
+    expect(machine.task("a").status).toBe("failed");
+  });
+
+  test("resumes its lease if it returns", () => {
+    const machine = new Machine();
+    machine.submit({ task_id: "a" });
+    const lease_id = preempt(machine);
+    machine.register("w");
+    machine.apply({ type: "start-leases", lease_ids: [lease_id] });
+    expect(machine.task("a")).toMatchObject({ status: "in_progress", losses: 0 });
+  });
+});

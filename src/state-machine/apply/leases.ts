@@ -28,6 +28,7 @@ import {
   countsAsFailedAssignment,
   endAttempt,
   isResumable,
+  LOSSES_MAX,
   mayGoOn,
   provingSince,
   resume,
@@ -231,12 +232,14 @@ function endLease(state: State, lease: LeaseView, given: AttemptEnd, fault: Faul
   // A prefetched task cannot start without the leader's consent, so it did not cause the loss, and there is nothing to resume.
   const end =
     lease.attempt.phase === "waiting" && mayGoOn(given) ? ({ outcome: "released" } as const) : given;
-  let next = endAttempt(task, end, state);
+  const by_evidence = state.rules >= RULE.blamesByEvidence;
+  // The loss of a draining worker was announced, so it says nothing about the task, which may lose one worker more.
+  const announced = by_evidence && mayGoOn(end) && state.workers.get(worker_id)?.draining === true;
+  const spared = announced ? { ...task, losses_max: (task.losses_max ?? LOSSES_MAX) + 1 } : task;
+  let next = endAttempt(spared, end, state);
   const attempt = next.attempts.at(-1);
   if (attempt === undefined) throw new Error(`task ${task.task_id} has no attempts after one ended`);
-  const by_evidence = state.rules >= RULE.blamesByEvidence;
-  // The loss of a draining worker was announced, so it says nothing about the task.
-  const is_loss = mayGoOn(attempt) && state.workers.get(worker_id)?.draining !== true;
+  const is_loss = mayGoOn(attempt) && !announced;
   const counts = !end.final && (spends(attempt) || (by_evidence && is_loss));
   if (counts && next.status === "pending" && state.rules >= RULE.avoidsWorkers)
     next = (by_evidence ? afterFailure : afterFailureByRules9)(state, next, attempt, fault);
