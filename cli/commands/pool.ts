@@ -3,6 +3,7 @@ import { type Command, Option } from "commander";
 import { UsageProblem } from "../../process/problem.ts";
 import { stateRootOf } from "../directories.ts";
 import { type ClusterChoice, withChoice } from "../flags.ts";
+import { type NamedPaths, namedPath } from "../transfers.ts";
 import { localClusters, requireRunning, trusted } from "./running.ts";
 
 /** The token itself has no flag, because arguments are visible in the process list. */
@@ -48,7 +49,14 @@ function localUrl(choice: ClusterChoice): string | undefined {
   return requireRunning(stateRoot, choice.replicas).router_url;
 }
 
-async function pool(flags: ClusterChoice & Readonly<Record<string, unknown>>): Promise<void> {
+type PoolFlags = ClusterChoice & { readonly try?: string; readonly file?: NamedPaths };
+
+async function pool(
+  input: string | undefined,
+  flags: PoolFlags & Readonly<Record<string, unknown>>,
+): Promise<void> {
+  if (flags.try === undefined && (input ?? flags.file) !== undefined)
+    throw new UsageProblem("An input and --file go only with --try.");
   const given = SETTINGS.flatMap(([variable, flag]) => {
     const option = new Option(flag);
     const value = flags[option.attributeName()];
@@ -59,9 +67,11 @@ async function pool(flags: ClusterChoice & Readonly<Record<string, unknown>>): P
   const env = { ...process.env };
   for (const { variable, value } of given) env[variable] = value;
   const url = env.TROIKA_URL || env.MASTER_URL ? undefined : localUrl(flags);
-  const { runPool } = await import("../../worker-sim/pool/run.ts");
+  if (url !== undefined) env.TROIKA_URL = url;
   try {
-    await runPool(url === undefined ? env : { ...env, TROIKA_URL: url });
+    if (flags.try === undefined) return await (await import("../../worker-sim/pool/run.ts")).runPool(env);
+    const { tryEntry } = await import("./pool-try.ts");
+    await tryEntry(env, { circuit: flags.try, input: input ?? "{}", files: flags.file ?? {} });
   } catch (error) {
     if (!(error instanceof UsageProblem)) throw error;
     const wrong = given.find(({ variable }) => error.message.startsWith(`${variable} `));
@@ -72,5 +82,12 @@ async function pool(flags: ClusterChoice & Readonly<Record<string, unknown>>): P
 export function poolCommand(command: Command): void {
   command.description("start a worker pool; each flag can also be given as its variable");
   for (const [variable, flag, meaning] of SETTINGS) command.option(flag, `${meaning} (${variable})`);
-  withChoice(command).action(pool);
+  withChoice(command)
+    .option(
+      "--try <circuit>",
+      "run this entry of the provers file once, without a task, and show what it does",
+    )
+    .option("--file <name=path>", "with --try: a file of the task; can be repeated", namedPath)
+    .argument("[input]", "with --try: JSON, @file, or - for standard input")
+    .action(pool);
 }

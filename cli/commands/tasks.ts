@@ -6,6 +6,7 @@ import { headline } from "../../src/api/headline.ts";
 import type { List, TaskView } from "../../src/api/tasks.ts";
 import type { Client, TaskFilter } from "../../src/client/client.ts";
 import { type TargetFlags, wholeNumber, withTarget } from "../flags.ts";
+import { fileSize } from "../progress.ts";
 import { linesOf, printJson, table } from "./output.ts";
 import { clientFor, orProblem } from "./target.ts";
 import { errorWithCause } from "./task-error.ts";
@@ -77,10 +78,11 @@ async function showTask(id: string, flags: TargetFlags): Promise<void> {
     if (rows?.length) console.log(`\n${table(rows)}`);
   }
   if (attempts.items.length === 0) return;
+  const measured = attempts.items.some(({ peak_memory_bytes }) => peak_memory_bytes !== undefined);
   console.log();
   console.log(
     table([
-      ["ATTEMPT", "WORKER", "GRANTED", "ENDED", "OUTCOME", "ERROR"],
+      ["ATTEMPT", "WORKER", "GRANTED", "ENDED", "OUTCOME", ...(measured ? ["PEAK MEMORY"] : []), "ERROR"],
       ...attempts.items.flatMap((each) =>
         withLines(
           [
@@ -89,6 +91,9 @@ async function showTask(id: string, flags: TargetFlags): Promise<void> {
             each.granted_at,
             each.ended_at ?? "",
             each.outcome ?? "running",
+            ...(measured
+              ? [each.peak_memory_bytes === undefined ? "" : fileSize(each.peak_memory_bytes)]
+              : []),
           ],
           each.error ?? "",
         ),

@@ -80,6 +80,12 @@ describe("the timeline of a task", () => {
     expect(rows[1]).toMatchObject({ open: true, text: "210 ms, later 410 ms more" });
   });
 
+  test("an attempt shows its load and its peak memory", () => {
+    const task = { status: "completed", created_at: at(0), completed_at: at(1_855) } as const;
+    const attempt = { ...proved, load_allowance_ms: 600_000, peak_memory_bytes: 3.2e9 };
+    expect(timelineOf(task, [attempt], START).rows[2]?.text).toMatch(/loading the key; peak memory 3.20 GB$/);
+  });
+
   test.each([1_238, 1_237, 1_300])("%i ms of computing are no part of an attempt of 1.24 s", (proved_ms) => {
     const task = { status: "completed", created_at: at(0), completed_at: at(1_855) } as const;
     expect(timelineOf(task, [{ ...proved, proved_ms }], START).rows[2]?.text).toBe("proved in 1.24 s");

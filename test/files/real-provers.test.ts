@@ -1,6 +1,7 @@
 /** Commands that take and write files as real provers do, from `circuits add` to the saved result. */
 import { execFileSync } from "node:child_process";
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { randomUUID } from "node:crypto";
+import { mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, onTestFinished, test, vi } from "vitest";
@@ -9,7 +10,7 @@ import { readPoolConfiguration } from "../../worker-sim/pool/configuration.ts";
 import { PoolMetrics } from "../../worker-sim/pool/metrics.ts";
 import { createPoolGroup } from "../../worker-sim/pool/pool-group.ts";
 import { troika } from "../cli/in-process.ts";
-import { type Cluster, ready, startCluster } from "../cluster/harness.ts";
+import { type Cluster, eventually, ready, startCluster } from "../cluster/harness.ts";
 import { gnarkVector } from "../proofs/gnark/vectors.ts";
 
 const folder = mkdtempSync(join(tmpdir(), "troika provers "));
@@ -34,7 +35,9 @@ function written(name: string, content: string | object = ""): string {
   return join(folder, name);
 }
 
-async function startPool(circuits: Readonly<Record<string, object>>): Promise<void> {
+/** Returns the fields of the pool's log lines, as they come. */
+async function startPool(circuits: Readonly<Record<string, object>>) {
+  const logged: Record<string, unknown>[] = [];
   const env = {
     ...process.env,
     CIRCUITS: Object.keys(circuits).join(),
@@ -45,7 +48,7 @@ async function startPool(circuits: Readonly<Record<string, object>>): Promise<vo
     configuration: readPoolConfiguration(env),
     client,
     metrics: new PoolMetrics(),
-    log: () => undefined,
+    log: (message, fields) => void logged.push({ message, ...fields }),
     env,
     read_every_ms: 100,
   });
@@ -54,6 +57,7 @@ async function startPool(circuits: Readonly<Record<string, object>>): Promise<vo
     pool.drain();
     return running;
   });
+  return logged;
 }
 
 test.each(["0.16-groth16-three-keccak256", "0.16-plonk-three"].map(gnarkVector))(
@@ -137,4 +141,95 @@ test.each([
   await troika("circuits", "add", name, "--external");
   await startPool({ [name]: { run: ["sh", "-c", script, "{output}"] } });
   await expect(troika("submit", name, "{}", "--max-attempts", "1")).rejects.toThrow(reason);
+});
+
+const addExternal = (name: string) => troika("circuits", "add", name, "--external");
+const submit = async (name: string, input: object, more: object = {}) =>
+  (await client.tasks.submit(name, { input, ...more })).task_id;
+const attemptsOf = async (task_id: string) => (await client.tasks.attempts(task_id)).items;
+const ended = (task_id: string) => client.tasks.wait(task_id);
+
+test("a job may load its key for longer than the time limit, and the attempt shows its peak memory", async () => {
+  await addExternal("slow-key");
+  const script = 'sleep 2; while read -r output; do echo result > "$output"; echo {}; done';
+  await startPool({ "slow-key": { run: ["sh", "-c", script], job: "{output}" } });
+  const task_id = await submit("slow-key", {}, { max_runtime_ms: 1_000, max_attempts: 1 });
+  await ended(task_id);
+  expect(await attemptsOf(task_id)).toMatchObject([{ outcome: "completed", load_allowance_ms: 600_000 }]);
+  if (process.platform === "linux")
+    expect((await troika("tasks", task_id)).output).toMatch(/completed +[\d.]+ [kM]B/);
+});
+
+test("the log names a private file with the output of a failed command, and quotes no stdout", async () => {
+  await addExternal("talks");
+  const logged = await startPool({ talks: { run: ["sh", "-c", "echo on stdout; exit 65"] } });
+  const task_id = await submit("talks", {});
+  await ended(task_id);
+  const path = String(logged.find(({ message }) => message === "failed")?.output);
+  expect([readFileSync(path, "utf8"), statSync(path).mode & 0o777]).toEqual([
+    expect.stringContaining("on stdout"),
+    0o600,
+  ]);
+  expect(JSON.stringify([logged, await attemptsOf(task_id)])).not.toContain("on stdout");
+});
+
+test("a dead GPU rests while the other proves, and no task fails", async () => {
+  await addExternal("two-gpus");
+  const [good, dead] = [`GPU-${randomUUID()}`, `GPU-${randomUUID()}`];
+  const gate = join(folder, "gate");
+  const script = `[ $CUDA_VISIBLE_DEVICES = ${good} ] || exit 1; until [ -e "$0" ]; do sleep 0.05; done; echo r > "$1"`;
+  const tasks = await Promise.all([1, 2, 3, 4, 5, 6].map((n) => submit("two-gpus", { n })));
+  const logged = await startPool({
+    "two-gpus": { run: ["sh", "-c", script, gate, "{output}"], gpus: [good, dead] },
+  });
+  const failures = () => logged.filter(({ message }) => message === "failed").length;
+  const worker = await eventually("the GPU rests, or fails on", async () => {
+    const found = (await client.workers.list()).items.find(({ circuits }) => circuits.includes("two-gpus"));
+    return found?.problems !== undefined || failures() > 3 ? found : undefined;
+  });
+  written("gate");
+  expect(worker.problems).toEqual([{ reason: expect.stringContaining(`GPU ${dead} rests`) }]);
+  for (const task_id of tasks) expect((await ended(task_id)).status).toBe("completed");
+  expect(failures()).toBe(3);
+});
+
+/** Registers a key of gnark, and returns the files of a real proof that 15 is a product. */
+async function addProduct(name: string): Promise<readonly string[]> {
+  const { files, commitment_hash, public: witness } = gnarkVector("0.16-groth16-three-keccak256");
+  const flags = ["--public", "Product,Sums[2]", "--outputs", "Sums", "--commitment-hash", commitment_hash];
+  await troika("circuits", "add", name, "--gnark", written("vk", files.vk), ...flags);
+  return [written("proof", files.proof), written("public", witness)];
+}
+
+test("a job's program is started again after three refused proofs", async () => {
+  const starts = written("starts");
+  const script = `echo >> "$2"; while read -r to; do cp "$0" "$to/proof.json"; cp "$1" "$to/public.json"; echo {}; done`;
+  const run = ["sh", "-c", script, ...(await addProduct("stale")), starts];
+  await startPool({ stale: { run, job: "{directory}" } });
+  for (const Product of [1, 2, 3]) await ended(await submit("stale", { Product }, { max_attempts: 1 }));
+  expect((await ended(await submit("stale", { Product: 15 }))).status).toBe("completed");
+  expect(readFileSync(starts, "utf8")).toBe("\n\n");
+});
+
+test("pool --try runs an entry once, verifies its proof, keeps its directory, and makes no task", async () => {
+  const script = 'cat "$2"; echo proving >&2; cp "$0" proof.json; cp "$1" public.json';
+  const run = ["sh", "-c", script, ...(await addProduct("on-trial")), "{file:note}"];
+  const file = written("trial.json", { circuits: { "on-trial": { run } } });
+  vi.stubEnv("TMPDIR", folder);
+  const flags = ["--provers-file", file, "--artifacts-dir", join(folder, "pool"), "--try", "on-trial"];
+  const tried = (...more: string[]) => troika("pool", ...flags, ...more);
+  const note = ["--file", `note=${written("note.txt", "a local file\n")}`];
+  const { output } = await tried(`@${written("input.json", { Product: 15 })}`, ...note);
+  expect(output).toMatch(/sh -c 'cat .*note\.txt.*a local file.*The proof is valid/s);
+  const [, kept = ""] = /The directory is kept: (.*)/.exec(output) ?? [];
+  expect(readFileSync(join(kept, "input.json"), "utf8")).toBe('{"Product":15}');
+  await expect(tried('{"Product":16}', ...note)).rejects.toThrow(
+    "public input 0 (Product) is not the task's",
+  );
+  await expect(tried('{"Product":15}')).rejects.toThrow("the command needs the file note");
+  await expect(tried("{}", ...note)).rejects.toThrow("input.Product");
+  await expect(troika("pool", "--provers-file", file, "--try", "other", "{}")).rejects.toThrow(
+    "has no entry other",
+  );
+  expect((await client.tasks.list({ circuit: "on-trial" })).items).toEqual([]);
 });

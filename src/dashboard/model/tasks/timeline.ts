@@ -3,7 +3,7 @@ import type { ReplicaOverview } from "../../../api/overview.ts";
 import type { AttemptView, TaskView } from "../../../api/tasks.ts";
 import type { AttemptOutcome, FailureCause } from "../../../state-machine/records.ts";
 import { hasEnded } from "../../../state-machine/task-status.ts";
-import { duration, plural } from "../format.ts";
+import { bytes, duration, plural } from "../format.ts";
 import { endings } from "./phases.ts";
 
 interface Bar {
@@ -128,7 +128,9 @@ function endOf({ outcome, cause, proved_ms }: AttemptView, took_ms: number): str
 
 /** An accepted proof was verified before the attempt ended, and the verification has a row of its own. */
 function rowsOf(attempt: AttemptView, since: (time: string) => number, end: number): readonly TimelineRow[] {
-  const { outcome, worker_id, error, verified_ms = 0 } = attempt;
+  const { outcome, worker_id, error, verified_ms = 0, peak_memory_bytes, load_allowance_ms } = attempt;
+  const load = load_allowance_ms === undefined ? "" : "; this includes loading the key";
+  const memory = peak_memory_bytes === undefined ? "" : `; peak memory ${bytes(peak_memory_bytes)}`;
   const from_ms = since(attempt.granted_at);
   const ended_ms = attempt.ended_at === undefined ? Math.max(from_ms, end) : since(attempt.ended_at);
   const to_ms = Math.max(from_ms, ended_ms - verified_ms);
@@ -136,7 +138,7 @@ function rowsOf(attempt: AttemptView, since: (time: string) => number, end: numb
     title: `Attempt ${attempt.attempt}`,
     tone: toneOf(outcome),
     bars: [{ from_ms, to_ms }],
-    text: endOf(attempt, to_ms - from_ms),
+    text: endOf(attempt, to_ms - from_ms) + load + memory,
     worker_id,
     // The row's text already names the outcome.
     error: error?.replace(`${outcome}: `, ""),

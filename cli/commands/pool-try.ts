@@ -1,0 +1,191 @@
+/** `pool --try`: runs one entry of the provers file as the pool would, but without a task, and shows what it does. */
+import { randomUUID } from "node:crypto";
+import { statSync } from "node:fs";
+import { constants, copyFile, mkdtemp } from "node:fs/promises";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { Problem, UsageProblem } from "../../process/problem.ts";
+import type { RegisteredCircuit as CircuitView } from "../../src/api/circuits.ts";
+import { type Client, createClient } from "../../src/client/index.ts";
+import { taskContext } from "../../src/proofs/context.ts";
+import { writeExactJson } from "../../src/proofs/exact-numbers.ts";
+import { circuitDefinition, registeredVerifier, statementOf } from "../../src/proofs/registered/index.ts";
+import { isVerified } from "../../src/proofs/systems/catalog.ts";
+import { signalDifference } from "../../src/proofs/systems/circom/statement.ts";
+import { systemOf } from "../../src/proofs/systems/index.ts";
+import { printable, withoutControls } from "../../src/telemetry/printable.ts";
+import type { ArtifactCache } from "../../worker-sim/artifacts/cache.ts";
+import { createCommandProver } from "../../worker-sim/commands/command-prover.ts";
+import { readPoolConfiguration } from "../../worker-sim/pool/configuration.ts";
+import { withoutSecrets } from "../../worker-sim/pool/pool-group.ts";
+import { openStorage } from "../../worker-sim/pool/storage.ts";
+import {
+  createProver,
+  filesOf,
+  type ProofJob,
+  type Proved,
+  ProverError,
+  registeredCircuit,
+} from "../../worker-sim/prover/index.ts";
+import type { Measured } from "../../worker-sim/prover/prover-error.ts";
+import { registeredSubmission } from "../circuits/submission.ts";
+import { withExtensions } from "../extensions.ts";
+import { fileSize, withProgress } from "../progress.ts";
+import { checkInput } from "../submit/bare-input.ts";
+import { readInput } from "../submit/input.ts";
+import type { NamedPaths } from "../transfers.ts";
+import { shellWord, warn } from "./output.ts";
+import { orProblem } from "./target.ts";
+
+export interface Trial {
+  readonly circuit: string;
+  /** As for `submit`. */
+  readonly input: string;
+  readonly files: NamedPaths;
+}
+
+/** Stands in the place of the hash of a file that is on this machine. */
+const LOCAL = "local";
+
+const EFFECTS = {
+  task: "A task would spend an attempt",
+  machine: "This counts as a fault of the machine, so a task would spend no attempt",
+  transient: "This counts as transient, so a task would spend no attempt",
+};
+
+/** Returns the lease that a task with this input would have, and the function that says why the cluster would refuse a proof. */
+async function taskFor(client: Client, view: CircuitView, trial: Trial) {
+  const { source: _s, name, vk_hash, paused: _p, retired: _r, binds: _b, warnings: _w, ...stored } = view;
+  const parsed = circuitDefinition.safeParse(stored);
+  if (!parsed.success) throw new Problem(`This version cannot read the definition of ${name}.`);
+  const definition = parsed.data;
+  const given = readInput(trial.input);
+  try {
+    for (const text of checkInput(given, { ...view, request_id: "" })) warn(text);
+  } catch (error) {
+    throw error instanceof SyntaxError ? new UsageProblem(`The input ${error.message}.`) : error;
+  }
+  const submission = registeredSubmission(given);
+  if (["files", "after", "sealed"].some((field) => field in submission))
+    throw new UsageProblem(
+      "--try takes no files, after or sealed in its input. Give each file as --file name=path.",
+    );
+  const task_id = randomUUID();
+  const context = taskContext(name, vk_hash, task_id);
+  const result = statementOf(definition, { ...submission, context });
+  if (!result.ok) throw new Problem(`The cluster would refuse this task: ${result.field} ${result.detail}.`);
+  const { statement } = result;
+  const local = Object.entries(trial.files).map(
+    ([name, url]) => [name, { url, sha256: LOCAL, bytes: statSync(url).size }] as const,
+  );
+  const job: ProofJob = {
+    circuit: name,
+    task_id,
+    context,
+    input: submission.input,
+    input_json: writeExactJson(submission.input),
+    public_inputs: statement.public_inputs,
+    max_runtime_ms: view.max_runtime_ms,
+    files: await withExtensions(client, trial.files, Object.fromEntries(local)),
+  };
+  async function refusalOf({ proof, public_inputs }: Proved): Promise<string | undefined> {
+    if (!("signals" in definition) || systemOf(definition).unavailable?.() === undefined) {
+      const verdict = registeredVerifier(definition)(statement, { proof, public_inputs });
+      return verdict.valid ? undefined : verdict.reason;
+    }
+    // Only routers have the verifier for Noir.
+    const check = { circuit: name, proof, public_inputs: [...public_inputs] };
+    const difference = signalDifference(definition.signals, statement.public_inputs, public_inputs);
+    return (
+      difference ?? (await orProblem("The proof cannot be verified", client.circuits.verify(check))).reason
+    );
+  }
+  return { job, refusalOf: isVerified(definition.system) ? refusalOf : undefined };
+}
+
+/** Its one attempt has a directory that stays, and can have files of this machine. */
+function forTrial(cache: ArtifactCache, directory: string): ArtifactCache {
+  return {
+    ...cache,
+    attempt: (use) => use(directory),
+    place: (file, path, ...rest) =>
+      file.sha256 === LOCAL
+        ? copyFile(file.url, path, constants.COPYFILE_FICLONE)
+        : cache.place(file, path, ...rest),
+  };
+}
+
+function report(began_ms: number, { peak_memory_bytes }: Measured = {}): void {
+  const memory = peak_memory_bytes === undefined ? "" : ` Peak memory: ${fileSize(peak_memory_bytes)}.`;
+  console.log(`\nTime: ${((performance.now() - began_ms) / 1_000).toFixed(1)} s.${memory}`);
+}
+
+/** @throws {Problem} unless the cluster would accept the result */
+export async function tryEntry(env: NodeJS.ProcessEnv, trial: Trial): Promise<void> {
+  const { circuit: name } = trial;
+  const configuration = readPoolConfiguration(env);
+  const { urls, token, provers } = configuration;
+  if (provers === undefined) throw new UsageProblem("--try needs --provers-file.");
+  const group = provers.groups.find(({ commands }) => Object.hasOwn(commands, name));
+  const command = group?.commands[name];
+  if (group === undefined || command === undefined)
+    throw new Problem(`${env.PROVERS_FILE} has no entry ${name} in "circuits".`);
+  const client = createClient({ urls, ...(token === undefined ? {} : { token }) });
+  const { request_id: _, ...view } = await orProblem("The circuit cannot be read", client.circuits.get(name));
+  if (view.source !== "registered") throw new Problem(`${name} is a built-in circuit.`);
+  const { job, refusalOf } = await taskFor(client, view as CircuitView, trial);
+  const circuit = registeredCircuit.parse(view);
+
+  const log = (text: string) => warn(text);
+  const { cache } = await openStorage(
+    { ...configuration, hosts: provers.hosts, store: client.files },
+    env,
+    log,
+  );
+  const directory = await mkdtemp(join(tmpdir(), "troika-try-"));
+  const threads = createProver({ threads: 1, circuits: [], cache });
+  let began_ms: number | undefined;
+  const prover = createCommandProver({
+    group: { ...group, commands: { [name]: command } },
+    cache: forTrial(cache, directory),
+    threads,
+    env: withoutSecrets(env),
+    log,
+    spectator: {
+      started(run) {
+        began_ms ??= performance.now();
+        console.log(printable(`$ ${run.map(shellWord).join(" ")}`));
+      },
+      asked: (line) => console.log(`> ${withoutControls(line)}`),
+      printed: (line) => console.log(withoutControls(line)),
+    },
+  });
+  // A command does not get the terminal's Ctrl-C.
+  const interrupted = new AbortController();
+  const interrupt = () => interrupted.abort(new Problem("The command was interrupted.", 130));
+  try {
+    prover.add(circuit);
+    const [problem] = await prover.findProblems();
+    if (problem !== undefined) throw new Problem(`A pool would take no tasks of ${name}: ${problem.reason}`);
+    await withProgress(`Fetching the files of ${name}`, () => filesOf(circuit, cache));
+    if (command.gpus !== undefined)
+      console.log(`This waits for GPU ${command.gpus[0]} if a pool of this machine uses it.`);
+    process.once("SIGINT", interrupt);
+    const proved = await prover.prove(job, { signal: interrupted.signal });
+    report(began_ms ?? 0, proved.measured);
+    const refusal = await refusalOf?.(proved);
+    if (refusal !== undefined) throw new Problem(`The cluster would refuse the proof: ${refusal}.`);
+    const checked = command.check === undefined ? "Nothing has verified it" : "It has passed its check";
+    console.log(refusalOf ? "The proof is valid." : `The result is ${proved.output}. ${checked}.`);
+  } catch (error) {
+    interrupted.signal.throwIfAborted();
+    if (!(error instanceof ProverError)) throw error;
+    if (began_ms !== undefined) report(began_ms, error.measured);
+    const effect = error.retryable ? EFFECTS[error.fault] : "A task would fail at once";
+    throw new Problem(`The attempt failed as ${error.code}. ${effect}.\n${withoutControls(error.message)}`);
+  } finally {
+    process.off("SIGINT", interrupt);
+    for (const part of [prover, threads, cache]) await part.close();
+    console.log(`The directory is kept: ${directory}`);
+  }
+}
