@@ -1,0 +1,179 @@
+// A gnark prover for Troika's pool. To prove your own circuit, replace Factors and assignmentOf.
+//
+//	prover setup                             writes circuit.r1cs, circuit.pk and circuit.vk
+//	prover prove R1CS PK INPUT PROOF PUBLIC  makes one proof, as a command
+//	prover serve R1CS PK                     loads the key once, and makes a proof for each line of stdin, as a job
+package main
+
+import (
+	"bufio"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"math/big"
+	"os"
+	"strings"
+
+	"github.com/consensys/gnark-crypto/ecc"
+	"github.com/consensys/gnark/backend/groth16"
+	"github.com/consensys/gnark/constraint"
+	bn254 "github.com/consensys/gnark/constraint/bn254"
+	"github.com/consensys/gnark/frontend"
+	"github.com/consensys/gnark/frontend/cs/r1cs"
+)
+
+const curve = ecc.BN254
+
+// Factors says that the prover knows two numbers with this product and this sum.
+type Factors struct {
+	Product frontend.Variable `gnark:",public"`
+	Sum     frontend.Variable `gnark:",public"`
+	A, B    frontend.Variable
+}
+
+func (c *Factors) Define(api frontend.API) error {
+	api.AssertIsEqual(c.Product, api.Mul(c.A, c.B))
+	api.AssertIsEqual(c.Sum, api.Add(c.A, c.B))
+	return nil
+}
+
+// assignmentOf reads a task's input. gnark computes no outputs, so this function computes Sum.
+func assignmentOf(text []byte) (*Factors, error) {
+	// A json.Number keeps all digits, with or without quotes.
+	var input struct{ Product, A, B json.Number }
+	err := json.Unmarshal(text, &input)
+	product, hasProduct := new(big.Int).SetString(input.Product.String(), 10)
+	a, hasA := new(big.Int).SetString(input.A.String(), 10)
+	b, hasB := new(big.Int).SetString(input.B.String(), 10)
+	if err != nil || !hasProduct || !hasA || !hasB {
+		return nil, fmt.Errorf("%w: it needs the whole numbers Product, A and B", errNoProof)
+	}
+	return &Factors{Product: product, Sum: new(big.Int).Add(a, b), A: a, B: b}, nil
+}
+
+var errNoProof = errors.New("the input has no proof")
+
+// exitCode is 65 if no machine can prove the input. The task then fails at once.
+func exitCode(err error) int {
+	if errors.Is(err, errNoProof) {
+		return 65
+	}
+	return 1
+}
+
+type prover struct {
+	system constraint.ConstraintSystem
+	key    groth16.ProvingKey
+}
+
+func load(systemPath, keyPath string) (prover, error) {
+	p := prover{groth16.NewCS(curve), groth16.NewProvingKey(curve)}
+	return p, errors.Join(read(systemPath, p.system), read(keyPath, p.key))
+}
+
+func (p prover) prove(inputPath, proofPath, publicPath string) error {
+	text, err := os.ReadFile(inputPath)
+	if err != nil {
+		return err
+	}
+	assignment, err := assignmentOf(text)
+	if err != nil {
+		return err
+	}
+	witness, err := frontend.NewWitness(assignment, curve.ScalarField())
+	if err != nil {
+		return err
+	}
+	proof, err := groth16.Prove(p.system, p.key, witness)
+	var unsatisfied *bn254.UnsatisfiedConstraintError
+	if errors.As(err, &unsatisfied) {
+		// gnark's own message quotes secret values, and clients can read this one.
+		return fmt.Errorf("%w: constraint %d is not satisfied", errNoProof, unsatisfied.CID)
+	}
+	if err != nil {
+		return err
+	}
+	public, err := witness.Public()
+	if err != nil {
+		return err
+	}
+	return errors.Join(write(proofPath, proof), write(publicPath, public))
+}
+
+// serve answers each line of stdin with one line of JSON.
+func (p prover) serve() error {
+	jobs := bufio.NewScanner(os.Stdin)
+	for jobs.Scan() {
+		paths := strings.Split(jobs.Text(), "\t")
+		if len(paths) != 3 {
+			return errors.New(`the job must be "{input}\t{proof}\t{public}"`)
+		}
+		answer := map[string]any{}
+		if err := p.prove(paths[0], paths[1], paths[2]); err != nil {
+			answer = map[string]any{"error": err.Error(), "exit": exitCode(err)}
+		}
+		if err := json.NewEncoder(os.Stdout).Encode(answer); err != nil {
+			return err
+		}
+	}
+	return jobs.Err()
+}
+
+// setup is for trying things out: a machine that has run it could forge proofs.
+func setup() error {
+	system, err := frontend.Compile(curve.ScalarField(), r1cs.NewBuilder, &Factors{})
+	if err != nil {
+		return err
+	}
+	pk, vk, err := groth16.Setup(system)
+	if err != nil {
+		return err
+	}
+	return errors.Join(write("circuit.r1cs", system), write("circuit.pk", pk), write("circuit.vk", vk))
+}
+
+func read(path string, into io.ReaderFrom) error {
+	file, err := os.Open(path)
+	if err != nil {
+		return err
+	}
+	defer file.Close()
+	_, err = into.ReadFrom(bufio.NewReader(file))
+	return err
+}
+
+func write(path string, from io.WriterTo) error {
+	file, err := os.Create(path)
+	if err != nil {
+		return err
+	}
+	buffered := bufio.NewWriter(file)
+	_, err = from.WriteTo(buffered)
+	return errors.Join(err, buffered.Flush(), file.Close())
+}
+
+func run(args []string) error {
+	if len(args) == 1 && args[0] == "setup" {
+		return setup()
+	}
+	serves := len(args) == 3 && args[0] == "serve"
+	if !serves && (len(args) != 6 || args[0] != "prove") {
+		return errors.New("usage: prover setup | prove R1CS PK INPUT PROOF PUBLIC | serve R1CS PK")
+	}
+	p, err := load(args[1], args[2])
+	if err != nil {
+		return err
+	}
+	if serves {
+		return p.serve()
+	}
+	return p.prove(args[3], args[4], args[5])
+}
+
+func main() {
+	if err := run(os.Args[1:]); err != nil {
+		fmt.Fprintln(os.Stderr, err)
+		os.Exit(exitCode(err))
+	}
+}
