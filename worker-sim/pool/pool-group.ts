@@ -177,13 +177,13 @@ export async function createPoolGroup(options: PoolGroupOptions): Promise<PoolGr
   };
 }
 
-export /** Adds the label from which lists of workers show the GPUs. A worker may have 32 labels of 256 characters, and the user's go first. */
+/** Adds the label from which lists of workers show the GPUs. A worker may have 32 labels of 256 characters, and the user's go first. */
 function withDevices({ commands }: CommandGroup, labels: Readonly<Record<string, string>>): typeof labels {
   const gpu_devices = Object.values(commands)[0]?.gpus?.join(",").slice(0, 256);
   return gpu_devices === undefined || Object.keys(labels).length >= 32 ? labels : { gpu_devices, ...labels };
 }
 
-function withoutSecrets({
+export function withoutSecrets({
   TROIKA_TOKEN: _,
   TROIKA_TOKEN_FILE: _file,
   TROIKA_IDENTITY_FILE: _identities,
