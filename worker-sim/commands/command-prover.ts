@@ -86,7 +86,7 @@ interface Run {
   readonly slot: Slot;
   readonly spare: SpareGuard | undefined;
   readonly load_allowance_ms: number | undefined;
-  /** How its command and its check have ended. */
+  /** How its command and its check have ended. They stay until the verdict, so they lack stdout, which can have megabytes. */
   readonly ends: CommandEnded[];
 }
 
@@ -224,7 +224,7 @@ export function createCommandProver(options: CommandProverOptions): CommandProve
       resident.used = true;
     }
     signal.throwIfAborted();
-    ends.push(ended);
+    ends.push({ ...ended, stdout: "" });
     const failure = failureOf(ended, command);
     if (failure !== undefined) throw failure;
     const result = await (output === undefined
@@ -233,7 +233,7 @@ export function createCommandProver(options: CommandProverOptions): CommandProve
     if (command.check !== undefined) {
       const checked = await runCommand({ ...once, run: withPaths(command.check), onProgress: undefined });
       signal.throwIfAborted();
-      ends.push(checked);
+      ends.push({ ...checked, stdout: "" });
       const refusal = failureOf(checked, { ...command, run: command.check }, "check");
       if (refusal !== undefined)
         throw new ProverError("check-failed", refusal.message, { fault: refusal.fault });

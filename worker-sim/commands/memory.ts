@@ -77,7 +77,12 @@ export class MemoryMeter {
   /** Samples until `signal` is aborted. Returns undefined if no process was seen. */
   async peakUntil(signal: AbortSignal): Promise<number | undefined> {
     let peak = 0;
-    for (let pause_ms = FIRST_PAUSE_MS; ; pause_ms = Math.min(pause_ms * 1.2, PAUSE_MS_MAX)) {
+    // The pauses hardly grow until the program runs, because its guard can take longer to start than a small proof.
+    for (
+      let pause_ms = FIRST_PAUSE_MS;
+      ;
+      pause_ms = Math.min(pause_ms * (peak > 0 ? 1.2 : 1.02), PAUSE_MS_MAX)
+    ) {
       const [began, is_last] = [performance.now(), signal.aborted];
       const sampled = await this.sample();
       peak = Math.max(peak, sampled.peak);
