@@ -1,5 +1,5 @@
 /**
- * Writes the pictures of the dashboard for the README and docs/dashboard.md, from a running cluster:
+ * Writes the pictures of the dashboard for the README and docs/dashboard.md, from a new, running cluster:
  *
  *     npm start                                       # in another terminal
  *     npx node scripts/make-screenshots.ts [http://localhost:8080]
@@ -50,6 +50,40 @@ async function failSome(): Promise<void> {
   await fetch(`${url}/api/v1/workers/pool-small`, { method: "DELETE" });
 }
 
+/** Submits a tree of seven external tasks, and proves some of them. Returns the id of the last. */
+async function pipeline(): Promise<string> {
+  const client = createClient({ url });
+  const step = async (circuit: string, task: object) => (await client.tasks.submit(circuit, task)).task_id;
+  const join = (left: string, right: string) => step("aggregate", { after: { left, right } });
+  const block = (number: number) => step("block", { input: { number } });
+  for (const name of ["block", "aggregate"]) await client.circuits.put(name, { system: "external" });
+  const last = await join(
+    await join(await block(1), await block(2)),
+    await join(await block(3), await block(4)),
+  );
+  const [worker_id, boot_id] = ["gpu-1", "1"];
+  const circuits = [await client.circuits.get("block")];
+  await client.workers.register({
+    worker_id,
+    boot_id,
+    max_concurrent_tasks: 4,
+    circuits,
+    capabilities: ["files"],
+  });
+  const [first, second, third, fourth] = await client.workers.pull(worker_id, { boot_id, max: 4, wait: 10 });
+  if (!first || !second || !third || !fourth) throw new Error("the cluster has had this pipeline before");
+  for (const { lease_id } of [first, third])
+    await client.workers.complete(lease_id, {
+      worker_id,
+      proof: await client.files.upload(Buffer.from(lease_id)),
+    });
+  const failure = { error_code: "bad-block", message: "the block has no receipts", retryable: false };
+  await client.workers.fail(second.lease_id, { worker_id, ...failure });
+  const leases = [{ lease_id: fourth.lease_id, progress: 0.6 }];
+  setInterval(() => client.workers.heartbeat(worker_id, { boot_id, leases }), 1_000).unref();
+  return last;
+}
+
 await submit(TASKS);
 await failSome();
 while (((await createClient({ url }).overview()).tasks?.completed ?? 0) < TASKS / 2) await setTimeout(500);
@@ -69,6 +103,13 @@ try {
     await page.locator(".checks .done").first().waitFor();
     await page.getByText("on 3 of 3 replicas").nth(1).waitFor();
     await page.screenshot({ path: fileOf(`task-${colorScheme}`) });
+  }
+  const last = await pipeline();
+  for (const colorScheme of ["dark", "light"] as const) {
+    const page = await browser.newPage({ viewport: { width: 1100, height: 900 }, colorScheme });
+    await page.goto(`${url}/dashboard#/tasks/${last}`);
+    await page.locator(".step progress").waitFor();
+    await page.locator(".pipeline").screenshot({ path: fileOf(`pipeline-${colorScheme}`) });
   }
 } finally {
   await browser.close();

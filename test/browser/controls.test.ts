@@ -223,6 +223,21 @@ describe.skipIf(browserMissing() !== undefined)("the controls of the dashboard",
     await page.getByText("spare is removed").waitFor();
   });
 
+  test("a machine is one row with its workers below it, and is removed as one", async () => {
+    const pool_id = "gpu-2";
+    await connect(pool_id, "range", { pool_id, host: "rack-7" });
+    await connect("gpu-2.blocks", "semaphore", { pool_id, gpu_devices: "0,1" });
+    await page.goto("/dashboard#/provers");
+    const row = page.locator("tr:not(.of-pool)", { hasText: pool_id });
+    expect(await row.textContent()).toContain("0 of 8 busy");
+    expect(await page.locator(".of-pool").last().textContent()).toMatch(/semaphore.*on GPU 0,1/);
+    await row.getByRole("button", { name: "Remove" }).click();
+    await page.getByRole("dialog").getByRole("button", { name: "Remove" }).click();
+    await page.getByText("gpu-2 is removed").waitFor();
+    const { items } = await client.workers.list();
+    expect(items.filter(({ worker_id }) => worker_id.startsWith(pool_id))).toEqual([]);
+  });
+
   test("the overview loads no other view, and one that cannot be loaded offers a reload", async () => {
     await page.goto("/dashboard");
     await page.locator(".ring").waitFor();

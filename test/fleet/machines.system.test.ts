@@ -402,5 +402,6 @@ describe.concurrent("transfers hold no slot", () => {
     for (const task_id of tasks) expect(await shop.ended(task_id)).toMatchObject(UNHARMED);
     expect(pool.lines("gpu")).toEqual(tasks.flatMap(() => ["begin", "end"]));
     expect(pool.lines("loads")).toHaveLength(2);
+    expect(await shown(shop, pool)).toContain(`on GPU ${gpus[0]}`);
   });
 });
