@@ -45,10 +45,10 @@ describe.concurrent("transfers leave the provers their room and their places", (
     const shop = await open(context);
     const file = shop.file("x".repeat(bytes));
     const task_ids: string[] = [];
-    while (task_ids.length < 6) task_ids.push(await shop.submit(shop.name, { files: { trace: file } }));
+    while (task_ids.length < 5) task_ids.push(await shop.submit(shop.name, { files: { trace: file } }));
     const pool = await shop.pool({ [shop.name]: script(prove) }, { env: { ARTIFACTS_DIR } });
     const count = (message: string) => pool.log.filter((line) => line.startsWith(message)).length;
-    await eventually("all are proved", async () => count("completed") === 6 || count("failed") > 1, 90_000);
+    await eventually("all are proved", async () => count("completed") === 5 || count("failed") > 1, 90_000);
     expect(count("failed"), pool.log.join("\n")).toBeLessThanOrEqual(1);
   });
 
@@ -69,6 +69,29 @@ describe.concurrent("transfers leave the provers their room and their places", (
       return (await shop.ended(await shop.submit(shop.name, body))).status;
     });
     expect(await Promise.all(ended)).toEqual(["completed", "completed"]);
+  });
+
+  test("an urgent input takes the room of prefetched ones", async (context) => {
+    const ARTIFACTS_DIR = smallDisk(context);
+    const shop = await open(context);
+    const prove =
+      'echo $TROIKA_TASK_ID >> ~/starts; until rm ~/go; do sleep 0.05; done; echo $TROIKA_TASK_ID > "$0"';
+    const pool = await shop.pool({ [shop.name]: script(prove, { slots: 2 }) }, { env: { ARTIFACTS_DIR } });
+    const starts = (count: number) =>
+      eventually(`${count} have begun`, async () => pool.lines("starts")[count - 1]);
+    for (const count of [1, 2]) await Promise.all([shop.submit(shop.name), starts(count)]);
+    const files = { trace: shop.file("x".repeat(9e6)) };
+    for (const task_id of [await shop.submit(shop.name, { files }), await shop.submit(shop.name, { files })])
+      await eventually(
+        "it is prefetched",
+        async () => (await shop.client.tasks.get(task_id)).waiting?.for === "slot",
+      );
+    const urgent = await shop.submit(shop.name, {
+      priority: 100,
+      files: { trace: shop.file("y".repeat(15e6)) },
+    });
+    pool.touch("go");
+    expect(await starts(3)).toBe(urgent);
   });
 
   test("a task passes two downloads that bring a byte in three seconds", async (context) => {

@@ -36,7 +36,7 @@ class Fleet extends Machine {
     const starts = this.#liveness.starts(heartbeat);
     if (starts !== undefined) this.apply(starts);
     const answer = this.#liveness.heartbeat(heartbeat, this.time);
-    if ("type" in answer) throw new Error(answer.message);
+    if ("type" in answer) throw new Error(answer.code);
     for (const command of answer.propose) this.apply(command);
     return answer.result.leases[0]?.directive;
   }

@@ -34,7 +34,7 @@ import {
   TOUCH_MS,
 } from "./room.ts";
 import type { Store } from "./stored.ts";
-import { Workspaces } from "./workspaces.ts";
+import { type Workspace, Workspaces } from "./workspaces.ts";
 
 export type { Artifact };
 
@@ -148,28 +148,34 @@ export async function openArtifactCache(options: ArtifactCacheOptions): Promise<
     await fetchFile(artifact, path, how).finally(() => unwritten.delete(path));
   }
 
-  /** An input that lacks room waits for the attempts ahead of its own, because their files go with them. */
+  /** An input that lacks room waits for the attempts ahead of its own. If it is the first, it takes the room of prefetched tasks. */
   async function fetchInput(artifact: Artifact, path: string, options: Fetching): Promise<void> {
     const { signal, onStall } = options;
     const own = workspaces.of(path);
     const input_bytes = own?.input_bytes ?? 0;
-    // Later attempts are not awaited, because they may never stop coming.
-    const known = new Set(workspaces.ahead(own));
-    const ahead = () => workspaces.ahead(own).filter((other) => known.has(other));
+    /** Once the input is first in line it awaits no newcomers, because they may never stop coming. */
+    let awaited: ReadonlySet<Workspace> | undefined;
+    const ahead = () => workspaces.ahead(own).filter((other) => awaited?.has(other) ?? true);
     function wait(): Promise<void> {
       onStall?.("The input waits until earlier tasks have left room on the disk.", "room");
       return sleep(WAIT_MS, undefined, { signal });
     }
     async function room(bytes: number): Promise<void> {
       for (;;) {
+        const is_first = workspaces.isFirst(own);
+        awaited = is_first ? (awaited ?? new Set(workspaces.ahead(own))) : undefined;
         const others = ahead();
         const need = { url: artifact.url, bytes, bytes_max: Infinity };
         const problem = await roomFor(path, need, workspaces.reserved(others));
-        if (problem === undefined) break;
-        if (others.length === 0 || bytes > (await diskBytes(directory))) throw problem;
-        await wait();
+        // Only the first in line keeps its claim while it waits. Smaller inputs pass the others.
+        if (problem !== undefined && !is_first) unwritten.delete(path);
+        else if (own !== undefined) own.input_bytes = input_bytes + artifact.bytes;
+        if (problem === undefined) return;
+        if (bytes > (await diskBytes(directory))) throw problem;
+        if (is_first && workspaces.evict(own)) await sleep(WAIT_MS, undefined, { signal });
+        else if (others.length > 0) await wait();
+        else throw problem;
       }
-      if (own !== undefined) own.input_bytes = input_bytes + artifact.bytes;
     }
     for (;;) {
       const others = ahead().length;

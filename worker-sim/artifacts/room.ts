@@ -93,7 +93,7 @@ export async function bytesIn(directory: string): Promise<number> {
     for (const name of await readdir(next).catch(() => [])) {
       const found = await lstat(join(next, name), { bigint: true }).catch(() => undefined);
       if (found?.isDirectory()) open.push(join(next, name));
-      else if (found !== undefined) sizes.set(found.ino, Number(found.size));
+      else if (found !== undefined) sizes.set(found.ino, 512 * Number(found.blocks));
     }
   }
   return [...sizes.values()].reduce((sum, size) => sum + size, 0);

@@ -17,6 +17,8 @@ const FULL_DISK = /no space left|quota exceeded|ENOSPC/i;
 /** The task that works in a directory. */
 export interface Occupant {
   readonly circuit: string;
+  /** It goes before tasks that came earlier. */
+  readonly is_urgent: boolean;
   /** Gives the task back. Its files go with it. */
   giveUp(): void;
 }
@@ -24,10 +26,14 @@ export interface Occupant {
 /** The directory of one attempt, and its result until that is delivered. */
 export interface Workspace {
   readonly directory: string;
-  state: "fetching" | "proving" | "failed" | "leaving" | "delivering";
+  /** `ended`: the proof has freed its slot, but whether it has failed is not known yet. */
+  state: "fetching" | "proving" | "ended" | "leaving" | "delivering";
   input_bytes: number;
-  /** The most that the directory has held beyond the inputs. */
+  /** What the directory holds beyond the inputs, and the most that it has held. */
   written: number;
+  peak: number;
+  /** The room that the proof would have had without the pool's other tasks. Absent until it begins. */
+  room?: number;
   occupant?: Occupant;
 }
 
@@ -45,14 +51,17 @@ export class Workspaces {
 
   /** Runs an attempt, and records what its proof writes. */
   async run<Result>(directory: string, attempt: () => Promise<Result>): Promise<Result> {
-    const own: Workspace = { directory, state: "fetching", input_bytes: 0, written: 0 };
+    const own: Workspace = { directory, state: "fetching", input_bytes: 0, written: 0, peak: 0 };
     this.#all.add(own);
     try {
       const result = await attempt();
-      if (own.state === "proving") this.#record(own, await measure(own));
+      own.state = "leaving";
+      if (own.room !== undefined) await measure(own).then(() => this.#record(own, own.peak));
       return result;
     } catch (error) {
-      if (own.state === "proving") await this.#recordFailure(own, error);
+      // A proof that has filled the disk needs an unknown amount, so the next ones get all that there is.
+      const is_full = FULL_DISK.test(String(error)) || (await freeBytes(this.#directory)) < FULL_BYTES;
+      if (is_full && own.room !== undefined && own.room < Infinity) this.#record(own, own.room);
       throw error;
     } finally {
       own.state = "leaving";
@@ -74,11 +83,31 @@ export class Workspaces {
     return [...this.#all].find(({ directory }) => (path + sep).startsWith(directory + sep));
   }
 
+  get #ordered(): readonly Workspace[] {
+    const isUrgent = ({ occupant }: Workspace) => Number(occupant?.is_urgent === true);
+    return [...this.#all].sort((a, b) => isUrgent(b) - isUrgent(a));
+  }
+
+  isFirst(own: Workspace | undefined): boolean {
+    return own !== undefined && this.#ordered[0] === own;
+  }
+
   /** The attempts whose end a download may await: all but those that would wait for this one. */
   ahead(own: Workspace | undefined): readonly Workspace[] {
-    const all = [...this.#all];
+    const all = this.#ordered;
     const place = own === undefined ? -1 : all.indexOf(own);
     return all.filter((other, nth) => nth < place || other.state !== "fetching");
+  }
+
+  /** Gives up the last prefetched task with inputs, unless files are being removed already. Returns whether room is about to be free. */
+  evict(own: Workspace | undefined): boolean {
+    const others = this.#ordered.filter((other) => other !== own);
+    if (others.some(({ state }) => state === "leaving")) return true;
+    const last = others.findLast((one) => one.state === "fetching" && one.occupant && one.input_bytes > 0);
+    if (last === undefined) return false;
+    last.state = "leaving";
+    last.occupant?.giveUp();
+    return true;
   }
 
   /** The bytes that must stay free for the running proofs among these, and for the next one. */
@@ -96,31 +125,34 @@ export class Workspaces {
     const others = (state: Workspace["state"]) =>
       [...this.#all].filter((other) => other !== own && other.state === state);
     const needed = () => this.reserved([own, ...others("proving")]);
+    let room = 0;
     for (;;) {
-      const bytes = needed();
-      const fits = await this.#makeRoom(bytes);
+      const [bytes, free] = [needed(), await freeBytes(this.#directory)];
+      const fits = await this.#makeRoom(bytes, free, others("fetching"));
       signal.throwIfAborted();
       if (needed() > bytes) continue;
+      room = [...this.#all].reduce(
+        (sum, one) => sum + (one === own ? 0 : one.input_bytes + one.written),
+        free,
+      );
       // What a failure means for the next proof is known in a moment.
-      if (others("failed").length === 0) {
+      if (others("ended").length === 0) {
         if (fits) break;
-        const is_alone = others("proving").length + others("leaving").length === 0;
-        const prefetched = others("fetching").findLast((one) => one.occupant && one.input_bytes > 0);
-        if (is_alone && prefetched !== undefined) {
-          prefetched.state = "leaving";
-          prefetched.occupant?.giveUp();
-        } else if (is_alone && others("delivering").length === 0) break;
+        if (others("proving").length === 0 && !this.evict(own) && others("delivering").length === 0) break;
         onWait();
       }
       await sleep(WAIT_MS, undefined, { signal });
     }
     own.state = "proving";
+    own.room = room;
     void watch(own);
   }
 
-  async #makeRoom(bytes: number): Promise<boolean> {
-    if ((await freeBytes(this.#directory)) >= bytes) return true;
-    const need = { url: this.#directory, bytes, promised: 0, bytes_max: Infinity };
+  async #makeRoom(bytes: number, free: number, fetching: readonly Workspace[]): Promise<boolean> {
+    if (bytes === 0 || free >= fetching.reduce((sum, one) => sum + one.input_bytes, bytes)) return true;
+    let promised = 0;
+    for (const one of fetching) promised += Math.max(0, one.input_bytes - (await bytesIn(one.directory)));
+    const need = { url: this.#directory, bytes, promised, bytes_max: Infinity };
     return (await makeRoom(this.#directory, need).catch(() => undefined)) === undefined;
   }
 
@@ -133,22 +165,11 @@ export class Workspaces {
     const recent = [...(this.#recent.get(occupant.circuit) ?? []), bytes];
     this.#recent.set(occupant.circuit, recent.slice(-RECENT_PROOFS));
   }
-
-  /** A proof that has filled the disk needs an unknown amount, so the next ones get all that the pool could have given it. */
-  async #recordFailure(own: Workspace, error: unknown): Promise<void> {
-    own.state = "failed";
-    const [written, free] = [await measure(own), await freeBytes(this.#directory)];
-    if (free === Infinity || (free >= FULL_BYTES && !FULL_DISK.test(String(error)))) return;
-    let room = free + written;
-    for (const other of this.#all) if (other !== own) room += other.input_bytes + other.written;
-    this.#record(own, room);
-  }
 }
 
-async function measure(own: Workspace): Promise<number> {
-  const bytes = await bytesIn(own.directory);
-  own.written = Math.max(own.written, bytes - own.input_bytes);
-  return own.written;
+async function measure(own: Workspace): Promise<void> {
+  own.written = Math.max(0, (await bytesIn(own.directory)) - own.input_bytes);
+  own.peak = Math.max(own.peak, own.written);
 }
 
 async function watch(own: Workspace): Promise<void> {

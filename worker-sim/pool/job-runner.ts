@@ -187,6 +187,8 @@ export function createJobRunner(options: JobRunnerOptions): JobRunner {
     }
     function end(): void {
       endDownloads();
+      const own = disks.get(job)?.own;
+      if (own?.state === "proving") own.state = "ended";
       leave?.();
       leave = undefined;
       in_slot.delete(job);
@@ -213,7 +215,8 @@ export function createJobRunner(options: JobRunnerOptions): JobRunner {
       worksIn(directory, all) {
         const own = all.of(directory);
         if (own === undefined) return;
-        own.occupant = { circuit: job.lease.circuit, giveUp: () => giveUp(job) };
+        const is_urgent = job.keeps_slot || job.lease.ahead_of !== undefined;
+        own.occupant = { circuit: job.lease.circuit, is_urgent, giveUp: () => giveUp(job) };
         disks.set(job, { own, all });
       },
       async begin(load_allowance_ms) {
