@@ -1,11 +1,11 @@
 /** `pool --try`: runs one entry of the provers file as the pool would, but without a task, and shows what it does. */
 import { randomUUID } from "node:crypto";
 import { statSync } from "node:fs";
-import { constants, copyFile, mkdtemp } from "node:fs/promises";
+import { constants, copyFile, mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { Problem, UsageProblem } from "../../process/problem.ts";
-import type { RegisteredCircuit as CircuitView } from "../../src/api/circuits.ts";
+import type { CircuitAnswer } from "../../src/api/circuits.ts";
 import { type Client, createClient } from "../../src/client/index.ts";
 import { taskContext } from "../../src/proofs/context.ts";
 import { writeExactJson } from "../../src/proofs/exact-numbers.ts";
@@ -54,14 +54,24 @@ const EFFECTS = {
 };
 
 /** Returns the lease that a task with this input would have, and the function that says why the cluster would refuse a proof. */
-async function taskFor(client: Client, view: CircuitView, trial: Trial) {
-  const { source: _s, name, vk_hash, paused: _p, retired: _r, binds: _b, warnings: _w, ...stored } = view;
+async function taskFor(client: Client, view: Extract<CircuitAnswer, { source: "registered" }>, trial: Trial) {
+  const {
+    request_id: _i,
+    source: _s,
+    name,
+    vk_hash,
+    paused: _p,
+    retired: _r,
+    binds: _b,
+    warnings: _w,
+    ...stored
+  } = view;
   const parsed = circuitDefinition.safeParse(stored);
   if (!parsed.success) throw new Problem(`This version cannot read the definition of ${name}.`);
   const definition = parsed.data;
   const given = readInput(trial.input);
   try {
-    for (const text of checkInput(given, { ...view, request_id: "" })) warn(text);
+    for (const text of checkInput(given, view)) warn(text);
   } catch (error) {
     throw error instanceof SyntaxError ? new UsageProblem(`The input ${error.message}.`) : error;
   }
@@ -131,9 +141,9 @@ export async function tryEntry(env: NodeJS.ProcessEnv, trial: Trial): Promise<vo
   if (group === undefined || command === undefined)
     throw new Problem(`${env.PROVERS_FILE} has no entry ${name} in "circuits".`);
   const client = createClient({ urls, ...(token === undefined ? {} : { token }) });
-  const { request_id: _, ...view } = await orProblem("The circuit cannot be read", client.circuits.get(name));
+  const view = await orProblem("The circuit cannot be read", client.circuits.get(name));
   if (view.source !== "registered") throw new Problem(`${name} is a built-in circuit.`);
-  const { job, refusalOf } = await taskFor(client, view as CircuitView, trial);
+  const { job, refusalOf } = await taskFor(client, view, trial);
   const circuit = registeredCircuit.parse(view);
 
   const log = (text: string) => warn(text);
@@ -186,6 +196,7 @@ export async function tryEntry(env: NodeJS.ProcessEnv, trial: Trial): Promise<vo
   } finally {
     process.off("SIGINT", interrupt);
     for (const part of [prover, threads, cache]) await part.close();
-    console.log(`The directory is kept: ${directory}`);
+    if (began_ms === undefined) await rm(directory, { recursive: true, force: true });
+    else console.log(`The directory is kept: ${directory}`);
   }
 }

@@ -153,7 +153,7 @@ export class WorkerLiveness {
       const lease = one.phase === "proving" ? this.#stateMachine.lease(one.lease_id) : undefined;
       const is_own =
         lease?.current && lease.attempt.worker_id === worker_id && lease.attempt.boot_id === boot_id;
-      return (is_own && isPrefetched(lease.attempt) && reportOf(lease, one)) || [];
+      return (is_own && isPrefetched(lease.attempt) && reportOf(lease, one, this.#stateMachine.rules)) || [];
     });
     if (reports.length === 0) return undefined;
     const listed = new Set(leases.map(({ lease_id }) => lease_id));
