@@ -137,7 +137,9 @@ groups:
           summary: The store fails to remove deleted files, so secret inputs stay in the bucket
           runbook: "docs/files.md, Watch the store"
       - alert: TroikaPoolMemory
-        expr: process_resident_memory_bytes{job="troika-pool"} > 0.9 * troika_pool_memory_limit_bytes
+        # Older pools export only the second metric, which leaves out their commands.
+        expr: >-
+          (troika_pool_memory_bytes or process_resident_memory_bytes{job="troika-pool"}) > 0.9 * troika_pool_memory_limit_bytes
         for: 5m
         labels: { severity: warning }
         annotations:

@@ -15,6 +15,7 @@ const DASHBOARD = new URL("../../deploy/grafana.json", import.meta.url);
 /** Not the coordinator's: what pools, backup jobs and Prometheus itself say. */
 const FOREIGN: ReadonlySet<string> = new Set([
   "process_resident_memory_bytes",
+  "troika_pool_memory_bytes",
   "troika_pool_memory_limit_bytes",
   "troika_backup_completed_seconds",
   "kube_cronjob_status_last_successful_time",

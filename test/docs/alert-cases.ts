@@ -339,6 +339,16 @@ export const cases: readonly Case[] = [
   },
   {
     alert: "TroikaPoolMemory",
+    when: "a small pool and its commands take 91 % of its memory",
+    series: {
+      'process_resident_memory_bytes{job="troika-pool"}': [1e8],
+      'troika_pool_memory_bytes{job="troika-pool"}': [3.64e9],
+      'troika_pool_memory_limit_bytes{job="troika-pool"}': [4e9],
+    },
+    after_s: 300,
+  },
+  {
+    alert: "TroikaPoolMemory",
     when: "a pool takes 91 % of its memory",
     series: {
       'process_resident_memory_bytes{job="troika-pool"}': [3.64e9],

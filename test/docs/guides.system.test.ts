@@ -187,11 +187,7 @@ test("only commands that need an account, keep running or prepare an example are
   const needs =
     /^(export |git clone |npm install$|sudo |cd |journalctl |scp |troika (serve|pool|deploy|token|hosts init)\b|npx wrangler |TROIKA_TOKEN=|PROVERS_FILE=|RAPIDSNARK=)/;
   for (const name of GUIDES) {
-    // test/package runs that section, which needs the installed package.
-    const text = textOf(name).replace(/^## In containers.*?(?=^## )/ms, (section) =>
-      section.replaceAll(/./g, ""),
-    );
-    for (const { line, command } of parseGuide(text).unrun)
+    for (const { line, command } of parseGuide(textOf(name)).unrun)
       expect(`${name}.md:${line} ${command}`).toMatch(new RegExp(`^\\S+ ${needs.source.slice(1)}`));
   }
 });

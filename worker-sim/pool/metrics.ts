@@ -3,6 +3,7 @@ import { createServer, type Server } from "node:http";
 import type { AddressInfo } from "node:net";
 import { Histogram } from "../../src/telemetry/histogram.ts";
 import { family, histograms } from "../../src/telemetry/prometheus.ts";
+import { memoryOfCommands } from "../commands/memory.ts";
 import { presentMemory } from "./machine.ts";
 
 /** `taken`: the proof was accepted. `refused`: it was not accepted. `failed`: the prover failed. `returned`: the lease was given back. */
@@ -33,7 +34,8 @@ export class PoolMetrics {
     histogram.observe(duration_ms);
   }
 
-  render(pool: { readonly held: number; readonly slots: number }): string {
+  async render(pool: { readonly held: number; readonly slots: number }): Promise<string> {
+    const commands_bytes = await memoryOfCommands();
     const { rss } = process.memoryUsage();
     const { user, system } = process.cpuUsage();
     return [
@@ -43,6 +45,9 @@ export class PoolMetrics {
       ]),
       family("process_start_time_seconds", "gauge", "When the process began, in seconds since 1970.", [
         [Math.round(Date.now() / 1_000 - process.uptime())],
+      ]),
+      family("troika_pool_memory_bytes", "gauge", "Memory of the process and, on Linux, of its commands.", [
+        [rss + commands_bytes],
       ]),
       family(
         "troika_pool_memory_limit_bytes",
@@ -78,13 +83,17 @@ export interface MetricsServer {
  */
 export async function serveMetrics(
   { port, host }: { readonly port: number; readonly host: string | undefined },
-  render: () => string,
+  render: () => Promise<string>,
   isReady: () => boolean,
 ): Promise<MetricsServer> {
   const server: Server = createServer((request, response) => {
     const path = request.method === "GET" ? request.url?.split("?")[0] : undefined;
     if (path === "/metrics")
-      response.writeHead(200, { "content-type": "text/plain; version=0.0.4; charset=utf-8" }).end(render());
+      render().then(
+        (text) =>
+          response.writeHead(200, { "content-type": "text/plain; version=0.0.4; charset=utf-8" }).end(text),
+        (error: unknown) => response.writeHead(500).end(String(error)),
+      );
     else if (path !== "/readyz") response.writeHead(404).end();
     else if (isReady()) response.end("ready\n");
     else response.writeHead(503).end("the cluster has accepted none of this pool's circuits: see its log\n");
