@@ -32,8 +32,8 @@ test("a dry run of circuits add is refused as the real command is", async () => 
     ["--wasm", wasm, "--zkey", zkey, "--sym", sym],
   ]) {
     const add = (...more: readonly string[]) =>
-      troika("circuits", "add", "tried", ...flags, ...more, "--url", plain.url).catch(
-        ({ message }) => message.replace(/request [\w-]+/, ""),
+      troika("circuits", "add", "tried", ...flags, ...more, "--url", plain.url).catch(({ message }) =>
+        message.replace(/request [\w-]+/, ""),
       );
     expect(await add("--dry-run")).toEqual(await add());
     expect(await add()).toContain("S3_URL");

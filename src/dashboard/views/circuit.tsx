@@ -1,5 +1,7 @@
 /** One circuit: its load, what its proofs state and do not guarantee, and its files. */
+
 import type { CircuitAnswer } from "../../api/circuits.ts";
+import { isVerified } from "../../proofs/systems/catalog.ts";
 import { overview } from "../live/overview.ts";
 import { useQuery } from "../live/query.ts";
 import { client } from "../live/session.ts";
@@ -23,7 +25,13 @@ function Facts({ circuit }: { readonly circuit: CircuitAnswer }) {
       <div>
         <dt>Key</dt>
         <dd>
-          <Id of={vk_hash} /> <Copy text={vk_hash} what="the hash of the key" />
+          {circuit.source === "built-in" || isVerified(circuit.system) ? (
+            <>
+              <Id of={vk_hash} /> <Copy text={vk_hash} what="the hash of the key" />
+            </>
+          ) : (
+            "None, because the circuit is external"
+          )}
         </dd>
       </div>
       {max_runtime_ms !== undefined && (
