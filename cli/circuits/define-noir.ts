@@ -127,6 +127,10 @@ export async function defineNoir(
     const points = await withProgress(`Counting the gates of ${source.given}`, bb.countPoints).catch(
       (error: unknown) => {
         if (!(error instanceof ProverError && error.code.startsWith("exit-"))) throw error;
+        if (error.message.includes("expected single function"))
+          throw new Problem(
+            `${source.given} has a function with #[fold], which bb cannot prove. Remove that attribute, and compile again.`,
+          );
         throw new Problem(`${ofVersion}, and bb cannot read it. ${VERSIONS}.\n${error.message}`);
       },
     );
@@ -153,9 +157,7 @@ export async function defineNoir(
     const untested = program.noir_version !== NOIR_VERSION && tried === undefined;
     const warnings = [
       ...(crs === undefined ? [NO_CRS] : []),
-      ...(untested
-        ? [`${ofVersion}, and pools may not be able to run it: Troika is tested with ${NOIR_VERSION}.`]
-        : []),
+      ...(untested ? [`${ofVersion}, and pools may not be able to run it. ${VERSIONS}.`] : []),
     ];
     return { definition: { ...body, artifacts }, warnings };
   } catch (error) {

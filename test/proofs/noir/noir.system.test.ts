@@ -154,6 +154,45 @@ describe.skipIf(NOIR_CRS === "")("Noir with the real bb", () => {
     );
   }, 60_000);
 
+  test("a program with #[fold] is refused for that reason", async () => {
+    await compile(
+      "folded",
+      "#[fold]\nfn twice(x: Field) -> Field { x + x }\nfn main(x: Field) -> pub Field { twice(x) }",
+    );
+    const adding = cluster.addCircuit("folded", { noir: at("folded.json"), crs: at("crs") });
+    await expect(adding).rejects.toThrow("has a function with #[fold]");
+  });
+
+  test("the guide's entry for another version of bb proves and checks an external circuit", async () => {
+    const [bb, crs] = [await bbPath(), ["-c", at("crs")]];
+    const entry = JSON.parse(blockOf("json")).circuits["ledger-bb"];
+    const [run, check] = [entry.run, entry.check].map(([, ...args]) => [bb, ...args, ...crs]);
+    await writeFile(at("provers.json"), JSON.stringify({ circuits: { "ledger-bb": { run, check } } }));
+    await writeFile(at("ledger.gz"), (await new Noir(ledger).execute(input as InputMap)).witness);
+    await promisify(execFile)(bb, ["write_vk", "-t", "evm", "-b", at("ledger.json"), "-o", folder, ...crs]);
+    await troika(
+      "circuits",
+      "add",
+      "ledger-bb",
+      "--external",
+      "--artifact",
+      "program=ledger.json",
+      "--artifact",
+      "vk=vk",
+    );
+    const flags = [
+      "--provers-file",
+      "provers.json",
+      "--artifacts-dir",
+      at("pool"),
+      "--file",
+      "witness=ledger.gz",
+    ];
+    const output = await troika("pool", ...flags, "--try", "ledger-bb");
+    await rm(/is kept: (.*)/.exec(output)?.[1] ?? "", { recursive: true });
+    expect(output).toContain("It has passed its check");
+  }, 60_000);
+
   test("over random ABIs and values, the statement has the public inputs that bb proves", async () => {
     const parameter = fc.record({ type: types([8, 32]), isPublic: fc.boolean() });
     const programs = fc.sample(fc.array(parameter, { minLength: 6, maxLength: 6 }), 4);

@@ -10,7 +10,7 @@ export const BB_FORMAT = "5";
 /** The releases that were tested together. package.json has the same. */
 export const BB_VERSION = "5.0.0";
 export const NOIR_VERSION = "1.0.0-beta.26";
-export const VERSIONS = `Troika takes only the format of bb ${BB_FORMAT} (bb ${BB_VERSION} with Noir ${NOIR_VERSION}), not those of bb 3, bb 4 or 5.0.0-rc`;
+export const VERSIONS = `Troika takes only the format of bb ${BB_FORMAT} (bb ${BB_VERSION} with Noir ${NOIR_VERSION}), not those of bb 6 with Noir 1.0, bb 3, bb 4 or 5.0.0-rc. Install that pair with \`noirup -v ${NOIR_VERSION}\` and \`bbup -v ${BB_VERSION}\`, or register an external circuit whose check runs bb verify (docs/noir.md)`;
 
 export const WORD_BYTES = 32;
 
