@@ -33,7 +33,7 @@ test.for([
       ),
     ).toContain("OK");
   const forLoopback = new X509Certificate(readFileSync(join(cwd, "host.pem"))).checkIP("127.0.0.1");
-  expect(forLoopback !== undefined).toBe(kind === "hostname" || hostname === "127.0.0.1");
+  expect(forLoopback !== undefined).toBe(kind === "hostname");
   expect(statSync(join(cwd, "host.key")).mode & 0o777).toBe(0o600);
   copyFileSync(join(cwd, "host.key"), join(cwd, "ca.key"));
   await expect(issueCertificate(cwd, cwd, host)).rejects.toThrow("ca.key its key");
