@@ -159,7 +159,7 @@ export const tasks: readonly Mutation[] = [
     after: "not_before: moment.now };",
     killer: test(
       "test/state-machine/tasks.test.ts",
-      "a retryable failure spends an attempt and delays the task, twice as long each time, up to a minute",
+      "a retryable failure spends an attempt and keeps its worker from the task, twice as long each time, up to a minute",
     ),
   },
   {
