@@ -1,42 +1,46 @@
 /**
  * The invariants of a fleet. They are judged by what the machines can do and have done, not by the scheduler's own records.
  *
- * 1. `completes`: a task that some machine can prove completes, unless ten workers were lost with it.
+ * 1. `completes`: at most two provable tasks fail for each time that a circuit's prover breaks on a machine without saying so.
+ *    `expires`: a task expires only at its deadline. `loses`: it is given up only after ten of its machines have really vanished.
  * 2. `keeps-results`: no finished result is dropped while its task could use it.
- * 3. `ends`: a task that no machine can prove ends, and after its first try takes at most a tenth of a machine's time.
- * 4. `works`: no working machine idles for long beside a task that it has not failed, and every open task has a reason.
+ * 3. `ends`: a task that no machine can prove ends.
+ * 4. `works`: no machine idles for long beside a task, unless it leaves it to another one by the rules. Every open task has a reason.
  * 5. `prefetches`: a prefetched task is not kept from an idle machine, does not start while its circuit is paused, and does not time out.
  */
-import { PAUSE_MAX_MS } from "../../src/state-machine/apply/worker-pauses.ts";
-import { hasEnded, type TaskRecord, type TaskView } from "../../src/state-machine/index.ts";
+import { hasEnded, type TaskRecord, type TaskView, type WorkerRecord } from "../../src/state-machine/index.ts";
 import type { OpenTask } from "../../src/state-machine/record-store.ts";
-import { LOSSES_MAX } from "../../src/state-machine/state/task-lifecycle.ts";
 import { FRESH_MS } from "../../worker-sim/pool/decisions.ts";
 import { type Agenda, START } from "./agenda.ts";
 import type { Cluster } from "./cluster.ts";
 import type { Job, Pool, Witness } from "./pool.ts";
-import type { MachinePlan, Scenario, TaskPlan } from "./scenario.ts";
+import type { Scenario, TaskPlan } from "./scenario.ts";
 
 export interface Violation {
-  readonly invariant: "completes" | "keeps-results" | "ends" | "works" | "prefetches" | "graphs";
+  readonly invariant: "completes" | "expires" | "loses" | "keeps-results" | "ends" | "works" | "prefetches" | "graphs";
   readonly text: string;
 }
 
-/** The attempts at one task on one worker. */
-interface Tries {
-  readonly first_ended_at: number;
-  later_ms: number;
+/** The number of tasks by how they have ended. `wronged` ones were provable, and have failed. */
+export type Ends = Record<"completed" | "unprovable" | "wronged" | "expired" | "lost-workers" | "failed-parent" | "open", number>;
+
+/** What the machines know of a task's failures. */
+interface Failures {
+  readonly first_at: number;
+  readonly workers: Set<string>;
+  readonly lacking_memory: Set<string>;
 }
 
+// The manual promises these figures, so they are not taken from the code.
+const PAUSE_MAX_MS = 60_000;
+const LOSSES_MAX = 10;
+const WRONGED_PER_BREAKAGE = 2;
 const REASONS_CHECKED = 3;
 
-function canProve(machine: MachinePlan, task: TaskPlan): boolean {
-  return (
-    !machine.broken &&
-    task.flaw === undefined &&
-    machine.memory >= task.memory &&
-    machine.circuits.includes(task.circuit)
-  );
+/** The number of times that the prover of a circuit breaks on a machine without saying so. */
+function breakagesOf({ machines }: Scenario, circuit: string): number {
+  const faults = machines.flatMap((machine) => (machine.circuits.includes(circuit) ? machine.faults : []));
+  return faults.filter((fault) => fault.cause === "unknown" && (fault.circuit ?? circuit) === circuit).length;
 }
 
 export class Checks implements Witness {
@@ -49,10 +53,9 @@ export class Checks implements Witness {
   readonly #scenario: Scenario;
   readonly #agenda: Agenda;
   readonly #cluster: Cluster;
-  /** By task id, then by worker id. */
-  readonly #tries = new Map<string, Map<string, Tries>>();
-  /** Tasks whose last attempt went to a broken machine while no better one was there. */
-  readonly #unlucky = new Set<string>();
+  readonly #failures = new Map<string, Failures>();
+  /** Leases whose machine or cluster has vanished. */
+  readonly #interrupted = new Set<string>();
   readonly #idle_since = new Map<Pool, number>();
 
   constructor(scenario: Scenario, agenda: Agenda, cluster: Cluster) {
@@ -61,19 +64,8 @@ export class Checks implements Witness {
     this.#cluster = cluster;
   }
 
-  received(pool: Pool, { lease, plan }: Job): void {
+  received(pool: Pool): void {
     this.#idle_since.delete(pool);
-    if (!pool.plan.broken) return;
-    const tried = this.#tries.get(lease.task_id);
-    const has_better = this.pools.some((other) => {
-      const known = this.#cluster.state.workerRecord(other.worker_id);
-      const works = known?.state === "active" && known.failures === undefined;
-      return works && canProve(other.plan, plan) && !tried?.has(other.worker_id);
-    });
-    // A broken machine that has failed nothing yet looks like a good one.
-    if (has_better && this.#cluster.state.workerRecord(pool.worker_id)?.failures !== undefined)
-      this.#unlucky.delete(lease.task_id);
-    else this.#unlucky.add(lease.task_id);
   }
 
   began(pool: Pool, { lease, plan, worker_id, founding }: Job): void {
@@ -81,29 +73,17 @@ export class Checks implements Witness {
     const is_known = founding === this.#cluster.founding;
     if (pool.prefetches && is_known && now > (this.paused.get(plan.circuit) ?? now) + FRESH_MS)
       this.#violated("prefetches", `${lease.task_id} began on ${worker_id} while its circuit was paused`);
-    const tries = this.#tries.get(lease.task_id)?.get(worker_id);
-    if (tries === undefined || pool.plan.broken || plan.flaw === "defect") return;
-    const since_ms = now - tries.first_ended_at;
-    if (tries.later_ms > since_ms / 10 + FRESH_MS)
-      this.#violated(
-        "ends",
-        `${lease.task_id} took ${tries.later_ms} of ${since_ms} ms of ${worker_id} after its first try`,
-      );
   }
 
-  failed(pool: Pool, { lease: { task_id }, worker_id, began_at, founding }: Job): void {
-    const { now } = this.#agenda;
-    const by_worker = this.#tries.get(task_id) ?? new Map<string, Tries>();
-    this.#tries.set(task_id, by_worker);
-    const tries = by_worker.get(worker_id);
-    // The cluster cannot count a failure that it does not hear of.
-    const is_heard =
-      pool.isConnected &&
-      founding === this.#cluster.founding &&
-      this.#cluster.state.task(task_id)?.worker_id === worker_id;
-    if (tries === undefined || !is_heard)
-      by_worker.set(worker_id, { first_ended_at: is_heard ? now : Number.NEGATIVE_INFINITY, later_ms: 0 });
-    else tries.later_ms += now - (began_at ?? now);
+  failed(_: Pool, { lease: { task_id }, worker_id, failure }: Job): void {
+    const failures = this.#failures.get(task_id) ?? { first_at: this.#agenda.now, workers: new Set(), lacking_memory: new Set() };
+    this.#failures.set(task_id, failures);
+    failures.workers.add(worker_id);
+    if (failure === "memory") failures.lacking_memory.add(worker_id);
+  }
+
+  interrupted({ lease }: Job): void {
+    this.#interrupted.add(lease.lease_id);
   }
 
   proved(pool: Pool, { plan }: Job): void {
@@ -112,15 +92,8 @@ export class Checks implements Witness {
 
   dropped(_: Pool, { lease: { task_id }, worker_id }: Job): void {
     const status = this.#cluster.state.task(task_id)?.status;
-    if (status !== undefined && status !== "completed")
+    if (status !== undefined && status !== "completed" && status !== "expired")
       this.#violated("keeps-results", `${worker_id} dropped its result for ${task_id}, which is ${status}`);
-  }
-
-  /** The restored state has forgotten the failures since the backup. */
-  restored(): void {
-    for (const by_worker of this.#tries.values())
-      for (const worker_id of by_worker.keys())
-        by_worker.set(worker_id, { first_ended_at: Number.NEGATIVE_INFINITY, later_ms: 0 });
   }
 
   /** Called with every round of heartbeats. */
@@ -129,9 +102,7 @@ export class Checks implements Witness {
     const { state, records } = this.#cluster;
     const { lease_ms } = this.#scenario;
     for (const pool of this.pools) {
-      const works =
-        pool.isConnected && pool.troubles.disk_full === 0 && !pool.plan.broken && pool.idleSlots > 0;
-      const task = works ? this.#taskFor(pool) : undefined;
+      const task = pool.isConnected && pool.idleSlots > 0 ? this.#taskFor(pool) : undefined;
       if (task === undefined) {
         this.#idle_since.delete(pool);
         continue;
@@ -154,42 +125,80 @@ export class Checks implements Witness {
     }
   }
 
-  /** A task that the pool has not failed, and that waits in the queue or behind another machine's proof. */
+  /** A task for the pool that waits in the queue, or behind another machine's proof. */
   #taskFor({ plan, worker_id }: Pool): OpenTask | undefined {
     const { state, records } = this.#cluster;
     if (state.counts.tasks.pending + state.leases.prefetched() === 0) return undefined;
-    const { paused_until, failures } = state.workerRecord(worker_id) ?? {};
-    const is_paused = paused_until !== undefined;
+    const is_failing = state.workerRecord(worker_id)?.paused_until !== undefined;
     for (const task of records.openTasks() as Iterable<TaskRecord>) {
       const { task_id, circuit, status, attempts } = task;
-      if (
-        !plan.circuits.includes(circuit) ||
-        this.paused.has(circuit) ||
-        this.#tries.get(task_id)?.has(worker_id)
-      )
-        continue;
-      // A machine whose last task failed is not known to work, so a last attempt may wait for another.
-      if (failures !== undefined && task.attempts_spent + 1 === task.max_attempts) continue;
-      if (status === "pending") return task;
+      if (!plan.circuits.includes(circuit) || this.paused.has(circuit)) continue;
+      if (status === "pending" && !this.#mayLeave(task, worker_id)) return task;
       const last = attempts.at(-1);
-      if (!is_paused && last?.phase === "waiting" && last.worker_id !== worker_id) return task;
+      if (last?.phase !== "waiting" || last.outcome !== undefined || last.worker_id === worker_id) continue;
+      if (!is_failing && !this.#failures.get(task_id)?.workers.has(worker_id)) return task;
     }
     return undefined;
   }
 
+  /** The three cases in which a worker that has failed a task leaves it to another one, for half the time until its deadline. */
+  #mayLeave(task: TaskRecord, worker_id: string): boolean {
+    const { now } = this.#agenda;
+    const failures = this.#failures.get(task.task_id);
+    if (!failures?.workers.has(worker_id)) return false;
+    const { deadline = Number.POSITIVE_INFINITY, attempts, circuit } = task;
+    if (now > ((attempts.at(-1)?.ended_at ?? now) + deadline) / 2) return false;
+    const has_reason =
+      task.attempts_spent + 1 === task.max_attempts ||
+      failures.lacking_memory.has(worker_id) ||
+      now >= failures.first_at + this.#scenario.fault_wait_ms;
+    const isRival = (other: WorkerRecord): boolean =>
+      other.worker_id !== worker_id && other.state !== "dead" && other.circuits.includes(circuit);
+    return has_reason && [...this.#cluster.state.workerRecords()].some(isRival);
+  }
+
   /** Called when the run is over. */
-  conclude(tasks: Iterable<readonly [plan: TaskPlan, task: TaskRecord]>): void {
-    for (const [plan, { task_id, status, losses, error, attempts }] of tasks) {
-      const provable = this.#scenario.machines.some((machine) => canProve(machine, plan));
-      if (attempts.some(({ outcome, phase }) => outcome === "timed-out" && phase !== undefined))
-        this.#violated("prefetches", `${task_id} timed out, although its proof is shorter than the limit`);
-      if (!hasEnded(status)) this.#violated(provable ? "completes" : "ends", `${task_id} is still ${status}`);
-      else if (provable && status !== "completed" && losses < LOSSES_MAX) {
-        const last = attempts.at(-1)?.error ?? "";
-        const by_bad_luck = this.#unlucky.has(task_id) && last.endsWith("panic");
-        if (!by_bad_luck) this.#violated("completes", `${task_id} is ${status}: ${error}`);
-      }
+  conclude(tasks: Iterable<readonly [plan: TaskPlan, task: TaskRecord]>): Ends {
+    const ends: Ends = { completed: 0, unprovable: 0, wronged: 0, expired: 0, "lost-workers": 0, "failed-parent": 0, open: 0 };
+    const wronged: TaskRecord[] = [];
+    for (const [plan, task] of tasks) {
+      const end = this.#endOf(plan, task);
+      ends[end]++;
+      if (end === "wronged") wronged.push(task);
+      if (task.attempts.some(({ outcome, phase }) => outcome === "timed-out" && phase !== undefined))
+        this.#violated("prefetches", `${task.task_id} timed out, although its proof is shorter than the limit`);
     }
+    for (const [circuit, lost = []] of Object.entries(Object.groupBy(wronged, (task) => task.circuit))) {
+      const breakages = breakagesOf(this.#scenario, circuit);
+      if (lost.length > WRONGED_PER_BREAKAGE * breakages)
+        this.#violated("completes", `${lost.length} tasks failed through ${breakages} breakages: ${lost[0]?.task_id} is failed: ${lost[0]?.error}`);
+    }
+    return ends;
+  }
+
+  #endOf(plan: TaskPlan, task: TaskRecord): keyof Ends {
+    const { task_id, status, attempts, error, deadline, completed_at = 0 } = task;
+    // The first machine is large, and is repaired within the wait.
+    const provable = plan.flaw === undefined;
+    if (status === "completed") return "completed";
+    if (!hasEnded(status)) {
+      if (provable || this.#scenario.until === undefined)
+        this.#violated(provable ? "completes" : "ends", `${task_id} is still ${status}`);
+      return "open";
+    }
+    if (task.failed_parent !== undefined) return "failed-parent";
+    if (status === "expired") {
+      if (deadline === undefined || completed_at < deadline) this.#violated("expires", `${task_id} has expired early`);
+      return "expired";
+    }
+    if (error?.startsWith("given up")) {
+      const vanished = attempts.filter(({ lease_id }) => this.#interrupted.has(lease_id)).length;
+      if (vanished < LOSSES_MAX) this.#violated("loses", `${task_id} was given up after ${vanished} losses`);
+      return "lost-workers";
+    }
+    if (provable && error?.startsWith("no-capable-worker"))
+      this.#violated("completes", `${task_id} is failed, although a machine could prove it: ${error}`);
+    return provable ? "wronged" : "unprovable";
   }
 
   #violated(invariant: Violation["invariant"], text: string): void {

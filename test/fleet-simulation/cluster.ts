@@ -18,18 +18,19 @@ export class Cluster {
   founding = 0;
   /** No request is answered before this instant. */
   down_until = 0;
+  /** The version that commands get. */
+  rules: number;
   records = createMemoryRecords();
   state: StateMachine = createStateMachine({ records: this.records });
   #liveness: WorkerLiveness;
   #index = 0;
   readonly #agenda: Agenda;
   readonly #lease_ms: number;
-  readonly #rules: number;
 
   constructor(agenda: Agenda, lease_ms: number, rules: number) {
     this.#agenda = agenda;
     this.#lease_ms = lease_ms;
-    this.#rules = rules;
+    this.rules = rules;
     this.#liveness = new WorkerLiveness(this.state, lease_ms, agenda.now);
   }
 
@@ -44,7 +45,7 @@ export class Cluster {
 
   apply(body: CommandBody): Outcome {
     const index = ++this.#index;
-    const command = { v: this.#rules, id: String(index), ...body } as Command;
+    const command = { v: this.rules, id: String(index), ...body } as Command;
     return this.state.apply(command, { index, term: 1, time: this.#agenda.now }).outcome;
   }
 

@@ -10,9 +10,9 @@ import {
   startsUnasked,
   type Timings,
 } from "../../worker-sim/pool/decisions.ts";
-import type { Agenda } from "./agenda.ts";
+import { type Agenda, START } from "./agenda.ts";
 import type { Cluster } from "./cluster.ts";
-import type { MachinePlan, Scenario, TaskPlan } from "./scenario.ts";
+import type { Cause, Fault, MachinePlan, Scenario, TaskPlan } from "./scenario.ts";
 
 export interface Job {
   readonly lease: LeaseGrant;
@@ -23,7 +23,7 @@ export interface Job {
   state: "downloading" | "ready" | "proving" | "failed" | "finished";
   began_at?: number;
   reported?: LeasePhase;
-  failure?: { readonly error_code: string; readonly message: string };
+  failure?: Cause;
 }
 
 /** What the checks are told. */
@@ -31,6 +31,8 @@ export interface Witness {
   received(pool: Pool, job: Job): void;
   began(pool: Pool, job: Job): void;
   failed(pool: Pool, job: Job): void;
+  /** The machine crashes, or cannot reach the cluster, while it has the job. */
+  interrupted(job: Job): void;
   proved(pool: Pool, job: Job): void;
   dropped(pool: Pool, job: Job): void;
 }
@@ -41,12 +43,21 @@ export interface World {
   readonly cluster: Cluster;
   readonly witness: Witness;
   planOf(lease: LeaseGrant): TaskPlan;
+  /** Tells whether this try loses its connection. */
+  hiccups(task: TaskPlan): boolean;
+  /** Crashes the machine, which restarts soon. */
+  kill(pool: Pool): void;
 }
 
-const DISK_FULL = "No space left on device";
+/** The real pool finds the cause in the error's code and message. */
+const ERRORS: Readonly<Record<Cause, readonly [code: string, message: string]>> = {
+  unknown: ["exit-1", "panic"],
+  machine: ["exit-71", "the URL has expired, or the GPU is missing"],
+  transient: ["exit-75", "no route to the host"],
+  memory: ["exit-101", "AllocError"],
+  disk: ["exit-1", "No space left on device"],
+};
 const FAILURE_MS = 50;
-/** A proof that lacks memory gets so far. */
-const SHARE_UNTIL_KILLED = 0.2;
 
 export class Pool {
   readonly plan: MachinePlan;
@@ -73,6 +84,13 @@ export class Pool {
     return this.troubles.down + this.troubles.offline === 0 && this.#world.cluster.isUp;
   }
 
+  /** Why the proofs that begin now fail. */
+  get faults(): readonly Fault[] {
+    const at = this.#world.agenda.now - START;
+    const { faults } = this.plan;
+    return faults.length === 0 ? faults : faults.filter(({ from, to }) => from <= at && at < to);
+  }
+
   get prefetches(): boolean {
     return this.#phases;
   }
@@ -95,6 +113,7 @@ export class Pool {
   stop(gracefully: boolean): void {
     if (gracefully && this.isConnected)
       this.#world.cluster.apply({ type: "remove-worker", worker_id: this.worker_id });
+    else for (const job of this.jobs) this.#world.witness.interrupted(job);
     this.troubles.down++;
     this.jobs = [];
     this.#boot();
@@ -110,7 +129,10 @@ export class Pool {
 
   /** Sends a heartbeat, and what could not be sent before. */
   contact(): void {
-    if (!this.isConnected) return;
+    if (!this.isConnected) {
+      for (const job of this.jobs) this.#world.witness.interrupted(job);
+      return;
+    }
     if (!this.#registered) this.#register();
     if (!this.#heartbeat()) {
       this.#register();
@@ -178,7 +200,7 @@ export class Pool {
       this.jobs.push(job);
       witness.received(this, job);
       this.#later(job, FRESH_MS, () => this.#phases && this.contact());
-      if (plan.flaw === "dead-host") this.#failAfter(job, FAILURE_MS, "exit-75", "no route to the host");
+      if (plan.flaw === "dead-host") this.#failAfter(job, FAILURE_MS, "transient");
       else {
         this.#later(job, plan.download_ms, () => {
           job.state = "ready";
@@ -230,14 +252,19 @@ export class Pool {
 
   #prove(job: Job): void {
     const { agenda, witness } = this.#world;
-    const { flaw, memory } = job.plan;
+    const { flaw, memory, disk, circuit, share } = job.plan;
     job.began_at = agenda.now;
     witness.began(this, job);
     const proof_ms = job.plan.proof_ms * this.plan.slowness;
-    if (this.troubles.disk_full > 0) this.#failAfter(job, FAILURE_MS, "exit-1", DISK_FULL);
-    else if (this.plan.broken || flaw === "defect") this.#failAfter(job, FAILURE_MS, "exit-1", "panic");
-    else if (memory > this.plan.memory)
-      this.#failAfter(job, SHARE_UNTIL_KILLED * proof_ms, "exit-101", "AllocError");
+    const msUntil = (part: number): number => Math.max(FAILURE_MS, part * proof_ms);
+    const fault = this.faults.find((one) => (one.circuit ?? circuit) === circuit);
+    if (this.troubles.disk_full > 0) this.#failAfter(job, FAILURE_MS, "disk");
+    else if (fault !== undefined) this.#failAfter(job, msUntil(fault.share), fault.cause);
+    else if (flaw === "kills") this.#later(job, msUntil(share), () => this.#world.kill(this));
+    else if (flaw !== undefined && flaw !== "dead-host") this.#failAfter(job, msUntil(share), flaw);
+    else if (memory > this.plan.memory) this.#failAfter(job, msUntil(share), "memory");
+    else if (disk > this.plan.disk) this.#failAfter(job, msUntil(share), "disk");
+    else if (this.#world.hiccups(job.plan)) this.#failAfter(job, msUntil(share), "transient");
     else this.#finishAfter(job, proof_ms);
   }
 
@@ -249,7 +276,7 @@ export class Pool {
     this.#loaded = [...this.#loaded.filter((other) => other !== circuit), circuit].slice(-this.plan.slots);
     const ms = Math.round(load_ms + proof_ms);
     this.#later(job, ms, () => {
-      if (this.troubles.disk_full > 0) return this.#failAfter(job, 0, "exit-1", DISK_FULL);
+      if (this.troubles.disk_full > 0) return this.#failAfter(job, 0, "disk");
       this.#timings.set(circuit, { ...this.#timings.get(circuit), [loads ? "first_ms" : "later_ms"]: ms });
       job.state = "finished";
       this.spool.push(job);
@@ -259,10 +286,10 @@ export class Pool {
     });
   }
 
-  #failAfter(job: Job, ms: number, error_code: string, message: string): void {
+  #failAfter(job: Job, ms: number, cause: Cause): void {
     this.#later(job, ms, () => {
       job.state = "failed";
-      job.failure = { error_code, message };
+      job.failure = cause;
       this.#world.witness.failed(this, job);
       if (this.isConnected) this.#report(job);
       this.#proveReady();
@@ -271,7 +298,7 @@ export class Pool {
 
   #report(job: Job): void {
     const { cluster, scenario } = this.#world;
-    const { error_code = "", message = "" } = job.failure ?? {};
+    const [error_code, message] = ERRORS[job.failure ?? "unknown"];
     const failure = {
       error_code,
       message,

@@ -1,4 +1,4 @@
-/** What one seed draws: circuits, unequal machines, tasks, and the incidents of a stormy time after which all machines work. */
+/** What one seed draws: circuits, unequal machines, tasks, and the incidents of a stormy time after which the first machine works. */
 import { Random } from "../simulation/random.ts";
 
 export interface CircuitPlan {
@@ -6,6 +6,9 @@ export interface CircuitPlan {
   readonly proof_ms: number;
   readonly load_ms: number;
 }
+
+/** How a try fails. `unknown` is exit code 1, which says nothing about the cause. */
+export type Cause = "unknown" | "machine" | "transient" | "memory" | "disk";
 
 export interface TaskPlan {
   /** Its content. A task that is submitted again after a restore gets a new id. */
@@ -15,15 +18,36 @@ export interface TaskPlan {
   readonly memory: number;
   readonly proof_ms: number;
   readonly download_ms: number;
-  /** `defect`: every prover exits with 1. `dead-host`: its input can never be downloaded. */
-  readonly flaw: "defect" | "dead-host" | undefined;
+  readonly disk: number;
+  readonly priority: number;
+  readonly deadline_ms: number | undefined;
+  /** So many tries that would succeed lose their connection. */
+  readonly hiccups: number;
+  /** A try that fails because of the task gets so far. */
+  readonly share: number;
+  /** The task fails everywhere in this way. `dead-host`: its input can never be downloaded. `kills`: it crashes its machine. */
+  readonly flaw: Cause | "dead-host" | "kills" | undefined;
   /** Names of earlier tasks whose results it needs. Its client submits those with it, if they are not there yet. */
   readonly parents?: readonly string[];
 }
 
+/** The proofs that begin in this period fail after a `share` of their time. */
+export interface Fault {
+  readonly from: number;
+  readonly to: number;
+  readonly cause: Cause;
+  readonly share: number;
+  /** Only the prover of this circuit is broken; absent: all. */
+  readonly circuit?: string;
+}
+
 export interface MachinePlan {
   readonly name: string;
+  /** When it is started, and when it is stopped for good. */
+  readonly from: number;
+  readonly to: number;
   readonly memory: number;
+  readonly disk: number;
   /** Its proofs take so many times as long as usual. */
   readonly slowness: number;
   readonly slots: number;
@@ -32,14 +56,15 @@ export interface MachinePlan {
   readonly phases: boolean;
   /** It has a new worker id after each restart. */
   readonly spot: boolean;
-  /** Its prover exits with 1 for every task. */
-  readonly broken: boolean;
+  readonly faults: readonly Fault[];
 }
 
 export type Incident = { readonly at: number; readonly ms: number } & (
   | { readonly type: "crash" | "stop" | "offline" | "disk-full"; readonly machine: number }
   | { readonly type: "pause"; readonly circuit: string }
   | { readonly type: "scale-to-zero" | "new-leader" | "restore" }
+  /** The cluster runs the rules of the last release until then. */
+  | { readonly type: "upgrade" }
 );
 
 export interface Scenario {
@@ -49,6 +74,8 @@ export interface Scenario {
   readonly machines: readonly MachinePlan[];
   readonly tasks: readonly TaskPlan[];
   readonly incidents: readonly Incident[];
+  /** The run ends then, and tasks that cannot be proved may still be open; absent: all tasks must end. */
+  readonly until?: number;
 }
 
 export const SLOWNESS_MAX = 2;
@@ -56,7 +83,8 @@ export const SLOWNESS_MAX = 2;
 export const SPREAD_MAX = 1.5;
 const MEMORIES = [1, 1, 1, 2, 4] as const;
 const LARGE = 4;
-const TOO_LARGE = 8;
+const FLAWS = ["unknown", "unknown", "machine", "memory", "dead-host", "kills"] as const;
+const NEVER = Number.POSITIVE_INFINITY;
 
 /** Chains, trees and diamonds: parents are among the few tasks before. */
 function withParents(tasks: readonly TaskPlan[], random: Random): readonly TaskPlan[] {
@@ -73,10 +101,11 @@ export function scenarioOf(seed: number, has_graphs = seed % 3 === 0): Scenario 
   const several = <Item>(length: number, make: (nth: number) => Item): Item[] =>
     Array.from({ length }, (_, nth) => make(nth));
 
-  // Large backlogs are rare, because they take most of the time.
-  const size = seed % 1_000 === 0 ? 20_000 : spread(3, seed % 10 === 0 ? 2_000 : 80);
-  const fleet = Math.max(spread(1, random.chance(0.15) ? 50 : 6), Math.ceil(size / 400));
-  const usual_ms = spread(2_000, 3 * 3_600_000);
+  // Large backlogs and fleets are rare, because they take most of the time.
+  const size = seed % 1_000 === 0 ? 10_000 : spread(3, seed % 50 === 0 ? 1_000 : 60);
+  const fleet = Math.max(spread(1, random.chance(0.1) ? 50 : 6), Math.ceil(size / 400));
+  // A fleet that fails writes entries every minute, so only small ones get proofs of hours.
+  const usual_ms = spread(2_000, (3 * 3_600_000) / Math.max(fleet, size / 20) ** 2 + 20_000);
   // Heartbeats of hours at the default period would be most of the work.
   const lease_ms = Math.max(30_000, Math.round(usual_ms / 4));
   const storm_ms = Math.max(20 * lease_ms, 8 * usual_ms);
@@ -87,20 +116,35 @@ export function scenarioOf(seed: number, has_graphs = seed % 3 === 0): Scenario 
     load_ms: random.chance(0.5) ? 0 : spread(usual_ms / 10, usual_ms),
   }));
   const names = circuits.map(({ name }) => name);
+  const fault = (is_repaired: boolean): Fault => {
+    const from = random.pick([0, random.between(0, storm_ms)]) ?? 0;
+    return {
+      from,
+      to: is_repaired || random.chance(0.7) ? from + spread(lease_ms / 2, storm_ms / 2) : NEVER,
+      cause: random.chance(0.7) ? "unknown" : "machine",
+      share: random.chance(0.7) ? 0 : random.next(),
+      ...(random.chance(0.3) && { circuit: random.pick(names) }),
+    };
+  };
   const machines = several(fleet, (nth): MachinePlan => {
     const served = names.filter(() => nth === 0 || random.chance(0.8));
     return {
       name: `m${nth}`,
+      from: random.chance(0.8) ? 0 : random.between(0, storm_ms),
+      to: nth === 0 || random.chance(0.8) ? NEVER : random.between(storm_ms, 4 * storm_ms),
       memory: nth === 0 ? LARGE : random.pick(MEMORIES),
+      disk: nth === 0 || random.chance(0.7) ? LARGE : 1,
       slowness: 1 + (SLOWNESS_MAX - 1) * random.next(),
       slots: random.chance(0.8) ? 1 : 3,
       circuits: served,
       phases: random.chance(0.7),
       spot: random.chance(0.3),
-      broken: nth > 0 && random.chance(0.1),
+      faults: several(random.chance(0.7) ? 0 : random.between(1, 2), () => fault(nth === 0)),
     };
   });
-  const rare = Math.min(0.05, 2 / size);
+  const bad_share = Math.min(random.pick([0, 0, 0.05, 0.05, 0.5]) ?? 0, 30 / size);
+  const hiccup_share = random.pick([0, 0.02, 0.2]) ?? 0;
+  const urgent_share = random.pick([0, 0.2]) ?? 0;
   const large_share = random.pick(size > 2_000 ? [0, 0.1] : [0, 0.2, 0.6]);
   const tasks = several(size, (nth): TaskPlan => {
     const { name, proof_ms } = random.pick(circuits) as CircuitPlan;
@@ -108,10 +152,15 @@ export function scenarioOf(seed: number, has_graphs = seed % 3 === 0): Scenario 
       name: `t${nth}`,
       at: random.chance(0.6) ? 0 : random.between(0, storm_ms),
       circuit: name,
-      memory: random.chance(rare) ? TOO_LARGE : random.chance(large_share) ? LARGE : 1,
+      memory: random.chance(large_share) ? LARGE : 1,
+      disk: random.chance(large_share / 2) ? LARGE : 1,
       proof_ms: spread(proof_ms / SPREAD_MAX, proof_ms * SPREAD_MAX),
       download_ms: random.chance(0.5) ? 0 : spread(proof_ms / 20, proof_ms),
-      flaw: random.chance(rare) ? random.pick(["defect", "dead-host"] as const) : undefined,
+      priority: random.chance(urgent_share) ? random.between(-100, 100) : 0,
+      deadline_ms: random.chance(urgent_share / 2) ? spread(proof_ms, 4 * storm_ms) : undefined,
+      hiccups: random.chance(hiccup_share) ? random.between(1, 3) : 0,
+      share: random.chance(0.6) ? 0 : random.next(),
+      flaw: random.chance(bad_share) ? random.pick(FLAWS) : undefined,
     };
   });
 
@@ -124,7 +173,6 @@ export function scenarioOf(seed: number, has_graphs = seed % 3 === 0): Scenario 
   if (random.chance(0.2)) incidents.push({ ...when(), type: "pause", circuit: "c0" });
   if (random.chance(0.25)) incidents.push({ ...when(), type: "restore" });
   while (random.chance(0.4)) incidents.push({ at: when().at, ms: spread(300, 5_000), type: "new-leader" });
-  // Drawn last, so that the other seeds stay as they are.
   const drawn = has_graphs ? withParents(tasks, random) : tasks;
   return { lease_ms, fault_wait_ms: 2 * storm_ms, circuits, machines, tasks: drawn, incidents };
 }

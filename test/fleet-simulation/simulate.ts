@@ -1,8 +1,12 @@
-/** `npm run simulate:fleet -- --seed N [--to M] [--rules 8]` runs one seed or a range. Exit code 1 if an invariant is broken. */
+/**
+ * `npm run simulate:fleet -- --seed N [--to M] [--plain] [--rules 9]` runs one seed or a range. `--plain` draws fleets with one circuit
+ * whose machines only break. Exit code 1 if an invariant is broken.
+ */
 import { parseArgs } from "node:util";
 import { RULES_VERSION } from "../../src/state-machine/index.ts";
 import { scenarioOf } from "./scenario.ts";
 import { simulate } from "./simulation.ts";
+import { plainScenarioOf } from "./stories.ts";
 
 const SHOWN_MAX = 5;
 
@@ -10,6 +14,7 @@ const { values } = parseArgs({
   options: {
     seed: { type: "string", default: "1" },
     to: { type: "string" },
+    plain: { type: "boolean" },
     rules: { type: "string", default: String(RULES_VERSION) },
   },
 });
@@ -22,15 +27,16 @@ if (![first, last, rules].every(Number.isInteger))
   throw new Error("--seed, --to and --rules take whole numbers");
 
 let broken = 0;
+let entries = 0;
+const totals = new Map<string, number>();
 for (let seed = first; seed <= last; seed++) {
-  const scenario = scenarioOf(seed);
+  const scenario = values.plain ? plainScenarioOf(seed) : scenarioOf(seed);
   const { machines, tasks, incidents } = scenario;
   const name = `seed ${seed} (${machines.length} machines, ${tasks.length} tasks, ${incidents.length} incidents)`;
   try {
-    const { violations, completed, failed, commands, virtual_ms } = simulate(scenario, rules);
-    const hours = (virtual_ms / 3_600_000).toFixed(1);
-    if (first === last)
-      console.log(`${name}: ${completed} completed, ${failed} failed, ${commands} commands, ${hours} hours`);
+    const { violations, ends, commands } = simulate(scenario, rules);
+    for (const [end, count] of Object.entries(ends)) totals.set(end, (totals.get(end) ?? 0) + count);
+    entries += commands;
     for (const { invariant, text } of violations.slice(0, SHOWN_MAX))
       console.log(`${name} breaks "${invariant}" ${text}`);
     broken += Number(violations.length > 0);
@@ -38,5 +44,6 @@ for (let seed = first; seed <= last; seed++) {
     throw new Error(`${name} throws`, { cause });
   }
 }
-console.log(`${last - first + 1 - broken} seeds passed, ${broken} failed`);
+console.log(`tasks: ${Array.from(totals, ([end, count]) => `${count} ${end}`).join(", ")}`);
+console.log(`${last - first + 1 - broken} seeds passed, ${broken} failed, with ${entries} log entries`);
 process.exitCode = Number(broken > 0);

@@ -1,9 +1,10 @@
 /** Runs a scenario in virtual time: submits its tasks, lets its incidents happen, and waits until all tasks have ended. */
 
+import { PAUSE_MAX_MS } from "../../src/state-machine/apply/worker-pauses.ts";
 import { RULES_VERSION, type TaskRecord } from "../../src/state-machine/index.ts";
 import { putCircuit, taskOf } from "../state-machine/machine.ts";
 import { Agenda, START } from "./agenda.ts";
-import { Checks, type Violation } from "./checks.ts";
+import { Checks, type Ends, type Violation } from "./checks.ts";
 import { Cluster } from "./cluster.ts";
 import { GraphChecks } from "./graphs.ts";
 import { Pool, type World } from "./pool.ts";
@@ -11,31 +12,44 @@ import { type Incident, type Scenario, SLOWNESS_MAX, SPREAD_MAX, type TaskPlan }
 
 export interface Result {
   readonly violations: readonly Violation[];
-  readonly completed: number;
-  readonly failed: number;
+  readonly ends: Ends;
+  readonly tasks: readonly (readonly [plan: TaskPlan, record: TaskRecord])[];
   readonly commands: number;
   readonly virtual_ms: number;
   readonly useful_ms: number;
 }
 
 const HEARTBEATS_PER_LEASE = 3;
+const RELEASED_RULES = 9;
 
 export function simulate(scenario: Scenario, rules = RULES_VERSION): Result {
   const { lease_ms, circuits, machines, tasks, incidents } = scenario;
   const agenda = new Agenda();
-  const cluster = new Cluster(agenda, lease_ms, rules);
+  const upgrades = incidents.some(({ type }) => type === "upgrade");
+  const cluster = new Cluster(agenda, lease_ms, upgrades ? RELEASED_RULES : rules);
   const checks = new Checks(scenario, agenda, cluster);
   const plans = new Map<string, TaskPlan>();
   const graphs = new GraphChecks(cluster, checks.violations);
   const named = new Map(tasks.map((task) => [task.name, task]));
+  const hiccups = new Map(tasks.map((task) => [task, task.hiccups]));
   const world: World = {
     scenario,
     agenda,
     cluster,
     witness: checks,
     planOf: ({ task_id }) => plans.get(task_id) as TaskPlan,
+    hiccups(task) {
+      const left = hiccups.get(task) ?? 0;
+      hiccups.set(task, left - 1);
+      return left > 0;
+    },
+    kill(pool) {
+      pool.stop(false);
+      trouble(pool, "down", lease_ms / 2);
+    },
   };
   const pools = machines.map((machine) => new Pool(world, machine));
+  const fragile = pools.filter((pool) => pool.plan.faults.length > 0);
   checks.pools = pools;
   /** By name of the task. */
   const ids = new Map<string, string>();
@@ -63,7 +77,7 @@ export function simulate(scenario: Scenario, rules = RULES_VERSION): Result {
     for (const name of parents) submit(named.get(name) as TaskPlan);
     const after = Object.fromEntries(parents.map((name, nth) => [`p${nth}`, ids.get(name) ?? ""]));
     const task_id = `${task.name}-${cluster.founding}`;
-    const { circuit, name: content_hash } = task;
+    const { circuit, priority, deadline_ms, name: content_hash } = task;
     plans.set(task_id, task);
     ids.set(task.name, task_id);
     cluster.apply({
@@ -72,6 +86,8 @@ export function simulate(scenario: Scenario, rules = RULES_VERSION): Result {
         task_id,
         circuit,
         content_hash,
+        priority,
+        ...(deadline_ms !== undefined && { deadline: agenda.now + deadline_ms }),
         registered: true,
         ...(parents.length > 0 && { after }),
       }),
@@ -94,6 +110,7 @@ export function simulate(scenario: Scenario, rules = RULES_VERSION): Result {
   /** Pools go on while the cluster is empty. Clients submit again what the backup lacks. */
   function restore(ms: number): void {
     const backup = cluster.export();
+    for (const pool of pools) for (const job of pool.jobs) checks.interrupted(job);
     plan(ms, () =>
       whenUp(() => {
         restoring = true;
@@ -101,7 +118,6 @@ export function simulate(scenario: Scenario, rules = RULES_VERSION): Result {
         plan(lease_ms, () => {
           cluster.import(backup);
           restoring = false;
-          checks.restored();
           for (const { name } of circuits) setPaused(name, checks.paused.has(name));
           const lost = tasks.filter(({ name }) => ids.has(name) && !cluster.state.task(ids.get(name) ?? ""));
           for (const task of lost) submit(task);
@@ -113,7 +129,10 @@ export function simulate(scenario: Scenario, rules = RULES_VERSION): Result {
   function happen(incident: Incident): void {
     const { ms } = incident;
     if (incident.type === "new-leader") cluster.changeLeader(ms);
-    else if (incident.type === "restore") restore(ms);
+    else if (incident.type === "upgrade") {
+      cluster.rules = rules;
+      cluster.apply({ type: "advance-tasks", limit: 200 });
+    } else if (incident.type === "restore") restore(ms);
     else if (incident.type === "pause") {
       whenUp(() => {
         setPaused(incident.circuit, true);
@@ -150,37 +169,44 @@ export function simulate(scenario: Scenario, rules = RULES_VERSION): Result {
   }
   for (const task of tasks) plan(task.at, () => whenUp(() => submit(task)));
   for (const incident of incidents) plan(incident.at, () => happen(incident));
+  for (const pool of pools) {
+    const { from, to } = pool.plan;
+    if (from > 0) {
+      pool.troubles.down++;
+      agenda.after(from, () => {
+        pool.troubles.down--;
+        pool.contact();
+      });
+    }
+    if (Number.isFinite(to)) agenda.after(to, () => pool.stop(true));
+  }
   beat();
 
-  const end = START + horizonOf(scenario);
+  const end = START + (scenario.until ?? horizonOf(scenario));
   const isOver = () => planned === 0 && cluster.state.counts.backlog.tasks === 0;
   while (!isOver() && agenda.now < end) {
     let wake_at = cluster.down_until;
     if (cluster.isUp) {
       cluster.tick();
-      // The first pool must not always be the first to pull.
+      // Broken machines are the quickest to ask. Of the others, the first must not always be the first to pull.
       const first = cluster.index % pools.length;
-      for (let nth = 0; nth < pools.length; nth++) pools[(first + nth) % pools.length]?.pull();
+      if (cluster.state.counts.backlog.tasks > 0) {
+        for (const pool of fragile) if (pool.faults.length > 0) pool.pull();
+        for (let nth = 0; nth < pools.length; nth++) pools[(first + nth) % pools.length]?.pull();
+      }
       wake_at = Math.min(cluster.nextDue, endOfPause(cluster, agenda.now));
     }
     agenda.step(wake_at);
   }
   for (const pool of pools) pool.contact();
-  const ends = tasks.map(
+  const ended = tasks.map(
     (task) => [task, cluster.state.task(ids.get(task.name) ?? "") as TaskRecord] as const,
   );
-  checks.conclude(ends.filter(([, task]) => task.failed_parent === undefined));
-  const { completed, failed } = cluster.state.counts.tasks;
+  const ends = checks.conclude(ended);
+  const commands = cluster.index;
   graphs.conclude();
   const { violations, useful_ms } = checks;
-  return {
-    violations,
-    completed,
-    failed,
-    commands: cluster.index,
-    virtual_ms: agenda.now - START,
-    useful_ms,
-  };
+  return { violations, ends, tasks: ended, commands, virtual_ms: agenda.now - START, useful_ms };
 }
 
 function endOfPause({ state }: Cluster, now: number): number {
@@ -198,5 +224,9 @@ function horizonOf({ tasks, circuits, fault_wait_ms }: Scenario): number {
     (sum, task) => sum + SLOWNESS_MAX * task.proof_ms + task.download_ms + load_ms,
     0,
   );
-  return 2 * work_ms + 10 * fault_wait_ms;
+  // A task needs up to twenty gaps between its failures, and a machine fails one doubted task a minute.
+  const flawed = tasks.filter(({ flaw }) => flaw !== undefined);
+  const round_ms = flawed.reduce((sum, task) => sum + PAUSE_MAX_MS + SLOWNESS_MAX * task.proof_ms, 0);
+  const last_ms = tasks.reduce((last, task) => Math.max(last, task.at), 0);
+  return last_ms + 2 * work_ms + 10 * fault_wait_ms + 30 * round_ms;
 }
