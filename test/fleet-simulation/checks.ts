@@ -8,7 +8,12 @@
  * 4. `works`: no machine idles for long beside a task, unless it leaves it to another one by the rules. Every open task has a reason.
  * 5. `prefetches`: a prefetched task is not kept from an idle machine, does not start while its circuit is paused, and does not time out.
  */
-import { hasEnded, type TaskRecord, type TaskView, type WorkerRecord } from "../../src/state-machine/index.ts";
+import {
+  hasEnded,
+  type TaskRecord,
+  type TaskView,
+  type WorkerRecord,
+} from "../../src/state-machine/index.ts";
 import type { OpenTask } from "../../src/state-machine/record-store.ts";
 import { FRESH_MS } from "../../worker-sim/pool/decisions.ts";
 import { type Agenda, START } from "./agenda.ts";
@@ -17,12 +22,23 @@ import type { Job, Pool, Witness } from "./pool.ts";
 import type { Scenario, TaskPlan } from "./scenario.ts";
 
 export interface Violation {
-  readonly invariant: "completes" | "expires" | "loses" | "keeps-results" | "ends" | "works" | "prefetches" | "graphs";
+  readonly invariant:
+    | "completes"
+    | "expires"
+    | "loses"
+    | "keeps-results"
+    | "ends"
+    | "works"
+    | "prefetches"
+    | "graphs";
   readonly text: string;
 }
 
 /** The number of tasks by how they have ended. `wronged` ones were provable, and have failed. */
-export type Ends = Record<"completed" | "unprovable" | "wronged" | "expired" | "lost-workers" | "failed-parent" | "open", number>;
+export type Ends = Record<
+  "completed" | "unprovable" | "wronged" | "expired" | "lost-workers" | "failed-parent" | "open",
+  number
+>;
 
 /** What the machines know of a task's failures. */
 interface Failures {
@@ -76,7 +92,11 @@ export class Checks implements Witness {
   }
 
   failed(_: Pool, { lease: { task_id }, worker_id, failure }: Job): void {
-    const failures = this.#failures.get(task_id) ?? { first_at: this.#agenda.now, workers: new Set(), lacking_memory: new Set() };
+    const failures = this.#failures.get(task_id) ?? {
+      first_at: this.#agenda.now,
+      workers: new Set(),
+      lacking_memory: new Set(),
+    };
     this.#failures.set(task_id, failures);
     failures.workers.add(worker_id);
     if (failure === "memory") failures.lacking_memory.add(worker_id);
@@ -159,19 +179,33 @@ export class Checks implements Witness {
 
   /** Called when the run is over. */
   conclude(tasks: Iterable<readonly [plan: TaskPlan, task: TaskRecord]>): Ends {
-    const ends: Ends = { completed: 0, unprovable: 0, wronged: 0, expired: 0, "lost-workers": 0, "failed-parent": 0, open: 0 };
+    const ends: Ends = {
+      completed: 0,
+      unprovable: 0,
+      wronged: 0,
+      expired: 0,
+      "lost-workers": 0,
+      "failed-parent": 0,
+      open: 0,
+    };
     const wronged: TaskRecord[] = [];
     for (const [plan, task] of tasks) {
       const end = this.#endOf(plan, task);
       ends[end]++;
       if (end === "wronged") wronged.push(task);
       if (task.attempts.some(({ outcome, phase }) => outcome === "timed-out" && phase !== undefined))
-        this.#violated("prefetches", `${task.task_id} timed out, although its proof is shorter than the limit`);
+        this.#violated(
+          "prefetches",
+          `${task.task_id} timed out, although its proof is shorter than the limit`,
+        );
     }
     for (const [circuit, lost = []] of Object.entries(Object.groupBy(wronged, (task) => task.circuit))) {
       const breakages = breakagesOf(this.#scenario, circuit);
       if (lost.length > WRONGED_PER_BREAKAGE * breakages)
-        this.#violated("completes", `${lost.length} tasks failed through ${breakages} breakages: ${lost[0]?.task_id} is failed: ${lost[0]?.error}`);
+        this.#violated(
+          "completes",
+          `${lost.length} tasks failed through ${breakages} breakages: ${lost[0]?.task_id} is failed: ${lost[0]?.error}`,
+        );
     }
     return ends;
   }
@@ -188,7 +222,8 @@ export class Checks implements Witness {
     }
     if (task.failed_parent !== undefined) return "failed-parent";
     if (status === "expired") {
-      if (deadline === undefined || completed_at < deadline) this.#violated("expires", `${task_id} has expired early`);
+      if (deadline === undefined || completed_at < deadline)
+        this.#violated("expires", `${task_id} has expired early`);
       return "expired";
     }
     if (error?.startsWith("given up")) {

@@ -44,7 +44,8 @@ export class GraphChecks {
       if (failed_parent === undefined) continue;
       // A late result can have completed the cause since.
       const { status, attempts: tried = [] } = state.task(failed_parent) ?? {};
-      const has_failed = status === "failed" || status === "expired" || tried.some(({ earlier_outcome }) => earlier_outcome);
+      const has_failed =
+        status === "failed" || status === "expired" || tried.some(({ earlier_outcome }) => earlier_outcome);
       if (!has_failed || attempts.length > 0) this.#violated(`${task_id} has failed without a cause`);
     }
     if (state.counts.backlog.tasks > 0) return;

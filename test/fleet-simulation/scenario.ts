@@ -76,6 +76,8 @@ export interface Scenario {
   readonly incidents: readonly Incident[];
   /** The run ends then, and tasks that cannot be proved may still be open; absent: all tasks must end. */
   readonly until?: number;
+  /** The run ends when it has written more log entries. */
+  readonly commands_max?: number;
 }
 
 export const SLOWNESS_MAX = 2;

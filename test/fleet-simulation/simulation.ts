@@ -23,7 +23,14 @@ const HEARTBEATS_PER_LEASE = 3;
 const RELEASED_RULES = 9;
 
 export function simulate(scenario: Scenario, rules = RULES_VERSION): Result {
-  const { lease_ms, circuits, machines, tasks, incidents } = scenario;
+  const {
+    lease_ms,
+    circuits,
+    machines,
+    tasks,
+    incidents,
+    commands_max = Number.POSITIVE_INFINITY,
+  } = scenario;
   const agenda = new Agenda();
   const upgrades = incidents.some(({ type }) => type === "upgrade");
   const cluster = new Cluster(agenda, lease_ms, upgrades ? RELEASED_RULES : rules);
@@ -184,7 +191,7 @@ export function simulate(scenario: Scenario, rules = RULES_VERSION): Result {
 
   const end = START + (scenario.until ?? horizonOf(scenario));
   const isOver = () => planned === 0 && cluster.state.counts.backlog.tasks === 0;
-  while (!isOver() && agenda.now < end) {
+  while (!isOver() && agenda.now < end && cluster.index <= commands_max) {
     let wake_at = cluster.down_until;
     if (cluster.isUp) {
       cluster.tick();
@@ -199,9 +206,10 @@ export function simulate(scenario: Scenario, rules = RULES_VERSION): Result {
     agenda.step(wake_at);
   }
   for (const pool of pools) pool.contact();
-  const ended = tasks.map(
-    (task) => [task, cluster.state.task(ids.get(task.name) ?? "") as TaskRecord] as const,
-  );
+  const ended = tasks.flatMap((task) => {
+    const record = cluster.state.task(ids.get(task.name) ?? "");
+    return record === undefined ? [] : [[task, record] as const];
+  });
   const ends = checks.conclude(ended);
   const commands = cluster.index;
   graphs.conclude();

@@ -23,15 +23,45 @@ export function many<Item extends object>(length: number, make: Item | ((nth: nu
   return Array.from({ length }, (_, nth) => (typeof make === "function" ? make(nth) : make));
 }
 
-export function fault(from: number, to: number, cause: Cause = "unknown", share = 0.001): { faults: Fault[] } {
+export function fault(
+  from: number,
+  to: number,
+  cause: Cause = "unknown",
+  share = 0.001,
+): { faults: Fault[] } {
   return { faults: [{ from, to, cause, share }] };
 }
 
 /** Heartbeats are rare by default, because they would be most of the work. */
-export function scenarioFrom({ machines, tasks, incidents = [], until, lease_ms = HOUR }: Story, phases = false): Scenario {
+export function scenarioFrom(
+  { machines, tasks, incidents = [], until, lease_ms = HOUR }: Story,
+  phases = false,
+): Scenario {
   const proof_ms = Math.max(...tasks.map((task) => task.proof_ms));
-  const machine = { from: 0, to: NEVER, ...LARGE, disk: 1, slowness: 1, slots: 1, circuits: ["c"], phases, spot: false, faults: [] };
-  const task = { at: 0, circuit: "c", memory: 1, disk: 1, download_ms: 0, priority: 0, deadline_ms: undefined, hiccups: 0, share: 0.01, flaw: undefined };
+  const machine = {
+    from: 0,
+    to: NEVER,
+    ...LARGE,
+    disk: 1,
+    slowness: 1,
+    slots: 1,
+    circuits: ["c"],
+    phases,
+    spot: false,
+    faults: [],
+  };
+  const task = {
+    at: 0,
+    circuit: "c",
+    memory: 1,
+    disk: 1,
+    download_ms: 0,
+    priority: 0,
+    deadline_ms: undefined,
+    hiccups: 0,
+    share: 0.01,
+    flaw: undefined,
+  };
   const names = new Set(tasks.map(({ circuit = "c" }) => circuit));
   return {
     lease_ms,
@@ -59,7 +89,10 @@ export function plainScenarioOf(seed: number): Scenario {
   };
   const machines = many(count, (nth) => ({
     from: pick(0, 0, random.next() * span),
-    ...(nth > 0 && { memory: random.chance(0.3) ? 1 : 2, to: pick(NEVER, NEVER, span * (1 + random.next())) }),
+    ...(nth > 0 && {
+      memory: random.chance(0.3) ? 1 : 2,
+      to: pick(NEVER, NEVER, span * (1 + random.next())),
+    }),
     faults: many(pick(0, 0, 1, 2), faultOf),
   }));
   const tasks = many(size, () => ({

@@ -85,13 +85,17 @@ export function betterPrefetched(
  */
 export function refusesStart(state: State, { task, attempt }: LeaseView, consent: Consent): boolean {
   const worker = state.workers.get(attempt.worker_id);
-  if (state.rules < RULE.prefetchIsHint || attempt.phase !== "waiting" || !worker || moves(task) >= MOVES_MAX)
-    return false;
+  if (state.rules < RULE.prefetchIsHint || attempt.phase !== "waiting" || !worker) return false;
+  // A worker that has failed a doubted task since the grant prefers all others, however often this one has moved.
+  const yields = isDoubted(task) && state.now < (worker.yields_until ?? 0);
+  if (!yields && moves(task) >= MOVES_MAX) return false;
   const asking = { worker, change_ms: consent.change_ms, now: state.now };
   const candidates = new Candidates(state, worker, state.now);
   candidates.restore();
   const queued = candidates.all().filter((one) => !leavesToLoaded(state, asking, one.task, false));
-  const urgent = urgentInQueue(state, asking, { task, attempt }, queued);
+  const urgent = yields
+    ? queued.find(({ entry }) => !entry.doubted)?.task
+    : urgentInQueue(state, asking, { task, attempt }, queued);
   const moved = betterPrefetched(state, asking, urgent ?? task, queued);
   const coming = consent.unlisted.flatMap((lease_id) => state.lease(lease_id)?.task ?? []);
   const better = moved ?? urgent ?? coming.find((other) => passes(other, task));

@@ -3,6 +3,7 @@ import type { Mutation } from "../mutation.ts";
 import { client } from "./client.ts";
 import { durability } from "./durability.ts";
 import { elections } from "./elections.ts";
+import { failures } from "./failures.ts";
 import { files } from "./files.ts";
 import { membership } from "./membership.ts";
 import { pool } from "./pool.ts";
@@ -26,6 +27,7 @@ export const mutations: readonly Mutation[] = [
   ...quiescence,
   ...tasks,
   ...stateMachine,
+  ...failures,
   ...replica,
   ...router,
   ...proofs,

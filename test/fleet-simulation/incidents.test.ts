@@ -1,0 +1,239 @@
+/** Incidents in small fleets. `incidents.system.test.ts` has the large ones. */
+import { incident, later } from "./incident.ts";
+import { fault, HOUR, LARGE, MINUTE, many, NEVER, SECOND } from "./stories.ts";
+
+const SMALL = { memory: 1 };
+/** The small machine keeps proving short tasks, so the circuit seems to work. It leaves before the other is repaired. */
+const BROKEN_BESIDE_SMALL = [fault(0, 10 * MINUTE, "unknown", 0.1), { ...SMALL, to: 5 * MINUTE }];
+const LARGE_AMONG_SHORT = [
+  ...many(6, { proof_ms: MINUTE, priority: 100, ...LARGE }),
+  ...many(300, { proof_ms: SECOND }),
+];
+
+incident("one machine exits with 1 for an hour, beside a backlog", {
+  machines: [fault(0, HOUR)],
+  tasks: many(100, { proof_ms: MINUTE }),
+  bounds: { done_at: HOUR + 102 * MINUTE, commands: 1_900 },
+});
+
+incident("one machine exits with 1 for hours, and a task comes every ten minutes", {
+  machines: [fault(0, 3 * HOUR)],
+  tasks: many(18, (nth) => ({ at: nth * 10 * MINUTE, proof_ms: MINUTE })),
+  bounds: { lost: 2, commands: 1_700 },
+});
+
+incident("a machine is broken while the good one is away", {
+  machines: [fault(0, NEVER), { from: HOUR }],
+  tasks: many(10, { proof_ms: MINUTE }),
+  bounds: { done_at: HOUR + 12 * MINUTE, commands: 1_200 },
+});
+
+incident("one of two machines breaks after good work", {
+  machines: [fault(MINUTE, NEVER), {}],
+  tasks: many(300, { proof_ms: SECOND }),
+  bounds: { commands: 3_300 },
+});
+
+incident("a machine fails late in each proof, beside a busy one", {
+  machines: [fault(0, NEVER, "machine", 1), {}],
+  tasks: many(6, (nth) => ({ proof_ms: 2 * HOUR + nth * 7 * MINUTE })),
+  bounds: { done_at: 18 * HOUR, commands: 65 },
+});
+
+incident("two connections are lost, with a weekend without workers between them", {
+  machines: [
+    { to: SECOND / 2, ...fault(0, 1, "transient") },
+    { from: 60 * HOUR, ...fault(0, 60 * HOUR + 1, "transient") },
+  ],
+  tasks: [{ proof_ms: MINUTE }],
+  bounds: { commands: 22 },
+});
+
+incident("two disks are full for a moment, with a weekend without workers between them", {
+  machines: [
+    { to: SECOND / 2, ...fault(0, 1, "disk") },
+    { from: 60 * HOUR, ...fault(0, 60 * HOUR + 1, "disk") },
+  ],
+  tasks: [{ proof_ms: MINUTE }],
+  bounds: { commands: 22 },
+});
+
+incident("a good machine loses a connection, beside two broken ones", {
+  machines: [fault(0, 1, "transient"), ...many(2, { from: 1, ...fault(0, NEVER, "machine") })],
+  tasks: [{ proof_ms: MINUTE }],
+  bounds: { done_at: 2 * MINUTE, commands: 23 },
+});
+
+incident("a good machine loses a connection, and is busy while two others exit with 1", {
+  machines: [fault(0, 1, "transient"), ...many(2, { from: SECOND, ...fault(0, NEVER) })],
+  tasks: [{ proof_ms: MINUTE }, { proof_ms: HOUR }],
+  bounds: { done_at: 62 * MINUTE, commands: 33 },
+});
+
+incident("a proof of two hours fails twice at its end", {
+  machines: [fault(0, 3 * HOUR, "disk", 1)],
+  tasks: [{ proof_ms: 2 * HOUR }],
+  bounds: { done_at: 6 * HOUR + MINUTE, commands: 19 },
+});
+
+incident("the large machine is busy for two days, beside a small one", {
+  machines: [{}, SMALL],
+  tasks: many(24, { proof_ms: 2 * HOUR, ...LARGE, share: 0.5 }),
+  bounds: { done_at: 49 * HOUR, commands: 290 },
+});
+
+incident("the large machine was broken at first, and is busy since", {
+  machines: [fault(0, MINUTE, "machine"), SMALL],
+  tasks: many(24, { proof_ms: 2 * HOUR, ...LARGE }),
+  bounds: { done_at: 49 * HOUR, commands: 4_300 },
+});
+
+incident("the good machine is busy for two days beside a broken one, and then loses connections", {
+  machines: [{}, fault(0, NEVER, "machine")],
+  tasks: many(24, { proof_ms: 2 * HOUR, hiccups: 1 }),
+  bounds: { done_at: 49 * HOUR, commands: 8_200 },
+});
+
+incident("ten urgent tasks fail after ten minutes each", {
+  machines: [{}],
+  tasks: [
+    ...many(10, { proof_ms: 10 * MINUTE, share: 1, flaw: "memory" as const, priority: 100 }),
+    ...many(600, { proof_ms: MINUTE }),
+  ],
+  bounds: { done_at: 15 * HOUR, bad_ended_at: 48 * HOUR, commands: 4_600 },
+});
+
+incident("one task crashes everywhere", {
+  machines: many(3, {}),
+  tasks: [{ proof_ms: SECOND, flaw: "unknown" }],
+  bounds: { bad_ended_at: MINUTE, commands: 22 },
+});
+
+incident("every 20th task of a backlog crashes", {
+  machines: many(5, {}),
+  tasks: many(1_000, (nth) => ({ proof_ms: MINUTE, ...(nth % 20 === 7 && { flaw: "unknown" as const }) })),
+  bounds: { bad_ended_at: 4 * HOUR, done_at: 3.3 * HOUR, commands: 6_800 },
+});
+
+incident("no machine can prove a task, and spot machines come and go", {
+  machines: many(40, (nth) => ({ from: nth * HOUR, to: (nth + 3) * HOUR })),
+  tasks: [{ proof_ms: HOUR, share: 1, flaw: "memory" }],
+  bounds: { bad_ended_at: 30 * HOUR, commands: 240 },
+});
+
+incident("a task kills its machine after half an hour, ahead of a backlog", {
+  machines: [{}],
+  tasks: [{ proof_ms: 30 * MINUTE, share: 1, flaw: "kills" }, ...many(30, { proof_ms: MINUTE })],
+  lease_ms: 2 * MINUTE,
+  bounds: { done_at: 125 * MINUTE, commands: 240 },
+});
+
+incident("a broken machine is repaired and restarted during its pause", {
+  machines: [fault(0, 6 * HOUR)],
+  tasks: many(100, { proof_ms: 100 }),
+  incidents: [{ type: "crash", machine: 0, at: 6 * HOUR, ms: SECOND }],
+  bounds: { done_at: 6 * HOUR + 15 * SECOND, commands: 3_000 },
+});
+
+incident("a broken machine restarts every minute, beside a good one that is busy with short proofs", {
+  machines: [{ ...fault(0, NEVER, "unknown", 0.1), circuits: ["c"] }, { to: HOUR }, { from: 2 * HOUR }],
+  tasks: many(100, { proof_ms: MINUTE }),
+  incidents: many(50, (nth) => ({ type: "crash" as const, machine: 0, at: (nth + 1) * MINUTE, ms: 1 })),
+  bounds: { commands: 5_200 },
+});
+
+incident("a task with a deadline lacks memory once, while the other machine is busy for a day", {
+  machines: [{}, { from: SECOND, ...fault(0, MINUTE, "memory") }],
+  tasks: [{ proof_ms: 24 * HOUR }, { proof_ms: MINUTE, deadline_ms: 2 * HOUR }],
+  bounds: { waited: 61 * MINUTE, commands: 23 },
+});
+
+incident("a machine with eight slots is broken for a day", {
+  machines: [{ slots: 8, ...fault(0, 20 * HOUR) }],
+  tasks: many(50, { proof_ms: MINUTE }),
+  bounds: { done_at: 20 * HOUR + 10 * MINUTE, commands: 6_000 },
+});
+
+incident("one of a machine's two provers is broken for an hour", {
+  machines: [
+    { circuits: ["c", "d"], faults: [{ from: 0, to: HOUR, cause: "unknown", share: 0.001, circuit: "c" }] },
+  ],
+  tasks: [...many(10, { proof_ms: SECOND }), ...many(120, { proof_ms: 30 * SECOND, circuit: "d" })],
+  bounds: { done_at: 65 * MINUTE, commands: 1_400 },
+});
+
+incident("a result arrives from a machine that was cut off, after its task has failed elsewhere", {
+  machines: [{}, { from: SECOND, ...fault(0, NEVER) }],
+  tasks: [{ proof_ms: 10 * MINUTE }],
+  incidents: [{ type: "offline", machine: 0, at: MINUTE, ms: HOUR }],
+  lease_ms: MINUTE,
+  bounds: { commands: 29 },
+});
+
+incident("the cluster is upgraded while a proof of two hours rests after two failures", {
+  machines: [fault(0, 3 * HOUR, "disk", 1)],
+  tasks: [{ proof_ms: 2 * HOUR }],
+  incidents: [{ type: "upgrade", at: 5 * HOUR, ms: 0 }],
+  bounds: { done_at: 7 * HOUR + MINUTE, commands: 20 },
+});
+
+incident("the URLs of 300 tasks have expired, ahead of good tasks", {
+  machines: [{}],
+  tasks: [...many(300, { proof_ms: SECOND, flaw: "machine" as const }), ...later(0, 1, 2)],
+  until: 3 * HOUR,
+  bounds: { waited: 40 * SECOND, commands: 5_700 },
+});
+
+incident("a task that no machine can prove meets a new machine every hour", {
+  machines: [{}, ...many(72, (nth) => ({ from: nth * HOUR, to: (nth + 1.5) * HOUR }))],
+  tasks: [{ proof_ms: 70 * MINUTE, share: 1, flaw: "machine" }],
+  bounds: { bad_ended_at: 30 * HOUR, commands: 510 },
+});
+
+incident("a machine breaks beside one that proves other tasks", {
+  machines: BROKEN_BESIDE_SMALL,
+  tasks: LARGE_AMONG_SHORT,
+  bounds: { commands: 4_100 },
+});
+
+incident("a broken machine keeps restarting beside one that proves other tasks", {
+  machines: BROKEN_BESIDE_SMALL,
+  tasks: LARGE_AMONG_SHORT,
+  incidents: many(4, (nth) => ({ type: "crash" as const, machine: 0, at: (nth + 1) * MINUTE, ms: 1 })),
+  bounds: { commands: 4_500 },
+});
+
+incident("broken machines with new ids each try one task", {
+  machines: [
+    ...many(60, (nth) => ({
+      from: nth * MINUTE,
+      to: nth * MINUTE + 40 * SECOND,
+      ...fault(0, NEVER, "unknown", 0.5),
+    })),
+    { from: HOUR },
+  ],
+  tasks: many(10, { proof_ms: MINUTE }),
+  bounds: { lost: 2, commands: 820 },
+});
+
+incident("a machine with one task is repaired after an hour", {
+  machines: [fault(0, HOUR + 1, "machine")],
+  tasks: [{ proof_ms: SECOND }],
+  bounds: { done_at: HOUR + MINUTE + SECOND, commands: 270 },
+});
+
+incident("three tasks keep failing, ahead of one that lost two connections", {
+  machines: [{}],
+  tasks: [
+    ...many(3, { proof_ms: 30 * SECOND, share: 1, flaw: "machine" as const }),
+    { proof_ms: SECOND, at: HOUR, hiccups: 2 },
+  ],
+  until: 3 * HOUR,
+  bounds: { waited: 10 * MINUTE, commands: 1_500 },
+});
+
+incident("a proof of two hours fails three times at its end", {
+  machines: [fault(0, 5 * HOUR, "disk", 1)],
+  tasks: [{ proof_ms: 2 * HOUR }],
+  bounds: { done_at: 8 * HOUR + MINUTE, commands: 30 },
+});
