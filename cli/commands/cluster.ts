@@ -74,7 +74,11 @@ async function showCluster({
     Promise.all(group.members.map(({ node_id }) => viewOf(client, node_id))),
   );
   if (json) printJson({ health, group, replicas });
-  else printCluster(health, group, replicas, await orProblem(what, client.overview()));
+  else {
+    // The health of the replicas is shown also if the cluster gives no overview.
+    const overview = await client.overview().catch(() => undefined);
+    printCluster(health, group, replicas, overview?.fleet);
+  }
   const summary = summaryOf(health, group, replicas);
   if (check && summary !== "healthy") throw new Problem(`The cluster is ${summary}.`);
 }
@@ -83,7 +87,7 @@ function printCluster(
   health: Health,
   group: ClusterView,
   replicas: readonly View[],
-  { fleet }: Overview,
+  fleet: Overview["fleet"],
 ): void {
   print(summaryOf(health, group, replicas));
   if (fleet !== undefined) {
