@@ -79,7 +79,9 @@ test("a fleet that follows the gauge grows from zero, loses machines at short no
     expect(await fleet.client.tasks.get(task_id)).toMatchObject({ status: "completed", attempts_spent: 0 });
     attempts.push(...(await fleet.outcomes(task_id)));
   }
-  expect(attempts.filter((outcome) => outcome === "worker-lost")).toHaveLength(PREEMPTED);
+  // A lease expires as missing if its worker's socket outlasted its last heartbeat.
+  const lost = attempts.filter((outcome) => outcome === "worker-lost" || outcome === "missing");
+  expect(lost, attempts.join()).toHaveLength(PREEMPTED);
   for (const { log } of machines.slice(PREEMPTED)) {
     expect(log).toContain("no work, so the pool ends");
     expect(log).toMatch(/draining.*held\W+0/);
