@@ -1,4 +1,5 @@
 /** The table of `workers` and `status`: a row for each pool, and below it one for each of its workers if it has several. */
+import { failingText } from "../../src/api/failing-worker.ts";
 import type { WorkerView } from "../../src/api/workers.ts";
 import { byPool, slotUse } from "../../src/state-machine/pools.ts";
 import { printable } from "../../src/telemetry/printable.ts";
@@ -43,11 +44,12 @@ function poolRows([pool_id, workers]: readonly [
   ];
 }
 
-function reasonsOf({ worker_id, circuits, problems = [] }: WorkerView): readonly string[] {
-  return problems.map(({ circuit, reason }) => {
+function reasonsOf({ worker_id, circuits, problems = [], failing }: WorkerView): readonly string[] {
+  const reasons = problems.map(({ circuit, reason }) => {
     if (circuit !== undefined) return `${worker_id} takes no tasks of ${circuit}: ${reason}`;
     return `${worker_id}${circuits.length === 0 ? " takes no tasks" : ""}: ${reason}`;
   });
+  return failing === undefined ? reasons : [...reasons, `${worker_id}: ${failingText(failing)}`];
 }
 
 export function workerTable(workers: readonly WorkerView[]): string {

@@ -59,6 +59,27 @@ describe.concurrent("a machine's fault", () => {
     for (const task_id of tasks) expect(await fleet.ended(task_id)).toMatchObject(UNHARMED);
   });
 
+  test("a backlog outlasts the only machine while it exits with 1, and the error is shown at once", async (context) => {
+    const fleet = await startFleet(at, context);
+    const machine = await fleet.machine(
+      `if [ -e "$HOME/broken" ]; then echo driver mismatch >&2; exit 1; fi; ${PROVE}`,
+    );
+    writeFileSync(join(machine.home, "broken"), "");
+    const tasks = await Promise.all(Array.from({ length: 6 }, () => fleet.submit({ max_attempts: 2 })));
+    machine.start();
+    await haveFailed(fleet, tasks);
+    const [first = ""] = tasks;
+    const watching = troika("watch", first, "--url", at.url);
+    await until(
+      "the task has failed three times",
+      async () => (await fleet.outcomes(first)).filter((one) => one === "failed").length >= 3,
+    );
+    expect((await troika("workers", "--url", at.url)).output).toMatch(/wait for a repair.*driver mismatch/);
+    rmSync(join(machine.home, "broken"));
+    expect((await watching).output).toMatch(/wait for a repair.*driver mismatch/);
+    for (const task_id of tasks) expect(await fleet.ended(task_id)).toMatchObject({ status: "completed" });
+  });
+
   test("a worker whose disk was full takes its tasks again after a proof, while the other is busy", async (context) => {
     const fleet = await startFleet(at, context);
     await fleet.submit();

@@ -82,7 +82,7 @@ function Facts({ prover }: { readonly prover: WorkerView }) {
           <dd>{capabilities.join(", ")}</dd>
         </div>
       )}
-      {prover.problems?.length ? (
+      {prover.problems?.length || prover.failing ? (
         <div class="wide">
           <dt>Problems</dt>
           <dd>

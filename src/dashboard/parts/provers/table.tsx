@@ -1,4 +1,5 @@
 import { useSignal } from "@preact/signals";
+import { failingText } from "../../../api/failing-worker.ts";
 import type { WorkerView } from "../../../api/workers.ts";
 import { slotUse } from "../../../state-machine/pools.ts";
 import { age, count, plural } from "../../model/format.ts";
@@ -34,8 +35,8 @@ export function Busy({ of: workers }: { readonly of: readonly WorkerView[] }) {
   return <>{`${sum(uses.map(({ busy }) => busy))} of ${sum(uses.map(({ slots }) => slots))} busy`}</>;
 }
 
-/** Why the machine takes no tasks, or none of a circuit. */
-export function Problems({ of: { circuits, problems = [] } }: { readonly of: WorkerView }) {
+/** Why the machine takes no tasks, takes none of a circuit, or fails them. */
+export function Problems({ of: { circuits, problems = [], failing } }: { readonly of: WorkerView }) {
   return (
     <>
       {problems.map(({ circuit, reason }) => (
@@ -46,6 +47,7 @@ export function Problems({ of: { circuits, problems = [] } }: { readonly of: Wor
           {reason}
         </small>
       ))}
+      {failing && <small class="prover-problem">{failingText(failing)}</small>}
     </>
   );
 }
