@@ -7,6 +7,7 @@
  * 3. `ends`: a task that no machine can prove ends.
  * 4. `works`: no machine idles for long beside a task, unless it leaves it to another one by the rules. Every open task has a reason.
  * 5. `prefetches`: a prefetched task is not kept from an idle machine, does not start while its circuit is paused, and does not time out.
+ * 6. `order`: a free slot gets the most urgent task that has not begun (order.ts).
  */
 import {
   hasEnded,
@@ -18,6 +19,7 @@ import type { OpenTask } from "../../src/state-machine/record-store.ts";
 import { FRESH_MS } from "../../worker-sim/pool/decisions.ts";
 import { type Agenda, START } from "./agenda.ts";
 import type { Cluster } from "./cluster.ts";
+import { passedOver } from "./order.ts";
 import type { Job, Pool, Witness } from "./pool.ts";
 import type { Scenario, TaskPlan } from "./scenario.ts";
 
@@ -30,6 +32,7 @@ export interface Violation {
     | "ends"
     | "works"
     | "prefetches"
+    | "order"
     | "graphs";
   readonly text: string;
 }
@@ -78,6 +81,12 @@ export class Checks implements Witness {
     this.#scenario = scenario;
     this.#agenda = agenda;
     this.#cluster = cluster;
+  }
+
+  offered(pool: Pool, job: Job): void {
+    const urgent = passedOver(this.#cluster, pool, job, this.#agenda.now);
+    if (urgent !== undefined)
+      this.#violated("order", `${job.lease.task_id} got a slot of ${pool.worker_id} before ${urgent}`);
   }
 
   received(pool: Pool): void {

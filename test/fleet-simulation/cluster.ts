@@ -1,6 +1,7 @@
 /** The real state machine and the leader's real watch over workers, without Raft: a command is applied at once. */
 import { type Heartbeat, WorkerLiveness } from "../../src/replica/leader/worker-liveness.ts";
 import {
+  type ChangeCosts,
   type Command,
   type CommandBody,
   createStateMachine,
@@ -52,6 +53,10 @@ export class Cluster {
   /** A lease id must not be granted again after a restore. */
   nonce(): string {
     return this.#index.toString(16).padStart(16, "0");
+  }
+
+  pulled(worker_id: string, boot_id: string, change_ms: ChangeCosts | undefined): void {
+    this.#liveness.pulled(worker_id, boot_id, this.#agenda.now, change_ms);
   }
 
   heartbeat(heartbeat: Heartbeat): HeartbeatResult | Refused {

@@ -1,5 +1,5 @@
 /** A machine with its pool. Processes and downloads are timers; what the pool decides is the real pool's code. */
-import type { LeaseGrant, LeasePhase, Outcome } from "../../src/state-machine/index.ts";
+import type { ChangeCosts, LeaseGrant, LeasePhase, Outcome } from "../../src/state-machine/index.ts";
 import {
   afterDirective,
   afterRefusal,
@@ -29,6 +29,8 @@ export interface Job {
 /** What the checks are told. */
 export interface Witness {
   received(pool: Pool, job: Job): void;
+  /** The cluster has chosen the job for a free slot, with a grant or with its consent to start. */
+  offered(pool: Pool, job: Job): void;
   began(pool: Pool, job: Job): void;
   failed(pool: Pool, job: Job): void;
   /** The machine crashes, or cannot reach the cluster, while it has the job. */
@@ -67,6 +69,8 @@ export class Pool {
   jobs: Job[] = [];
   /** Finished results, which outlast the process. */
   spool: Job[] = [];
+  /** As in its last pull. */
+  change_ms: ChangeCosts | undefined;
   readonly #world: World;
   #boots = 0;
   #registered = false;
@@ -156,12 +160,17 @@ export class Pool {
     const holdings = { places: slots + prefetch, placed: jobs.length, held: jobs.length, prefetch };
     const max = leasesToPull({ ...holdings, unstarted: unstarted.length, room: slots - proving });
     if (max === 0) return;
-    const preview = cluster.state.grantable(worker_id, this.#boot_id, max, agenda.now);
-    if (preview !== "yes") return;
     const recent = [...this.#loaded, ...unstarted.map(({ plan }) => plan.circuit)];
     const change_ms = circuits.length > 1 ? changeCosts(this.#timings, recent, slots) : undefined;
+    if (cluster.state.grantable(worker_id, this.#boot_id, max, agenda.now, change_ms) !== "yes") return;
+    this.change_ms = change_ms;
+    cluster.pulled(worker_id, this.#boot_id, change_ms);
     const asked = { worker_id, boot_id: this.#boot_id, max, nonce: cluster.nonce() };
-    this.#take(cluster.apply({ type: "grant-leases", ...asked, ...(change_ms && { change_ms }) }));
+    const is_idle = cluster.state.leasesOf(worker_id).length < slots && max > prefetch;
+    const [first] = this.#take(
+      cluster.apply({ type: "grant-leases", ...asked, ...(change_ms && { change_ms }) }),
+    );
+    if (is_idle && first !== undefined) this.#world.witness.offered(this, first);
   }
 
   #register(): void {
@@ -183,7 +192,9 @@ export class Pool {
     }
   }
 
-  #take(outcome: Outcome): void {
+  /** Returns the new jobs. */
+  #take(outcome: Outcome): readonly Job[] {
+    const taken: Job[] = [];
     const { agenda, cluster, witness } = this.#world;
     for (const lease of "leases" in outcome ? outcome.leases : []) {
       if (this.jobs.some((job) => job.lease.lease_id === lease.lease_id)) continue;
@@ -197,7 +208,10 @@ export class Pool {
         received_at: agenda.now,
         state: "downloading",
       };
-      this.jobs.push(job);
+      const ahead_of = cluster.state.leases.overtaken([lease.lease_id]).get(lease.lease_id);
+      const place = this.jobs.findIndex((other) => other.lease.lease_id === ahead_of);
+      this.jobs = this.jobs.toSpliced(place < 0 ? this.jobs.length : place, 0, job);
+      taken.push(job);
       witness.received(this, job);
       this.#later(job, FRESH_MS, () => this.#phases && this.contact());
       if (plan.flaw === "dead-host") this.#failAfter(job, FAILURE_MS, "transient");
@@ -208,6 +222,7 @@ export class Pool {
         });
       }
     }
+    return taken;
   }
 
   /** False if the cluster does not know the worker. */
@@ -244,9 +259,14 @@ export class Pool {
         reported_waiting: job.reported === "waiting",
       });
       if (!unasked && !this.isConnected) continue;
+      const has_waited =
+        !unasked && this.#world.cluster.state.lease(job.lease.lease_id)?.attempt.phase === "waiting";
       job.state = "proving";
       if (!unasked && !this.#heartbeat()) job.state = "ready";
-      else if (this.jobs.includes(job)) this.#prove(job);
+      else if (this.jobs.includes(job)) {
+        if (has_waited) this.#world.witness.offered(this, job);
+        this.#prove(job);
+      } else this.pull();
     }
   }
 

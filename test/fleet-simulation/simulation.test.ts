@@ -10,6 +10,12 @@ test.each(SEEDS)("the fleet of seed %i keeps the invariants", (seed) => {
   expect(simulate(scenarioOf(seed)).violations).toEqual([]);
 });
 
+test("by rules 9, the simulator finds that urgent tasks wait behind prefetched ones", () => {
+  const finds = (seed: number) =>
+    simulate(scenarioOf(seed), 9).violations.some(({ invariant }) => invariant === "order");
+  expect(SEEDS.some(finds)).toBe(true);
+});
+
 test("the same seed gives the same run", () => {
   expect(simulate(scenarioOf(2))).toEqual(simulate(scenarioOf(2)));
 });

@@ -1,0 +1,48 @@
+/**
+ * The invariant `order`: no slot goes to a task while a more urgent one of its circuit has not begun, in the queue or in any pool.
+ * Tasks that have failed follow the failure rules instead.
+ */
+import type { TaskRecord } from "../../src/state-machine/index.ts";
+import type { Cluster } from "./cluster.ts";
+import type { Job, Pool } from "./pool.ts";
+
+// The manual promises these figures, so they are not taken from the code.
+const PRIORITY_MS = 60_000;
+const MOVES_MAX = 2;
+
+const rank = ({ created_at, priority }: TaskRecord): number => created_at - priority * PRIORITY_MS;
+
+function mayMove({ attempts }: TaskRecord): boolean {
+  const moves = attempts.filter(({ outcome, phase }) => outcome === "released" && phase === "waiting");
+  return moves.length < MOVES_MAX;
+}
+
+/** Returns a task that should have had the slot which the job gets now. */
+export function passedOver(
+  { state, records, founding }: Cluster,
+  pool: Pool,
+  job: Job,
+  now: number,
+): string | undefined {
+  const own = state.task(job.lease.task_id);
+  if (own === undefined || own.failing !== undefined || job.founding !== founding) return undefined;
+  // A worker leaves the last tasks of a circuit to those that have its key.
+  if ((pool.change_ms?.[own.circuit] ?? 0) > 0) return undefined;
+  if (job.state === "proving" && !mayMove(own)) return undefined;
+  const is_failing = state.workerRecord(pool.worker_id)?.paused_until !== undefined;
+  for (const open of records.openTasks()) {
+    if (open.circuit !== own.circuit || open.priority <= own.priority) continue;
+    const other = state.task(open.task_id);
+    if (other === undefined || other.failing !== undefined || rank(other) >= rank(own)) continue;
+    const { task_id, status, attempts, not_before = 0, deadline = Number.POSITIVE_INFINITY } = other;
+    if (status === "pending" && not_before <= now && deadline > now) return task_id;
+    const last = attempts.at(-1);
+    if (last?.phase !== "waiting" || last.outcome !== undefined) continue;
+    if (last.worker_id !== pool.worker_id && mayMove(other) && !is_failing) return task_id;
+    const held = pool.jobs.find(({ lease }) => lease.lease_id === last.lease_id);
+    // A pool keeps the order in which it got its tasks, also if a priority is raised later.
+    if (job.state === "proving" && held?.state === "ready" && held.plan.priority === other.priority)
+      return task_id;
+  }
+  return undefined;
+}
