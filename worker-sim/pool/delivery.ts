@@ -193,7 +193,11 @@ export function keep(sender: Sender, spool: Spool, result: Finished): void {
       if (spool.kept.get(task_id) !== kept) return;
       if (!known) continue;
       spool.kept.delete(task_id);
-      await deliverLeft(sender, spool, kept);
+      // A registration can return the imported lease meanwhile, and must not start its proof again.
+      const redelivery = { result: kept, completed: deliverLeft(sender, spool, kept) };
+      spool.redeliveries.set(task_id, redelivery);
+      await redelivery.completed;
+      if (spool.redeliveries.get(task_id) === redelivery) spool.redeliveries.delete(task_id);
       return;
     }
     spool.kept.delete(task_id);
