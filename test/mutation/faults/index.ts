@@ -6,6 +6,7 @@ import { elections } from "./elections.ts";
 import { failures } from "./failures.ts";
 import { files } from "./files.ts";
 import { membership } from "./membership.ts";
+import { order } from "./order.ts";
 import { pool } from "./pool.ts";
 import { proofs } from "./proofs.ts";
 import { quiescence } from "./quiescence.ts";
@@ -32,6 +33,7 @@ export const mutations: readonly Mutation[] = [
   ...router,
   ...proofs,
   ...client,
+  ...order,
   ...pool,
   ...files,
 ];
