@@ -64,6 +64,7 @@ interface RunParts {
 const SUBMISSIONS_AT_ONCE = 8;
 const SIGNALS = ["SIGINT", "SIGTERM"] as const;
 const GOES_ON = "The submitted tasks go on, and the same command continues the run.";
+const FAULT_CHECK_MS = { first_ms: 2_000, max_ms: 30_000 };
 const PAUSE_MS = { first_ms: 250, max_ms: 10_000 };
 
 /** Has at most `limit` calls under way, and yields each result as it comes. */
@@ -135,6 +136,24 @@ class Run {
   }
 
   async proveAll(results: ResultFolder): Promise<void> {
+    const over = new AbortController();
+    this.#noteFaults(over.signal).catch(() => undefined);
+    await this.#saveAll(results).finally(() => over.abort());
+  }
+
+  /** The tasks of a broken prover do not end, so the run would show nothing. This looks at the oldest one, and notes the first fault. */
+  async #noteFaults(signal: AbortSignal): Promise<void> {
+    for (let checks = 0; ; checks++) {
+      await pause(backoff(checks, FAULT_CHECK_MS), signal);
+      const [task_id] = this.#awaited.keys();
+      if (task_id === undefined) continue;
+      const task = await this.#parts.client.tasks.get(task_id, { signal }).catch(() => undefined);
+      if (task?.waiting?.fault !== undefined)
+        return this.note(`${task.waiting.reason} Last error: ${headline(task.error ?? "")}`);
+    }
+  }
+
+  async #saveAll(results: ResultFolder): Promise<void> {
     const { client, flags, signal } = this.#parts;
     const options = { signal, retry_for_ms: Number.POSITIVE_INFINITY };
     for await (const task of client.tasks.waitMany(this.#submitted(), options)) {

@@ -185,7 +185,7 @@ incident("the URLs of 300 tasks have expired, ahead of good tasks", {
 });
 
 incident("a task that no machine can prove meets a new machine every hour", {
-  machines: [{}, ...many(72, (nth) => ({ from: nth * HOUR, to: (nth + 1.5) * HOUR }))],
+  machines: [{}, ...many(72, (nth) => ({ from: nth * HOUR, to: (nth + 3) * HOUR }))],
   tasks: [{ proof_ms: 70 * MINUTE, share: 1, flaw: "machine" }],
   bounds: { bad_ended_at: 30 * HOUR, commands: 510 },
 });

@@ -49,35 +49,16 @@ describe.concurrent("a machine's fault", () => {
     machine.start();
     await haveFailed(fleet, tasks);
     const [first = ""] = tasks;
+    const lastFailure = async () => (await fleet.outcomes(first)).lastIndexOf("failed");
+    const before = await lastFailure();
     const watching = troika("watch", first, "--url", at.url);
     await until(
-      "the task has failed three times",
-      async () => (await fleet.outcomes(first)).lastIndexOf("failed") >= 2,
+      "the task has failed twice more",
+      async () => (await lastFailure()) >= before + 2,
     );
     rmSync(join(machine.home, "full"));
     expect((await watching).output).toMatch(/a fault of its machine, which spent no attempt.*No space left/);
     for (const task_id of tasks) expect(await fleet.ended(task_id)).toMatchObject(UNHARMED);
-  });
-
-  test("a backlog outlasts the only machine while it exits with 1, and the error is shown at once", async (context) => {
-    const fleet = await startFleet(at, context);
-    const machine = await fleet.machine(
-      `if [ -e "$HOME/broken" ]; then echo driver mismatch >&2; exit 1; fi; ${PROVE}`,
-    );
-    writeFileSync(join(machine.home, "broken"), "");
-    const tasks = await Promise.all(Array.from({ length: 6 }, () => fleet.submit({ max_attempts: 2 })));
-    machine.start();
-    await haveFailed(fleet, tasks);
-    const [first = ""] = tasks;
-    const watching = troika("watch", first, "--url", at.url);
-    await until(
-      "the task has failed three times",
-      async () => (await fleet.outcomes(first)).filter((one) => one === "failed").length >= 3,
-    );
-    expect((await troika("workers", "--url", at.url)).output).toMatch(/wait for a repair.*driver mismatch/);
-    rmSync(join(machine.home, "broken"));
-    expect((await watching).output).toMatch(/wait for a repair.*driver mismatch/);
-    for (const task_id of tasks) expect(await fleet.ended(task_id)).toMatchObject({ status: "completed" });
   });
 
   test("a worker whose disk was full takes its tasks again after a proof, while the other is busy", async (context) => {
@@ -125,6 +106,51 @@ describe.concurrent("a machine's fault", () => {
     });
     expect((await fleet.ended(task_id)).error).toMatch(/^timed-out/);
   });
+});
+
+test("a backlog outlasts the only machine while it exits with 1, and the error is shown at once", async (context) => {
+  const fleet = await startFleet(at, context);
+  const machine = await fleet.machine(
+    `if [ -e "$HOME/broken" ]; then echo driver mismatch >&2; exit 1; fi; ${PROVE}`,
+  );
+  writeFileSync(join(machine.home, "broken"), "");
+  const tasks = await Promise.all(Array.from({ length: 6 }, () => fleet.submit()));
+  machine.start();
+  await haveFailed(fleet, tasks);
+  expect((await troika("workers", "--url", at.url)).output).toMatch(/wait for a repair.*driver mismatch/);
+  const [first = ""] = tasks;
+  const watching = troika("watch", first, "--url", at.url);
+  await until(
+    "the task has failed four times",
+    async () => (await fleet.outcomes(first)).filter((one) => one === "failed").length >= 4,
+  );
+  rmSync(join(machine.home, "broken"));
+  expect((await watching).output).toMatch(/wait for a repair.*driver mismatch/);
+  for (const task_id of tasks) expect(await fleet.ended(task_id)).toMatchObject({ status: "completed" });
+});
+
+test("submit --each says that its tasks wait for the repair of a prover", async (context) => {
+  const fleet = await startFleet(at, context);
+  const machine = await fleet.machine(
+    `if [ -e "$HOME/broken" ]; then echo driver mismatch >&2; exit 1; fi; ${PROVE}`,
+  );
+  const [broken, inputs, out] = [
+    join(machine.home, "broken"),
+    join(machine.home, "in.jsonl"),
+    join(machine.home, "out"),
+  ];
+  writeFileSync(broken, "");
+  writeFileSync(inputs, [1, 2, 3, 4].map((block) => JSON.stringify({ block })).join("\n"));
+  machine.start();
+  const running = troika("submit", fleet.circuit, "--each", inputs, "--out", out, "--url", at.url);
+  await until("the worker has failed for some seconds", async () => {
+    const { items } = await fleet.client.workers.list({ circuit: fleet.circuit });
+    return items.some(({ failing }) => (failing?.failures ?? 0) >= 16);
+  });
+  rmSync(broken);
+  const { output, errors } = await running;
+  expect(output + errors).toMatch(/wait for a repair.*driver mismatch/);
+  expect(output).toContain("4 of 4 results");
 });
 
 test("a small worker repeats none of 1,500 tasks that wait for the busy large one", async (context) => {
