@@ -185,9 +185,10 @@ incident("the URLs of 300 tasks have expired, ahead of good tasks", {
 });
 
 incident("a task that no machine can prove meets a new machine every hour", {
-  machines: [{}, ...many(72, (nth) => ({ from: nth * HOUR, to: (nth + 3) * HOUR }))],
+  machines: [{}, ...many(72, (nth) => ({ from: nth * HOUR, to: (nth + 1.5) * HOUR }))],
   tasks: [{ proof_ms: 70 * MINUTE, share: 1, flaw: "machine" }],
-  bounds: { bad_ended_at: 30 * HOUR, commands: 510 },
+  // The machines come for three days. The task ends with its first failure in the last round, but most of them leave before that.
+  bounds: { bad_ended_at: 48 * HOUR, commands: 510 },
 });
 
 incident("a machine breaks beside one that proves other tasks", {

@@ -125,7 +125,7 @@ export function scenarioOf(seed: number, has_graphs = seed % 3 === 0): Scenario 
       to: is_repaired || random.chance(0.7) ? from + spread(lease_ms / 2, storm_ms / 2) : NEVER,
       cause: random.chance(0.7) ? "unknown" : "machine",
       share: random.chance(0.7) ? 0 : random.next(),
-      ...(random.chance(0.3) && { circuit: random.pick(names) }),
+      ...(random.chance(0.3) && { circuit: random.pick(names) as string }),
     };
   };
   const machines = several(fleet, (nth): MachinePlan => {

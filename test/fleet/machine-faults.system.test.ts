@@ -52,10 +52,7 @@ describe.concurrent("a machine's fault", () => {
     const lastFailure = async () => (await fleet.outcomes(first)).lastIndexOf("failed");
     const before = await lastFailure();
     const watching = troika("watch", first, "--url", at.url);
-    await until(
-      "the task has failed twice more",
-      async () => (await lastFailure()) >= before + 2,
-    );
+    await until("the task has failed twice more", async () => (await lastFailure()) >= before + 2);
     rmSync(join(machine.home, "full"));
     expect((await watching).output).toMatch(/a fault of its machine, which spent no attempt.*No space left/);
     for (const task_id of tasks) expect(await fleet.ended(task_id)).toMatchObject(UNHARMED);

@@ -165,7 +165,12 @@ function expectedGrant(machine: Machine, worker: WorkerRecord, max: number, now:
     const own = entryOf(worker);
     if (own === undefined || own.repeat_at !== undefined) return own !== undefined;
     const online = [...coordinator.workerRecords()].filter(
-      (other) => !hurries && other.state !== "dead" && !other.draining && canTake(other, task),
+      (other) =>
+        !hurries &&
+        (other.first_registered_at ?? 0) <= (overdue_at ?? Infinity) &&
+        other.state !== "dead" &&
+        !other.draining &&
+        canTake(other, task),
     );
     const is_last = task.attempts_spent + 1 === task.max_attempts;
     if (own.spent && is_last && online.some((other) => !entryOf(other)?.spent)) return true;

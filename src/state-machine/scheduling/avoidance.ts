@@ -24,6 +24,8 @@ interface Key {
   /** These leave the task to any worker that is not among the `failed`. */
   readonly leaving: readonly string[];
   readonly failed: readonly string[];
+  /** The last round awaits no worker that joined later. Spot machines could otherwise pass the task on for ever. */
+  readonly joined_by: Instant | undefined;
 }
 
 /** Where doubted tasks stand for a worker: it gets none, gets them only if there are no others, or gets them like any task. */
@@ -44,7 +46,8 @@ export function avoidingOf(task: OpenTask): Avoiding | undefined {
   const is_last = task.attempts_spent + 1 === task.max_attempts;
   const spent = ids((one) => !hurries && is_last && one.spent);
   const leaving = ids((one) => !hurries && (one.lacks_memory || overdue_at !== undefined));
-  const key: Key = { doubted, backing_off, spent, leaving, failed: ids(() => leaving.length > 0) };
+  const failed = ids(() => leaving.length > 0);
+  const key: Key = { doubted, backing_off, spent, leaving, failed, joined_by: overdue_at };
   const is_left = spent.length + leaving.length > 0;
   const times = [...workers.map((one) => one.repeat_at), is_left ? hurries_at : undefined].filter(
     (at) => at !== undefined,
@@ -77,12 +80,14 @@ export interface Avoided {
 
 export function avoidedBy(key: string): Avoided {
   if (key.startsWith("[")) return new AvoidedByRules9(key);
-  const { doubted, backing_off, spent, leaving, failed } = JSON.parse(key) as Key;
+  const { doubted, backing_off, spent, leaving, failed, joined_by = Infinity } = JSON.parse(key) as Key;
   return {
     doubted,
     obstacle({ worker_id }, rivals) {
       const hasRivalBeside = (ids: readonly string[]) =>
-        rivals.online().some((one) => !ids.includes(one.worker_id));
+        rivals
+          .online()
+          .some((one) => !ids.includes(one.worker_id) && (one.first_registered_at ?? 0) <= joined_by);
       if (spent.includes(worker_id) && hasRivalBeside(spent)) return "rival";
       if (leaving.includes(worker_id) && hasRivalBeside(failed)) return "rival";
       return backing_off.includes(worker_id) ? "backoff" : undefined;

@@ -189,6 +189,14 @@ export const failures: readonly Mutation[] = [
     killer: incident("a task that no machine can prove meets a new machine every hour"),
   },
   {
+    id: "round-leaves-to-newcomers",
+    fault: "spot machines pass a task on for ever",
+    file: "src/state-machine/scheduling/avoidance.ts",
+    before: "joined_by: overdue_at",
+    after: "joined_by: undefined",
+    killer: incident("a task that no machine can prove meets a new machine every hour"),
+  },
+  {
     id: "hiccup-ends-round",
     fault: "one lost connection on the only good machine ends a task",
     file: "src/state-machine/apply/failures.ts",
