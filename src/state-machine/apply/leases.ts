@@ -129,7 +129,8 @@ export function rejectProof(state: State, command: RejectProof): Outcome {
   if ("type" in lease) return lease;
   if (lease.attempt.outcome === "completed") return proofMismatch(command.lease_id);
   if (!lease.current) return superseded(lease);
-  const fault = { fault_wait_ms: command.fault_wait_ms };
+  // Replicas with older code do not read the wait of a rejection.
+  const fault = state.rules >= RULE.blamesByEvidence ? { fault_wait_ms: command.fault_wait_ms } : {};
   const error = `proof-invalid: ${command.reason}`;
   return endLease(
     state,

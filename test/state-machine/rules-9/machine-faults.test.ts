@@ -333,3 +333,18 @@ test("a bulk change ends early if faults have left its tasks with many long erro
   expect(cancelled.length).toBeLessThan(task_ids.length);
   expect(JSON.stringify(cancelled).length / CHANGED_STATEMENT_BYTES).toBeCloseTo(1, 0);
 });
+
+test("the wait in a rejection changes nothing, because replicas of release 0.3.0 do not read it", () => {
+  const [released, newer] = [{}, { fault_wait_ms: MINUTE }].map((wait) => {
+    const machine = new Machine();
+    machine.register("w");
+    machine.submit({ task_id: "t" });
+    fails(machine, "w");
+    machine.pass(HOUR);
+    const [lease_id = ""] = machine.grant("w", 1);
+    machine.apply({ type: "reject-proof", lease_id, worker_id: "w", reason: "invalid", ...wait });
+    return machine.task("t");
+  });
+  expect(released?.attempts_spent).toBe(1);
+  expect(newer).toEqual(released);
+});
