@@ -282,9 +282,19 @@ const history = z.strictObject({
 
 const pause = z.strictObject({ v, circuit: word } satisfies FieldsOf<ExportedRecords["pause"]>);
 
-const recordSchemas = { circuit, event, file, history, operation, pause, task, worker } satisfies Readonly<
-  Record<keyof ExportedRecords, z.ZodType>
->;
+const reopening = z.strictObject({ v, task_id: z.uuid() } satisfies FieldsOf<ExportedRecords["reopening"]>);
+
+const recordSchemas = {
+  circuit,
+  event,
+  file,
+  history,
+  operation,
+  pause,
+  reopening,
+  task,
+  worker,
+} satisfies Readonly<Record<keyof ExportedRecords, z.ZodType>>;
 const recordLines = Object.entries(recordSchemas).map(([type, record]) =>
   z.strictObject({ type: z.literal(type), record }),
 );

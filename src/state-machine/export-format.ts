@@ -24,6 +24,8 @@ export interface ExportedRecords {
   history: HistoryRecord;
   operation: OperationRecord;
   pause: { readonly v: 1; readonly circuit: string };
+  /** A task that was retried, and whose failed children are still to be reopened. */
+  reopening: { readonly v: 1; readonly task_id: string };
   task: TaskRecord;
   worker: WorkerRecord;
 }

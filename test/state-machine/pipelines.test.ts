@@ -154,6 +154,31 @@ test("a retry overtakes a failure that is still on its way through the descendan
   expect(new Graphs(m.records).coordinator.counts.tasks).toMatchObject({ pending: 1, blocked: 599 });
 });
 
+test("a backup from the middle of a reopening goes on with it, and reopens nothing else", () => {
+  const m = new Graphs();
+  m.v = 9;
+  m.begin();
+  m.add("old");
+  m.add("left-failed", ["old"]);
+  m.change("cancel-task", "old");
+  m.pass(1);
+  m.change("retry-task", "old");
+  m.v = 10;
+  m.chain(300);
+  for (let nth = 0; nth < 300; nth++) m.add(`c${nth}`, ["t0"]);
+  m.change("cancel-task", "t0");
+  m.pass(1);
+  m.change("retry-task", "t0");
+  expect(m.statuses("c0", "c299", "t299")).toEqual(["blocked", "failed", "failed"]);
+  const copy = new Graphs();
+  for (const line of m.exported()) {
+    copy.apply(line);
+    copy.pass(1);
+  }
+  expect(copy.coordinator.counts.tasks).toMatchObject({ pending: 2, blocked: 599 });
+  expect(copy.statuses("left-failed")).toEqual(["failed"]);
+});
+
 test("the retry of a completed task says how to replace its result", () => {
   const m = Graphs.begun();
   m.add("a");

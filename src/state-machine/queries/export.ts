@@ -129,6 +129,7 @@ function linesOf(
     }),
     operation: operationsKept(),
     task: wholeTasks(),
+    reopening: state.graphs.reopening().map((task_id) => ({ v: 1, task_id })),
     worker: workers,
   };
 

@@ -50,6 +50,13 @@ export class GraphRegister {
     return this.#steps.first;
   }
 
+  /** The tasks whose failed children are still to be reopened. Unlike other steps, these cannot be derived from the tasks. */
+  reopening(): readonly string[] {
+    const ids = new Set<string>();
+    for (const { type, task_id } of this.#steps.from(() => true)) if (type === "reopened") ids.add(task_id);
+    return [...ids];
+  }
+
   addStep(type: GraphStep["type"], task_id: string): void {
     const { now } = this.#tables;
     this.#steps.append({ type, task_id, at: now }, now);
