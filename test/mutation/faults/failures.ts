@@ -1,4 +1,4 @@
-/** Faults in the failure rules. The fleet simulator alone must find each. */
+/** Faults in the failure rules. The fleet simulator alone finds all but `restart-ends-streak`. */
 import { type Mutation, test } from "../mutation.ts";
 
 const incident = (name: string) => test("test/fleet-simulation/incidents.test.ts", name);
@@ -42,7 +42,10 @@ export const failures: readonly Mutation[] = [
     file: "src/state-machine/apply/workers.ts",
     before: "...(streaks === undefined ? {} : { streaks }),",
     after: "",
-    killer: incident("a broken machine keeps restarting beside one that proves other tasks"),
+    killer: test(
+      "test/state-machine/failures.test.ts",
+      "a worker's failures still excuse the next one after a restart",
+    ),
   },
   {
     id: "last-attempt-anywhere",

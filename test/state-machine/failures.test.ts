@@ -1,0 +1,48 @@
+/** Parts of the failure rules that the incidents of the fleet simulator do not reach. */
+import { expect, test } from "vitest";
+import { missesStatement } from "../../src/proofs/expected.ts";
+import type { CommandBody } from "../../src/state-machine/index.ts";
+import { Machine } from "./machine.ts";
+
+const LEASE = { lease_id: "t.1", worker_id: "w" } as const;
+const EXIT = { ...LEASE, type: "fail-lease", error_code: "exit-1", message: "m", retryable: true } as const;
+const INVALID = { ...LEASE, type: "reject-proof", reason: "r" } as const;
+
+/** The worker has failed two tasks, and another worker has proved one since. */
+function afterTwoFailures(): Machine {
+  const machine = new Machine();
+  for (const worker_id of ["w", "good"]) machine.register(worker_id);
+  for (const task_id of ["a", "b", "c"]) machine.submit({ task_id, max_attempts: 1 });
+  for (const lease_id of machine.grant("w", 2)) machine.fail(lease_id, "w");
+  for (const lease_id of machine.grant("good", 1)) machine.complete(lease_id, "good");
+  return machine;
+}
+
+test("a worker's failures still excuse the next one after a restart", () => {
+  const machine = afterTwoFailures();
+  machine.register("w", { boot_id: "boot-2" });
+  machine.submit({ task_id: "t" });
+  machine.grant("w", 1, "boot-2");
+  machine.apply(EXIT);
+  expect(machine.task("t")).toMatchObject({ attempts_spent: 0, attempts: [{ excused: true }] });
+});
+
+test.each<[string, number, CommandBody, number]>([
+  ["an invalid proof", 0, { ...INVALID, fault_wait_ms: 1 }, 4],
+  ["a proof that misses its expectation", 1, INVALID, 4],
+  ["a timeout", 1, { type: "expire-lease", lease_id: "t.1", reason: "timed-out" }, 4],
+  ["a timeout that the pool reports", 1, { ...EXIT, error_code: "timed-out" }, 4],
+  ["a failure with a wait of 0", 1, { ...EXIT, fault_wait_ms: 0 }, 4],
+  ["a failure of a task with one attempt", 1, EXIT, 1],
+])("among other failures, %s spends %i attempts", (_, spent, failure, max_attempts) => {
+  const machine = afterTwoFailures();
+  machine.submit({ task_id: "t", max_attempts });
+  machine.grant("w", 1);
+  machine.apply(failure);
+  expect(machine.task("t").attempts_spent).toBe(spent);
+});
+
+test("a refusal for another statement is told from that of an invalid proof", () => {
+  expect(missesStatement("public input 0 is not the task's")).toBe(true);
+  expect(missesStatement("pairing check failed")).toBe(false);
+});
