@@ -17,8 +17,11 @@ async function busyWorkers(cluster: Started, count: number) {
   const http = httpTo(cluster.url, 8);
   const circuits = [{ name: "noop", vk_hash: await vkHash(cluster.url) }];
   await submitBatch(http, count + 10)(0);
-  const workers: { readonly path: string; readonly leases: readonly object[]; readonly socket: WebSocket }[] =
-    [];
+  const workers: {
+    readonly path: string;
+    readonly leases: readonly object[];
+    readonly socket: { close(): void };
+  }[] = [];
   for (let nth = 0; nth < count; nth++) {
     const path = `/api/v1/workers/w${nth}`;
     await http.post("/api/v1/workers", { worker_id: `w${nth}`, boot_id, max_concurrent_tasks: 1, circuits });

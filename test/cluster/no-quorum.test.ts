@@ -10,7 +10,6 @@ import {
   event,
   eventually,
   leaderOf,
-  type Reply,
   ready,
   settled,
   startCluster,
@@ -104,12 +103,12 @@ describe("with two of three replicas stopped", () => {
       expect(reply.body.retryable).toBe(true);
       expect(reply.headers.get("retry-after")).toMatch(/^[1-9]/);
     }
-    expect(refused[0]?.reply.body).toMatchObject({
+    expect(refused[0]?.body).toMatchObject({
       success: false,
       log_index: null,
       message: expect.stringContaining("nothing was accepted"),
     });
-    for (const read of refused.slice(5)) expect(read.reply.body.detail).toContain("?consistency=stale");
+    for (const read of refused.slice(5)) expect(read.body.detail).toContain("?consistency=stale");
 
     for (const prefix of ["", `/replicas/${running}`]) {
       const events = await cluster.json(`${prefix}/events?consistency=stale`);

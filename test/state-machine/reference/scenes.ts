@@ -295,7 +295,7 @@ export const SCENES: Readonly<Record<string, (machine: Machine) => readonly Happ
   },
   "tasks and circuits have fields that older routers cannot read"(machine) {
     machine.submit({ task_id: "text", input: '{"n":9007199254740993}' });
-    machine.submit({ task_id: "sealed", sealed_to: ["key"] });
+    machine.submit({ task_id: "sealed", sealed_to: "key" });
     const artifacts = { program: { url: "u", sha256: "0", bytes: 1, extension: ".elf" } };
     const definitions = [
       ...["groth16", "sp1", "risc0", "gnark-plonk", "noir"].map((system) => ({ system })),
