@@ -1,4 +1,4 @@
-/** The list of commands. Each is defined beside its handler, and only the one that is called is loaded. */
+/** The list of commands. Each is defined beside its handler, and only the one that is called is loaded, because loading takes most of a short command's time. */
 import { Command, CommanderError, Option } from "commander";
 import { UsageProblem } from "../process/problem.ts";
 import { nearMiss } from "../src/config/near-miss.ts";
@@ -6,46 +6,122 @@ import { VERSION } from "../src/config/version.ts";
 import { releaseUploads } from "./uploads.ts";
 
 type Definition = (command: Command) => void;
+type Entry = readonly [description: string, load: () => Promise<Definition>];
+
+/** These need only the list. */
+const OWN_FLAGS = ["-h", "--help", "-V", "--version"];
 
 /** The commands are grouped by their heading in the help. */
-const COMMANDS: Readonly<Record<string, Readonly<Record<string, () => Promise<Definition>>>>> = {
+const COMMANDS: Readonly<Record<string, Readonly<Record<string, Entry>>>> = {
   "Local cluster:": {
-    start: async () => (await import("./commands/start.ts")).startCommand,
-    demo: async () => (await import("./commands/start.ts")).demoCommand,
-    stop: async () => (await import("./commands/fault.ts")).stopCommand,
-    restart: async () => (await import("./commands/fault.ts")).restartCommand,
-    logs: async () => (await import("./commands/logs.ts")).logsCommand,
+    start: [
+      "start a cluster and a worker pool, and run a sample task",
+      async () => (await import("./commands/start.ts")).startCommand,
+    ],
+    demo: [
+      "like start, but stop after the sample task",
+      async () => (await import("./commands/start.ts")).demoCommand,
+    ],
+    stop: [
+      "stop one replica of the local cluster",
+      async () => (await import("./commands/fault.ts")).stopCommand,
+    ],
+    restart: [
+      "restart one replica of the local cluster",
+      async () => (await import("./commands/fault.ts")).restartCommand,
+    ],
+    logs: ["show a log of the local cluster", async () => (await import("./commands/logs.ts")).logsCommand],
   },
   "Tasks and circuits:": {
-    submit: async () => (await import("./commands/submit.ts")).submitCommand,
-    watch: async () => (await import("./commands/watch.ts")).watchCommand,
-    tasks: async () => (await import("./commands/tasks.ts")).tasksCommand,
-    proof: async () => (await import("./commands/proof.ts")).proofCommand,
-    cancel: async () => (await import("./commands/interventions.ts")).cancelCommand,
-    retry: async () => (await import("./commands/interventions.ts")).retryCommand,
-    delete: async () => (await import("./commands/interventions.ts")).deleteCommand,
-    circuits: async () => (await import("./commands/circuits.ts")).circuitsCommand,
-    files: async () => (await import("./commands/files.ts")).filesCommand,
-    key: async () => (await import("./commands/key.ts")).keyCommand,
-    events: async () => (await import("./commands/events.ts")).eventsCommand,
+    submit: [
+      "submit a task, or many, and wait for the proof",
+      async () => (await import("./commands/submit.ts")).submitCommand,
+    ],
+    watch: ["wait for the proof of a task", async () => (await import("./commands/watch.ts")).watchCommand],
+    tasks: [
+      "show the newest tasks, or one task with its attempts, parents and children",
+      async () => (await import("./commands/tasks.ts")).tasksCommand,
+    ],
+    proof: [
+      "print the proof of a task, or save it",
+      async () => (await import("./commands/proof.ts")).proofCommand,
+    ],
+    cancel: ["cancel open tasks", async () => (await import("./commands/interventions.ts")).cancelCommand],
+    retry: [
+      "queue failed, cancelled, expired or scheduled tasks again, with the rest of their pipelines",
+      async () => (await import("./commands/interventions.ts")).retryCommand,
+    ],
+    delete: [
+      "delete ended tasks with their inputs and proofs",
+      async () => (await import("./commands/interventions.ts")).deleteCommand,
+    ],
+    circuits: [
+      "show the available circuits",
+      async () => (await import("./commands/circuits.ts")).circuitsCommand,
+    ],
+    files: [
+      "list the stored files, or delete some",
+      async () => (await import("./commands/files.ts")).filesCommand,
+    ],
+    key: [
+      "make a secret key for sealed tasks, and print its recipient",
+      async () => (await import("./commands/key.ts")).keyCommand,
+    ],
+    events: [
+      "show the messages that clients have written; with -f --system also those about tasks and workers",
+      async () => (await import("./commands/events.ts")).eventsCommand,
+    ],
   },
   "Workers:": {
-    pool: async () => (await import("./commands/pool.ts")).poolCommand,
-    workers: async () => (await import("./commands/workers.ts")).workersCommand,
-    drain: async () => (await import("./commands/workers.ts")).drainCommand,
+    pool: [
+      "start a worker pool; each flag can also be given as its variable",
+      async () => (await import("./commands/pool.ts")).poolCommand,
+    ],
+    workers: [
+      "show pools and their workers",
+      async () => (await import("./commands/workers.ts")).workersCommand,
+    ],
+    drain: [
+      "let a worker finish its tasks, and give it no new ones",
+      async () => (await import("./commands/workers.ts")).drainCommand,
+    ],
   },
   "Deployment and operation:": {
-    init: async () => (await import("./commands/init.ts")).initCommand,
-    deploy: async () => (await import("./commands/deploy.ts")).deployCommand,
-    hosts: async () => (await import("./commands/hosts.ts")).hostsCommand,
-    serve: async () => (await import("./commands/hosts.ts")).serveCommand,
-    token: async () => (await import("./commands/token.ts")).tokenCommand,
-    smoke: async () => (await import("./commands/smoke.ts")).smokeCommand,
-    status: async () => (await import("./commands/status.ts")).statusCommand,
-    cluster: async () => (await import("./commands/cluster.ts")).clusterCommand,
-    backup: async () => (await import("./commands/backup-folder.ts")).backupCommand,
-    export: async () => (await import("./commands/backup.ts")).exportCommand,
-    import: async () => (await import("./commands/backup.ts")).importCommand,
+    init: [
+      "write wrangler.toml and the Worker's entry into your project; replaces no file",
+      async () => (await import("./commands/init.ts")).initCommand,
+    ],
+    deploy: [
+      "check the configuration and deploy to Cloudflare",
+      async () => (await import("./commands/deploy.ts")).deployCommand,
+    ],
+    hosts: [
+      "prepare a cluster on your own machines",
+      async () => (await import("./commands/hosts.ts")).hostsCommand,
+    ],
+    serve: ["run the replica of a host", async () => (await import("./commands/hosts.ts")).serveCommand],
+    token: [
+      "create, rotate or revoke a token in a secrets file",
+      async () => (await import("./commands/token.ts")).tokenCommand,
+    ],
+    smoke: ["test a deployment step by step", async () => (await import("./commands/smoke.ts")).smokeCommand],
+    status: ["show replicas and workers", async () => (await import("./commands/status.ts")).statusCommand],
+    cluster: [
+      "show the health of the cluster and of each replica",
+      async () => (await import("./commands/cluster.ts")).clusterCommand,
+    ],
+    backup: [
+      "save an export and its files in a folder; the last backup stays until the new one is complete",
+      async () => (await import("./commands/backup-folder.ts")).backupCommand,
+    ],
+    export: [
+      "save the data of the cluster, with its secret inputs",
+      async () => (await import("./commands/backup.ts")).exportCommand,
+    ],
+    import: [
+      "restore an export in an empty cluster; repeat it to continue after a failure",
+      async () => (await import("./commands/backup.ts")).importCommand,
+    ],
   },
 };
 
@@ -68,13 +144,16 @@ export async function createProgram(only = ""): Promise<Command> {
     .version(VERSION, "-V, --version", "print the version")
     .helpOption("-h, --help", "show this help")
     .helpCommand("help [command]", "show the help of a command")
+    .configureHelp({ subcommandTerm: (command) => command.name() })
     .enablePositionalOptions()
     .configureOutput({ outputError: () => undefined })
     .exitOverride();
   const known = Object.values(COMMANDS).some((group) => Object.hasOwn(group, only));
   for (const [heading, group] of Object.entries(COMMANDS)) {
-    for (const [name, load] of Object.entries(group)) {
-      if (!known || name === only) (await load())(program.command(name).helpGroup(heading));
+    for (const [name, [description, load]] of Object.entries(group)) {
+      if (known && name !== only) continue;
+      const command = program.command(name).helpGroup(heading).description(description);
+      if (!OWN_FLAGS.includes(only)) (await load())(command);
     }
   }
   program.commands.forEach(completeSwitches);

@@ -96,9 +96,6 @@ async function backUp(folder: string, flags: Flags): Promise<void> {
 
 export function backupCommand(command: Command): void {
   withTarget(command)
-    .description(
-      "save an export and its files in a folder; the last backup stays until the new one is complete",
-    )
     .argument("<folder>", "gets backup.jsonl and files/")
     .option(
       "--files-from <path>",

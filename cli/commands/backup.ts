@@ -125,15 +125,11 @@ async function importFrom(file: string, flags: TargetFlags): Promise<void> {
 
 export function exportCommand(command: Command): void {
   withTarget(command)
-    .description("save the data of the cluster, with its secret inputs")
     .argument("[file]", "the file, or - for standard output", "-")
     .option("--stale", "save what one replica has, also without a majority; end --url with /replicas/NAME")
     .action(exportTo);
 }
 
 export function importCommand(command: Command): void {
-  withTarget(command)
-    .description("restore an export in an empty cluster; repeat it to continue after a failure")
-    .argument("<file>", "the export, or - for standard input")
-    .action(importFrom);
+  withTarget(command).argument("<file>", "the export, or - for standard input").action(importFrom);
 }

@@ -278,9 +278,9 @@ function pauseCommand(parent: Command, verb: "pause" | "resume", description: st
 }
 
 export function circuitsCommand(command: Command): void {
-  withTarget(command)
-    .description("show the available circuits")
-    .action((flags: TargetFlags) => circuits(stateRootOf(flags), { ...flags, action: "list" }));
+  withTarget(command).action((flags: TargetFlags) =>
+    circuits(stateRootOf(flags), { ...flags, action: "list" }),
+  );
   withTarget(command.command("show"))
     .description("show a circuit with its signals, files and warnings; with --json also its key")
     .argument("<name>", "name of the circuit")

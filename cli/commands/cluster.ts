@@ -103,8 +103,5 @@ function printCluster(
 }
 
 export function clusterCommand(command: Command): void {
-  withTarget(command)
-    .description("show the health of the cluster and of each replica")
-    .option("--check", "end with exit code 1 unless all are healthy")
-    .action(showCluster);
+  withTarget(command).option("--check", "end with exit code 1 unless all are healthy").action(showCluster);
 }

@@ -240,7 +240,6 @@ export async function deploy({
 
 export function deployCommand(command: Command): void {
   command
-    .description("check the configuration and deploy to Cloudflare")
     .argument("[flags...]", "flags of wrangler deploy, such as --dry-run and --secrets-file")
     .option(ROLLING_FLAG, "deploy a script for each replica, one after the other")
     .option(FIRST_FLAG, `with ${ROLLING_FLAG}: there is no cluster yet`)

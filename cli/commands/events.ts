@@ -40,9 +40,6 @@ async function showEvents({ after, follow, system, json, ...target }: EventsFlag
 
 export function eventsCommand(command: Command): void {
   withTarget(command)
-    .description(
-      "show the messages that clients have written; with -f --system also those about tasks and workers",
-    )
     .option("--after <n>", "begin after this event", wholeNumber("after", 0, Number.MAX_SAFE_INTEGER), 0)
     .option("-f, --follow", "wait for new events")
     .option("--system", "with -f: also show the changes of tasks, workers and replicas")

@@ -77,7 +77,6 @@ export function replicaName(text: string): string {
 
 function faultCommand(command: Command, action: Action): void {
   withChoice(command)
-    .description(`${action} one replica of the local cluster`)
     .argument("<replica>", "for example coordinator-2", replicaName)
     .option("--json", "print JSON")
     .action((replica: string, flags: FaultFlags) => setFault(action, replica, flags));

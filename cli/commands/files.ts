@@ -65,7 +65,7 @@ async function deleteFiles(file_ids: readonly string[], flags: TargetFlags): Pro
 }
 
 export function filesCommand(command: Command): void {
-  withTarget(command).description("list the stored files, or delete some").action(listFiles);
+  withTarget(command).action(listFiles);
   withTarget(command.command("delete"))
     .description("delete files that no task or circuit uses, also unfinished uploads")
     .argument("<files...>", "ids of the files")

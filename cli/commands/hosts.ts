@@ -27,7 +27,6 @@ function entrance(text: string): string {
 
 export function hostsCommand(command: Command): void {
   command
-    .description("prepare a cluster on your own machines")
     .command("init")
     .description("write a directory for each host")
     .argument("<dir>", "where the directories are written")
@@ -59,7 +58,6 @@ export function hostsCommand(command: Command): void {
 
 export function serveCommand(command: Command): void {
   command
-    .description("run the replica of a host")
     .argument("<dir>", "the directory that hosts init wrote for this host")
     .action(async (directory: string) => {
       const { serve } = await import("../hosts/serve.ts");

@@ -82,21 +82,16 @@ function writeProject(root: string): void {
 }
 
 export function initCommand(command: Command): void {
-  command
-    .description("write wrangler.toml and the Worker's entry into your project; replaces no file")
-    .argument("[directory]", "the folder of the project", ".")
-    .action((directory: string) => {
-      const root = resolve(directory);
-      try {
-        writeProject(root);
-      } catch (error) {
-        if (!(error instanceof Error && "syscall" in error)) throw error;
-        throw new Problem(`The project cannot be written: ${error.message}.`);
-      }
-      requireUsable(root);
-      if (!hasPackage(root)) console.log("\nInstall Troika there, from its packed file or its git URL.");
-      console.log(
-        "\nIn that folder, `npx troika start` runs the cluster, and `npx troika deploy` deploys it.",
-      );
-    });
+  command.argument("[directory]", "the folder of the project", ".").action((directory: string) => {
+    const root = resolve(directory);
+    try {
+      writeProject(root);
+    } catch (error) {
+      if (!(error instanceof Error && "syscall" in error)) throw error;
+      throw new Problem(`The project cannot be written: ${error.message}.`);
+    }
+    requireUsable(root);
+    if (!hasPackage(root)) console.log("\nInstall Troika there, from its packed file or its git URL.");
+    console.log("\nIn that folder, `npx troika start` runs the cluster, and `npx troika deploy` deploys it.");
+  });
 }

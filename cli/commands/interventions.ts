@@ -63,9 +63,8 @@ async function change(action: Action, id: string | undefined, flags: ChangeFlags
   print(`${done.matched} matched, ${outcome}, ${done.skipped} skipped.`);
 }
 
-function changeCommand(command: Command, action: Action, description: string): void {
+function changeCommand(command: Command, action: Action): void {
   withTarget(command)
-    .description(description)
     .argument("[task]", "id or short id of one task, instead of the flags that select tasks")
     .addOption(new Option("--status <status>", "tasks with this status").choices(taskStatuses))
     .option("--circuit <name>", "tasks of this circuit")
@@ -82,13 +81,6 @@ function changeCommand(command: Command, action: Action, description: string): v
     .action((task_id: string | undefined, flags: ChangeFlags) => change(action, task_id, flags));
 }
 
-export const cancelCommand = (command: Command): void =>
-  changeCommand(command, "cancel", "cancel open tasks");
-export const retryCommand = (command: Command): void =>
-  changeCommand(
-    command,
-    "retry",
-    "queue failed, cancelled, expired or scheduled tasks again, with the rest of their pipelines",
-  );
-export const deleteCommand = (command: Command): void =>
-  changeCommand(command, "delete", "delete ended tasks with their inputs and proofs");
+export const cancelCommand = (command: Command): void => changeCommand(command, "cancel");
+export const retryCommand = (command: Command): void => changeCommand(command, "retry");
+export const deleteCommand = (command: Command): void => changeCommand(command, "delete");

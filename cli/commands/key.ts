@@ -29,7 +29,6 @@ async function key(file: string, { json }: { readonly json: boolean }): Promise<
 
 export function keyCommand(command: Command): void {
   command
-    .description("make a secret key for sealed tasks, and print its recipient")
     .argument(
       "[file]",
       "where the key is written; if the file exists, its recipients are printed",

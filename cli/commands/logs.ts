@@ -115,7 +115,6 @@ async function followFile(path: string, from: number): Promise<void> {
 
 export function logsCommand(command: Command): void {
   withChoice(command)
-    .description("show a log of the local cluster")
     .argument("<name>", "a replica like coordinator-2, or router, wrangler or pool")
     .option("-f, --follow", "wait for new lines")
     .option("--lines <n>", "how many of the last lines", wholeNumber("lines", 0, LINES_MAX), LINES)

@@ -80,7 +80,6 @@ async function pool(
 }
 
 export function poolCommand(command: Command): void {
-  command.description("start a worker pool; each flag can also be given as its variable");
   for (const [variable, flag, meaning] of SETTINGS) command.option(flag, `${meaning} (${variable})`);
   withChoice(command)
     .option(

@@ -33,7 +33,6 @@ async function showProof(id: string, flags: ProofFlags): Promise<void> {
 
 export function proofCommand(command: Command): void {
   withIdentity(withTarget(command))
-    .description("print the proof of a task, or save it")
     .argument("<task>", TASK_ARGUMENT)
     .option(
       "--out <dir>",

@@ -239,7 +239,6 @@ export async function smoke(options: SmokeOptions): Promise<void> {
 
 export function smokeCommand(command: Command): void {
   withTimeout(command)
-    .description("test a deployment step by step")
     .argument("<url>", "addresses of the deployment, separated by commas", (text) =>
       addresses("The address", text),
     )

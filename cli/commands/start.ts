@@ -48,7 +48,6 @@ async function startCluster(flags: StartFlags, demo: boolean): Promise<void> {
 
 export function startCommand(command: Command): void {
   withStartFlags(command)
-    .description("start a cluster and a worker pool, and run a sample task")
     .argument("[replica]", "start only this stopped replica of the running cluster", replicaName)
     .option("--json", "with a replica: print JSON")
     .action((replica: string | undefined, flags: StartFlags & { readonly json: boolean }) => {
@@ -66,7 +65,5 @@ export function startCommand(command: Command): void {
 }
 
 export function demoCommand(command: Command): void {
-  withStartFlags(command)
-    .description("like start, but stop after the sample task")
-    .action((flags: StartFlags) => startCluster(flags, true));
+  withStartFlags(command).action((flags: StartFlags) => startCluster(flags, true));
 }

@@ -86,5 +86,5 @@ async function showStatus(target: TargetFlags): Promise<void> {
 }
 
 export function statusCommand(command: Command): void {
-  withTarget(command).description("show replicas and workers").action(showStatus);
+  withTarget(command).action(showStatus);
 }

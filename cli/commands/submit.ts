@@ -93,7 +93,6 @@ async function run(
 
 export function submitCommand(command: Command): void {
   withTimeout(withSealFlags(withTaskFlags(withTarget(command))))
-    .description("submit a task, or many, and wait for the proof")
     .argument("<circuit>", "name of the circuit")
     .argument(
       "[input]",

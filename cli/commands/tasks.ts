@@ -154,7 +154,6 @@ async function showTasks(flags: TasksFlags): Promise<void> {
 
 export function tasksCommand(command: Command): void {
   withTarget(command)
-    .description("show the newest tasks, or one task with its attempts, parents and children")
     .argument("[task]", TASK_ARGUMENT)
     .addOption(new Option("--status <status>", "only tasks with this status").choices(taskStatuses))
     .option("--circuit <name>", "only tasks of this circuit")

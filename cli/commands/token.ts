@@ -146,7 +146,6 @@ async function revokeToken({ name, file, json }: TokenOptions): Promise<void> {
 
 export function tokenCommand(command: Command): void {
   command
-    .description("create, rotate or revoke a token in a secrets file")
     .argument("<name>", "who uses the token")
     .addArgument(new Argument("[role]", "what a new token may do").choices(ROLES))
     .requiredOption("--file <file>", "the secrets file (required)")

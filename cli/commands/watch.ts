@@ -160,7 +160,6 @@ export function waitingClient(options: Target & { readonly timeout_ms: number },
 
 export function watchCommand(command: Command): void {
   withIdentity(withTimeout(withTarget(command)))
-    .description("wait for the proof of a task")
     .argument("<task>", TASK_ARGUMENT)
     .option("--out <dir>", "save the result there, as `proof --out` does")
     .action(async (id: string, flags: TargetFlags & { readonly timeout: number }) => {

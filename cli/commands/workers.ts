@@ -30,15 +30,11 @@ async function showWorkers(worker_id: string | undefined, { json, ...target }: T
 }
 
 export function workersCommand(command: Command): void {
-  withTarget(command)
-    .description("show pools and their workers")
-    .argument("[worker]", "id of a pool or a worker")
-    .action(showWorkers);
+  withTarget(command).argument("[worker]", "id of a pool or a worker").action(showWorkers);
 }
 
 export function drainCommand(command: Command): void {
   withTarget(command)
-    .description("let a worker finish its tasks, and give it no new ones")
     .argument("<worker>", "id of the worker")
     .action(async (worker_id: string, flags: TargetFlags) => {
       await orProblem(`Worker ${worker_id} cannot be drained`, clientFor(flags).workers.drain(worker_id));
