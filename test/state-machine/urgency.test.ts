@@ -226,3 +226,31 @@ test.each([
     expect(fleet.pull("idle", 1, { merkle: load_ms })).toEqual(takes);
   },
 );
+
+// The leader proposes a grant again at once if it was empty although the preview found a task.
+test.each([
+  { is_busy: false, takes: ["bad.4"] },
+  { is_busy: true, takes: [] },
+])(
+  "a worker that leaves the other tasks to a loaded one starts a doubted task, but prefetches none: %j",
+  ({ is_busy, takes }) => {
+    const fleet = new Fleet();
+    fleet.measure("merkle", 2_000);
+    fleet.join("w");
+    fleet.add("bad", { circuit: "range", max_attempts: 9 });
+    for (let tries = 0; tries < 3; tries++) {
+      const [lease_id = ""] = fleet.pull("w", 1);
+      fleet.pass(60_000);
+      fleet.fail(lease_id, "w");
+      fleet.pass(60_000);
+    }
+    if (is_busy) {
+      fleet.add("good", { circuit: "range" });
+      fleet.beat("w", { [fleet.pull("w", 1)[0] ?? ""]: "proving" });
+    }
+    fleet.join("loaded", 0, ["merkle"]);
+    fleet.add("a b");
+    fleet.beat("loaded", { [fleet.pull("loaded", 1)[0] ?? ""]: "proving" });
+    expect(fleet.pull("w", 1, { merkle: 60_000 })).toEqual(takes);
+  },
+);

@@ -35,9 +35,12 @@ export class Candidates {
     for (const circuit of circuits) if (!this.#by_circuit.has(circuit)) this.#fill(circuit);
   }
 
-  all(): readonly Candidate[] {
+  /** @param mayTake leaves out candidates before the doubted ones yield to the others */
+  all(mayTake: (candidate: Candidate) => boolean = () => true): readonly Candidate[] {
     const is_full = this.#state.tasks.leased_statement_bytes >= LEASED_STATEMENT_BYTES;
-    const all = [...this.#by_circuit.values()].filter(({ task }) => !is_full || statementBytes(task) === 0);
+    const all = [...this.#by_circuit.values()].filter(
+      (one) => (!is_full || statementBytes(one.task) === 0) && mayTake(one),
+    );
     if (this.#doubted === "in-order") return all;
     const undoubted = all.filter(({ entry }) => !entry.doubted);
     return this.#doubted === "last" && undoubted.length === 0 ? all : undoubted;

@@ -4,6 +4,7 @@ import type { GrantLeases } from "../commands.ts";
 import type { LeaseGrant } from "../outcomes.ts";
 import type { TaskRecord, WorkerRecord } from "../records.ts";
 import { RULE } from "../rules.ts";
+import { doubtedFor } from "../scheduling/avoidance.ts";
 import type { Round } from "../scheduling/fair-share.ts";
 import type { State } from "../state/state.ts";
 import { assign, currentAttempt, leaseGrant } from "../state/task-lifecycle.ts";
@@ -82,12 +83,13 @@ export function previewGrant(state: State, asking: Asking, max: number): GrantPr
   if (max > free && state.capacity.unstarted(worker.worker_id).size > 0) return "again";
   if (!(Math.min(max, free) > 0)) return "no-slot";
   if (assignableSlots(state, worker, now) === 0) return "no-task";
-  const has_task = worker.circuits.some((circuit) => {
-    if (!mayLease(state, worker, circuit, [])) return false;
-    const candidates = new Candidates(state, worker, now, [circuit]);
+  // One circuit with a task is enough, unless its doubted tasks yield to the tasks of other circuits.
+  const groups = doubtedFor(worker, now) === "last" ? [worker.circuits] : worker.circuits.map((one) => [one]);
+  const has_task = groups.some((circuits) => {
+    if (!circuits.some((circuit) => mayLease(state, worker, circuit, []))) return false;
+    const candidates = new Candidates(state, worker, now, circuits);
     candidates.restore();
-    const first = candidates.first();
-    return first !== undefined && mayTake(state, asking, first, []);
+    return allowedOf(state, asking, candidates, []).length > 0;
   });
   return has_task || recallable(state, asking, max) !== undefined ? "yes" : "no-task";
 }
@@ -98,14 +100,17 @@ function newestUnstartedLeases(state: State, worker: WorkerRecord, most: number)
   return state.leasesOf(worker_id, state.capacity.unstarted(worker_id)).slice(-Math.min(most, GRANT_MAX));
 }
 
-function mayTake(
+function allowedOf(
   state: State,
   asking: Asking,
-  { circuit, task }: Candidate,
+  candidates: Candidates,
   taken: readonly TaskRecord[],
-): boolean {
+): readonly Candidate[] {
   const prefetches = taken.length >= state.capacity.idleSlots(asking.worker);
-  return mayLease(state, asking.worker, circuit, taken) && !leavesToLoaded(state, asking, task, prefetches);
+  const mayTake = ({ circuit, task }: Candidate): boolean =>
+    mayLease(state, asking.worker, circuit, taken) && !leavesToLoaded(state, asking, task, prefetches);
+  // A free slot takes a doubted task rather than idle. A prefetched one could be refused its start, again and again.
+  return prefetches ? candidates.all().filter(mayTake) : candidates.all(mayTake);
 }
 
 /** @param max what the worker asks for. If that is no more than it prefetches, its machine may be busy with other workers' proofs */
@@ -118,7 +123,7 @@ function select(state: State, asking: Asking, most: number, max: number): Select
   const candidates = new Candidates(state, worker, state.now);
   let bytes = 0;
   while (tasks.length < most && bytes < grantBytes(state)) {
-    const allowed = candidates.all().filter((candidate) => mayTake(state, asking, candidate, tasks));
+    const allowed = allowedOf(state, asking, candidates, tasks);
     const first = round === undefined ? candidates.first() : round.next(allowed, candidates.before);
     if (first === undefined) break;
     const moved =
