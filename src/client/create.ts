@@ -4,6 +4,7 @@ import { KEY_CHECK_MS_MAX, MS_PER_SIGNAL } from "../api/constants.ts";
 import type { TaskAnswer } from "../api/tasks.ts";
 import { backupCalls } from "./backup.ts";
 import { type Call, createChannel } from "./channel.ts";
+import { clearCheck } from "./clear-checks.ts";
 import type { CallOptions, Client, ClientOptions, ReadOptions, WriteOptions } from "./client.ts";
 import { followEvents } from "./event-stream.ts";
 import { fileCalls } from "./files.ts";
@@ -57,6 +58,10 @@ export function createClient(options: ClientOptions): Client {
     return get(path, options, { wait_ms: (wait ?? 0) * 1_000 });
   }
 
+  const checkClear = clearCheck<CallOptions>((circuit, options) =>
+    get(at`/api/v1/circuits/${circuit}`, options),
+  );
+
   function replicaPath(replica: string | undefined, path: string): string {
     return replica === undefined ? path : at`/replicas/${replica}` + path;
   }
@@ -67,7 +72,10 @@ export function createClient(options: ClientOptions): Client {
       submit: (circuit, body, options) =>
         naming(
           idsOf(Object(body).files),
-          submitting(at`/api/v1/tasks/${circuit}`, [body], (path) => create(path, body, options)),
+          submitting(at`/api/v1/tasks/${circuit}`, [body], async (path) => {
+            await checkClear(circuit, body, options);
+            return create(path, body, options);
+          }),
         ),
       get: getTask,
       list: ({ signal, retry_for_ms, ...filter } = {}) =>
@@ -89,7 +97,11 @@ export function createClient(options: ClientOptions): Client {
       batch: (items, options) =>
         namingEach(
           items,
-          submitting("/api/v1/tasks/batch", items, (path) => create(path, { items }, options)),
+          submitting("/api/v1/tasks/batch", items, async (path) => {
+            for (const item of Array.isArray(items) ? items : [])
+              await checkClear(item?.circuit, item, options);
+            return create(path, { items }, options);
+          }),
         ),
       bulk: async (request, options) =>
         json(await post("/api/v1/tasks/bulk", request, options, { wait_ms: BULK_MS })),

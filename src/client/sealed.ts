@@ -1,8 +1,12 @@
 /** `troika/client/sealed`: tasks whose inputs only the team's provers can read. It is an entry of its own, because it brings a library. */
+import { parseExactJson } from "../api/json-file.ts";
 import { type OptionWith, optionsWith } from "../api/task-options.ts";
 import type { BatchItem } from "../api/tasks.ts";
 import { ExactNumber } from "../proofs/exact-numbers.ts";
+import { checkClearSignals, type PublicSignals } from "../proofs/systems/clear-signals.ts";
+import { InvalidField } from "../proofs/systems/system.ts";
 import { encryptText, isRecipient } from "./age.ts";
+import { clearChecks } from "./clear-checks.ts";
 import { encodeBody, notSent } from "./encode.ts";
 import type { SealedUpload } from "./sealed-files.ts";
 
@@ -56,6 +60,14 @@ function publicPart(value: unknown, paths: readonly string[], name?: string): un
   return Object.fromEntries(fields);
 }
 
+function refuseSecrets(signals: PublicSignals, clear: object): void {
+  try {
+    checkClearSignals(signals, parseExactJson(encodeBody(clear)) as object);
+  } catch (error) {
+    throw error instanceof InvalidField ? notSent(error.message) : error;
+  }
+}
+
 /**
  * The body for `client.tasks.submit`, or with `circuit` for an item of a batch. Each call gives another body, which is another task,
  * so keep the body if you may have to send it again.
@@ -89,11 +101,13 @@ export async function seal(circuit: string, request: SealedRequest, sealing: Sea
     result_to,
   });
   const named = mapFiles(files, ({ file_id }) => ({ file_id }));
+  const sealed = { recipient, envelope: await encryptText(text, recipient) };
+  if (Object.keys(clear).length > 0) clearChecks.set(sealed, (signals) => refuseSecrets(signals, clear));
   return {
     ...options,
     input: clear,
     ...(expect !== undefined && { expect }),
     ...(named && { files: named }),
-    sealed: { recipient, envelope: await encryptText(text, recipient) },
+    sealed,
   };
 }

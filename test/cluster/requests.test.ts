@@ -1,7 +1,7 @@
 /** What a user asks for is what gets proved: every form of a request gives the same statement, or a refusal. */
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { afterAll, beforeAll, describe, expect, test } from "vitest";
+import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from "vitest";
 import { Problem } from "../../process/problem.ts";
 import { parseExactJson } from "../../src/api/json-file.ts";
 import { type OptionName, optionsWith } from "../../src/api/task-options.ts";
@@ -343,6 +343,32 @@ describe("a sealed task", () => {
     await expect(submit("gnark", JSON.stringify({ Root: 1, Tx: [5, HIDDEN] }), ...flags)).rejects.toThrow(
       "was not sent",
     );
+  });
+
+  test("of the library is not sent if a public name covers a secret", async () => {
+    const bodies: string[] = [];
+    const real = fetch;
+    const spy = vi.spyOn(globalThis, "fetch").mockImplementation((url, init) => {
+      bodies.push(String(init?.body));
+      return real(url, init);
+    });
+    onTestFinished(() => spy.mockRestore());
+    const { tasks } = createClient({ url: cluster.url });
+    const sealed = (Tx: object, ...names: string[]) =>
+      seal("gnark", { input: { Root: 1n, Tx } }, { recipient: key.recipient, public: ["Root", ...names] });
+    for (const Tx of [{ Amount: 5, Key: HIDDEN }, [5, HIDDEN]]) {
+      const body = await sealed(Tx, "Tx");
+      await expect(tasks.submit("gnark", body)).rejects.toThrow("was not sent: input.Tx");
+      await expect(tasks.batch([{ circuit: "gnark", ...body }])).rejects.toThrow("was not sent: input.Tx");
+    }
+    const { task_id } = await tasks.submit("gnark", await sealed({ Amount: 5, Key: HIDDEN }, "Tx.Amount"));
+    await tasks.submit("gnark", await sealed({ Amount: 6 }, "Tx"));
+    expect(bodies.map((body) => [body.includes("envelope"), body.includes(HIDDEN)])).toEqual([
+      [false, false],
+      [true, false],
+      [true, false],
+    ]);
+    expect(await signalsOf(task_id)).toEqual(["1", "5", null]);
   });
 
   test.each([

@@ -1,0 +1,40 @@
+/**
+ * `seal` does not know the circuit, so a name in `public` can cover a secret field. The client therefore compares the clear input with
+ * the circuit before it sends the task. What the cluster says about the circuit can only stop a submission.
+ */
+import type { PublicSignals } from "../proofs/systems/clear-signals.ts";
+import { ClientError } from "./errors.ts";
+
+/** `seal` brings the check, so that the client stays small. The key is the field `sealed` of the body, which copies of it share. */
+export const clearChecks = new WeakMap<object, (signals: PublicSignals) => void>();
+
+interface Described {
+  readonly signals?: PublicSignals;
+  readonly abi?: unknown;
+  readonly retired?: unknown;
+}
+
+type ClearCheck<Options> = (circuit: string, task: unknown, options?: Options) => Promise<void>;
+
+/** Reads each circuit once, because its signals never change. */
+export function clearCheck<Options>(
+  read: (circuit: string, options?: Options) => Promise<Described>,
+): ClearCheck<Options> {
+  const known = new Map<string, PublicSignals | undefined>();
+  return async (circuit, task, options) => {
+    const check = clearChecks.get(Object(task).sealed);
+    if (check === undefined) return;
+    try {
+      if (!known.has(circuit)) {
+        const { signals = [], abi, retired } = await read(circuit, options);
+        // A parameter of Noir is public as a whole.
+        if (!retired) known.set(circuit, abi === undefined ? signals : undefined);
+      }
+    } catch (error) {
+      // The submission gets this answer too, and in a batch only for its own item.
+      if (!(error instanceof ClientError) || error.code !== "circuit-unknown") throw error;
+    }
+    const signals = known.get(circuit);
+    if (signals !== undefined) check(signals);
+  };
+}
