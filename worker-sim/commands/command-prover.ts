@@ -122,7 +122,7 @@ export function createCommandProver(options: CommandProverOptions): CommandProve
     if (slot.resident === undefined) {
       const directory = await mkdtemp(join(cache.scratch, "program-"));
       const program = startResident({ ...launch, directory }, done);
-      slot.resident = { circuit, directory, program, errors: 0, used: false };
+      slot.resident = { circuit, directory, program, failed_at: [], used: false };
     }
     return slot.resident;
   }
@@ -244,7 +244,9 @@ export function createCommandProver(options: CommandProverOptions): CommandProve
   /** Counts a failure or a refused proof against the program and its GPU. Returns whether the GPU rests now. */
   function suspect(slot: Slot, resident: Slot["resident"], fault: ProverError["fault"]): boolean {
     const rests = fault !== "transient" && slots.failed(slot);
-    if (resident !== undefined && (needsRestart(fault, ++resident.errors) || rests)) resident.broken = true;
+    if (resident === undefined) return rests;
+    resident.failed_at = [...resident.failed_at, performance.now()];
+    if (needsRestart(fault, resident.failed_at.length) || rests) resident.broken = true;
     return rests;
   }
 
@@ -302,10 +304,10 @@ export function createCommandProver(options: CommandProverOptions): CommandProve
       const is_secret = job.sealed !== undefined || resident?.knows_secrets === true;
       const measured = await measure(run, is_secret, result instanceof ProverError);
       if (result instanceof ProverError) throw Object.assign(afterFailure(slot, job, result), { measured });
+      const proved_at = performance.now();
       async function onVerdict(accepted: boolean): Promise<Measured> {
-        if (accepted) slots.accepted(slot);
+        if (accepted) slots.accepted(slot, proved_at);
         else suspect(slot, resident, "task");
-        if (accepted && resident !== undefined) resident.errors = 0;
         return measure(run, is_secret, !accepted);
       }
       return { ...result, measured, onVerdict };

@@ -19,8 +19,8 @@ export interface Slot {
     /** Its working directory, which is removed when it has ended. */
     readonly directory: string;
     readonly program: ResidentProgram;
-    /** The number of failures and refused proofs since the program's last accepted proof. */
-    errors: number;
+    /** When its failures and refused proofs since its last accepted proof were. */
+    failed_at: readonly number[];
     /** It seems broken, and gets no further job. */
     broken?: true;
     /** Whether it has begun a proof, and so has loaded its key. */
@@ -49,7 +49,8 @@ export interface Slots {
   readonly resting: readonly string[];
   /** Records a failure or a refused proof, and returns whether the slot rests now. */
   failed(slot: Slot): boolean;
-  accepted(slot: Slot): void;
+  /** Forgets the failures before an accepted proof. Its verdict can arrive after further ones, which still count. */
+  accepted(slot: Slot, proved_at: number): void;
   /** Waits for a slot. It is free again when `use` has ended, and no process is left but the resident program. */
   with<Result>(circuit: string, signal: AbortSignal, use: (slot: Slot) => Promise<Result>): Promise<Result>;
   /** Ends the resident programs of circuits that are no longer served. A program that is proving finishes first. */
@@ -117,8 +118,12 @@ export function createSlots(
       if (slot.failed_at.length === FAILURES_UNTIL_REST && is_alone && slot.resting === undefined) rest(slot);
       return slot.resting !== undefined;
     },
-    accepted(given) {
-      for (const slot of all) if (slot === given) Object.assign(slot, { failed_at: [], rests: 0 });
+    accepted(given, proved_at) {
+      const slot = all.find((one) => one === given);
+      if (slot === undefined) return;
+      slot.rests = 0;
+      for (const failing of [slot, slot.resident])
+        if (failing) failing.failed_at = failing.failed_at.filter((at) => at > proved_at);
     },
     get loaded() {
       return all.flatMap(({ resident }) => resident?.circuit ?? []);

@@ -23,7 +23,7 @@ test("a GPU that fails beside a long proof rests ever longer, until it proves ag
   vi.advanceTimersByTime(119_999);
   expect(slots.resting).toHaveLength(1);
   vi.advanceTimersByTime(1);
-  await slots.with("c", signal, async (slot) => slots.accepted(slot));
+  await slots.with("c", signal, async (slot) => slots.accepted(slot, performance.now()));
   expect(await fail()).toBe(false);
   long.resolve();
   await proving;
