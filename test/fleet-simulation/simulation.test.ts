@@ -6,7 +6,7 @@ import { fault, HOUR, MINUTE, many, scenarioFrom } from "./stories.ts";
 
 const SEEDS = Array.from({ length: 30 }, (_, nth) => nth + 1);
 
-test.each(SEEDS)("the fleet of seed %i keeps the invariants", (seed) => {
+test.each(SEEDS)("the fleet of seed %s keeps the invariants", (seed) => {
   expect(simulate(scenarioOf(seed)).violations).toEqual([]);
 });
 

@@ -1,7 +1,7 @@
 /** Faults in the order of prefetched tasks. The fleet simulator alone must find each. */
 import { type Mutation, test } from "../mutation.ts";
 
-const killer = test("test/fleet-simulation/simulation.test.ts", "keeps the invariants");
+const killer = test("test/fleet-simulation/simulation.test.ts", "the fleet of seed %s keeps the invariants");
 
 export const order: readonly Mutation[] = [
   {
