@@ -36,6 +36,7 @@ export interface Host {
   readonly settings: HostSettings;
   /** The URL of the host's router. */
   readonly url: string;
+  readonly pid: number;
   /** With another Worker from now on, if there is one. */
   start(worker?: BuiltWorker): Promise<void>;
   /** As `troika serve` ends it: hands leadership over first. */
@@ -145,6 +146,10 @@ class HostProcess implements Host {
     this.#worker = options.worker;
     this.#links = options.links;
     this.#logs = options.logs;
+  }
+
+  get pid(): number {
+    return this.#child?.pid ?? 0;
   }
 
   async start(worker = this.#worker): Promise<void> {
