@@ -1,6 +1,6 @@
 /** `pool --try`: runs one entry of the provers file as the pool would, but without a task, and shows what it does. */
 import { randomUUID } from "node:crypto";
-import { statSync } from "node:fs";
+import { lstatSync, statSync } from "node:fs";
 import { constants, copyFile, mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -28,6 +28,7 @@ import {
   registeredCircuit,
 } from "../../worker-sim/prover/index.ts";
 import type { Measured } from "../../worker-sim/prover/prover-error.ts";
+import { OUTPUT_FILE } from "../../worker-sim/prover/task-files.ts";
 import { registeredSubmission } from "../circuits/submission.ts";
 import { withExtensions } from "../extensions.ts";
 import { fileSize, withProgress } from "../progress.ts";
@@ -46,6 +47,8 @@ export interface Trial {
 
 /** Stands in the place of the hash of a file that is on this machine. */
 const LOCAL = "local";
+
+const SILENCE_MS = 2_000;
 
 const EFFECTS = {
   task: "A task would spend an attempt",
@@ -125,6 +128,23 @@ function forTrial(cache: ArtifactCache, directory: string): ArtifactCache {
   };
 }
 
+/** Warns once if a program with `job` has left its result alone for a while, but not answered. Returns the function that stops this. */
+function watchForSilence(directory: string, done: string | undefined): () => void {
+  const answer = done === undefined ? "a line of JSON, such as {}" : `a line that ends with ${done}`;
+  const timer = setInterval(() => {
+    const is_written = [OUTPUT_FILE, "proof.json"].some((name) => {
+      const found = lstatSync(join(directory, name), { throwIfNoEntry: false });
+      return found !== undefined && Date.now() - found.mtimeMs > SILENCE_MS;
+    });
+    if (!is_written) return;
+    clearInterval(timer);
+    warn(
+      `The program has written to its result, but has not answered yet. When the proof is done, it must print ${answer}, and flush stdout.`,
+    );
+  }, 500);
+  return () => clearInterval(timer);
+}
+
 function report(began_ms: number, { peak_memory_bytes }: Measured = {}): void {
   const memory = peak_memory_bytes === undefined ? "" : ` Peak memory: ${fileSize(peak_memory_bytes)}.`;
   console.log(`\nTime: ${((performance.now() - began_ms) / 1_000).toFixed(1)} s.${memory}`);
@@ -155,6 +175,7 @@ export async function tryEntry(env: NodeJS.ProcessEnv, trial: Trial): Promise<vo
   const directory = await mkdtemp(join(tmpdir(), "troika-try-"));
   const threads = createProver({ threads: 1, circuits: [], cache });
   let began_ms: number | undefined;
+  let stopWatching = () => {};
   const prover = createCommandProver({
     group: { ...group, commands: { [name]: command } },
     cache: forTrial(cache, directory),
@@ -163,10 +184,15 @@ export async function tryEntry(env: NodeJS.ProcessEnv, trial: Trial): Promise<vo
     log,
     spectator: {
       started(run) {
+        // The check starts only after the answer.
+        stopWatching();
         began_ms ??= performance.now();
         console.log(printable(`$ ${run.map(shellWord).join(" ")}`));
       },
-      asked: (line) => console.log(`> ${withoutControls(line)}`),
+      asked(line) {
+        console.log(`> ${withoutControls(line)}`);
+        stopWatching = watchForSilence(directory, command.done);
+      },
       printed: (line) => console.log(withoutControls(line)),
     },
   });
@@ -181,7 +207,7 @@ export async function tryEntry(env: NodeJS.ProcessEnv, trial: Trial): Promise<vo
     if (command.gpus !== undefined)
       console.log(`This waits for GPU ${command.gpus[0]} if a pool of this machine uses it.`);
     process.once("SIGINT", interrupt);
-    const proved = await prover.prove(job, { signal: interrupted.signal });
+    const proved = await prover.prove(job, { signal: interrupted.signal }).finally(() => stopWatching());
     report(began_ms ?? 0, proved.measured);
     const refusal = await refusalOf?.(proved);
     if (refusal !== undefined) throw new Problem(`The cluster would refuse the proof: ${refusal}.`);

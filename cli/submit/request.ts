@@ -102,7 +102,11 @@ export function withTaskFlags(command: Command): Command {
       "a word by which you find the task again; can be repeated",
       (tag, before?: readonly string[]) => checked("tag", "tags", repeated(tag, before)),
     )
-    .option("--priority <n>", "from -100 to 100; higher goes first", wholeNumber("priority", -100, 100))
+    .option(
+      "--priority <n>",
+      "from -100 to 100; a point counts like a minute of waiting",
+      wholeNumber("priority", -100, 100),
+    )
     .option("--requires <labels>", "only for workers with these labels, like size=large,gpu=yes", addLabels)
     .option("--max-attempts <n>", "fail after so many failed attempts", wholeNumber("max-attempts", 1, 100))
     .option(

@@ -233,3 +233,20 @@ test("pool --try runs an entry once, verifies its proof, keeps its directory, an
   );
   expect((await client.tasks.list({ circuit: "on-trial" })).items).toEqual([]);
 });
+
+test("pool --try says what it waits for when a job has written its result, but does not answer", async () => {
+  await troika("circuits", "add", "mute", "--external");
+  const go = join(folder, "answer now");
+  const script = 'read -r to; echo 1 > "$to"; until [ -e "$0" ]; do sleep 0.1; done; echo {}; cat';
+  const file = written("mute.json", {
+    circuits: { mute: { run: ["sh", "-c", script, go], job: "{output}" } },
+  });
+  vi.stubEnv("TMPDIR", folder);
+  const flags = ["--provers-file", file, "--artifacts-dir", join(folder, "pool"), "--try", "mute"];
+  const trying = troika("pool", ...flags, "{}");
+  onTestFinished(() => void written("answer now"));
+  const warned = vi.mocked(console.error);
+  await vi.waitFor(() => expect(warned.mock.calls.join()).toContain("flush stdout"), { timeout: 20_000 });
+  written("answer now");
+  expect((await trying).output).toContain("The result is");
+});

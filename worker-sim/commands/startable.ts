@@ -6,12 +6,21 @@ import { basename, delimiter, isAbsolute, join, normalize } from "node:path";
 /** The kernel reads no more of a script's first line. */
 const FIRST_LINE_BYTES = 256;
 
+const HAS_CRLF = "its lines end with CRLF, and a script needs LF";
+/** A space alone says nothing, because a folder's name may have one. */
+const HAS_ARGUMENTS = /^[^/]*\s|\s(?:\{|--?\w)/;
+
+function remedyFor(program: string, reason: string, field: string): string {
+  if (reason.includes("EACCES")) return `Allow it with \`chmod +x ${program}\``;
+  if (reason === HAS_CRLF) return "Save it with LF line endings";
+  if (reason.includes("ENOENT") && HAS_ARGUMENTS.test(program))
+    return `Give "${field}" the program and each argument as strings of their own, because no shell splits them`;
+  return `Correct "${field}" in the PROVERS_FILE of the pool`;
+}
+
 /** @param field the field of the PROVERS_FILE that names the program */
 export function notStarted(program: string, reason: string, field: string): string {
-  const remedy = reason.includes("EACCES")
-    ? `Allow it with \`chmod +x ${program}\``
-    : `Correct "${field}" in the PROVERS_FILE of the pool`;
-  return `${program} could not be started: ${reason}. ${remedy}.`;
+  return `${program} could not be started: ${reason}. ${remedyFor(program, reason, field)}.`;
 }
 
 const INTERPRETER = /^(?:python[\d.]*|node|(?:ba|da|z)?sh|ruby|perl|bun)$/;
@@ -68,7 +77,5 @@ async function obstacleToInterpreter(path: string): Promise<string | undefined> 
   const [, interpreter] = /^#![ \t]*([^ \t\n\0]+)/.exec(buffer.toString()) ?? [];
   if (interpreter === undefined || !isAbsolute(interpreter) || (await errorOf(interpreter)) === undefined)
     return undefined;
-  return interpreter.endsWith("\r")
-    ? "its lines end with CRLF, and a script needs LF"
-    : `its interpreter ${interpreter} is missing`;
+  return interpreter.endsWith("\r") ? HAS_CRLF : `its interpreter ${interpreter} is missing`;
 }

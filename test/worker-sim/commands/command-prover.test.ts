@@ -140,6 +140,23 @@ describe.runIf(process.platform === "linux")(
       await expect(proving).rejects.toThrow(/\/nowhere\/rapidsnark could not be started: .* Correct "run"/);
     });
 
+    test.each(["python3 prove.py", "/nowhere/prove {input}"])(
+      "a command line as one string: %s",
+      async (line) => {
+        await expect(proverOf([line]).prove(job)).rejects.toThrow(
+          'Give "run" the program and each argument as',
+        );
+      },
+    );
+
+    test("the error for a script with CRLF says to convert it", async () => {
+      const file = join(root, "crlf.sh");
+      writeFileSync(file, "#!/bin/sh\r\n", { mode: 0o755 });
+      expect(await proverOf([file]).findProblems()).toMatchObject([
+        { reason: expect.stringContaining("Save it with LF line endings.") },
+      ]);
+    });
+
     test("the error for a script that is not executable says to make it executable", async () => {
       const file = join(root, "prove.sh");
       writeFileSync(file, "#!/bin/sh\n", { mode: 0o644 });
