@@ -470,11 +470,16 @@ export class Replica extends DurableObject<Env> {
     this.#memberCommands = new MemberCommands();
   }
 
-  #observe({ what, add = [] }: Observe, identity: Identity): object {
+  async #observe({ what, add = [] }: Observe, identity: Identity): Promise<object> {
     if (what === "requests")
       return { type: "answer", applied_index: 0, result: addRequests(this.#store, add) };
     const engine = this.#onRequest();
     engine?.quiescence.retryIfInterrupted();
+    const waking = engine?.quiescence.wakingAlone;
+    if (waking) {
+      await waking;
+      if (this.#engine !== engine) return STOPPED;
+    }
     const { reason } = this.#failures;
     return observe(what, {
       name: this.#name,

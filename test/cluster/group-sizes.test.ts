@@ -63,6 +63,16 @@ describe("a single replica", () => {
     expect(await eventsAt(cluster)).toEqual(before);
     expect((await cluster.post("/events", event("More", {}))).body.seq).toBe(21);
   });
+
+  test("shows its last write in the first metrics after each eviction", async () => {
+    await submitTask(cluster);
+    for (const eviction of [1, 2]) {
+      await cluster.evict();
+      const metrics = await (await cluster.fetch("/replicas/coordinator-1/metrics")).text();
+      const wanted = /^troika_circuit_wanted_slots\{circuit="merkle"\} (.*)/m.exec(metrics)?.[1];
+      expect([eviction, wanted]).toEqual([eviction, "1"]);
+    }
+  });
 });
 
 describe("five replicas", () => {

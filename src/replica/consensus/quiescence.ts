@@ -4,7 +4,7 @@
  * metrics does not. The last leader goes on or campaigns at once; any other replica wakes the last leader first.
  */
 import type { Configuration } from "../../config/configuration.ts";
-import type { Raft, Status } from "../../raft/index.ts";
+import { type Raft, type Status, votersOf } from "../../raft/index.ts";
 import type { Command } from "../../state-machine/commands.ts";
 import type { Store } from "../storage/store.ts";
 import { IdlePosition } from "./idle-position.ts";
@@ -109,6 +109,16 @@ export class Quiescence {
   retryIfInterrupted(): void {
     if (this.#closed || !this.quiesced || this.idleSince !== undefined) return;
     if (this.#position.retry(Date.now())) void this.wake();
+  }
+
+  /**
+   * The wake-up of a group of one, which is worth waiting for. Such a group never becomes idle, so each new instance lacks the
+   * last entries until it leads. A monitor that comes less often than the platform evicts would never see them.
+   */
+  get wakingAlone(): Promise<void> | undefined {
+    const { configuration, id } = this.#options.raft.status;
+    const isAlone = configuration !== undefined && votersOf(configuration).every((voter) => voter === id);
+    return isAlone ? this.#waking : undefined;
   }
 
   /** No leader has been known for the detection period. */
