@@ -25,7 +25,7 @@ export interface Job {
   reported?: { readonly phase: LeasePhase | undefined; readonly note: string | undefined };
   /** A heartbeat has listed it as waiting, so the cluster may have given its task to another worker. */
   reported_waiting?: boolean;
-  /** Its result is safe in the spool and the cluster knows that, so it takes no place. */
+  /** Its result is safe in the spool and the cluster knows that, so it no longer counts against the leases that the pool may hold. */
   placeless?: boolean;
   /** It is urgent and has found a slot free, so no later task takes that slot during its downloads. */
   keeps_slot: boolean;

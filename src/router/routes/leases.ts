@@ -36,7 +36,7 @@ import {
   type Route,
   WRITE_PROBLEMS,
 } from "../route.ts";
-import { renderOffers } from "./offers.ts";
+import { handOutLeases } from "./offers.ts";
 import { propose } from "./requests.ts";
 
 type Lease = KnownLease & Partial<LeaseStanding>;
@@ -236,7 +236,7 @@ export const leaseRoutes: readonly Route[] = [
         task_id,
         ...(duplicate ? { duplicate: true } : {}),
         ...(accepted_late ? { accepted_late: true } : {}),
-        leases: renderOffers(context, worker_id, leases),
+        leases: handOutLeases(context, worker_id, leases),
       });
     },
   }),

@@ -55,8 +55,11 @@ function renderOffer(grant: LeaseGrant, lease_ms: number): LeaseOffer {
   };
 }
 
-/** A worker can still have leases of other circuits from before its token was limited. They are left out. */
-export function renderOffers(
+/**
+ * Renders the leases and remembers them, so that their completion needs no read. Leaves out those of other circuits, which a worker
+ * can still have from before its token was limited.
+ */
+export function handOutLeases(
   { caller, configuration: { lease_ms } }: Pick<RequestContext, "caller" | "configuration">,
   worker_id: string,
   grants: readonly LeaseGrant[],

@@ -25,7 +25,7 @@ import { circuitProblem } from "../middleware/authentication.ts";
 import { ITEM_BYTES_MAX } from "../middleware/request-body.ts";
 import { json, NO_CONTENT } from "../reply.ts";
 import { createRoute, READ_HEADERS, READ_PROBLEMS, type Route, WRITE_PROBLEMS } from "../route.ts";
-import { renderOffers } from "./offers.ts";
+import { handOutLeases } from "./offers.ts";
 import { outcomeOf, propose, readHeaders, refusal } from "./requests.ts";
 
 const HEARTBEATS_PER_LEASE = 3;
@@ -100,7 +100,7 @@ export const workerRoutes: readonly Route[] = [
         circuits,
         ...able,
         ...withoutUndefined({ features }),
-        leases: renderOffers(context, worker.worker_id, leases),
+        leases: handOutLeases(context, worker.worker_id, leases),
       });
     },
   }),
@@ -194,7 +194,7 @@ export const workerRoutes: readonly Route[] = [
       const { leases } = granted.value;
       if (leases.length === 0) return NO_CONTENT;
       return json(context, 200, {
-        leases: renderOffers(context, worker_id, leases),
+        leases: handOutLeases(context, worker_id, leases),
       });
     },
   }),

@@ -80,7 +80,7 @@ export class Candidates {
         : firstByRules8(state, this.#worker, circuit, this.#now, this.#passed_over);
     if (entry === undefined) return;
     const { priority, task_id } = entry;
-    this.#by_circuit.set(circuit, { circuit, priority, entry, task: state.queuedTask(task_id) });
+    this.#by_circuit.set(circuit, { circuit, priority, entry, task: state.requireTask(task_id) });
   }
 
   #first(circuit: string): Waiting | undefined {

@@ -56,7 +56,7 @@ export function putFilePart(state: State, { file_id, part, tag, by }: Of<"put-fi
   const file = uploadedBy(state, file_id, by);
   const replaced = file?.parts[part];
   if (file === undefined || replaced === undefined) return fileNotFound(file_id);
-  // The router deletes the object of a part that is refused or replaced, so a repeat must be neither.
+  // A repeat succeeds and replaces nothing. Otherwise the router would delete the object that the file still uses.
   if (replaced === tag) return outcomeOf(file);
   if (file.state === "complete")
     return refused("file-complete", `file ${file_id} is complete and never changes`);

@@ -72,7 +72,7 @@ export function recallable(state: State, asking: Asking, max: number): TaskRecor
   let first: TaskRecord | undefined;
   for (const circuit of worker.circuits) {
     for (const task_id of prefetched.get(circuit) ?? []) {
-      const task = state.queuedTask(task_id);
+      const task = state.requireTask(task_id);
       if ((first === undefined || before(task, first)) && mayRecall(state, asking, task, leases_max))
         first = task;
     }

@@ -174,7 +174,7 @@ export function retryTask(state: State, { task_id, by }: RetryTask): Outcome {
 export function deleteTask(state: State, { task_id, by }: DeleteTask): Outcome {
   const done = changeOne(state, "delete", task_id, by);
   const is_kept =
-    "code" in done && done.code === "task-conflict" && hasEnded(state.queuedTask(task_id).status);
+    "code" in done && done.code === "task-conflict" && hasEnded(state.requireTask(task_id).status);
   return (is_kept && deletionRefusal(state, task_id, true)) || outcomeOf(done);
 }
 
@@ -259,7 +259,7 @@ function retryWithAncestors(state: State, task: TaskRecord, by: Caller | undefin
     mayUseCircuit(ancestor.circuit, by)
       ? retryRefusal(state, ancestor)
       : refused("task-conflict", "this token excludes its circuit");
-  return retryChild(state, task, refusalOf) ?? { task: state.queuedTask(task.task_id), changed: true };
+  return retryChild(state, task, refusalOf) ?? { task: state.requireTask(task.task_id), changed: true };
 }
 
 function fullBacklogRefusal(): Refused {

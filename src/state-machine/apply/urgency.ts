@@ -65,7 +65,7 @@ export function betterPrefetched(
     const backlog = circuit === rival.circuit ? undefined : queued.find((one) => one.circuit === circuit);
     const lead_ms = circuit === rival.circuit ? 0 : LEAD_FACTOR * changeMs(change_ms, circuit);
     for (const task_id of state.tasks.prefetched.get(circuit) ?? []) {
-      const task = state.queuedTask(task_id);
+      const task = state.requireTask(task_id);
       if (best !== undefined && ranksBefore(best, task)) continue;
       const is_urgent = passes(task, rival) && task.priority > (backlog?.priority ?? -Infinity);
       if (!is_urgent && (passes(rival, task) || !isOverdue(state, task, rival, now))) continue;

@@ -112,7 +112,7 @@ export function addChild(state: State, given: TaskRecord): TaskRecord {
   const arrived: TaskRecord = hasEnded(task.status) ? { ...given, status: "blocked" } : task;
   state.addTask(arrived);
   state.graphs.adopt(arrived, parentIds(arrived));
-  if (arrived !== task) state.putTask(afterParents(state, state.queuedTask(task.task_id)));
+  if (arrived !== task) state.putTask(afterParents(state, state.requireTask(task.task_id)));
   return task;
 }
 

@@ -60,7 +60,7 @@ function planFor(state: State, task: TaskRecord, refusalOf: RetryRefusal): Plan 
   const later = new Set([task.task_id]);
   const seen = new Map<string, number>();
   for (const task_id of later) {
-    const next = state.queuedTask(task_id);
+    const next = state.requireTask(task_id);
     const parents = parentsToRetry(state, next, seen, refusalOf);
     if ("detail" in parents) return parents;
     tasks.push(next);

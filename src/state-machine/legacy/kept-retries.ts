@@ -54,7 +54,7 @@ export function firstByRules8(
 }
 
 function isKeptForOthers(state: State, { worker_id }: WorkerRecord, entry: Waiting, now: Instant): boolean {
-  const failures = known.get(entry) ?? failuresOf(state.queuedTask(entry.task_id));
+  const failures = known.get(entry) ?? failuresOf(state.requireTask(entry.task_id));
   known.set(entry, failures);
   const { failed, waiting_since, busy_until } = failures;
   if (!failed.has(worker_id)) return false;

@@ -201,9 +201,10 @@ export class State {
     return this.#records.get("tasks", task_id);
   }
 
-  queuedTask(task_id: string): TaskRecord {
+  /** Returns a task that an index or another record names, and that therefore must exist. */
+  requireTask(task_id: string): TaskRecord {
     const task = this.task(task_id);
-    if (task === undefined) throw new Error(`queue holds task ${task_id}, which has no record`);
+    if (task === undefined) throw new Error(`task ${task_id} is referred to, but has no record`);
     return task;
   }
 
