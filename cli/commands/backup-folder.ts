@@ -45,7 +45,7 @@ async function requireSuccessor(last: string, next: string): Promise<void> {
   const [before, now] = [await headOf(last), await headOf(next)];
   if (before.cluster_id !== now.cluster_id || before.applied_index > now.applied_index)
     throw new Problem(
-      `The last backup stays, because it is of another cluster, or of this one before it lost its data. When you need it no more, delete ${last}.`,
+      `The last backup stays, because it is of another cluster, or of this one before it lost its data. When you have checked this cluster, rename ${last}, and delete it only after the next backup has succeeded.`,
     );
 }
 

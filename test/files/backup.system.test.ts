@@ -83,7 +83,7 @@ describe.runIf(hasS3() && hasRclone)("the backup job", () => {
     expect((await s3.fetch("-second", { method: "PUT" })).ok).toBe(true);
     const second = await startWorkerd({ ...secrets, ...s3.variables, S3_URL, CLUSTER_ID: "second" });
     onTestFinished(() => second.close());
-    await expect(job({ TROIKA_URL: second.url })).rejects.toThrow("it is of another cluster");
+    await expect(job({ TROIKA_URL: second.url })).rejects.toThrow(/it is of another cluster.* rename /);
 
     await run("rclone", ["copy", join(folder, "files"), "store:troika-second/files"]);
     const imported = await troika(["import", exported], { TROIKA_URL: second.url, TROIKA_TOKEN: operator });
