@@ -18,6 +18,7 @@ import { buffer, text } from "node:stream/consumers";
 import { expect, onTestFinished, test, vi } from "vitest";
 import { decryptStream, streamOf } from "../../src/client/age.ts";
 import { newIdentity, seal } from "../../src/client/sealed.ts";
+import type { Abi } from "../../src/proofs/systems/noir/abi.ts";
 import type { ProofJob, Prover } from "../../worker-sim/prover/index.ts";
 import { unsealingProver } from "../../worker-sim/sealed/unsealing.ts";
 
@@ -27,7 +28,7 @@ const job: ProofJob = { circuit: "echo", task_id: "task", input: body.input, sea
 const PROVED = { proof: {}, public_inputs: [], duration_ms: 0 };
 
 /** What the pool would tell the cluster in its heartbeats. */
-async function proveWith(prove: Prover["prove"], given = job) {
+async function proveWith(prove: Prover["prove"], given = job, abi?: Abi) {
   const told: unknown[] = [];
   const nothing = async (): Promise<void> => undefined;
   const turn = {
@@ -41,7 +42,12 @@ async function proveWith(prove: Prover["prove"], given = job) {
   };
   const prover = unsealingProver(
     { circuits: [], takesTurn: () => true, prove, close: nothing },
-    { identities: new Map([[recipient, identity]]), logs_errors: false, isExternal: () => true },
+    {
+      identities: new Map([[recipient, identity]]),
+      logs_errors: false,
+      isExternal: () => abi === undefined,
+      abiOf: () => abi,
+    },
   );
   return { ...(await prover.prove(given, { turn, onProgress: (share) => void told.push(share) })), told };
 }
@@ -58,6 +64,20 @@ test("neither the progress of a prover nor its reason for a wait is passed on", 
 test("a lease that an older router has rendered is not proved, and spends no attempt", async () => {
   const { sealed: _, ...old } = { ...job, input: { troika_envelope: body.sealed.envelope, input: {} } };
   await expect(proveWith(async () => PROVED, old)).rejects.toMatchObject({ fault: "transient" });
+});
+
+test("a Noir proof must have the return value that only the envelope states", async () => {
+  const abi_type = { kind: "array", length: 2, type: { kind: "field" } } as const;
+  const abi: Abi = { parameters: [], return_type: { abi_type, visibility: "public" } };
+  const { input, sealed } = await seal(
+    "echo",
+    { input: { return: [null, "0x29"] } },
+    { recipient, public: [] },
+  );
+  const returning = (...public_inputs: string[]) =>
+    proveWith(async () => ({ ...PROVED, public_inputs }), { ...job, input, sealed }, abi);
+  expect((await returning("7", "41")).public_inputs).toEqual(["7", "41"]);
+  await expect(returning("41", "40")).rejects.toMatchObject({ code: "invalid-input", retryable: false });
 });
 
 test("a result outlasts a full disk, and then exists only sealed", async () => {

@@ -11,6 +11,7 @@ import { addresses } from "../../src/client/channel.ts";
 import { isRefusal } from "../../src/client/errors.ts";
 import { type Client, ClientError, type ClientOptions, createClient } from "../../src/client/index.ts";
 import { isVerified } from "../../src/proofs/systems/catalog.ts";
+import type { Abi } from "../../src/proofs/systems/noir/abi.ts";
 import { externalResult } from "../prover/external-result.ts";
 import type { ProofJob, Proved } from "../prover/index.ts";
 import { ProverError } from "../prover/prover-error.ts";
@@ -160,11 +161,13 @@ async function work(
   const { circuits, slots = 1, labels = {}, signal = new AbortController().signal, drain_ms } = options;
   const announced: { readonly name: string; readonly vk_hash: string }[] = [];
   const external = new Set<string>();
+  const abis = new Map<string, Abi | undefined>();
   for (const name of Object.keys(circuits)) {
     const circuit = await circuitOf(name, client, log, signal);
     if (circuit === undefined) return;
     announced.push({ name, vk_hash: circuit.vk_hash });
     if (circuit.source === "registered" && !isVerified(circuit.system)) external.add(name);
+    if (circuit.source === "registered") abis.set(name, circuit.abi as Abi | undefined);
   }
   const metrics = new PoolMetrics();
   const pool = createPool({
@@ -203,6 +206,7 @@ async function work(
       identities,
       logs_errors: options.log_sealed_errors === true,
       isExternal: (circuit) => external.has(circuit),
+      abiOf: (circuit) => abis.get(circuit),
     },
     capabilities: ["files"],
     spool,

@@ -50,11 +50,13 @@ export async function createPoolGroup(options: PoolGroupOptions): Promise<PoolGr
   const over = new AbortController();
   const memory_bytes = new Map<string, number>();
   const external = new Set<string>();
+  const abis = new Map<string, RegisteredCircuit["abi"]>();
   const common = {
     unsealing: {
       identities,
       logs_errors: configuration.log_sealed_errors === true,
       isExternal: (circuit: string) => external.has(circuit),
+      abiOf: (circuit: string) => abis.get(circuit),
     },
     capabilities: ["files"],
     spool,
@@ -115,10 +117,11 @@ export async function createPoolGroup(options: PoolGroupOptions): Promise<PoolGr
     subpools.push({ prover, pool });
   }
 
-  function subpoolOf({ name, system, artifacts, rows = 0 }: RegisteredCircuit): Subpool | undefined {
+  function subpoolOf({ name, system, artifacts, rows = 0, abi }: RegisteredCircuit): Subpool | undefined {
     if (circuits !== undefined && !circuits.includes(name)) return undefined;
     memory_bytes.set(name, MEMORY_PER_KEY_BYTE * (artifacts.zkey?.bytes ?? 0) + MEMORY_PER_ROW * rows);
     if (!isVerified(system)) external.add(name);
+    abis.set(name, abi);
     const inThreads = isProvedByPool(system, artifacts);
     return commands.get(name) ?? (inThreads ? first : undefined);
   }

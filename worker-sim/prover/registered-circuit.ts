@@ -8,6 +8,7 @@ import { parseExactJson } from "../../src/api/json-file.ts";
 import { elementNames } from "../../src/proofs/signal-input.ts";
 import { factsOf } from "../../src/proofs/systems/catalog.ts";
 import { fileExtension } from "../../src/proofs/systems/fields.ts";
+import type { Abi } from "../../src/proofs/systems/noir/abi.ts";
 import type { Artifact, ArtifactCache } from "../artifacts/cache.ts";
 import { ArtifactProblem } from "../artifacts/problem.ts";
 import type { CircuitFiles } from "./built-in-files.ts";
@@ -31,7 +32,8 @@ export const registeredCircuit = z.object({
   signals: z
     .array(z.object({ name: z.string(), from: z.string().optional(), count: z.number().optional() }))
     .default([]),
-  /** Only a Noir program has these two: bb's verifier target, and the size of its circuit. */
+  /** Only a Noir program has these three: its ABI, bb's verifier target, and the size of its circuit. */
+  abi: z.custom<Abi>().optional(),
   target: z.string().optional(),
   rows: z.number().optional(),
   /** Files that provers need, by name. */

@@ -1,8 +1,12 @@
 /** Gives a prover the plain input of a sealed task, and lets nothing of it out but the proof. */
 import { rm } from "node:fs/promises";
 import { UsageProblem } from "../../process/problem.ts";
+import { parseExactJson } from "../../src/api/json-file.ts";
 import { RECIPIENTS_MAX, type SealedInput } from "../../src/api/sealed.ts";
 import type { Identities } from "../../src/client/age.ts";
+import type { Abi } from "../../src/proofs/systems/noir/abi.ts";
+import { pinnedWords } from "../../src/proofs/systems/noir/values.ts";
+import { InvalidField } from "../../src/proofs/systems/system.ts";
 import type { ProofJob, Proved, ProveOptions, Prover } from "../prover/index.ts";
 import { ProverError } from "../prover/prover-error.ts";
 import type { Turn } from "../prover/turn.ts";
@@ -16,6 +20,8 @@ export interface Unsealing {
   /** Whether the log gets the text of a sealed task's failure. */
   readonly logs_errors: boolean;
   readonly isExternal: (circuit: string) => boolean;
+  /** Only a Noir program has one. */
+  readonly abiOf?: (circuit: string) => Abi | undefined;
 }
 
 /** @throws {UsageProblem} */
@@ -36,10 +42,21 @@ function withoutReasons(turn: Turn): Turn {
   };
 }
 
+/** The cluster cannot check a `return` that only the envelope has, and a command or a function may ignore it. */
+function checkReturn(abi: Abi, { input, input_json }: ProofJob, { public_inputs }: Proved): void {
+  try {
+    const pinned = pinnedWords(abi, input_json === undefined ? input : parseExactJson(input_json), "input");
+    if (pinned.some((word, i) => word !== null && String(word) !== public_inputs.at(i - pinned.length)))
+      throw new InvalidField("input.return", "is not what the program returns");
+  } catch (error) {
+    throw error instanceof InvalidField ? new ProverError("invalid-input", error.message) : error;
+  }
+}
+
 /** Takes the turn of every sealed job itself. Its errors can quote secrets. */
 export function unsealingProver(
   prover: Prover,
-  { identities, isExternal }: Unsealing,
+  { identities, isExternal, abiOf }: Unsealing,
 ): Pick<Prover, "prove" | "takesTurn"> {
   return {
     takesTurn: (job) => job.sealed !== undefined || prover.takesTurn?.(job) === true,
@@ -60,6 +77,8 @@ export function unsealingProver(
         ...rest,
         turn: takesTurn && turn ? withoutReasons(turn) : undefined,
       });
+      const abi = abiOf?.(job.circuit);
+      if (abi !== undefined) checkReturn(abi, opened, proved);
       if (proved.output === undefined) return proved;
       try {
         if (result_to === undefined) throw sealedError("result-to-missing");
