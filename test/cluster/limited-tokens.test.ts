@@ -180,6 +180,42 @@ test("a limited submitter cannot submit to, change or build on another circuit",
   expect((await upload("ann-limited", "another input")).file_id).toBe(copy.file_id);
 });
 
+test("a pipeline, a warning and a failing worker show nothing of a step of another circuit", async () => {
+  const [open, secret] = await circuitsFor("steps");
+  const deadline = new Date(Date.now() + 3_600_000).toISOString();
+  const parent = await submit("ann", secret, { deadline });
+  const step = { input: { n: 1 }, after: { parent }, tags: ["steps"] };
+  const middle = await submit("ann", open, step);
+  const last = await submit("ann", secret, { after: { middle } });
+  await register("gpu", "steps", [secret]);
+  const seenBy = async (submitter: string, prover: string) => {
+    const { tasks } = as(submitter);
+    return JSON.stringify([
+      await tasks.submit(open, { ...step, input: { n: randomUUID() } }).catch(({ code }) => code),
+      await tasks.bulk({ action: "cancel", filter: { tag: "steps" }, dry_run: true }),
+      ...[await tasks.pipeline(middle), await tasks.relatives(middle), await tasks.get(middle)],
+      await as(prover)
+        .workers.get("steps")
+        .then(({ failing }) => failing),
+    ]);
+  };
+  const blocked = [await seenBy("ann", "gpu"), await seenBy("ann-limited", "gpu-limited")];
+  const [lease] = await pull("gpu", "steps");
+  const failure = {
+    error_code: "not-started",
+    message: "secret words",
+    retryable: true,
+    cause: "machine",
+  } as const;
+  await as("gpu").workers.fail(String(lease?.lease_id), { worker_id: "steps", ...failure });
+  await as("ann").tasks.cancel(parent);
+  const failed = [await seenBy("ann", "gpu"), await seenBy("ann-limited", "gpu-limited")];
+
+  const hidden = [secret, last, deadline, "would fail", "secret words"];
+  const found = [0, 1].map((nth) => hidden.filter((word) => `${blocked[nth]}${failed[nth]}`.includes(word)));
+  expect(found).toEqual([hidden, []]);
+});
+
 test("a limited prover gets only its circuits, and the parents' results of the tasks that it has leased", async () => {
   const [open, secret] = await circuitsFor("parents");
   const [key, program] = [await upload("root", "open key"), await upload("root", "secret key")];
@@ -226,8 +262,10 @@ test("a worker whose token becomes limited registers again, gets no more of the 
   expect((await register("gpu-limited", "rotation", [open, secret])).leases).toEqual([]);
   // A pull for more than the free slots repeats the leases that no heartbeat has listed.
   expect(await limited.workers.pull("rotation", { boot_id: "b", max: 9, wait: 0 })).toEqual([]);
-  expect((await limited.workers.get("rotation")).leases).toEqual([]);
-  const beat = await limited.workers.heartbeat("rotation", { boot_id: "b", leases: [{ lease_id }] });
+  const leases = [{ lease_id, progress: 0.5 }];
+  const beat = await limited.workers.heartbeat("rotation", { boot_id: "b", leases });
+  expect(JSON.stringify(await as("gpu").workers.get("rotation"))).toContain("0.5");
+  expect(JSON.stringify(await limited.workers.get("rotation"))).not.toContain(task_id);
   expect(beat.leases).toMatchObject([{ directive: "continue" }]);
   const proof = { file_id: (await upload("gpu-limited", "late result")).file_id };
   await limited.workers.complete(lease_id, { worker_id: "rotation", proof });

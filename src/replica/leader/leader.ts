@@ -227,7 +227,15 @@ export class Leader {
   #withHeard(worker: WorkerView): WorkerView {
     if (worker.state === "dead") return worker;
     const { notifier, now } = this.#options;
-    const observed = { ...worker, ...this.#liveness.observed(worker.worker_id, now()) };
+    const { progress = {}, ...heard } = this.#liveness.observed(worker.worker_id, now());
+    // The view has only the leases that the caller may see.
+    const leases = new Set(worker.leases);
+    const shown = Object.entries(progress).filter(([name]) => leases.has(name));
+    const observed = {
+      ...worker,
+      ...heard,
+      ...(shown.length > 0 && { progress: Object.fromEntries(shown) }),
+    };
     return notifier.isListening(worker.worker_id) ? { ...observed, heard_ms_ago: 0 } : observed;
   }
 
