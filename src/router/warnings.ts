@@ -22,6 +22,7 @@ const WORDS_FOR_EXPECT =
 /** Optional fields that say what is proved. Without one, the task would be another. */
 const CONTENTS: readonly string[] = [...optionsWith("decides_result"), "leaf_index"];
 const WORDS_FOR_FILES = /^inputfiles?$/;
+const WORDS_FOR_AFTER = /^(parents|dependson|dependencies)$/;
 
 type Path = readonly (string | number)[];
 type Schema = z.core.$ZodType;
@@ -62,11 +63,23 @@ function contentLike(name: string, fields: object, objects: readonly z.ZodObject
   const has = (field: string): boolean => objects.some(({ shape }) => field in shape);
   // Only registered circuits take files, and only they have `expect`. Every task has `after`, and refuses an envelope or takes it.
   const taken = CONTENTS.filter((field) => has({ files: "expect", sealed: "after" }[field] ?? field));
-  const meant = nearMiss(WORDS_FOR_FILES.test(lettersOf(name)) ? "files" : name, taken);
+  const letters = lettersOf(name);
+  const means_after = has("expect") && WORDS_FOR_AFTER.test(letters);
+  const meant = means_after ? "after" : nearMiss(WORDS_FOR_FILES.test(letters) ? "files" : name, taken);
   if (meant === undefined || isUnset(given[name]) || (meant === "leaf_index" && given[name] === 0))
     return undefined;
   const isAbsent = meant === "input" ? (given.input ?? null) === null : isUnset(given[meant]);
-  return isAbsent || lettersOf(name) === lettersOf(meant) ? meant : undefined;
+  return isAbsent || letters === lettersOf(meant) ? meant : undefined;
+}
+
+/** Returns the content field that stands beside the items of a batch, where it would apply to none of them. */
+function contentBesideItems(
+  name: string,
+  fields: object,
+  objects: readonly z.ZodObject[],
+): string | undefined {
+  if (!objects.some(({ shape }) => "items" in shape) || isUnset(Reflect.get(fields, name))) return undefined;
+  return CONTENTS.find((field) => lettersOf(field) === lettersOf(name));
 }
 
 const namesOf = (objects: readonly z.ZodObject[]): readonly string[] =>
@@ -155,6 +168,9 @@ export class Warnings {
       return invalid([
         { pointer: "", detail: `the body has more than ${UNKNOWN_FIELDS_MAX} unknown fields` },
       ]);
+    const misplaced = contentBesideItems(name, fields, objects);
+    if (misplaced !== undefined)
+      return invalid([{ pointer: pointer([name]), detail: `${misplaced} belongs in each of the items` }]);
     const safeguard = safeguardLike(name, objects) ?? contentLike(name, fields, objects);
     const harmless = safeguard === undefined && !strict;
     if (harmless && this.#full) return undefined;

@@ -54,7 +54,23 @@ test.each(["expected", "Expect", "exepct", "expected_output"])(
   },
 );
 
+test.each(["parents", "depends_on", "Dependencies"])("%s for after is refused", async (name) => {
+  const { body } = await cluster.post("/api/v1/tasks/program", { input: {}, [name]: [task.slice(-36)] });
+  expect(body).toMatchObject({ status: 400, detail: expect.stringContaining("did you mean after?") });
+});
+
+test.each(["after", "files", "expect", "After"])(
+  "%s beside the items of a batch is refused",
+  async (name) => {
+    const items = [{ circuit: "program", input: { name } }];
+    const { body } = await cluster.post("/api/v1/tasks/batch", { items, [name]: { left: task.slice(-36) } });
+    expect(body).toMatchObject({ status: 400, detail: `${name.toLowerCase()} belongs in each of the items` });
+    expect((await cluster.post("/api/v1/tasks/batch", { items, [name]: null })).status).toBe(200);
+  },
+);
+
 test.each([
+  ["/api/v1/tasks/merkle", { leaves: ["5"], parents: ["a"] }, [/field parents/]],
   ["/api/v1/tasks/merkle", { leaves: ["2"], leafIndex: 0, priority: 1 }, [/leafIndex .* mean leaf_index\?/]],
   [
     "/api/v1/tasks/program",
