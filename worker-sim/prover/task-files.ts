@@ -35,11 +35,27 @@ export async function fetchTaskFiles(
     const path = join(directory, INPUTS_FOLDER, name);
     const file = "parent" in named ? await fetchParentResult(cache.store, named.parent, path, signal) : named;
     if (file !== undefined)
-      await fetchInput(cache, "url" in file ? file : { ...file, url: `file ${name}` }, path, signal, turn);
+      await fetchInput(
+        cache,
+        "url" in file ? file : { ...file, url: `file ${name}` },
+        path,
+        signal,
+        turn,
+      ).catch((cause: unknown) => {
+        throw "parent" in named ? ofParent(cause, name, named.parent) : cause;
+      });
     if (key !== undefined) await decryptInPlace(path, key, signal);
     paths[name] = extension === undefined ? path : await secondName(path, directory, name + extension);
   }
   return paths;
+}
+
+/** The usual advice for a lost file is to upload it again, which is impossible for a result. */
+function ofParent(error: unknown, name: string, parent: string): unknown {
+  if (!(error instanceof ProverError) || error.code !== "input-gone") return error;
+  return error.withMessage(
+    `file ${name}: the cluster's store has lost the result of the parent ${parent}. Restore the files from a backup and retry, or delete that parent and submit the pipeline again.`,
+  );
 }
 
 /** The second name is a hard link, because some provers resolve a symbolic one before they look at the name. */
