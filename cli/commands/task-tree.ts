@@ -2,29 +2,53 @@
 import type { Relatives } from "../../src/api/graphs.ts";
 import { type Client, ClientError } from "../../src/client/index.ts";
 
-/** The tree is cut after so many lines, because each one costs a request. */
+/** The tree is cut after so many lines. */
 const LINES_MAX = 60;
+const WITHOUT_RESULT: readonly (string | undefined)[] = ["failed", "cancelled", "expired"];
 
-/** Returns undefined if the task was deleted meanwhile, or if the cluster is too old to have parents. */
-export async function relativesOf(client: Client, task_id: string): Promise<Relatives | undefined> {
-  try {
-    return await client.tasks.relatives(task_id, { limit: LINES_MAX });
-  } catch (error) {
-    if (error instanceof ClientError && error.status === 404) return undefined;
-    throw error;
-  }
+type Family = Pick<Relatives, "parents" | "children" | "next_cursor">;
+type Reader = (task_id: string) => Promise<Family | undefined>;
+
+/** A 404 means that the task was deleted meanwhile, or that the cluster is too old for the request. */
+function unlessMissing(error: unknown): undefined {
+  if (error instanceof ClientError && error.status === 404) return undefined;
+  throw error;
 }
 
-/** Rows of a table. A task that is reached twice has its branch only the first time. */
+export function relativesOf(client: Client, task_id: string): Promise<Relatives | undefined> {
+  return client.tasks.relatives(task_id, { limit: LINES_MAX }).catch(unlessMissing);
+}
+
+/** Reads the whole pipeline at once if it fits into one answer, because a request for each line is slow on a busy cluster. */
+export async function relativesReader(client: Client, start: string): Promise<Reader> {
+  const pipeline = await client.tasks.pipeline(start).catch(unlessMissing);
+  if (pipeline === undefined || pipeline.truncated) return (task_id) => relativesOf(client, task_id);
+  const steps = new Map(pipeline.steps.map((step) => [step.task_id, step]));
+  return async (id) => ({
+    parents: Object.entries(steps.get(id)?.after ?? {}).map(([name, task_id]) => ({
+      ...steps.get(task_id),
+      task_id,
+      name,
+    })),
+    children: pipeline.steps.filter(({ after = {} }) => Object.values(after).includes(id)),
+  });
+}
+
+/**
+ * Rows of a table. A task that is reached twice has its branch only the first time. If some parents of a task have ended without a result,
+ * they come first and only they have branches, so that the cut hides no cause.
+ */
 export async function treeRows(
-  client: Client,
-  root: Relatives,
+  read: Reader,
+  root: Family | undefined,
   direction: "parents" | "children",
 ): Promise<readonly (readonly string[])[]> {
   const rows: string[][] = [];
   const seen = new Set<string>();
-  async function add(of: Relatives, indent: string): Promise<void> {
-    const tasks = of[direction];
+  async function add(of: Family, indent: string): Promise<void> {
+    const causes =
+      direction === "parents" ? of.parents.filter(({ status }) => WITHOUT_RESULT.includes(status)) : [];
+    const tasks = [...new Set([...causes, ...of[direction]])];
     const has_more = direction === "children" && of.next_cursor !== undefined;
     for (const [nth, task] of tasks.entries()) {
       if (rows.length >= LINES_MAX) return void rows.push([`${indent}└ …`]);
@@ -32,13 +56,14 @@ export async function treeRows(
       const is_last = nth === tasks.length - 1 && !has_more;
       const name = "name" in task ? String(task.name) : "";
       rows.push([`${indent}${is_last ? "└" : "├"} ${task_id}`, status ?? "deleted", circuit, name]);
-      const next = status === undefined || seen.has(task_id) ? undefined : await relativesOf(client, task_id);
+      if (status === undefined || seen.has(task_id) || (causes.length > 0 && nth >= causes.length)) continue;
       seen.add(task_id);
+      const next = await read(task_id);
       if (next !== undefined) await add(next, `${indent}${is_last ? " " : "│"} `);
     }
     if (has_more) rows.push([`${indent}└ …`]);
   }
-  await add(root, "");
+  if (root !== undefined) await add(root, "");
   if (rows.length === 0) return rows;
   return [
     direction === "parents" ? ["PARENTS", "STATUS", "CIRCUIT", "FILE"] : ["CHILDREN", "STATUS", "CIRCUIT"],

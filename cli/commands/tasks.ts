@@ -11,7 +11,7 @@ import { linesOf, printJson, table } from "./output.ts";
 import { clientFor, orProblem } from "./target.ts";
 import { errorWithCause } from "./task-error.ts";
 import { TASK_ARGUMENT, wholeId } from "./task-id.ts";
-import { relativesOf, treeRows } from "./task-tree.ts";
+import { relativesOf, relativesReader, treeRows } from "./task-tree.ts";
 
 /** The list cuts errors to this length. `tasks TASK_ID` shows the whole error. */
 const ERROR_LENGTH_MAX = 100;
@@ -71,11 +71,12 @@ async function showTask(id: string, flags: TargetFlags): Promise<void> {
       ),
     ),
   );
-  for (const direction of ["parents", "children"] as const) {
-    const rows =
-      relatives &&
-      (await orProblem(`The ${direction} cannot be shown`, treeRows(client, relatives, direction)));
-    if (rows?.length) console.log(`\n${table(rows)}`);
+  if (parents.length + children.length > 0) {
+    const read = await orProblem("The pipeline cannot be shown", relativesReader(client, task_id));
+    for (const direction of ["parents", "children"] as const) {
+      const rows = await orProblem(`The ${direction} cannot be shown`, treeRows(read, relatives, direction));
+      if (rows.length > 0) console.log(`\n${table(rows)}`);
+    }
   }
   if (attempts.items.length === 0) return;
   const measured = attempts.items.some(({ peak_memory_bytes }) => peak_memory_bytes !== undefined);

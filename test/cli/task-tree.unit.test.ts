@@ -1,0 +1,45 @@
+import { expect, test, vi } from "vitest";
+import { relativesReader, treeRows } from "../../cli/commands/task-tree.ts";
+import type { PipelineStep } from "../../src/api/graphs.ts";
+import type { Client } from "../../src/client/index.ts";
+
+/** A tree of 341 steps with four parents each. A step's id is its path from the last step, `t`. */
+function treeOf(failed: readonly string[], truncated = false) {
+  const steps: PipelineStep[] = [];
+  function add(task_id: string): string {
+    const parents = task_id.length < 5 ? [0, 1, 2, 3].map((nth) => [`p${nth}`, add(task_id + nth)]) : [];
+    const status = failed.some((leaf) => leaf.startsWith(task_id)) ? "failed" : "pending";
+    steps.push({ task_id, status, circuit: "join", after: Object.fromEntries(parents) });
+    return task_id;
+  }
+  add("t");
+  const relatives = vi.fn(async () => ({ parents: [], children: [] }));
+  const client = { tasks: { pipeline: async () => ({ steps, truncated }), relatives } };
+  return { client: client as unknown as Client, relatives };
+}
+
+async function linesOf(client: Client, task_id: string, direction: "parents" | "children") {
+  const read = await relativesReader(client, task_id);
+  const rows = await treeRows(read, await read(task_id), direction);
+  return rows.map((row) => row.join(" "));
+}
+
+test("the tree of a large pipeline shows every failed step, without a request for each line", async () => {
+  const { client, relatives } = treeOf(["t0003", "t3020"]);
+  const lines = await linesOf(client, "t", "parents");
+  expect(lines.filter((line) => /t\d{4} failed/.test(line))).toEqual([
+    "│ │ │ ├ t0003 failed join p3",
+    "│ │ │ ├ t3020 failed join p0",
+  ]);
+  expect((await linesOf(client, "t30", "children")).slice(1)).toEqual([
+    "└ t3 failed join ",
+    "  └ t failed join ",
+  ]);
+  expect(relatives).not.toHaveBeenCalled();
+});
+
+test("a pipeline that does not fit into one answer is read task by task", async () => {
+  const { client, relatives } = treeOf([], true);
+  await linesOf(client, "t", "parents");
+  expect(relatives).toHaveBeenCalledOnce();
+});
