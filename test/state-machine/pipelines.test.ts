@@ -249,6 +249,9 @@ test("a cancellation by tag counts the other tasks that fail with it, each once 
   expect(warnings).toEqual([
     expect.stringMatching(/^2200 tasks without that tag would fail .*troika retry c0/),
   ]);
+  const narrower = { task_ids: ["shared"], filter: { tag: "new", statuses: ["pending"] } } as const;
+  await warnOfDependents(context as unknown as RequestContext, narrower, true);
+  expect(warnings[1]).toMatch(/^2201 tasks outside the filter would fail/);
   m.apply({ type: "change-tasks", action: "cancel", task_ids: selection.task_ids });
   m.pass(1);
   expect(m.coordinator.counts.tasks.failed).toBe(2_200);

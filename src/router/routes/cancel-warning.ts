@@ -6,6 +6,12 @@ const PARENTS_PER_READ = 2_000;
 /** After this time the count is given as a lower bound. */
 const COUNT_MS = 2_000;
 
+/** Whether a blocked task can be outside the filter only because it lacks the tag. */
+function onlyTagExcludes({ tag, statuses, ...others }: TaskFilter): boolean {
+  const takes_blocked = statuses?.includes("blocked") ?? true;
+  return tag !== undefined && takes_blocked && Object.values(others).every((value) => value === undefined);
+}
+
 /** Must be called before the tasks are cancelled. A failed read ends the count, and not the request. */
 export async function warnOfDependents(
   context: RequestContext,
@@ -27,7 +33,7 @@ export async function warnOfDependents(
   const [first] = found;
   if (first === undefined) return;
   const tasks = `${unread.length > 0 ? "at least " : ""}${found.size} ${found.size === 1 ? "task" : "tasks"}`;
-  const which = filter.tag === undefined ? "outside the filter" : "without that tag";
+  const which = onlyTagExcludes(filter) ? "without that tag" : "outside the filter";
   context.warnings.add(
     `${tasks} ${which} ${dry_run ? "would" : "will"} fail with the cancelled ones. To go on with them, retry them by their own tag or by id, as in "troika retry ${first}". That also retries the steps that they need`,
   );
