@@ -5,8 +5,13 @@
 import type { PublicSignals } from "../proofs/systems/clear-signals.ts";
 import { ClientError } from "./errors.ts";
 
+interface Known {
+  readonly signals: PublicSignals;
+  readonly is_noir: boolean;
+}
+
 /** `seal` brings the check, so that the client stays small. The key is the field `sealed` of the body, which copies of it share. */
-export const clearChecks = new WeakMap<object, (signals: PublicSignals) => void>();
+export const clearChecks = new WeakMap<object, (circuit: Known) => void>();
 
 interface Described {
   readonly signals?: PublicSignals;
@@ -20,21 +25,20 @@ type ClearCheck<Options> = (circuit: string, task: unknown, options?: Options) =
 export function clearCheck<Options>(
   read: (circuit: string, options?: Options) => Promise<Described>,
 ): ClearCheck<Options> {
-  const known = new Map<string, PublicSignals | undefined>();
+  const known = new Map<string, Known>();
   return async (circuit, task, options) => {
     const check = clearChecks.get(Object(task).sealed);
     if (check === undefined) return;
     try {
       if (!known.has(circuit)) {
         const { signals = [], abi, retired } = await read(circuit, options);
-        // A parameter of Noir is public as a whole.
-        if (!retired) known.set(circuit, abi === undefined ? signals : undefined);
+        if (!retired) known.set(circuit, { signals, is_noir: abi !== undefined });
       }
     } catch (error) {
       // The submission gets this answer too, and in a batch only for its own item.
       if (!(error instanceof ClientError) || error.code !== "circuit-unknown") throw error;
     }
-    const signals = known.get(circuit);
-    if (signals !== undefined) check(signals);
+    const found = known.get(circuit);
+    if (found !== undefined) check(found);
   };
 }

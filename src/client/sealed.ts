@@ -86,10 +86,6 @@ export async function seal(circuit: string, request: SealedRequest, sealing: Sea
   const [plain] = Object.entries(files ?? {}).find(([, file]) => typeof file?.key !== "function") ?? [];
   if (plain !== undefined) throw notSent(`the file ${plain} is not sealed`);
   // A `return` pins the result of a Noir program, which is public. Only circuits without public inputs can have a secret of this name.
-  if ("return" in input && sealing.public === undefined && result_to === undefined)
-    throw notSent(
-      'the input has return: give public: ["return"] for a Noir program, and public: [] for others',
-    );
   const paths = (names.length > 0 ? [...names, "return"] : []).map(pathOf);
   const clear = publicPart(input, [...new Set(paths)]) as object;
   const text = encodeBody({
@@ -102,7 +98,14 @@ export async function seal(circuit: string, request: SealedRequest, sealing: Sea
   });
   const named = mapFiles(files, ({ file_id }) => ({ file_id }));
   const sealed = { recipient, envelope: await encryptText(text, recipient) };
-  if (Object.keys(clear).length > 0) clearChecks.set(sealed, (signals) => refuseSecrets(signals, clear));
+  const hides_return = "return" in input && !("return" in clear);
+  if (hides_return || Object.keys(clear).length > 0)
+    clearChecks.set(sealed, ({ signals, is_noir }) => {
+      // A parameter of Noir is public as a whole.
+      if (!is_noir) refuseSecrets(signals, clear);
+      else if (hides_return)
+        throw notSent('the cluster could not check the return of this Noir program: give public: ["return"]');
+    });
   return {
     ...options,
     input: clear,

@@ -308,10 +308,15 @@ describe("the return value of a Noir program", () => {
     const args = ["noir-private", JSON.stringify(input), "--seal", key.recipient];
     await expect(submit(...args)).rejects.toThrow("give --public return");
     expect(await signalsOf(await submitted(...args, "--public", "return"))).toEqual(["41", "42"]);
-    await expect(seal("noir-private", { input }, { recipient: key.recipient })).rejects.toThrow(
-      'public: ["return"]',
-    );
-    expect((await seal("external", { input }, { recipient: key.recipient, public: [] })).input).toEqual({});
+    for (const names of [undefined, []]) {
+      const sealing = { recipient: key.recipient, public: names };
+      const send = async (circuit: string) =>
+        client.tasks.submit(circuit, await seal(circuit, { input }, sealing));
+      await expect(send("noir-private")).rejects.toThrow('public: ["return"]');
+      // For other systems, a field of this name is a secret like any other.
+      expect((await seal("external", { input }, sealing)).input).toEqual({});
+      expect(await send("external")).toMatchObject({ status: "pending" });
+    }
   });
 
   test("is pinned by the file input, also a sealed one", async () => {
