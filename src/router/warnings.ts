@@ -65,7 +65,10 @@ function contentLike(name: string, fields: object, objects: readonly z.ZodObject
   const taken = CONTENTS.filter((field) => has({ files: "expect", sealed: "after" }[field] ?? field));
   const letters = lettersOf(name);
   const means_after = has("expect") && WORDS_FOR_AFTER.test(letters);
-  const meant = means_after ? "after" : nearMiss(WORDS_FOR_FILES.test(letters) ? "files" : name, taken);
+  const resembled = means_after ? "after" : nearMiss(WORDS_FOR_FILES.test(letters) ? "files" : name, taken);
+  // With files or parents a task needs no input. A field that resembles no option is then probably its input.
+  const is_stray = has("expect") && nearMiss(name, namesOf(objects)) === undefined;
+  const meant = resembled ?? (is_stray ? "input" : undefined);
   if (meant === undefined || isUnset(given[name]) || (meant === "leaf_index" && given[name] === 0))
     return undefined;
   const isAbsent = meant === "input" ? (given.input ?? null) === null : isUnset(given[meant]);
