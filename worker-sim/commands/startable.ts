@@ -11,10 +11,11 @@ const HAS_CRLF = "its lines end with CRLF, and a script needs LF";
 const HAS_ARGUMENTS = /^[^/]*\s|\s(?:\{|--?\w)/;
 
 function remedyFor(program: string, reason: string, field: string): string {
+  // The search for a program gives EACCES instead of ENOENT if a folder of the PATH cannot be read.
+  if (/ENOENT|EACCES/.test(reason) && HAS_ARGUMENTS.test(program))
+    return `Give "${field}" the program and each argument as strings of their own, because no shell splits them`;
   if (reason.includes("EACCES")) return `Allow it with \`chmod +x ${program}\``;
   if (reason === HAS_CRLF) return "Save it with LF line endings";
-  if (reason.includes("ENOENT") && HAS_ARGUMENTS.test(program))
-    return `Give "${field}" the program and each argument as strings of their own, because no shell splits them`;
   return `Correct "${field}" in the PROVERS_FILE of the pool`;
 }
 
