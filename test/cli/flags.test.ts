@@ -158,7 +158,7 @@ test("an external circuit needs no file, its traceback keeps its lines, and a sm
 
 test("expect beside a bare input is refused before anything is sent", async () => {
   await expect(run("submit", "mul", '{"p":2,"s":3,"expect":{"p":2}}')).rejects.toThrow(
-    'The input has expect among its inputs, where it would check nothing. Write {"input":{…},"expect":…}.',
+    'The input has expect among its inputs, where it would have no effect. Write {"input":{…},"expect":…}.',
   );
 });
 

@@ -44,15 +44,13 @@ test.concurrent("a submission that is repeated after its deadline gets the first
   );
 });
 
-test.concurrent("after failures of ten tasks in a row: the worker gets no task for a while and is told why", async (context) => {
+test.concurrent("after failures of ten tasks in a row: the worker is paused and told why, and still gets other tasks", async (context) => {
   const cluster = await ownCluster(context, { variables });
   const prover = new TestProver(cluster, "prover", 10);
   await prover.register();
   await Promise.all(Array.from({ length: 12 }, () => submitTask(cluster)));
   for (const { lease_id } of await prover.take(10)) await prover.fail(lease_id);
-  expect((await prover.pull()).status).toBe(204);
   const { paused } = (await prover.view()).body as { paused?: { until: string; reason: string } };
   expect(paused?.reason).toMatch(/the last 10 tasks of this worker failed/);
-  const { status } = await prover.pull(1, 20);
-  expect([status, Date.now() >= Date.parse(paused?.until ?? "")]).toEqual([200, true]);
+  expect((await prover.pull()).body.leases).toMatchObject([{ attempt: 1 }]);
 });

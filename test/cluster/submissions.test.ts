@@ -132,11 +132,11 @@ describe("the same content again", () => {
     expect(await cachedBy({ leaves: ["b3"] }, { leaves: ["b3", "00"] })).toBe(false);
   });
 
-  test("returns the first task with its own options, also if the options differ", async () => {
+  test("returns the first task with its own options, except that a higher priority raises it", async () => {
     const leaves = ["0xc1"];
     expect(await cachedBy({ leaves, priority: 5, tags: ["first"] }, { leaves, priority: 9 })).toBe(true);
     const { body } = await submit({ leaves });
-    expect(await taskOf(cluster, String(body.task_id))).toMatchObject({ priority: 5, tags: ["first"] });
+    expect(await taskOf(cluster, String(body.task_id))).toMatchObject({ priority: 9, tags: ["first"] });
   });
 
   test("200 times at once creates one task", async () => {

@@ -73,14 +73,15 @@ async function round(nth: number): Promise<void> {
   }
   const message = STACK_TRACE;
   await work("broken", (lease_id) => {
-    const failure = { error_code: "prover", message, retryable: true };
+    // A failure among failures would otherwise spend no attempt of the hopeless task.
+    const failure = { error_code: "prover", message, retryable: !lease_id.startsWith("hopeless.") };
     return { type: "fail-lease", lease_id, worker_id: "broken", ...failure };
   });
   // Another one every three hours.
   const prover = `prover-${Math.floor(nth / 36)}`;
   await work(prover, (lease_id) =>
     lease_id.startsWith("hopeless.")
-      ? { type: "fail-lease", lease_id, worker_id: prover, error_code: "witness", message, retryable: true }
+      ? { type: "fail-lease", lease_id, worker_id: prover, error_code: "witness", message, retryable: false }
       : {
           type: "complete-lease",
           lease_id,
