@@ -47,7 +47,7 @@ export function Problems({ of: { circuits, problems = [], failing } }: { readonl
           {reason}
         </small>
       ))}
-      {failing && <small class="prover-problem">{failingText(failing)}</small>}
+      {failing && <small class="prover-problem reason">{failingText(failing)}</small>}
     </>
   );
 }
