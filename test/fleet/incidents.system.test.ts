@@ -179,22 +179,6 @@ describe.concurrent("a task does not pay for a machine's fault", () => {
     expect(await fleet.outcomes(task_id)).toEqual(["completed"]);
   });
 
-  test("a task that runs out of memory on small machines waits for the large one", async (context) => {
-    const fleet = await startFleet(at, context);
-    await fleet.submit();
-    const large = (await fleet.machine(PROVE_SLOWLY)).start();
-    await large.proves();
-    const task_id = await fleet.submit({ max_attempts: 2 });
-    for (const script of ["kill -KILL $$", "echo CUDA error: out of memory >&2; exit 101"]) {
-      await (await fleet.machine(script)).start().logs(" failed task_id");
-    }
-    large.finish();
-    expect(await fleet.ended(task_id)).toMatchObject(UNHARMED);
-    // The large machine prefetches the task, and gives it up for an idle one that has not tried it.
-    const tried = (await fleet.outcomes(task_id)).filter((outcome) => outcome !== "released");
-    expect(tried).toEqual(["failed", "failed", "completed"]);
-  });
-
   test("SIGTERM for pool and prover together releases the task", async (context) => {
     const fleet = await startFleet(at, context);
     const task_id = await fleet.submit({ max_attempts: 1 });

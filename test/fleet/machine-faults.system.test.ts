@@ -41,6 +41,22 @@ describe.concurrent("a machine's fault", () => {
     for (const task_id of tasks) expect(await fleet.ended(task_id)).toMatchObject(UNHARMED);
   });
 
+  test("a task that runs out of memory on small machines waits for the large one", async (context) => {
+    const fleet = await startFleet(at, context);
+    await fleet.submit();
+    const large = (await fleet.machine(PROVE_SLOWLY)).start();
+    await large.proves();
+    const task_id = await fleet.submit({ max_attempts: 2 });
+    for (const script of ["kill -KILL $$", "echo CUDA error: out of memory >&2; exit 101"]) {
+      await (await fleet.machine(script)).start().logs(" failed task_id");
+    }
+    large.finish();
+    expect(await fleet.ended(task_id)).toMatchObject(UNHARMED);
+    // The large machine prefetches the task, and gives it up for an idle one that has not tried it.
+    const tried = (await fleet.outcomes(task_id)).filter((outcome) => outcome !== "released");
+    expect(tried).toEqual(["failed", "failed", "completed"]);
+  });
+
   test("tasks outlast the full disk of the only prover, and say so at once", async (context) => {
     const fleet = await startFleet(at, context);
     const machine = await fleet.machine(UNLESS_FULL);
