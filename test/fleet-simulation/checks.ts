@@ -139,7 +139,7 @@ export class Checks implements Witness {
       const since = this.#idle_since.get(pool) ?? now;
       this.#idle_since.set(pool, since);
       // Leases that the pool does not have can take its places until they expire.
-      if (now - since <= PAUSE_MAX_MS + 3 * lease_ms) continue;
+      if (now - since <= PAUSE_MAX_MS + 3 * lease_ms + this.#sparedLoadMs(pool, task)) continue;
       const invariant = task.status === "pending" ? "works" : "prefetches";
       this.#violated(invariant, `${pool.worker_id} idles for ${now - since} ms beside ${task.task_id}`);
       this.#idle_since.delete(pool);
@@ -168,6 +168,16 @@ export class Checks implements Witness {
       if (!is_failing && !this.#failures.get(task_id)?.workers.has(worker_id)) return task;
     }
     return undefined;
+  }
+
+  /**
+   * How long the pool may leave a task to a machine that proves its circuit (docs/pool.md). That proof is expected to end before the pool
+   * would have loaded the key, and is counted on until it is overdue by as much again.
+   */
+  #sparedLoadMs(pool: Pool, { task_id, circuit }: OpenTask): number {
+    const hasKey = (other: Pool): boolean =>
+      other !== pool && other.jobs.some(({ plan }) => plan.circuit === circuit);
+    return !this.#failures.has(task_id) && this.pools.some(hasKey) ? 2 * pool.loadMs(circuit) : 0;
   }
 
   /** The three cases in which a worker that has failed a task leaves it to another one, for half the time until its deadline. */

@@ -105,6 +105,12 @@ export class Pool {
     );
   }
 
+  /** What the pool, while it is idle, takes for the time to load the circuit's key. */
+  loadMs(circuit: string): number {
+    const { circuits, slots } = this.plan;
+    return circuits.length > 1 ? (changeCosts(this.#timings, this.#loaded, slots)?.[circuit] ?? 0) : 0;
+  }
+
   get #boot_id(): string {
     return `boot-${this.#boots}`;
   }

@@ -4,7 +4,10 @@ import { scenarioOf } from "./scenario.ts";
 import { simulate } from "./simulation.ts";
 import { fault, HOUR, MINUTE, many, scenarioFrom } from "./stories.ts";
 
-const SEEDS = Array.from({ length: 30 }, (_, nth) => nth + 1);
+const SEEDS = [
+  ...Array.from({ length: 30 }, (_, nth) => nth + 1),
+  358, // An idle machine leaves a task to one that has its key.
+];
 
 test.each(SEEDS)("the fleet of seed %s keeps the invariants", (seed) => {
   expect(simulate(scenarioOf(seed)).violations).toEqual([]);
