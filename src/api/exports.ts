@@ -284,6 +284,10 @@ const pause = z.strictObject({ v, circuit: word } satisfies FieldsOf<ExportedRec
 
 const reopening = z.strictObject({ v, task_id: z.uuid() } satisfies FieldsOf<ExportedRecords["reopening"]>);
 
+const streak = z.strictObject({ v, circuit: word, tasks: z.array(position).max(16) } satisfies FieldsOf<
+  ExportedRecords["streak"]
+>);
+
 const recordSchemas = {
   circuit,
   event,
@@ -292,6 +296,7 @@ const recordSchemas = {
   operation,
   pause,
   reopening,
+  streak,
   task,
   worker,
 } satisfies Readonly<Record<keyof ExportedRecords, z.ZodType>>;

@@ -26,6 +26,8 @@ export interface ExportedRecords {
   pause: { readonly v: 1; readonly circuit: string };
   /** A task that was retried, and whose failed children are still to be reopened. */
   reopening: { readonly v: 1; readonly task_id: string };
+  /** The `sequence` of the last tasks of a circuit that have failed since its last proof. */
+  streak: { readonly v: 1; readonly circuit: string; readonly tasks: readonly number[] };
   task: TaskRecord;
   worker: WorkerRecord;
 }

@@ -2,6 +2,7 @@
  * What a failure means. A broken driver exits like a bad input, so these rules ask what else has failed: a failure among failures spends
  * no attempt. A task whose failures spend none ends when it has been failing for long, and all its workers have failed it once more.
  */
+import type { ExportedRecords } from "../export-format.ts";
 import {
   type AttemptRecord,
   type Failing,
@@ -46,11 +47,17 @@ function withoutCircuit(streaks: Streaks = [], circuit: string): Streaks {
   return streaks.filter(([name]) => name !== circuit);
 }
 
+function withStreak(streaks: Streaks | undefined, circuit: string, tasks: readonly number[]): Streaks {
+  return [...withoutCircuit(streaks, circuit), [circuit, tasks] as const].slice(-STREAK_CIRCUITS_MAX);
+}
+
 function withTask(streaks: Streaks | undefined, task: TaskRecord): Streaks {
-  const streak = [...othersIn(streaks, task).slice(-IN_A_ROW), task.sequence];
-  return [...withoutCircuit(streaks, task.circuit), [task.circuit, streak] as const].slice(
-    -STREAK_CIRCUITS_MAX,
-  );
+  return withStreak(streaks, task.circuit, [...othersIn(streaks, task).slice(-IN_A_ROW), task.sequence]);
+}
+
+/** A restore is no evidence of a repair. Without the streak, a machine that is still broken would fail two more tasks. */
+export function restoreStreak(state: State, { circuit, tasks }: ExportedRecords["streak"]): undefined {
+  state.streaks = withStreak(state.streaks, circuit, tasks);
 }
 
 /** The worker's streak finds a broken machine among good ones, and the circuit's finds broken machines with ever new ids. */
@@ -104,7 +111,7 @@ export function afterFailure(
     ...(isDoubted(task) && { queued_at: now }),
     ...(task.deadline !== undefined && { hurries_at: Math.floor((now + task.deadline) / 2) }),
   };
-  if (!spends(attempt)) return { ...task, failing: failingAt(counted, now) };
+  if (!spends(attempt)) return { ...task, failing: failingAt(withoutRound(counted), now) };
 
   const { worker_id, cause } = attempt;
   const has_spent =
@@ -136,6 +143,12 @@ function withFailingTime(failing: Failing, now: Instant, wait_ms: number): Faili
   const failing_ms = (failing.failing_ms ?? 0) + Math.min(now - failing.failed_at, gap_max_ms);
   const begins = failing_ms >= wait_ms && failing.overdue_at === undefined;
   return { ...failing, failed_at: now, failing_ms, ...(begins && { overdue_at: now, workers: [] }) };
+}
+
+/** The lost worker may have been the only good one, and its replacement joins too late for this round. So the task waits for another one. */
+function withoutRound({ overdue_at, forgot: _, ...failing }: Failing): Failing {
+  if (overdue_at === undefined) return failing;
+  return { ...failing, failing_ms: Math.floor((failing.failing_ms ?? 0) / 2) };
 }
 
 function hasWaitedTwice({ failing_ms = 0 }: Failing, wait_ms: number): boolean {

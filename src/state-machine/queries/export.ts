@@ -130,6 +130,7 @@ function linesOf(
     operation: operationsKept(),
     task: wholeTasks(),
     reopening: state.graphs.reopening().map((task_id) => ({ v: 1, task_id })),
+    streak: state.streaks.map(([circuit, tasks]) => ({ v: 1, circuit, tasks })),
     worker: workers,
   };
 
