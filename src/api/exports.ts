@@ -82,6 +82,7 @@ const workerFailure = z.strictObject({
   repeat_at: instant.optional(),
   spent: z.literal(true).optional(),
   lacks_memory: z.literal(true).optional(),
+  awaited: z.literal(true).optional(),
 } satisfies FieldsOf<WorkerFailure>);
 
 const failing = z.strictObject({

@@ -80,6 +80,8 @@ export interface WorkerFailure {
   /** The worker has spent one of the task's attempts. */
   readonly spent?: true;
   readonly lacks_memory?: true;
+  /** Its failure in the last round was transient. It only backs off, and the round still awaits it. */
+  readonly awaited?: true;
 }
 
 /** A task's failures since it was submitted or retried (`apply/failures.ts`). `advance-tasks` removes times that have passed. */

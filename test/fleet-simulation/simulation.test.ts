@@ -7,6 +7,7 @@ import { fault, HOUR, MINUTE, many, scenarioFrom } from "./stories.ts";
 const SEEDS = [
   ...Array.from({ length: 30 }, (_, nth) => nth + 1),
   358, // An idle machine leaves a task to one that has its key.
+  550, // In the last round, one machine's lost connection must not keep the task from the others.
 ];
 
 test.each(SEEDS)("the fleet of seed %s keeps the invariants", (seed) => {

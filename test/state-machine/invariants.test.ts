@@ -174,7 +174,8 @@ function expectedGrant(machine: Machine, worker: WorkerRecord, max: number, now:
     );
     const is_last = task.attempts_spent + 1 === task.max_attempts;
     if (own.spent && is_last && online.some((other) => !entryOf(other)?.spent)) return true;
-    return (own.lacks_memory || overdue_at !== undefined) && online.some((other) => !entryOf(other));
+    const isAwaited = (other: WorkerRecord) => entryOf(other) === undefined || entryOf(other)?.awaited;
+    return !own.awaited && (own.lacks_memory || overdue_at !== undefined) && online.some(isAwaited);
   };
   if (worker.draining) return [];
   const eligible = all(machine)

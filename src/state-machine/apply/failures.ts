@@ -120,8 +120,11 @@ export function afterFailure(
   const { fault_wait_ms = FAULT_WAIT_MS_DEFAULT } = fault;
   const timed = cause ? withFailingTime(counted, now, fault_wait_ms) : counted;
   // The only good machine may have been busy during the whole wait. One lost connection there must not complete the round.
-  if (cause === "transient" && timed.overdue_at !== undefined && !hasWaitedTwice(timed, fault_wait_ms))
-    return { ...task, not_before: repeat_at, failing: failingAt(timed, now) };
+  if (cause === "transient" && timed.overdue_at !== undefined && !hasWaitedTwice(timed, fault_wait_ms)) {
+    const own = timed.workers.find((one) => one.worker_id === worker_id) ?? { worker_id, awaited: true };
+    const backing_off = withWorker(state, timed, { ...own, repeat_at });
+    return { ...task, not_before: now, failing: failingAt(backing_off, now) };
+  }
   const failing = withWorker(state, timed, {
     worker_id,
     repeat_at,
@@ -168,8 +171,9 @@ function withWorker(state: State, failing: Failing, own: WorkerFailure): Failing
 
 /** Workers that joined during the round do not count, because machines with ever new ids would keep the task open for ever. */
 function isRoundOver(state: State, task: TaskRecord, failing: Failing, wait_ms: number): boolean {
-  const { workers, overdue_at, forgot } = failing;
+  const { overdue_at, forgot } = failing;
   if (overdue_at === undefined) return false;
+  const workers = failing.workers.filter((one) => !one.awaited);
   if (workers.length >= FAILED_WORKERS_MAX || (forgot && hasWaitedTwice(failing, wait_ms))) return true;
   const failed = new Set(workers.map((one) => one.worker_id));
   const online = [...state.capacity.serving(task.circuit, needsOf(task))];

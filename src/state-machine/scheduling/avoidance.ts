@@ -45,8 +45,8 @@ export function avoidingOf(task: OpenTask): Avoiding | undefined {
   const backing_off = ids((one) => one.repeat_at);
   const is_last = task.attempts_spent + 1 === task.max_attempts;
   const spent = ids((one) => !hurries && is_last && one.spent);
-  const leaving = ids((one) => !hurries && (one.lacks_memory || overdue_at !== undefined));
-  const failed = ids(() => leaving.length > 0);
+  const leaving = ids((one) => !hurries && !one.awaited && (one.lacks_memory || overdue_at !== undefined));
+  const failed = ids((one) => !one.awaited && leaving.length > 0);
   const key: Key = { doubted, backing_off, spent, leaving, failed, joined_by: overdue_at };
   const is_left = spent.length + leaving.length > 0;
   const times = [...workers.map((one) => one.repeat_at), is_left ? hurries_at : undefined].filter(
