@@ -6,7 +6,9 @@ import type { Consent } from "../commands.ts";
 import { type Instant, isDoubted, type TaskRecord } from "../records.ts";
 import { RULE } from "../rules.ts";
 import { changeMs, LEAD_FACTOR, PRIORITY_RUN_MS } from "../scheduling/fair-share.ts";
+import type { Waiting } from "../scheduling/task-queue.ts";
 import type { State } from "../state/state.ts";
+import { LEASED_STATEMENT_BYTES, statementBytes } from "../state/statement-bytes.ts";
 import { currentAttempt, isPrefetched } from "../state/task-lifecycle.ts";
 import type { LeaseView } from "../views.ts";
 import { type Candidate, Candidates } from "./candidates.ts";
@@ -16,6 +18,8 @@ import { giveBack, mayRecall, ranksBefore } from "./prefetching.ts";
 const MOVES_MAX = 2;
 /** A prefetched task has waited too long after so many of its circuit's usual proofs. */
 const PATIENCE = 2;
+/** How far into a circuit's queue a consent looks for an urgent task. */
+const LOOKED_AT_MAX = 16;
 
 function tenantOf({ takes_turns, owner }: TaskRecord): string {
   return (takes_turns && owner) || "";
@@ -59,6 +63,11 @@ export function betterPrefetched(
 ): TaskRecord | undefined {
   const { worker, change_ms, now } = asking;
   if (state.rules < RULE.prefetchIsHint) return undefined;
+  const mayMove = (task: TaskRecord): boolean =>
+    !isDoubted(task) &&
+    moves(task) < MOVES_MAX &&
+    !taken.some(({ task_id }) => task_id === task.task_id) &&
+    mayRecall(state, asking, task);
   let best: TaskRecord | undefined;
   for (const circuit of worker.circuits) {
     // While a circuit has a backlog of some priority, fair sharing decides when another circuit yields to it.
@@ -71,10 +80,14 @@ export function betterPrefetched(
       if (!is_urgent && (passes(rival, task) || !isOverdue(state, task, rival, now))) continue;
       if (waitedMs(task, now) + (task.priority - rival.priority) * PRIORITY_RUN_MS < lead_ms && lead_ms > 0)
         continue;
-      if (isDoubted(task) || moves(task) >= MOVES_MAX || taken.some((one) => one.task_id === task_id))
-        continue;
-      if (mayRecall(state, asking, task)) best = task;
+      if (mayMove(task)) best = task;
     }
+  }
+  if (best === undefined) return undefined;
+  // A task that has waited too long wins the slot for its circuit, but does not pass a more urgent one.
+  for (const task_id of state.tasks.prefetched.get(best.circuit) ?? []) {
+    const task = state.requireTask(task_id);
+    if (passes(task, best) && mayMove(task)) best = task;
   }
   return best;
 }
@@ -95,7 +108,7 @@ export function refusesStart(state: State, { task, attempt }: LeaseView, consent
   const queued = candidates.all().filter((one) => !leavesToLoaded(state, asking, one.task, false));
   const urgent = yields
     ? queued.find(({ entry }) => !entry.doubted)?.task
-    : urgentInQueue(state, asking, { task, attempt }, queued);
+    : (urgentInQueue(state, asking, { task, attempt }, queued) ?? urgentBehindFirst(state, asking, task));
   const moved = betterPrefetched(state, asking, urgent ?? task, queued);
   const coming = consent.unlisted.flatMap((lease_id) => state.lease(lease_id)?.task ?? []);
   const better = moved ?? urgent ?? coming.find((other) => passes(other, task));
@@ -126,22 +139,49 @@ function urgentInQueue(
   return is_new && passes(first, task) ? first : own?.task;
 }
 
+/** The first task in the queue of a circuit may be doubted, or first by its age alone. An urgent one behind it counts as well. */
+function urgentBehindFirst(state: State, asking: Asking, task: TaskRecord): TaskRecord | undefined {
+  const { worker, now } = asking;
+  const { queue } = state.tasks;
+  const seen: Waiting[] = [];
+  let urgent: TaskRecord | undefined;
+  while (urgent === undefined && seen.length < LOOKED_AT_MAX) {
+    const entry = queue.pop(task.circuit, now, worker, false);
+    if (entry === undefined) break;
+    seen.push(entry);
+    const other = state.requireTask(entry.task_id);
+    if (tenantOf(other) !== tenantOf(task) || !ranksBefore(other, task)) break;
+    if (passes(other, task) && (entry.deadline ?? Infinity) > now) urgent = other;
+  }
+  for (const entry of seen) queue.restore(entry, now);
+  const is_full = state.tasks.leased_statement_bytes >= LEASED_STATEMENT_BYTES;
+  if (urgent === undefined || (is_full && statementBytes(urgent) > 0)) return undefined;
+  return leavesToLoaded(state, asking, urgent, false) ? undefined : urgent;
+}
+
 /** For each of a worker's new leases that should begin before one that it has prefetched: the first such lease. */
 export function overtaken(state: State, lease_ids: readonly string[]): ReadonlyMap<string, string> {
   const ahead_of = new Map<string, string>();
   const worker_id = state.lease(lease_ids[0] ?? "")?.attempt.worker_id ?? "";
   if (!state.workers.get(worker_id)?.prefetch) return ahead_of;
+  const fresh = new Map(lease_ids.map((lease_id, nth) => [lease_id, nth]));
+  const arrival = ({ attempt }: LeaseView): number => fresh.get(attempt.lease_id) ?? -1;
   const held = state
     .leasesOf(worker_id)
-    .filter(({ attempt }) => attempt.phase === "granted" || isPrefetched(attempt));
-  const fresh = new Set(lease_ids);
-  for (const { task, attempt } of held.filter(({ attempt }) => fresh.has(attempt.lease_id))) {
+    .filter(({ attempt }) => attempt.phase === "granted" || isPrefetched(attempt))
+    .sort((a, b) => arrival(a) - arrival(b));
+  // Earlier leases have overtaken others too, so the pool's order is not that of the grants.
+  const in_pool: LeaseView[] = [];
+  for (const lease of held) {
+    const { task, attempt } = lease;
     const has_moved = moves(task) > 0 && !isDoubted(task);
-    const first = held.find(
+    const first = in_pool.find(
       ({ task: other }) =>
         passes(task, other) || (has_moved && task.circuit === other.circuit && ranksBefore(task, other)),
     );
-    if (first !== undefined) ahead_of.set(attempt.lease_id, first.attempt.lease_id);
+    in_pool.splice(first === undefined ? in_pool.length : in_pool.indexOf(first), 0, lease);
+    if (first !== undefined && fresh.has(attempt.lease_id))
+      ahead_of.set(attempt.lease_id, first.attempt.lease_id);
   }
   return ahead_of;
 }

@@ -16,7 +16,7 @@ export const order: readonly Mutation[] = [
     id: "prefetch-never-moved",
     fault: "an urgent task waits behind a long proof while other slots take less urgent ones",
     file: "src/state-machine/apply/urgency.ts",
-    before: "if (mayRecall(state, asking, task)) best = task;",
+    before: "if (mayMove(task)) best = task;",
     after: "",
     killer,
   },
