@@ -202,7 +202,9 @@ export class Pool {
   #take(outcome: Outcome): readonly Job[] {
     const taken: Job[] = [];
     const { agenda, cluster, witness } = this.#world;
-    for (const lease of "leases" in outcome ? outcome.leases : []) {
+    const leases = "leases" in outcome ? outcome.leases : [];
+    const overtaken = cluster.state.leases.overtaken(leases.map(({ lease_id }) => lease_id));
+    for (const lease of leases) {
       if (this.jobs.some((job) => job.lease.lease_id === lease.lease_id)) continue;
       const plan = this.#world.planOf(lease);
       const { worker_id } = this;
@@ -214,7 +216,7 @@ export class Pool {
         received_at: agenda.now,
         state: "downloading",
       };
-      const ahead_of = cluster.state.leases.overtaken([lease.lease_id]).get(lease.lease_id);
+      const ahead_of = overtaken.get(lease.lease_id);
       const place = this.jobs.findIndex((other) => other.lease.lease_id === ahead_of);
       this.jobs = this.jobs.toSpliced(place < 0 ? this.jobs.length : place, 0, job);
       taken.push(job);

@@ -8,6 +8,9 @@ const SEEDS = [
   ...Array.from({ length: 30 }, (_, nth) => nth + 1),
   358, // An idle machine leaves a task to one that has its key.
   550, // In the last round, one machine's lost connection must not keep the task from the others.
+  541, // A new lease goes ahead of one that has itself overtaken others.
+  1384, // A doubted task at the head of the queue must not hide an urgent one.
+  565, // A prefetched task that has waited too long does not pass a more urgent one.
 ];
 
 test.each(SEEDS)("the fleet of seed %s keeps the invariants", (seed) => {
