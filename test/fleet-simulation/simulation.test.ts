@@ -6,6 +6,8 @@ import { fault, HOUR, MINUTE, many, scenarioFrom } from "./stories.ts";
 
 const SEEDS = [
   ...Array.from({ length: 30 }, (_, nth) => nth + 1),
+  349, // The only good machine is lost in the last round.
+  391, // A backup is restored while a machine is broken.
   358, // An idle machine leaves a task to one that has its key.
   550, // In the last round, one machine's lost connection must not keep the task from the others.
   541, // A new lease goes ahead of one that has itself overtaken others.
