@@ -190,6 +190,11 @@ describe.concurrent("a result is kept until the cluster has it, or its task cann
     const task_id = await shop.submit(shop.name);
     const pool = await shop.pool({ [shop.name]: script(PROVE_SLOWLY) });
     await begins(pool, task_id);
+    // Only a heartbeat tells the pool which cluster it works for. Without that, it takes an unknown lease for the sign of a restore.
+    await until(
+      "a heartbeat has listed the lease",
+      async () => (await shop.client.tasks.get(task_id)).status === "in_progress",
+    );
     await shop.client.tasks.cancel(task_id);
     await shop.client.tasks.delete(task_id);
     await logs(pool, "told to stop");
