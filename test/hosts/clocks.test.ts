@@ -112,7 +112,8 @@ describe.runIf(hasCompiler)("hosts whose clocks jump", () => {
   test("a new leader is elected after all three clocks went back, and the cluster says that its log is ahead", async () => {
     const leader = await leaderElsewhere();
     await write();
-    for (const name of REPLICAS) host(name).setClock(-600);
+    // One clock was ten minutes back a moment ago. Its launcher polls, and would miss a step forward and back to the same offset.
+    for (const name of REPLICAS) host(name).setClock(-1_200);
     await host(leader).kill();
     await writesResume();
     await warns("the log's time is");
