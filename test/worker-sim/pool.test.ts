@@ -387,31 +387,43 @@ describe("after a failure", () => {
 });
 
 describe("draining", () => {
-  async function busy(
-    more: { drain_ms?: number } = {},
-  ): Promise<{ started: Running; task_ids: readonly string[] }> {
+  /** A pool with two tasks. Its proof of the first does not end until the test calls `finish`, or the pool stops it. */
+  async function busy(drain_ms: number) {
     const task_ids = [await submitShort(), await submitShort()];
-    const started = startPool(more);
+    const [begun, allowed] = [deferred<void>(), deferred<void>()];
+    const held: Prover = {
+      ...prover,
+      async prove(job, options) {
+        options?.signal?.addEventListener("abort", () => allowed.resolve());
+        begun.resolve();
+        await allowed.promise;
+        options?.signal?.throwIfAborted();
+        return prover.prove(job, options);
+      },
+    };
+    const started = startPool({ prover: held, drain_ms });
+    await begun.promise;
     for (const task_id of task_ids) await logged(started, "assigned", task_id);
-    return { started, task_ids };
+    return { started, task_ids, finish: () => allowed.resolve() };
   }
 
   test("finishes the running proof, returns the waiting lease and removes the worker", async () => {
-    const { started, task_ids } = await busy({ drain_ms: 30_000 });
+    const { started, task_ids, finish } = await busy(30_000);
     started.pool.drain();
+    // By the pool itself, at once, and not only by its removal.
+    await logged(started, "released", task_ids[1] ?? "");
+    finish();
     await started.ended;
     const [proved, waiting] = await Promise.all(task_ids.map((task_id) => taskOf(cluster, task_id)));
     expect(proved).toMatchObject({ status: "completed", attempts_spent: 0 });
     expect(waiting).toMatchObject({ status: "pending", attempts_spent: 0, losses: 0 });
-    // By the pool itself, at once, and not only by its removal.
-    await logged(started, "released", waiting?.task_id ?? "");
     expect((await new TestProver(cluster, started.worker_id).view()).status).toBe(404);
     startPool();
     await completed(task_ids[1] ?? "");
   });
 
   test("returns all leases without spending an attempt if there is no time to finish", async () => {
-    const { started, task_ids } = await busy({ drain_ms: 0 });
+    const { started, task_ids } = await busy(0);
     started.pool.drain();
     await started.ended;
     for (const task_id of task_ids) {
