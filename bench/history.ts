@@ -1,6 +1,6 @@
 /**
  * The bytes that one replica writes for a task, as its history of ended tasks grows. They are those that the kernel counts for
- * the process (`write_bytes`), over 6,000 tasks with empty proofs at each size.
+ * the process (`write_bytes`), in five rounds of 2,000 tasks with empty proofs around each size.
  *
  *     npx node bench/history.ts [--tasks 12000,120000]
  */
@@ -8,10 +8,12 @@ import { readFileSync } from "node:fs";
 import { parseArgs } from "node:util";
 import { httpTo } from "../test/support/generator.ts";
 import { startTroika } from "../test/support/troika.ts";
+import { lineOf } from "./figure.ts";
 import { vkHash } from "./sections/task-lifecycle.ts";
 import { live } from "./workloads.ts";
 
-const MEASURED_TASKS = 6_000;
+const ROUNDS = 5;
+const ROUND_TASKS = 2_000;
 
 const { values: flags } = parseArgs({ options: { tasks: { type: "string", default: "12000,120000" } } });
 
@@ -29,12 +31,19 @@ try {
   const written = (): number =>
     Number(/^write_bytes: (\d+)/m.exec(readFileSync(`/proc/${cluster.pid}/io`, "utf8"))?.[1]);
   let ended = 0;
+  async function endTasks(total: number): Promise<void> {
+    while (ended < total) ended += (await live(http, options)).lives;
+  }
   for (const size of flags.tasks.split(",").map(Number)) {
-    while (ended < size - MEASURED_TASKS) ended += (await live(http, options)).lives;
-    const [bytes, tasks] = [written(), ended];
-    while (ended < size) ended += (await live(http, options)).lives;
+    await endTasks(size - (ROUNDS * ROUND_TASKS) / 2);
+    const samples: number[] = [];
+    while (samples.length < ROUNDS) {
+      const [bytes, tasks] = [written(), ended];
+      await endTasks(tasks + ROUND_TASKS);
+      samples.push((written() - bytes) / (ended - tasks) / 1_000);
+    }
     console.log(
-      `${size} ended tasks: ${((written() - bytes) / (ended - tasks) / 1_000).toFixed(1)} kB a task`,
+      lineOf({ name: `written for a task, after ${size} tasks`, unit: "kB", better: "lower", samples }),
     );
   }
 } finally {
