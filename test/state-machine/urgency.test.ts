@@ -254,3 +254,25 @@ test.each([
     expect(fleet.pull("w", 1, { merkle: 60_000 })).toEqual(takes);
   },
 );
+
+// A replica that has restarted lists the prefetched tasks in another order than that of the heartbeats.
+test.each([
+  ["u", "v"],
+  ["v", "u"],
+])("the first of two tasks that pass an overdue one is moved, if %s reports before %s", (...reporting) => {
+  const fleet = new Fleet();
+  fleet.measure("merkle", 10_000);
+  fleet.busy("slow", "long", "stuck");
+  fleet.add("of-u of-v", { priority: 5, delay_ms: 600_000 });
+  for (const id of ["u", "v"]) {
+    fleet.join(id);
+    fleet.add(`long-${id}`);
+    fleet.beat(id, { [fleet.pull(id, 1)[0] ?? ""]: "proving" });
+  }
+  fleet.pass(600_000);
+  for (const id of ["u", "v"]) fleet.pull(id, 1);
+  for (const id of reporting) fleet.beat(id, { [`of-${id}.1`]: "waiting" });
+  fleet.add("queued", { priority: 5 });
+  fleet.register("free");
+  expect(fleet.pull("free", 1)).toEqual(["of-u.2"]);
+});

@@ -85,11 +85,13 @@ export function betterPrefetched(
   }
   if (best === undefined) return undefined;
   // A task that has waited too long wins the slot for its circuit, but does not pass a more urgent one.
+  // The order of the set differs between replicas, so the first by rank is chosen.
+  let first = best;
   for (const task_id of state.tasks.prefetched.get(best.circuit) ?? []) {
     const task = state.requireTask(task_id);
-    if (passes(task, best) && mayMove(task)) best = task;
+    if (passes(task, best) && ranksBefore(task, first) && mayMove(task)) first = task;
   }
-  return best;
+  return first;
 }
 
 /**
