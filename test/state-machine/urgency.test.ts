@@ -1,5 +1,5 @@
 /** A prefetch is a hint: which task a free slot gets, and which key a worker loads. The heartbeats go through the leader's code. */
-import { expect, test } from "vitest";
+import { expect, test, vi } from "vitest";
 import { WorkerLiveness } from "../../src/replica/leader/worker-liveness.ts";
 import type { ChangeCosts, LeasePhase } from "../../src/state-machine/index.ts";
 import { Machine } from "./machine.ts";
@@ -275,4 +275,17 @@ test.each([
   fleet.add("queued", { priority: 5 });
   fleet.register("free");
   expect(fleet.pull("free", 1)).toEqual(["of-u.2"]);
+});
+
+test("a pull that leaves all prefetched tasks to loaded workers reads each task only a few times", () => {
+  const fleet = new Fleet();
+  const workers = 60;
+  fleet.measure("merkle", 2_000);
+  for (let nth = 0; nth < workers; nth++) fleet.busy(`w${nth}`, `a${nth}`, `b${nth}`, { priority: 50 });
+  fleet.join("idle");
+  const reads = vi.spyOn(fleet.records, "get");
+  expect(fleet.pull("idle", 2, { merkle: 3_000 })).toEqual([]);
+  fleet.add("other", { circuit: "range" });
+  expect(fleet.pull("idle", 2, { merkle: 3_000 })).toEqual(["other.1"]);
+  expect(reads.mock.calls.length).toBeLessThan(20 * workers);
 });

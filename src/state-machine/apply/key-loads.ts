@@ -50,3 +50,14 @@ export function leavesToLoaded(
   const slot_ms = free_in.sort((a, b) => a - b)[before % slots];
   return slot_ms !== undefined && slot_ms + Math.floor(before / slots) * usual_ms < own_ms;
 }
+
+/** {@link leavesToLoaded} for a free slot and many tasks. Each answer reads the whole fleet, so tasks that are alike share one. */
+export function leavingCheck(state: State, asking: Asking): (task: TaskRecord) => boolean {
+  const answers = new Map<string, boolean>();
+  return (task) => {
+    const key = `${task.failing === undefined} ${task.circuit} ${needsOf(task)}`;
+    const leaves = answers.get(key) ?? leavesToLoaded(state, asking, task, false);
+    answers.set(key, leaves);
+    return leaves;
+  };
+}

@@ -9,7 +9,7 @@ import { PRIORITY_STEP_MS } from "../scheduling/task-queue.ts";
 import type { State } from "../state/state.ts";
 import { currentAttempt, endAttempt, isPrefetched } from "../state/task-lifecycle.ts";
 import { isWorking } from "../state/worker-capacity.ts";
-import { type Asking, leavesToLoaded } from "./key-loads.ts";
+import { type Asking, leavingCheck } from "./key-loads.ts";
 
 /** Keeps a task from moving forever between workers that ask for it and then let it wait. */
 const LEASES_PER_WORKER_MAX = 8;
@@ -42,19 +42,22 @@ export function ranksBefore(a: TaskRecord, b: TaskRecord): boolean {
   return (rank(a) - rank(b) || a.sequence - b.sequence) < 0;
 }
 
-/** Whether a free slot may take a task that another worker has prefetched. */
-export function mayRecall(
+/** Returns a check whether a free slot may take a task that another worker has prefetched. It holds until the state changes. */
+export function recallCheck(
   state: State,
   asking: Asking,
-  task: TaskRecord,
   leases_max = LEASES_PER_WORKER_MAX,
-): boolean {
+): (task: TaskRecord) => boolean {
   const { worker } = asking;
   const isOwn = (one: { readonly worker_id: string }): boolean => one.worker_id === worker.worker_id;
-  if (task.worker_id === worker.worker_id || (task.failing ?? task.avoids)?.workers.some(isOwn)) return false;
-  if (task.avoids?.awaits === "trusted" && worker.failures !== undefined) return false;
-  if (task.attempts.filter(isOwn).length >= leases_max || !meets(worker, needsOf(task))) return false;
-  return isWorking(worker) && !leavesToLoaded(state, asking, task, false);
+  const isLeft = leavingCheck(state, asking);
+  return (task) => {
+    if (task.worker_id === worker.worker_id || (task.failing ?? task.avoids)?.workers.some(isOwn))
+      return false;
+    if (task.avoids?.awaits === "trusted" && worker.failures !== undefined) return false;
+    if (task.attempts.filter(isOwn).length >= leases_max || !meets(worker, needsOf(task))) return false;
+    return isWorking(worker) && !isLeft(task);
+  };
 }
 
 /**
@@ -69,12 +72,12 @@ export function recallable(state: State, asking: Asking, max: number): TaskRecor
   const leases_max = max > (worker.prefetch ?? 0) ? LEASES_PER_WORKER_MAX : 1;
   const before: typeof ranksBefore =
     state.rules >= RULE.prefetchIsHint ? ranksBefore : (a, b) => a.sequence < b.sequence;
+  const mayRecall = recallCheck(state, asking, leases_max);
   let first: TaskRecord | undefined;
   for (const circuit of worker.circuits) {
     for (const task_id of prefetched.get(circuit) ?? []) {
       const task = state.requireTask(task_id);
-      if ((first === undefined || before(task, first)) && mayRecall(state, asking, task, leases_max))
-        first = task;
+      if ((first === undefined || before(task, first)) && mayRecall(task)) first = task;
     }
   }
   return first;

@@ -13,7 +13,7 @@ import { currentAttempt, isPrefetched } from "../state/task-lifecycle.ts";
 import type { LeaseView } from "../views.ts";
 import { type Candidate, Candidates } from "./candidates.ts";
 import { type Asking, leavesToLoaded } from "./key-loads.ts";
-import { giveBack, mayRecall, ranksBefore } from "./prefetching.ts";
+import { giveBack, ranksBefore, recallCheck } from "./prefetching.ts";
 
 const MOVES_MAX = 2;
 /** A prefetched task has waited too long after so many of its circuit's usual proofs. */
@@ -63,11 +63,12 @@ export function betterPrefetched(
 ): TaskRecord | undefined {
   const { worker, change_ms, now } = asking;
   if (state.rules < RULE.prefetchIsHint) return undefined;
+  const mayRecall = recallCheck(state, asking);
   const mayMove = (task: TaskRecord): boolean =>
     !isDoubted(task) &&
     moves(task) < MOVES_MAX &&
     !taken.some(({ task_id }) => task_id === task.task_id) &&
-    mayRecall(state, asking, task);
+    mayRecall(task);
   let best: TaskRecord | undefined;
   for (const circuit of worker.circuits) {
     // While a circuit has a backlog of some priority, fair sharing decides when another circuit yields to it.
