@@ -46,3 +46,35 @@ test("a refusal for another statement is told from that of an invalid proof", ()
   expect(missesStatement("public input 0 is not the task's")).toBe(true);
   expect(missesStatement("pairing check failed")).toBe(false);
 });
+
+const MINUTE = 60_000;
+const WAIT_MS = 10 * MINUTE;
+
+/** The worker takes a task and fails it, and its backoff passes. Returns whether it got one. */
+function fails(machine: Machine, worker_id: string, cause: "machine" | "transient" = "machine"): boolean {
+  const [lease_id] = machine.grant(worker_id, 1);
+  if (lease_id !== undefined) machine.apply({ ...EXIT, lease_id, worker_id, cause, fault_wait_ms: WAIT_MS });
+  machine.pass(MINUTE);
+  return lease_id !== undefined;
+}
+
+/** The task `t` is in its last round. The worker `w` has failed it there, and leaves it to `good`. */
+function inLastRound(): Machine {
+  const machine = new Machine();
+  for (const worker_id of ["w", "good"]) machine.register(worker_id);
+  machine.submit({ task_id: "t" });
+  while (fails(machine, "w"));
+  expect(machine.task("t").failing?.overdue_at).toBeDefined();
+  return machine;
+}
+
+test("the last round still awaits a worker that has lost a connection in it", () => {
+  const machine = inLastRound();
+  expect(fails(machine, "good", "transient")).toBe(true);
+  expect(fails(machine, "w")).toBe(false);
+  machine.register("newcomer");
+  expect(fails(machine, "newcomer")).toBe(true);
+  expect(machine.task("t").status).toBe("pending");
+  expect(fails(machine, "good")).toBe(true);
+  expect(machine.task("t").error).toMatch(/^no-capable-worker/);
+});

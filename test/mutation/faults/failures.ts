@@ -1,4 +1,4 @@
-/** Faults in the failure rules. The fleet simulator alone finds all but `restart-ends-streak`. */
+/** Faults in the failure rules. The fleet simulator alone finds those whose killer is an incident. */
 import { type Mutation, test } from "../mutation.ts";
 
 const incident = (name: string) => test("test/fleet-simulation/incidents.test.ts", name);
@@ -206,6 +206,17 @@ export const failures: readonly Mutation[] = [
     before: 'if (cause === "transient" && timed',
     after: 'if (cause === "transient" && !timed && timed',
     killer: incident("the good machine is busy for two days beside a broken one, and then loses connections"),
+  },
+  {
+    id: "hiccup-counts-in-round",
+    fault: "a task ends on another machine after one lost connection on the only good one",
+    file: "src/state-machine/apply/failures.ts",
+    before: "failing.workers.filter((one) => !one.awaited)",
+    after: "failing.workers",
+    killer: test(
+      "test/state-machine/failures.test.ts",
+      "the last round still awaits a worker that has lost a connection in it",
+    ),
   },
   {
     id: "no-late-results",
