@@ -78,3 +78,18 @@ test("the last round still awaits a worker that has lost a connection in it", ()
   expect(fails(machine, "good")).toBe(true);
   expect(machine.task("t").error).toMatch(/^no-capable-worker/);
 });
+
+test.each([0, 30])("a loss postpones a last round in which %i newcomers have failed", (newcomers) => {
+  const machine = inLastRound();
+  for (let nth = 0; nth < newcomers; nth++) {
+    machine.register(`spot-${nth}`);
+    fails(machine, `spot-${nth}`);
+    machine.apply({ type: "remove-worker", worker_id: `spot-${nth}` });
+  }
+  machine.grant("good", 1);
+  machine.apply({ type: "set-worker-state", worker_id: "good", boot_id: "boot-1", state: "dead" });
+  const lost_at = machine.time;
+  while (fails(machine, "w"));
+  expect(machine.task("t").error).toMatch(/^no-capable-worker/);
+  expect(machine.task("t").completed_at).toBeGreaterThanOrEqual(lost_at + 0.4 * WAIT_MS);
+});

@@ -140,7 +140,11 @@ export function afterFailure(
 
 /** Adds the gap since the last free failure. When the sum reaches the wait, the last round begins, in which all workers try again. */
 function withFailingTime(failing: Failing, now: Instant, wait_ms: number): Failing {
-  if (failing.failed_at === undefined) return { ...failing, failed_at: now };
+  if (failing.failed_at === undefined) {
+    // A task has failing time here only if a loss has postponed its round. Half of the wait then remains.
+    const kept = failing.failing_ms && { failing_ms: Math.min(failing.failing_ms, Math.floor(wait_ms / 2)) };
+    return { ...failing, failed_at: now, ...kept };
+  }
   // A backoff counts in full, or a short wait would take ten of them.
   const gap_max_ms = Math.max(BACKOFF_MAX_MS, Math.floor(wait_ms / GAPS_PER_WAIT));
   const failing_ms = (failing.failing_ms ?? 0) + Math.min(now - failing.failed_at, gap_max_ms);
@@ -149,9 +153,9 @@ function withFailingTime(failing: Failing, now: Instant, wait_ms: number): Faili
 }
 
 /** The lost worker may have been the only good one, and its replacement joins too late for this round. So the task waits for another one. */
-function withoutRound({ overdue_at, forgot: _, ...failing }: Failing): Failing {
-  if (overdue_at === undefined) return failing;
-  return { ...failing, failing_ms: Math.floor((failing.failing_ms ?? 0) / 2) };
+function withoutRound(failing: Failing): Failing {
+  const { overdue_at, forgot: _f, failed_at: _a, ...postponed } = failing;
+  return overdue_at === undefined ? failing : postponed;
 }
 
 function hasWaitedTwice({ failing_ms = 0 }: Failing, wait_ms: number): boolean {
