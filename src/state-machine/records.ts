@@ -98,7 +98,7 @@ export interface Failing {
   /** The last failure that spent no attempt, and the sum of the gaps between such failures. */
   readonly failed_at?: Instant;
   readonly failing_ms?: number;
-  /** When the last round began. */
+  /** When the last round began, rounded up if memory was short. The round awaits the workers that had joined by then. */
   readonly overdue_at?: Instant;
   /** The task has had to forget workers in its last round. */
   readonly forgot?: true;

@@ -1,6 +1,7 @@
 /** Parts of the failure rules that the incidents of the fleet simulator do not reach. */
 import { expect, test } from "vitest";
 import { missesStatement } from "../../src/proofs/expected.ts";
+import { AVOIDANCE_BYTES_MAX } from "../../src/state-machine/apply/failures.ts";
 import type { CommandBody } from "../../src/state-machine/index.ts";
 import { Machine } from "./machine.ts";
 
@@ -92,4 +93,19 @@ test.each([0, 30])("a loss postpones a last round in which %i newcomers have fai
   while (fails(machine, "w"));
   expect(machine.task("t").error).toMatch(/^no-capable-worker/);
   expect(machine.task("t").completed_at).toBeGreaterThanOrEqual(lost_at + 0.4 * WAIT_MS);
+});
+
+test("a backlog in its last round takes bounded memory, and still ends", () => {
+  const machine = new Machine();
+  const tasks = 100;
+  // An id this long lets few tasks stand for many.
+  const broken = "w".repeat(30_000);
+  for (const worker_id of [broken, "busy"]) machine.register(worker_id);
+  for (let nth = 0; nth < tasks; nth++) machine.submit({ task_id: `t${nth}` });
+  while (fails(machine, broken));
+  expect(machine.coordinator.counts.tasks.pending).toBe(tasks);
+  // Each task still has its own copy of a key that names the worker twice.
+  expect(machine.coordinator.queueBytes).toBeLessThan(AVOIDANCE_BYTES_MAX + tasks * 2 * broken.length);
+  while (fails(machine, "busy") || fails(machine, broken));
+  expect(machine.coordinator.counts.tasks.failed).toBe(tasks);
 });

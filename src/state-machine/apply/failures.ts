@@ -19,7 +19,8 @@ import { BACKOFF_MAX_MS, backoff, spends, taskEnd } from "../state/task-lifecycl
 import type { LeaseView } from "../views.ts";
 import { clearFailures, countFailure } from "./worker-pauses.ts";
 
-export const FAULT_WAIT_MS_DEFAULT = 24 * 3_600_000;
+const HOUR_MS = 3_600_000;
+export const FAULT_WAIT_MS_DEFAULT = 24 * HOUR_MS;
 /** A failure is excused if so many other tasks have failed since the last proof. */
 const IN_A_ROW = 2;
 /** A task that has spent so many attempts says nothing about a machine. Such tasks gather at the end of a queue. */
@@ -118,7 +119,7 @@ export function afterFailure(
     cause === undefined || before.workers.some((one) => one.worker_id === worker_id && one.spent);
   const repeat_at = now + Math.min(BACKOFF_MAX_MS, backoff(task.task_id, failures));
   const { fault_wait_ms = FAULT_WAIT_MS_DEFAULT } = fault;
-  const timed = cause ? withFailingTime(counted, now, fault_wait_ms) : counted;
+  const timed = cause ? withFailingTime(state, counted, fault_wait_ms) : counted;
   // The only good machine may have been busy during the whole wait. One lost connection there must not complete the round.
   if (cause === "transient" && timed.overdue_at !== undefined && !hasWaitedTwice(timed, fault_wait_ms)) {
     const own = timed.workers.find((one) => one.worker_id === worker_id) ?? { worker_id, awaited: true };
@@ -139,7 +140,8 @@ export function afterFailure(
 }
 
 /** Adds the gap since the last free failure. When the sum reaches the wait, the last round begins, in which all workers try again. */
-function withFailingTime(failing: Failing, now: Instant, wait_ms: number): Failing {
+function withFailingTime(state: State, failing: Failing, wait_ms: number): Failing {
+  const { now } = state;
   if (failing.failed_at === undefined) {
     // A task has failing time here only if a loss has postponed its round. Half of the wait then remains.
     const kept = failing.failing_ms && { failing_ms: Math.min(failing.failing_ms, Math.floor(wait_ms / 2)) };
@@ -149,7 +151,14 @@ function withFailingTime(failing: Failing, now: Instant, wait_ms: number): Faili
   const gap_max_ms = Math.max(BACKOFF_MAX_MS, Math.floor(wait_ms / GAPS_PER_WAIT));
   const failing_ms = (failing.failing_ms ?? 0) + Math.min(now - failing.failed_at, gap_max_ms);
   const begins = failing_ms >= wait_ms && failing.overdue_at === undefined;
-  return { ...failing, failed_at: now, failing_ms, ...(begins && { overdue_at: now, workers: [] }) };
+  const overdue_at = roundStart(state, wait_ms);
+  return { ...failing, failed_at: now, failing_ms, ...(begins && { overdue_at, workers: [] }) };
+}
+
+/** The time is part of the task's key. When keys take too much memory, it is rounded up so that tasks share it, and await more workers. */
+function roundStart({ now, tasks }: State, wait_ms: number): Instant {
+  const step_ms = tasks.queue.retry_bytes < AVOIDANCE_BYTES_MAX ? 1 : Math.max(HOUR_MS, wait_ms);
+  return Math.ceil(now / step_ms) * step_ms;
 }
 
 /** The lost worker may have been the only good one, and its replacement joins too late for this round. So the task waits for another one. */

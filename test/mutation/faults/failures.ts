@@ -171,8 +171,8 @@ export const failures: readonly Mutation[] = [
     id: "round-remembers",
     fault: "a task ends although its repaired machine has not tried it again",
     file: "src/state-machine/apply/failures.ts",
-    before: "{ overdue_at: now, workers: [] }",
-    after: "{ overdue_at: now }",
+    before: "{ overdue_at, workers: [] }",
+    after: "{ overdue_at }",
     killer: incident("the large machine was broken at first, and is busy since"),
   },
   {
