@@ -3,6 +3,7 @@ import { expect, test } from "vitest";
 import { missesStatement } from "../../src/proofs/expected.ts";
 import { AVOIDANCE_BYTES_MAX } from "../../src/state-machine/apply/failures.ts";
 import type { CommandBody } from "../../src/state-machine/index.ts";
+import { Graphs } from "./graphs.ts";
 import { Machine } from "./machine.ts";
 
 const LEASE = { lease_id: "t.1", worker_id: "w" } as const;
@@ -108,4 +109,19 @@ test("a backlog in its last round takes bounded memory, and still ends", () => {
   expect(machine.coordinator.queueBytes).toBeLessThan(AVOIDANCE_BYTES_MAX + tasks * 2 * broken.length);
   while (fails(machine, "busy") || fails(machine, broken));
   expect(machine.coordinator.counts.tasks.failed).toBe(tasks);
+});
+
+test("a machine that is still broken spends no attempt while a backup is being restored", () => {
+  const machine = Graphs.begun();
+  for (const task_id of ["a", "b", "c", "d"]) machine.add(task_id, [], { max_attempts: 2 });
+  for (const lease_id of machine.grant("w", 4)) machine.fail(lease_id, "w");
+  const copy = new Graphs();
+  copy.time = machine.time + MINUTE;
+  copy.join("new", []);
+  for (const line of machine.exported()) {
+    copy.apply(line);
+    for (const lease_id of copy.grant("new", 1)) copy.fail(lease_id, "new");
+  }
+  expect(copy.task("a").attempts).toHaveLength(2);
+  expect(copy.statuses("a", "b", "c", "d")).toEqual(["pending", "pending", "pending", "pending"]);
 });

@@ -128,9 +128,9 @@ function linesOf(
         })),
     }),
     operation: operationsKept(),
+    streak: state.streaks.map(([circuit, tasks]) => ({ v: 1, circuit, tasks })),
     task: wholeTasks(),
     reopening: state.graphs.reopening().map((task_id) => ({ v: 1, task_id })),
-    streak: state.streaks.map(([circuit, tasks]) => ({ v: 1, circuit, tasks })),
     worker: workers,
   };
 
