@@ -13,6 +13,7 @@ import {
 } from "../../src/state-machine/index.ts";
 import { createMemoryRecords } from "../support/memory-records.ts";
 import type { Agenda } from "./agenda.ts";
+import { Follower } from "./follower.ts";
 
 export class Cluster {
   /** Rises when the cluster is founded anew. */
@@ -24,11 +25,13 @@ export class Cluster {
   records = createMemoryRecords();
   state: StateMachine = createStateMachine({ records: this.records });
   #liveness: WorkerLiveness;
+  #follower: Follower | undefined;
   #index = 0;
   readonly #agenda: Agenda;
   readonly #lease_ms: number;
 
-  constructor(agenda: Agenda, lease_ms: number, rules: number) {
+  constructor(agenda: Agenda, lease_ms: number, rules: number, followed: boolean) {
+    this.#follower = followed ? new Follower() : undefined;
     this.#agenda = agenda;
     this.#lease_ms = lease_ms;
     this.rules = rules;
@@ -47,7 +50,10 @@ export class Cluster {
   apply(body: CommandBody): Outcome {
     const index = ++this.#index;
     const command = { v: this.rules, id: String(index), ...body } as Command;
-    return this.state.apply(command, { index, term: 1, time: this.#agenda.now }).outcome;
+    const place = { index, term: 1, time: this.#agenda.now };
+    const { outcome } = this.state.apply(command, place);
+    this.#follower?.apply(command, place, outcome);
+    return outcome;
   }
 
   /** A lease id must not be granted again after a restore. */
@@ -105,6 +111,7 @@ export class Cluster {
 
   foundAnew(): void {
     this.founding++;
+    this.#follower &&= new Follower();
     this.records = createMemoryRecords();
     this.#open(0);
   }

@@ -34,7 +34,7 @@ for (let seed = first; seed <= last; seed++) {
   const { machines, tasks, incidents } = scenario;
   const name = `seed ${seed} (${machines.length} machines, ${tasks.length} tasks, ${incidents.length} incidents)`;
   try {
-    const { violations, ends, commands } = simulate(scenario, rules);
+    const { violations, ends, commands } = simulate(scenario, rules, true);
     for (const [end, count] of Object.entries(ends)) totals.set(end, (totals.get(end) ?? 0) + count);
     entries += commands;
     for (const { invariant, text } of violations.slice(0, SHOWN_MAX))

@@ -1,5 +1,6 @@
 /** A few dozen seeds of the fleet simulator. `npm run simulate:fleet` runs more. */
 import { expect, test } from "vitest";
+import { RULES_VERSION } from "../../src/state-machine/index.ts";
 import { scenarioOf } from "./scenario.ts";
 import { simulate } from "./simulation.ts";
 import { fault, HOUR, MINUTE, many, scenarioFrom } from "./stories.ts";
@@ -16,7 +17,7 @@ const SEEDS = [
 ];
 
 test.each(SEEDS)("the fleet of seed %s keeps the invariants", (seed) => {
-  expect(simulate(scenarioOf(seed)).violations).toEqual([]);
+  expect(simulate(scenarioOf(seed), RULES_VERSION, true).violations).toEqual([]);
 });
 
 test("by rules 9, the simulator finds that urgent tasks wait behind prefetched ones", () => {

@@ -22,7 +22,8 @@ export interface Result {
 const HEARTBEATS_PER_LEASE = 3;
 const RELEASED_RULES = 9;
 
-export function simulate(scenario: Scenario, rules = RULES_VERSION): Result {
+/** @param followed whether a second replica checks each outcome, which takes several times as long */
+export function simulate(scenario: Scenario, rules = RULES_VERSION, followed = false): Result {
   const {
     lease_ms,
     circuits,
@@ -33,7 +34,7 @@ export function simulate(scenario: Scenario, rules = RULES_VERSION): Result {
   } = scenario;
   const agenda = new Agenda();
   const upgrades = incidents.some(({ type }) => type === "upgrade");
-  const cluster = new Cluster(agenda, lease_ms, upgrades ? RELEASED_RULES : rules);
+  const cluster = new Cluster(agenda, lease_ms, upgrades ? RELEASED_RULES : rules, followed);
   const checks = new Checks(scenario, agenda, cluster);
   const plans = new Map<string, TaskPlan>();
   const graphs = new GraphChecks(cluster, checks.violations);

@@ -1,0 +1,27 @@
+/** A second replica that applies the leader's log, and often restarts. What it then rebuilds in another order must change no outcome. */
+import { isDeepStrictEqual } from "node:util";
+import {
+  type Command,
+  createStateMachine,
+  type EntryPlace,
+  type Outcome,
+} from "../../src/state-machine/index.ts";
+import { createMemoryRecords } from "../support/memory-records.ts";
+
+const RESTART_EVERY = 23;
+
+export class Follower {
+  readonly #records = createMemoryRecords();
+  #state = createStateMachine({ records: this.#records });
+
+  /** @throws if the outcome is not the leader's */
+  apply(command: Command, place: EntryPlace, of_leader: Outcome): void {
+    if (place.index % RESTART_EVERY === 0) {
+      this.#state.takeChanges();
+      this.#state = createStateMachine({ records: this.#records });
+    }
+    const { outcome } = this.#state.apply(command, place);
+    if (!isDeepStrictEqual(outcome, of_leader))
+      throw new Error(`the replicas diverge: ${JSON.stringify({ command, of_leader, outcome })}`);
+  }
+}
