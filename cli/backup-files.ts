@@ -6,6 +6,7 @@ import { join } from "node:path";
 import { Problem } from "../process/problem.ts";
 import { type Client, ClientError } from "../src/client/index.ts";
 import { type FileRecord, partLength } from "../src/state-machine/file-records.ts";
+import { reportingTo, withProgress } from "./progress.ts";
 
 const FILE_ID = /^[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}$/;
 
@@ -39,7 +40,9 @@ async function firstGap(folder: string, file: FileRecord): Promise<number | unde
 
 async function isServed({ files }: Client, file_id: string, offset: number): Promise<boolean> {
   try {
-    for await (const _ of files.read(file_id, { offset })) break;
+    await withProgress(`file ${file_id}`, async (report) => {
+      for await (const _ of files.read(file_id, { offset, ...reportingTo(report) })) break;
+    });
     return true;
   } catch (error) {
     if (error instanceof ClientError && ["file-not-found", "file-lost"].includes(error.code)) return false;
@@ -62,7 +65,7 @@ export async function goneFiles(
     if (gap === undefined) continue;
     if (await isServed(client, file.file_id, gap))
       throw new Problem(
-        `The last backup stays, because file ${file.file_id} was not copied. --files-from must name the folder files in the cluster's bucket, and ${folder} must have room.`,
+        `The new backup is not saved, because file ${file.file_id} was not copied. --files-from must name the folder files in the cluster's bucket, and ${folder} must have room.`,
       );
     gone.push(file.file_id);
   }

@@ -1,4 +1,5 @@
 /** Shows on standard error that long work goes on: in one changing line on a terminal, else in a line now and then. */
+import type { TransferOptions } from "../src/client/files.ts";
 import { printable } from "../src/telemetry/printable.ts";
 
 const TERMINAL_MS = 200;
@@ -14,6 +15,16 @@ export function fileSize(bytes: number): string {
   if (bytes < 1e3) return `${bytes} B`;
   if (bytes < 1e6) return `${(bytes / 1e3).toFixed(1)} kB`;
   return bytes < 1e9 ? megabytes(bytes) : `${(bytes / 1e9).toFixed(1)} GB`;
+}
+
+/** Options that put the state of a transfer into a progress line. */
+export function reportingTo(
+  report: (state: string) => void,
+): Pick<TransferOptions, "onProgress" | "onTrouble"> {
+  return {
+    onProgress: ({ phase, done, total }) => report(`${phase}, ${megabytes(done)} of ${megabytes(total)}`),
+    onTrouble: (reason) => report(`waiting, because ${reason}`),
+  };
 }
 
 /** There is only one progress line, so work inside other work shows nothing. */

@@ -6,7 +6,7 @@ import { Problem } from "../process/problem.ts";
 import { type Client, ClientError, type StoredFile, type UploadOptions } from "../src/client/index.ts";
 import { FILE_NAME } from "../src/proofs/systems/fields.ts";
 import { orProblem } from "./commands/target.ts";
-import { megabytes, withProgress } from "./progress.ts";
+import { reportingTo, withProgress } from "./progress.ts";
 import { noteUpload } from "./uploads.ts";
 
 export type NamedPaths = Readonly<Record<string, string>>;
@@ -35,12 +35,7 @@ export async function transfer(
   work: (options: UploadOptions) => Promise<StoredFile>,
 ): Promise<StoredFile> {
   try {
-    const file = await withProgress(path, (report) =>
-      work({
-        keep_ms: 0,
-        onProgress: ({ phase, done, total }) => report(`${phase}, ${megabytes(done)} of ${megabytes(total)}`),
-      }),
-    );
+    const file = await withProgress(path, (report) => work({ keep_ms: 0, ...reportingTo(report) }));
     noteUpload(file.file_id);
     return file;
   } catch (error) {

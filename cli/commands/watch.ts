@@ -6,7 +6,8 @@ import { Problem } from "../../process/problem.ts";
 import { endedStatuses } from "../../src/api/constants.ts";
 import { headline } from "../../src/api/headline.ts";
 import type { TaskAnswer } from "../../src/api/tasks.ts";
-import { RETRY_FOR_MS } from "../../src/client/channel.ts";
+import { pause, RETRY_FOR_MS } from "../../src/client/channel.ts";
+import { ClientError, isUntrusted } from "../../src/client/errors.ts";
 import type { Client, StoredFile } from "../../src/client/index.ts";
 import { stateRootOf } from "../directories.ts";
 import { type TargetFlags, withTarget, withTimeout } from "../flags.ts";
@@ -14,7 +15,7 @@ import { fileSize } from "../progress.ts";
 import { commandFor, type ResultFlags, saveOrExplain } from "../submit/result.ts";
 import { withIdentity } from "../submit/sealing.ts";
 import { linesOf, print, printJson, short } from "./output.ts";
-import { clientFor, orProblem, type Target } from "./target.ts";
+import { clientFor, explained, orProblem, type Target } from "./target.ts";
 import { errorWithCause } from "./task-error.ts";
 import { TASK_ARGUMENT, wholeId } from "./task-id.ts";
 
@@ -65,7 +66,12 @@ function describe(task: TaskAnswer): string {
     case "assigned":
     case "in_progress": {
       const done = task.progress === undefined ? "" : `, ${Math.round(100 * task.progress)} % done`;
-      return `${task.worker_id ?? "a worker"}, attempt ${task.attempt ?? 1} of ${task.max_attempts}${done}`;
+      const { attempt = 1, attempts_spent, max_attempts } = task;
+      const limit =
+        attempt > attempts_spent + 1
+          ? `, with ${attempts_spent} of ${max_attempts} spent`
+          : ` of ${max_attempts}`;
+      return `${task.worker_id ?? "a worker"}, attempt ${attempt}${limit}${done}`;
     }
     case "completed":
       return `by ${task.worker_id ?? "a worker"}, ${task.verified === false ? "not verified" : "proof verified"}`;
@@ -83,26 +89,41 @@ export async function follow(client: Client, options: WatchOptions): Promise<voi
   const deadline = began + timeout_ms;
   let look_for_worker_at = Math.min(began + WORKER_MISSING_MS, deadline);
   let seen = "";
-  for (;;) {
-    const task = await orProblem(
-      `Task ${task_id} cannot be watched`,
-      client.tasks.get(task_id, { wait: POLL_S }),
+  function show(word: string, text: string, attempt = 0): void {
+    if (seen !== `${word} ${attempt} ${text}`) say(word, text);
+    seen = `${word} ${attempt} ${text}`;
+  }
+  function endIfLate(state: string): void {
+    if (Date.now() < deadline) return;
+    throw new Problem(
+      `Task ${task_id} ${state}: continue with \`${commandFor("watch", task_id, options)}\`.`,
     );
-    const now = `${task.status} ${task.attempt ?? 0} ${describe(task)}`;
-    if (now !== seen) say(task.status, describe(task));
-    seen = now;
+  }
+  for (;;) {
+    const task = await orProblem(`Task ${task_id} cannot be watched`, taskOrOutage(client, task_id));
+    if (task instanceof ClientError) {
+      show("unknown", explained(task));
+      endIfLate(`cannot be watched, because ${explained(task)} (${task.code})`);
+      await pause(1_000 * POLL_S, undefined);
+      continue;
+    }
+    show(task.status, describe(task), task.attempt);
     if (endedStatuses.has(task.status)) return conclude(client, task, options);
     if (task.status === "pending" && Date.now() >= look_for_worker_at) {
       look_for_worker_at = Number.POSITIVE_INFINITY;
       const advice = await missingWorker(client, task.circuit);
       if (advice !== undefined) say("pending", advice);
     }
-    if (Date.now() >= deadline) {
-      throw new Problem(
-        `Task ${task_id} is still ${task.status} after ${timeout_ms / 1_000} s: continue with \`${commandFor("watch", task_id, options)}\`.`,
-      );
-    }
+    endIfLate(`is still ${task.status} after ${timeout_ms / 1_000} s`);
   }
+}
+
+/** A proof goes on during an outage, so that is no reason to stop waiting for it. */
+function taskOrOutage(client: Client, task_id: string): Promise<TaskAnswer | ClientError> {
+  return client.tasks.get(task_id, { wait: POLL_S }).catch((error: unknown) => {
+    if (error instanceof ClientError && error.retryable && !isUntrusted(error.cause)) return error;
+    throw error;
+  });
 }
 
 async function conclude(client: Client, task: TaskAnswer, options: WatchOptions): Promise<void> {
@@ -120,17 +141,19 @@ async function conclude(client: Client, task: TaskAnswer, options: WatchOptions)
   for (const [name, value] of summary(task, saved)) print(`        ${name.padEnd(14)}${value}`);
 }
 
-/** Returns advice if no worker proves the circuit. A circuit without files needs a command, and pools do not log that they lack one. */
+/**
+ * Returns advice if no worker proves the circuit, and none if the cluster does not say. A circuit without files needs a command, and
+ * pools do not log that they lack one.
+ */
 export async function missingWorker(client: Client, name: string): Promise<string | undefined> {
-  const query = { circuit: name, state: "active" } as const;
-  const { items } = await orProblem("The workers cannot be listed", client.workers.list(query));
-  if (items.length > 0) return undefined;
-  const circuit = await orProblem("The circuit cannot be read", client.circuits.get(name));
-  const advice =
-    circuit.source === "registered" && Object.keys(circuit.artifacts ?? {}).length === 0
-      ? "it has no files, so a pool needs a command for it in its PROVERS_FILE"
-      : "the log of your worker pool says why";
-  return `no active worker proves ${name}: ${advice}`;
+  const [workers, circuit] = await Promise.all([
+    client.workers.list({ circuit: name, state: "active" }),
+    client.circuits.get(name),
+  ]).catch(() => []);
+  if (circuit === undefined || workers?.items.length !== 0) return undefined;
+  const needs_command = circuit.source === "registered" && Object.keys(circuit.artifacts ?? {}).length === 0;
+  const silent = needs_command ? ", unless its PROVERS_FILE has no command for this circuit" : "";
+  return `no active worker proves ${name}: the log of your worker pool says why${silent}`;
 }
 
 type Row = readonly [name: string, value: string];

@@ -16,7 +16,7 @@ import { print, printJson, shellWord } from "../commands/output.ts";
 import { clientFor, explained, orProblem, type Target } from "../commands/target.ts";
 import { errorWithCause } from "../commands/task-error.ts";
 import { missingWorker, WORKER_MISSING_MS } from "../commands/watch.ts";
-import { megabytes, withProgress } from "../progress.ts";
+import { megabytes, reportingTo, withProgress } from "../progress.ts";
 import type { NamedPaths } from "../transfers.ts";
 import { noteUpload } from "../uploads.ts";
 import { examineInputFile } from "./input-file.ts";
@@ -252,7 +252,8 @@ class Run {
           if (done < total) this.report(`${path}, ${phase}, ${megabytes(done)} of ${megabytes(total)}`);
         };
         const sha256 = plan.hashes[name] ?? "";
-        const options = { signal, onProgress, idempotency_key: crypto.randomUUID() };
+        const { onTrouble } = reportingTo((state) => this.report(`${path}, ${state}`));
+        const options = { signal, onProgress, onTrouble, idempotency_key: crypto.randomUUID() };
         const sealed = this.#sealed_files?.[name];
         const file = await this.#persist<StoredFile>(
           () => sealed?.upload(client, options) ?? client.files.upload(path, { ...options, sha256 }),
@@ -291,8 +292,7 @@ class Run {
 function adviseOnWaiting(client: Client, circuit: CircuitAnswer, note: (line: string) => void): () => void {
   if (circuit.paused) note(`The tasks wait until the circuit ${circuit.name} is resumed.`);
   const timer = setTimeout(async () => {
-    // The run itself reports a cluster that cannot be reached.
-    const advice = await missingWorker(client, circuit.name).catch(() => undefined);
+    const advice = await missingWorker(client, circuit.name);
     if (advice !== undefined) note(`Waiting, because ${advice}.`);
   }, WORKER_MISSING_MS);
   return () => clearTimeout(timer);

@@ -8,7 +8,7 @@ import type { Client, StoredFile } from "../../src/client/index.ts";
 import { type SealedFile, type Sealing, sealFile } from "../../src/client/sealed.ts";
 import { readIdentityFile } from "../../worker-sim/sealed/identity-file.ts";
 import { orProblem } from "../commands/target.ts";
-import { megabytes, withProgress } from "../progress.ts";
+import { reportingTo, withProgress } from "../progress.ts";
 import { type NamedPaths, transfer } from "../transfers.ts";
 import { publicNames } from "./public-names.ts";
 
@@ -88,15 +88,13 @@ export async function sealingOf(
 export async function sealFiles(paths: NamedPaths): Promise<Readonly<Record<string, SealedFile>>> {
   const files: Record<string, SealedFile> = {};
   for (const [name, path] of Object.entries(paths))
-    files[name] = await withProgress(path, (report) =>
-      sealFile(path, {
-        onProgress: ({ phase, done, total }) => report(`${phase}, ${megabytes(done)} of ${megabytes(total)}`),
-      }),
-    ).catch((error: Error) => {
-      throw new Problem(
-        `${path} cannot be encrypted into the folder for temporary files (TMPDIR): ${error.message}.`,
-      );
-    });
+    files[name] = await withProgress(path, (report) => sealFile(path, reportingTo(report))).catch(
+      (error: Error) => {
+        throw new Problem(
+          `${path} cannot be encrypted into the folder for temporary files (TMPDIR): ${error.message}.`,
+        );
+      },
+    );
   return files;
 }
 

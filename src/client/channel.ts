@@ -42,6 +42,8 @@ export interface Call {
   readonly retry_for_ms?: number | undefined;
   /** A time until which the call is repeated in any case. The last attempt is made then. */
   readonly repeat_until?: number | undefined;
+  /** Called with the reason before each repeat. */
+  readonly onTrouble?: ((reason: string) => void) | undefined;
 }
 
 export type Channel = (call: Call) => Promise<Response>;
@@ -182,9 +184,10 @@ export function createChannel(options: ClientOptions): Channel {
       const pause_ms = backoff(failures, { retry_after_ms: askedPause(result) });
       if (!result.retryable || isUntrusted(result.cause)) throw result;
       const waits_ms = (call.repeat_until ?? 0) - Date.now();
-      if (Date.now() + pause_ms <= deadline) await pause(pause_ms, call.signal);
-      else if (waits_ms > 0) await pause(Math.min(pause_ms, waits_ms), call.signal);
-      else throw result;
+      const is_in_time = Date.now() + pause_ms <= deadline;
+      if (!is_in_time && waits_ms <= 0) throw result;
+      call.onTrouble?.(result.message);
+      await pause(is_in_time ? pause_ms : Math.min(pause_ms, waits_ms), call.signal);
     }
   };
 }

@@ -20,6 +20,8 @@ export interface TransferOptions {
   /** How long a transfer may fail without progress. The default is the client's, if it has one, or two minutes. */
   readonly retry_for_ms?: number | undefined;
   readonly onProgress?: ((progress: FileProgress) => void) | undefined;
+  /** Called with the reason whenever a request has failed and will be repeated. */
+  readonly onTrouble?: ((reason: string) => void) | undefined;
 }
 
 /** Bytes that can be read in pieces, such as a `Blob` or a `File`. */
@@ -168,7 +170,7 @@ export function fileCalls(channel: Channel, default_retry_ms = RETRY_FOR_MS): Fi
     { file_id, part_bytes, missing }: FileUpload,
     options: TransferOptions,
   ): Promise<void> {
-    const { retry_for_ms = default_retry_ms, onProgress } = options;
+    const { retry_for_ms = default_retry_ms, onProgress, onTrouble } = options;
     const total = source.size;
     let done = missing.reduce((rest, part) => rest - Math.min(part_bytes, total - part * part_bytes), total);
     onProgress?.({ phase: "uploading", done, total });
@@ -179,7 +181,7 @@ export function fileCalls(channel: Channel, default_retry_ms = RETRY_FOR_MS): Fi
       for (const part of left) {
         const bytes = await source.slice(part * part_bytes, (part + 1) * part_bytes).arrayBuffer();
         const path = at`/api/v1/files/${file_id}/parts/${String(part)}`;
-        await channel({ method: "PUT", path, bytes, wait_ms: REQUEST_MS, signal, retry_for_ms });
+        await channel({ method: "PUT", path, bytes, wait_ms: REQUEST_MS, signal, retry_for_ms, onTrouble });
         done += bytes.byteLength;
         onProgress?.({ phase: "uploading", done, total });
       }
@@ -192,13 +194,13 @@ export function fileCalls(channel: Channel, default_retry_ms = RETRY_FOR_MS): Fi
   }
 
   async function finish(source: FileSource, opened: FileUpload, options: TransferOptions): Promise<void> {
-    const { signal, retry_for_ms = default_retry_ms, onProgress } = options;
+    const { signal, retry_for_ms = default_retry_ms, onProgress, onTrouble } = options;
     await sendParts(source, opened, options);
     const path = at`/api/v1/files/${opened.file_id}/complete`;
     for (let check = { complete: opened.complete, checked_bytes: 0 }; !check.complete; ) {
       onProgress?.({ phase: "checking", done: check.checked_bytes, total: source.size });
       check = await json<FileCheck>(
-        await channel({ method: "POST", path, signal, retry_for_ms, wait_ms: REQUEST_MS }),
+        await channel({ method: "POST", path, signal, retry_for_ms, onTrouble, wait_ms: REQUEST_MS }),
       );
     }
   }
@@ -222,9 +224,9 @@ export function fileCalls(channel: Channel, default_retry_ms = RETRY_FOR_MS): Fi
         await file.close();
       }
     }
-    const { signal, retry_for_ms = default_retry_ms, keep_ms = KEEP_MS } = options;
+    const { signal, retry_for_ms = default_retry_ms, keep_ms = KEEP_MS, onTrouble } = options;
     const content = { sha256: options.sha256 ?? (await sha256Of(source, options)), bytes: source.size };
-    const post = { method: "POST", signal, retry_for_ms } as const;
+    const post = { method: "POST", signal, retry_for_ms, onTrouble } as const;
     const headers = { "idempotency-key": options.idempotency_key ?? crypto.randomUUID() };
     const opened = await json<FileUpload>(
       await channel({ ...post, path: "/api/v1/files", body: content, headers }),
@@ -243,13 +245,14 @@ export function fileCalls(channel: Channel, default_retry_ms = RETRY_FOR_MS): Fi
   };
 
   const read: FileCalls["read"] = async function* (file_id, options = {}) {
-    const { signal, retry_for_ms = default_retry_ms, onProgress } = options;
+    const { signal, retry_for_ms = default_retry_ms, onProgress, onTrouble } = options;
     const get = {
       method: "GET",
       path: at`/api/v1/files/${file_id}`,
       streamed: true,
       signal,
       retry_for_ms,
+      onTrouble,
     } as const;
     let done = options.offset ?? 0;
     let failing_since: number | undefined;

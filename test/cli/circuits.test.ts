@@ -129,7 +129,7 @@ test("submit says of a circuit without files that a pool needs a command for it:
   await circuits(folder, { action: "define", name: "commands", file: path("definition.json"), ...target });
   const task = { circuit: "commands", input: '{"preimage":["1","2"]}', wait: true, timeout_ms: 100 };
   await expect(submit(folder, { ...task, ...target })).rejects.toThrow("is still pending after 0.1 s");
-  expect(print.mock.calls.join("\n")).toContain("it has no files, so a pool needs a command for it in its");
+  expect(print.mock.calls.join("\n")).toContain("says why, unless its PROVERS_FILE has no command");
 });
 
 test("a file of this machine is uploaded, and the local cluster serves it to older pools by its URL", async () => {

@@ -1,0 +1,56 @@
+/** What a waiting command does and shows while the cluster or its store does not answer. */
+import { afterEach, expect, test, vi } from "vitest";
+import { follow } from "../../cli/commands/watch.ts";
+import { createClient } from "../../src/client/index.ts";
+import { answering, failing, hangUp, scriptedServer } from "../client/scripted-server.ts";
+
+const task_id = "019b5f3a-0000-7000-8000-000000000000";
+const task = { task_id, circuit: "blocks", worker_id: "gpu", max_attempts: 4 };
+const completed = answering(200, { ...task, status: "completed" });
+
+afterEach(() => void vi.restoreAllMocks());
+
+/** Returns the lines that `watch` prints. */
+async function watched(timeout_ms: number, ...answers) {
+  const print = vi.spyOn(console, "log").mockImplementation(() => {});
+  const { url } = await scriptedServer(...answers);
+  await follow(createClient({ url, retry_for_ms: 0 }), { task_id, json: false, timeout_ms, url });
+  return print.mock.calls.flat().join("\n");
+}
+
+test("watch outlasts an outage, and shows it once", async () => {
+  const printed = await watched(60_000, hangUp, hangUp, completed);
+  expect(printed.match(/does not answer/g)).toHaveLength(1);
+  expect(printed).toContain("by gpu, proof verified");
+});
+
+test("if an outage outlasts the timeout, watch says how to continue", async () => {
+  await expect(watched(1, failing(503, "no-leader", true))).rejects.toThrow(
+    /it is no-leader.*continue with .*watch 019b5f3a/is,
+  );
+});
+
+test("watch ends at once if it is refused", async () => {
+  await expect(watched(60_000, failing(403, "forbidden", false), completed)).rejects.toThrow("forbidden");
+});
+
+test("watch counts only spent attempts against the limit", async () => {
+  const proving = (attempt, attempts_spent) =>
+    answering(200, { ...task, status: "in_progress", attempt, attempts_spent });
+  const printed = await watched(60_000, proving(2, 1), proving(5, 1), completed);
+  expect(printed).toContain("gpu, attempt 2 of 4");
+  expect(printed).toContain("gpu, attempt 5, with 1 of 4 spent");
+});
+
+test("a transfer reports why it repeats a request", async () => {
+  const full = failing(503, "store-failed", true);
+  const opened = answering(200, { file_id: "f", part_bytes: 8, missing: [0], complete: false });
+  const checked = answering(200, { complete: true });
+  const { url } = await scriptedServer(opened, full, answering(204), checked, full, answering(200));
+  const { files } = createClient({ url });
+  const onTrouble = vi.fn();
+  await files.upload(new Uint8Array(4), { onTrouble });
+  expect(onTrouble.mock.calls).toEqual([["it is store-failed"]]);
+  await Array.fromAsync(files.read("f", { onTrouble }));
+  expect(onTrouble).toHaveBeenCalledTimes(2);
+});
