@@ -6,7 +6,7 @@ import { basename, dirname, join, resolve } from "node:path";
 import { isDeepStrictEqual } from "node:util";
 import { Problem } from "../../process/problem.ts";
 import type { CircuitDefinition } from "../../src/api/circuits.ts";
-import { ClientError } from "../../src/client/index.ts";
+import { ignoring } from "../../src/client/errors.ts";
 import { checkDefinition, circuitDefinition } from "../../src/proofs/registered/index.ts";
 import { misfit, type ProvingKey, readProvingKey } from "../../worker-sim/prover/binary-files.ts";
 import { type Calculator, loadCalculator } from "../../worker-sim/prover/calculator.ts";
@@ -80,11 +80,7 @@ async function asRegistered(
 ): Promise<{ signals: Signal[]; warnings: string[] }> {
   const whole = withWholeLists(found);
   if (isDeepStrictEqual(whole, found)) return { signals: found, warnings: [] };
-  const lookup = clientFor(options, stateRoot)
-    .circuits.get(options.name)
-    .catch((error: unknown) => {
-      if (!(error instanceof ClientError) || error.code !== "circuit-unknown") throw error;
-    });
+  const lookup = clientFor(options, stateRoot).circuits.get(options.name).catch(ignoring("circuit-unknown"));
   const circuit = await orProblem(`Circuit ${options.name} cannot be registered`, lookup);
   const stored = (circuit?.source === "registered" && circuit.signals) || [];
   if (!whole.every(({ name }, i) => name === stored[i]?.name)) return { signals: found, warnings: [] };

@@ -6,7 +6,8 @@ import { tmpdir } from "node:os";
 import { Problem } from "../../process/problem.ts";
 import type { RegisteredCircuit } from "../../src/api/circuits.ts";
 import { identifier } from "../../src/api/fields.ts";
-import { type Client, ClientError } from "../../src/client/index.ts";
+import { ignoring } from "../../src/client/errors.ts";
+import type { Client } from "../../src/client/index.ts";
 import { isReservedName } from "../../src/proofs/index.ts";
 import {
   type CircuitDefinition,
@@ -36,9 +37,7 @@ export async function describeAll(
 const RESERVED = "batch";
 
 async function askCluster(client: Client, definition: unknown): Promise<void> {
-  await client.circuits.put(RESERVED, definition as CircuitDefinition).catch((error: unknown) => {
-    if (!(error instanceof ClientError) || error.code !== "circuit-exists") throw error;
-  });
+  await client.circuits.put(RESERVED, definition as CircuitDefinition).catch(ignoring("circuit-exists"));
 }
 
 /** @throws {Problem} for what the cluster would refuse */
@@ -53,9 +52,7 @@ export async function dryRun(client: Client, name: string, body: unknown): Promi
   const check = checkDefinition(definition);
   if (!check.ok) throw new Problem(`${what}: ${check.reason}.`);
   const vk_hash = vkHash(definition);
-  const lookup = client.circuits.get(name).catch((error: unknown) => {
-    if (!(error instanceof ClientError) || error.code !== "circuit-unknown") throw error;
-  });
+  const lookup = client.circuits.get(name).catch(ignoring("circuit-unknown"));
   const known = await orProblem(what, lookup);
   // Only the cluster knows the hash of a file that is named by its id.
   const isComparable = Object.values(definition.artifacts).every(({ sha256 }) => sha256);

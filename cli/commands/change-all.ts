@@ -2,21 +2,12 @@
 import { Problem } from "../../process/problem.ts";
 import { FIRST_CURSOR } from "../../src/api/constants.ts";
 import type { BulkDone, BulkRequest } from "../../src/api/tasks.ts";
-import { type Client, ClientError } from "../../src/client/index.ts";
+import { ignoring } from "../../src/client/errors.ts";
+import type { Client } from "../../src/client/index.ts";
 
 type Report = (state: string) => void;
 
-/** Sends the action as one request. Returns undefined if the history is too long for one request to count the matches. */
-async function atOnce(client: Client, request: BulkRequest): Promise<BulkDone | undefined> {
-  try {
-    return await client.tasks.bulk(request);
-  } catch (error) {
-    if (error instanceof ClientError && error.code === "too-large") return undefined;
-    throw error;
-  }
-}
-
-/** Counts the matches in several requests, and answers as {@link atOnce} would if it changed no task. */
+/** Counts the matches in several requests, and answers as one request would if it changed no task. */
 async function countInParts(client: Client, request: BulkRequest, report: Report): Promise<BulkDone> {
   const { expected_count, dry_run = false, ...selection } = request;
   let [matched, skipped] = [0, 0];
@@ -35,7 +26,9 @@ async function countInParts(client: Client, request: BulkRequest, report: Report
 
 /** Ends after as many tasks as matched at first, because retried tasks can fail and match again. */
 export async function changeAll(client: Client, request: BulkRequest, report: Report): Promise<BulkDone> {
-  const first = (await atOnce(client, request)) ?? (await countInParts(client, request, report));
+  // The history can be too long for one request to count the matches.
+  const atOnce = await client.tasks.bulk(request).catch(ignoring("too-large"));
+  const first = atOnce ?? (await countInParts(client, request, report));
   let { next_cursor: cursor, ...total } = first;
   while (!total.dry_run && total.remaining > 0) {
     report(`${total.changed} of ${total.matched}`);

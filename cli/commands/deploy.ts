@@ -12,7 +12,8 @@ import { parseArgs } from "node:util";
 import type { Command } from "commander";
 import { worded } from "../../process/installation.ts";
 import { Problem, UsageProblem } from "../../process/problem.ts";
-import { type Client, ClientError, createClient } from "../../src/client/index.ts";
+import { ignoring } from "../../src/client/errors.ts";
+import { type Client, createClient } from "../../src/client/index.ts";
 import {
   type Configuration,
   ConfigurationError,
@@ -151,11 +152,8 @@ function requireStoreKeys(given: Readonly<Record<string, unknown>>, deployed: re
 
 /** Checks the token's role before the first script is deployed, because only an operator can hand leadership over in the middle. */
 async function requireOperator(client: Client): Promise<void> {
-  const { role } = await client.session().catch((error: unknown) => {
-    // An older version does not tell the role.
-    if (error instanceof ClientError && error.code === "not-found") return { role: undefined };
-    throw error;
-  });
+  // An older version does not tell the role.
+  const { role } = (await client.session().catch(ignoring("not-found"))) ?? {};
   if (role === undefined || role === "operator") return;
   throw new Problem(
     `Nothing was deployed, because ${ROLLING_FLAG} needs an operator's token, and TROIKA_TOKEN has the role ${role}.`,

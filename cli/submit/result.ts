@@ -4,7 +4,8 @@ import { mkdir, rm, stat } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import { Problem } from "../../process/problem.ts";
 import type { TaskView } from "../../src/api/tasks.ts";
-import { type Client, ClientError, type StoredFile } from "../../src/client/index.ts";
+import { ignoring } from "../../src/client/errors.ts";
+import type { Client, StoredFile } from "../../src/client/index.ts";
 import { openFile } from "../../src/client/sealed-files.ts";
 import { bbFiles } from "../../src/proofs/systems/noir/format.ts";
 import { shellWord, warn } from "../commands/output.ts";
@@ -16,16 +17,6 @@ import { type IdentityFlag, identitiesOf } from "./sealing.ts";
 
 const asJson = (value: unknown): string | undefined =>
   value === undefined ? undefined : `${JSON.stringify(value, undefined, 2)}\n`;
-
-/** Returns the verifying key, or undefined for a program, which has no key of its own. */
-async function keyOf(client: Client, task_id: string): Promise<unknown> {
-  try {
-    return await client.tasks.proof(task_id, { file: "verification_key" });
-  } catch (error) {
-    if (error instanceof ClientError && error.code === "not-available") return undefined;
-    throw error;
-  }
-}
 
 /** A sealed result is not for this key, or was changed. */
 export class ResultUnopened extends Problem {}
@@ -66,7 +57,10 @@ export async function saveResult(
   keys: IdentityFlag = {},
 ): Promise<readonly string[]> {
   if (task.verified === false) return [await saveExternal(client, task, directory, keys)];
-  const key = await keyOf(client, task.task_id);
+  // A program has no key of its own.
+  const key = await client.tasks
+    .proof(task.task_id, { file: "verification_key" })
+    .catch(ignoring("not-available"));
   const contents = {
     "proof.json": asJson(task.proof),
     "public.json": asJson(task.public_inputs),

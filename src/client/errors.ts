@@ -123,3 +123,14 @@ function parsed(text: string): Readonly<Record<string, unknown>> | undefined {
     return undefined;
   }
 }
+
+export function hasCode(error: unknown, ...codes: readonly ClientError["code"][]): error is ClientError {
+  return error instanceof ClientError && codes.includes(error.code);
+}
+
+/** A handler for `catch`: a {@link ClientError} with this code becomes undefined, and other errors are thrown. */
+export function ignoring(code: ClientError["code"]): (error: unknown) => undefined {
+  return (error) => {
+    if (!hasCode(error, code)) throw error;
+  };
+}

@@ -3,7 +3,7 @@ import { endedStatuses, WAIT_S_MAX, WAITED_TASKS_MAX } from "../api/constants.ts
 import type { EndedTasks, TaskAnswer, TaskView } from "../api/tasks.ts";
 import { type Call, type Channel, pause } from "./channel.ts";
 import { deferred } from "./deferred.ts";
-import { ClientError } from "./errors.ts";
+import { hasCode } from "./errors.ts";
 import { at, json, query } from "./paths.ts";
 
 /** A task that has ended, or the id of one that does not exist, for example because it was deleted. */
@@ -23,10 +23,6 @@ const SHORT_WAIT_S = 1;
  */
 const GATHER_MS = 20;
 const GATHER_MS_PER_ID = 0.05;
-
-function hasCode(error: unknown, ...codes: readonly ClientError["code"][]): error is ClientError {
-  return error instanceof ClientError && codes.includes(error.code);
-}
 
 /** An outage or a busy cluster is no reason to end a wait before `deadline`, unless the caller has limited the repeats. */
 async function poll<Body>(channel: Channel, call: Call, deadline: number): Promise<Body> {

@@ -1,7 +1,7 @@
 /** One prover: what it does now, and the tasks that it has had. */
 import type { TaskView } from "../../api/tasks.ts";
 import type { WorkerView } from "../../api/workers.ts";
-import { ClientError } from "../../client/index.ts";
+import { ignoring } from "../../client/errors.ts";
 import { useEveryRefresh, useQuery } from "../live/query.ts";
 import { client } from "../live/session.ts";
 import { clock } from "../model/format.ts";
@@ -27,10 +27,7 @@ async function read(worker_id: string, signal: AbortSignal): Promise<Found> {
   const options = { consistency: "stale", signal, retry_for_ms: 0 } as const;
   const { workers, tasks } = client.peek();
   const [prover, list] = await Promise.all([
-    workers.get(worker_id, options).catch((error: unknown) => {
-      if (error instanceof ClientError && error.code === "worker-unknown") return undefined;
-      throw error;
-    }),
+    workers.get(worker_id, options).catch(ignoring("worker-unknown")),
     tasks.list({ worker_id, limit: TASKS_SHOWN, ...options }),
   ]);
   return { prover, tasks: list.items };
