@@ -1,5 +1,6 @@
 /** Finds the files of circuits that the cluster has records of, but cannot serve. An export has the records without the bytes. */
 import { type Client, ClientError } from "../../src/client/index.ts";
+import { pagesOf } from "../../src/client/pages.ts";
 
 /** Reads the first and the last bytes. Returns the reason if that fails. */
 async function failureOf({ files }: Client, file_id: string, bytes: number): Promise<string | undefined> {
@@ -15,8 +16,7 @@ async function failureOf({ files }: Client, file_id: string, bytes: number): Pro
 
 /** Yields a warning for each circuit with a file that the cluster cannot serve. */
 export async function* unservedCircuits(client: Client): AsyncGenerator<string> {
-  for (let from = {}; ; ) {
-    const { items, next_cursor } = await client.circuits.list(from);
+  for await (const { items } of pagesOf(client.circuits.list)) {
     for (const circuit of items) {
       if (circuit.source !== "registered") continue;
       const { name, artifacts = {} } = circuit;
@@ -27,7 +27,5 @@ export async function* unservedCircuits(client: Client): AsyncGenerator<string> 
         break;
       }
     }
-    if (next_cursor === undefined) return;
-    from = { cursor: next_cursor };
   }
 }

@@ -11,6 +11,7 @@ import type {
   RegisteredCircuit,
 } from "../../src/api/circuits.ts";
 import type { CircuitOverview } from "../../src/api/overview.ts";
+import { pagesOf } from "../../src/client/pages.ts";
 import { isVerified } from "../../src/proofs/systems/catalog.ts";
 import { COMMITMENT_HASHES } from "../../src/proofs/systems/gnark/hashes.ts";
 import { TARGET_NAMES } from "../../src/proofs/systems/noir/format.ts";
@@ -159,13 +160,10 @@ export async function circuits(stateRoot: string, options: CircuitsOptions): Pro
   switch (options.action) {
     case "list": {
       const items: CircuitView[] = [];
-      for (let cursor: string | undefined; ; ) {
-        const page = client.circuits.list(cursor === undefined ? {} : { cursor });
-        const { items: more, next_cursor } = await orProblem("The circuits cannot be listed", page);
-        items.push(...more);
-        cursor = next_cursor;
-        if (cursor === undefined) break;
-      }
+      for await (const page of pagesOf((from) =>
+        orProblem("The circuits cannot be listed", client.circuits.list(from)),
+      ))
+        items.push(...page.items);
       if (options.json) return printJson({ items });
       const overview = await orProblem("The circuits' tasks cannot be counted", client.overview());
       const loads = new Map(Object.entries(overview.circuits ?? {}));

@@ -3,6 +3,7 @@ import type { Command } from "commander";
 import { Problem } from "../../process/problem.ts";
 import type { ListedFile } from "../../src/api/files.ts";
 import { ClientError } from "../../src/client/index.ts";
+import { pagesOf } from "../../src/client/pages.ts";
 import { type TargetFlags, withTarget } from "../flags.ts";
 import { megabytes } from "../progress.ts";
 import { print, printJson, table } from "./output.ts";
@@ -23,12 +24,8 @@ function keptBy({ task_count, tasks, circuits, holds, kept_until }: ListedFile):
 async function listFiles(flags: TargetFlags): Promise<void> {
   const { files } = clientFor(flags);
   const items: ListedFile[] = [];
-  for (let from = {}; ; ) {
-    const page = await orProblem("The files cannot be listed", files.list(from));
+  for await (const page of pagesOf((from) => orProblem("The files cannot be listed", files.list(from))))
     items.push(...page.items);
-    if (page.next_cursor === undefined) break;
-    from = { cursor: page.next_cursor };
-  }
   if (flags.json) return printJson({ items });
   if (items.length === 0) return print("This token has no files.");
   const owned = items.some(({ owner }) => owner !== undefined);

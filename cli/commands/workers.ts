@@ -1,6 +1,7 @@
 import type { Command } from "commander";
 import type { WorkerView } from "../../src/api/workers.ts";
 import type { Client } from "../../src/client/index.ts";
+import { pagesOf } from "../../src/client/pages.ts";
 import { byPool } from "../../src/state-machine/pools.ts";
 import { type TargetFlags, withTarget } from "../flags.ts";
 import { print, printJson } from "./output.ts";
@@ -9,13 +10,11 @@ import { workerTable } from "./worker-table.ts";
 
 async function allWorkers(client: Client): Promise<readonly WorkerView[]> {
   const workers: WorkerView[] = [];
-  for (let page: { readonly cursor?: string } = {}; ; ) {
-    const listed = client.workers.list({ limit: 500, ...page });
-    const { items, next_cursor } = await orProblem("The workers cannot be listed", listed);
-    workers.push(...items);
-    if (next_cursor === undefined) return workers;
-    page = { cursor: next_cursor };
-  }
+  const pages = pagesOf((from) =>
+    orProblem("The workers cannot be listed", client.workers.list({ limit: 500, ...from })),
+  );
+  for await (const { items } of pages) workers.push(...items);
+  return workers;
 }
 
 async function showWorkers(worker_id: string | undefined, { json, ...target }: TargetFlags): Promise<void> {

@@ -7,6 +7,7 @@ import { backoff } from "../../src/client/backoff.ts";
 import { askedPause } from "../../src/client/errors.ts";
 import type { Client } from "../../src/client/index.ts";
 import { ClientError } from "../../src/client/index.ts";
+import { pagesOf } from "../../src/client/pages.ts";
 import { mayUseCircuit } from "../../src/state-machine/owners.ts";
 import type { ArtifactCache } from "../artifacts/cache.ts";
 import { ArtifactProblem } from "../artifacts/problem.ts";
@@ -223,17 +224,11 @@ async function registeredCircuits(
   const found: RegisteredCircuit[] = [];
   const size = ({ artifacts }: RegisteredCircuit) =>
     Object.values(artifacts).reduce((sum, { bytes }) => sum + bytes, 0);
-  for (let cursor: string | undefined, more = true; more; more = cursor !== undefined) {
-    const page = await client.circuits.list({
-      signal,
-      retry_for_ms: 0,
-      ...(cursor === undefined ? {} : { cursor }),
-    });
+  for await (const page of pagesOf((from) => client.circuits.list({ signal, retry_for_ms: 0, ...from }))) {
     for (const item of page.items) {
       const parsed = registeredCircuit.safeParse(item);
       if (parsed.success) found.push(parsed.data);
     }
-    cursor = page.next_cursor;
     limited_to = page.limited_to;
   }
   return { listed: found.sort((a, b) => size(a) - size(b)), limited_to };

@@ -1,6 +1,7 @@
 /** All workers: which slots are busy, which provers are silent, and how to connect another one. */
 import { useSignal } from "@preact/signals";
 import type { WorkerView } from "../../api/workers.ts";
+import { pagesOf } from "../../client/pages.ts";
 import { byPool } from "../../state-machine/pools.ts";
 import { mayAct, session } from "../live/permission.ts";
 import { useEveryRefresh, useQuery } from "../live/query.ts";
@@ -22,15 +23,11 @@ const FEW = 50;
 
 async function readProvers(signal: AbortSignal): Promise<readonly WorkerView[]> {
   const provers: WorkerView[] = [];
-  let cursor: string | undefined;
-  do {
-    const page = { consistency: "stale", limit: PAGE, signal, retry_for_ms: 0 } as const;
-    const { items, next_cursor } = await client
-      .peek()
-      .workers.list(cursor === undefined ? page : { ...page, cursor });
+  const options = { consistency: "stale", limit: PAGE, signal, retry_for_ms: 0 } as const;
+  for await (const { items } of pagesOf((from) => client.peek().workers.list({ ...options, ...from }))) {
     provers.push(...items);
-    cursor = next_cursor;
-  } while (cursor !== undefined && provers.length < PROVERS_MAX);
+    if (provers.length >= PROVERS_MAX) break;
+  }
   return provers;
 }
 
