@@ -35,13 +35,11 @@ interface Common extends Target {
   readonly sealedOnly?: boolean;
   readonly dryRun?: boolean;
 }
-export type CircuitsOptions = Common &
+export type RegisterOptions = Common &
   (
-    | { readonly action: "list" }
-    | { readonly action: "remove"; readonly name: string }
+    | { readonly action: "external"; readonly name: string; readonly setup?: string | undefined }
     /** `file` has the body of `PUT /api/v1/circuits/{name}`. */
     | { readonly action: "define"; readonly name: string; readonly file: string }
-    | { readonly action: "external"; readonly name: string; readonly setup?: string | undefined }
     | ({ readonly action: "gnark" } & GnarkAddition)
     | ({ readonly action: "add" } & Addition)
     | ({ readonly action: "noir" } & NoirAddition)
@@ -96,7 +94,7 @@ async function show(name: string, flags: TargetFlags): Promise<void> {
 
 function describe(
   { name, system, vk_hash, artifacts = {}, signals = [], warnings = [] }: RegisteredCircuit,
-  options: CircuitsOptions,
+  options: RegisterOptions,
 ): readonly string[] {
   const origins = signals.slice(-SIGNALS_SHOWN_MAX).map(origin);
   if (origins.length < signals.length) origins.unshift("…");
@@ -139,7 +137,7 @@ async function confirmed(question: string): Promise<boolean> {
 
 async function definitionOf(
   stateRoot: string,
-  options: Exclude<CircuitsOptions, { readonly action: "list" | "remove" }>,
+  options: RegisterOptions,
 ): Promise<{ readonly definition: CircuitDefinition; readonly warnings: readonly string[] }> {
   switch (options.action) {
     case "add":
@@ -155,68 +153,54 @@ async function definitionOf(
   }
 }
 
-export async function circuits(stateRoot: string, options: CircuitsOptions): Promise<void> {
+async function list(flags: TargetFlags): Promise<void> {
+  const client = clientFor(flags);
+  const items: CircuitView[] = [];
+  const read = (from: object) => orProblem("The circuits cannot be listed", client.circuits.list(from));
+  for await (const page of pagesOf(read)) items.push(...page.items);
+  if (flags.json) return printJson({ items });
+  const overview = await orProblem("The circuits' tasks cannot be counted", client.overview());
+  const loads = new Map(Object.entries(overview.circuits ?? {}));
+  const rows = items.map((circuit) => [
+    circuit.name,
+    sourceOf(circuit),
+    // All external circuits have one `vk_hash`, because they have no key.
+    circuit.source === "built-in" || isVerified(circuit.system) ? circuit.vk_hash.slice(0, 16) : "none",
+    workOf(loads.get(circuit.name)),
+    circuit.description ?? "",
+  ]);
+  console.log(table([["CIRCUIT", "SOURCE", "KEY", "TASKS", "DESCRIPTION"], ...rows]));
+}
+
+async function remove(name: string, flags: TargetFlags): Promise<void> {
+  const client = clientFor(flags);
+  const question = `${name} will take no new tasks, and its name can never be used again. Remove it?`;
+  if (!(await confirmed(question))) throw new Problem(`${name} was not removed.`);
+  await orProblem(`Circuit ${name} cannot be removed`, client.circuits.retire(name));
+  if (flags.json) return printJson({ name, retired: true });
+  console.log(`${name} takes no new tasks. Its open tasks are finished, and its name cannot be used again.`);
+}
+
+export async function register(stateRoot: string, options: RegisterOptions): Promise<void> {
   const client = clientFor(options, stateRoot);
-  switch (options.action) {
-    case "list": {
-      const items: CircuitView[] = [];
-      for await (const page of pagesOf((from) =>
-        orProblem("The circuits cannot be listed", client.circuits.list(from)),
-      ))
-        items.push(...page.items);
-      if (options.json) return printJson({ items });
-      const overview = await orProblem("The circuits' tasks cannot be counted", client.overview());
-      const loads = new Map(Object.entries(overview.circuits ?? {}));
-      const rows = items.map((circuit) => [
-        circuit.name,
-        sourceOf(circuit),
-        // All external circuits have one `vk_hash`, because they have no key.
-        circuit.source === "built-in" || isVerified(circuit.system) ? circuit.vk_hash.slice(0, 16) : "none",
-        workOf(loads.get(circuit.name)),
-        circuit.description ?? "",
-      ]);
-      console.log(table([["CIRCUIT", "SOURCE", "KEY", "TASKS", "DESCRIPTION"], ...rows]));
-      return;
-    }
-    case "remove": {
-      const { name } = options;
-      if (
-        !(await confirmed(`${name} will take no new tasks, and its name can never be used again. Remove it?`))
-      )
-        throw new Problem(`${name} was not removed.`);
-      await orProblem(`Circuit ${name} cannot be removed`, client.circuits.retire(name));
-      if (options.json) return printJson({ name, retired: true });
-      console.log(
-        `${name} takes no new tasks. Its open tasks are finished, and its name cannot be used again.`,
-      );
-      return;
-    }
-    case "add":
-    case "noir":
-    case "external":
-    case "gnark":
-    case "define": {
-      const { name } = options;
-      const { describeAll, dryRun } = await import("../circuits/dry-run.ts");
-      const { definition, warnings } = await definitionOf(stateRoot, options);
-      const artifacts = options.artifact && {
-        ...(definition as CircuitDefinition | null)?.artifacts,
-        ...(await (options.dryRun
-          ? describeAll(client, options.artifact)
-          : withExtensions(client, options.artifact, await uploadAll(client, options.artifact)))),
-      };
-      const more = { ...(artifacts && { artifacts }), ...(options.sealedOnly && { sealed_only: true }) };
-      const body =
-        Object.keys(more).length > 0 ? { ...(definition as CircuitDefinition), ...more } : definition;
-      const circuit = options.dryRun
-        ? await dryRun(client, name, body)
-        : await orProblem(`Circuit ${name} cannot be registered`, client.circuits.put(name, body));
-      if (circuit.source !== "registered") return;
-      const registered = { ...circuit, warnings: [...(circuit.warnings ?? []), ...warnings] };
-      if (options.json) return printJson(registered);
-      for (const line of describe(registered, options)) print(line);
-    }
-  }
+  const { name } = options;
+  const { describeAll, dryRun } = await import("../circuits/dry-run.ts");
+  const { definition, warnings } = await definitionOf(stateRoot, options);
+  const artifacts = options.artifact && {
+    ...(definition as CircuitDefinition | null)?.artifacts,
+    ...(await (options.dryRun
+      ? describeAll(client, options.artifact)
+      : withExtensions(client, options.artifact, await uploadAll(client, options.artifact)))),
+  };
+  const more = { ...(artifacts && { artifacts }), ...(options.sealedOnly && { sealed_only: true }) };
+  const body = Object.keys(more).length > 0 ? { ...(definition as CircuitDefinition), ...more } : definition;
+  const circuit = options.dryRun
+    ? await dryRun(client, name, body)
+    : await orProblem(`Circuit ${name} cannot be registered`, client.circuits.put(name, body));
+  if (circuit.source !== "registered") return;
+  const registered = { ...circuit, warnings: [...(circuit.warnings ?? []), ...warnings] };
+  if (options.json) return printJson(registered);
+  for (const line of describe(registered, options)) print(line);
 }
 
 type AddFlags = TargetFlags &
@@ -228,27 +212,27 @@ type AddFlags = TargetFlags &
 function add(name: string, definition: string | undefined, flags: AddFlags): Promise<void> {
   if (flags.gnark !== undefined) {
     if (definition !== undefined) throw new UsageProblem(`Give either --gnark or "${definition}".`);
-    return circuits(stateRootOf(flags), { ...flags, action: "gnark", name, gnark: flags.gnark });
+    return register(stateRootOf(flags), { ...flags, action: "gnark", name, gnark: flags.gnark });
   }
   if ((flags.commitmentHash ?? flags.outputs) !== undefined)
     throw new UsageProblem("--commitment-hash and --outputs go with --gnark.");
   const { noir } = flags;
   if (noir !== undefined) {
     if (definition !== undefined) throw new UsageProblem(`Give either --noir or "${definition}".`);
-    return circuits(stateRootOf(flags), { ...flags, action: "noir", name, noir });
+    return register(stateRootOf(flags), { ...flags, action: "noir", name, noir });
   }
   if ((flags.target ?? flags.crs) !== undefined) throw new UsageProblem("--target and --crs go with --noir.");
   if (flags.external) {
     if (definition !== undefined) throw new UsageProblem(`Give either --external or "${definition}".`);
-    return circuits(stateRootOf(flags), { ...flags, action: "external", name });
+    return register(stateRootOf(flags), { ...flags, action: "external", name });
   }
   if (definition !== undefined && (flags.try ?? flags.public) !== undefined) {
     throw new UsageProblem(`--try and --public go with --wasm and --zkey, not with "${definition}".`);
   }
   if (definition?.startsWith("@"))
-    return circuits(stateRootOf(flags), { ...flags, action: "define", name, file: definition.slice(1) });
+    return register(stateRootOf(flags), { ...flags, action: "define", name, file: definition.slice(1) });
   if (definition !== undefined) throw new UsageProblem(`There is an unexpected argument "${definition}".`);
-  return circuits(stateRootOf(flags), {
+  return register(stateRootOf(flags), {
     ...flags,
     action: "add",
     name,
@@ -276,9 +260,7 @@ function pauseCommand(parent: Command, verb: "pause" | "resume", description: st
 }
 
 export function circuitsCommand(command: Command): void {
-  withTarget(command).action((flags: TargetFlags) =>
-    circuits(stateRootOf(flags), { ...flags, action: "list" }),
-  );
+  withTarget(command).action(list);
   withTarget(command.command("show"))
     .description("show a circuit with its signals, files and warnings; with --json also its key")
     .argument("<name>", "name of the circuit")
@@ -345,7 +327,5 @@ export function circuitsCommand(command: Command): void {
   withTarget(command.command("remove"))
     .description("accept no new tasks for a circuit; its name can never be used again")
     .argument("<name>", "name of the circuit")
-    .action((name: string, flags: TargetFlags) =>
-      circuits(stateRootOf(flags), { ...flags, action: "remove", name }),
-    );
+    .action(remove);
 }

@@ -3,7 +3,7 @@ import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, afterEach, beforeAll, expect, test, vi } from "vitest";
-import { circuits } from "../../cli/commands/circuits.ts";
+import { register } from "../../cli/commands/circuits.ts";
 import { submit } from "../../cli/commands/submit.ts";
 import { takeLock } from "../../process/lock.ts";
 import { createClient } from "../../src/client/index.ts";
@@ -43,7 +43,7 @@ async function add(
   const flags = { key: path("key.json"), ...files, setup: undefined, context: undefined, sym: undefined };
   const target = { url: cluster.url, state: undefined, replicas: 3 as const, json: false };
   try {
-    await circuits(folder, { action: "add", name, ...target, ...flags, ...more, unchecked });
+    await register(folder, { action: "add", name, ...target, ...flags, ...more, unchecked });
     return print.mock.calls.join("\n");
   } finally {
     print.mockRestore();
@@ -126,7 +126,7 @@ test("submit says of a circuit without files that a pool needs a command for it:
   const target = { url: cluster.url, state: undefined, replicas: undefined, json: false };
   const definition = { system: "groth16", verifying_key, signals: [{ name: "digest" }, { name: "context" }] };
   writeFileSync(path("definition.json"), JSON.stringify(definition));
-  await circuits(folder, { action: "define", name: "commands", file: path("definition.json"), ...target });
+  await register(folder, { action: "define", name: "commands", file: path("definition.json"), ...target });
   const task = { circuit: "commands", input: '{"preimage":["1","2"]}', wait: true, timeout_ms: 100 };
   await expect(submit(folder, { ...task, ...target })).rejects.toThrow("is still pending after 0.1 s");
   expect(print.mock.calls.join("\n")).toContain("says why, unless its PROVERS_FILE has no command");
