@@ -12,7 +12,7 @@ import { startHost } from "./host-process.ts";
 
 const GRACE_MS = 3_000;
 
-export interface SeparateProcesses extends KeptRunning {
+export interface SeparateProcesses extends Omit<KeptRunning, "ending" | "restart"> {
   /** Ports of the routers, in the order of the replicas. */
   readonly ports: readonly number[];
 }
@@ -56,9 +56,6 @@ export async function startSeparateProcesses({
   return {
     ports: routers.map((router) => Number(new URL(router).port)),
     failed: Promise.race(hosts.map(({ failed }) => failed)),
-    restart(reason) {
-      for (const host of hosts) host.restart(reason);
-    },
     async end() {
       await Promise.all(hosts.map((host) => host.end()));
     },

@@ -18,15 +18,6 @@ export function restartedByClock(kept: KeptRunning): KeptRunning {
     if (back_ms > STEP_BACK_MS_MAX)
       kept.restart(`had its clock set back by ${Math.round(back_ms / 1_000)} s`);
   }, POLL_MS).unref();
-  return {
-    ...kept,
-    end() {
-      clearInterval(timer);
-      return kept.end();
-    },
-    kill() {
-      clearInterval(timer);
-      kept.kill();
-    },
-  };
+  kept.ending.addEventListener("abort", () => clearInterval(timer));
+  return kept;
 }

@@ -1,6 +1,6 @@
 /** Restarts a program that ends unexpectedly, unless this happens too often. */
 import { setTimeout as sleep } from "node:timers/promises";
-import { type Ended, type Guarded, type Program, startGuarded } from "../../process/guarded.ts";
+import { type Guarded, type Program, startGuarded } from "../../process/guarded.ts";
 import { Problem } from "../../process/problem.ts";
 
 /** After this number of restarts within the window, the launcher gives up. */
@@ -11,6 +11,8 @@ const RESTART_PAUSE_MS = 500;
 export interface KeptRunning {
   /** Rejects with a {@link Problem} when the program ended too often; stays pending otherwise. */
   readonly failed: Promise<never>;
+  /** Aborted by `end` and `kill`. */
+  readonly ending: AbortSignal;
   /** Ends the program's tree of processes, to start it again. */
   restart(reason: string): void;
   /** Ends the program's tree of processes for good. */
@@ -29,12 +31,8 @@ export interface KeptRunningOptions {
   readonly say: (line: string) => void;
 }
 
-function how(ended: Ended): string {
-  return ended.reason ?? ended.signal ?? `exit code ${ended.code}`;
-}
-
 export function keepRunning({ title, program, attach, say }: KeptRunningOptions): KeptRunning {
-  let ending = false;
+  const over = new AbortController();
   /** The reason for a restart by {@link KeptRunning.restart}. */
   let restartReason: string | undefined;
   const launch = () => {
@@ -47,23 +45,23 @@ export function keepRunning({ title, program, attach, say }: KeptRunningOptions)
   const watch = async (): Promise<never> => {
     const ends: number[] = [];
     for (;;) {
-      const ended = await current.ended;
-      const cause = restartReason ?? `ended unexpectedly (${how(ended)})`;
+      const { reason, signal, code } = await current.ended;
+      const cause = restartReason ?? `ended unexpectedly (${reason ?? signal ?? `exit code ${code}`})`;
       restartReason = undefined;
       const now = performance.now();
       ends.push(now);
       while ((ends[0] ?? now) < now - RESTART_WINDOW_MS) ends.shift();
-      if (!ending && ends.length > RESTARTS_MAX) {
+      if (!over.signal.aborted && ends.length > RESTARTS_MAX) {
         throw new Problem(
           `${title} ended ${ends.length} times within a minute; the last time it ${cause}. Its log has the reason.`,
         );
       }
-      if (!ending) {
+      if (!over.signal.aborted) {
         say(`${title} ${cause} and is being restarted`);
         await sleep(RESTART_PAUSE_MS);
       }
       // The launcher may have begun to stop during the pause.
-      if (ending) return new Promise<never>(() => {});
+      if (over.signal.aborted) return new Promise<never>(() => {});
       current = launch();
     }
   };
@@ -72,16 +70,17 @@ export function keepRunning({ title, program, attach, say }: KeptRunningOptions)
   failed.catch(() => {});
   return {
     failed,
+    ending: over.signal,
     restart(reason) {
       restartReason = reason;
       void current.end();
     },
     async end() {
-      ending = true;
+      over.abort();
       await current.end();
     },
     kill() {
-      ending = true;
+      over.abort();
       current.kill();
     },
   };

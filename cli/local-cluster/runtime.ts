@@ -125,18 +125,10 @@ export function startRuntime(options: RuntimeOptions): KeptRunning {
     },
     say,
   });
-  const unwatch = whenSilent(`http://${HOST}:${port}`, () => kept.restart("no longer answered"));
-  return restartedByClock({
-    ...kept,
-    async end() {
-      unwatch();
-      await kept.end();
-    },
-    kill() {
-      unwatch();
-      kept.kill();
-    },
+  restartWhenSilent(`http://${HOST}:${port}`, kept).catch((error: unknown) => {
+    if (!kept.ending.aborted) throw error;
   });
+  return restartedByClock(kept);
 }
 
 async function answers(url: string): Promise<boolean> {
@@ -150,24 +142,17 @@ async function answers(url: string): Promise<boolean> {
 }
 
 /**
- * Calls `restart` after several probes without an answer. wrangler replaces a workerd that has ended, but if that process had the
+ * Restarts the program after several probes without an answer. wrangler replaces a workerd that has ended, but if that process had the
  * port, all later requests hang. The probes count only after the first answer.
  */
-function whenSilent(url: string, restart: () => void): () => void {
-  const stop = new AbortController();
-  const watch = async () => {
-    let silent: number | undefined;
-    while (!stop.signal.aborted) {
-      await sleep(PROBE_MS, undefined, { signal: stop.signal });
-      if (await answers(url)) silent = 0;
-      else if (silent !== undefined && ++silent === PROBES_MISSED_MAX) {
-        silent = undefined;
-        restart();
-      }
+async function restartWhenSilent(url: string, { ending, restart }: KeptRunning): Promise<void> {
+  let silent: number | undefined;
+  while (!ending.aborted) {
+    await sleep(PROBE_MS, undefined, { signal: ending });
+    if (await answers(url)) silent = 0;
+    else if (silent !== undefined && ++silent === PROBES_MISSED_MAX) {
+      silent = undefined;
+      restart("no longer answered");
     }
-  };
-  watch().catch((error: unknown) => {
-    if (!stop.signal.aborted) throw error;
-  });
-  return () => stop.abort();
+  }
 }

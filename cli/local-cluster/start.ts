@@ -12,7 +12,7 @@ import { startSeparateProcesses } from "../hosts/separate-processes.ts";
 import { localConfiguration } from "../project/wrangler.ts";
 import { type CertificateFiles, ensureCertificate } from "./certificate.ts";
 import type { KeptRunning } from "./kept-running.ts";
-import { type Layout, layoutOf, memberUrl, type ReplicaCount, routerUrl } from "./layout.ts";
+import { type Layout, type LayoutOptions, layoutOf, memberUrl, routerUrl } from "./layout.ts";
 import { localFilesDirectory } from "./local-files.ts";
 import { type LocalPool, startPool } from "./local-pool.ts";
 import { type LocalProxy, openLocalProxy } from "./local-proxy.ts";
@@ -25,17 +25,11 @@ import { listenForStop } from "./stop-signal.ts";
 import type { Terminal } from "./terminal.ts";
 import { tryNext } from "./try-next.ts";
 
-export interface StartOptions {
+export interface StartOptions extends LayoutOptions {
   /** Root directory of the project. */
   readonly root: string;
-  readonly stateRoot: string;
-  readonly replicas: ReplicaCount;
-  readonly port: number;
-  readonly https: boolean;
   readonly fresh: boolean;
   readonly pool: boolean;
-  /** Each replica runs in a process of its own. */
-  readonly apart: boolean;
   /** Proving threads of the pool. */
   readonly threads: number;
   /** Whether the cluster stops after the sample task. */
@@ -82,7 +76,7 @@ async function untilReady(layout: Layout, logs: Logs, stopped: AbortSignal): Pro
 interface Parts {
   lock?: Lock;
   logs?: Logs;
-  runtime?: KeptRunning;
+  runtime?: Pick<KeptRunning, "end" | "kill">;
   readonly ports: LocalProxy[];
   pool?: LocalPool;
 }

@@ -10,16 +10,11 @@ export interface StopSignal {
   dispose(): void;
 }
 
-/** The reason of the signal's abort. */
-export class Stopped extends Error {
-  override readonly name = "Stopped";
-}
-
 /** `script` is the name of the npm script. */
 export function listenForStop(script: string, onSecondSignal: () => void): StopSignal {
   const controller = new AbortController();
   const stop = (name?: NodeJS.Signals) => {
-    if (!controller.signal.aborted) controller.abort(new Stopped("stopped by a signal"));
+    if (!controller.signal.aborted) controller.abort(new Error("stopped by a signal"));
     // A terminal that closes can send SIGHUP twice.
     else if (name !== "SIGHUP") onSecondSignal();
   };
