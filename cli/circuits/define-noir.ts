@@ -77,7 +77,7 @@ type Setting = Omit<BbOptions, "directory">;
 /** Proves and verifies one input on this machine, with the steps of a real task. @throws {Problem} unless the proof is valid */
 async function tryProgram(
   { name, try: file }: NoirAddition & { readonly try: string },
-  definition: ReturnType<typeof checked>,
+  definition: ReturnType<typeof checked>["definition"],
   { abi }: Program,
   setting: Setting & { readonly directory: string },
 ): Promise<void> {
@@ -142,7 +142,7 @@ export async function defineNoir(
       abi: program.abi,
       ...(setup === undefined ? {} : { setup }),
     } as const;
-    const definition = checked(name, body);
+    const { definition } = checked(name, body);
     const needed = crs === undefined ? undefined : await firstPoints(crs, points, scratch);
     const { try: tried } = options;
     if (tried !== undefined) {

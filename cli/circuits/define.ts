@@ -52,7 +52,7 @@ export async function define(
       signals,
       ...(setup === undefined ? {} : { setup }),
     };
-    const definition = checked(name, body);
+    const { definition } = checked(name, body);
     if (system === "plonk" && nPublic === 0)
       warnings.push("snarkjs cannot prove PLONK without a public signal, so a pool needs a command for it.");
     if (options.try !== undefined) {
@@ -98,13 +98,13 @@ async function asRegistered(
 }
 
 /** Checks the definition as the cluster will, so that a mistake shows before a long proof or upload. */
-export function checked(name: string, body: unknown): ReturnType<typeof circuitDefinition.parse> {
+export function checked(name: string, body: unknown) {
   const refused = (reason: string) => new Problem(`Circuit ${name} cannot be registered: ${reason}.`);
   const { data, error } = circuitDefinition.safeParse(body);
   if (data === undefined) throw refused(`${error.issues[0]?.path.join(".")}: ${error.issues[0]?.message}`);
   const check = checkDefinition(data);
   if (!check.ok) throw refused(check.reason);
-  return data;
+  return { definition: data, check };
 }
 
 function verifyingKey(

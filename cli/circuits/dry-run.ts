@@ -9,15 +9,10 @@ import { identifier } from "../../src/api/fields.ts";
 import { ignoring } from "../../src/client/errors.ts";
 import type { Client } from "../../src/client/index.ts";
 import { isReservedName } from "../../src/proofs/index.ts";
-import {
-  type CircuitDefinition,
-  checkDefinition,
-  circuitDefinition,
-  immutablePart,
-  vkHash,
-} from "../../src/proofs/registered/index.ts";
+import { type CircuitDefinition, immutablePart, vkHash } from "../../src/proofs/registered/index.ts";
 import { orProblem } from "../commands/target.ts";
 import type { NamedPaths } from "../transfers.ts";
+import { checked } from "./define.ts";
 import { requireStore, unpublished } from "./publish.ts";
 import { openSource } from "./source.ts";
 
@@ -46,11 +41,7 @@ export async function dryRun(client: Client, name: string, body: unknown): Promi
   const named = identifier.safeParse(name);
   if (!named.success) throw new Problem(`${what}: its name ${named.error.issues[0]?.message}.`);
   await orProblem(what, askCluster(client, body));
-  const { data: definition, error } = circuitDefinition.safeParse(body);
-  if (definition === undefined)
-    throw new Problem(`${what}: ${error.issues[0]?.path.join(".")}: ${error.issues[0]?.message}.`);
-  const check = checkDefinition(definition);
-  if (!check.ok) throw new Problem(`${what}: ${check.reason}.`);
+  const { definition, check } = checked(name, body);
   const vk_hash = vkHash(definition);
   const lookup = client.circuits.get(name).catch(ignoring("circuit-unknown"));
   const known = await orProblem(what, lookup);

@@ -43,7 +43,7 @@ export async function defineGnark(
   }
   const system = verifying_key.protocol as "groth16" | "gnark-plonk";
   const signals = withContext(publicSignals(options, Number(verifying_key.nPublic)), options);
-  const definition = checked(name, { system, verifying_key, commitment_hash, signals, setup });
+  const { definition } = checked(name, { system, verifying_key, commitment_hash, signals, setup });
   // gnark's contracts for PLONK always use the default.
   const isGuess =
     system === "groth16" &&

@@ -6,6 +6,7 @@ import { Problem, UsageProblem } from "../../process/problem.ts";
 import { isLoopback } from "../../src/api/loopback.ts";
 import { ConfigurationError, parseConfiguration } from "../../src/config/configuration.ts";
 import { sharedKey } from "../../src/config/shared-key.ts";
+import { configurationIn } from "../secrets-file.ts";
 import { ensureAuthority, issueCertificate } from "./certificates.ts";
 import { listeningAt } from "./host-process.ts";
 import { type HostSettings, noTokensWarning, readSettings, readVariables, requireSafe } from "./settings.ts";
@@ -63,15 +64,10 @@ function requireClusterId(cluster_id: string): void {
 function checkedVariables(path: string | undefined, loopback: boolean): Readonly<Record<string, string>> {
   if (path !== undefined && !existsSync(path)) throw new Problem(`There is no file ${path}.`);
   const variables = path === undefined ? {} : readVariables(path);
-  try {
-    if (parseConfiguration(variables).tokens === undefined && !loopback)
-      throw new Problem(
-        "Clients need tokens: create one with `npm run troika -- token ops operator --file variables.json`, and add --variables variables.json.",
-      );
-  } catch (error) {
-    if (error instanceof ConfigurationError) throw new Problem(`In ${path}: ${error.message}`);
-    throw error;
-  }
+  if (configurationIn(path ?? "", variables).tokens === undefined && !loopback)
+    throw new Problem(
+      "Clients need tokens: create one with `npm run troika -- token ops operator --file variables.json`, and add --variables variables.json.",
+    );
   return variables;
 }
 
