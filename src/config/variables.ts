@@ -20,11 +20,14 @@ export const LOCATION_HINTS = [
 export const DAY_MS = 86_400_000;
 const YEAR_MS = 365 * DAY_MS;
 
+/** `allowed` completes the message "… must be". */
+function matching(pattern: RegExp, allowed: string) {
+  return z.string({ error: allowed }).regex(pattern, allowed);
+}
+
 function wholeNumber(min: number, max: number, unit: string) {
   const allowed = `a whole number of ${unit} from ${min} to ${max}`;
-  return z
-    .string({ error: allowed })
-    .regex(/^\d{1,15}$/, allowed)
+  return matching(/^\d{1,15}$/, allowed)
     .transform(Number)
     .refine((value) => value >= min && value <= max, allowed)
     .optional();
@@ -48,8 +51,7 @@ const replicaCount = z
   .default(3);
 
 export const CLUSTER_ID = /^[A-Za-z0-9_-]{1,64}$/;
-const clusterIdAllowed = "1 to 64 letters, digits, dashes or underscores";
-const clusterId = z.string({ error: clusterIdAllowed }).regex(CLUSTER_ID, clusterIdAllowed).default("troika");
+const clusterId = matching(CLUSTER_ID, "1 to 64 letters, digits, dashes or underscores").default("troika");
 
 const hintsAllowed = `empty, or one hint for each replica, separated by commas, out of ${LOCATION_HINTS.join(", ")}`;
 const locationHints = z
@@ -59,9 +61,7 @@ const locationHints = z
   .default([]);
 
 const electionAllowed = "two whole numbers of milliseconds, the smaller first, like 300-450";
-const electionRange = z
-  .string({ error: electionAllowed })
-  .regex(/^\d{1,6}-\d{1,6}$/, electionAllowed)
+const electionRange = matching(/^\d{1,6}-\d{1,6}$/, electionAllowed)
   .transform((text): readonly [number, number] => {
     const [min = 0, max = 0] = text.split("-").map(Number);
     return [min, max];
@@ -71,9 +71,7 @@ const electionRange = z
 
 const bytesAllowed = "a number of bytes from 1 MiB to 4096 MiB, like 33554432 or 32 MiB";
 const byteUnits: Readonly<Record<string, number>> = { "": 1, KiB: 1_024, MiB: 1_048_576 };
-const bytes = z
-  .string({ error: bytesAllowed })
-  .regex(/^\d{1,10} ?(KiB|MiB)?$/, bytesAllowed)
+const bytes = matching(/^\d{1,10} ?(KiB|MiB)?$/, bytesAllowed)
   .transform((text) => {
     const [, amount = "", unit = ""] = /^(\d+) ?(.*)$/.exec(text) ?? [];
     return Number(amount) * (byteUnits[unit] ?? 1);
@@ -82,20 +80,14 @@ const bytes = z
   .optional();
 
 const portAllowed = "a port from 1 to 65500";
-const port = z
-  .string({ error: portAllowed })
-  .regex(/^\d{1,5}$/, portAllowed)
+const port = matching(/^\d{1,5}$/, portAllowed)
   .transform(Number)
   .refine((value) => value >= 1 && value <= 65_500, portAllowed)
   .optional();
 
 const tokens = tokenList.refine((entries) => entries.length > 0).optional();
 
-const launcherSecretAllowed = "16 to 128 letters, digits or dashes";
-const launcherSecret = z
-  .string({ error: launcherSecretAllowed })
-  .regex(/^[A-Za-z0-9-]{16,128}$/, launcherSecretAllowed)
-  .optional();
+const launcherSecret = matching(/^[A-Za-z0-9-]{16,128}$/, "16 to 128 letters, digits or dashes").optional();
 
 /** Returns the schema of a list like `coordinator-1=…,coordinator-2=…`. */
 function perReplica(value: RegExp, allowed: string) {
@@ -125,29 +117,15 @@ const peerKeys = perReplica(
   "a key of 64 hex digits for each replica, like coordinator-1=…,coordinator-2=…",
 );
 
-const peerSecretAllowed = "the 64 hex digits in authority/cluster.key";
-const peerSecret = z
-  .string({ error: peerSecretAllowed })
-  .regex(/^[0-9a-f]{64}$/, peerSecretAllowed)
-  .optional();
+const peerSecret = matching(/^[0-9a-f]{64}$/, "the 64 hex digits in authority/cluster.key").optional();
 
-const hostReplicaAllowed = "the name of a replica, like coordinator-1";
-const hostReplica = z
-  .string({ error: hostReplicaAllowed })
-  .regex(/^coordinator-\d+$/, hostReplicaAllowed)
-  .optional();
+const hostReplica = matching(/^coordinator-\d+$/, "the name of a replica, like coordinator-1").optional();
 
-const deploymentAllowed = "1 to 64 letters, digits or dashes";
-const deployment = z
-  .string({ error: deploymentAllowed })
-  .regex(/^[A-Za-z0-9-]{1,64}$/, deploymentAllowed)
-  .optional();
+const deployment = matching(/^[A-Za-z0-9-]{1,64}$/, "1 to 64 letters, digits or dashes").optional();
 
 const bucketAllowed =
   "the address of a bucket, like https://my-bucket.s3.eu-west-1.amazonaws.com or http://10.0.0.5:9000/my-bucket";
-const bucketUrl = z
-  .string({ error: bucketAllowed })
-  .regex(/^https?:\/\/[^\s/?#@]+(?:\/[\w.-]+)*\/?$/, bucketAllowed)
+const bucketUrl = matching(/^https?:\/\/[^\s/?#@]+(?:\/[\w.-]+)*\/?$/, bucketAllowed)
   .transform((text) => text.replace(/\/$/, ""))
   .optional();
 

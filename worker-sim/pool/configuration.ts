@@ -20,28 +20,28 @@ export interface PoolConfiguration extends MachineLimits {
   /** The number of proofs that run at the same time. */
   readonly threads: number;
   /** The cores that one proof may use while they are idle; all if absent. */
-  readonly proof_cores?: number;
+  readonly proof_cores?: number | undefined;
   /** Absolute path of the program that proves Groth16 on BN254 in place of snarkjs. */
   readonly rapidsnark?: string;
   /** Number of leases that wait in the pool for a thread; 1 if absent. */
-  readonly prefetch?: number;
+  readonly prefetch?: number | undefined;
   /** Names of the circuits to prove; if absent, all that the pool can prove. */
-  readonly circuits?: readonly string[];
+  readonly circuits?: readonly string[] | undefined;
   /** Commands and hosts that the operator allows. */
-  readonly provers?: ProversFile;
+  readonly provers?: ProversFile | undefined;
   /** Where the files of registered circuits are kept. */
   readonly artifacts_dir?: string;
-  readonly artifacts_gb?: number;
+  readonly artifacts_gb?: number | undefined;
   readonly spool_dir?: string;
   /** The file with the keys that open sealed tasks. */
   readonly identity_file?: string;
   readonly log_sealed_errors?: true;
   /** How long the pool waits for its proofs when it is stopped; one lease period if absent. */
-  readonly drain_ms?: number;
+  readonly drain_ms?: number | undefined;
   /** The pool ends after so long without work; never if absent. */
-  readonly idle_exit_ms?: number;
+  readonly idle_exit_ms?: number | undefined;
   /** Port of `/metrics`; 0 chooses a free port. If absent, there are no metrics. */
-  readonly metrics_port?: number;
+  readonly metrics_port?: number | undefined;
   /** Address of `/metrics`; all interfaces if absent. */
   readonly metrics_host?: string;
 }
@@ -124,37 +124,28 @@ export function readPoolConfiguration(env: NodeJS.ProcessEnv): PoolConfiguration
   if (!checked.success) {
     throw new UsageProblem(`WORKER_ID is "${worker_id}", but it ${checked.error.issues[0]?.message}.`);
   }
-  const proof_cores = wholeNumber("PROOF_CORES", env.PROOF_CORES, 1, THREADS_MAX);
-  const prefetch = wholeNumber("PREFETCH", env.PREFETCH, 0, THREADS_MAX);
-  const drain_ms = wholeNumber("DRAIN_MS", env.DRAIN_MS, 0, DRAIN_MS_MAX);
-  const idle_exit_ms = wholeNumber("IDLE_EXIT_MS", env.IDLE_EXIT_MS, IDLE_EXIT_MS_MIN, DRAIN_MS_MAX);
-  const circuits = circuitNames(env.CIRCUITS);
-  const provers = env.PROVERS_FILE ? readProversFile(env.PROVERS_FILE) : undefined;
-  const artifacts_gb = wholeNumber("ARTIFACTS_GB", env.ARTIFACTS_GB, 1, ARTIFACTS_GB_MAX);
-  const max_proofs = wholeNumber("MAX_PROOFS", env.MAX_PROOFS, 1, THREADS_MAX);
   const token = env.TROIKA_TOKEN_FILE ? tokenFile(env.TROIKA_TOKEN_FILE) : env.TROIKA_TOKEN;
-  const metrics_port = wholeNumber("METRICS_PORT", env.METRICS_PORT, 0, PORT_MAX);
   return {
     urls,
     worker_id,
     threads: wholeNumber("CONCURRENCY", env.CONCURRENCY, 1, THREADS_MAX) ?? availableParallelism(),
-    ...(proof_cores === undefined ? {} : { proof_cores }),
+    proof_cores: wholeNumber("PROOF_CORES", env.PROOF_CORES, 1, THREADS_MAX),
     ...(env.RAPIDSNARK ? { rapidsnark: program("RAPIDSNARK", env.RAPIDSNARK) } : {}),
     ...(token ? { token } : {}),
     ...(env.LABELS ? { labels: labelsIn(env.LABELS) } : {}),
-    ...(max_proofs === undefined ? {} : { max_proofs }),
+    max_proofs: wholeNumber("MAX_PROOFS", env.MAX_PROOFS, 1, THREADS_MAX),
     ...(env.MEMORY_GB ? { memory_gb: gigabytes("MEMORY_GB", env.MEMORY_GB) } : {}),
     ...(env.SPOOL_DIR ? { spool_dir: env.SPOOL_DIR } : {}),
     ...(env.TROIKA_IDENTITY_FILE ? { identity_file: env.TROIKA_IDENTITY_FILE } : {}),
     ...(isOn("LOG_SEALED_ERRORS", env.LOG_SEALED_ERRORS) ? { log_sealed_errors: true } : {}),
-    ...(prefetch === undefined ? {} : { prefetch }),
-    ...(drain_ms === undefined ? {} : { drain_ms }),
-    ...(idle_exit_ms === undefined ? {} : { idle_exit_ms }),
-    ...(circuits === undefined ? {} : { circuits }),
-    ...(provers === undefined ? {} : { provers }),
+    prefetch: wholeNumber("PREFETCH", env.PREFETCH, 0, THREADS_MAX),
+    drain_ms: wholeNumber("DRAIN_MS", env.DRAIN_MS, 0, DRAIN_MS_MAX),
+    idle_exit_ms: wholeNumber("IDLE_EXIT_MS", env.IDLE_EXIT_MS, IDLE_EXIT_MS_MIN, DRAIN_MS_MAX),
+    circuits: circuitNames(env.CIRCUITS),
+    provers: env.PROVERS_FILE ? readProversFile(env.PROVERS_FILE) : undefined,
     ...(env.ARTIFACTS_DIR ? { artifacts_dir: env.ARTIFACTS_DIR } : {}),
-    ...(artifacts_gb === undefined ? {} : { artifacts_gb }),
-    ...(metrics_port === undefined ? {} : { metrics_port }),
+    artifacts_gb: wholeNumber("ARTIFACTS_GB", env.ARTIFACTS_GB, 1, ARTIFACTS_GB_MAX),
+    metrics_port: wholeNumber("METRICS_PORT", env.METRICS_PORT, 0, PORT_MAX),
     ...(env.METRICS_HOST ? { metrics_host: env.METRICS_HOST } : {}),
   };
 }
