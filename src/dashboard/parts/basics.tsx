@@ -1,6 +1,6 @@
 /** Elements that most views use. */
 import { signal, useSignal } from "@preact/signals";
-import type { ComponentChildren } from "preact";
+import type { ComponentChildren, RenderableProps } from "preact";
 import { useEffect } from "preact/hooks";
 import type { ClientError } from "../../client/index.ts";
 import { age, exactTime, shortened } from "../model/format.ts";
@@ -33,17 +33,7 @@ export function Copy({ text, what }: { readonly text: string; readonly what: str
       copied.value = false;
     }, COPIED_MS);
   };
-  return (
-    <button
-      type="button"
-      class="quiet small"
-      onClick={copy}
-      aria-label={`Copy ${what}`}
-      title={`Copy ${what}`}
-    >
-      <Icon name={copied.value ? "check" : "copy"} />
-    </button>
-  );
+  return <IconButton icon={copied.value ? "check" : "copy"} label={`Copy ${what}`} onClick={copy} />;
 }
 
 /** The first and the last characters of an id. */
@@ -158,6 +148,35 @@ export function Failure({ error, retry }: { readonly error: ClientError; readonl
         )}
       </p>
       {retry !== undefined && error.retryable && <Button onClick={retry}>Try again</Button>}
+    </div>
+  );
+}
+
+/** `label` is for screen readers, and is also the tooltip unless there is a `title`. */
+export function IconButton(props: {
+  readonly icon: IconName;
+  readonly label: string;
+  readonly title?: string;
+  readonly onClick: () => unknown;
+}) {
+  const { icon, label, title = label, onClick } = props;
+  return (
+    <button type="button" class="quiet small" aria-label={label} title={title} onClick={onClick}>
+      <Icon name={icon} />
+    </button>
+  );
+}
+
+/** An item of a `<dl>`. */
+export function Fact({
+  name,
+  wide,
+  children,
+}: RenderableProps<{ readonly name: string; readonly wide?: true }>) {
+  return (
+    <div class={wide && "wide"}>
+      <dt>{name}</dt>
+      <dd>{children}</dd>
     </div>
   );
 }

@@ -7,10 +7,13 @@ import { Button } from "./basics.tsx";
 export function Dialog({
   title,
   close,
+  closeLabel,
   children,
 }: {
   readonly title: string;
   readonly close: () => void;
+  /** The text of a button that closes it. Without it, the children bring their own footer. */
+  readonly closeLabel?: string;
   readonly children: ComponentChildren;
 }) {
   const element = useRef<HTMLDialogElement>(null);
@@ -19,6 +22,11 @@ export function Dialog({
     <dialog ref={element} onClose={close} aria-labelledby="dialog-title">
       <h2 id="dialog-title">{title}</h2>
       {children}
+      {closeLabel !== undefined && (
+        <footer>
+          <Button onClick={close}>{closeLabel}</Button>
+        </footer>
+      )}
     </dialog>
   );
 }

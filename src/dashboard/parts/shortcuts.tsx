@@ -1,11 +1,10 @@
 import { enabled, setEnabled, shortcuts } from "../keys.ts";
-import { Button } from "./basics.tsx";
 import { Dialog } from "./dialog.tsx";
 
 /** All shortcuts of this view, and the switch that turns them off. */
 export function Shortcuts({ close }: { readonly close: () => void }) {
   return (
-    <Dialog title="Keyboard shortcuts" close={close}>
+    <Dialog title="Keyboard shortcuts" close={close} closeLabel="Close">
       <dl class="shortcuts">
         {shortcuts.value.map(({ keys, what }) => (
           <div key={keys}>
@@ -26,9 +25,6 @@ export function Shortcuts({ close }: { readonly close: () => void }) {
         />
         Shortcuts with single keys
       </label>
-      <footer>
-        <Button onClick={close}>Close</Button>
-      </footer>
     </Dialog>
   );
 }

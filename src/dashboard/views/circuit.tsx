@@ -8,7 +8,7 @@ import { client } from "../live/session.ts";
 import { circuitRows } from "../model/circuits.ts";
 import { bytes, count, duration } from "../model/format.ts";
 import { signalsOf } from "../model/tasks/statement.ts";
-import { Copy, Failure, Id, Loading, Panel } from "../parts/basics.tsx";
+import { Copy, Fact, Failure, Id, Loading, Panel } from "../parts/basics.tsx";
 import { CircuitTable } from "../parts/circuits/table.tsx";
 import { Icon } from "../parts/icon.tsx";
 import { Prose } from "../parts/prose.tsx";
@@ -22,39 +22,25 @@ function Facts({ circuit }: { readonly circuit: CircuitAnswer }) {
   const { max_runtime_ms, artifacts = {} } = circuit.source === "registered" ? circuit : {};
   return (
     <dl class="panel facts">
-      <div>
-        <dt>Key</dt>
-        <dd>
-          {circuit.source === "built-in" || isVerified(circuit.system) ? (
-            <>
-              <Id of={vk_hash} /> <Copy text={vk_hash} what="the hash of the key" />
-            </>
-          ) : (
-            "None, because the circuit is external"
-          )}
-        </dd>
-      </div>
-      {max_runtime_ms !== undefined && (
-        <div>
-          <dt>Time limit</dt>
-          <dd>{duration(max_runtime_ms)}</dd>
-        </div>
-      )}
+      <Fact name="Key">
+        {circuit.source === "built-in" || isVerified(circuit.system) ? (
+          <>
+            <Id of={vk_hash} /> <Copy text={vk_hash} what="the hash of the key" />
+          </>
+        ) : (
+          "None, because the circuit is external"
+        )}
+      </Fact>
+      {max_runtime_ms !== undefined && <Fact name="Time limit">{duration(max_runtime_ms)}</Fact>}
       {Object.entries(artifacts).map(([name, file]) => (
-        <div key={name}>
-          <dt>
-            File {name}, {bytes(file.bytes)}
-          </dt>
-          <dd>
-            <Id of={file.sha256} /> <Copy text={file.sha256} what={`the SHA-256 of ${name}`} />
-          </dd>
-        </div>
+        <Fact key={name} name={`File ${name}, ${bytes(file.bytes)}`}>
+          <Id of={file.sha256} /> <Copy text={file.sha256} what={`the SHA-256 of ${name}`} />
+        </Fact>
       ))}
       {setup !== undefined && (
-        <div class="wide">
-          <dt>Setup</dt>
-          <dd>{setup}</dd>
-        </div>
+        <Fact name="Setup" wide>
+          {setup}
+        </Fact>
       )}
     </dl>
   );
@@ -68,12 +54,9 @@ function Signals({ circuit }: { readonly circuit: CircuitAnswer }) {
     <Panel title="Public signals" aside={more > 0 && `and ${count(more)} more`}>
       <dl class="facts">
         {signals.slice(0, SIGNALS_SHOWN).map(({ name, meaning }) => (
-          <div key={name} class="wide">
-            <dt>{name}</dt>
-            <dd>
-              <Prose text={meaning} />
-            </dd>
-          </div>
+          <Fact key={name} name={name} wide>
+            <Prose text={meaning} />
+          </Fact>
         ))}
       </dl>
     </Panel>

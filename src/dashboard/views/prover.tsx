@@ -7,7 +7,7 @@ import { client } from "../live/session.ts";
 import { clock } from "../model/format.ts";
 import { stateOf } from "../model/slots.ts";
 import { Actions } from "../parts/actions.tsx";
-import { Age, Empty, Failure, Id, Loading, Panel } from "../parts/basics.tsx";
+import { Age, Empty, Fact, Failure, Id, Loading, Panel } from "../parts/basics.tsx";
 import { Icon } from "../parts/icon.tsx";
 import { Labels } from "../parts/labels.tsx";
 import { ProverActions } from "../parts/provers/actions.tsx";
@@ -37,61 +37,38 @@ function Facts({ prover }: { readonly prover: WorkerView }) {
   const { circuits, registered_at, labels, capabilities = [], paused } = prover;
   return (
     <dl class="panel facts">
-      <div>
-        <dt>Slots</dt>
-        <dd>
-          <Busy of={[prover]} />
-        </dd>
-      </div>
-      <div>
-        <dt>Now</dt>
-        <dd>
-          <CurrentTasks of={prover} />
-        </dd>
-      </div>
-      <div>
-        <dt>So far</dt>
-        <dd>
-          <EndedTasks of={prover} />
-        </dd>
-      </div>
-      <div>
-        <dt>Connected</dt>
-        <dd>
-          <Age of={registered_at} />
-        </dd>
-      </div>
-      <div>
-        <dt>Circuits</dt>
-        <dd>{circuits.join(", ") || "none"}</dd>
-      </div>
+      <Fact name="Slots">
+        <Busy of={[prover]} />
+      </Fact>
+      <Fact name="Now">
+        <CurrentTasks of={prover} />
+      </Fact>
+      <Fact name="So far">
+        <EndedTasks of={prover} />
+      </Fact>
+      <Fact name="Connected">
+        <Age of={registered_at} />
+      </Fact>
+      <Fact name="Circuits">{circuits.join(", ") || "none"}</Fact>
       {Object.keys(labels).length > 0 && (
-        <div class="wide">
-          <dt>Labels</dt>
-          <dd>
-            <Labels of={labels} />
-          </dd>
-        </div>
+        <Fact name="Labels" wide>
+          <Labels of={labels} />
+        </Fact>
       )}
       {capabilities.length > 0 && (
-        <div class="wide">
-          <dt>Capabilities</dt>
-          <dd>{capabilities.join(", ")}</dd>
-        </div>
+        <Fact name="Capabilities" wide>
+          {capabilities.join(", ")}
+        </Fact>
       )}
       {prover.problems?.length || prover.failing ? (
-        <div class="wide">
-          <dt>Problems</dt>
-          <dd>
-            <Problems of={prover} />
-          </dd>
-        </div>
+        <Fact name="Problems" wide>
+          <Problems of={prover} />
+        </Fact>
       ) : null}
       {paused !== undefined && (
-        <div class="wide">
-          <dt>Paused until {clock(Date.parse(paused.until))}</dt>
-          <dd>{paused.reason}</dd>
-        </div>
+        <Fact name={`Paused until ${clock(Date.parse(paused.until))}`} wide>
+          {paused.reason}
+        </Fact>
       )}
     </dl>
   );

@@ -161,20 +161,12 @@ export function ProversView() {
       {connecting.value && (
         <Dialog
           title="Connect a worker"
+          closeLabel="Close"
           close={() => {
             connecting.value = false;
           }}
         >
           <Connect />
-          <footer>
-            <Button
-              onClick={() => {
-                connecting.value = false;
-              }}
-            >
-              Close
-            </Button>
-          </footer>
         </Dialog>
       )}
     </div>

@@ -4,7 +4,7 @@ import type { CircuitView } from "../../api/circuits.ts";
 import { readCircuits } from "../live/circuits.ts";
 import { useQuery } from "../live/query.ts";
 import { plural } from "../model/format.ts";
-import { Empty, Failure, Loading } from "../parts/basics.tsx";
+import { Empty, Fact, Failure, Loading } from "../parts/basics.tsx";
 import { Prose } from "../parts/prose.tsx";
 import { Submission } from "../parts/submit/submission.tsx";
 import { href, place } from "../routes.ts";
@@ -86,12 +86,9 @@ function About({ circuit }: { readonly circuit: CircuitView }) {
           <h2>Public in the proof</h2>
           <dl>
             {signals.map(({ name, meaning }) => (
-              <div key={name}>
-                <dt>{name}</dt>
-                <dd>
-                  <Prose text={meaning ?? "The prover determines it."} />
-                </dd>
-              </div>
+              <Fact key={name} name={name}>
+                <Prose text={meaning ?? "The prover determines it."} />
+              </Fact>
             ))}
           </dl>
         </>

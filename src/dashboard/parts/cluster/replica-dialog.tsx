@@ -131,7 +131,7 @@ export function ReplicaDialog({ node_id, close }: { readonly node_id: string; re
   };
   const leads = overview.value !== undefined && leaderOf(overview.value) === node_id;
   return (
-    <Dialog title={node_id} close={close}>
+    <Dialog title={node_id} close={close} closeLabel="Back">
       <ul class="choices">
         {hasAnswered(replica) && !leads && replica.role !== "learner" && (
           <Choice
@@ -143,9 +143,6 @@ export function ReplicaDialog({ node_id, close }: { readonly node_id: string; re
         )}
         {session.value?.faults === true && <Faults replica={replica} inject={inject} />}
       </ul>
-      <footer>
-        <Button onClick={close}>Back</Button>
-      </footer>
     </Dialog>
   );
 }

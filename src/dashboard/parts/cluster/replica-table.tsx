@@ -13,8 +13,7 @@ import {
   replicaState,
 } from "../../model/replica.ts";
 import { leaderOf } from "../../model/verdict.ts";
-import { Button } from "../basics.tsx";
-import { Icon } from "../icon.tsx";
+import { Button, IconButton } from "../basics.tsx";
 import { Status } from "../status.tsx";
 import { ReplicaDialog } from "./replica-dialog.tsx";
 
@@ -108,15 +107,7 @@ function Row({
           {startable ? (
             <Button onClick={() => injectFault(node_id, "start")}>Start</Button>
           ) : (
-            <button
-              type="button"
-              class="quiet small"
-              aria-label={`Actions for ${node_id}`}
-              title="Actions"
-              onClick={choose}
-            >
-              <Icon name="more" />
-            </button>
+            <IconButton icon="more" label={`Actions for ${node_id}`} title="Actions" onClick={choose} />
           )}
         </td>
       )}

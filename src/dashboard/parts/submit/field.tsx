@@ -18,8 +18,7 @@ import {
   withEntry,
 } from "../../model/form.ts";
 import { count } from "../../model/format.ts";
-import { Button } from "../basics.tsx";
-import { Icon } from "../icon.tsx";
+import { Button, IconButton } from "../basics.tsx";
 import { Prose } from "../prose.tsx";
 import { Errors, Input, Lines } from "./input.tsx";
 
@@ -139,7 +138,11 @@ function ListFields({ draft, label, pointer, required, form, change }: FieldProp
                 }}
               />
               {!isFixed && items.length > 1 && (
-                <Remove what={`${label} ${i + 1}`} remove={() => setItems(items.toSpliced(i, 1))} />
+                <IconButton
+                  icon="cross"
+                  label={`Remove ${label} ${i + 1}`}
+                  onClick={() => setItems(items.toSpliced(i, 1))}
+                />
               )}
             </li>
           ))}
@@ -196,20 +199,6 @@ function Item({ draft, label, pointer, form, change, paste }: ItemProps) {
       />
       <Errors of={errors} id={id} />
     </div>
-  );
-}
-
-function Remove({ what, remove }: { readonly what: string; readonly remove: () => void }) {
-  return (
-    <button
-      type="button"
-      class="quiet small"
-      aria-label={`Remove ${what}`}
-      title={`Remove ${what}`}
-      onClick={remove}
-    >
-      <Icon name="cross" />
-    </button>
   );
 }
 
@@ -281,9 +270,10 @@ function ObjectFields({ draft, label, pointer, required, form, change }: FieldPr
                   form={form}
                   change={(next) => setEntries(entries.with(i, { ...entry, draft: next }))}
                 />
-                <Remove
-                  what={entry.name || `${label} ${i + 1}`}
-                  remove={() => setEntries(entries.toSpliced(i, 1))}
+                <IconButton
+                  icon="cross"
+                  label={`Remove ${entry.name || `${label} ${i + 1}`}`}
+                  onClick={() => setEntries(entries.toSpliced(i, 1))}
                 />
               </li>
             ))}

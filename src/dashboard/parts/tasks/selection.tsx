@@ -71,14 +71,11 @@ export function BulkProgress() {
   if (progress.value === undefined) return null;
   const { action, changed, total, stop } = progress.value;
   return (
-    <Dialog title={`${actions[action].doing} tasks`} close={stop}>
+    <Dialog title={`${actions[action].doing} tasks`} close={stop} closeLabel="Stop">
       <p>
         {count(changed)} of {plural(total, "task")}
       </p>
       <progress value={changed} max={total} aria-label="Progress" />
-      <footer>
-        <Button onClick={stop}>Stop</Button>
-      </footer>
     </Dialog>
   );
 }
