@@ -35,16 +35,9 @@ const entries: readonly Entry[] = [
   { view: "log", title: "Log", icon: "log", key: "g l" },
 ];
 
-const titles: Readonly<Record<ViewName, string>> = {
-  overview: "Overview",
-  tasks: "Tasks",
-  circuits: "Circuits",
-  files: "Files",
-  provers: "Workers",
-  cluster: "Cluster",
-  log: "Log",
-  submit: "New task",
-};
+function togglePause(): void {
+  paused.value = !paused.value;
+}
 
 function Navigation() {
   const { view } = place.value;
@@ -94,9 +87,6 @@ function Liveness() {
     : isIdle.value
       ? ["Idle", "muted"]
       : ["Live", "done"];
-  const toggle = (): void => {
-    paused.value = !paused.value;
-  };
   if (tokenRefused.value) return null;
   return (
     <button
@@ -104,7 +94,7 @@ function Liveness() {
       class={`liveness ${tone}`}
       aria-pressed={paused.value}
       title={paused.value ? "Continue to update this page" : "Stop updating this page"}
-      onClick={toggle}
+      onClick={togglePause}
     >
       <i />
       <span>{word}</span>
@@ -143,13 +133,7 @@ export function Frame() {
       ...entries.map(({ view, title, key }) => ({ keys: key, what: title, run: () => go(href(view)) })),
       { keys: "n", what: "New task", run: () => go(href("submit")) },
       { keys: "/", what: "Find", run: () => document.getElementById("search")?.focus() },
-      {
-        keys: "p",
-        what: "Pause or continue updates",
-        run: () => {
-          paused.value = !paused.value;
-        },
-      },
+      { keys: "p", what: "Pause or continue updates", run: togglePause },
       { keys: "t", what: "Dark or light", run: switchTheme },
       {
         keys: "?",
@@ -161,7 +145,8 @@ export function Frame() {
     );
     const titled = effect(() => {
       const { view, id } = place.value;
-      document.title = `${verdict.value.headline} · ${id === undefined ? titles[view] : id} · Troika`;
+      const title = entries.find((entry) => entry.view === view)?.title ?? "New task";
+      document.title = `${verdict.value.headline} · ${id ?? title} · Troika`;
     });
     return () => {
       removeShortcuts();

@@ -44,12 +44,9 @@ export function roughDuration(ms: number): string {
 
 /** `now`, `12 s ago`, `3 min ago`, `2 h ago`, `Dec 4` */
 export function age(time: number, now: number): string {
-  const seconds = Math.max(0, (now - time) / 1_000);
-  if (seconds < 5) return "now";
-  if (seconds < 60) return `${Math.floor(seconds)} s ago`;
-  if (seconds < 3_600) return `${Math.floor(seconds / 60)} min ago`;
-  if (seconds < 86_400) return `${Math.floor(seconds / 3_600)} h ago`;
-  return shortDay(time);
+  const ms = now - time;
+  if (ms < 5_000) return "now";
+  return ms < 86_400_000 ? `${roughDuration(ms)} ago` : shortDay(time);
 }
 
 /** Writes how long something has been running, like `just started`, `for 12 s` or `for 3 min`. */

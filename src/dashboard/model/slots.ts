@@ -39,11 +39,8 @@ export function totalOf({ busy, silent, free, off }: SlotCounts): number {
 export function countSlots(provers: readonly WorkerView[]): SlotCounts {
   const counts = { busy: 0, silent: 0, free: 0, off: 0 };
   for (const prover of provers) {
-    const { busy, silent, free, off } = slotsOf(prover);
-    counts.busy += busy;
-    counts.silent += silent;
-    counts.free += free;
-    counts.off += off;
+    const slots = slotsOf(prover);
+    for (const state of slotStates) counts[state] += slots[state];
   }
   return counts;
 }

@@ -22,9 +22,7 @@ const paths = {
   cluster:
     "M8 5.5a2 2 0 1 0 0-4 2 2 0 0 0 0 4zM3.5 13.5a2 2 0 1 0 0-4 2 2 0 0 0 0 4zm9 0a2 2 0 1 0 0-4 2 2 0 0 0 0 4zM7 5.3L4.5 9.7m4.5-4.4l2.5 4.4M5.5 11.5h5",
   log: "M3.5 2.5h9v11h-9zM5.8 5.5h4.4M5.8 8h4.4M5.8 10.5h2.5",
-  arrow: "M3 8h10M9 4l4 4-4 4",
   back: "M13 8H3M7 4L3 8l4 4",
-  key: "M9.6 9.1a3.3 3.3 0 1 0-2.6-2.6L2.5 11v2.5H5v-1.6h1.6v-1.6h1.8z",
 } as const;
 
 export type IconName = keyof typeof paths;

@@ -1,5 +1,5 @@
 /** What happened, the newest first: events about the system, events of clients, or operations. */
-import { useSignal } from "@preact/signals";
+import { type Signal, useSignal } from "@preact/signals";
 import type { ComponentChildren } from "preact";
 import { useEffect } from "preact/hooks";
 import type { OperationView } from "../../api/operations.ts";
@@ -37,7 +37,6 @@ function Lines<Item>({
   answer: { value, error, stale },
   reload,
   wanted,
-  more,
   empty,
   oldest,
   number = "Entry",
@@ -45,14 +44,16 @@ function Lines<Item>({
 }: {
   readonly answer: Answer<Newest<Item>>;
   readonly reload: () => unknown;
-  readonly wanted: number;
-  readonly more: () => void;
+  readonly wanted: Signal<number>;
   readonly empty: ComponentChildren;
   /** The text below the oldest stored item. */
   readonly oldest: string;
   readonly number?: string;
   readonly children: ComponentChildren;
 }) {
+  const more = (): void => {
+    wanted.value += STEP;
+  };
   return (
     <>
       {error !== undefined && <Failure error={error} retry={reload} />}
@@ -78,7 +79,7 @@ function Lines<Item>({
           <footer class="log-end">
             {value.whole ? (
               <p class="muted">{oldest}</p>
-            ) : wanted < ROWS_MAX ? (
+            ) : wanted.value < ROWS_MAX ? (
               <Button onClick={more}>Show older</Button>
             ) : (
               <p class="muted">The page shows the newest {ROWS_MAX}. The API has all that are stored.</p>
@@ -132,10 +133,7 @@ function EventLines({ system }: { readonly system: boolean }) {
     <Lines
       answer={answer.value}
       reload={reload}
-      wanted={wanted.value}
-      more={() => {
-        wanted.value += STEP;
-      }}
+      wanted={wanted}
       number={system ? "Entry" : "Number"}
       oldest={
         FIRST.has(stored.at(-1)?.id ?? "")
@@ -179,10 +177,7 @@ function OperationLines() {
     <Lines
       answer={answer.value}
       reload={reload}
-      wanted={wanted.value}
-      more={() => {
-        wanted.value += STEP;
-      }}
+      wanted={wanted}
       oldest="Older operations have expired, or there were none."
       empty={
         <Empty title="No operations">
