@@ -4,7 +4,8 @@ import { problemSchema } from "../api/fields.ts";
 import { type ProblemCode, problemStatus, problemTitle } from "../api/problem.ts";
 import { optionsWith } from "../api/task-options.ts";
 import { VERSION } from "../config/version.ts";
-import { type ResponseDeclaration, type Route, responseHeaders, tags } from "./route.ts";
+import { rolesFor } from "./middleware/authentication.ts";
+import { type Access, type ResponseDeclaration, type Route, responseHeaders, tags } from "./route.ts";
 
 type Json = Record<string, unknown>;
 
@@ -127,11 +128,7 @@ export function problemsOf(route: Route): readonly ProblemCode[] {
 }
 
 function problemObjects(components: Components, route: Route): Json {
-  const byStatus = new Map<number, readonly ProblemCode[]>();
-  for (const code of problemsOf(route)) {
-    const status = problemStatus(code);
-    byStatus.set(status, [...(byStatus.get(status) ?? []), code]);
-  }
+  const byStatus = Map.groupBy(problemsOf(route), problemStatus);
   const schema = components.schema(problemSchema, "output");
   return Object.fromEntries(
     [...byStatus].map(([status, codes]) => [
@@ -197,15 +194,10 @@ function parameters(components: Components, route: Route): readonly Json[] {
   return [...inPath, ...inQuery, ...(acceptsIdempotencyKey ? [key] : [])];
 }
 
-const ACCESS_TEXT = {
-  open: "Needs no token.",
-  any: "Needs a token of any role.",
-  writer: "Needs a token with the role submitter, prover or operator.",
-  submitter: "Needs a token with the role submitter or operator.",
-  prover: "Needs a token with the role prover or operator.",
-  backup: "Needs a token with the role backup or operator.",
-  operator: "Needs a token with the role operator.",
-} as const;
+function accessText(access: Access): string {
+  if (access === "open") return "Needs no token.";
+  return access === "any" ? "Needs a token of any role." : `Needs a token with the role ${rolesFor(access)}.`;
+}
 
 function operation(components: Components, route: Route): Json {
   const { access, operationId, tag, summary, description, bodyType = "application/json" } = route;
@@ -222,7 +214,7 @@ function operation(components: Components, route: Route): Json {
     operationId,
     tags: [tag],
     summary,
-    description: [description, ACCESS_TEXT[access]].filter((text) => text !== undefined).join("\n\n"),
+    description: [description, accessText(access)].filter((text) => text !== undefined).join("\n\n"),
     ...(given.length === 0 ? {} : { parameters: given }),
     ...(body === undefined
       ? {}

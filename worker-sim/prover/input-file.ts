@@ -15,7 +15,7 @@ import { ProverError } from "./prover-error.ts";
 const FIELD = "files.input";
 
 /** @throws {InvalidField} */
-export async function readInputFile(path: string, parse = parseJson): Promise<unknown> {
+export async function readInputFile(path: string, parse = parseJson, what = "is not JSON"): Promise<unknown> {
   if ((await stat(path)).size > constants.MAX_STRING_LENGTH) {
     throw new InvalidField(
       FIELD,
@@ -25,7 +25,7 @@ export async function readInputFile(path: string, parse = parseJson): Promise<un
   try {
     return parse(await readFile(path));
   } catch (error) {
-    throw error instanceof SyntaxError ? new InvalidField(FIELD, `is not JSON: ${error.message}`) : error;
+    throw error instanceof SyntaxError ? new InvalidField(FIELD, `${what}: ${error.message}`) : error;
   }
 }
 

@@ -7,6 +7,7 @@ import { unwrapped } from "../../api/tidy.ts";
 import { invalid, validate, validateBody } from "../../api/validation.ts";
 import { nearMiss } from "../../config/near-miss.ts";
 import { factsOf } from "../../proofs/systems/catalog.ts";
+import { isObject } from "../../proofs/systems/circom/protocol.ts";
 import type { Warnings } from "../warnings.ts";
 import type { TaskCircuit } from "./circuits.ts";
 import type { Options, TaskRequest } from "./new-task.ts";
@@ -40,10 +41,6 @@ const registeredBody = submissionOptions.extend(registeredSubmission.shape);
 TASK_OPTIONS satisfies Record<keyof typeof registeredBody.shape | keyof typeof builtInBody.shape, unknown>;
 registeredBody.shape satisfies Record<OptionName, unknown>;
 batchItem.shape satisfies Record<OptionName, unknown>;
-
-function isObject(value: unknown): value is Fields {
-  return typeof value === "object" && value !== null && !Array.isArray(value);
-}
 
 const refused = (problem: Problem): Result<never> => ({ ok: false, problem });
 

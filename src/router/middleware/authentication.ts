@@ -135,7 +135,7 @@ export function mayCall(access: Access, role: Role | undefined): boolean {
 }
 
 /** The roles that may call a route, like `prover or operator`. */
-function rolesFor(access: Access): string {
+export function rolesFor(access: Access): string {
   return ROLES.filter((role) => mayCall(access, role))
     .join(", ")
     .replace(/, (?=\w+$)/, " or ");

@@ -2,8 +2,7 @@
  * The witness of a Noir program, in a proving thread. Noir's own errors quote private values, so none of their text is passed on:
  * Troika reads the input itself, and describes a failed assertion with the program's source and its constant messages.
  */
-import { constants } from "node:buffer";
-import { readFile, stat, writeFile } from "node:fs/promises";
+import { writeFile } from "node:fs/promises";
 import { isDeepStrictEqual } from "node:util";
 import { type CompiledCircuit, Noir } from "@noir-lang/noir_js";
 import { parseToml } from "../../../process/toml.ts";
@@ -12,6 +11,7 @@ import { type Abi, wordCount } from "../../../src/proofs/systems/noir/abi.ts";
 import { VERSIONS } from "../../../src/proofs/systems/noir/format.ts";
 import { fieldOf, pinnedWords, valueWords } from "../../../src/proofs/systems/noir/values.ts";
 import { InvalidField } from "../../../src/proofs/systems/system.ts";
+import { readInputFile } from "../input-file.ts";
 import { ProverError } from "../prover-error.ts";
 import type { ThreadJob } from "../thread-job.ts";
 import { type Program, readProgram } from "./program.ts";
@@ -28,19 +28,9 @@ interface ExecutionError extends Error {
 }
 
 /** Reads JSON or TOML. They can be told apart, because no TOML document begins with a brace. */
-async function readInputFile(path: string): Promise<unknown> {
-  if ((await stat(path)).size > constants.MAX_STRING_LENGTH)
-    throw new InvalidField(
-      FILE,
-      `has more than ${constants.MAX_STRING_LENGTH} bytes: send the witness instead`,
-    );
-  try {
-    const text = decodeText(await readFile(path));
-    return text.trimStart().startsWith("{") ? parseExactJson(text) : parseToml(text);
-  } catch (error) {
-    if (!(error instanceof SyntaxError)) throw error;
-    throw new InvalidField(FILE, `is neither JSON nor TOML: ${error.message}`);
-  }
+function parseJsonOrToml(source: Uint8Array | string): unknown {
+  const text = typeof source === "string" ? source : decodeText(source);
+  return text.trimStart().startsWith("{") ? parseExactJson(text) : parseToml(text);
 }
 
 /** The file may be a whole Prover.toml, whose public parameters the task repeats. */
@@ -113,7 +103,10 @@ export async function writeNoirWitness(job: ThreadJob, path: string, witness_fil
     new ProverError("invalid-input", `the circuit ${circuit} has no witness for it: ${reason}`);
   try {
     const program = await readProgram(path);
-    const file = task_files?.input === undefined ? undefined : await readInputFile(task_files.input);
+    const file =
+      task_files?.input === undefined
+        ? undefined
+        : await readInputFile(task_files.input, parseJsonOrToml, "is neither JSON nor TOML");
     const words = parameterWords(program.abi, input, file);
     const given = [pinnedWords(program.abi, input, "input"), pinnedWords(program.abi, file, FILE)];
     const { witness, returned } = await execute(program, words, refusal);
