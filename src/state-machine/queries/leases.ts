@@ -29,12 +29,10 @@ export class LeaseQueries {
     return this.#state.tasks.imported;
   }
 
-  /** Number of leased tasks that wait behind another proof, of a circuit or of all. */
-  prefetched(circuit?: string): number {
-    const { prefetched } = this.#state.tasks;
-    if (circuit !== undefined) return prefetched.get(circuit)?.size ?? 0;
+  /** Number of leased tasks that wait for the end of another proof. */
+  prefetched(): number {
     let all = 0;
-    for (const tasks of prefetched.values()) all += tasks.size;
+    for (const tasks of this.#state.tasks.prefetched.values()) all += tasks.size;
     return all;
   }
 
