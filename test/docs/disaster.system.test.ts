@@ -22,6 +22,7 @@ const TROIKA_TOKENS = JSON.stringify([
   { name: "ops", role: "operator", sha256: createHash("sha256").update(TOKEN).digest("hex") },
 ]);
 const LEASE_MS = 4_000;
+const EVENT = { Critical: { Before: { n: 1 } } };
 
 /** One address for clusters whose ports change. */
 async function addressOf(current: () => Cluster): Promise<string> {
@@ -107,6 +108,11 @@ test("no proof is computed twice and no file is lost when two storages are lost"
     );
   }
 
+  async function hasEvent(replica = ""): Promise<boolean> {
+    const answer = await fetch(`${url}${replica}/events`, { headers: { authorization: `Bearer ${TOKEN}` } });
+    return (await answer.text()).includes(JSON.stringify([EVENT]));
+  }
+
   async function act([what, ...names]: readonly string[]): Promise<void> {
     if (what === "another") {
       await cluster.stop();
@@ -121,7 +127,11 @@ test("no proof is computed twice and no file is lost when two storages are lost"
       return;
     }
     expect(what).toBe("lose");
-    if (names.length === 2) await beforeTheDisaster();
+    if (names.length === 1) await client.events.append(EVENT);
+    else {
+      await eventually("the replaced replica has the event", () => hasEvent("/replicas/coordinator-3"));
+      await beforeTheDisaster();
+    }
     await cluster.restart(() => loseStorage(cluster, names));
     if (names.length < 2) return;
     gates.spooled.resolve();
@@ -132,11 +142,12 @@ test("no proof is computed twice and no file is lost when two storages are lost"
   }
 
   await shell.run(checkoutCommands());
-  for (const step of parseGuide(await readFile(new URL("../../docs/disaster.md", import.meta.url), "utf8"))
-    .steps) {
+  for (const step of parseGuide(await readFile(new URL("../../docs/disaster.md", import.meta.url), "utf8"))) {
     if (step.type === "harness") await act(step.words);
     else expect(await follow(shell, step), `line ${step.line}`).toBeUndefined();
   }
+
+  expect(await hasEvent()).toBe(true);
 
   // The free pool would now take the running task, if its lease had not stayed with the other.
   for (const name of ["spooled", "waiting"]) await client.tasks.wait(tasks.get(name)?.task_id ?? "");

@@ -1,8 +1,8 @@
 /**
  * Guides as they are tested. A block of `console` is a transcript: `$ ` begins a command, `> ` continues it, the rest
  * is what it prints, where `…` stands for anything within a line, and alone for any lines. `<!-- harness: … -->` is
- * what happens meanwhile to the cluster; `<!-- harness: file NAME -->` saves the next block as a file. Any other block is
- * for the reader alone.
+ * what happens meanwhile to the cluster; `<!-- harness: file NAME -->` saves the next block as a file. examples.ts says what
+ * checks the other blocks.
  */
 
 import { spawn } from "node:child_process";
@@ -13,21 +13,15 @@ export type Step =
   | { readonly type: "command"; readonly line: number; readonly command: string; readonly expected: string }
   | { readonly type: "harness"; readonly line: number; readonly words: readonly string[] };
 
-export interface Guide {
-  readonly steps: readonly Step[];
-  /** Commands of blocks that are not run, each with its line. */
-  readonly unrun: readonly { readonly line: number; readonly command: string }[];
-}
-
 interface Transcript {
   readonly line: number;
   command: string;
   expected: string[];
 }
 
-export function parseGuide(markdown: string): Guide {
+export function parseGuide(markdown: string): readonly Step[] {
   const steps: Step[] = [];
-  const unrun: { readonly line: number; command: string }[] = [];
+  let indent = "";
   let language: string | undefined;
   let current: Transcript | undefined;
   let file: Transcript | undefined;
@@ -37,16 +31,18 @@ export function parseGuide(markdown: string): Guide {
     steps.push({ type: "command", line, command, expected: expected.join("\n").trimEnd() });
     current = undefined;
   };
-  for (const [at, text] of markdown.split("\n").entries()) {
+  for (const [at, indented] of markdown.split("\n").entries()) {
     const line = at + 1;
-    const fence = /^```(\w*)$/.exec(text);
+    const text = language === undefined ? indented : indented.slice(indent.length);
+    const fence = /^( *)```(\w*)$/.exec(text);
     if (fence !== null) {
+      indent = fence[1] ?? "";
       finish();
       if (language !== undefined && file !== undefined) {
         steps.push({ type: "command", line: file.line, command: `${file.command}\nEND`, expected: "" });
         file = undefined;
       }
-      language = language === undefined ? (fence[1] ?? "") : undefined;
+      language = language === undefined ? (fence[2] ?? "") : undefined;
     } else if (language !== undefined && file !== undefined) {
       file.command += `\n${text}`;
     } else if (language === "console") {
@@ -60,19 +56,14 @@ export function parseGuide(markdown: string): Guide {
       } else {
         current.expected.push(text);
       }
-    } else if (language !== undefined) {
-      const before = unrun.at(-1);
-      if (language !== "sh" || text === "" || text.startsWith("#")) continue;
-      if (before?.command.endsWith("\\")) before.command += `\n${text}`;
-      else unrun.push({ line, command: text });
-    } else {
+    } else if (language === undefined) {
       const harness = /^<!-- harness: (.+) -->$/.exec(text);
       const words = harness?.[1]?.split(" ") ?? [];
       if (words[0] === "file") file = { line, command: `cat > ${words[1]} <<'END'`, expected: [] };
       else if (words.length > 0) steps.push({ type: "harness", line, words });
     }
   }
-  return { steps, unrun };
+  return steps;
 }
 
 /** What output must look like. */
@@ -161,6 +152,6 @@ const ROOT = fileURLToPath(new URL("../..", import.meta.url)).replace(/\/$/, "")
 
 /** Shell functions for `troika` and `npx` that run this checkout's programs, without the second that npm itself takes. */
 export function checkoutCommands(): string {
-  return `troika() ( "${process.execPath}" --no-warnings "${ROOT}/cli/troika.js" "$@" $CLUSTER_FLAGS )
+  return `troika() ( "${process.execPath}" --no-warnings "${ROOT}/cli/troika.js" "$@" )
 npx() ( PATH="${ROOT}"/node_modules/.bin:$PATH; "$@" )`;
 }

@@ -1,0 +1,127 @@
+/** The fenced examples of the manual, and what checks each of them. An example runs unless a rule here says why it cannot. */
+import { readdirSync, readFileSync } from "node:fs";
+
+export interface Example {
+  /** As `usage`, or `README`. */
+  readonly page: string;
+  /** Of its opening fence. */
+  readonly line: number;
+  readonly language: string;
+  readonly text: string;
+  /** `<!-- harness: file NAME -->` makes it the file NAME of the page's transcript. */
+  readonly saved: string | undefined;
+}
+
+const ROOT = new URL("../../", import.meta.url);
+
+/** The first two are generated, and the others give the commands of long measurements. */
+const NO_GUIDES = ["api", "cli", "benchmarks", "cost"];
+
+export const PAGES = [
+  "README",
+  ...readdirSync(new URL("docs", ROOT))
+    .filter((name) => name.endsWith(".md"))
+    .map((name) => name.slice(0, -".md".length))
+    .filter((page) => !NO_GUIDES.includes(page)),
+];
+
+export const textOf = (page: string): string =>
+  readFileSync(new URL(page === "README" ? "README.md" : `docs/${page}.md`, ROOT), "utf8");
+
+export function examplesOf(page: string, markdown = textOf(page)): readonly Example[] {
+  const blocks = markdown.matchAll(/^(<!-- harness: file .+\n+)?( *)```(.*)\n([\s\S]*?)^\2```$/gm);
+  return Array.from(blocks, ({ 1: comment = "", 2: indent = "", 3: language = "", 4: text = "", index }) => ({
+    page,
+    line: markdown.slice(0, index + comment.length).split("\n").length,
+    language,
+    text: text.replaceAll(new RegExp(`^${indent}`, "gm"), ""),
+    saved: /file (\S+)/.exec(comment)?.[1],
+  }));
+}
+
+/** The commands of a shell script. One goes on after a backslash, and within quotes, but not those of `<the reader's value>`. */
+export function commandsOf(script: string): readonly string[] {
+  const commands =
+    script.match(/(?:\\\n|<[a-z][^<>\n]*>|"(?:\\[\s\S]|[^"\\\n])*"|'[^']*'|(?<!\S)#.*|[^\n])+/g) ?? [];
+  return commands.filter((command) => !command.startsWith("#"));
+}
+
+/** guides.system.test.ts gives the transcript of each of these pages a cluster of its own. */
+export const DEPLOYED_GUIDES = [
+  "hosts",
+  "deploy",
+  "operations",
+  "troubleshooting",
+  "circuit-versions",
+  "loaded-keys",
+  "pipelines",
+  "autoscaling",
+] as const;
+
+type Exception = readonly [page: string, beginning: string, testOrNeed: string];
+
+/** These need more than a local cluster, and the named test takes them from the page. */
+export const TESTED_ELSEWHERE: readonly Exception[] = [
+  ["containers", "cp -r node_modules/troika/deploy", "test/package/package.test.ts"],
+  ["containers", "printf", "test/package/package.test.ts"],
+  ["install", "import { startCluster }", "test/package/package.test.ts"],
+  ["deploy", "rule_files", "test/docs/alerts.system.test.ts"],
+  ["hosts", "global:", "test/docs/alerts.system.test.ts"],
+  ["noir", "struct Payment", "test/proofs/noir/noir.system.test.ts"],
+  ["noir", "balance = ", "test/proofs/noir/noir.system.test.ts"],
+  ["operations", "today=", "test/cli/hosts.test.ts"],
+  ["sealed", "age-keygen", "test/cluster/sealed.system.test.ts"],
+];
+
+/** A script with such a command does not run as it is written. */
+const NEEDS: readonly (readonly [command: RegExp, need: string])[] = [
+  [/<your account>|\bwrangler |\btroika deploy\b|^ask .*host-1\.example\.com/m, "a Cloudflare account"],
+  [/^(sudo|scp) |\/etc\/troika\//m, "root on a host"],
+  [/^(docker|kubectl) /m, "Docker or Kubernetes"],
+  [/^(nargo |RAPIDSNARK=)/m, "an outside toolchain"],
+  [/^(npm (install|run)|npx node) /m, "an installation, or a long script of a clone"],
+];
+
+/** Nor do these. */
+export const NOT_RUN: readonly Exception[] = [
+  ["containers", "export TROIKA_URL=", "Docker or Kubernetes"],
+  ["hosts", "troika serve", "the hosts of its transcript, whose harness starts the same processes"],
+  ["hosts", "troika pool", "the hosts of its transcript, whose harness starts the same processes"],
+  ["loaded-keys", "troika pool", "the files of its transcript, whose harness starts the same pool"],
+  ["noir", "troika submit ledger", "an outside toolchain"],
+  ["noir", 'import "troika/worker/noir"', "a Cloudflare account"],
+  ["sp1", "#![no_main]", "an outside toolchain"],
+  ["sp1", "use sp1_sdk", "an outside toolchain"],
+  ["sp1", "troika circuits add", "an outside toolchain"],
+  ["sp1", "troika pool", "an outside toolchain"],
+  ["sp1", "hash=", "an outside toolchain"],
+  ["your-circuit", "troika circuits add transfer --gnark", "an outside toolchain"],
+];
+
+export const isScript = ({ language }: Example): boolean => language === "sh" || language === "bash";
+
+export const isNamedBy = ({ page, text }: Example, [named, beginning]: Exception): boolean =>
+  page === named && text.startsWith(beginning);
+
+/**
+ * - `local`: local-guides.system.test.ts runs it.
+ * - `deployed`: guides.system.test.ts or disaster.system.test.ts runs it.
+ * - `data`: examples.test.ts reads it with the product's schema.
+ * - `not run`: examples.test.ts parses its `troika` commands.
+ * - `picture`: a diagram, or an excerpt of output.
+ */
+export type Check = "local" | "deployed" | "elsewhere" | "data" | "not run" | "picture";
+
+/** Undefined if nothing checks it. */
+export function checkOf(example: Example): Check | undefined {
+  const { page, language, text, saved } = example;
+  if (language === "console" || saved !== undefined)
+    return [...DEPLOYED_GUIDES, "disaster"].includes(page) ? "deployed" : "local";
+  if (TESTED_ELSEWHERE.some((exception) => isNamedBy(example, exception))) return "elsewhere";
+  if (NOT_RUN.some((exception) => isNamedBy(example, exception))) return "not run";
+  if (isScript(example)) return NEEDS.some(([command]) => command.test(text)) ? "not run" : "local";
+  if (language === "ts" || language === "js") return "local";
+  if (["json", "http", "toml"].includes(language)) return "data";
+  if (language === "mermaid" || (language === "text" && !/^(\$|troika) /m.test(text))) return "picture";
+  return undefined;
+}

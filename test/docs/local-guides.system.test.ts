@@ -1,0 +1,325 @@
+/**
+ * The examples that need no more than `troika start` run on one such cluster, page by page: a transcript must print what it shows, a
+ * script or program must succeed, and every task that they submit must be completed. The reader's circuits, provers and inputs are stand-ins.
+ */
+import { type ChildProcessWithoutNullStreams, spawn } from "node:child_process";
+import { once } from "node:events";
+import { cpSync, mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { pathToFileURL } from "node:url";
+import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
+import manifest from "../../package.json" with { type: "json" };
+import { INSTALLATION as ROOT } from "../../process/installation.ts";
+import { type Client, createClient } from "../../src/client/index.ts";
+import { addCircuit, type CircuitFiles } from "../../testing/add-circuit.ts";
+import { freeClusterPort } from "../support/cluster-port.ts";
+import { checkOf, commandsOf, type Example, examplesOf, isScript, PAGES } from "./examples.ts";
+import { checkoutCommands, follow, openShell, parseGuide, type Shell } from "./guide.ts";
+
+/** What the reader of a page has before its first example. */
+interface Stage {
+  /** The folder of an earlier page, in which this one goes on. */
+  readonly folder?: string;
+  readonly files?: Readonly<Record<string, string>>;
+  /** Files of the checkout, by their names in the reader's folder. */
+  readonly copies?: Readonly<Record<string, string>>;
+  readonly prepare?: (folder: string) => Promise<unknown>;
+  /** A change that the shared cluster needs in the page's examples. */
+  readonly changed?: readonly [from: string, to: string];
+  /** For a program that does not end, by a word in it: resolves when it has done its work. */
+  readonly endless?: Readonly<Record<string, (program: Terminal) => Promise<unknown>>>;
+}
+
+/** A process that the reader leaves running. */
+class Terminal {
+  readonly #child: ChildProcessWithoutNullStreams;
+  readonly #closed: Promise<unknown>;
+  #output = "";
+
+  constructor(cwd: string, command: string) {
+    this.#child = spawn("bash", ["-c", `exec ${command} 2>&1`], {
+      cwd,
+      env: { ...process.env, ...VARIABLES },
+    });
+    this.#child.stdout.on("data", (chunk: Buffer) => {
+      this.#output += chunk.toString();
+    });
+    this.#closed = once(this.#child, "close");
+  }
+
+  async prints(pattern: RegExp): Promise<void> {
+    const ended = this.#closed.then(() => "ended");
+    while (!pattern.test(this.#output)) {
+      if ((await Promise.race([once(this.#child.stdout, "data"), ended])) === "ended")
+        expect(this.#output).toMatch(pattern);
+    }
+  }
+
+  async stop(): Promise<void> {
+    this.#child.kill("SIGTERM");
+    await this.#closed;
+  }
+}
+
+const scratch = mkdtempSync(join(tmpdir(), "troika-guides-"));
+const STATE = join(scratch, "state");
+const NODE = `"${process.execPath}" --no-warnings`;
+const TROIKA = `${NODE} "${ROOT}/cli/troika.js"`;
+const VARIABLES = {
+  PROVERS_FILE: join(scratch, "provers.json"),
+  ARTIFACTS_DIR: join(scratch, "cache"),
+  CONCURRENCY: "1",
+  TMPDIR: scratch,
+};
+
+const MUL = "test/circuits/made/bn128/mul";
+const PREIMAGE = "worker-sim/circuits/preimage/preimage";
+const mulAs = (name: string) => ({
+  [`${name}.wasm`]: `${MUL}.wasm`,
+  [`${name}.zkey`]: `${MUL}.groth16.zkey`,
+  [`${name}.sym`]: `${MUL}.sym`,
+  [`${name}.circom`]: "test/circuits/sources/mul.circom",
+});
+const MUL_INPUT = '{"p":"3","s":"5"}\n';
+
+const proversFileOf = (page: string): string =>
+  examplesOf(page).find(({ text }) => /^\{\s*"circuits"/.test(text))?.text ?? "";
+
+let url: string;
+let client: Client;
+let cluster: Terminal;
+
+const add = (name: string, files: CircuitFiles) => addCircuit({ url, token: undefined }, name, files);
+const addMul = (name: string) => (folder: string) =>
+  add(name, { wasm: join(folder, `${name}.wasm`), zkey: join(folder, `${name}.zkey`) });
+
+/** They run in this order, after the pages that need nothing. So no page finds its task cached where that matters, and the failover is last. */
+const STAGES: Readonly<Record<string, Stage>> = {
+  completions: {
+    files: { position: "0" },
+    endless: { "events.stream": (program) => program.prints(/^preimage \{/m) },
+  },
+  "your-circuit": {},
+  install: { folder: "your-circuit/factors" },
+  README: {
+    copies: mulAs("age"),
+    files: { "input.json": MUL_INPUT, "inputs.jsonl": `${MUL_INPUT}{"p":"4","s":"5"}\n` },
+  },
+  files: {
+    files: { "signals.json": "{}", "trace.bin": "trace" },
+  },
+  // The prover of `blocks` needs the file of files.md.
+  client: { changed: ['"blocks"', '"email"'] },
+  events: { endless: { "events.stream": (program) => program.prints(/batch: 8/) } },
+  autoscaling: { files: { "provers.json": proversFileOf("files"), prove: "", verify: "" } },
+  sealed: {
+    copies: mulAs("transfer"),
+    files: { "input.json": MUL_INPUT, "trace.bin": "trace" },
+    prepare: addMul("transfer"),
+  },
+  provers: {
+    copies: { ...mulAs("age-v1"), "preimage.wasm": `${PREIMAGE}.wasm`, "preimage.zkey": `${PREIMAGE}.zkey` },
+    files: {
+      "provers.json": proversFileOf("provers"),
+      prover: `#!/bin/sh\nexec ${NODE} "${ROOT}/node_modules/.bin/snarkjs" groth16 prove "$@"`,
+      "input.json": MUL_INPUT,
+      token: "a-local-cluster-takes-any",
+    },
+    prepare: addMul("age-v1"),
+    // The label keeps the task from the cluster's own pool.
+    changed: ["runPool({", 'runPool({ labels: { by: "function" },'],
+    endless: {
+      async runPool() {
+        const task = { input: { preimage: ["3", "1"] }, requires: { by: "function" } };
+        const { task_id } = await client.tasks.submit("preimage", task);
+        expect((await client.tasks.wait(task_id)).status).toBe("completed");
+      },
+    },
+  },
+  "many-inputs": {},
+  usage: {},
+};
+
+function write(folder: string, files: Readonly<Record<string, string>>): void {
+  for (const [name, text] of Object.entries(files)) writeFileSync(join(folder, name), text, { mode: 0o700 });
+}
+
+beforeAll(async () => {
+  const copy = { run: ["cp", "{input}", "{output}"] };
+  const circuits = { ...JSON.parse(proversFileOf("files")).circuits, email: copy, rollup: copy };
+  write(scratch, {
+    "provers.json": JSON.stringify({ circuits }),
+    prove: '#!/bin/sh\nmkdir "$3" && cp "$1" "$2" "$3"',
+    verify: '#!/bin/sh\ntest -d "$2"',
+  });
+  symlinkSync(join(ROOT, "node_modules"), join(scratch, "node_modules"));
+  const port = await freeClusterPort();
+  url = `http://localhost:${port}`;
+  client = createClient({ url });
+  cluster = new Terminal(scratch, `${TROIKA} start --state "${STATE}" --threads 1 --port ${port}`);
+  await cluster.prints(/ ready /);
+  const elf = await client.files.upload(new TextEncoder().encode("elf"));
+  await client.circuits.put("blocks", { system: "external", artifacts: { elf } });
+  for (const name of ["email", "rollup"]) await client.circuits.put(name, { system: "external" });
+});
+
+afterAll(async () => {
+  await cluster?.stop();
+  rmSync(scratch, { recursive: true, force: true });
+});
+
+/** The source of a module of the package. */
+function sourceOf(name: string): string {
+  const built: string = Object(manifest.exports)[name.replace(/^troika[-/]/, "./")].default;
+  return pathToFileURL(join(ROOT, built.replace(/^\.\/dist\/package(.*)\.js$/, "$1.ts"))).href;
+}
+
+/** Puts in what the reader would copy from an earlier output. */
+async function filledIn(command: string): Promise<string> {
+  if (command.includes("TASK_ID")) {
+    const { items } = await client.tasks.list({ limit: 1 });
+    return command.replaceAll("TASK_ID", items[0]?.task_id ?? "");
+  }
+  if (command.includes("FILE_ID")) {
+    const { file_id } = await client.files.upload(new TextEncoder().encode("unused"));
+    return command.replaceAll("FILE_ID", file_id);
+  }
+  return command;
+}
+
+/** Follows one page, with a shell and a second terminal. */
+class Reader {
+  readonly #stage: Stage;
+  readonly #folder: string;
+  readonly #shell: Shell;
+  #second: Terminal | undefined;
+
+  constructor(stage: Stage, folder: string) {
+    this.#stage = stage;
+    this.#folder = folder;
+    this.#shell = openShell(folder, VARIABLES);
+  }
+
+  async begin(): Promise<void> {
+    await this.#shell.run(`${checkoutCommands()}
+troika() { case $1 in token | key) ${TROIKA} "$@" ;; *) ${TROIKA} "$@" --state "${STATE}" ;; esac; }
+curl() { command curl --silent --show-error "$@"; }
+set -a`);
+  }
+
+  async follow(example: Example): Promise<void> {
+    const [from, to] = this.#stage.changed ?? ["", ""];
+    const text = example.text
+      .replaceAll(from, to)
+      .replaceAll(/\$TROIKA_URL|(http:\/\/)?localhost:8080|https:\/\/troika\.example(\.com)?/g, url);
+    if (example.saved !== undefined) await this.#succeed(`cat > ${example.saved} <<'END'\n${text}END`);
+    else if (example.language === "console") await this.#transcript(text);
+    else if (isScript(example)) await this.#script(text);
+    else if (text.startsWith("import ")) await this.#program(text);
+    else await this.#fragment(text);
+  }
+
+  async end(): Promise<void> {
+    await Promise.all([this.#shell.end(), this.#second?.stop()]);
+  }
+
+  async #succeed(command: string): Promise<void> {
+    const { status, output } = await this.#shell.run(command);
+    expect(status, `${command}\n${output}`).toBe(0);
+  }
+
+  async #transcript(text: string): Promise<void> {
+    for (const step of parseGuide(`\`\`\`console\n${text}\`\`\``)) {
+      if (step.type !== "command") continue;
+      expect(await follow(this.#shell, { ...step, command: await filledIn(step.command) })).toBeUndefined();
+    }
+  }
+
+  async #script(text: string): Promise<void> {
+    for (const command of commandsOf(text.replaceAll(/^curl /gm, "curl --fail-with-body "))) {
+      const [, flags] = /^troika pool\b(?!.* --try )(.*)/.exec(command) ?? [];
+      if (flags === undefined) await this.#succeed(await filledIn(command));
+      else await (await this.#start(`${TROIKA} pool --state "${STATE}" ${flags}`)).prints(/ registered /);
+    }
+  }
+
+  async #program(text: string): Promise<void> {
+    write(this.#folder, { "example.mts": text.replaceAll(/(?<=from ")troika[-/][^"]+/g, sourceOf) });
+    const [, hasWorked] =
+      Object.entries(this.#stage.endless ?? {}).find(([word]) => text.includes(word)) ?? [];
+    if (hasWorked === undefined) await this.#succeed(`${NODE} example.mts`);
+    else await hasWorked(await this.#start(`${NODE} example.mts`));
+  }
+
+  /** Lines of a program that has a client, or of a test that has a cluster. */
+  async #fragment(text: string): Promise<void> {
+    const given = { client, cluster: { client, addCircuit: add }, expect, onProgress: () => undefined };
+    const body = text.replaceAll(/(?<=")[\w/]+\.(bin|wasm|zkey)(?=")/g, (name) => join(this.#folder, name));
+    await new Function(...Object.keys(given), `return (async () => {\n${body}})()`)(...Object.values(given));
+  }
+
+  async #start(command: string): Promise<Terminal> {
+    await this.#second?.stop();
+    this.#second = new Terminal(this.#folder, command);
+    return this.#second;
+  }
+}
+
+async function expectAllCompleted(): Promise<void> {
+  const { items } = await client.tasks.list({ limit: 100 });
+  for await (const { circuit, status, error } of client.tasks.waitMany(items.map(({ task_id }) => task_id)))
+    expect(status, `${circuit}: ${error}`).toBe("completed");
+}
+
+const localExamplesOf = (page: string) => examplesOf(page).filter((example) => checkOf(example) === "local");
+const others = PAGES.filter((page) => !(page in STAGES) && localExamplesOf(page).length > 0);
+
+test.each([...others, ...Object.keys(STAGES)])(
+  "the examples of %s.md work",
+  { timeout: 240_000 },
+  async (page) => {
+    const stage = STAGES[page] ?? {};
+    const folder = join(scratch, stage.folder ?? page);
+    mkdirSync(folder, { recursive: true });
+    write(folder, stage.files ?? {});
+    for (const [name, source] of Object.entries(stage.copies ?? {}))
+      cpSync(join(ROOT, source), join(folder, name));
+    await stage.prepare?.(folder);
+
+    const reader = new Reader(stage, folder);
+    onTestFinished(() => reader.end());
+    await reader.begin();
+    expect(localExamplesOf(page)).not.toEqual([]);
+    for (const example of localExamplesOf(page)) {
+      await reader.follow(example).catch((cause) => {
+        throw new Error(`${page}.md, line ${example.line}`, { cause });
+      });
+      await expectAllCompleted();
+    }
+  },
+);
+
+test("the requests of worker-protocol.md succeed, except the completion, whose proof is left out", async () => {
+  const { vk_hash } = await client.circuits.put("program", {
+    system: "sp1",
+    program_vkey: `0x00${"1".repeat(62)}`,
+  });
+  const { task_id } = await client.tasks.submit("program", { input: {} });
+  let lease_id = "";
+  for (const { language, text } of examplesOf("worker-protocol")) {
+    if (language !== "http" || text.includes("/complete")) continue;
+    const request = text
+      .replace('"blocks"', '"program"')
+      .replace("9c1e…", vk_hash)
+      .replace("019b…", lease_id);
+    const [, method = "", path, body = ""] = /^(\w+) (\S+)\n\n(.*)/s.exec(request) ?? [];
+    const response = await fetch(`${url}${path}`, { method, body });
+    const answer = await response.text();
+    expect([response.ok, answer.includes('"warnings"')], answer).toEqual([true, false]);
+    lease_id ||= JSON.parse(answer).leases[0]?.lease_id ?? "";
+  }
+  expect((await client.tasks.attempts(task_id)).items).toMatchObject([
+    { outcome: "failed", cause: "machine" },
+  ]);
+});
