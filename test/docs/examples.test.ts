@@ -57,7 +57,14 @@ describe("the list of examples", () => {
 
 describe("commands", async () => {
   const program = await createProgram();
-  const disarm = (command: Command): void => command.action(() => undefined).commands.forEach(disarm);
+  /** `deploy` passes unknown flags on to wrangler, so its help must name them. */
+  function disarm(command: Command): void {
+    command.commands.forEach(disarm);
+    command.action(() => {
+      for (const flag of command.args.filter((word) => word.startsWith("--")))
+        expect(command.helpInformation()).toContain(flag);
+    });
+  }
   program.commands.forEach(disarm);
 
   /** The arguments of each call of `troika`. An address from a variable and a file to upload get stand-ins. */

@@ -158,7 +158,7 @@ beforeAll(async () => {
   url = `http://localhost:${port}`;
   client = createClient({ url });
   cluster = new Terminal(scratch, `${TROIKA} start --state "${STATE}" --threads 1 --port ${port}`);
-  await cluster.prints(/ ready /);
+  await cluster.prints(/Try next/);
   const elf = await client.files.upload(new TextEncoder().encode("elf"));
   await client.circuits.put("blocks", { system: "external", artifacts: { elf } });
   for (const name of ["email", "rollup"]) await client.circuits.put(name, { system: "external" });
@@ -268,8 +268,8 @@ set -a`);
 
 async function expectAllCompleted(): Promise<void> {
   const { items } = await client.tasks.list({ limit: 100 });
-  for await (const { circuit, status, error } of client.tasks.waitMany(items.map(({ task_id }) => task_id)))
-    expect(status, `${circuit}: ${error}`).toBe("completed");
+  for await (const task of client.tasks.waitMany(items.map(({ task_id }) => task_id)))
+    expect(task.status, JSON.stringify(task)).toBe("completed");
 }
 
 const localExamplesOf = (page: string) => examplesOf(page).filter((example) => checkOf(example) === "local");
