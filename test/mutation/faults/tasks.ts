@@ -153,10 +153,10 @@ export const tasks: readonly Mutation[] = [
   },
   {
     id: "no-backoff",
-    fault: "a task that fails is handed out again at once",
-    file: "src/state-machine/state/task-lifecycle.ts",
-    before: "not_before: moment.now + backoff(task.task_id, attempts_spent) };",
-    after: "not_before: moment.now };",
+    fault: "a task that fails is handed to the same worker again at once",
+    file: "src/state-machine/apply/failures.ts",
+    before: "now + Math.min(BACKOFF_MAX_MS, backoff(task.task_id, failures));",
+    after: "now;",
     killer: test(
       "test/state-machine/tasks.test.ts",
       "a retryable failure spends an attempt and keeps its worker from the task, twice as long each time, up to a minute",
