@@ -11,7 +11,7 @@ const completed = answering(200, { ...task, status: "completed" });
 afterEach(() => void vi.restoreAllMocks());
 
 /** Returns the lines that `watch` prints. */
-async function watched(timeout_ms: number, ...answers) {
+async function watched(timeout_ms: number, ...answers: (typeof hangUp)[]) {
   const print = vi.spyOn(console, "log").mockImplementation(() => {});
   const { url } = await scriptedServer(...answers);
   await follow(createClient({ url, retry_for_ms: 0 }), { task_id, json: false, timeout_ms, url });
@@ -35,7 +35,7 @@ test("watch ends at once if it is refused", async () => {
 });
 
 test("watch counts only spent attempts against the limit", async () => {
-  const proving = (attempt, attempts_spent) =>
+  const proving = (attempt: number, attempts_spent: number) =>
     answering(200, { ...task, status: "in_progress", attempt, attempts_spent });
   const printed = await watched(60_000, proving(2, 1), proving(5, 1), completed);
   expect(printed).toContain("gpu, attempt 2 of 4");
@@ -51,6 +51,6 @@ test("a transfer reports why it repeats a request", async () => {
   const onTrouble = vi.fn();
   await files.upload(new Uint8Array(4), { onTrouble });
   expect(onTrouble.mock.calls).toEqual([["it is store-failed"]]);
-  await Array.fromAsync(files.read("f", { onTrouble }));
+  await files.read("f", { onTrouble }).next();
   expect(onTrouble).toHaveBeenCalledTimes(2);
 });
