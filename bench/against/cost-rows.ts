@@ -31,14 +31,17 @@ async function busyWorkers(cluster: Started, count: number) {
       `${path}/pull`,
       { boot_id, max: 1 },
     );
-    workers.push({ path, socket, leases: pulled.leases.map(({ lease_id }) => ({ lease_id })) });
+    const leases = pulled.leases.map(({ lease_id }) => ({ lease_id }));
+    await http.post(`${path}/heartbeat`, { boot_id, leases });
+    // Each worker was notified during its grant. Half of them answer that with another pull.
+    if (nth % 2 === 0) await http.post(`${path}/pull`, { boot_id, max: 1 });
+    workers.push({ path, socket, leases });
   }
   let turn = 0;
   const beat = async (): Promise<void> => {
     const { path, leases } = workers[turn++ % count] ?? {};
     await http.post(`${path}/heartbeat`, { boot_id, leases });
   };
-  for (const _ of workers) await beat();
   return {
     async measure(): Promise<number> {
       const before = processorMs(cluster.pid);

@@ -142,13 +142,13 @@ export class WorkNotifier {
     for (const { connection, cost_ms } of this.#cheapestFirst(stateMachine, now)) {
       if (tasks <= 0) return;
       const { worker_id, boot_id, socket, notified_at, max = 1 } = connection;
-      if (notified_at !== undefined) {
+      const preview = stateMachine.grantable(worker_id, boot_id, 1, now, connection.change_ms);
+      if (preview === "no-slot") this.#maybeFree.delete(worker_id);
+      else if (notified_at !== undefined) {
         // A worker that is ready for a task gets a moment to pull it before one is asked that would have to load its key.
         if (cost_ms === 0 && connection.change_ms !== undefined && now < notified_at + HEAD_START_MS) tasks--;
         continue;
       }
-      const preview = stateMachine.grantable(worker_id, boot_id, 1, now, connection.change_ms);
-      if (preview === "no-slot") this.#maybeFree.delete(worker_id);
       // Whether a worker gets a prefetched task back depends on how many tasks it asks for.
       const recalls =
         preview === "no-task" &&

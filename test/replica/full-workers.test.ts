@@ -1,0 +1,29 @@
+/** Workers without a free slot cost the leader's events nothing. */
+import { expect, test, vi } from "vitest";
+import { WORK, WorkNotifier } from "../../src/replica/leader/work-notifications.ts";
+import { Machine } from "../state-machine/machine.ts";
+
+test.each([
+  ["was not notified", false],
+  ["was notified while its grant was under way", true],
+])("an event does not examine a full worker that %s, until it has a free slot", (_, is_notified) => {
+  const machine = new Machine();
+  const notifier = new WorkNotifier(() => undefined);
+  const notify = () => notifier.notify(machine.coordinator, machine.time);
+  const send = vi.fn();
+  machine.register("w", { slots: 1 });
+  for (const task_id of ["a", "b"]) machine.submit({ task_id });
+  notifier.connected({ worker_id: "w", boot_id: "boot-1" }, { send, close: vi.fn() });
+  notifier.pulled("w", { merkle: 0 });
+  if (is_notified) notify();
+  machine.apply({ type: "start-leases", lease_ids: machine.grant("w", 1) });
+  notify();
+  const looks = vi.spyOn(machine.coordinator, "workerRecord");
+  notify();
+  expect(looks).not.toHaveBeenCalled();
+  machine.complete("a.1", "w");
+  notifier.pulled("w");
+  send.mockClear();
+  notify();
+  expect(send).toHaveBeenCalledWith(WORK);
+});
