@@ -14,6 +14,7 @@ import type { State } from "../state/state.ts";
 export const SYSTEM_EVENTS_MAX = 10_000;
 /** Events read in one call. Some of them may be hidden from the reader. */
 const LOOKED_AT_MAX = 1_000;
+const TEXTS_MAX = 500;
 
 /** Position of a reader: after the Critical event `seq` and, with system events, before the system event `ordinal`. */
 export interface FeedCursor {
@@ -59,6 +60,8 @@ export class Feed {
   readonly #system_events: Ring<SystemEventEntry>;
   /** The newest system event that was deleted. */
   #forgotten: FeedPosition | undefined;
+  /** All streams read the newest events, so the text of each is made once. */
+  readonly #texts = new Map<SystemEventEntry, string>();
 
   constructor(state: State, operations: Operations) {
     this.#state = state;
@@ -237,9 +240,15 @@ export class Feed {
     return low;
   }
 
-  #text({ name, body, at }: SystemEventEntry): string {
-    const dated = at === undefined ? body : { ...body, at: new Date(at).toISOString() };
-    const text = JSON.stringify({ System: { [name]: dated } });
+  #text(entry: SystemEventEntry): string {
+    const { name, body, at } = entry;
+    let text = this.#texts.get(entry);
+    if (text === undefined) {
+      const dated = at === undefined ? body : { ...body, at: new Date(at).toISOString() };
+      text = JSON.stringify({ System: { [name]: dated } });
+      if (this.#texts.size >= TEXTS_MAX) this.#texts.clear();
+      this.#texts.set(entry, text);
+    }
     const { operation_id, log_index } = body;
     if (name !== "operation.committed" || typeof operation_id !== "string") return text;
     // The payload is stored only with the operation, and deleted with it.
