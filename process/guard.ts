@@ -6,6 +6,7 @@
 import { spawn } from "node:child_process";
 import { setPriority } from "node:os";
 import { setTimeout as sleep } from "node:timers/promises";
+import { fileURLToPath } from "node:url";
 import { processIds, statOf } from "./proc.ts";
 
 export interface GuardOrder {
@@ -28,6 +29,8 @@ export type GuardMessage =
   | { readonly type: "failed"; readonly reason: string }
   | { readonly type: "ended"; readonly code: number | null; readonly signal: string | null };
 
+/** In a clone, stripping the guard's types would otherwise take most of its start. The program does not inherit this cache. */
+export const COMPILE_CACHE = fileURLToPath(new URL("../node_modules/.cache/guard", import.meta.url));
 const POLL_MS = 40;
 /** The grace period is shorter if the launcher has ended, because its programs have nothing left to finish. */
 const ORPHAN_GRACE_MS = 1_000;
@@ -108,6 +111,7 @@ function guard(order: GuardOrder): void {
 }
 
 if (import.meta.main) {
+  if (process.env.NODE_COMPILE_CACHE === COMPILE_CACHE) delete process.env.NODE_COMPILE_CACHE;
   const [, , order] = process.argv;
   if (order === undefined) process.once("message", guard);
   else guard(JSON.parse(order) as GuardOrder);

@@ -2,7 +2,7 @@
 import { type ChildProcess, spawn } from "node:child_process";
 import type { Readable, Writable } from "node:stream";
 import { fileURLToPath } from "node:url";
-import { endGroup, type GuardMessage, type GuardOrder } from "./guard.ts";
+import { COMPILE_CACHE, endGroup, type GuardMessage, type GuardOrder } from "./guard.ts";
 
 export interface Ended {
   readonly code: number | null;
@@ -46,7 +46,7 @@ function startGuard(args: readonly string[], { cwd, env, stdin }: Partial<Progra
   // The guard is detached, so that Ctrl-C in a terminal reaches only the launcher, which ends its programs in the right order.
   return spawn(process.execPath, ["--no-warnings", GUARD, ...args], {
     cwd,
-    env,
+    env: { ...(GUARD.endsWith(".ts") && { NODE_COMPILE_CACHE: COMPILE_CACHE }), ...env },
     stdio: [stdin ? "pipe" : "ignore", "pipe", "pipe", "ipc"],
     detached: true,
   });

@@ -8,6 +8,7 @@ import { once } from "node:events";
 import { getPriority } from "node:os";
 import { createInterface } from "node:readline";
 import type { Readable } from "node:stream";
+import { text } from "node:stream/consumers";
 import { setTimeout as sleep } from "node:timers/promises";
 import { afterEach, beforeEach, expect, test } from "vitest";
 import { type Program, startGuarded } from "../../process/guarded.ts";
@@ -134,3 +135,12 @@ test("all guarded programs end when their launcher is killed during its start", 
     await nothingLeft();
   }
 });
+
+test.each([{}, { NODE_COMPILE_CACHE: "/dev/null" }])(
+  "a program gets exactly its environment: %j",
+  async (env) => {
+    const { stdout } = startGuarded({ ...program(), command: "/usr/bin/env", args: [], env });
+    const lines = Object.entries(env).map(([name, value]) => `${name}=${value}\n`);
+    expect(await text(stdout)).toBe(lines.join(""));
+  },
+);

@@ -72,7 +72,7 @@ describe.runIf(process.platform === "linux")("after kill -9", () => {
   test("of pool and guards together, the next pool ends everything", async () => {
     const pool = await startPool();
     const exited = once(pool, "exit");
-    const [guard = 0] = remainingProcesses("guard.ts").filter((pid) =>
+    const [guard = Number.NaN] = remainingProcesses("guard.ts").filter((pid) =>
       remainingProcesses(mark).includes(pid),
     );
     pool.kill("SIGKILL");
