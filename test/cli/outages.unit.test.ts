@@ -53,4 +53,5 @@ test("a transfer reports why it repeats a request", async () => {
   expect(onTrouble.mock.calls).toEqual([["it is store-failed"]]);
   await files.read("f", { onTrouble }).next();
   expect(onTrouble).toHaveBeenCalledTimes(2);
+  await files.release("f");
 });

@@ -29,7 +29,7 @@ test("a task is sent as JSON.stringify writes it, and a BigInt as a decimal stri
     url,
     async fetch(_, request) {
       sent.push(request?.body);
-      return Response.json({});
+      return Response.json({ items: [] });
     },
   });
   const input = {
