@@ -23,7 +23,7 @@ import { startWorkerd } from "../test/support/workerd.ts";
 const MB = 1_000_000;
 const PART = 8 * 2 ** 20;
 const SPEED_PARTS = 32;
-const ROUNDS = 3;
+const ROUNDS = 5;
 const { values: flags } = parseArgs({
   options: { only: { type: "string" }, mb: { type: "string", default: "2000" } },
 });

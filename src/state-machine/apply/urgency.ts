@@ -142,7 +142,7 @@ function urgentInQueue(
   return is_new && passes(first, task) ? first : own?.task;
 }
 
-/** The first task in the queue of a circuit may be doubted, or first by its age alone. An urgent one behind it counts as well. */
+/** The first task in the queue of a circuit may be doubted, or first by its age alone. An urgent one after it counts as well. */
 function urgentBehindFirst(state: State, asking: Asking, task: TaskRecord): TaskRecord | undefined {
   const { worker, now } = asking;
   const { queue } = state.tasks;
