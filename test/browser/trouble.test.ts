@@ -3,7 +3,7 @@ import type { Page } from "playwright-core";
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from "vitest";
 import { noop } from "../../src/proofs/noop/circuit.ts";
 import { eventually, followersOf } from "../cluster/harness.ts";
-import { TestProver } from "../cluster/provers.ts";
+import { submitTask, TestProver } from "../cluster/provers.ts";
 import { snarkjsFixture } from "../proofs/registered/fixtures.ts";
 import { browserMissing, type Visit, visit } from "./browser.ts";
 import { openStage, type Stage } from "./stage.ts";
@@ -211,6 +211,24 @@ describe.skipIf(browserMissing() !== undefined)("the dashboard of a cluster in t
     await page.getByRole("button", { name: "Back" }).click();
     await page.getByRole("link", { name: "New task" }).click();
     await page.getByRole("link", { name: CIRCUIT, exact: true }).waitFor();
+  });
+
+  test("the overview puts running proofs before prefetched tasks, and tells them apart", async () => {
+    const { cluster } = stage;
+    const busy = new TestProver(cluster, "busy", 7);
+    await busy.register({ capabilities: ["phases"], prefetch: 6 });
+    for (let nth = 0; nth < busy.slots; nth++) await submitTask(cluster);
+    const leases = await busy.take(busy.slots);
+    await cluster.post("/api/v1/workers/busy/heartbeat", {
+      boot_id: busy.boot_id,
+      leases: leases.map(({ lease_id }, nth) => ({ lease_id, phase: nth === 0 ? "proving" : "waiting" })),
+    });
+    await page.goto("/dashboard");
+    const shown = page.locator(".being-proved li");
+    await shown.first().waitFor();
+    const texts = await shown.allInnerTexts();
+    expect(texts[0]).toContain(leases[0]?.task_id.slice(-4));
+    expect(texts.map((text) => text.includes("not begun"))).toEqual([false, true, true, true, true]);
   });
 
   test("a stopped replica is started from the overview", async () => {

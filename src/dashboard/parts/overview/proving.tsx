@@ -8,15 +8,18 @@ import { href } from "../../routes.ts";
 import { Age, Id, Panel } from "../basics.tsx";
 
 const TASKS_SHOWN = 5;
+/** The list begins with the newest tasks, and in a busy fleet those are only prefetched. */
+const TASKS_READ = 100;
 
-function Task({ task: { task_id, circuit, worker_id, started_at, progress } }: { readonly task: TaskView }) {
+const hasBegun = ({ waiting }: TaskView): boolean => waiting?.for !== "slot" && waiting?.for !== "files";
+
+function Task({ task }: { readonly task: TaskView }) {
+  const { task_id, circuit, worker_id, started_at, progress } = task;
   return (
     <li>
       <strong title={`Circuit ${circuit}`}>{circuit}</strong>{" "}
       <Id of={task_id} href={href("tasks", task_id)} />
-      <span class="muted">
-        <Age of={started_at} words={runningTime} />
-      </span>
+      <span class="muted">{hasBegun(task) ? <Age of={started_at} words={runningTime} /> : "not begun"}</span>
       {worker_id !== undefined && (
         <small>
           by <a href={href("provers", worker_id)}>{worker_id}</a>
@@ -33,12 +36,14 @@ function Task({ task: { task_id, circuit, worker_id, started_at, progress } }: {
 
 function Tasks() {
   const query = useQuery("being proved", (signal) =>
-    client.peek().tasks.list({ status: PROVING, limit: TASKS_SHOWN, consistency: "stale", signal }),
+    client.peek().tasks.list({ status: PROVING, limit: TASKS_READ, consistency: "stale", signal }),
   );
   useEveryRefresh(query, ({ items }) => items.some(({ progress }) => progress !== undefined));
+  const { items = [] } = query.answer.value.value ?? {};
+  const begun_first = [...items.filter(hasBegun), ...items.filter((task) => !hasBegun(task))];
   return (
     <ul class="being-proved">
-      {query.answer.value.value?.items.map((task) => (
+      {begun_first.slice(0, TASKS_SHOWN).map((task) => (
         <Task key={task.task_id} task={task} />
       ))}
     </ul>
