@@ -2,7 +2,7 @@
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import type { History } from "../../src/api/history.ts";
 import type { Proved } from "../../worker-sim/prover/index.ts";
-import { type Cluster, event, leaderOf, ready, settled, startCluster } from "./harness.ts";
+import { type Cluster, event, eventually, leaderOf, ready, settled, startCluster } from "./harness.ts";
 import { prove, submitTask, TestProver, taskOf } from "./provers.ts";
 import { prover } from "./shared-prover.ts";
 
@@ -59,7 +59,7 @@ describe("after a restart of all processes", () => {
     const done = await worker.takeOne();
     completed = { lease_id: done.lease_id, proved: await prove(prover, done) };
     await worker.complete(done.lease_id, completed.proved);
-    await submitTask(cluster);
+    const failed = await submitTask(cluster);
     await worker.fail((await worker.takeOne()).lease_id);
     // Before the failed one, which is due again after a second.
     await submitTask(cluster, { priority: 9 });
@@ -69,6 +69,11 @@ describe("after a restart of all processes", () => {
     for (let count = 0; count < 5; count++) {
       await cluster.post("/events", event("Before", { count }), { "idempotency-key": `before-${count}` });
     }
+    // Otherwise the end of the backoff could change the task between the two reads.
+    await eventually(
+      "its backoff is over",
+      async () => (await taskOf(cluster, failed)).waiting?.for === "turn",
+    );
     await settled(cluster);
     before = await everything("");
     const { body } = await cluster.json("/status");
