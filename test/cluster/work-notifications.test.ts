@@ -5,7 +5,7 @@ import { randomBytes } from "node:crypto";
 import { once } from "node:events";
 import { request } from "node:http";
 import type { Duplex } from "node:stream";
-import { afterAll, beforeAll, describe, expect, test } from "vitest";
+import { afterAll, beforeAll, describe, expect, onTestFinished, test } from "vitest";
 import { createClient, type WorkHints } from "../../src/client/index.ts";
 import { circuitsOf } from "../../src/proofs/index.ts";
 import { type Cluster, eventually, leaderOf, ready, settled, startCluster } from "./harness.ts";
@@ -33,8 +33,13 @@ async function worker(id: string): Promise<TestProver> {
   return made;
 }
 
-async function listen({ worker_id, boot_id }: TestProver, signal = over.signal): Promise<WorkHints> {
-  const hints = createClient({ url: cluster.url }).workers.hints(worker_id, boot_id, signal);
+/** The client ends with its test. Once its worker is removed, it would try again and again to open a socket. */
+async function listen(
+  { worker_id, boot_id }: TestProver,
+  ending = new AbortController(),
+): Promise<WorkHints> {
+  onTestFinished(() => ending.abort());
+  const hints = createClient({ url: cluster.url }).workers.hints(worker_id, boot_id, ending.signal);
   await eventually("the socket is open", async () => hints.open);
   return hints;
 }
@@ -156,7 +161,7 @@ describe("a worker with an open notification socket", () => {
 test("a socket that closes while the replicas are evicted starts its worker's timeout, and then the group is idle again", async () => {
   const prover = await worker("killed");
   const killed = new AbortController();
-  await listen(prover, killed.signal);
+  await listen(prover, killed);
   await groupIdle();
   await cluster.evict();
   const metrics = async () => (await cluster.fetch("/metrics")).text();

@@ -3,11 +3,12 @@
  * test/cluster/work-notifications.test.ts.
  */
 import { afterEach, expect, test, vi } from "vitest";
-import { WORK, WorkNotifier } from "../../src/replica/leader/work-notifications.ts";
+import { OVER, WORK, WorkNotifier } from "../../src/replica/leader/work-notifications.ts";
 import { taskOf } from "../state-machine/machine.ts";
 import { EVENT, Group, NAMES } from "./harness.ts";
 
 const WORKER = { worker_id: "w1", boot_id: "b1" };
+const REGISTERED = { ...WORKER, max_concurrent_tasks: 1, circuits: ["merkle"], labels: {} };
 
 let group: Group;
 afterEach(() => {
@@ -22,8 +23,7 @@ function refuse(): never {
 test("a worker's connection that fails during a notification does not stop the leader", async () => {
   group = await Group.founded();
   const { leader, term } = { leader: group.leader, term: group.seen.term };
-  const worker = { ...WORKER, max_concurrent_tasks: 1, circuits: ["merkle"], labels: {} };
-  await group.apply({ type: "register-worker", worker });
+  await group.apply({ type: "register-worker", worker: REGISTERED });
   let asked = 0;
   const send = (): void => {
     asked++;
@@ -43,8 +43,7 @@ test("a worker's connection that fails during a notification does not stop the l
 
 test("a worker with an open socket is notified of a retry, although the group would have become idle before it was due", async () => {
   group = await Group.founded({ variables: { SLEEP_AFTER_MS: "1000" } });
-  const worker = { ...WORKER, max_concurrent_tasks: 1, circuits: ["merkle"], labels: {} };
-  await group.apply({ type: "register-worker", worker });
+  await group.apply({ type: "register-worker", worker: REGISTERED });
   const told: string[] = [];
   const socket = {
     readyState: WebSocket.OPEN,
@@ -70,6 +69,35 @@ test("a worker with an open socket is notified of a retry, although the group wo
   await group.time.pass(12_000);
   expect(told).toContain(WORK);
 });
+
+test.for([
+  ["was removed", { type: "remove-worker", worker_id: "w1" }],
+  ["was replaced by another process", { type: "register-worker", worker: { ...REGISTERED, boot_id: "b2" } }],
+] as const)(
+  "the socket of a worker that %s is closed, because an idle pool asks nothing",
+  async ([, change]) => {
+    group = await Group.founded();
+    await group.apply({ type: "register-worker", worker: REGISTERED });
+    const told: string[] = [];
+    const socket = {
+      readyState: WebSocket.OPEN,
+      deserializeAttachment: () => WORKER,
+      send: (text: string) => void told.push(text),
+      close: () => {},
+    };
+    group.platform.sockets = [socket as unknown as WebSocket];
+    for (const name of NAMES) group.platform.instance(name).destroy();
+    await group.time.outcome(group.read(group.leader));
+    await group.apply(EVENT);
+    // The followers have found the same socket, and closed it.
+    told.length = 0;
+    await group.apply(EVENT);
+    expect(told).toEqual([]);
+    await group.apply(change);
+    await group.time.pass(100);
+    expect(told).toEqual([OVER]);
+  },
+);
 
 test("a replica that fails is replaced, also if it fails once more while it stops", async () => {
   group = await Group.founded();

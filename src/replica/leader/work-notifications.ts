@@ -51,6 +51,8 @@ export class WorkNotifier {
   #circuitChanges = 0;
   /** The workers that may have a free slot. A full one is left out until its record or leases change, so that it costs an event nothing. */
   #maybeFree = new Set<string>();
+  /** The workers whose records may have changed since their sockets were last checked. */
+  #unchecked = new Set<string>();
   #watched: StateMachine | undefined;
   #opened = 0;
 
@@ -120,6 +122,17 @@ export class WorkNotifier {
     }
   }
 
+  /** An idle pool makes no request, so only the end of its socket tells it that its worker was removed or replaced. */
+  #closeRefused(stateMachine: StateMachine): void {
+    for (const worker_id of this.#unchecked) {
+      const connection = this.#connections.get(worker_id);
+      if (connection === undefined || listenerRefusal(connection, stateMachine) === undefined) continue;
+      this.disconnected(worker_id, connection.socket);
+      end(connection.socket, TRY_AGAIN, "this process is not registered");
+    }
+    this.#unchecked.clear();
+  }
+
   /** The worker is notified again of tasks that come after this pull. */
   pulled(worker_id: string, change_ms?: ChangeCosts, max = 1): void {
     const connection = this.#connections.get(worker_id);
@@ -131,7 +144,9 @@ export class WorkNotifier {
 
   /** Notifies workers that could be granted a task, but no more workers than there are tasks. */
   notify(stateMachine: StateMachine, now: number): void {
+    this.#watch(stateMachine);
     this.#closeSilent();
+    this.#closeRefused(stateMachine);
     const { circuitChanges } = stateMachine;
     if (circuitChanges !== this.#circuitChanges) {
       this.#circuitChanges = circuitChanges;
@@ -173,7 +188,6 @@ export class WorkNotifier {
       const due = circuits.filter((circuit) => stateMachine.dueTasks(circuit, now) > 0);
       return Math.min(Number.MAX_SAFE_INTEGER, ...due.map((circuit) => change_ms[circuit] ?? 0));
     };
-    this.#watch(stateMachine);
     const costs: { connection: Connection; cost_ms: number }[] = [];
     for (const worker_id of this.#maybeFree) {
       const connection = this.#connections.get(worker_id);
@@ -188,8 +202,11 @@ export class WorkNotifier {
     if (stateMachine === this.#watched) return;
     this.#watched = stateMachine;
     this.#maybeFree = new Set(this.#connections.keys());
+    this.#unchecked = new Set(this.#maybeFree);
     stateMachine.watchWorkers((worker_id) => {
-      if (this.#connections.has(worker_id)) this.#maybeFree.add(worker_id);
+      if (!this.#connections.has(worker_id)) return;
+      this.#maybeFree.add(worker_id);
+      this.#unchecked.add(worker_id);
     });
   }
 
