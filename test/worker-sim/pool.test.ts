@@ -214,7 +214,24 @@ describe("a running pool", () => {
 
   test("logs that it receives no work if its keys differ from the coordinator's", async () => {
     const foreign: Prover = { ...prover, circuits: [{ name: "merkle", vk_hash: "00" }] };
-    await logged(startPool({ prover: foreign }), "no work will come", "its vk_hash is wrong");
+    await logged(
+      startPool({ prover: foreign }),
+      "no work will come for",
+      '"circuits":"merkle"',
+      "its vk_hash is wrong",
+    );
+  });
+
+  test("does not wait in its first pull, because its idle time begins with the answer", async () => {
+    const waits: number[] = [];
+    startPool({
+      fetch(url, init) {
+        if (String(url).endsWith("/pull")) waits.push(JSON.parse(String(init?.body)).wait);
+        return fetch(url, init);
+      },
+    });
+    await eventually("the pool pulls", async () => waits.length > 0);
+    expect(waits[0]).toBe(0);
   });
 
   test("logs that its circuit is not registered if the cluster is empty, and blames no key", async () => {

@@ -243,7 +243,8 @@ export function createPool(options: PoolOptions): Pool {
       const listening = hints?.open === true;
       hints?.heard();
       try {
-        const request = { boot_id, ...wanted, wait: listening ? 0 : PULL_WAIT_S };
+        // The pool's idle time begins with the first answer.
+        const request = { boot_id, ...wanted, wait: listening || !pulled ? 0 : PULL_WAIT_S };
         const leases = await client.workers.pull(worker_id, request, { signal, retry_for_ms: 0 });
         failures = 0;
         pulled = true;

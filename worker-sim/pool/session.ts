@@ -114,7 +114,9 @@ export function createSession(options: SessionOptions): Session {
           // Only the cluster knows whether a key differs or a circuit is not registered, as before the import of a backup.
           const reason =
             registered.warnings?.join(". ") ?? "they are not registered there, or have other keys";
-          log("no work will come: the coordinator accepts none of this pool's circuits", { reason }, "warn");
+          // Another worker of the same pool can still get work.
+          const refused = { circuits: offered.join(","), reason };
+          log("no work will come for circuits that the coordinator does not accept", refused, "warn");
         }
         options.onRegistered(registered, offer);
         return registered;
