@@ -65,7 +65,7 @@ export async function goneFiles(
     if (gap === undefined) continue;
     if (await isServed(client, file.file_id, gap))
       throw new Problem(
-        `The new backup is not saved, because file ${file.file_id} was not copied. --files-from must name the folder files in the cluster's bucket, and ${folder} must have room.`,
+        `The new backup is not saved, because file ${file.file_id} was not copied. Any errors of rclone are above. --files-from must name the folder files in the cluster's bucket, and ${folder} must have room.`,
       );
     gone.push(file.file_id);
   }

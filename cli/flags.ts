@@ -68,10 +68,10 @@ export function withTarget(command: Command): Command {
 }
 
 /** Adds `timeout`, in seconds. */
-export function withTimeout(command: Command): Command {
+export function withTimeout(command: Command, what = "the result of an accepted task"): Command {
   return command.option(
     "--timeout <seconds>",
-    "how long to wait",
+    `how long to wait for ${what}`,
     wholeNumber("timeout", 1, TIMEOUT_S_MAX),
     TIMEOUT_S,
   );

@@ -5,9 +5,9 @@ import { pipeline } from "node:stream/promises";
 import type { Command } from "commander";
 import { Problem, UsageProblem } from "../../process/problem.ts";
 import { encodingOf } from "../../src/api/json-file.ts";
-import { unservedCircuits } from "../circuits/unserved.ts";
 import { type TargetFlags, withTarget } from "../flags.ts";
 import { megabytes, withProgress } from "../progress.ts";
+import { unservedFiles } from "../unserved-files.ts";
 import { print, printJson, protectOutput, warn } from "./output.ts";
 import { clientFor, orProblem } from "./target.ts";
 
@@ -116,11 +116,9 @@ async function importFrom(file: string, flags: TargetFlags): Promise<void> {
   if (flags.json) printJson(imported);
   else print(`All ${imported.lines} lines are imported.`);
   const warnOfFiles = async () => {
-    for await (const sentence of unservedCircuits(client)) warn(sentence);
+    for await (const sentence of unservedFiles(client)) warn(sentence);
   };
-  await warnOfFiles().catch((error: Error) =>
-    warn(`the files of the circuits were not checked: ${error.message}`),
-  );
+  await warnOfFiles().catch((error: Error) => warn(`the files were not checked: ${error.message}`));
 }
 
 export function exportCommand(command: Command): void {

@@ -238,7 +238,7 @@ export async function smoke(options: SmokeOptions): Promise<void> {
 }
 
 export function smokeCommand(command: Command): void {
-  withTimeout(command)
+  withTimeout(command, "each step")
     .argument("<url>", "addresses of the deployment, separated by commas", (text) =>
       addresses("The address", text),
     )

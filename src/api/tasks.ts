@@ -288,7 +288,7 @@ export const taskView = z.object({
     .number()
     .optional()
     .describe(
-      "Progress of the current attempt from 0 to 1, if the worker reports it. Only the leader knows it.",
+      "Progress of the current attempt from 0 to 1, if the worker reports it. It can be an estimate. Only the leader knows it.",
     ),
   max_runtime_ms: z.int().optional(),
   not_before: time.optional().describe("The task is not assigned before this time."),

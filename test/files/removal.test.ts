@@ -167,7 +167,7 @@ test("smoke stores and reads a file, and fails if the store refuses", async () =
   await expect(smoke()).rejects.toThrow(/^file: .*AuthorizationHeaderMalformed/);
 });
 
-test("import warns of a circuit whose files the new cluster cannot serve", async () => {
+test("import warns of circuits and inputs whose files the new cluster cannot serve", async () => {
   const key = await as("root").files.upload(bytesOf("key", 10));
   await as("root").circuits.put("restored", { system: "external", artifacts: { key } });
   const path = join(directory, "export.jsonl");
@@ -176,6 +176,7 @@ test("import warns of a circuit whose files the new cluster cannot serve", async
   onTestFinished(() => empty.stop());
   const { errors } = await troika("import", path, "--url", empty.url);
   expect(errors).toContain("circuit restored cannot be proved, because its file key is not served");
+  expect(errors).toMatch(/inputs and results may be missing, because file \S+ is not served/);
 });
 
 test("unfinished uploads fill the room of their own token, and of no other", async () => {

@@ -1,6 +1,6 @@
-/** Finds the files of circuits that the cluster has records of, but cannot serve. An export has the records without the bytes. */
-import { type Client, ClientError } from "../../src/client/index.ts";
-import { pagesOf } from "../../src/client/pages.ts";
+/** Finds files that the cluster has records of, but cannot serve. An export has the records without the bytes. */
+import { type Client, ClientError } from "../src/client/index.ts";
+import { pagesOf } from "../src/client/pages.ts";
 
 /** Reads the first and the last bytes. Returns the reason if that fails. */
 async function failureOf({ files }: Client, file_id: string, bytes: number): Promise<string | undefined> {
@@ -14,8 +14,12 @@ async function failureOf({ files }: Client, file_id: string, bytes: number): Pro
   }
 }
 
-/** Yields a warning for each circuit with a file that the cluster cannot serve. */
-export async function* unservedCircuits(client: Client): AsyncGenerator<string> {
+/** Yields warnings. It checks the files of all circuits, but only one of the others, which can be millions. */
+export async function* unservedFiles(client: Client): AsyncGenerator<string> {
+  const sample = (await client.files.list()).items.find(({ complete }) => complete);
+  const missing = sample && (await failureOf(client, sample.file_id, sample.bytes));
+  if (missing)
+    yield `inputs and results may be missing, because file ${sample.file_id} is not served (${missing}): see docs/files.md#back-up`;
   for await (const { items } of pagesOf(client.circuits.list)) {
     for (const circuit of items) {
       if (circuit.source !== "registered") continue;
