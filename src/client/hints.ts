@@ -36,6 +36,7 @@ export class WorkHints {
   #open = false;
   #news = false;
   #nextMessage = deferred<void>();
+  #close = (): void => {};
   /** Messages so far, and changes of the connection. */
   messages = 0;
   /** How often the socket has opened. */
@@ -53,6 +54,11 @@ export class WorkHints {
   /** While the socket is open, the leader announces new tasks, and a worker without leases needs no heartbeats. */
   get open(): boolean {
     return this.#open;
+  }
+
+  /** Replaces the socket. The cluster checks the token only when a socket opens. */
+  reconnect(): void {
+    if (this.#open) this.#close();
   }
 
   /** Forgets earlier messages. Call this before a pull. */
@@ -115,6 +121,7 @@ export class WorkHints {
         socket.close();
         end();
       };
+      this.#close = stop;
       this.#signal.addEventListener("abort", stop, { once: true });
       socket.addEventListener("open", () => {
         opened = true;

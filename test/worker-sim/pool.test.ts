@@ -392,6 +392,22 @@ describe("after a failure", () => {
     await completed(await submitShort());
   });
 
+  test("a pool whose token is refused opens its socket anew, so that the old one does not keep it active", async () => {
+    let revoked = false;
+    const problem = { code: "unauthorized", detail: "the token is unknown", retryable: false };
+    const { pool } = startPool({
+      fetch: async (url, init) =>
+        revoked && String(url).endsWith("/pull") ? Response.json(problem, { status: 401 }) : fetch(url, init),
+    });
+    await eventually("the socket is open", async () => pool.hints?.open);
+    revoked = true;
+    // A long pull from before may still get the first task.
+    const task_ids = [await submitShort(), await submitShort(), await submitShort()];
+    await eventually("it has another socket", async () => (pool.hints?.connections ?? 0) > 1);
+    revoked = false;
+    for (const task_id of task_ids) await completed(task_id);
+  });
+
   test("a second process with the same name replaces the first, which ends with an error message", async () => {
     const first = startPool();
     await logged(first, "registered");

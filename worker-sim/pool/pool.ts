@@ -9,6 +9,7 @@
 
 import { setTimeout as sleep } from "node:timers/promises";
 import { deferred } from "../../src/client/deferred.ts";
+import { isRefusal } from "../../src/client/errors.ts";
 import { type Client, ClientError, type WorkHints } from "../../src/client/index.ts";
 import type { Prover } from "../prover/index.ts";
 import type { Unsealing } from "../sealed/unsealing.ts";
@@ -257,6 +258,8 @@ export function createPool(options: PoolOptions): Pool {
         if (error.code === "boot-superseded") throw superseded(worker_id);
         if (error.code === "worker-unknown") await session.register();
         else {
+          // An open socket would keep a worker with a revoked token active, and failed tasks would wait for it.
+          if (isRefusal(error)) hints?.reconnect();
           log("pull failed", { code: error.code, error: error.message }, "warn");
           await pause(failures++, signal, error);
         }
