@@ -214,3 +214,6 @@ export async function live(
   const lives_seconds = (last - started) / 1000;
   return { per_second: completed / seconds, completed, lives: done, lives_seconds };
 }
+
+/** Variables for a load that only submits. In five rounds, a fast machine queues more tasks than the default memory holds. */
+export const LARGE_BACKLOG = { MEMORY_MB: "2048" };

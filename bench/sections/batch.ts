@@ -4,7 +4,7 @@ import { measure, measureAt, startTroika } from "../../test/support/troika.ts";
 import type { Section } from "../figure.ts";
 import { startEtcd } from "../peers/etcd.ts";
 import { startQueue } from "../peers/queue.ts";
-import { putMany, submitBatch } from "../workloads.ts";
+import { LARGE_BACKLOG, putMany, submitBatch } from "../workloads.ts";
 
 const SIZE = 100;
 const CONNECTIONS = 16;
@@ -12,7 +12,7 @@ const CONNECTIONS = 16;
 export const batch: Section = {
   name: "batch",
   async run(bench) {
-    const troika = await bench.keep(startTroika());
+    const troika = await bench.keep(startTroika(LARGE_BACKLOG));
     const queue = await bench.keep(startQueue());
     const etcd = await bench.keep(startEtcd());
     const load = { connections: CONNECTIONS, seconds: bench.seconds };

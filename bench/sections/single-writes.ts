@@ -9,7 +9,7 @@ import type { Bench, Figure, Section } from "../figure.ts";
 import { startEtcd } from "../peers/etcd.ts";
 import { startNats } from "../peers/nats.ts";
 import { startQueue } from "../peers/queue.ts";
-import { publish, putOne, putOneByGrpc, submitNoop } from "../workloads.ts";
+import { LARGE_BACKLOG, publish, putOne, putOneByGrpc, submitNoop } from "../workloads.ts";
 
 interface Beside {
   readonly connections: number;
@@ -22,7 +22,7 @@ interface Beside {
 const NAMES: Readonly<Record<string, string>> = { grpc: "etcd by gRPC", queue: "queue in PostgreSQL" };
 
 async function beside(bench: Bench, { connections, what, figure, unit, better }: Beside) {
-  const troika = await bench.keep(startTroika());
+  const troika = await bench.keep(startTroika(LARGE_BACKLOG));
   const etcd = await bench.keep(startEtcd());
   const nats = await bench.keep(startNats());
   const queue = await bench.keep(startQueue());

@@ -1,13 +1,13 @@
 /** What the proxies of `wrangler dev` cost, on which `npm start` runs. */
 import { measureAt, startTroika } from "../../test/support/troika.ts";
 import type { Section } from "../figure.ts";
-import { submitNoop } from "../workloads.ts";
+import { LARGE_BACKLOG, submitNoop } from "../workloads.ts";
 import { startWrangler } from "../wrangler.ts";
 
 export const wrangler: Section = {
   name: "wrangler",
   async run(bench) {
-    const plain = await bench.keep(startTroika());
+    const plain = await bench.keep(startTroika(LARGE_BACKLOG));
     const dev = await bench.keep(startWrangler(3, { BENCH: "on" }));
     const rate = async (url: string): Promise<number> =>
       (await measureAt(url, submitNoop, { connections: 32, seconds: bench.seconds })).per_second;
