@@ -16,6 +16,22 @@ afterEach(() => {
   group.release();
 });
 
+/** Registers the worker, and restarts the replicas with its socket. Returns the messages that the socket gets. */
+async function listening(): Promise<string[]> {
+  await group.apply({ type: "register-worker", worker: REGISTERED });
+  const told: string[] = [];
+  const socket = {
+    readyState: WebSocket.OPEN,
+    deserializeAttachment: () => WORKER,
+    send: (text: string) => void told.push(text),
+    close: () => {},
+  };
+  group.platform.sockets = [socket as unknown as WebSocket];
+  for (const name of NAMES) group.platform.instance(name).destroy();
+  await group.time.outcome(group.read(group.leader));
+  return told;
+}
+
 function refuse(): never {
   throw new TypeError("Can't call WebSocket send() after close().");
 }
@@ -43,17 +59,7 @@ test("a worker's connection that fails during a notification does not stop the l
 
 test("a worker with an open socket is notified of a retry, although the group would have become idle before it was due", async () => {
   group = await Group.founded({ variables: { SLEEP_AFTER_MS: "1000" } });
-  await group.apply({ type: "register-worker", worker: REGISTERED });
-  const told: string[] = [];
-  const socket = {
-    readyState: WebSocket.OPEN,
-    deserializeAttachment: () => WORKER,
-    send: (text: string) => void told.push(text),
-    close: () => {},
-  };
-  group.platform.sockets = [socket as unknown as WebSocket];
-  for (const name of NAMES) group.platform.instance(name).destroy();
-  await group.time.outcome(group.read(group.leader));
+  const told = await listening();
   await group.apply({ type: "submit-task", task: taskOf({ task_id: "t1", max_attempts: 9 }) });
   for (let attempt = 1; attempt <= 4; attempt++) {
     const pulled = await group.time.outcome(group.pull({ ...WORKER, max: 1, wait_ms: 20_000 }), 20_000);
@@ -77,17 +83,7 @@ test.for([
   "the socket of a worker that %s is closed, because an idle pool asks nothing",
   async ([, change]) => {
     group = await Group.founded();
-    await group.apply({ type: "register-worker", worker: REGISTERED });
-    const told: string[] = [];
-    const socket = {
-      readyState: WebSocket.OPEN,
-      deserializeAttachment: () => WORKER,
-      send: (text: string) => void told.push(text),
-      close: () => {},
-    };
-    group.platform.sockets = [socket as unknown as WebSocket];
-    for (const name of NAMES) group.platform.instance(name).destroy();
-    await group.time.outcome(group.read(group.leader));
+    const told = await listening();
     await group.apply(EVENT);
     // The followers have found the same socket, and closed it.
     told.length = 0;
