@@ -13,10 +13,10 @@ import { fileURLToPath } from "node:url";
 import { createClient } from "../../src/client/index.ts";
 import { ready, startCluster } from "../cluster/harness.ts";
 import { sp1Fixture, ZKVM_WORKER } from "../proofs/registered/fixtures.ts";
+import { COMMITS } from "../release/releases.ts";
 import { checkOut } from "../support/checkout.ts";
 import { directoryEndsWithUs, endsWithUs } from "../support/children.ts";
 
-const RELEASES = ["30744aa", "b79d78a", "ffbbf97", "5eeb8dfa"];
 const { program_vkey, proof, public_values } = sp1Fixture("6.1");
 
 /** @param checkout whose pool proves */
@@ -65,11 +65,11 @@ async function proves(checkout: URL, worker: URL): Promise<void> {
   }
 }
 
-for (const release of RELEASES) {
+for (const release of COMMITS) {
   const checkout = new URL("..", (await checkOut(release, console.log)).entry);
   await proves(checkout, ZKVM_WORKER);
   console.log(`ok: the pool of ${release} with this cluster`);
-  if (release !== RELEASES.at(-1)) continue;
+  if (release !== COMMITS.at(-1)) continue;
   await proves(new URL("../..", import.meta.url), new URL("test/support/zkvm-worker.ts", checkout));
   console.log(`ok: this pool with the cluster of ${release}`);
 }

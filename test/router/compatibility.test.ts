@@ -1,12 +1,13 @@
 /**
- * Clients of earlier releases still work: the OpenAPI document is compared with that of commit e565f09, from which only the
- * texts were removed.
+ * Clients of earlier releases still work: the OpenAPI document is compared with that of each recorded release, and with that of
+ * commit e565f09, which stands for the first ones.
  */
 import { readFileSync } from "node:fs";
 import { brotliDecompressSync } from "node:zlib";
 import { describe, expect, test } from "vitest";
 import { openApi } from "../../src/router/openapi.ts";
 import { routes } from "../../src/router/routes/index.ts";
+import { documentOf, LISTED } from "../release/releases.ts";
 import { type Document, incompatibilities } from "./compatibility.ts";
 
 const file = readFileSync(new URL("openapi-e565f09.json.br", import.meta.url));
@@ -21,6 +22,10 @@ test("no route, field, status or value that clients know has gone or changed", (
   expect(Object.keys(before.paths).length).toBe(43);
   const found = incompatibilities(before, after);
   expect(found.filter((line) => !FOR_REGISTERED_CIRCUITS.test(line))).toEqual([]);
+});
+
+test.each(LISTED)("nothing that clients of release %s know has gone or changed", (commit) => {
+  expect(incompatibilities(documentOf(commit), JSON.parse(JSON.stringify(openApi(routes))))).toEqual([]);
 });
 
 describe("the comparison reports", () => {

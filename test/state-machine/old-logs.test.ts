@@ -12,6 +12,7 @@ import { checkSegment, contentOf, SegmentWriter } from "../../src/replica/storag
 import { commandOf } from "../../src/state-machine/index.ts";
 import { RULE, RULES_VERSION } from "../../src/state-machine/rules.ts";
 import { FRESH } from "../../src/state-machine/state/meta.ts";
+import { RELEASED_RULES, RELEASES } from "../release/releases.ts";
 import { contentsOf, type Entry, Machine, TABLES } from "./machine.ts";
 import { type History, historiesOf, replay, versionsOf } from "./reference/history.ts";
 
@@ -65,8 +66,10 @@ test("a log of version 3 replays to the records that it had then", () => {
   });
 });
 
-const RELEASES = { b79d78a: 7, ffbbf97: 8, "5eeb8dfa": 9 };
-const histories = new Map(Object.keys(RELEASES).map((commit) => [commit, historiesOf(commit)]));
+/** The first release with histories has these rules. No release had rules 6. */
+const OLDEST = 7;
+const recorded = RELEASES.filter(({ rules }) => rules >= OLDEST);
+const histories = new Map(recorded.map(({ commit }) => [commit, historiesOf(commit)]));
 
 function differs({ log, digests, versions }: History): boolean {
   if (versions !== undefined && versionsOf(log, commandOf) !== versions) return true;
@@ -81,14 +84,13 @@ test.each([...histories])("the histories of release %s give the same outcomes an
 
 test("the histories notice if a released rule begins a version earlier or later", () => {
   const table = RULE as Record<string, number>;
-  const released = Object.entries(RULE).filter(([, since]) => since >= 7 && since <= RELEASES["5eeb8dfa"]);
+  const released = Object.entries(RULE).filter(([, since]) => since >= OLDEST && since <= RELEASED_RULES);
   const all = [...histories.values()].flat().toSorted((a, b) => a.log.length - b.log.length);
   const unnoticed = released.flatMap(([name, since]) =>
     [since - 1, since + 1].flatMap((wrong) => {
       table[name] = wrong;
       try {
-        // No release had rules 6.
-        return wrong < RELEASES.b79d78a || all.some(differs) ? [] : `${name} from ${wrong}`;
+        return wrong < OLDEST || all.some(differs) ? [] : `${name} from ${wrong}`;
       } finally {
         table[name] = since;
       }

@@ -6,6 +6,7 @@ import { expect, test } from "vitest";
 import { checkRunning } from "../../cli/commands/running-versions.ts";
 import { RULES_VERSION } from "../../src/state-machine/index.ts";
 import { recordsIn } from "../cluster/storage.ts";
+import { COMMITS } from "../release/releases.ts";
 import { Group, REPLICAS } from "../support/group.ts";
 import { pause } from "../support/load/clients.ts";
 import { startLoad } from "../support/load/load.ts";
@@ -24,62 +25,57 @@ async function checkpointsAt(url: string): Promise<readonly number[]> {
   return [...new Set(checkpoints.map(({ checkpoint_index }) => checkpoint_index))];
 }
 
-test.each(["30744aa", "b79d78a", "ffbbf97", "5eeb8dfa"])(
-  "replicas of commit %s are upgraded one by one while clients write",
-  async (commit) => {
-    const workerd = await startOlder(commit);
-    try {
-      const group = new Group(workerd.url);
-      await group.ready();
-      const { url } = workerd;
-      if (commit === "30744aa") await expect(checkRunning(url)).rejects.toThrow("does not report them");
-      else expect(await checkRunning(url)).toContain("3 of 3 replicas were checked");
-      const load = await startLoad({
-        ...{ url, replicas: REPLICAS, name: "load" },
-        ...{ writers: 2, readers: 1, pause_ms: 20 },
-      });
-      const ofRules8 = () =>
-        Promise.all(
-          Object.entries({
-            "tasks/preimage": { preimage: ["1", "2"], requires: { size: "large" } },
-            "tasks/bulk": { action: "delete", filter: { tag: "none" } },
-            "circuits/range/pause": {},
-          }).map(async ([path, body]) => {
-            const response = await fetch(`${url}/api/v1/${path}`, {
-              method: "POST",
-              body: JSON.stringify(body),
-            });
-            return ((await response.json()) as { readonly code?: string }).code ?? response.status;
-          }),
-        );
-      for (const name of REPLICAS) {
-        if (commit === "b79d78a") {
-          // After a call that a reset broke, the router cannot know the outcome. The 202 below shows that there was none.
-          const refusals = ["version-unknown", ...(name === REPLICAS[0] ? [] : ["commit-outcome-unknown"])];
-          for (const code of await ofRules8()) expect(refusals).toContain(code);
-        }
-        await pause(BETWEEN_MS);
-        await fetch(`${url}/upgrade/${name}`, { method: "POST" });
-        await group.fault(name, { action: "reset" });
-        await group.ready();
+test.each(COMMITS)("replicas of commit %s are upgraded one by one while clients write", async (commit) => {
+  const workerd = await startOlder(commit);
+  try {
+    const group = new Group(workerd.url);
+    await group.ready();
+    const { url } = workerd;
+    if (commit === "30744aa") await expect(checkRunning(url)).rejects.toThrow("does not report them");
+    else expect(await checkRunning(url)).toContain("3 of 3 replicas were checked");
+    const load = await startLoad({
+      ...{ url, replicas: REPLICAS, name: "load" },
+      ...{ writers: 2, readers: 1, pause_ms: 20 },
+    });
+    const ofRules8 = () =>
+      Promise.all(
+        Object.entries({
+          "tasks/preimage": { preimage: ["1", "2"], requires: { size: "large" } },
+          "tasks/bulk": { action: "delete", filter: { tag: "none" } },
+          "circuits/range/pause": {},
+        }).map(async ([path, body]) => {
+          const response = await fetch(`${url}/api/v1/${path}`, {
+            method: "POST",
+            body: JSON.stringify(body),
+          });
+          return ((await response.json()) as { readonly code?: string }).code ?? response.status;
+        }),
+      );
+    for (const name of REPLICAS) {
+      if (commit === "b79d78a") {
+        // After a call that a reset broke, the router cannot know the outcome. The 202 below shows that there was none.
+        const refusals = ["version-unknown", ...(name === REPLICAS[0] ? [] : ["commit-outcome-unknown"])];
+        for (const code of await ofRules8()) expect(refusals).toContain(code);
       }
       await pause(BETWEEN_MS);
-      expect((await group.client.status()).versions).toMatchObject({ rules: RULES_VERSION });
-      expect(await checkRunning(url)).toContain("3 of 3 replicas were checked");
-      const { broken, events, operations, tasks } = await load.stop();
-      expect(broken).toEqual([]);
-      expect(await ofRules8()).toEqual([202, 200, 200]);
-      expect(Math.min(events, operations, tasks)).toBeGreaterThan(0);
-      expect(workerd.logs.filter((line) => /stopping this instance|state: .*differs/.test(line))).toEqual([]);
-
-      await expect.poll(() => checkpointsAt(url), { timeout: 10_000 }).toHaveLength(1);
-      await workerd.kill();
-      const [first, ...others] = await Promise.all(
-        REPLICAS.map((name) => recordsIn(workerd.directory, name)),
-      );
-      for (const other of others) expect(differences(first ?? new Map(), other)).toEqual([]);
-    } finally {
-      await workerd.close();
+      await fetch(`${url}/upgrade/${name}`, { method: "POST" });
+      await group.fault(name, { action: "reset" });
+      await group.ready();
     }
-  },
-);
+    await pause(BETWEEN_MS);
+    expect((await group.client.status()).versions).toMatchObject({ rules: RULES_VERSION });
+    expect(await checkRunning(url)).toContain("3 of 3 replicas were checked");
+    const { broken, events, operations, tasks } = await load.stop();
+    expect(broken).toEqual([]);
+    expect(await ofRules8()).toEqual([202, 200, 200]);
+    expect(Math.min(events, operations, tasks)).toBeGreaterThan(0);
+    expect(workerd.logs.filter((line) => /stopping this instance|state: .*differs/.test(line))).toEqual([]);
+
+    await expect.poll(() => checkpointsAt(url), { timeout: 10_000 }).toHaveLength(1);
+    await workerd.kill();
+    const [first, ...others] = await Promise.all(REPLICAS.map((name) => recordsIn(workerd.directory, name)));
+    for (const other of others) expect(differences(first ?? new Map(), other)).toEqual([]);
+  } finally {
+    await workerd.close();
+  }
+});

@@ -1,4 +1,4 @@
-/** What record.ts and record-hosts.ts have kept of older commits. */
+/** What `npm run record-release` and record-hosts.ts have kept of older commits. */
 import { mkdir, readdir, readFile, writeFile } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import { fileURLToPath } from "node:url";

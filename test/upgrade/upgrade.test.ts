@@ -1,6 +1,6 @@
 /**
  * The current code opens the stored state of older code, as docs/deploy.md promises. Each supported commit has a
- * directory here, which record.ts created.
+ * directory here, which `npm run record-release` created.
  */
 import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
@@ -10,13 +10,14 @@ import { Store } from "../../src/replica/storage/store.ts";
 import { createStateMachine } from "../../src/state-machine/index.ts";
 import type { AnswerRecord } from "../../src/state-machine/records.ts";
 import { databaseOf, recordsIn } from "../cluster/storage.ts";
+import { COMMITS } from "../release/releases.ts";
 import { Disk, storageOn } from "../replica/platform.ts";
 import { Group, REPLICAS } from "../support/group.ts";
 import { differences } from "../support/records.ts";
 import { startWorkerd, type Workerd } from "../support/workerd.ts";
 import { EVENTS, type Held, recorded, unpackStorage, VARIABLES } from "./recorded.ts";
 
-describe.each(["30744aa", "b79d78a", "ffbbf97", "5eeb8dfa"])("the state of commit %s", (commit) => {
+describe.each(COMMITS)("the state of commit %s", (commit) => {
   let workerd: Workerd;
   let group: Group;
 
@@ -44,7 +45,11 @@ describe.each(["30744aa", "b79d78a", "ffbbf97", "5eeb8dfa"])("the state of commi
     expect(completed).toMatchObject({ status: "completed" });
     await group.client.events.append({ Critical: { Noted: { after: "the upgrade" } } });
     const after = await everything();
-    expect(lasting(after)).toHaveLength(lasting(before).length + 1);
+    // The event is new, and the proof has ended its circuit's streak of failures.
+    const ended = before.filter((line) =>
+      JSON.stringify(line).match(/^{"type":"streak".*"circuit":"merkle"/),
+    );
+    expect(lasting(after)).toHaveLength(lasting(before).length + 1 - ended.length);
     expect(after.length).toBeGreaterThan(lasting(after).length);
 
     await workerd.kill();

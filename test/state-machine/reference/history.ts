@@ -1,4 +1,4 @@
-/** A history of commands with the digests of what one release made of it. `record.ts` writes them; `old-logs.test.ts` replays them. */
+/** A history of commands with the digests of what one release made of it. `npm run record-release` writes them; `old-logs.test.ts` replays them. */
 import { createHash } from "node:crypto";
 import { readFileSync } from "node:fs";
 import { brotliDecompressSync } from "node:zlib";

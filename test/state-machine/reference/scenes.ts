@@ -249,6 +249,43 @@ export const SCENES: Readonly<Record<string, (machine: Machine) => readonly Happ
     machine.apply({ type: "set-worker-state", worker_id: "b", boot_id: "boot-1", state: "dead" });
     return undefined;
   },
+  "a worker without the key asks for a task that a worker with it is about to begin"(machine) {
+    for (const worker_id of ["loaded", "empty"]) join(machine, worker_id);
+    for (const nth of range(3)) add(machine, `t${nth}`);
+    const [first = ""] = machine.grant("loaded", 1);
+    machine.apply({
+      type: "start-leases",
+      lease_ids: [first],
+      reports: [{ lease_id: first, phase: "proving" }],
+    });
+    machine.time += 1_000;
+    machine.complete(first, "loaded");
+    machine.grant("loaded", 1);
+    const asking = { worker_id: "empty", boot_id: "boot-1", max: 1, nonce: "", change_ms: { c: MINUTE } };
+    machine.apply({ type: "grant-leases", ...asking });
+    return undefined;
+  },
+  "another token completes a lease, and asks for the worker's next one"(machine) {
+    const worker = {
+      worker_id: "a",
+      boot_id: "boot-1",
+      max_concurrent_tasks: 1,
+      circuits: ["merkle"],
+      labels: {},
+    };
+    const by = (owner: string) => ({ by: { owner } });
+    machine.apply({ type: "register-worker", worker, ...by("ann") });
+    for (const task_id of ["t0", "t1"]) machine.submit({ task_id });
+    const [lease_id = ""] = machine.grant("a", 1);
+    const result = { lease_id, worker_id: "a", proof: {}, proof_digest: "p" };
+    machine.apply({
+      type: "complete-lease",
+      ...result,
+      next: { max: 1, boot_id: "boot-1", nonce: "" },
+      ...by("bob"),
+    });
+    return undefined;
+  },
   "tasks with long histories are cancelled and forgotten"(machine) {
     const attemptsOf = (task_id: string) =>
       range(20).map((nth) => ({

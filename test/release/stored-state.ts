@@ -1,36 +1,26 @@
 /**
- * `npx node test/upgrade/record.ts COMMIT`: keeps what a group of that commit leaves when its process is killed, for
- * upgrade.test.ts: the replicas' databases, an export of them, and the code of a replica. In `test/upgrade/COMMIT`, compressed.
+ * Keeps what a group of a release leaves when its process is killed, for the tests of upgrades: the replicas' databases, an export
+ * of them, and the code of a replica. They are in `test/upgrade/COMMIT`, compressed.
  */
-import { execFileSync } from "node:child_process";
-import { mkdtemp, readdir, readFile, rm, symlink } from "node:fs/promises";
-import { tmpdir } from "node:os";
+import { readdir, readFile, rm } from "node:fs/promises";
 import { join } from "node:path";
-import { fileURLToPath, pathToFileURL } from "node:url";
+import { pathToFileURL } from "node:url";
 import { build } from "esbuild";
 import { type Client, createClient } from "../../src/client/index.ts";
 import { newIdentity, seal } from "../../src/client/sealed.ts";
 import { circuits } from "../../src/proofs/index.ts";
 import { createProver } from "../../worker-sim/prover/index.ts";
 import { startWorkerd } from "../support/workerd.ts";
-import { EVENTS, type Held, keep, OPERATIONS, VARIABLES } from "./recorded.ts";
+import { EVENTS, type Held, keep, OPERATIONS, VARIABLES } from "../upgrade/recorded.ts";
 
-const root = fileURLToPath(new URL("../..", import.meta.url));
-const [commit = ""] = process.argv.slice(2);
-if (!/^[0-9a-f]{7,40}$/.test(commit)) throw new Error("which commit? Give its hash.");
-
-const scratch = await mkdtemp(join(tmpdir(), "troika-record-"));
-const source = join(scratch, "source");
-const git = (...args: readonly string[]) => execFileSync("git", args, { cwd: root, stdio: "inherit" });
-git("worktree", "add", "--quiet", "--detach", source, commit);
-try {
-  await symlink(join(root, "node_modules"), join(source, "node_modules"));
+/** @param source a checkout of the commit */
+export async function recordStoredState(commit: string, source: string): Promise<void> {
   const workerd = await startWorkerd(VARIABLES, [], pathToFileURL(join(source, "src/worker.ts")));
   try {
     const held = await fill(workerd.url);
     const exported = await (await fetch(`${workerd.url}/api/v1/cluster/export`)).text();
     await workerd.kill();
-    await rm(join(root, "test/upgrade", commit), { recursive: true, force: true });
+    await rm(new URL(`../upgrade/${commit}`, import.meta.url), { recursive: true, force: true });
     const storage = join(workerd.directory, "storage");
     for (const file of await readdir(storage, { recursive: true })) {
       if (/\.sqlite(-wal)?$/.test(file))
@@ -42,9 +32,6 @@ try {
   } finally {
     await workerd.close();
   }
-} finally {
-  git("worktree", "remove", "--force", source);
-  await rm(scratch, { recursive: true, force: true });
 }
 
 /** The class `Replica` alone. */
@@ -98,6 +85,7 @@ async function fill(url: string): Promise<Held> {
     await client.tasks.cancel(task_id);
     await fillByRules8(client);
     await fillByRules9(client);
+    await fillByRules10(client);
     await submit(4, { tags: ["held"] });
     const { lease, proved } = await take();
     const leaves = Array.from({ length: 1_000 }, (_, nth) => nth.toString(16));
@@ -171,5 +159,27 @@ async function fillByRules9(client: Client): Promise<void> {
   await client.workers.pull("prefetching", { boot_id, max: 1, wait: 10 });
   const { recipient } = await newIdentity();
   await client.tasks.submit(name, await seal(name, { input: { n: 4 } }, { recipient }));
+  await client.circuits.pause(name);
+}
+
+/** A worker that fails task after task, so that its later failures spend no attempts. */
+async function fillByRules10(client: Client): Promise<void> {
+  if (((await client.status()).versions?.rules ?? 1) < 10) return;
+  const [name, worker_id, boot_id] = ["outage", "bad-image", "boot"];
+  const { vk_hash } = await client.circuits.put(name, {
+    system: "sp1",
+    program_vkey: `0x${"0".repeat(63)}3`,
+  });
+  await client.workers.register({
+    worker_id,
+    boot_id,
+    max_concurrent_tasks: 1,
+    circuits: [{ name, vk_hash }],
+  });
+  for (let n = 0; n < 5; n++) await client.tasks.submit(name, { input: { n } });
+  for (let n = 0; n < 5; n++) {
+    const [lease] = await client.workers.pull(worker_id, { boot_id, max: 1, wait: 10 });
+    await client.workers.fail(lease?.lease_id ?? "", { worker_id, error_code: "prover-failed" });
+  }
   await client.circuits.pause(name);
 }

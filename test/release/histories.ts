@@ -1,37 +1,28 @@
-/**
- * `npx node test/state-machine/reference/record.ts COMMIT`: records what the state machine of a release makes of its own random
- * histories and of `scenes.ts`. Run it once for each release, and list the commit in `old-logs.test.ts`.
- */
-import { execFileSync } from "node:child_process";
-import { mkdtempSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
+/** Keeps what the state machine of a release makes of its own random histories and of `scenes.ts`, for `old-logs.test.ts`. */
+import { writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { fileURLToPath, pathToFileURL } from "node:url";
+import { pathToFileURL } from "node:url";
 import { brotliCompressSync } from "node:zlib";
 import fc from "fast-check";
-import { UnknownCommand } from "../../../src/state-machine/index.ts";
-import { fileOf, type Happening, type History, replay, versionsOf } from "./history.ts";
-import { SCENES } from "./scenes.ts";
+import { UnknownCommand } from "../../src/state-machine/index.ts";
+import {
+  fileOf,
+  type Happening,
+  type History,
+  replay,
+  versionsOf,
+} from "../state-machine/reference/history.ts";
+import { SCENES } from "../state-machine/reference/scenes.ts";
 
 const RANDOM_HISTORIES = 60;
 const STEPS_MAX = 200;
 
-const root = fileURLToPath(new URL("../../..", import.meta.url));
-const [commit = ""] = process.argv.slice(2);
-if (!/^[0-9a-f]{7,40}$/.test(commit)) throw new Error("which commit? Give its hash.");
-
-const source = mkdtempSync(join(tmpdir(), "troika-histories-"));
-try {
-  const archive = execFileSync("git", ["archive", commit, "src", "test", "package.json"], {
-    cwd: root,
-    maxBuffer: 2 ** 30,
-  });
-  execFileSync("tar", ["-x", "-C", source], { input: archive });
-  symlinkSync(join(root, "node_modules"), join(source, "node_modules"));
+/** @param source a checkout of the commit */
+export async function recordHistories(commit: string, source: string): Promise<void> {
   const load = (file: string) => import(pathToFileURL(join(source, "test/state-machine", file)).href);
-  const { Machine, TABLES }: typeof import("../machine.ts") = await load("machine.ts");
-  const { histories, take }: typeof import("../histories.ts") = await load("histories.ts");
-  const { commandOf }: typeof import("../../../src/state-machine/index.ts") = await load(
+  const { Machine, TABLES }: typeof import("../state-machine/machine.ts") = await load("machine.ts");
+  const { histories, take }: typeof import("../state-machine/histories.ts") = await load("histories.ts");
+  const { commandOf }: typeof import("../../src/state-machine/index.ts") = await load(
     "../../src/state-machine/index.ts",
   );
 
@@ -65,6 +56,4 @@ try {
     return { name, log, digests: replay(new Machine(), log, TABLES), versions: versionsOf(log, commandOf) };
   });
   writeFileSync(fileOf(commit), brotliCompressSync(JSON.stringify(recorded)));
-} finally {
-  rmSync(source, { recursive: true, force: true });
 }

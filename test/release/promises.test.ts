@@ -1,0 +1,25 @@
+/** Programs written for a release keep working, and its replicas can follow this code during a deployment. */
+import { fileURLToPath } from "node:url";
+import { expect, test } from "vitest";
+import { COMMITS, LISTED, recordedSurface } from "./releases.ts";
+import { brokenPromises, surfaceOf } from "./surface.ts";
+
+const today = await surfaceOf(fileURLToPath(new URL("../..", import.meta.url)));
+
+test("the last release is recorded", () => {
+  expect(LISTED).toContain(COMMITS.at(-1));
+});
+
+test.each(LISTED)("nothing of release %s has vanished, and nothing new claims its rules", (commit) => {
+  expect(brokenPromises(recordedSurface(commit), today)).toEqual([]);
+});
+
+test("the comparison reports a lost name, a moved rule, and a new command with released rules", () => {
+  const released = { rules: 10, since: { "rule old": 10 }, names: { flags: ["--a", "--b"] } };
+  const since = { "rule old": 11, "command early": 10, "command fine": 11 };
+  expect(brokenPromises(released, { rules: 11, since, names: { flags: ["--a", "--c"] } })).toEqual([
+    "flags: --b is gone",
+    "rule old must exist from rules 10",
+    "command early is new, but claims the released rules 10",
+  ]);
+});

@@ -1,0 +1,24 @@
+/** The releases, oldest first, and what `record.ts` has kept of them in this folder. */
+import { existsSync, readFileSync } from "node:fs";
+import { brotliDecompressSync } from "node:zlib";
+import type { Document } from "../router/compatibility.ts";
+import releases from "./releases.json" with { type: "json" };
+import type { Surface } from "./surface.ts";
+
+export const RELEASES: readonly { readonly commit: string; readonly rules: number }[] = releases;
+export const COMMITS = RELEASES.map(({ commit }) => commit);
+export const RELEASED_RULES = Math.max(...RELEASES.map(({ rules }) => rules));
+
+export const surfaceFile = (commit: string): URL => new URL(`${commit}/surface.json`, import.meta.url);
+export const documentFile = (commit: string): URL => new URL(`${commit}/openapi.json.br`, import.meta.url);
+
+/** The releases that have lists of names and an OpenAPI document. The first of them includes what earlier releases offer. */
+export const LISTED = COMMITS.filter((commit) => existsSync(surfaceFile(commit)));
+
+export function recordedSurface(commit: string): Surface {
+  return JSON.parse(readFileSync(surfaceFile(commit), "utf8"));
+}
+
+export function documentOf(commit: string): Document {
+  return JSON.parse(brotliDecompressSync(readFileSync(documentFile(commit))).toString());
+}

@@ -1,0 +1,125 @@
+/** The names that a checkout offers to programs, and the rules that each part of its state machine claims. */
+import { globSync, readFileSync } from "node:fs";
+import { dirname, join } from "node:path";
+import { pathToFileURL } from "node:url";
+import type { Command } from "commander";
+import { build } from "esbuild";
+
+export interface Surface {
+  readonly rules: number;
+  /** The version of the rules from which each rule, command, field and proof system exists. */
+  readonly since: Readonly<Record<string, number>>;
+  /** Sorted lists, by their kind. */
+  readonly names: Readonly<Record<string, readonly string[]>>;
+}
+
+/** The least that a command needs for its `since` to be computed. */
+const PLAIN_COMMAND = { task: {}, items: [], item: { type: "end" }, circuit: {} };
+
+/** @param root the folder of a checkout, with its packages */
+export async function surfaceOf(root: string): Promise<Surface> {
+  const load = (file: string) => import(pathToFileURL(join(root, file)).href);
+  const { RULE, RULES_VERSION } = await load("src/state-machine/rules.ts");
+  const { COMMANDS } = await withPrivate(join(root, "src/state-machine/apply-command.ts"), "COMMANDS");
+  const { TASK_FIELDS, RECORD_FIELDS, DEFINITION_RULES } = await withPrivate(
+    join(root, "src/state-machine/versions.ts"),
+    "TASK_FIELDS, RECORD_FIELDS",
+  );
+  const commands = Object.entries<{ since: number | ((command: object) => number) }>(COMMANDS).map(
+    ([type, { since }]) => [type, typeof since === "number" ? since : since(PLAIN_COMMAND)],
+  );
+  const tables: Record<string, Record<string, number>> = {
+    rule: RULE,
+    command: Object.fromEntries(commands),
+    "field of a task": { ...TASK_FIELDS, ...RECORD_FIELDS },
+    "proof system": DEFINITION_RULES.systems,
+    "field of a circuit": DEFINITION_RULES.fields,
+    "field of an artifact": DEFINITION_RULES.artifact,
+  };
+  const since = Object.entries(tables).flatMap(([kind, table]) =>
+    Object.entries(table).map(([name, rules]) => [`${kind} ${name}`, rules]),
+  );
+
+  const product = globSync("{src,cli,worker-sim,process}/**/*.ts", { cwd: root }).map((file) =>
+    readFileSync(join(root, file), "utf8"),
+  );
+  const names: Record<string, readonly string[]> = {
+    flags: flagsOf(await (await load("cli/program.ts")).createProgram(), "troika"),
+    "variables of the cluster": Object.keys((await load("src/config/variables.ts")).variables.shape),
+    "variables of pool and command line": matches(product, /(?:\benv\.|\b(?=TROIKA_))([A-Z][A-Z_]*[A-Z])\b/g),
+    metrics: matches(
+      product.filter((text) => text.includes("/prometheus.ts")),
+      /"((?:troika|coordinator|consensus|raft|http|process)_[a-z_]+)"/g,
+    ),
+    "error codes": (await load("src/api/problem.ts")).problemCodes,
+    exports: exportsOf(root),
+    "methods of the client": methodsOf(
+      (await load("src/client/index.ts")).createClient({ url: "http://localhost" }),
+    ),
+  };
+  const sorted = Object.entries(names).map(([kind, list]) => [kind, [...new Set(list)].toSorted()]);
+  return { rules: RULES_VERSION, since: Object.fromEntries(since), names: Object.fromEntries(sorted) };
+}
+
+/** One line for each promise of `released` that `today` breaks. */
+export function brokenPromises(released: Surface, today: Surface): readonly string[] {
+  const gone = Object.entries(released.names).flatMap(([kind, names]) =>
+    names.filter((name) => !today.names[kind]?.includes(name)).map((name) => `${kind}: ${name} is gone`),
+  );
+  const moved = Object.entries(released.since)
+    .filter(([name, since]) => today.since[name] !== since)
+    .map(([name, since]) => `${name} must exist from rules ${since}`);
+  const claimed = Object.entries(today.since)
+    .filter(([name, since]) => !(name in released.since) && since <= released.rules)
+    .map(([name, since]) => `${name} is new, but claims the released rules ${since}`);
+  return [...gone, ...moved, ...claimed];
+}
+
+/** Imports a module together with constants that it does not export, because a release cannot be changed to export them. */
+async function withPrivate(file: string, constants: string) {
+  const contents = `${readFileSync(file, "utf8")}\nexport { ${constants} };`;
+  const { outputFiles } = await build({
+    stdin: { contents, loader: "ts", resolveDir: dirname(file) },
+    bundle: true,
+    write: false,
+    format: "esm",
+  });
+  return import(`data:text/javascript;base64,${Buffer.from(outputFiles[0]?.text ?? "").toString("base64")}`);
+}
+
+function matches(texts: readonly string[], pattern: RegExp): string[] {
+  return texts.flatMap((text) => Array.from(text.matchAll(pattern), ([, name = ""]) => name));
+}
+
+function flagsOf(command: Command, path: string): string[] {
+  const flags = command.options.flatMap(({ short, long }) => [short ?? [], long ?? []].flat());
+  const verbs = command.commands.flatMap((verb) =>
+    [verb.name(), ...verb.aliases()].flatMap((name) => flagsOf(verb, `${path} ${name}`)),
+  );
+  return [path, ...flags.map((flag) => `${path} ${flag}`), ...verbs];
+}
+
+function methodsOf(client: object): string[] {
+  return Object.entries(client).flatMap(([name, part]) =>
+    typeof part === "function" ? [name] : Object.keys(part).map((method) => `${name}.${method}`),
+  );
+}
+
+/** Each entry point of the package, with the values and types that its source exports. */
+function exportsOf(root: string): string[] {
+  const { exports } = JSON.parse(readFileSync(join(root, "package.json"), "utf8"));
+  return Object.entries<{ default?: string }>(exports).flatMap(([path, { default: built }]) => {
+    const entry = `troika${path.slice(1)}`;
+    if (built === undefined) return [entry];
+    const file = built.replace("dist/package/", "").replace("dist/worker/", "src/").replace(/\.js$/, ".ts");
+    const text = [readFileSync(join(root, file), "utf8")];
+    const listed = matches(text, /^export (?:type )?\{([^}]*)\}/gm);
+    const declared = matches(text, /^export (?:async )?(?:function|class|const|interface|type) (\w+)/gm);
+    const names = [
+      ...matches(listed, /(\w+)\s*(?:,|$)/g),
+      ...declared,
+      ...matches(text, /^export (default)/gm),
+    ];
+    return [entry, ...names.map((name) => `${entry} ${name}`)];
+  });
+}
