@@ -49,7 +49,7 @@ spec:
         containers:
           - name: pool
             # From gpu/Dockerfile.
-            image: troika-gpu:0.4.0
+            image: troika-gpu:0.5.0
             args: [pool]
             env:
               - { name: TROIKA_URL, valueFrom: { secretKeyRef: { name: troika, key: url } } }

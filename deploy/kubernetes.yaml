@@ -27,7 +27,7 @@ spec:
         seccompProfile: { type: RuntimeDefault }
       containers:
         - name: pool
-          image: troika:0.4.0
+          image: troika:0.5.0
           args: [pool]
           env:
             - { name: TROIKA_URL, valueFrom: { secretKeyRef: { name: troika, key: url } } }

@@ -1,6 +1,6 @@
-# An example of an image with a GPU prover. Build the image troika:0.4.0 first, put your program beside this file as `prover`, then:
-#   docker build -t troika-gpu:0.4.0 .
-FROM troika:0.4.0 AS troika
+# An example of an image with a GPU prover. Build the image troika:0.5.0 first, put your program beside this file as `prover`, then:
+#   docker build -t troika-gpu:0.5.0 .
+FROM troika:0.5.0 AS troika
 
 # Choose the version of CUDA that your prover needs. The driver comes from the node.
 FROM nvidia/cuda:12.8.1-runtime-ubuntu24.04

@@ -9,7 +9,7 @@
  */
 
 /** The newest rules that this code knows. */
-export const RULES_VERSION = 10;
+export const RULES_VERSION = 11;
 
 /**
  * The version from which each rule holds. Code compares with these names, as in `rules >= RULE.resumesLeases`. What only older
@@ -87,4 +87,6 @@ export const RULE = {
   prefetchIsHint: 10,
   /** A worker loads no key for a task that a worker with the key will begin sooner (`apply/key-loads.ts`). */
   sparesKeyLoads: 10,
+
+  // Rules 11, in alphabetical order.
 } as const;
