@@ -6,7 +6,7 @@
  *     another one, a signal `exit-N`, `killed-SIGKILL`: the task is tried again; `ProverError` says at whose cost
  */
 
-import { mkdtemp, stat, writeFile } from "node:fs/promises";
+import { mkdir, mkdtemp, stat, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { type SpareGuard, startSpareGuard } from "../../process/guarded.ts";
 import { writeExactJson } from "../../src/proofs/exact-numbers.ts";
@@ -136,7 +136,8 @@ export function createCommandProver(options: CommandProverOptions): CommandProve
     }
     checkTaskFiles(command, circuit, job);
     const task_files = await fetchTaskFiles(cache, job, place, signal, turn);
-    const names = placeholdersOf(command);
+    const names = placeholdersOf(command, circuit);
+    if (names.includes("files")) await mkdir(join(place, INPUTS_FOLDER), { recursive: true, mode: 0o700 });
     const readsInput =
       names.includes("input") || !names.some((used) => ["witness", "file:input", "files"].includes(used));
     const signals_file =
@@ -170,7 +171,7 @@ export function createCommandProver(options: CommandProverOptions): CommandProve
       directory: place,
     };
     const { wasm, zkey = "" } = files;
-    if (wasm !== undefined && placeholdersOf(command).includes("witness")) {
+    if (wasm !== undefined && placeholdersOf(command, circuit).includes("witness")) {
       const witness = {
         ...threadJobOf(circuit, job, { wasm, zkey }),
         task_files,
@@ -178,8 +179,18 @@ export function createCommandProver(options: CommandProverOptions): CommandProve
       };
       await threads.writeWitness(witness, signal);
     }
+    const folder = join(place, INPUTS_FOLDER);
     const values: Readonly<Record<string, string>> = {
-      files: join(place, INPUTS_FOLDER),
+      job: JSON.stringify({
+        task_id,
+        input,
+        files: folder,
+        artifacts: files,
+        output: join(place, OUTPUT_FILE),
+        proof: paths.proof,
+        public: paths.public,
+      }),
+      files: folder,
       ...files,
       ...paths,
       ...taskFileValues(task_files),

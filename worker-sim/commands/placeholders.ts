@@ -11,10 +11,19 @@ export function filled(text: string, values: Readonly<Record<string, string>>): 
   return text.replaceAll(PLACEHOLDER, (whole, name: string) => values[name] ?? whole);
 }
 
-export function placeholdersOf({ run, job = "", check = [] }: Command): readonly string[] {
-  return [...run, job, ...check].flatMap((part) =>
-    Array.from(part.matchAll(PLACEHOLDER), ([, name = ""]) => name),
-  );
+function namesIn(parts: readonly string[]): readonly string[] {
+  return parts.flatMap((part) => Array.from(part.matchAll(PLACEHOLDER), ([, name = ""]) => name));
+}
+
+/** `{job}` counts as `{input}` and `{files}`, unless the circuit has a file of that name. */
+export function placeholdersOf(
+  { run, job, check = [] }: Command,
+  { artifacts }: RegisteredCircuit,
+): readonly string[] {
+  const names = namesIn([...run, job ?? "", ...check]);
+  // A resident program outlives the task that its arguments would describe.
+  if ("job" in artifacts || (job !== undefined && namesIn(run).includes("job"))) return names;
+  return names.flatMap((name) => (name === "job" ? ["input", "files"] : name));
 }
 
 export function taskFileValues(paths: Readonly<Record<string, string>>): Readonly<Record<string, string>> {
@@ -22,19 +31,17 @@ export function taskFileValues(paths: Readonly<Record<string, string>>): Readonl
 }
 
 /** Returns the files that the command needs and the circuit lacks. */
-export function missingFiles(command: Command, { artifacts, system }: RegisteredCircuit): readonly string[] {
-  const names = placeholdersOf(command).filter((name) => !name.startsWith(OF_TASK));
+export function missingFiles(command: Command, circuit: RegisteredCircuit): readonly string[] {
+  const { artifacts, system } = circuit;
+  const names = placeholdersOf(command, circuit).filter((name) => !name.startsWith(OF_TASK));
   const known = new Set([...Object.keys(artifacts), ...ALWAYS, ...(isVerified(system) ? [] : ["output"])]);
   return [...names, ...(names.includes("witness") ? ["wasm"] : [])].filter((name) => !known.has(name));
 }
 
 /** @throws {ProverError} if the task lacks a file, or if the command would overlook its files and prove another input */
-export function checkTaskFiles(
-  command: Command,
-  { system }: RegisteredCircuit,
-  { files = {} }: ProofJob,
-): void {
-  const names = placeholdersOf(command);
+export function checkTaskFiles(command: Command, circuit: RegisteredCircuit, { files = {} }: ProofJob): void {
+  const { system } = circuit;
+  const names = placeholdersOf(command, circuit);
   const needed = names.flatMap((name) => (name.startsWith(OF_TASK) ? name.slice(OF_TASK.length) : []));
   const lacking = needed.find((name) => !Object.hasOwn(files, name));
   if (lacking !== undefined)

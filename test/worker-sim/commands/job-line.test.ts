@@ -1,0 +1,71 @@
+/** What a program finds in `{job}` and `{files}`. */
+import { createHash } from "node:crypto";
+import { readFileSync } from "node:fs";
+import { afterAll, beforeAll, expect, test } from "vitest";
+import { type FileServer, startFileServer } from "../artifacts/file-server.ts";
+import { scriptedProvers, TASK } from "./scripted.ts";
+
+const { serve } = scriptedProvers();
+let server: FileServer;
+beforeAll(async () => {
+  server = await startFileServer();
+});
+afterAll(() => server.close());
+
+function stored(content: string) {
+  const sha256 = createHash("sha256").update(content).digest("hex");
+  server.files.set(`/${sha256}`, Buffer.from(content));
+  return { url: `${server.url}/${sha256}`, sha256, bytes: content.length };
+}
+
+const REPORTS = `
+  const { readdirSync, readFileSync, writeFileSync } = require("node:fs");
+  require("node:readline").createInterface({ input: process.stdin }).on("line", (line) => {
+    const job = JSON.parse(line);
+    const read = (path) => readFileSync(path, "utf8");
+    const seen = { job, input: read(job.input), files: readdirSync(job.files), key: read(job.artifacts.key) };
+    writeFileSync(job.output, JSON.stringify(seen));
+    console.log("{}");
+  });`;
+
+test("{job} is one line of JSON with the id and all paths of a task, with or without files", async () => {
+  const entry = { run: [process.execPath, "-e", REPORTS], job: "{job}" };
+  const prover = serve(entry, { artifacts: { key: stored("a key"), wasm: stored("no witness") } });
+  for (const files of [{}, { trace: stored("a trace") }]) {
+    const { output = "" } = await prover.prove({ ...TASK, files });
+    const path = (name: string) => expect.stringMatching(new RegExp(`^/.*/${name}$`));
+    expect(JSON.parse(readFileSync(output, "utf8"))).toEqual({
+      job: {
+        task_id: "task-1",
+        input: path("input.json"),
+        files: path("files"),
+        artifacts: { key: path("\\w+"), wasm: path("\\w+") },
+        output: path("output"),
+        proof: path("proof.json"),
+        public: path("public.json"),
+      },
+      input: '{"n":1}',
+      files: Object.keys(files),
+      key: "a key",
+    });
+  }
+});
+
+test("{job} counts as a use of the files of a task whose proof is verified", async () => {
+  const run = ["/bin/sh", "-c", `while read -r _; do echo '{"seal":"0x01","journal":"0x"}'; done`];
+  const prover = serve({ run, job: "{job}" }, { system: "risc0" });
+  const { proof } = await prover.prove({ ...TASK, files: { trace: stored("a trace") } });
+  expect(proof).toMatchObject({ seal: "0x01" });
+});
+
+test("a circuit's file that is named job keeps that placeholder", async () => {
+  const prover = serve({ run: ["cp", "{job}", "{output}"] }, { artifacts: { job: stored("a file") } });
+  const { output = "" } = await prover.prove(TASK);
+  expect(readFileSync(output, "utf8")).toBe("a file");
+});
+
+test("{files} is an empty folder for a task without files", async () => {
+  const script = 'ls -A "$0" > "$1" && echo end >> "$1"';
+  const { output = "" } = await serve({ run: ["/bin/sh", "-c", script, "{files}", "{output}"] }).prove(TASK);
+  expect(readFileSync(output, "utf8")).toBe("end\n");
+});

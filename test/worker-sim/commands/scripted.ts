@@ -1,0 +1,46 @@
+/** Provers for one circuit whose command is a script, with a cache of their own. */
+import { mkdtempSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { afterAll, afterEach, beforeAll } from "vitest";
+import { type ArtifactCache, openArtifactCache } from "../../../worker-sim/artifacts/cache.ts";
+import { type CommandProver, createCommandProver } from "../../../worker-sim/commands/command-prover.ts";
+import type { Command } from "../../../worker-sim/commands/provers-file.ts";
+import type { RegisteredCircuit } from "../../../worker-sim/prover/index.ts";
+
+export const TASK = { circuit: "block", task_id: "task-1", input: { n: 1 } } as const;
+
+/** Call it once in a file. The circuit is external, unless `circuit` names a system. */
+export function scriptedProvers() {
+  const root = mkdtempSync(join(tmpdir(), "troika-scripted-"));
+  const provers: CommandProver[] = [];
+  const logged: string[] = [];
+  let cache: ArtifactCache;
+  beforeAll(async () => {
+    const rules = { hosts: {}, loopback: true };
+    cache = await openArtifactCache({ directory: join(root, "cache"), bytes_max: 1e9, rules });
+  });
+  afterEach(async () => {
+    await Promise.all(provers.splice(0).map((prover) => prover.close()));
+    logged.length = 0;
+  });
+  afterAll(async () => {
+    await cache.close();
+    rmSync(root, { recursive: true, force: true });
+  });
+
+  function serve(entry: Pick<Command, "run"> & Partial<Command>, circuit: Partial<RegisteredCircuit> = {}) {
+    const prover = createCommandProver({
+      group: { name: "block", commands: { block: { grace_s: 20, disk_gb: 1, ...entry } } },
+      cache,
+      threads: { writeWitness: () => Promise.reject(new Error("no witness was asked for")) },
+      env: process.env,
+      log: (message) => void logged.push(message),
+    });
+    provers.push(prover);
+    const external = { name: "block", source: "registered", vk_hash: "", system: "external" } as const;
+    prover.add({ ...external, signals: [], artifacts: {}, ...circuit });
+    return prover;
+  }
+  return { root, logged, serve };
+}
