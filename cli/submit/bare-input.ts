@@ -63,7 +63,7 @@ function checkBare(given: object, system: string, known: readonly string[]): rea
   const names = Object.keys(given);
   return Object.entries(given).flatMap(([name, value]) => {
     const meant = nearMiss(name, OPTION_NAMES);
-    if (meant === undefined || known.includes(name)) return [];
+    if (meant === undefined || meant === "name" || known.includes(name)) return [];
     const field = { [meant]: value };
     const isOption =
       (meant === "expect" && isCondition(value, system, known)) ||

@@ -128,7 +128,9 @@ function submissionOf(given: object, circuit: CircuitAnswer): Readonly<Record<st
 /** The part of an input that decides its result, without the options. */
 export function contentOf(given: object, circuit: CircuitAnswer): object {
   const fields = Object.entries(submissionOf(given, circuit));
-  return Object.fromEntries(fields.filter(([name]) => !SCHEDULING.includes(name)));
+  // Releases hashed a `name` beside the fields of a built-in circuit, and their results must still be found.
+  const isKept = (name: string): boolean => name === "name" && circuit.source === "built-in";
+  return Object.fromEntries(fields.filter(([name]) => !SCHEDULING.includes(name) || isKept(name)));
 }
 
 export function requireFits({ file, after }: TaskFlags, circuit: CircuitAnswer): void {
@@ -170,7 +172,7 @@ async function withFlags(
       ...(submission.files as object | undefined),
       ...(sealing ? uploaded : await withExtensions(client, file, uploaded ?? {})),
     },
-  } satisfies Record<Exclude<OptionName, "input" | "expect" | "sealed">, unknown>;
+  } satisfies Record<Exclude<OptionName, "input" | "expect" | "sealed" | "name">, unknown>;
   return {
     ...submission,
     ...Object.fromEntries(Object.entries(options).filter(([, value]) => value !== undefined)),

@@ -27,7 +27,7 @@ import { offeredFiles } from "./files.ts";
 import { parents } from "./graphs.ts";
 import { historySteps } from "./history.ts";
 import { RECIPIENTS_MAX, recipient } from "./sealed.ts";
-import { requiredLabels, taskStatus } from "./tasks.ts";
+import { requiredLabels, taskName, taskStatus } from "./tasks.ts";
 
 const instant = z.number().int().min(0);
 const count = z.number().int().min(0);
@@ -138,6 +138,7 @@ const task = z.strictObject({
   priority: z.number().int().min(-100).max(100),
   max_attempts: position,
   max_runtime_ms: position.optional(),
+  name: taskName.optional(),
   tags: z.array(word).max(16).optional(),
   requires: requiredLabels.optional(),
   takes_turns: z.literal(true).optional(),

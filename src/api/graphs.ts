@@ -51,6 +51,7 @@ export const relativesParameters = z.object({
 
 const pipelineStep = z.object({
   task_id: z.uuid(),
+  name: z.string().optional().describe("The task's own name, if it has one."),
   circuit: z.string(),
   status: z.enum(taskStatuses),
   after: z.record(z.string(), z.string()).optional().describe("The ids of its parents, by name."),

@@ -21,6 +21,7 @@ export const TASK_OPTIONS = {
   files: { decides_result: true, clear: false, needs_strict: false },
   after: { decides_result: true, clear: false, needs_strict: true },
   sealed: { decides_result: true, clear: false, needs_strict: true },
+  name: { decides_result: false, clear: false, needs_strict: false },
   priority: SCHEDULING,
   max_attempts: SCHEDULING,
   max_runtime_ms: SCHEDULING,

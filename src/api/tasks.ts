@@ -36,6 +36,9 @@ const DELAY_MS_MAX = 30 * 86_400_000;
 
 const tag = z.string().min(1).max(64);
 
+export const NAME_CHARACTERS_MAX = 100;
+export const taskName = z.string().min(1).max(NAME_CHARACTERS_MAX);
+
 const REQUIRED_LABELS_MAX = 8;
 
 /** Checks the names first: zod would report each of a million labels, and drop one that is called `__proto__`. */
@@ -76,6 +79,11 @@ export const submissionOptions = z.object({
     .optional()
     .describe(
       "An attempt that proves for longer fails. Without it, the current limit of the circuit applies.",
+    ),
+  name: taskName
+    .optional()
+    .describe(
+      "What people call the task, such as the name of its file. It decides nothing, and a duplicate keeps the first name. An unfit name, or that of a sealed task, is ignored with a warning.",
     ),
   tags: z
     .array(tag)
@@ -293,6 +301,7 @@ export const taskView = z.object({
   max_runtime_ms: z.int().optional(),
   not_before: time.optional().describe("The task is not assigned before this time."),
   deadline: time.optional().describe("If the task has no proof by this time, it expires."),
+  name: z.string().optional().describe("The name that its first submission gave it."),
   tags: z.array(z.string()).optional(),
   requires: z.record(z.string(), z.string()).optional().describe("Labels that its worker must have."),
   unmatched: z

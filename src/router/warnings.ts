@@ -67,7 +67,8 @@ function contentLike(name: string, fields: object, objects: readonly z.ZodObject
   const means_after = has("expect") && WORDS_FOR_AFTER.test(letters);
   const resembled = means_after ? "after" : nearMiss(WORDS_FOR_FILES.test(letters) ? "files" : name, taken);
   // With files or parents a task needs no input. A field that resembles no option is then probably its input.
-  const is_stray = has("expect") && nearMiss(name, namesOf(objects)) === undefined;
+  // Too many words resemble `name`, such as `names` and `game`.
+  const is_stray = has("expect") && (nearMiss(name, namesOf(objects)) ?? "name") === "name";
   const meant = resembled ?? (is_stray ? "input" : undefined);
   if (meant === undefined || isUnset(given[name]) || (meant === "leaf_index" && given[name] === 0))
     return undefined;

@@ -185,6 +185,8 @@ export interface SubmittedTask {
   readonly priority: number;
   readonly max_attempts: number;
   readonly max_runtime_ms?: number;
+  /** Only people read it. Replicas of every release store it as it comes, so it needs no rules. */
+  readonly name?: string;
   readonly tags?: readonly string[];
   /** Labels that a worker must have to receive the task. */
   readonly requires?: Readonly<Record<string, string>>;

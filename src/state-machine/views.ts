@@ -173,7 +173,7 @@ export interface Relatives {
 }
 
 export interface PipelineStep
-  extends Pick<TaskRecord, "task_id" | "circuit" | "status" | "after" | "failed_parent"> {
+  extends Pick<TaskRecord, "task_id" | "name" | "circuit" | "status" | "after" | "failed_parent"> {
   /** Only the leader knows it. */
   readonly progress?: number;
 }

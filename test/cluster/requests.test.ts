@@ -137,6 +137,8 @@ describe("a request that is drawn from the table of options", () => {
       after: seldom(fc.record({ left: fc.constantFrom(...parents) })),
       // Sealing is one of the forms.
       sealed: fc.constant(undefined),
+      // A sealed task has none: see `task-names.test.ts`.
+      name: fc.constant(undefined),
       priority: often(fc.integer({ min: -100, max: 100 })),
       max_attempts: often(fc.integer({ min: 1, max: 100 })),
       max_runtime_ms: often(fc.integer({ min: 1, max: 86_400_000 })),

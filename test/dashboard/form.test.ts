@@ -81,6 +81,7 @@ test("the options have the names and bounds of the API", () => {
     "max_runtime_ms",
     "delay_ms",
     "deadline",
+    "name",
     "tags",
     "requires",
   ]);

@@ -38,6 +38,12 @@ const options = fieldOf({
       format: "date-time",
       description: "If the task has no proof by this time, it expires.",
     },
+    name: {
+      type: "string",
+      minLength: 1,
+      maxLength: 100,
+      description: "Lists show it before the id. Up to 100 characters.",
+    },
     tags: {
       type: "array",
       maxItems: 16,

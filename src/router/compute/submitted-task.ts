@@ -2,7 +2,13 @@
 import { z } from "zod";
 import type { FieldError, Problem, Result } from "../../api/problem.ts";
 import { type OptionName, TASK_OPTIONS } from "../../api/task-options.ts";
-import { batchItem, registeredSubmission, submissionOptions } from "../../api/tasks.ts";
+import {
+  batchItem,
+  NAME_CHARACTERS_MAX,
+  registeredSubmission,
+  submissionOptions,
+  taskName,
+} from "../../api/tasks.ts";
 import { unwrapped } from "../../api/tidy.ts";
 import { invalid, validate, validateBody } from "../../api/validation.ts";
 import { nearMiss } from "../../config/near-miss.ts";
@@ -52,6 +58,19 @@ function sealingProblem(circuit: TaskCircuit, value: unknown): Problem | undefin
     ? "sealed does not go with after: an envelope cannot name results that do not exist yet, so a copy could be given others"
     : "sealed is only for registered circuits: the router computes the statement of a built-in one from its input";
   return invalid([{ pointer: "/sealed", detail }]);
+}
+
+/** A name decides nothing, and programs sent one before it had a meaning, so a wrong one refuses no task. Go writes "" for none. */
+function withFitName(submitted: ReceivedTask): ReceivedTask {
+  const { value, warnings } = submitted;
+  if (!isObject(value) || (value.name ?? null) === null) return submitted;
+  const is_sealed = (value.sealed ?? null) !== null;
+  if (!is_sealed && taskName.safeParse(value.name).success) return submitted;
+  const rule = is_sealed
+    ? "a sealed task has none"
+    : `it must be text of up to ${NAME_CHARACTERS_MAX} characters`;
+  if (value.name !== "") warnings.add(`the field name was ignored: ${rule}`);
+  return { ...submitted, value: { ...value, name: undefined } };
 }
 
 /** With files, parents or an envelope, the input may be left out. */
@@ -153,7 +172,8 @@ function validTask(
   return { ok: true, value: { circuit, input: input.value, options: options.value, pointer } };
 }
 
-export function singleTask(circuit: TaskCircuit, submitted: ReceivedTask): Result<TaskRequest> {
+export function singleTask(circuit: TaskCircuit, received: ReceivedTask): Result<TaskRequest> {
+  const submitted = withFitName(received);
   const { value } = submitted;
   const nested = !circuit.registered && isWrapped(circuit, value) ? { input: value.input } : undefined;
   const builtIn = nested ? [builtInBody] : [circuit.input, submissionOptions];
@@ -167,9 +187,10 @@ export function singleTask(circuit: TaskCircuit, submitted: ReceivedTask): Resul
 
 export function taskOfBatch(
   circuits: ReadonlyMap<string, Result<TaskCircuit>>,
-  submitted: ReceivedTask,
+  received: ReceivedTask,
   index: number,
 ): Result<TaskRequest> {
+  const submitted = withFitName(received);
   const item = validateBody(batchItem, withDefaultInput(submitted.value));
   if (!item.ok) return item;
   const { circuit: name, input, expect: _, sealed: _s, ...options } = item.value;

@@ -51,9 +51,9 @@ export function pipelineOf(
     truncated = ++read > PIPELINE_TASKS_MAX || bytes > READ_BYTES_MAX;
     if (truncated) break;
     if (task === undefined) continue;
-    const { circuit, status, after, failed_parent, completed_at = 0, public_values = "" } = task;
+    const { name, circuit, status, after, failed_parent, completed_at = 0, public_values = "" } = task;
     bytes += RECORD_BYTES + statementBytes(task) + attemptBytes(task, state.rules) + public_values.length;
-    const step = { task_id: task.task_id, circuit, status, ...(after && { after }) };
+    const step = { task_id: task.task_id, ...(name && { name }), circuit, status, ...(after && { after }) };
     steps.push([task.sequence, failed_parent === undefined ? step : { ...step, failed_parent }]);
     if (!lacksResult(task) || failed_parent !== undefined) continue;
     const is_own = task.task_id === start.failed_parent;

@@ -1,0 +1,94 @@
+/** A task's name is for people: it is kept and shown as it came, and decides nothing. */
+import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
+import { type Client, createClient } from "../../src/client/index.ts";
+import { newIdentity, seal } from "../../src/client/sealed.ts";
+import { commandOf } from "../../src/state-machine/index.ts";
+import { troika } from "../cli/in-process.ts";
+import { type Cluster, ready, startCluster } from "./harness.ts";
+
+let cluster: Cluster;
+let client: Client;
+beforeAll(async () => {
+  cluster = await startCluster({ variables: { REPLICAS: "1" } });
+  await ready(cluster);
+  client = createClient({ url: cluster.url });
+  await client.circuits.put("block", { system: "external" });
+});
+afterAll(() => cluster.stop());
+
+const post = async (path: string, body: object) => (await cluster.post(`/api/v1/tasks/${path}`, body)).body;
+const nameOf = async (answer: unknown) => (await client.tasks.get(Object(answer).task_id)).name;
+
+test("every form of a submission gives a name, which tasks, lists and pipelines show", async () => {
+  const long = "😀".repeat(100);
+  const parent = await post("block", { input: { n: 1 }, name: "<b>\u001b[2J größer.bin" });
+  const child = await post("block/strict", { after: { a: parent.task_id }, name: long });
+  const flat = await post("preimage", { preimage: ["1", "2"], name: "flat" });
+  const batch = await post("batch", { items: [{ circuit: "block", input: { n: 2 }, name: "item" }] });
+  expect([parent, child, flat, batch].flatMap(({ warnings }) => warnings ?? [])).toEqual([]);
+  expect((await client.tasks.list({ limit: 4 })).items.map(({ name }) => name)).toEqual([
+    "item",
+    "flat",
+    long,
+    "<b>\u001b[2J größer.bin",
+  ]);
+  const { steps } = await client.tasks.pipeline(String(child.task_id));
+  expect(steps.map(({ name }) => name)).toEqual([await nameOf(parent), long]);
+});
+
+test("a duplicate keeps the first name, or none", async () => {
+  for (const [n, name] of [[3, "first"], [4]] as const) {
+    const { task_id } = await post("block", { input: { n }, name });
+    const again = await post("block", { input: { n }, name: "second" });
+    expect([again.task_id, await nameOf(again)]).toEqual([task_id, name]);
+  }
+});
+
+test.each([7, { first: "a" }, "a".repeat(101)])("the name %j only gets a warning", async (name) => {
+  const single = await post("block", { input: { name }, name });
+  const batch = await post("batch", { items: [{ circuit: "block", input: { of_batch: name }, name }] });
+  for (const { warnings } of [single, batch])
+    expect(warnings).toEqual(["the field name was ignored: it must be text of up to 100 characters"]);
+  expect([await nameOf(single), await nameOf(Object(batch.items)[0])]).toEqual([undefined, undefined]);
+});
+
+test.each([null, ""])("the name %j is none", async (name) => {
+  const answer = await post("block", { input: { name }, name });
+  expect([answer.warnings, await nameOf(answer)]).toEqual([undefined, undefined]);
+});
+
+test("a sealed task has no name", async () => {
+  const { recipient } = await newIdentity();
+  const request = { input: { n: 5 }, name: "secret.bin" };
+  await expect(seal("block", request, { recipient })).rejects.toThrow("cannot have the field name");
+  const body = await seal("block", { input: request.input }, { recipient });
+  const answer = await post("block/strict", { ...body, name: request.name });
+  expect(answer.warnings).toEqual(["the field name was ignored: a sealed task has none"]);
+  expect(await nameOf(answer)).toBeUndefined();
+});
+
+test("a name in a bare input stays an input, and an input that resembles it is not dropped", async () => {
+  const flags = ["--no-wait", "--json", "--url", cluster.url];
+  const { output, errors } = await troika("submit", "block", '{"name":"alice"}', ...flags);
+  const { task_id } = JSON.parse(output);
+  expect([errors, await nameOf({ task_id })]).toEqual(["", undefined]);
+  expect(await post("block", { input: { name: "alice" } })).toMatchObject({ task_id, status: "cached" });
+  expect(await post("block", { after: { a: task_id }, names: ["bob"] })).toMatchObject({
+    detail: "names is unknown; did you mean input?",
+  });
+});
+
+test("a name survives export and import", async () => {
+  const { task_id } = await post("block", { input: { n: 6 }, name: "😀".repeat(100) });
+  const other = await startCluster({ variables: { REPLICAS: "1" } });
+  onTestFinished(() => other.stop());
+  await ready(other);
+  const body = await (await fetch(`${cluster.url}/api/v1/cluster/export`)).text();
+  expect((await fetch(`${other.url}/api/v1/cluster/import`, { method: "POST", body })).status).toBe(200);
+  expect((await createClient({ url: other.url }).tasks.get(String(task_id))).name).toBe("😀".repeat(100));
+});
+
+test("a named task needs no newer rules, so it is accepted during a deployment", () => {
+  const task = { task_id: "t", name: "block-7.bin" } as never;
+  expect(commandOf({ type: "submit-task", task }, "id").v).toBe(1);
+});
