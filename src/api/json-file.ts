@@ -40,12 +40,33 @@ function jsonTextOf(source: Uint8Array | string): string {
   return text.slice(0, end);
 }
 
+/** Matches each string, and each place where a value must begin and does not. There the group has NaN, Infinity or nothing. */
+const STRING_OR_GAP =
+  /"[^"\\]*(?:\\.[^"\\]*)*"?|(?:^|[:,]|\[(?!\s*\]))[ \t\r\n]*(?=(NaN|-?Infinity|(?![ \t\r\n"[{\d-]|true|false|null)))/g;
+
+/** The error of `JSON.parse` has no position for an unexpected character. */
+function unexpectedIn(text: string): { readonly word: string; readonly place: string } {
+  for (const { 0: before, 1: word, index } of text.matchAll(STRING_OR_GAP)) {
+    if (word === undefined) continue;
+    const position = index + before.length;
+    const lines = text.slice(0, position).split("\n");
+    const column = (lines.at(-1) ?? "").length + 1;
+    return { word, place: ` at position ${position} (line ${lines.length} column ${column})` };
+  }
+  return { word: "", place: "" };
+}
+
 /** @throws {SyntaxError} that quotes nothing of the text, unlike that of `JSON.parse`: inputs and tokens are secret. */
 export function parseJsonText(text: string): ReturnType<typeof JSON.parse> {
   try {
     return JSON.parse(text);
   } catch (error) {
-    if (!(error instanceof SyntaxError) || !error.message.includes('"')) throw error;
-    throw new SyntaxError("Unexpected character, such as text without double quotes or a comma before ]");
+    if (!(error instanceof SyntaxError)) throw error;
+    const { word, place } = unexpectedIn(text);
+    if (word !== "") throw new SyntaxError(`Unexpected ${word}${place}: JSON has only finite numbers`);
+    if (!error.message.includes('"')) throw error;
+    throw new SyntaxError(
+      `Unexpected character${place}, such as text without double quotes or a comma before ]`,
+    );
   }
 }

@@ -1,6 +1,6 @@
 /**
- * Errors as `application/problem+json` (RFC 9457), with a fixed set of codes. The fields `success` and `error` are for
- * clients of the systems that this one replaced.
+ * Errors as `application/problem+json` (RFC 9457), with a fixed set of codes. The fields `success` and `error` let
+ * a client tell a failure and its text from the body alone.
  */
 import type { z } from "zod";
 import type { problemSchema } from "./fields.ts";

@@ -10,6 +10,7 @@ import {
   instant,
   limitParameter,
   listOf,
+  problemSchema,
   type SchemasOf,
   taskCursorParameter,
   taskId,
@@ -163,7 +164,7 @@ export const batchItem = submissionOptions.extend({
     .nonoptional()
     .meta(ANY_OBJECT)
     .describe(
-      "The circuit's own fields, as in `POST /api/v1/tasks/{circuit}`. For a registered circuit, its inputs by name.",
+      "The circuit's own fields, as in `POST /api/v1/tasks/{circuit}`. For a registered circuit, its inputs by name. With `files`, `after` or `sealed`, it may be left out.",
     ),
   expect: registeredSubmission.shape.expect,
   sealed: registeredSubmission.shape.sealed,
@@ -171,11 +172,18 @@ export const batchItem = submissionOptions.extend({
 export type BatchItem = z.input<typeof batchItem>;
 
 /** The complete schema of a batch, for the documentation. */
-export const batchRequest = z.object({ items: z.array(batchItem).min(1).max(BATCH_ITEMS_MAX) });
+export const batchRequest = z.object({
+  items: z
+    .array(batchItem.partial({ input: true }).meta({ id: "BatchItem" }))
+    .min(1)
+    .max(BATCH_ITEMS_MAX),
+});
 
 const batchResult = z.union([
-  z.object({ index: z.int(), status: z.union([taskStatus, z.literal("cached")]), task_id: z.uuid() }),
-  z.object({ index: z.int(), problem: z.record(z.string(), z.unknown()) }),
+  z
+    .object({ index: z.int(), status: z.union([taskStatus, z.literal("cached")]), task_id: z.uuid() })
+    .meta({ id: "AcceptedItem" }),
+  z.object({ index: z.int(), problem: problemSchema }).meta({ id: "RefusedItem" }),
 ]);
 export const batchSubmitted = z.object({ items: z.array(batchResult), warnings, request_id: z.string() });
 export interface BatchSubmitted {

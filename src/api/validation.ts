@@ -1,7 +1,7 @@
 /** Validates requests, and turns the errors of zod into sentences that name the field. */
 import type { z } from "zod";
 import { type FieldError, type Problem, problem, type Result } from "./problem.ts";
-import { tidied } from "./tidy.ts";
+import { tidied, unwrapped } from "./tidy.ts";
 
 const ERRORS_SHOWN_MAX = 20;
 
@@ -101,10 +101,28 @@ const TOO_MUCH: FieldError = {
   detail: "the body is nested too deeply or has too many invalid fields; send a smaller or simpler one",
 };
 
+/** The outline of a value: an object has its required fields, or else its first one. */
+function outline(schema: z.core.$ZodType): string {
+  const { def } = (unwrapped(schema) as z.core.$ZodTypes)._zod;
+  if (def.type === "record") return `{"NAME": ${outline(def.valueType)}}`;
+  if (def.type !== "object") return { string: '"…"', array: "[…]" }[def.type as string] ?? "…";
+  const fields = Object.entries(def.shape);
+  const required = fields.filter(([, field]) => field._zod.optin === undefined);
+  const shown = required.length > 0 ? required : fields.slice(0, 1);
+  return `{${shown.map(([name, field]) => `"${name}": ${outline(field)}`).join(", ")}}`;
+}
+
+const showingObjects: z.core.ParseContext<Issue> = {
+  error: ({ code, expected, input, inst, path = [] }) =>
+    code === "invalid_type" && typeNames[expected] === "an object" && input !== undefined && path.length > 0
+      ? `must be an object like ${outline(inst as z.core.$ZodType)}`
+      : undefined,
+};
+
 /** Returns undefined if zod exceeds the stack, because of deep nesting or many errors. */
 function tryParse<Schema extends z.ZodType>(schema: Schema, value: unknown) {
   try {
-    return schema.safeParse(value);
+    return schema.safeParse(value, showingObjects);
   } catch (error) {
     if (error instanceof RangeError) return undefined;
     throw error;

@@ -191,7 +191,10 @@ function parameters(components: Components, route: Route): readonly Json[] {
       "Makes a repeated request safe: the same key with the same body returns the first response again, and with another body 422. Keys are separate for each token and route. A key is kept for 24 hours, or until the cluster has received 1,000,000 newer keys.",
     schema: { type: "string", pattern: "^[\\x21-\\x7e]{1,255}$" },
   };
-  return [...inPath, ...inQuery, ...(acceptsIdempotencyKey ? [key] : [])];
+  const inHeaders = Object.entries(route.headers ?? {}).map(([name, description]) => {
+    return { name, in: "header", required: false, description, schema: { type: "string" } };
+  });
+  return [...inPath, ...inQuery, ...inHeaders, ...(acceptsIdempotencyKey ? [key] : [])];
 }
 
 function accessText(access: Access): string {

@@ -51,6 +51,7 @@ export const responseHeaders = {
   "Idempotency-Replayed":
     "`true` if this is the stored response to an earlier request with the same `Idempotency-Key`.",
   "X-Raft-Applied-Index": "Index of the last log entry that the answering replica had applied.",
+  "Content-Range": "The first and the last byte of the answer, and the size of the file.",
   ETag: "Version of the content, for `If-None-Match`.",
 } as const;
 
@@ -100,6 +101,8 @@ interface Declaration {
   /** Markdown: what the schemas cannot express. */
   readonly description?: string;
   readonly query?: z.ZodObject;
+  /** Descriptions of the optional headers that the handler reads, by name. */
+  readonly headers?: Readonly<Record<string, string>>;
   readonly body?: z.ZodType;
   /** The schema for the documentation, if the handler reads or validates the body by itself. */
   readonly documentedBody?: z.ZodType;

@@ -21,7 +21,7 @@ import {
 } from "./middleware/authentication.ts";
 import { corsHeaders, originProblem } from "./middleware/cors.ts";
 import { clientNetwork, rateProblem } from "./middleware/rate-limit.ts";
-import { ANONYMOUS_DISCARD_BYTES_MAX, discardBody } from "./middleware/request-body.ts";
+import { discardBody } from "./middleware/request-body.ts";
 import type { HandlerResult, Pages, RequestContext, Route } from "./route.ts";
 import { unknownReplica } from "./routes/cluster.ts";
 import { routes } from "./routes/index.ts";
@@ -273,8 +273,9 @@ export async function route(request: Request, options: RouterOptions): Promise<R
   } = await dispatch(request, url, request_id, options, logged.promise).catch(
     (error: unknown): Dispatched => ({ result: unexpected(error, request_id), route: "-", token: "-" }),
   );
-  const discardBytesMax = token === "-" ? ANONYMOUS_DISCARD_BYTES_MAX : undefined;
-  await discardBody(request, discardBytesMax).catch(() => undefined);
+  const hasAccess = async () =>
+    configuration !== undefined && (await authenticate(request, configuration)).ok;
+  await discardBody(request, hasAccess).catch(() => undefined);
   const sent =
     result instanceof Response || "body" in result ? result : problemReply(result, { instance, request_id });
   const { status } = sent;

@@ -3,13 +3,13 @@
  * ignoring them would give a wrong result.
  */
 import { z } from "zod";
-import type { Problem } from "../api/problem.ts";
+import type { FieldError, Problem } from "../api/problem.ts";
 import { optionsWith } from "../api/task-options.ts";
 import { unwrapped } from "../api/tidy.ts";
 import { fieldName, invalid, pointer } from "../api/validation.ts";
 import { lettersOf, nearMiss } from "../config/near-miss.ts";
 
-const WARNINGS_MAX = 20;
+export const WARNINGS_MAX = 20;
 const NAME_LENGTH_MAX = 64;
 /** The number of unknown fields is limited, because each is compared with the known names, which takes time. */
 const UNKNOWN_FIELDS_MAX = 20_000;
@@ -99,6 +99,13 @@ export class Warnings {
   /** From now on, every unknown field of the body is a problem. */
   refuseUnknownFields(): void {
     this.#strict = true;
+  }
+
+  /** Notes a field that is ignored. Returns a problem if unknown fields are refused. */
+  ignore(error: FieldError): Problem | undefined {
+    if (this.#strict) return invalid([error]);
+    this.add(`${error.detail}, and was ignored`);
+    return undefined;
   }
 
   get #full(): boolean {

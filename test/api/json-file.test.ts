@@ -21,3 +21,13 @@ test.each(["secret", '{"a":secret}', '["secret",]', '{"a":"secret"', Buffer.from
     expect(() => parseJson(source)).toThrow(/^(?!.*ecret)/);
   },
 );
+
+test.each([
+  ['{"a": "NaN, [x", "b": NaN}', "Unexpected NaN at position 22 (line 1 column 23)"],
+  ['{"a": "\\"",\n "b": [-Infinity]}', "Unexpected -Infinity at position 19 (line 2 column 8)"],
+  ["[[ ], -1, true,\n None]", "Unexpected character at position 17 (line 2 column 2)"],
+  ["[1, ]", "Unexpected character at position 4 "],
+  ["secret", "Unexpected character at position 0 "],
+])("the error for %j has the position", (text, message) => {
+  expect(() => parseJson(text)).toThrow(message);
+});

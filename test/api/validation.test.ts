@@ -103,7 +103,7 @@ describe("what is wrong with a request", () => {
       ["/labels/zone", "labels.zone must be a string"],
     ]);
     expect(errors(registration, { ...worker, labels: [] })).toEqual([
-      ["/labels", "labels must be an object"],
+      ["/labels", 'labels must be an object like {"NAME": "…"}'],
     ]);
     expect(errors(registration, { ...worker, labels: { zone: "a" } })).toEqual([]);
   });

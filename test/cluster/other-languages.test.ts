@@ -185,6 +185,67 @@ describe("null", () => {
   );
 });
 
+describe("one type for all requests", () => {
+  const empty = { expect: {}, sealed: null, files: {}, after: {}, tags: null };
+
+  test.each([
+    ["raw", { block: 1 }],
+    ["program", { block: 1 }],
+    ["merkle", { leaves: ["c"] }],
+  ])("%s takes its own name and empty fields, which change nothing", async (circuit, input) => {
+    const { task_id } = (await submit(circuit, { input, delay_ms: 3_600_000 })).body;
+    const task = { circuit, input, ...empty };
+    expect((await submit(`${circuit}/strict`, task)).body).toMatchObject({ status: "cached", task_id });
+    expect((await submit("batch/strict", { items: [task] })).body.items).toMatchObject([{ task_id }]);
+  });
+
+  test("another circuit in the body, and an expect that nothing checks, are not accepted silently", async () => {
+    const task = { circuit: "raw", input: { block: 2 } };
+    expect((await submit("program/strict", task)).body.detail).toBe("circuit is not the circuit of the path");
+    expect((await submit("program", task)).body.warnings).toEqual([expect.stringContaining("was ignored")]);
+    expect((await submit("raw", { ...task, expect: { prefix: "0x01" } })).status).toBe(400);
+  });
+
+  test("the answer that completes an upload names the file", async () => {
+    const { file_id } = await client().files.upload(new Uint8Array([1]));
+    const { body: trace } = await cluster.post(`/api/v1/files/${file_id}/complete`, "");
+    expect((await submit("program/strict", { files: { trace } })).status).toBe(202);
+  });
+});
+
+test("a refusal shows the object that was meant", async () => {
+  const worker = { worker_id: "shown", boot_id: "1", max_concurrent_tasks: 1, circuits: ["raw"] };
+  const answers = [
+    await submit("raw", { files: { t: "5d2c" } }),
+    await submit("raw", { files: ["5d2c"] }),
+    await submit("raw", { after: [crypto.randomUUID()] }),
+    await cluster.post("/api/v1/workers", worker),
+  ];
+  expect(answers.map(({ body }) => body.detail)).toEqual([
+    'files.t must be an object like {"file_id": "…"}',
+    'files must be an object like {"NAME": {"file_id": "…"}}',
+    'after must be an object like {"NAME": "…"}',
+    'circuits[0] must be an object like {"name": "…", "vk_hash": "…"}',
+  ]);
+});
+
+test("a worker is told which capability it lacks", async () => {
+  const { vk_hash } = await client().circuits.get("raw");
+  const circuits = ["raw", "rav"].map((name) => ({ name, vk_hash }));
+  const worker = { worker_id: "unable", boot_id: "1", max_concurrent_tasks: 1, circuits };
+  expect((await cluster.post("/api/v1/workers", worker)).body.warnings).toEqual([
+    expect.stringMatching(/raw: the worker's capabilities lack "files"$/),
+    expect.stringMatching(/rav: there is no such circuit$/),
+  ]);
+});
+
+test("without tokens, the refusal of a whole part arrives", async () => {
+  const path = `/api/v1/files/${crypto.randomUUID()}/parts/0`;
+  const put = () => cluster.json(path, { method: "PUT", body: new Uint8Array(8 * 2 ** 20) });
+  const answers = await Promise.all(Array.from({ length: 8 }, put));
+  expect(answers.map(({ status }) => status)).toEqual(Array(8).fill(404));
+});
+
 test("a built-in circuit takes its fields in input too", async () => {
   const flat = await submit("merkle", { leaves: ["a", "b"], leaf_index: 1 });
   const wrapped = await submit("merkle", { input: { leaves: ["a", "b"], leaf_index: 1 }, priority: 1 });

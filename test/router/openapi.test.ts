@@ -79,6 +79,15 @@ describe("the OpenAPI document", () => {
   });
 });
 
+it("names the types that a generated client needs for batches, files and ranges", () => {
+  const { paths, components } = JSON.parse(JSON.stringify(openApi(routes)));
+  expect(components.schemas.BatchItem.required).toEqual(["circuit"]);
+  expect(components.schemas.BatchItem.properties.files.additionalProperties.$ref).toMatch(/FileReference$/);
+  expect(paths["/api/v1/files/{file_id}"].get.parameters).toContainEqual(
+    expect.objectContaining({ name: "Range", in: "header" }),
+  );
+});
+
 describe("docs/api.md", () => {
   it("matches the schemas (run `npm run docs` to update it)", async () => {
     const page = new URL("../../docs/api.md", import.meta.url);

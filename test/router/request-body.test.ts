@@ -25,3 +25,13 @@ it("without a token, 1 MiB of a large body is read before the 401, and the rest 
   expect([status, cancelled]).toEqual([401, true]);
   expect(sent).toBeLessThan(2 * MIB);
 });
+
+it("where no token is needed, all of a refused part is read, so that the answer arrives", async () => {
+  let left = 8;
+  const body = new ReadableStream<Uint8Array>({
+    pull: (controller) => (left-- > 0 ? controller.enqueue(new Uint8Array(MIB)) : controller.close()),
+  });
+  const init = { method: "PUT", body, duplex: "half" } as RequestInit;
+  expect((await answer(fakeGroup(), "/api/v1/files/none/parts/0", init)).status).toBeGreaterThan(400);
+  expect(left).toBe(-1);
+});

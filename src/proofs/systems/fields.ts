@@ -39,12 +39,18 @@ export const fileExtension = z
     "How the file's path ends for a prover, like `.json`. It counts neither for duplicates nor for a circuit's identity.",
   );
 
+const OF_UPLOAD = "Ignored, so that the answer that completes an upload can name the file.";
+
 /** A file of the cluster's store needs only its id. Its other fields are empty until the router has filled them in. */
-const namedFile = artifact
-  .extend({
+const namedFile = z
+  .strictObject({
     file_id: z.string().regex(/^[\w.-]{1,128}$/, { error: "must be the id of a file" }),
+    ...artifact.shape,
     bytes: z.int().min(0),
     extension: fileExtension,
+    complete: z.boolean().describe(OF_UPLOAD),
+    checked_bytes: z.int().describe(OF_UPLOAD),
+    request_id: z.string().describe(OF_UPLOAD),
   })
   .partial()
   .superRefine((file, context) => {
@@ -61,7 +67,8 @@ const namedFile = artifact
     bytes,
     ...(file_id === undefined ? {} : { file_id }),
     ...(extension === undefined ? {} : { extension }),
-  }));
+  }))
+  .meta({ id: "FileReference" });
 
 export const FILE_NAME = /^[a-z][a-z0-9_-]{0,31}$/;
 

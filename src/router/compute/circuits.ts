@@ -40,6 +40,8 @@ export interface TaskCircuit
     "name" | "circuit_type" | "vk_hash" | "verifying_key" | "input" | "quick" | "contradiction"
   > {
   readonly registered?: true;
+  /** What a worker must announce to get its tasks. */
+  readonly capability?: string | undefined;
   readonly signal_count: number;
   /** The JSON of a registered key, which may have fields that verification does not use. */
   readonly key_bytes: number;
@@ -190,6 +192,7 @@ function registeredCircuit({ name, vk_hash, definition: stored = {} }: CircuitVi
   return {
     name,
     registered: true,
+    capability: system.capability(definition),
     signal_count: system.signalCount(definition),
     key_bytes: JSON.stringify(stored.verifying_key ?? null).length,
     circuit_type: definition.system,

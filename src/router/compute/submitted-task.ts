@@ -48,6 +48,8 @@ TASK_OPTIONS satisfies Record<keyof typeof registeredBody.shape | keyof typeof b
 registeredBody.shape satisfies Record<OptionName, unknown>;
 batchItem.shape satisfies Record<OptionName, unknown>;
 
+const OTHER_CIRCUIT: FieldError = { pointer: "/circuit", detail: "circuit is not the circuit of the path" };
+
 const refused = (problem: Problem): Result<never> => ({ ok: false, problem });
 
 /** Returns a problem if the task has an envelope although it cannot be sealed. */
@@ -87,6 +89,17 @@ function withDefaultInput(value: unknown): unknown {
 function expectOf({ circuit_type }: TaskCircuit, expect: unknown): unknown {
   if (!isObject(expect) || factsOf(circuit_type)?.states !== "public-values") return expect ?? undefined;
   return Object.fromEntries(Object.entries(expect).filter(([, condition]) => condition !== null));
+}
+
+/**
+ * Drops `expect` and `sealed` where they are empty, so that one type in a client serves all circuits. Signals keep an empty `expect`,
+ * because it is part of their tasks' content.
+ */
+function withoutEmptyFields({ registered, circuit_type }: TaskCircuit, value: unknown): unknown {
+  if (!isObject(value) || (registered && factsOf(circuit_type)?.states === "signals")) return value;
+  const { expect = null, sealed = null, ...others } = value;
+  const isEmpty = expect === null || (isObject(expect) && Object.keys(expect).length === 0);
+  return { ...others, ...(!isEmpty && { expect }), ...(sealed !== null && { sealed }) };
 }
 
 function registeredInput(circuit: TaskCircuit, { value, exact }: ReceivedTask) {
@@ -152,7 +165,8 @@ function validTask(
   submitted: ReceivedTask,
   { path, schemas, nested, options }: Layout,
 ): Result<TaskRequest> {
-  const { value, warnings } = submitted;
+  const { warnings } = submitted;
+  const value = withoutEmptyFields(circuit, submitted.value);
   const problem =
     sealingProblem(circuit, value) ??
     warnings.checkFields(value, schemas, path) ??
@@ -161,7 +175,7 @@ function validTask(
   if (problem !== undefined) return refused(problem);
   const pointer = nested ? "/input" : "";
   const input = circuit.registered
-    ? registeredInput(circuit, submitted)
+    ? registeredInput(circuit, { ...submitted, value })
     : validateBody(circuit.input, nested ? nested.input : value);
   if (!input.ok || !options.ok) {
     const errors = [...errorsOf(input, pointer), ...errorsOf(options)];
@@ -172,8 +186,18 @@ function validTask(
   return { ok: true, value: { circuit, input: input.value, options: options.value, pointer } };
 }
 
+/** The body may repeat the circuit of the path, as an item of a batch names its own. */
+function withoutCircuit({ name }: TaskCircuit, received: ReceivedTask): Result<ReceivedTask> {
+  if (!isObject(received.value)) return { ok: true, value: received };
+  const { circuit, ...value } = received.value;
+  const problem = circuit && circuit !== name ? received.warnings.ignore(OTHER_CIRCUIT) : undefined;
+  return problem === undefined ? { ok: true, value: { ...received, value } } : refused(problem);
+}
+
 export function singleTask(circuit: TaskCircuit, received: ReceivedTask): Result<TaskRequest> {
-  const submitted = withFitName(received);
+  const own = withoutCircuit(circuit, received);
+  if (!own.ok) return own;
+  const submitted = withFitName(own.value);
   const { value } = submitted;
   const nested = !circuit.registered && isWrapped(circuit, value) ? { input: value.input } : undefined;
   const builtIn = nested ? [builtInBody] : [circuit.input, submissionOptions];

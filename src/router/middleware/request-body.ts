@@ -9,8 +9,8 @@ export const BODY_BYTES_MAX = 5 * MIB;
 export const ITEM_BYTES_MAX = MIB;
 const SMALL_BODY_BYTES_MAX = 256 * 1_024;
 const DISCARD_BYTES_MAX = 100 * MIB;
-/** Limit for the discarded body of a client without a valid token. */
-export const ANONYMOUS_DISCARD_BYTES_MAX = MIB;
+/** Limit for the discarded body of a client that has no access. */
+const ANONYMOUS_DISCARD_BYTES_MAX = MIB;
 
 export interface JsonBody {
   readonly value: unknown;
@@ -48,8 +48,9 @@ async function discard(
 }
 
 /** Discards a body that the handler did not read. */
-export async function discardBody(request: Request, bytesMax?: number): Promise<void> {
+export async function discardBody(request: Request, hasAccess: () => Promise<boolean>): Promise<void> {
   if (request.body === null || request.body.locked) return;
+  const bytesMax = (await hasAccess()) ? DISCARD_BYTES_MAX : ANONYMOUS_DISCARD_BYTES_MAX;
   await discard((request.body as ReadableStream<Uint8Array>).getReader(), bytesMax);
 }
 
@@ -58,7 +59,7 @@ async function readBytes(request: Request, limit: number): Promise<Uint8Array | 
   if (announced !== null) {
     // The runtime accepts no more bytes than Content-Length says.
     if (Number(announced) <= limit) return new Uint8Array(await request.arrayBuffer());
-    await discardBody(request);
+    await discardBody(request, async () => true);
     return undefined;
   }
   if (request.body === null) return new Uint8Array();

@@ -24,8 +24,8 @@ import {
 } from "../route.ts";
 import { clientKey, propose, replayHeader, requestedWaitMs } from "./requests.ts";
 
-/** Adds `message` and `log_index` to every problem, for clients of the systems that this one replaced. */
-function withLegacyFields(route: Route): Route {
+/** Adds `message` and `log_index` to every problem, so that it has the fields of a successful answer too. */
+function withAnswerFields(route: Route): Route {
   return {
     ...route,
     handle: async (context) => {
@@ -44,7 +44,7 @@ function resumePosition(context: RequestContext, after: string | undefined): Res
 }
 
 export const eventRoutes: readonly Route[] = [
-  withLegacyFields(
+  withAnswerFields(
     createRoute({
       method: "POST",
       path: "/events",
@@ -103,10 +103,11 @@ export const eventRoutes: readonly Route[] = [
     summary: "List events, oldest first",
     description: `Without parameters, the response has all stored Critical events. With \`wait\`, the response is sent when there is an event after \`after\`, or after that number of seconds.
 
-With \`Accept: text/event-stream\`, the response is an endless stream of server-sent events. Each has the event as data and its position as id. To resume a stream, send the last id as \`Last-Event-ID\`. Comments in the stream are heartbeats. If the server must end the stream, it sends an event \`end\` first.
+With \`Accept: text/event-stream\`, the response is an endless stream of server-sent events. Each has the event as data and its position as id. Comments in the stream are heartbeats. If the server must end the stream, it sends an event \`end\` first.
 
 \`include=system\` adds events about the system, in log order: \`task.*\`, \`worker.*\`, \`operation.committed\`, \`leader.elected\`, \`member.joined\`, \`member.promoted\` and \`member.removed\`. The newest 10,000 are kept. Streams also have what their replica observes: \`raft.leader_elected\`, \`raft.leader_lost\`, \`partition.detected\`, \`partition.recovered\` and \`log.compacted\`. These are sent at once and have no id.`,
     query: eventListParameters,
+    headers: { "Last-Event-ID": "Resumes a stream after the event with this id." },
     responses: {
       200: { description: "The events as they were submitted.", body: eventList, headers: READ_HEADERS },
     },

@@ -175,7 +175,7 @@ export const fileRoutes: readonly Route[] = [
     tag: "Files",
     summary: "Upload one part of a file",
     description:
-      "Part `n`, counted from 0, has the `part_bytes` bytes from `n * part_bytes`; the last part has the rest. Parts can be sent in any order, several at once, and again until the file is complete. A part may take 15 minutes.",
+      "Part `n`, counted from 0, has the `part_bytes` bytes from `n * part_bytes`; the last part has the rest. Parts can be sent in any order, several at once, and again until the file is complete. A part may take 15 minutes. `file-complete` means that another upload has sent the same bytes: go on to complete the file.",
     documentedBody: rawBytes,
     bodyType: BYTES_TYPE,
     responses: { 200: { description: "The part is stored.", body: partStored } },
@@ -188,7 +188,10 @@ export const fileRoutes: readonly Route[] = [
       if (!/^\d+$/.test(n) || part >= file.parts.length)
         return problem("invalid-request", `the file has ${file.parts.length} parts, numbered from 0`);
       if (file.state === "complete")
-        return problem("file-complete", `file ${file_id} is complete and never changes`);
+        return problem(
+          "file-complete",
+          `file ${file_id} is complete and needs no more parts: go on to /complete`,
+        );
       const { body, headers } = context.request;
       const bytes = partLength(file, part);
       const announced = headers.get("content-length");
@@ -217,7 +220,7 @@ export const fileRoutes: readonly Route[] = [
     description:
       "One request reads from the store for up to about a minute. After `hash-mismatch` all parts are missing, and can be uploaded anew.",
     responses: {
-      200: { description: "The file is complete. Its bytes never change.", body: fileCheck },
+      200: { description: "The file is complete. A task can name it with this answer.", body: fileCheck },
       202: { description: "The check is not finished: repeat the request.", body: fileCheck },
     },
     problems: [...STORE_PROBLEMS, "file-incomplete", "hash-mismatch", ...WRITE_PROBLEMS],
@@ -258,10 +261,16 @@ export const fileRoutes: readonly Route[] = [
     tag: "Files",
     summary: "Download a file",
     description:
-      "For its owner, operators, backups, and a prover that holds a lease for it. A result belongs to the owner of its task. All provers may read the files of their circuits. The header `Range` can ask for one range. The `ETag` is the SHA-256.",
+      "For its owner, operators, backups, and a prover that holds a lease for it. A result belongs to the owner of its task. All provers may read the files of their circuits. The `ETag` is the SHA-256.",
+    headers: { Range: "One range of bytes, like `bytes=1048576-`." },
     responses: {
       200: { description: "The file.", body: rawBytes, type: BYTES_TYPE, headers: ["ETag"] },
-      206: { description: "The range.", body: rawBytes, type: BYTES_TYPE, headers: ["ETag"] },
+      206: {
+        description: "The range.",
+        body: rawBytes,
+        type: BYTES_TYPE,
+        headers: ["ETag", "Content-Range"],
+      },
     },
     problems: [...STORE_PROBLEMS, "file-lost", "range-not-satisfiable", ...READ_PROBLEMS],
     handle: async (context, { params: { file_id } }) => {

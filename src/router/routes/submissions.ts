@@ -1,6 +1,7 @@
 /** Submission of tasks, one at a time or in batches. */
 
 import { z } from "zod";
+import { identifier } from "../../api/fields.ts";
 import {
   type Problem,
   type ProblemBody,
@@ -292,7 +293,10 @@ const lenientRoutes: readonly Route[] = [
     documentedBody: z.union([
       registeredSubmission
         .partial({ input: true })
-        .extend(submissionOptions.shape)
+        .extend({
+          ...submissionOptions.shape,
+          circuit: identifier.optional().describe("If it is given, it is the circuit of the path."),
+        })
         .meta({ id: "NewTask", description: "any circuit" }),
       ...Array.from(circuits.values(), flatSubmission),
     ]),
@@ -345,7 +349,7 @@ const lenientRoutes: readonly Route[] = [
     tag: "Tasks",
     summary: "Submit up to 500 tasks",
     description:
-      "The tasks can be for different circuits. Each item has its own result; `index` is its position in the request. The whole request fails only if no item has a result. If the cluster became unavailable during the request, the remaining items have a problem with `retryable`: repeat the whole request with the same `Idempotency-Key`.",
+      "The tasks can be for different circuits. The body can have 5 MiB, and each item 1 MiB. Each item has its own result; `index` is its position in the request. The whole request fails only if no item has a result. If the cluster became unavailable during the request, the remaining items have a problem with `retryable`: repeat the whole request with the same `Idempotency-Key`.",
     body: batch,
     documentedBody: batchRequest,
     bodyBytesMax: BODY_BYTES_MAX,

@@ -1,6 +1,7 @@
 /** Workers: registration, pulling tasks, heartbeats, draining and removal. */
 
 import { LIST_LIMIT_MAX } from "../../api/fields.ts";
+import type { Result } from "../../api/problem.ts";
 import { problem } from "../../api/problem.ts";
 import { renderWorker, withoutUndefined } from "../../api/render.ts";
 import {
@@ -21,20 +22,22 @@ import {
 import { circuitsOf } from "../../proofs/index.ts";
 import { PARENTS_CAPABILITY } from "../../state-machine/graph-records.ts";
 import { mayUseCircuit } from "../../state-machine/owners.ts";
+import { circuitsNamed, type TaskCircuit } from "../compute/circuits.ts";
 import { circuitProblem } from "../middleware/authentication.ts";
 import { ITEM_BYTES_MAX } from "../middleware/request-body.ts";
 import { json, NO_CONTENT } from "../reply.ts";
 import { createRoute, READ_HEADERS, READ_PROBLEMS, type Route, WRITE_PROBLEMS } from "../route.ts";
+import { WARNINGS_MAX } from "../warnings.ts";
 import { handOutLeases } from "./offers.ts";
 import { outcomeOf, propose, readHeaders, refusal } from "./requests.ts";
 
 const HEARTBEATS_PER_LEASE = 3;
 
-function leftOut(circuit: string, vk_hash: string | undefined): string {
-  const reason = vk_hash
-    ? `its vk_hash is wrong; the cluster's is ${vk_hash}`
-    : "there is no such circuit, or it needs a capability that the worker lacks";
-  return `the worker receives no tasks of the circuit ${circuit}: ${reason}`;
+function reasonLeftOut(vk_hash: string | undefined, circuit: Result<TaskCircuit> | undefined): string {
+  if (vk_hash) return `its vk_hash is wrong; the cluster's is ${vk_hash}`;
+  if (circuit?.ok === false && circuit.problem.code !== "circuit-unknown") return circuit.problem.detail;
+  const capability = circuit?.ok && circuit.value.capability;
+  return capability ? `the worker's capabilities lack "${capability}"` : "there is no such circuit";
 }
 
 export const workerRoutes: readonly Route[] = [
@@ -75,9 +78,16 @@ export const workerRoutes: readonly Route[] = [
         ({ name, vk_hash }) => keyOf(name) === vk_hash && mayUseCircuit(name, context.caller),
       );
       const circuits = [...new Set(shared.map(({ name }) => name))];
-      for (const { name } of worker.circuits)
-        if (!circuits.includes(name))
-          context.warnings.add(circuitProblem(name, context.caller)?.detail ?? leftOut(name, keyOf(name)));
+      const leftOut = worker.circuits.map(({ name }) => name).filter((name) => !circuits.includes(name));
+      const unfit = await circuitsNamed(
+        context,
+        new Set(leftOut.slice(0, WARNINGS_MAX).filter((name) => !keyOf(name))),
+      );
+      for (const name of leftOut)
+        context.warnings.add(
+          circuitProblem(name, context.caller)?.detail ??
+            `the worker receives no tasks of the circuit ${name}: ${reasonLeftOut(keyOf(name), unfit.get(name))}`,
+        );
       const traits = [...capabilities, ...recipients];
       const able = traits.length === 0 ? {} : { capabilities: traits };
       const places =
