@@ -107,7 +107,7 @@ const COMMANDS: Readonly<Record<string, Readonly<Record<string, Entry>>>> = {
     smoke: ["test a deployment step by step", async () => (await import("./commands/smoke.ts")).smokeCommand],
     status: ["show replicas and workers", async () => (await import("./commands/status.ts")).statusCommand],
     cluster: [
-      "show the health of the cluster and of each replica",
+      "show the health of the cluster and of each replica, or change its members",
       async () => (await import("./commands/cluster.ts")).clusterCommand,
     ],
     backup: [

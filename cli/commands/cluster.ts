@@ -7,6 +7,7 @@ import type { Overview } from "../../src/api/overview.ts";
 import { type Client, ClientError } from "../../src/client/index.ts";
 import { stateRootOf } from "../directories.ts";
 import { type TargetFlags, withTarget } from "../flags.ts";
+import { addMemberVerbs } from "./members.ts";
 import { print, printJson, table } from "./output.ts";
 import { roleOf } from "./replica-role.ts";
 import { clientFor, orProblem } from "./target.ts";
@@ -104,4 +105,5 @@ function printCluster(
 
 export function clusterCommand(command: Command): void {
   withTarget(command).option("--check", "end with exit code 1 unless all are healthy").action(showCluster);
+  addMemberVerbs(command);
 }

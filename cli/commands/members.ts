@@ -1,0 +1,81 @@
+/** The verbs of `cluster` that change its members and its leader. */
+import type { Command } from "commander";
+import type { MemberAddition, MemberChanged } from "../../src/api/members.ts";
+import { type Client, ClientError } from "../../src/client/index.ts";
+import { type TargetFlags, withTarget } from "../flags.ts";
+import { withProgress } from "../progress.ts";
+import { print, printJson } from "./output.ts";
+import { clientFor, orProblem } from "./target.ts";
+
+/** A learner may have to download gigabytes. After this time, the operator looks at it and repeats the command. */
+const CATCH_UP_MS = 10 * 60_000;
+
+interface AddFlags extends TargetFlags {
+  readonly address: string | undefined;
+  readonly locationHint: MemberAddition["location_hint"];
+}
+
+function show({ json }: TargetFlags, answer: object, sentence: string): void {
+  if (json) printJson(answer);
+  else print(sentence);
+}
+
+async function add(node_id: string, { address, locationHint, ...flags }: AddFlags): Promise<void> {
+  const adding = clientFor(flags).cluster.add({ node_id, address, location_hint: locationHint });
+  const added = await orProblem(`${node_id} was not added`, adding);
+  show(flags, added, `${node_id} is added. It votes after: troika cluster promote ${node_id}`);
+}
+
+async function promoteWhenCaughtUp(
+  { cluster }: Client,
+  node_id: string,
+  report: (state: string) => void,
+): Promise<MemberChanged> {
+  for (const until = Date.now() + CATCH_UP_MS; ; ) {
+    try {
+      return await cluster.promote(node_id);
+    } catch (error) {
+      const is_behind = error instanceof ClientError && error.code === "learner-behind";
+      if (!is_behind || Date.now() > until) throw error;
+      report(error.message);
+    }
+  }
+}
+
+async function promote(node_id: string, flags: TargetFlags): Promise<void> {
+  const client = clientFor(flags);
+  const promoting = withProgress(`Waiting for ${node_id}`, (report) =>
+    promoteWhenCaughtUp(client, node_id, report),
+  );
+  show(flags, await orProblem(`${node_id} was not promoted`, promoting), `${node_id} is a voter.`);
+}
+
+async function remove(node_id: string, flags: TargetFlags): Promise<void> {
+  const removed = await orProblem(`${node_id} was not removed`, clientFor(flags).cluster.remove(node_id));
+  show(flags, removed, `${node_id} is removed.`);
+}
+
+async function transfer(to: string | undefined, flags: TargetFlags): Promise<void> {
+  const moved = await orProblem(
+    "The leadership did not move",
+    clientFor(flags).cluster.transferLeadership(to),
+  );
+  show(flags, moved, `${moved.leader} leads.`);
+}
+
+export function addMemberVerbs(cluster: Command): void {
+  const verb = (name: string, description: string): Command =>
+    withTarget(cluster.command(name).description(description));
+  verb("add", "add a replica without a vote, or replace one that has lost its storage")
+    .argument("<replica>", "its name, such as coordinator-4")
+    .option("--address <url>", "where the other hosts reach it (default: as the last replica of this name)")
+    .option("--location-hint <region>", "where Cloudflare should run it, such as weur")
+    .action(add);
+  verb("promote", "wait until an added replica has caught up, and give it a vote")
+    .argument("<replica>", "its name")
+    .action(promote);
+  verb("remove", "remove a replica, and delete its storage").argument("<replica>", "its name").action(remove);
+  verb("transfer", "move the leadership to another replica")
+    .argument("[replica]", "the new leader (default: the replica with the most log entries)")
+    .action(transfer);
+}
