@@ -69,13 +69,13 @@ export const TESTED_ELSEWHERE: readonly Exception[] = [
   ["hosts", "global:", "test/docs/alerts.system.test.ts"],
   ["noir", "struct Payment", "test/proofs/noir/noir.system.test.ts"],
   ["noir", "balance = ", "test/proofs/noir/noir.system.test.ts"],
-  ["operations", "today=", "test/cli/hosts.test.ts"],
+  ["disaster", "today=", "test/cli/hosts.test.ts"],
   ["sealed", "age-keygen", "test/cluster/sealed.system.test.ts"],
 ];
 
 /** A script with such a command does not run as it is written. */
 const NEEDS: readonly (readonly [command: RegExp, need: string])[] = [
-  [/<your account>|\bwrangler |\btroika deploy\b|^ask .*host-1\.example\.com/m, "a Cloudflare account"],
+  [/<your account>|\bwrangler |\btroika deploy\b|host-1\.example\.com/m, "a Cloudflare account"],
   [/^(sudo|scp) |\/etc\/troika\//m, "root on a host"],
   [/^(docker|kubectl) /m, "Docker or Kubernetes"],
   [/^(nargo |RAPIDSNARK=)/m, "an outside toolchain"],
