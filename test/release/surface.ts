@@ -49,7 +49,7 @@ export async function surfaceOf(root: string): Promise<Surface> {
     "variables of pool and command line": matches(product, /(?:\benv\.|\b(?=TROIKA_))([A-Z][A-Z_]*[A-Z])\b/g),
     metrics: matches(
       product.filter((text) => text.includes("/prometheus.ts")),
-      /"((?:troika|coordinator|consensus|raft|http|process)_[a-z_]+)"/g,
+      /"([a-z]+(?:_[a-z]+)+)",\s+["`]/g,
     ),
     "error codes": (await load("src/api/problem.ts")).problemCodes,
     exports: exportsOf(root),
