@@ -38,11 +38,11 @@ type Guard =
 export const tags = {
   Tasks: "Submit proof tasks and follow them until they end.",
   Files: "Large inputs, results and keys, in a store beside the log.",
+  Circuits: "The available circuits, and verification of single proofs.",
   Provers: "The protocol between a prover and the coordinator: register, pull, heartbeat, complete.",
+  Cluster: "Health, status and metrics of the replicas, and administration of the cluster.",
   Events: "The replicated, ordered event log.",
   Operations: "Idempotent operations. The client chooses the id.",
-  Circuits: "The available circuits, and verification of single proofs.",
-  Cluster: "Health, status and metrics of the replicas, and administration of the cluster.",
 } as const;
 
 export const responseHeaders = {
