@@ -1,7 +1,7 @@
 /** The copy of the file store in a backup. It has the layout of the bucket, so a restore copies it back as it is. */
 import { spawn } from "node:child_process";
 import { once } from "node:events";
-import { open, readdir, rm, stat } from "node:fs/promises";
+import { copyFile, link, mkdir, open, readdir, rm, stat } from "node:fs/promises";
 import { join } from "node:path";
 import { Problem } from "../process/problem.ts";
 import { type Client, ClientError } from "../src/client/index.ts";
@@ -52,20 +52,25 @@ async function isServed({ files }: Client, file_id: string, offset: number): Pro
 
 /**
  * Returns the ids of the files that neither the copy nor the cluster has. A busy cluster deletes some between export and copy.
+ * @param copied whether rclone has run
  * @throws {Problem} if the copy lacks a file that the cluster still serves
  */
 export async function goneFiles(
   client: Client,
   folder: string,
   files: readonly FileRecord[],
+  copied: boolean,
 ): Promise<readonly string[]> {
+  const advice = copied
+    ? `Any errors of rclone are above. --files-from must name the folder files in the cluster's bucket, and ${folder} must have room.`
+    : "Add --files-from with the folder files in the cluster's bucket, such as store:my-bucket/files. The shipped job takes it from FILES_FROM.";
   const gone: string[] = [];
   for (const file of files) {
     const gap = file.state === "complete" ? await firstGap(folder, file) : undefined;
     if (gap === undefined) continue;
     if (await isServed(client, file.file_id, gap))
       throw new Problem(
-        `The new backup is not saved, because file ${file.file_id} was not copied. Any errors of rclone are above. --files-from must name the folder files in the cluster's bucket, and ${folder} must have room.`,
+        `The new backup is not saved, because file ${file.file_id} was not copied. ${advice}`,
       );
     gone.push(file.file_id);
   }
@@ -77,4 +82,20 @@ export async function removeOtherFiles(folder: string, files: readonly FileRecor
   const needed = new Set(files.map(({ file_id }) => file_id));
   for (const name of await readdir(folder))
     if (FILE_ID.test(name) && !needed.has(name)) await rm(join(folder, name), { recursive: true });
+}
+
+/** Objects never change, so both folders share them where the file system has hard links. */
+export async function duplicateFiles(from: string, to: string, files: readonly FileRecord[]): Promise<void> {
+  const present = new Set(await readdir(from));
+  for (const { file_id } of files.filter((file) => present.has(file.file_id))) {
+    await mkdir(join(to, file_id));
+    for (const part of await readdir(join(from, file_id)))
+      await duplicate(join(from, file_id, part), join(to, file_id, part));
+    await flush(join(to, file_id));
+  }
+  await flush(to);
+}
+
+export async function duplicate(from: string, to: string): Promise<void> {
+  await link(from, to).catch(() => copyFile(from, to).then(() => flush(to)));
 }

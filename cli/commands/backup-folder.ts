@@ -2,14 +2,14 @@
 import { createHash } from "node:crypto";
 import { once } from "node:events";
 import { existsSync } from "node:fs";
-import { mkdir, realpath, rename, rm } from "node:fs/promises";
+import { mkdir, readFile, realpath, rename, rm, writeFile } from "node:fs/promises";
 import { createServer, type Server } from "node:net";
 import { join } from "node:path";
 import type { Command } from "commander";
 import { Problem } from "../../process/problem.ts";
 import type { ExportLine } from "../../src/state-machine/export-format.ts";
 import type { FileRecord } from "../../src/state-machine/file-records.ts";
-import { copyFiles, flush, goneFiles, removeOtherFiles } from "../backup-files.ts";
+import { copyFiles, duplicate, duplicateFiles, flush, goneFiles, removeOtherFiles } from "../backup-files.ts";
 import { type TargetFlags, withTarget } from "../flags.ts";
 import { megabytes } from "../progress.ts";
 import { linesIn, saveExport } from "./backup.ts";
@@ -17,6 +17,10 @@ import { print, printJson, warn } from "./output.ts";
 import { clientFor, orProblem } from "./target.ts";
 
 type Flags = TargetFlags & { readonly filesFrom?: string };
+type Head = Extract<ExportLine, { readonly type: "export" }>;
+
+const EXPORT = "backup.jsonl";
+const FOUNDING = "founding.json";
 
 /** Two runs would remove each other's files. Linux frees an abstract socket however its process ends. */
 async function lock(folder: string): Promise<Server | undefined> {
@@ -31,7 +35,7 @@ async function lock(folder: string): Promise<Server | undefined> {
   return server;
 }
 
-async function headOf(file: string): Promise<Extract<ExportLine, { readonly type: "export" }>> {
+async function headOf(file: string): Promise<Head> {
   for await (const line of linesIn(file)) {
     if (line.startsWith('{"type":"export"')) return JSON.parse(line);
     break;
@@ -39,14 +43,37 @@ async function headOf(file: string): Promise<Extract<ExportLine, { readonly type
   throw new Problem(`${file} is not an export: move it away.`);
 }
 
-/** After a disaster, the address leads to a new and empty cluster, whose backup must not replace the one that is needed. */
-async function requireSuccessor(last: string, next: string): Promise<void> {
-  if (!existsSync(last)) return;
-  const [before, now] = [await headOf(last), await headOf(next)];
-  if (before.cluster_id !== now.cluster_id || before.applied_index > now.applied_index)
+/** The file also names its export, so it says nothing about one that a crash, a user or an earlier release has put beside it. */
+async function foundingIn(folder: string, export_id: string): Promise<string | undefined> {
+  const noted = await readFile(join(folder, FOUNDING), "utf8")
+    .then(JSON.parse)
+    .catch(() => undefined);
+  return noted?.export_id === export_id ? noted.founding_id : undefined;
+}
+
+/**
+ * After a disaster, the address leads to a new and empty cluster, whose backup must not replace the one that is needed.
+ * Returns the name of a folder for the last backup if it is unknown whether that is so.
+ */
+async function requireSuccessor(
+  folder: string,
+  now: Head,
+  founding_id: string | undefined,
+): Promise<string | undefined> {
+  const last = join(folder, EXPORT);
+  if (!existsSync(last)) return undefined;
+  const before = await headOf(last);
+  const known = await foundingIn(folder, before.export_id);
+  const is_other = known !== undefined && known !== founding_id;
+  if (is_other || before.cluster_id !== now.cluster_id || before.applied_index > now.applied_index)
     throw new Problem(
       `The last backup stays, because it is of another cluster, or of this one before it lost its data. When you have checked this cluster, rename ${last}, and delete it only after the next backup has succeeded.`,
     );
+  // With a cluster of an earlier release, every backup would be kept, until the disk is full.
+  if (founding_id === undefined)
+    warn("upgrade the cluster: until then, one that is founded anew can replace this backup");
+  if (known === founding_id) return undefined;
+  return `earlier-${new Date(before.applied_time).toISOString().slice(0, 10)}-${before.export_id.slice(0, 8)}`;
 }
 
 async function filesIn(file: string): Promise<readonly FileRecord[]> {
@@ -58,14 +85,26 @@ async function filesIn(file: string): Promise<readonly FileRecord[]> {
   return files;
 }
 
+/** Leaves the last backup in place too, so the folder has one at every moment. */
+async function keepLast(folder: string, scratch: string, name: string): Promise<void> {
+  const [last, partial, kept] = [join(folder, EXPORT), join(scratch, name), join(folder, name)];
+  if (!existsSync(kept)) {
+    await mkdir(join(partial, "files"), { recursive: true, mode: 0o700 });
+    await duplicateFiles(join(folder, "files"), join(partial, "files"), await filesIn(last));
+    await duplicate(last, join(partial, EXPORT));
+    await flush(partial);
+    await rename(partial, kept);
+    await flush(folder);
+  }
+  warn(
+    `the last backup is kept in ${kept}, because it does not say which founding of the cluster it is of. Delete it when you have checked that the cluster has its data`,
+  );
+}
+
 async function backUp(folder: string, flags: Flags): Promise<void> {
   const client = clientFor(flags);
-  const [file, copy, scratch] = [
-    join(folder, "backup.jsonl"),
-    join(folder, "files"),
-    join(folder, ".incomplete"),
-  ];
-  const next = join(scratch, "backup.jsonl");
+  const [file, copy, scratch] = [join(folder, EXPORT), join(folder, "files"), join(folder, ".incomplete")];
+  const next = join(scratch, EXPORT);
   await mkdir(copy, { recursive: true, mode: 0o700 });
   const held = await lock(folder);
   try {
@@ -73,12 +112,17 @@ async function backUp(folder: string, flags: Flags): Promise<void> {
     await mkdir(scratch);
     // The first copy gets the files that are deleted during the export, and the second one those that were added.
     if (flags.filesFrom) await copyFiles(flags.filesFrom, copy);
-    const { lines, bytes } = await saveExport(next, { ...flags, stale: false });
+    const { lines, bytes, founding_id } = await saveExport(next, { ...flags, stale: false });
     if (flags.filesFrom) await copyFiles(flags.filesFrom, copy);
-    await requireSuccessor(file, next);
+    const head = await headOf(next);
+    const earlier = await requireSuccessor(folder, head, founding_id);
     const files = await filesIn(next);
-    const gone = await goneFiles(client, copy, files);
+    const gone = await goneFiles(client, copy, files, Boolean(flags.filesFrom));
+    if (earlier !== undefined) await keepLast(folder, scratch, earlier);
+    const founding = JSON.stringify({ founding_id, export_id: head.export_id });
+    await writeFile(join(scratch, FOUNDING), `${founding}\n`, { flush: true });
     await rename(next, file);
+    await rename(join(scratch, FOUNDING), join(folder, FOUNDING));
     await flush(folder);
     await removeOtherFiles(copy, files);
     for (const file_id of gone) warn(`the backup lacks file ${file_id}, which the cluster no longer has`);

@@ -35,8 +35,12 @@ type ExportFlags = TargetFlags & { readonly stale: boolean };
 export async function saveExport(
   file: string,
   flags: ExportFlags,
-): Promise<{ readonly lines: number; readonly bytes: number }> {
-  const { cluster } = clientFor(flags);
+): Promise<{ readonly lines: number; readonly bytes: number; readonly founding_id: string | undefined }> {
+  let founding_id: string | undefined;
+  const onHeaders = (headers: Headers): void => {
+    founding_id = headers.get("x-founding-id") ?? undefined;
+  };
+  const { cluster } = clientFor({ ...flags, onHeaders });
   let lines = 0;
   let bytes = 0;
   async function* text(report: (state: string) => void): AsyncGenerator<string> {
@@ -51,7 +55,7 @@ export async function saveExport(
     "The export failed",
     withProgress("Exporting", (report) => save(file, text(report))),
   );
-  return { lines, bytes };
+  return { lines, bytes, founding_id };
 }
 
 async function exportTo(file: string, flags: ExportFlags): Promise<void> {

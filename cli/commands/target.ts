@@ -12,6 +12,8 @@ import { requireRunning } from "./running.ts";
 
 export interface Target extends ClusterChoice {
   readonly url: string | undefined;
+  /** Gets the headers of each answer, which the client does not return. */
+  readonly onHeaders?: (headers: Headers) => void;
 }
 
 /** Returns the addresses, separated by commas, or undefined for the running local cluster. */
@@ -74,7 +76,11 @@ export function clientFor(
   const token = currentToken();
   return createClient({
     url,
-    fetch: fetchAndWarn,
+    async fetch(input, init) {
+      const response = await fetchAndWarn(input, init);
+      target.onHeaders?.(response.headers);
+      return response;
+    },
     ...(token === undefined ? {} : { token: () => currentToken() ?? token }),
     ...(retry_for_ms === undefined ? {} : { retry_for_ms }),
   });

@@ -116,7 +116,10 @@ const HANDLERS: Handlers = {
     const detail = consistency === "stale" ? undefined : context.engine.stateMachine.unfinishedImport;
     if (detail !== undefined)
       return { type: "unavailable", code: "import-in-progress", detail, retry_after_ms: 5_000 };
-    return streamExport(context.engine, context.cluster_id, export_id);
+    const exported = streamExport(context.engine, context.cluster_id, export_id);
+    // The first line cannot have it, because earlier releases refuse to import a line with an unknown field.
+    if (context.founding_id !== undefined) exported.headers.set("x-founding-id", context.founding_id);
+    return exported;
   },
   "/import": (lines, { engine }) => importLines(engine, lines),
 };

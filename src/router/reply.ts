@@ -39,7 +39,7 @@ export const NO_CONTENT: Reply = { status: 204, body: null, headers: {} };
 /** Passes on the stream of a replica, with only those headers that are meant for clients. */
 export function forwardStream({ body, headers }: Response): Response {
   const shown = new Headers();
-  for (const name of ["content-type", "cache-control", "x-raft-applied-index"]) {
+  for (const name of ["content-type", "cache-control", "x-raft-applied-index", "x-founding-id"]) {
     const value = headers.get(name);
     if (value !== null) shown.set(name, value);
   }

@@ -3,7 +3,7 @@
  * settings from its file. systemd and Kubernetes themselves do not run here.
  */
 import { execFile, spawnSync } from "node:child_process";
-import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync } from "node:fs";
+import { copyFileSync, existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { parseEnv, promisify } from "node:util";
@@ -18,6 +18,14 @@ type Variables = Readonly<Record<string, string>>;
 
 const shipped = (name: string): string => readFileSync(join(ROOT, "deploy/backup", name), "utf8");
 const hasRclone = spawnSync("rclone", ["version"]).status === 0;
+
+function partsIn(backup: string): Record<string, string> {
+  const files = join(backup, "files");
+  const parts = readdirSync(files, { recursive: true, encoding: "utf8" }).filter((path) =>
+    path.includes("/"),
+  );
+  return Object.fromEntries(parts.map((path) => [path, readFileSync(join(files, path), "base64")]));
+}
 
 describe.runIf(hasS3() && hasRclone)("the backup job", () => {
   const directory = mkdtempSync(join(tmpdir(), "troika-backup-"));
@@ -97,10 +105,13 @@ describe.runIf(hasS3() && hasRclone)("the backup job", () => {
   test("the last backup stays if a file is not copied", async () => {
     const last = readFileSync(exported, "utf8");
     const { file_id } = await client.files.upload(bytesOf("new", 100));
-    for (const FILES_FROM of ["store:troika/elsewhere", ""])
-      await expect(job({ FILES_FROM })).rejects.toThrow(`file ${file_id} was not copied`);
+    const lacks = `file ${file_id} was not copied.`;
+    await expect(job({ FILES_FROM: "store:troika/elsewhere" })).rejects.toThrow(
+      `${lacks} Any errors of rclone`,
+    );
+    await expect(job({ FILES_FROM: "" })).rejects.toThrow(`${lacks} Add --files-from`);
     expect(readFileSync(exported, "utf8")).toBe(last);
-    expect(readdirSync(folder).toSorted()).toEqual(["backup.jsonl", "files"]);
+    expect(readdirSync(folder).toSorted()).toEqual(["backup.jsonl", "files", "founding.json"]);
   });
 
   test("a deleted file leaves the backup, and one that the store has lost does not stop it", async () => {
@@ -112,5 +123,42 @@ describe.runIf(hasS3() && hasRclone)("the backup job", () => {
     await run("rclone", ["delete", `store:troika/files/${lost.file_id}`]);
     expect((await job()).stderr).toContain(`the backup lacks file ${lost.file_id}`);
     expect(existsSync(join(folder, "files", secret.file_id))).toBe(false);
+  });
+
+  describe("after all storages are lost", () => {
+    let empty: Workerd;
+    const backup = () => ({ text: readFileSync(exported, "utf8"), files: partsIn(folder) });
+
+    // The new cluster has the same CLUSTER_ID and bucket, and a longer log.
+    beforeAll(async () => {
+      empty = await startWorkerd({ ...secrets, ...s3.variables });
+      const { events } = createClient({ url: empty.url, token: operator });
+      const { applied_index } = JSON.parse(backup().text.split("\n")[0] ?? "");
+      for (let nth = 0; nth <= applied_index; nth++) await events.append({ Critical: { N: { nth } } });
+    }, 120_000);
+    afterAll(() => empty?.close());
+
+    test("the backup of the new founding does not replace the last one", async () => {
+      const last = backup();
+      await expect(job({ TROIKA_URL: empty.url })).rejects.toThrow(/The last backup stays.* rename /);
+      expect(backup()).toEqual(last);
+    });
+
+    test("a last backup without a founding is kept with its files, once", async () => {
+      const last = backup();
+      expect(Object.keys(last.files).length).toBeGreaterThan(3);
+      rmSync(join(folder, "founding.json"), { force: true });
+      const { stderr } = await job({ TROIKA_URL: empty.url });
+      const [, kept = ""] = /the last backup is kept in (.*?), because/.exec(stderr) ?? [];
+      expect(backup().files).toEqual({});
+      expect({ text: readFileSync(join(kept, "backup.jsonl"), "utf8"), files: partsIn(kept) }).toEqual(last);
+      expect(statSync(kept).mode & 0o077).toBe(0);
+      expect((await job({ TROIKA_URL: empty.url })).stderr).not.toContain("is kept");
+
+      // The founding of the newer backup says nothing about one that is put back.
+      copyFileSync(join(kept, "backup.jsonl"), exported);
+      expect((await job({ TROIKA_URL: empty.url })).stderr).toContain(kept);
+      expect(partsIn(kept)).toEqual(last.files);
+    });
   });
 });

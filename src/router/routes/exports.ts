@@ -115,7 +115,7 @@ export const exportRoutes: readonly Route[] = [
     tag: "Cluster",
     summary: "Export events, operations, tasks and workers as JSON lines",
     description:
-      "A consistent snapshot at one log index, streamed. Each line is `{type, record}`. The first line has the type `export` and names the log index. The last line has the type `end`. If it is missing, the export is incomplete: repeat the request. This can happen if the data changes much faster than the client reads. **The export has secrets**: inputs and blindings of tasks, and lease ids. It does not have idempotency keys, counters and members.",
+      "A consistent snapshot at one log index, streamed. Each line is `{type, record}`. The first line has the type `export` and names the log index. The last line has the type `end`. If it is missing, the export is incomplete: repeat the request. This can happen if the data changes much faster than the client reads. **The export has secrets**: inputs and blindings of tasks, and lease ids. It does not have idempotency keys, counters and members. The header `X-Founding-Id` changes when a cluster is founded anew, also under the same `CLUSTER_ID`.",
     query: exportParameters,
     responses: {
       200: {
