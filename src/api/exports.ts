@@ -21,7 +21,7 @@ import {
   LEASE_PHASES,
   type WorkerFailure,
 } from "../state-machine/records.ts";
-import { CIRCUITS_MAX, COUNTED, SCALES } from "../state-machine/state/work-history.ts";
+import { CIRCUITS_MAX, COUNTED, COUNTS_MAX, SCALES } from "../state-machine/state/work-history.ts";
 import { consistencyParameter } from "./fields.ts";
 import { offeredFiles } from "./files.ts";
 import { parents } from "./graphs.ts";
@@ -230,6 +230,7 @@ const worker = z.strictObject({
   leases_completed: count.optional(),
   leases_failed: count.optional(),
   failures: position.optional(),
+  final_errors: position.optional(),
   paused_until: instant.optional(),
   yields_until: instant.optional(),
   failed_task: z.uuid().optional(),
@@ -276,7 +277,9 @@ const history = z.strictObject({
     .array(
       z.strictObject({
         number: count,
-        circuits: z.array(z.tuple([text.max(256), z.array(count).length(COUNTED.end)])).max(CIRCUITS_MAX + 1),
+        circuits: z
+          .array(z.tuple([text.max(256), z.array(count).min(COUNTED.end).max(COUNTS_MAX)]))
+          .max(CIRCUITS_MAX + 1),
       } satisfies FieldsOf<HistoryStep>),
     )
     .max(SCALES.hour.page_steps),

@@ -20,7 +20,9 @@ const circuitHistory = z
     failed: column.describe("Tasks that failed and are not tried again."),
     lost: column.describe("Attempts that ended because their worker was lost."),
     waiting: durations.describe("How long tasks waited for their first lease, by the time of the lease."),
-    proving: durations.describe("Time from the lease to the accepted proof, by the time of the proof."),
+    proving: durations.describe(
+      "How long accepted proofs took, as their workers report it, by the time of the proof.",
+    ),
   } satisfies SchemasOf<shown.CircuitHistory>)
   .meta({ id: "CircuitHistory" });
 export type CircuitHistory = z.output<typeof circuitHistory>;
@@ -31,7 +33,7 @@ export const history = z
   .object({
     step: z.enum(historySteps),
     times: column.describe("Begin of each step, in seconds since 1970. There are no gaps."),
-    bounds_ms: column.describe("Upper bounds of the durations, in ms."),
+    bounds_ms: column.describe("Upper bounds of the durations, in ms. They can differ between responses."),
     circuits: z.array(circuitHistory).describe("The circuits with the most submitted tasks first."),
     request_id: z.string(),
   } satisfies SchemasOf<shown.HistoryView>)

@@ -85,7 +85,13 @@ const circuitOverview = z.object({
   finish_ms: count
     .optional()
     .describe(
-      "Estimated time until these slots have finished the running and due tasks, if no other circuit uses them. Absent without such tasks, without a worker, and before the first proof.",
+      "Estimated time until these slots have finished the running and due tasks, if no other circuit uses them. Absent without such tasks, without a worker, before the first proof, and with `repair`.",
+    ),
+  repair: z
+    .object({ worker_id: z.string(), error: z.string().optional() })
+    .optional()
+    .describe(
+      "All workers of the circuit seem broken. This is one of them, with one line of its last error.",
     ),
 });
 export type CircuitOverview = z.output<typeof circuitOverview>;
@@ -152,7 +158,7 @@ export const overview = z
       )
       .optional()
       .describe(
-        "Workers that failed at least ten different tasks in a row. They pause, and then get few tasks, until a proof is accepted. At most ten, those with the most failures first. With `TENANTS=separate` only operators see them.",
+        "Workers that failed at least ten attempts in a row, also with final errors, and have had no accepted proof or restart since. At most ten, those with the most failures first. With `TENANTS=separate` only operators see them.",
       ),
     capacity: z
       .object({ total: count, used: count, available: count })

@@ -195,11 +195,15 @@ export interface BatchSubmitted {
   readonly request_id: string;
 }
 
+const workerFilter = identifier
+  .optional()
+  .describe("A worker that has or had a lease for the task. A pool's id covers the workers of its commands.");
+
 /** The filter refuses unknown fields, because a condition that is ignored selects more tasks. */
 const condition = z.strictObject({
   status: z.union([taskStatus, z.array(taskStatus).min(1)]).optional(),
   circuit: identifier.optional(),
-  worker_id: identifier.optional().describe("A worker that has or had a lease for the task."),
+  worker_id: workerFilter,
   tag: tag.optional(),
   created_before: instant.optional(),
   created_after: instant.optional(),
@@ -441,7 +445,7 @@ export const taskListParameters = z.object({
   consistency: consistencyParameter,
   status: wordsParameter(taskStatuses).optional().describe("One or more statuses, separated by commas."),
   circuit: identifier.optional(),
-  worker_id: identifier.optional().describe("A worker that has or had a lease for the task."),
+  worker_id: workerFilter,
   tag: tag.optional(),
   created_before: instant.optional(),
   created_after: instant.optional(),

@@ -384,10 +384,15 @@ export const workerView = z
       .optional()
       .describe("Time since the last sign of life. Only the leader knows it. Absent for a dead worker."),
     failing: z
-      .object({ failures: z.number(), task_id: z.string().optional(), error: z.string().optional() })
+      .object({
+        failures: z.number(),
+        final_errors: z.number().optional(),
+        task_id: z.string().optional(),
+        error: z.string().optional(),
+      })
       .optional()
       .describe(
-        "The machine seems broken, and its tasks wait for a repair. It has failed so many attempts since its last accepted proof. The last task and its error are absent if the token may not read them.",
+        "The machine seems broken. It has failed so many attempts since its last accepted proof. `final_errors` of them ended their task, and the other tasks wait for a repair. The last task and its error are absent if the token may not read them.",
       ),
     paused: z
       .object({ until: time, reason: z.string() })

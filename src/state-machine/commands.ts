@@ -51,13 +51,15 @@ export interface SubmitTask extends Submission {
     /** The task is not assigned before this time has passed. */
     readonly delay_ms?: number;
   };
+  /** Older rules ignore it here, and would store it in `task`. So a deployment loses some names, and refuses no task. */
+  readonly name?: string;
   readonly client_key?: ClientKey;
 }
 /** Several independent submissions in one log entry. */
 export interface SubmitBatch extends Submission {
   readonly type: "submit-batch";
   /** `index`: position in the client's list. The outcome repeats it. */
-  readonly items: readonly { readonly index: number; readonly task: SubmitTask["task"] }[];
+  readonly items: readonly ({ readonly index: number } & Pick<SubmitTask, "task" | "name">)[];
   readonly client_key?: ClientKey;
 }
 /** Ends an open task, even if a worker holds it. */

@@ -21,6 +21,16 @@ export function slotUse(
 }
 
 /**
+ * The workers of a pool's commands are called `<pool_id>.<circuit>`. Ids can have dots of their own, so the name alone is not enough.
+ * Older pools lack the label `pool_id`.
+ */
+export function isCommandOf(pool_id: string, worker: Named & Pick<WorkerRecord, "circuits">): boolean {
+  const { worker_id, labels, circuits } = worker;
+  if (!worker_id.startsWith(`${pool_id}.`)) return false;
+  return labels.pool_id === pool_id || circuits.includes(worker_id.slice(pool_id.length + 1));
+}
+
+/**
  * Groups workers by the id of their pool, in the order of their first worker. A pool names its further workers `POOL.GROUP`, and gives all
  * the label `pool_id`. Most tokens cannot read labels, so without it the name decides.
  */

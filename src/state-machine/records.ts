@@ -185,8 +185,6 @@ export interface SubmittedTask {
   readonly priority: number;
   readonly max_attempts: number;
   readonly max_runtime_ms?: number;
-  /** Only people read it. Replicas of every release store it as it comes, so it needs no rules. */
-  readonly name?: string;
   readonly tags?: readonly string[];
   /** Labels that a worker must have to receive the task. */
   readonly requires?: Readonly<Record<string, string>>;
@@ -204,6 +202,8 @@ export interface TaskRecord extends SubmittedTask, Owned {
   /** The order of arrival: at least the log index of the submission, and more for the later ones of a batch. */
   readonly sequence: number;
   readonly status: TaskStatus;
+  /** Only people read it. */
+  readonly name?: string;
   /** The task's owner is a separate tenant, and takes turns with the other tenants. */
   readonly takes_turns?: true;
   /** Input and blinding are erased when the task is completed; absent: they stay as long as the task. */
@@ -292,6 +292,8 @@ export interface WorkerRecord extends Owned {
   readonly leases_failed?: number;
   /** Failures of this worker since its last accepted proof; absent: none. */
   readonly failures?: number;
+  /** Tasks that it has ended with a final error since then. They are not among `failures`, and cause no pause. */
+  readonly final_errors?: number;
   /** The worker fails task after task, and gets no doubted one before this instant. Removed when a proof is accepted. */
   readonly paused_until?: Instant;
   /** Until then, the worker prefers tasks that are not doubted. */
@@ -299,6 +301,17 @@ export interface WorkerRecord extends Owned {
   /** The id of the last task that it has failed since its last accepted proof. */
   readonly failed_task?: string;
   readonly streaks?: Streaks;
+}
+
+/** After so many failures in a row, every screen flags the worker. */
+export const FAILING_FROM = 10;
+
+export function failuresInARow({ failures = 0, final_errors = 0 }: WorkerRecord): number {
+  return failures + final_errors;
+}
+
+export function isFailing(worker: WorkerRecord): boolean {
+  return worker.paused_until !== undefined || failuresInARow(worker) >= FAILING_FROM;
 }
 
 /** A Critical event. `body` is the submitted JSON as text, so that numbers keep their exact form. */

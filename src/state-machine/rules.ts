@@ -89,4 +89,9 @@ export const RULE = {
   sparesKeyLoads: 10,
 
   // Rules 11, in alphabetical order.
+  /** A worker counts the tasks that it has ended with a final error since its last accepted proof. */
+  countsFinalErrors: 11,
+  /** The history has finer bins for proofs, and takes their time from the worker. */
+  finerHistory: 11,
+  namesTasks: 11,
 } as const;

@@ -35,7 +35,7 @@ export interface TaskFilter {
   /** The task has one of these. */
   readonly statuses?: readonly string[];
   readonly circuit?: string;
-  /** The worker has or had a lease of the task. */
+  /** The worker, or one of this pool, has or had a lease of the task. */
   readonly worker_id?: string;
   readonly tag?: string;
   /** The task has or had a lease. */
@@ -366,6 +366,7 @@ export type WorkerView = Without<
   | "first_registered_at"
   | "recovered_at"
   | "failures"
+  | "final_errors"
   | "paused_until"
   | "yields_until"
   | "failed_task"
@@ -373,7 +374,13 @@ export type WorkerView = Without<
 > & {
   readonly leases: readonly string[];
   /** The machine seems broken. The task and its error are absent if the caller may not see them. */
-  readonly failing?: { readonly failures: number; readonly task_id?: string; readonly error?: string };
+  readonly failing?: {
+    readonly failures: number;
+    /** So many of the failures were final errors; absent: none. */
+    readonly final_errors?: number;
+    readonly task_id?: string;
+    readonly error?: string;
+  };
   /** The worker receives no doubted tasks until then, because this many in a row failed. */
   readonly paused?: { readonly until: Instant; readonly failures: number };
   /** Only the leader knows `heard_ms_ago` and `progress`. */

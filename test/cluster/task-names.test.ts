@@ -2,7 +2,6 @@
 import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
 import { type Client, createClient } from "../../src/client/index.ts";
 import { newIdentity, seal } from "../../src/client/sealed.ts";
-import { commandOf } from "../../src/state-machine/index.ts";
 import { troika } from "../cli/in-process.ts";
 import { type Cluster, ready, startCluster } from "./harness.ts";
 
@@ -86,9 +85,4 @@ test("a name survives export and import", async () => {
   const body = await (await fetch(`${cluster.url}/api/v1/cluster/export`)).text();
   expect((await fetch(`${other.url}/api/v1/cluster/import`, { method: "POST", body })).status).toBe(200);
   expect((await createClient({ url: other.url }).tasks.get(String(task_id))).name).toBe("😀".repeat(100));
-});
-
-test("a named task needs no newer rules, so it is accepted during a deployment", () => {
-  const task = { task_id: "t", name: "block-7.bin" } as never;
-  expect(commandOf({ type: "submit-task", task }, "id").v).toBe(1);
 });

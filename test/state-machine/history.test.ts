@@ -3,7 +3,11 @@ import { describe, expect, test } from "vitest";
 import type { QueryAnswers, TaskRecord } from "../../src/state-machine/index.ts";
 import { COLUMNS_CIRCUITS_MAX } from "../../src/state-machine/queries/history.ts";
 import type { HistoryRecord } from "../../src/state-machine/records.ts";
-import { CIRCUITS_MAX, DURATION_BOUNDS_MS } from "../../src/state-machine/state/work-history.ts";
+import {
+  CIRCUITS_MAX,
+  DURATION_BOUNDS_MS,
+  FINE_BOUNDS_MS,
+} from "../../src/state-machine/state/work-history.ts";
 import { createMemoryRecords } from "../support/memory-records.ts";
 import fc from "../support/properties.ts";
 import { histories, take } from "./histories.ts";
@@ -37,13 +41,14 @@ function changes(before: TaskRecord | undefined, task: TaskRecord, time: number)
     ...(ms === undefined ? {} : { ms }),
   });
   if (before === undefined) return [note("submitted")];
+  const { proved_ms } = task.attempts.find(({ outcome }) => outcome === "completed") ?? {};
   const ended = status === before.status ? "" : status;
   return [
     ...(task.losses > before.losses ? [note("lost")] : []),
     ...(before.grants === 0 && task.grants > 0
       ? [note("waiting", time - Math.max(created_at, not_before))]
       : []),
-    ...(ended === "completed" ? [note("completed"), note("proving", time - started_at)] : []),
+    ...(ended === "completed" ? [note("completed"), note("proving", proved_ms ?? time - started_at)] : []),
     ...(ended === "failed" ? [note("failed")] : []),
   ];
 }
@@ -70,7 +75,10 @@ function expected(noted: readonly Noted[], step: Step, first: number): readonly 
     .map(({ time, ...rest }) => ({ at: Math.floor(time / length) * length, ...rest }))
     .filter(({ at }) => at >= first)
     .map(({ at, circuit, what, ms }) => {
-      const bound = ms === undefined ? "" : ` ${DURATION_BOUNDS_MS.find((most) => ms <= most) ?? "more"}`;
+      const bounds = [...DURATION_BOUNDS_MS, ...(what === "proving" ? FINE_BOUNDS_MS : [])].sort(
+        (a, b) => a - b,
+      );
+      const bound = ms === undefined ? "" : ` ${bounds.find((most) => ms <= most) ?? "more"}`;
       return `${at / 1_000} ${circuit} ${what}${bound}`;
     })
     .sort();
@@ -157,6 +165,44 @@ describe("the history", () => {
     ]);
     expect(circuits).toHaveLength(COLUMNS_CIRCUITS_MAX + 1);
     expect(circuits.reduce((tasks, { submitted }) => tasks + sum(submitted), 0)).toBe(16 * 1_111);
+  });
+
+  /** The proof took `proved_ms`, after six seconds behind another one. */
+  function prove(machine: Machine, proved_ms: number, circuit = "merkle"): void {
+    machine.submit({ task_id: `t${machine.log.length}`, circuit });
+    machine.register("w", { circuits: [circuit] });
+    const [lease_id = ""] = machine.grant("w", 1);
+    machine.time += 6_000;
+    machine.apply({
+      type: "complete-lease",
+      lease_id,
+      worker_id: "w",
+      proof: {},
+      proof_digest: "d",
+      proved_ms,
+    });
+  }
+
+  test("resolves tenths of a second of a proof, beside the counts of older rules", () => {
+    const machine = new Machine();
+    const { v } = machine;
+    machine.v = 10;
+    prove(machine, 1_500);
+    machine.v = v;
+    for (const ms of [80, 310, 1_450, 1_500, 1_501, 7_300]) prove(machine, ms);
+    const bounds = shown(historyOf(machine, "hour")).flatMap((line) => line.split("proving ")[1] ?? []);
+    expect(bounds.map(Number).sort((a, b) => a - b)).toEqual([100, 400, 1_500, 1_500, 1_600, 8_000, 10_000]);
+  });
+
+  test("stays below a megabyte when many circuits have proofs of every length", () => {
+    const machine = new Machine();
+    for (let circuit = 0; circuit < 9; circuit++)
+      for (const ms of [...DURATION_BOUNDS_MS, ...FINE_BOUNDS_MS]) prove(machine, ms, `c${circuit}`);
+    const view = historyOf(machine, "minute");
+    expect(JSON.stringify(view).length).toBeLessThan(1_000_000);
+    expect(shown(view).filter((line) => line.includes("proving"))).toHaveLength(
+      9 * (13 + FINE_BOUNDS_MS.length),
+    );
   });
 
   test("counts nothing by the rules of older code, whose replicas have no such records", () => {

@@ -51,7 +51,13 @@ test.each(COMMITS)("replicas of commit %s are upgraded one by one while clients 
           return ((await response.json()) as { readonly code?: string }).code ?? response.status;
         }),
       );
+    const named = async (name: string) => {
+      const { task_id } = await group.client.tasks.submit("noop", { data: name, name });
+      return (await group.client.tasks.get(task_id)).name;
+    };
     for (const name of REPLICAS) {
+      // While a replica is older, a name is dropped and its task accepted.
+      expect(await named(name)).toBeUndefined();
       if (commit === "b79d78a") {
         // After a call that a reset broke, the router cannot know the outcome. The 202 below shows that there was none.
         const refusals = ["version-unknown", ...(name === REPLICAS[0] ? [] : ["commit-outcome-unknown"])];
@@ -65,6 +71,7 @@ test.each(COMMITS)("replicas of commit %s are upgraded one by one while clients 
     await pause(BETWEEN_MS);
     expect((await group.client.status()).versions).toMatchObject({ rules: RULES_VERSION });
     expect(await checkRunning(url)).toContain("3 of 3 replicas were checked");
+    expect(await named("afterwards")).toBe("afterwards");
     const { broken, events, operations, tasks } = await load.stop();
     expect(broken).toEqual([]);
     expect(await ofRules8()).toEqual([202, 200, 200]);

@@ -63,7 +63,7 @@ export function metricsOf(view: ReplicaView): string {
     shared(
       "gauge",
       "coordinator_workers_failing",
-      "Workers that failed at least ten tasks in a row. They are paused, and then get few tasks.",
+      "Workers that failed at least ten attempts in a row, also with final errors.",
       engine?.stateMachine.failingWorkers,
     ),
     shared(

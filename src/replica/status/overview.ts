@@ -1,9 +1,11 @@
 /** What a replica contributes to the overview: itself, and the cluster as it knows it. */
+import { headline } from "../../api/headline.ts";
 import type { CircuitOverview } from "../../api/overview.ts";
 import { digestOfTokens } from "../../config/token-folder.ts";
 import { nameOf } from "../../protocol/replica-id.ts";
 import type { ClusterReport, ReplicaReport } from "../../protocol/rpc.ts";
 import type { StateMachine } from "../../state-machine/index.ts";
+import { failuresInARow, isFailing } from "../../state-machine/records.ts";
 import type { CircuitCounts } from "../../state-machine/views.ts";
 import type { Engine } from "../engine.ts";
 import { clusterOf, leadershipOf } from "./cluster-view.ts";
@@ -85,7 +87,9 @@ function queueOf(view: ReplicaView, { stateMachine, logClock }: Engine): Omit<Cl
   function overviewOf({ name, ...counted }: CircuitCounts): [string, CircuitOverview] {
     const since = demand.get(name)?.due_since;
     const waiting_since = since === undefined ? undefined : new Date(since).toISOString();
-    return [name, { ...counted, waiting_since, finish_ms: workloads.get(name)?.finish_ms }];
+    const { finish_ms, broken } = workloads.get(name) ?? {};
+    const repair = broken && { worker_id: broken.worker_id, error: broken.error && headline(broken.error) };
+    return [name, { ...counted, waiting_since, finish_ms, repair }];
   }
   const omitted = circuits.length - CIRCUITS_MAX;
   return {
@@ -104,10 +108,8 @@ function queueOf(view: ReplicaView, { stateMachine, logClock }: Engine): Omit<Cl
 function failingWorkers(stateMachine: StateMachine): ClusterReport["failing_workers"] {
   if (stateMachine.failingWorkers === 0) return [];
   return Array.from(stateMachine.workerRecords())
-    .filter(
-      ({ paused_until, state, draining }) => paused_until !== undefined && state !== "dead" && !draining,
-    )
-    .map(({ worker_id, failures = 0 }) => ({ worker_id, failures }))
+    .filter((worker) => isFailing(worker) && worker.state !== "dead" && !worker.draining)
+    .map((worker) => ({ worker_id: worker.worker_id, failures: failuresInARow(worker) }))
     .sort((a, b) => b.failures - a.failures || (a.worker_id < b.worker_id ? -1 : 1))
     .slice(0, FAILING_WORKERS_MAX);
 }

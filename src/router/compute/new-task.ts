@@ -16,7 +16,13 @@ import { type Computed, statements } from "./concurrency-limiter.ts";
 import { canonicalJson, sha256Hex } from "./digest.ts";
 
 export type Options = z.output<typeof submissionOptions>;
-export type NewTask = SubmitTask["task"];
+export type NewTask = SubmitTask["task"] & Pick<SubmitTask, "name">;
+
+export function withNameBeside(task: NewTask): Pick<SubmitTask, "task" | "name"> {
+  if (task.name === undefined) return { task };
+  const { name, ...unnamed } = task;
+  return { task: unnamed, name };
+}
 
 /** A valid submission, before its statement is computed. */
 export interface TaskRequest {

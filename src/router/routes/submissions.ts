@@ -37,6 +37,7 @@ import {
   runSmallAtOnce,
   type TaskRequest,
   type TaskWithStatement,
+  withNameBeside,
 } from "../compute/new-task.ts";
 import { singleTask, taskOfBatch } from "../compute/submitted-task.ts";
 import { circuitProblem } from "../middleware/authentication.ts";
@@ -176,7 +177,7 @@ async function submitEntry(
     const task = request.ok
       ? await taskWithFiles(await newTask(request.value, max_attempts), contents.value)
       : request;
-    if (task.ok) items.push({ index, task: task.value });
+    if (task.ok) items.push({ index, ...withNameBeside(task.value) });
     else failed.set(index, task.problem);
   }
   if (earlier.value !== undefined)
@@ -331,7 +332,7 @@ const lenientRoutes: readonly Route[] = [
       const command = {
         type: "submit-task",
         ...retentionOf(context),
-        task: task.value,
+        ...withNameBeside(task.value),
         ...withoutUndefined({ client_key: key.value }),
       } as const;
       const submitted = await propose(context, command, "submitted");

@@ -51,6 +51,7 @@ import { type Asked, grant } from "./grant.ts";
 import { giveBackIfHalted } from "./prefetching.ts";
 import { holderOf } from "./tasks.ts";
 import { refusesStart } from "./urgency.ts";
+import { countFinalError } from "./worker-pauses.ts";
 
 export function grantLeases(state: State, command: GrantLeases): Outcome {
   const { worker_id, boot_id } = command;
@@ -251,6 +252,7 @@ function endLease(state: State, lease: LeaseView, given: AttemptEnd, fault: Faul
   }
   if (state.rules < RULE.avoidsWorkers) recordFailureByRules8(state, task, attempt);
   else if (counts) (by_evidence ? recordFailure : recordFailureByRules9)(state, task, attempt, fault);
+  else if (end.final && state.rules >= RULE.countsFinalErrors) countFinalError(state, worker_id, task);
   return { type: "attempt-ended", task_id: task.task_id, status: next.status, attempt };
 }
 

@@ -58,7 +58,7 @@ function withFirstSlice(state: State, apply: () => Outcome): Outcome {
 }
 
 export function submitTask(state: State, command: SubmitTask, place: EntryPlace): Outcome {
-  return withFirstSlice(state, () => submitOne(state, command.task, command, place));
+  return withFirstSlice(state, () => submitOne(state, command, command, place));
 }
 
 export function submitBatch(state: State, batch: SubmitBatch, place: EntryPlace): Outcome {
@@ -68,8 +68,9 @@ export function submitBatch(state: State, batch: SubmitBatch, place: EntryPlace)
 function submitAll(state: State, batch: SubmitBatch, place: EntryPlace): Outcome {
   const submitted: BatchOutcome["items"][number][] = [];
   const refusals: NonNullable<BatchOutcome["refused"]>[number][] = [];
-  for (const { index, task } of batch.items) {
-    const outcome = submitOne(state, task, batch, place);
+  for (const item of batch.items) {
+    const { index } = item;
+    const outcome = submitOne(state, item, batch, place);
     if (outcome.type === "refused") refusals.push({ index, code: outcome.code, detail: outcome.detail });
     else {
       const { task_id, cached, status, earlier_deadline } = outcome;
@@ -82,7 +83,7 @@ function submitAll(state: State, batch: SubmitBatch, place: EntryPlace): Outcome
 
 function submitOne(
   state: State,
-  task: SubmitTask["task"],
+  { task, name }: Pick<SubmitTask, "task" | "name">,
   { by, input_retention }: Pick<SubmitTask, "by" | "input_retention">,
   { index }: EntryPlace,
 ): ({ readonly type: "submitted" } & Submitted) | Refused {
@@ -118,6 +119,7 @@ function submitOne(
     ...ownedBy(by),
     ...(state.rules >= RULE.tenantTurns && by?.separate ? { takes_turns: true } : {}),
     ...(state.rules >= RULE.erasesInputs && input_retention ? { input_retention } : {}),
+    ...(state.rules >= RULE.namesTasks && name ? { name } : {}),
     content_hash: contentOf(task, by),
     v: 1,
     sequence: state.nextSequence(index),

@@ -33,6 +33,14 @@ export function countFailure(state: State, worker: WorkerRecord, task: TaskRecor
   else state.workers.putSilently(next);
 }
 
+/** Such an error blames the input, so it changes nothing in the queue. But a broken machine can say that of every input. */
+export function countFinalError(state: State, worker_id: string, { task_id }: TaskRecord): void {
+  const worker = state.workers.get(worker_id);
+  if (worker === undefined) return;
+  const final_errors = (worker.final_errors ?? 0) + 1;
+  state.workers.putSilently({ ...worker, final_errors, failed_task: task_id });
+}
+
 /** A worker that was paused gets one doubted task for each pause, so its grant starts the next pause at once. */
 export function recordGrant(state: State, worker_id: string, tasks: readonly TaskRecord[]): void {
   const worker = state.workers.get(worker_id);
@@ -43,8 +51,8 @@ export function recordGrant(state: State, worker_id: string, tasks: readonly Tas
 
 export function clearFailures(state: State, worker_id: string): void {
   const worker = state.workers.get(worker_id);
-  if (worker?.failures === undefined) return;
-  const { failures: _, paused_until: _p, failed_task: _t, ...working } = worker;
+  if (worker === undefined || (worker.failures ?? worker.final_errors) === undefined) return;
+  const { failures: _, final_errors: _f, paused_until: _p, failed_task: _t, ...working } = worker;
   state.workers.put({ ...working, ...recoveryByRules9(state, worker) });
 }
 

@@ -5,6 +5,7 @@ import { recoveryByRules9 } from "../legacy/worker-pauses.ts";
 import type { Outcome } from "../outcomes.ts";
 import { notOwner, workerUnknown } from "../outcomes.ts";
 import { mayChange, maySee, ownedBy } from "../owners.ts";
+import { isCommandOf } from "../pools.ts";
 import type { WorkerRecord } from "../records.ts";
 import { RULE } from "../rules.ts";
 import type { State } from "../state/state.ts";
@@ -36,6 +37,7 @@ export function registerWorker(state: State, { worker, by }: RegisterWorker): Ou
     ...lasting(state.workers.get(worker_id)),
     ...(same_process && before.failed_task !== undefined ? { failed_task: before.failed_task } : {}),
     ...(same_process && before.failures !== undefined ? { failures: before.failures } : {}),
+    ...(same_process && before.final_errors !== undefined ? { final_errors: before.final_errors } : {}),
     ...(same_process && before.paused_until !== undefined ? { paused_until: before.paused_until } : {}),
     ...(same_process && before.recovered_at !== undefined ? { recovered_at: before.recovered_at } : {}),
     ...(same_process ? {} : recoveryByRules9(state, before)),
@@ -100,16 +102,10 @@ export function drainWorker(state: State, { worker_id, by }: DrainWorker): Outco
   return { type: "done" };
 }
 
-/**
- * The worker with this id, and those of its commands: `<id>.<circuit>`. Ids can have dots of their own, so the name alone is not
- * enough. Older pools lack the label `pool_id`.
- */
+/** The worker with this id, and those of its commands. */
 function workersOfPool(state: State, pool_id: string): readonly WorkerRecord[] {
-  const belongs = ({ worker_id, labels, circuits }: WorkerRecord): boolean =>
-    worker_id === pool_id ||
-    (state.rules >= RULE.drainsPools &&
-      worker_id.startsWith(`${pool_id}.`) &&
-      (labels.pool_id === pool_id || circuits.includes(worker_id.slice(pool_id.length + 1))));
+  const belongs = (worker: WorkerRecord): boolean =>
+    worker.worker_id === pool_id || (state.rules >= RULE.drainsPools && isCommandOf(pool_id, worker));
   return [...state.workers.all()].filter(belongs).sort((a, b) => (a.worker_id < b.worker_id ? -1 : 1));
 }
 

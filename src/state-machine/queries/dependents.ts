@@ -25,7 +25,8 @@ export function dependentsOf(state: State, { from, filter, by }: DependentsQuery
     for (const [, child] of state.findTasks(places, { mayMatch: isBlocked })) {
       if (child?.status !== "blocked" || !maySee(child, by)) continue;
       // A child that is cancelled itself is among the tasks from which the search begins.
-      if (matches(child, by === undefined ? filter : { ...filter, by }) && mayChange(child, by)) continue;
+      if (matches(state, child, by === undefined ? filter : { ...filter, by }) && mayChange(child, by))
+        continue;
       found.add(child.task_id);
       rest.push({ task_id: child.task_id, position: 0 });
     }

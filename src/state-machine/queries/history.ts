@@ -1,10 +1,21 @@
 /** The history of the group's work as columns over time. */
 import type { State } from "../state/state.ts";
-import { busiest, COUNTED, DURATION_BOUNDS_MS, SCALES, tasksIn } from "../state/work-history.ts";
+import {
+  busiest,
+  COUNTED,
+  DURATION_BOUNDS_MS,
+  FINE_BOUNDS_MS,
+  SCALES,
+  tasksIn,
+} from "../state/work-history.ts";
 import type { CircuitHistory, HistoryView, Query } from "../views.ts";
 
 /** Only so many circuits get columns of their own, so that the answer stays below a megabyte. */
 export const COLUMNS_CIRCUITS_MAX = 8;
+
+/** An answer that would be larger with the fine bins has only the coarse ones. */
+const NUMBERS_MAX = (COLUMNS_CIRCUITS_MAX + 1) * COUNTED.end * SCALES.minute.kept;
+const ALL_BOUNDS_MS = [...DURATION_BOUNDS_MS, ...FINE_BOUNDS_MS].sort((a, b) => a - b);
 
 type HistoryQuery = Omit<Extract<Query, { readonly type: "history" }>, "type">;
 
@@ -24,12 +35,14 @@ export function historyView(state: State, { step, from = 0, to }: HistoryQuery):
   for (const { number, circuits } of steps)
     for (const [circuit, counts] of circuits) (columns.get(circuit) ?? others).add(number - first, counts);
 
-  const circuits = Array.from(columns, ([circuit, own]) => ({ circuit, ...own.view }));
+  const numbers = [...columns.values(), others].reduce((sum, { used }) => sum + used * length, 0);
+  const bounds_ms = numbers > NUMBERS_MAX ? DURATION_BOUNDS_MS : ALL_BOUNDS_MS;
+  const circuits = Array.from(columns, ([circuit, own]) => ({ circuit, ...own.view(bounds_ms) }));
   return {
     step,
     times: Array.from({ length }, (_, nth) => ((first + nth) * step_ms) / 1_000),
-    bounds_ms: DURATION_BOUNDS_MS,
-    circuits: tasks.size > named.length ? [...circuits, others.view] : circuits,
+    bounds_ms,
+    circuits: tasks.size > named.length ? [...circuits, others.view(bounds_ms)] : circuits,
   };
 }
 
@@ -61,15 +74,30 @@ class Columns {
     }
   }
 
-  get view(): CircuitHistory {
+  get used(): number {
+    return this.#columns.filter((column) => column.length > 0).length;
+  }
+
+  view(bounds_ms: readonly number[]): CircuitHistory {
     const [submitted = [], completed = [], failed = [], lost = []] = this.#columns;
+    const durations = (first: number, fine_bounds_ms: readonly number[]): number[][] => {
+      const bins = Array.from({ length: bounds_ms.length + 1 }, (): number[] => []);
+      const add = (ms: number, column: readonly number[] = []): void => {
+        const bin = bins.at(bounds_ms.findIndex((bound) => ms <= bound)) ?? [];
+        for (const [nth, count] of column.entries()) bin[nth] = (bin[nth] ?? 0) + count;
+      };
+      for (const [nth, ms] of [...DURATION_BOUNDS_MS, Infinity].entries())
+        add(ms, this.#columns[first + nth]);
+      for (const [nth, ms] of fine_bounds_ms.entries()) add(ms, this.#columns[COUNTED.end + nth]);
+      return bins;
+    };
     return {
       submitted,
       completed,
       failed,
       lost,
-      waiting: this.#columns.slice(COUNTED.waiting, COUNTED.proving),
-      proving: this.#columns.slice(COUNTED.proving, COUNTED.end),
+      waiting: durations(COUNTED.waiting, []),
+      proving: durations(COUNTED.proving, FINE_BOUNDS_MS),
     };
   }
 }

@@ -6,8 +6,9 @@
 
 import { type Caller, mayChange, maySee, type WithCaller } from "../owners.ts";
 import { PageBuilder } from "../page-builder.ts";
+import { isCommandOf } from "../pools.ts";
 import { type Arrival, isWhole, type OpenTask } from "../record-store.ts";
-import type { EndedEntry, TaskRecord } from "../records.ts";
+import type { AttemptRecord, EndedEntry, TaskRecord } from "../records.ts";
 import type { State } from "../state/state.ts";
 import { allows, hasEnded, statusesIn, TASK_STATUSES } from "../task-status.ts";
 import type { ChangeablePage, Page, Query, TaskFilter, TaskSummary } from "../views.ts";
@@ -43,12 +44,14 @@ export function tasksPage(state: State, query: TasksQuery): Page<TaskSummary> {
   const before = cursor === undefined ? undefined : Number(cursor);
   const waitDetails = waitDetailsIn(state);
   const shown = (task: TaskRecord): TaskSummary => ({
-    ...taskSummary(task, query),
+    ...taskSummary(state, task, query),
     ...waitDetails(task),
   });
   const hasId = idMatcher(id);
   const wanted = (task: OpenTask): boolean =>
-    hasId(task.task_id) && matches(task, query) && (!unmatched || waitDetails(task).unmatched === true);
+    hasId(task.task_id) &&
+    matches(state, task, query) &&
+    (!unmatched || waitDetails(task).unmatched === true);
   const arrivals: Iterable<Arrival> =
     unmatched || statuses?.every((status) => OPEN.has(status)) === true
       ? newestOpen(state, before, limit, wanted).map((task) => ({ sequence: task.sequence, task }))
@@ -79,7 +82,7 @@ export function changeablePage(state: State, query: ChangeableQuery): Changeable
   );
   const narrowed = { ...query, statuses };
   if (cursor?.startsWith("e")) return endedPage(state, narrowed, Number(cursor.slice(1)));
-  const page = openPage(state, query, (task) => matches(task, narrowed));
+  const page = openPage(state, query, (task) => matches(state, task, narrowed));
   if (page.next_cursor !== undefined || !statuses.some(hasEnded)) return page;
   return { ...page, next_cursor: `e${state.ended.position.next}` };
 }
@@ -123,7 +126,7 @@ function endedPage(state: State, query: ChangeableQuery, before: number): Change
     read += wanted(entry) ? costOf(task) : ENTRY_BYTES;
     // A task that was retried and ended again has a newer entry.
     const isCurrent = task?.status === entry.status && isWhole(task) && task.completed_at === entry.at;
-    if (isCurrent && matches(task, query)) found.push(task);
+    if (isCurrent && matches(state, task, query)) found.push(task);
   }
   return byOwner(found, by);
 }
@@ -158,7 +161,7 @@ function costOf(task: OpenTask | undefined): number {
   return RECORD_BYTES + (input ? input_bytes : 0) + public_inputs.join("").length + public_values.length;
 }
 
-export function matches(task: OpenTask, filter: TaskFilter & WithCaller): boolean {
+export function matches(state: State, task: OpenTask, filter: TaskFilter & WithCaller): boolean {
   const { statuses, circuit, worker_id, tag, created_before, created_after, by } = filter;
   if (!maySee(task, by)) return false;
   if (statuses !== undefined && !statuses.includes(task.status)) return false;
@@ -167,7 +170,18 @@ export function matches(task: OpenTask, filter: TaskFilter & WithCaller): boolea
   if (filter.attempted && task.attempts.length === 0) return false;
   if (created_before !== undefined && task.created_at >= created_before) return false;
   if (created_after !== undefined && task.created_at <= created_after) return false;
-  return worker_id === undefined || task.attempts.some((attempt) => attempt.worker_id === worker_id);
+  return worker_id === undefined || task.attempts.some(isAttemptOf(state, task, worker_id));
+}
+
+/** A pool's id covers the workers of its commands. A pool that was stopped has removed them, so only their names are left. */
+function isAttemptOf(state: State, { circuit }: OpenTask, id: string) {
+  return ({ worker_id }: Pick<AttemptRecord, "worker_id">): boolean => {
+    if (!worker_id.startsWith(`${id}.`)) return worker_id === id;
+    const worker = state.workers.get(worker_id);
+    if (worker !== undefined) return isCommandOf(id, worker);
+    const group = worker_id.slice(id.length + 1);
+    return group === circuit || state.circuits.get(group) !== undefined;
+  };
 }
 
 /** Tells from the JSON text of a record whether it can match, which is several times faster than parsing it. */
@@ -175,7 +189,7 @@ function textMatcher({ statuses, circuit, worker_id, tag }: TaskFilter): (json: 
   const field = (name: string, value: string): string => `"${name}":${JSON.stringify(value)}`;
   const all = [
     ...(circuit === undefined ? [] : [field("circuit", circuit)]),
-    ...(worker_id === undefined ? [] : [field("worker_id", worker_id)]),
+    ...(worker_id === undefined ? [] : [field("worker_id", worker_id).slice(0, -1)]),
     ...(tag === undefined ? [] : [JSON.stringify(tag)]),
   ];
   const any = statuses?.map((status) => field("status", status)) ?? [""];
@@ -189,8 +203,9 @@ function wholeOf(state: State, task: TaskRecord | OpenTask): TaskRecord {
   return whole;
 }
 
-function taskSummary(task: TaskRecord, { worker_id, by }: TasksQuery): TaskSummary {
+function taskSummary(state: State, task: TaskRecord, { worker_id, by }: TasksQuery): TaskSummary {
   const { attempts, proof: _, public_values: _v, ...rest } = withoutHidden(task, by);
-  const outcome = attempts.findLast((attempt) => attempt.worker_id === worker_id)?.outcome;
+  const outcome =
+    worker_id === undefined ? undefined : attempts.findLast(isAttemptOf(state, task, worker_id))?.outcome;
   return outcome === undefined ? rest : { ...rest, worker_outcome: outcome };
 }

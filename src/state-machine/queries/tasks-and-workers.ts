@@ -2,7 +2,13 @@
 import { shownFiles } from "../file-access.ts";
 import { type Caller, mayChange, maySee, mayUseCircuit } from "../owners.ts";
 import { PageBuilder } from "../page-builder.ts";
-import type { AttemptRecord, TaskRecord, WorkerRecord } from "../records.ts";
+import {
+  type AttemptRecord,
+  failuresInARow,
+  isFailing,
+  type TaskRecord,
+  type WorkerRecord,
+} from "../records.ts";
 import type { State } from "../state/state.ts";
 import { grantNumber, leaseName, spends } from "../state/task-lifecycle.ts";
 import type { AttemptView, LeaseStanding, LeaseView, Page, Query, TaskView, WorkerView } from "../views.ts";
@@ -82,6 +88,7 @@ export function workerView(state: State, worker: WorkerRecord, by: Caller | unde
     recovered_at: _r,
     yields_until: _y,
     failed_task: _t,
+    final_errors: _e,
     streaks: _s,
     labels,
     failures = 0,
@@ -99,12 +106,13 @@ export function workerView(state: State, worker: WorkerRecord, by: Caller | unde
 }
 
 /** A worker seems broken if it fails task after task, or if its last failure counts as the machine's. */
-function failingOf(state: State, worker: WorkerRecord, by: Caller | undefined): Pick<WorkerView, "failing"> {
-  const { worker_id, failures, failed_task, paused_until } = worker;
-  if (failures === undefined) return {};
+export function failingOf(state: State, worker: WorkerRecord, by?: Caller): Pick<WorkerView, "failing"> {
+  const { worker_id, final_errors, failed_task } = worker;
+  const failures = failuresInARow(worker);
+  if (failures === 0) return {};
   const task = failed_task === undefined ? undefined : state.task(failed_task);
   const { cause, error } = task?.attempts.findLast((one) => one.worker_id === worker_id && spends(one)) ?? {};
-  if (cause !== "machine" && paused_until === undefined) return {};
+  if (cause !== "machine" && !isFailing(worker)) return {};
   const last = task && error !== undefined && maySee(task, by) && { task_id: task.task_id, error };
-  return { failing: { failures, ...last } };
+  return { failing: { failures, ...(final_errors && { final_errors }), ...last } };
 }

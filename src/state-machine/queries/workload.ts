@@ -1,15 +1,18 @@
 /** How much work each circuit has: the slots that an autoscaler should provide, and the time until the work is done. */
 import { PARENTS_CAPABILITY } from "../graph-records.ts";
-import type { Instant } from "../records.ts";
-import { isDoubted } from "../records.ts";
+import { slotUse } from "../pools.ts";
+import { failuresInARow, type Instant, isDoubted, isFailing, type WorkerRecord } from "../records.ts";
 import type { Traited } from "../scheduling/needs.ts";
 import { Tally } from "../scheduling/tally.ts";
 import type { State } from "../state/state.ts";
+import { failingOf } from "./tasks-and-workers.ts";
 
 export interface Workload {
   readonly wanted_slots: number;
   /** The time that the present workers need for the running and due tasks; absent if it is unknown. */
   readonly finish_ms?: number;
+  /** All workers of the circuit seem broken, and this one has failed most. */
+  readonly broken?: { readonly worker_id: string; readonly error?: string | undefined };
 }
 
 /** The due and leased tasks of one circuit. */
@@ -32,13 +35,42 @@ const PLAIN_POOL: Traited = { labels: {}, capabilities: ["files", PARENTS_CAPABI
 /** Lists the circuits that have due or leased tasks. Its cost grows with the leases and workers, and not with the waiting tasks. */
 export function workloads(state: State, now: Instant, target_ms: number): ReadonlyMap<string, Workload> {
   return new Map(
-    Array.from(tasksByCircuit(state, now), ([circuit, tasks]) => {
+    Array.from(tasksByCircuit(state, now), ([circuit, tasks]): [string, Workload] => {
       const usual_ms = state.runMs(circuit);
-      const finish_ms = finishMs(tasks, usual_ms, state.capacity.slots_by_circuit.get(circuit));
       const wanted_slots = wantedSlots(tasks, usual_ms ?? target_ms, target_ms);
+      const broken = brokenWorker(state, circuit);
+      if (broken !== undefined) return [circuit, { wanted_slots, broken }];
+      const finish_ms = finishMs(tasks, usual_ms, workingSlots(state, circuit));
       return [circuit, { wanted_slots, ...(finish_ms !== undefined && { finish_ms }) }];
     }),
   );
+}
+
+/** One failure can be the task's, whatever its cause. */
+const BROKEN_FROM = 2;
+
+/** Reads the last failed task of only one worker, because a whole fleet can be broken. */
+function brokenWorker(state: State, circuit: string): Workload["broken"] {
+  let worst: WorkerRecord | undefined;
+  for (const worker of state.capacity.serving(circuit, "")) {
+    if (failuresInARow(worker) < BROKEN_FROM) return undefined;
+    if (worst === undefined || failuresInARow(worker) > failuresInARow(worst)) worst = worker;
+  }
+  if (worst === undefined) return undefined;
+  const { failing } = failingOf(state, worst);
+  // The worker may still be good for its other circuits.
+  const fails_it =
+    worst.streaks?.some(([name]) => name === circuit) ||
+    state.task(failing?.task_id ?? "")?.circuit === circuit;
+  return failing && fails_it ? { worker_id: worst.worker_id, error: failing.error } : undefined;
+}
+
+function workingSlots({ capacity }: State, circuit: string): number {
+  let slots = capacity.slots_by_circuit.get(circuit);
+  if (capacity.failing > 0)
+    for (const worker of capacity.serving(circuit, ""))
+      if (isFailing(worker)) slots -= slotUse(worker, 0).slots;
+  return slots;
 }
 
 function tasksByCircuit(state: State, now: Instant): ReadonlyMap<string, Tasks> {

@@ -278,7 +278,7 @@ export class State {
   #taskChanged(before: TaskRecord | undefined, task: TaskRecord): void {
     if (task.status === "completed" && before?.status !== "completed") this.#keepContent(task);
     if (this.#sharesTime) this.#updateShares(before, task);
-    if (this.#rules >= RULE.workHistory) this.history.taskChanged(before, task, this.#now);
+    if (this.#rules >= RULE.workHistory) this.history.taskChanged(before, task, this.#now, this.#rules);
     this.tasks.changed(before, task, this.#now);
     this.files.taskChanged(before, task);
     if (before !== undefined) this.graphs.taskChanged(before, task);

@@ -6,6 +6,7 @@
 
 import type { Records } from "../record-store.ts";
 import type { HistoryRecord, HistoryStep, Instant, TaskRecord } from "../records.ts";
+import { RULE } from "../rules.ts";
 
 /** The bounds reach from a tenth of a second to an hour. Records have one count for each bound, and one for longer times. */
 export const DURATION_BOUNDS_MS = [
@@ -24,6 +25,14 @@ export const COUNTED = {
   proving: 4 + BINS,
   end: 4 + 2 * BINS,
 } as const;
+
+/** Further bounds for the time of proofs. Their counts follow `COUNTED.end`, and a record has them up to the last that is not 0. */
+export const FINE_BOUNDS_MS: readonly number[] = [
+  ...Array.from({ length: 30 }, (_, tenth) => 100 * (tenth + 1)),
+  ...[3.5, 4, 4.5, 6, 7, 8, 9, 12, 15, 20, 25, 40, 50, 90].map((seconds) => 1_000 * seconds),
+  ...[3, 4, 7, 10, 20, 30, 45].map((minutes) => 60_000 * minutes),
+].filter((bound) => !DURATION_BOUNDS_MS.some((coarse) => coarse === bound));
+export const COUNTS_MAX = COUNTED.end + FINE_BOUNDS_MS.length;
 
 /** Stands for all circuits that have no counts of their own. */
 export const OTHERS = "";
@@ -137,6 +146,7 @@ class Series {
 
   count(circuit: string, at: number): void {
     const counts = this.#circuits.get(circuit) ?? this.#add(circuit);
+    while (counts.length < at) counts.push(0);
     counts[at] = (counts[at] ?? 0) + 1;
     this.#changed = true;
   }
@@ -197,7 +207,7 @@ export class WorkHistory {
     this.#series.hour.advance(now);
   }
 
-  taskChanged(before: TaskRecord | undefined, task: TaskRecord, now: Instant): void {
+  taskChanged(before: TaskRecord | undefined, task: TaskRecord, now: Instant, rules: number): void {
     const { circuit, status } = task;
     if (before === undefined) {
       this.#count(circuit, COUNTED.submitted);
@@ -213,8 +223,12 @@ export class WorkHistory {
     if (status !== "completed") return;
     this.#count(circuit, COUNTED.completed);
     // A load says nothing about how long the circuit's proofs take.
-    if (task.attempts.some((one) => one.outcome === "completed" && one.load_allowance_ms)) return;
-    this.#count(circuit, COUNTED.proving + binOf(now - (task.started_at ?? now)));
+    const attempt = task.attempts.find(({ outcome }) => outcome === "completed");
+    if (attempt?.load_allowance_ms) return;
+    const held_ms = now - (task.started_at ?? now);
+    // A short proof can begin and end between two heartbeats, so only its worker knows how long the task had waited there.
+    const at = rules >= RULE.finerHistory ? placeOfProof(attempt?.proved_ms ?? held_ms) : undefined;
+    this.#count(circuit, at ?? COUNTED.proving + binOf(held_ms));
   }
 
   #count(circuit: string, at: number): void {
@@ -246,6 +260,12 @@ export class WorkHistory {
   restore(record: HistoryRecord): void {
     this.#series[record.step].restore(record);
   }
+}
+
+function placeOfProof(ms: number): number {
+  const [coarse, fine] = [binOf(ms), FINE_BOUNDS_MS.findIndex((bound) => ms <= bound)];
+  const is_closer = (FINE_BOUNDS_MS[fine] ?? Infinity) < (DURATION_BOUNDS_MS[coarse] ?? Infinity);
+  return is_closer ? COUNTED.end + fine : COUNTED.proving + coarse;
 }
 
 function binOf(ms: number): number {

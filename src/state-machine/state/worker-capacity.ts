@@ -1,7 +1,6 @@
 /** Leases and free slots by worker, and the workers of each circuit, derived from the records. */
 
-import type { Instant, WorkerRecord, WorkerState } from "../records.ts";
-import { LEASES_MAX } from "../records.ts";
+import { type Instant, isFailing, LEASES_MAX, type WorkerRecord, type WorkerState } from "../records.ts";
 import type { Rivals } from "../scheduling/avoidance.ts";
 import { meets } from "../scheduling/needs.ts";
 import { Tally } from "../scheduling/tally.ts";
@@ -181,7 +180,7 @@ export class WorkerCapacity {
       this.#serve(usage, worker.circuits, slots);
     } else this.#serve(usage, NO_CIRCUITS, 0);
 
-    if (takes_more && worker.paused_until !== undefined) this.#failing.set(worker_id, worker.paused_until);
+    if (takes_more && isFailing(worker)) this.#failing.set(worker_id, worker.paused_until ?? 0);
     else this.#failing.delete(worker_id);
     const idle = worker && isWorking(worker) && this.idleSlots(worker) > 0 ? worker.circuits : NO_CIRCUITS;
     if (idle !== usage.idle) {

@@ -100,8 +100,8 @@ export const stateMachine: readonly Mutation[] = [
     id: "pause-stays",
     fault: "a prover that works again is still given less work",
     file: "src/state-machine/apply/worker-pauses.ts",
-    before: "if (worker?.failures === undefined) return;",
-    after: "if (worker?.failures === undefined || worker.paused_until !== undefined) return;",
+    before: "(worker.failures ?? worker.final_errors) === undefined",
+    after: "(worker.failures ?? worker.final_errors) === undefined || worker.paused_until !== undefined",
     killer: test(
       "test/state-machine/rules-9/worker-pauses.test.ts",
       "gets tasks as usual after one accepted proof or a restart",

@@ -1,0 +1,93 @@
+/** What the queries say about machines that fail task after task. */
+import { describe, expect, test } from "vitest";
+import type { QueryAnswers } from "../../src/state-machine/index.ts";
+import { Machine } from "./machine.ts";
+
+class Fleet extends Machine {
+  add(count: number, circuit = "merkle"): this {
+    for (let nth = 0; nth < count; nth++) this.submit({ task_id: `t${this.log.length}`, circuit });
+    return this;
+  }
+
+  /** The worker takes so many tasks in turn, and each attempt lasts a second. */
+  work(worker_id: string, count: number, end: "proof" | "failure" | "final error"): this {
+    for (let nth = 0; nth < count; nth++) {
+      const [lease_id = ""] = this.grant(worker_id, 1);
+      expect(lease_id).not.toBe("");
+      this.pass(1_000);
+      if (end === "proof") this.complete(lease_id, worker_id);
+      else this.fail(lease_id, worker_id, end === "failure");
+    }
+    return this;
+  }
+
+  workload(circuit = "merkle") {
+    return this.coordinator.workloads(this.time, 60_000).get(circuit);
+  }
+
+  worker(worker_id: string) {
+    return this.coordinator.query({ type: "worker", worker_id }) as QueryAnswers["worker"];
+  }
+}
+
+function fleetOf(...worker_ids: readonly string[]): Fleet {
+  const fleet = new Fleet().add(50);
+  for (const worker_id of worker_ids) fleet.register(worker_id, { slots: 1, circuits: ["merkle", "range"] });
+  return fleet.work(worker_ids[0] ?? "", 1, "proof");
+}
+
+describe("a circuit", () => {
+  test.each([
+    ["failure", 2, 3],
+    ["final error", 9, 1],
+  ] as const)(
+    "whose only prover ends every attempt with a %s has no time left, but the error",
+    (end, few, more) => {
+      const fleet = fleetOf("gpu").work("gpu", few, end);
+      expect(fleet.workload()?.finish_ms).toBeGreaterThan(0);
+      expect(fleet.work("gpu", more, end).workload()).toEqual({
+        wanted_slots: expect.any(Number),
+        broken: { worker_id: "gpu", error: "prover: out of memory" },
+      });
+      expect(fleet.add(1, "range").workload("range")?.broken).toBeUndefined();
+      fleet.register("gpu", { slots: 1 });
+      expect(fleet.work("gpu", 1, "proof").workload()?.finish_ms).toBeGreaterThan(0);
+    },
+  );
+
+  test("with a good and a broken prover takes the time of the good one", () => {
+    const fleet = fleetOf("good", "broken").work("broken", 10, "final error");
+    expect(fleet.workload()).toMatchObject({ finish_ms: 39_000 });
+  });
+});
+
+test("ten final errors in a row flag a worker until its next proof, and withhold no task from it", () => {
+  const fleet = fleetOf("gpu").work("gpu", 9, "final error");
+  const flags = () => [fleet.coordinator.failingWorkers, fleet.worker("gpu")?.failing];
+  expect(flags()).toEqual([0, undefined]);
+  fleet.work("gpu", 1, "final error").register("gpu");
+  expect(flags()).toMatchObject([1, { failures: 10, final_errors: 10, error: "prover: out of memory" }]);
+  expect(fleet.worker("gpu")?.paused).toBeUndefined();
+  fleet.work("gpu", 1, "proof").work("gpu", 9, "final error");
+  expect(flags()).toEqual([0, undefined]);
+});
+
+test("a pool's name selects the tasks of its commands, also after it has left, and none of another machine", () => {
+  const fleet = new Fleet().add(4);
+  const ids = ["gpu", "gpu.merkle", "gpu.example.com", "gpu-2"];
+  for (const worker_id of ids) {
+    fleet.register(worker_id);
+    fleet.work(worker_id, 1, "final error");
+  }
+  const selected = () => {
+    const filter = { worker_id: "gpu", limit: 10 };
+    const listed = fleet.coordinator.query({ type: "tasks", ...filter }) as QueryAnswers["tasks"];
+    const asked = { type: "changeable", action: "retry", cursor: "e4", ...filter } as const;
+    const { items } = fleet.coordinator.query(asked) as QueryAnswers["changeable"];
+    expect(items).toEqual(listed.items.map(({ task_id }) => task_id));
+    return listed.items.map(({ worker_id, worker_outcome }) => `${worker_id} ${worker_outcome}`);
+  };
+  expect(selected()).toEqual(["gpu.merkle failed", "gpu failed"]);
+  for (const worker_id of ids) fleet.apply({ type: "remove-worker", worker_id });
+  expect(selected()).toEqual(["gpu.merkle failed", "gpu failed"]);
+});
