@@ -3,6 +3,7 @@ import { execFileSync } from "node:child_process";
 import { cpSync, globSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { buildHostWorker } from "../cli/hosts/build-worker.ts";
+import { SWITCHES } from "../cli/hosts/switches.ts";
 import { buildDashboard } from "../src/dashboard/build.ts";
 import { notices } from "./notices.ts";
 
@@ -34,5 +35,5 @@ writeFileSync(
   readFileSync("dist/worker/worker.js", "utf8").replaceAll("npm run troika -- ", "npx troika "),
 );
 writeFileSync("dist/worker/worker.d.ts", WORKER_TYPES);
-writeFileSync("dist/worker/noir.d.ts", "export {};\n");
+for (const name of SWITCHES) writeFileSync(`dist/worker/${name}.d.ts`, "export {};\n");
 writeFileSync("dist/worker/NOTICES.txt", notices());

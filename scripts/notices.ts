@@ -7,6 +7,8 @@ const ROOT = join(import.meta.dirname, "..");
 /** Copyright notices that the packages lack. */
 const CREDITS: Readonly<Record<string, string>> = {
   "mcl-wasm": "Contains mcl. Copyright (c) 2015 MITSUNARI Shigeo. All rights reserved.",
+  "@ethproofs/sp1-hypercube-wasm-verifier":
+    "Contains SP1, Copyright (c) 2023-2025 Succinct Labs, and Plonky3, Copyright (c) 2025 The Plonky3 Authors. Changed for Troika: the memory of sp1.wasm has a maximum.",
 };
 
 /** Some packages only name their licence, which asks for its text. These files have the standard one, after their own copyright. */

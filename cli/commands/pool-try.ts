@@ -10,7 +10,7 @@ import { type Client, createClient } from "../../src/client/index.ts";
 import { taskContext } from "../../src/proofs/context.ts";
 import { writeExactJson } from "../../src/proofs/exact-numbers.ts";
 import { circuitDefinition, registeredVerifier, statementOf } from "../../src/proofs/registered/index.ts";
-import { isVerified } from "../../src/proofs/systems/catalog.ts";
+import { hasResultFile } from "../../src/proofs/systems/catalog.ts";
 import { signalDifference } from "../../src/proofs/systems/circom/statement.ts";
 import { systemOf } from "../../src/proofs/systems/index.ts";
 import { printable, withoutControls } from "../../src/telemetry/printable.ts";
@@ -113,7 +113,7 @@ async function taskFor(client: Client, view: Extract<CircuitAnswer, { source: "r
       difference ?? (await orProblem("The proof cannot be verified", client.circuits.verify(check))).reason
     );
   }
-  return { job, refusalOf: isVerified(definition.system) ? refusalOf : undefined };
+  return { job, refusalOf: hasResultFile(definition.system) ? undefined : refusalOf };
 }
 
 /** Its one attempt has a directory that stays, and can have files of this machine. */

@@ -36,7 +36,7 @@ export function proofCommand(command: Command): void {
     .argument("<task>", TASK_ARGUMENT)
     .option(
       "--out <dir>",
-      "write proof.json, public.json, and verification_key.json, a program's public_values.bin, or for Noir the files that bb verify reads; an external result is result.bin, or this path if it has an extension",
+      "write proof.json, public.json, and verification_key.json, a program's public_values.bin, or for Noir the files that bb verify reads; a result that is a file is result.bin, or this path if it has an extension",
     )
     .addOption(
       new Option("--calldata", "print the arguments for the verifier contract of the circuit").conflicts(

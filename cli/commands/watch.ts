@@ -160,10 +160,11 @@ type Row = readonly [name: string, value: string];
 
 function summary(task: TaskAnswer, saved: readonly string[] | undefined): readonly Row[] {
   const files = saved?.map((path): Row => ["saved", path]);
-  if (task.verified === false) {
+  if (task.verified !== undefined) {
     return [
       ["circuit", task.circuit],
       ["result", fileSize((task.proof as StoredFile).bytes)],
+      ...(task.public_values === undefined ? [] : [["public_values", short(task.public_values)] as const]),
       ...(files ?? [["save it", worded(`npm run troika -- proof ${task.task_id} --out result.bin`)]]),
     ];
   }

@@ -5,7 +5,7 @@ import { delimiter, dirname, join, resolve } from "node:path";
 import { parse, TomlError } from "smol-toml";
 import { INSTALLATION, PACKAGED } from "../../process/installation.ts";
 import { Problem } from "../../process/problem.ts";
-import { NOIR_MODULE, writeWorker } from "./worker.ts";
+import { SWITCH_MODULES, writeWorker } from "./worker.ts";
 
 export const CONFIGURATION = "wrangler.toml";
 /** The entry has the same path in a clone and in a user's project, so that a configuration can move from one to the other. */
@@ -86,7 +86,7 @@ export async function prepareProject(root: string): Promise<string> {
 export async function localConfiguration(root: string, scratch: string): Promise<string> {
   if (!PACKAGED || isConfigured(root)) {
     const path = await prepareProject(root);
-    return localCopy(path, withNoir(root, readFileSync(path, "utf8")));
+    return localCopy(path, withSwitches(root, readFileSync(path, "utf8")));
   }
   await writeWorker(scratch);
   return localCopy(join(scratch, CONFIGURATION), projectConfiguration().replace(`"${ENTRY}"`, '"worker.js"'));
@@ -98,13 +98,13 @@ function replaceFile(path: string, text: string): void {
   renameSync(`${path}.${process.pid}`, path);
 }
 
-/** A local cluster always verifies Noir, so its `main` is a module that imports the switch and the project's own entry. */
-function withNoir(root: string, text: string): string {
+/** A local cluster has every verifier, so its `main` is a module that imports the switches and the project's own entry. */
+function withSwitches(root: string, text: string): string {
   const { main, no_bundle } = parse(text.replace(/^\uFEFF/, ""));
   if (typeof main !== "string" || no_bundle === true) return text;
   const entry = JSON.stringify(resolve(root, main));
   const lines = [
-    `import ${JSON.stringify(NOIR_MODULE)};`,
+    ...SWITCH_MODULES.map((path) => `import ${JSON.stringify(path)};`),
     `export * from ${entry};`,
     `export { default } from ${entry};`,
   ];

@@ -21,7 +21,7 @@ const asJson = (value: unknown): string | undefined =>
 /** A sealed result is not for this key, or was changed. */
 export class ResultUnopened extends Problem {}
 
-async function saveExternal(
+async function saveFile(
   { files }: Client,
   { task_id, proof, sealed_to }: TaskView,
   out: string,
@@ -49,14 +49,14 @@ async function saveExternal(
   return path;
 }
 
-/** Returns the paths of the files. An external result is saved as `directory` itself if that has an extension. */
+/** Returns the paths of the files. A result that is a file is saved as `directory` itself if that has an extension. */
 export async function saveResult(
   client: Client,
   task: TaskView,
   directory: string,
   keys: IdentityFlag = {},
 ): Promise<readonly string[]> {
-  if (task.verified === false) return [await saveExternal(client, task, directory, keys)];
+  if (task.verified !== undefined) return [await saveFile(client, task, directory, keys)];
   // A program has no key of its own.
   const key = await client.tasks
     .proof(task.task_id, { file: "verification_key" })

@@ -127,7 +127,7 @@ const task = z.strictObject({
   input_bytes: count.optional(),
   files: offeredFiles.optional(),
   sealed_to: recipient.optional(),
-  verified: z.literal(false).optional(),
+  verified: z.boolean().optional(),
   blinding: text,
   content_hash: word,
   public_inputs: z.array(text.nullable()).max(SIGNALS_MAX),

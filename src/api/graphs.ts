@@ -85,7 +85,7 @@ export const taskResult = z
     circuit: z.string(),
     file: storedFile
       .optional()
-      .describe("Only for the system `external`, which has none of the next fields."),
+      .describe("Only for the systems `external` and `sp1-compressed`, which have none of the next fields."),
     proof: z.unknown().optional(),
     public_inputs: z.array(z.string()).optional(),
     public_values: z.string().optional(),

@@ -336,10 +336,10 @@ export const taskView = z.object({
     .optional()
     .describe("With the error `parent-failed`: the first ancestor that ended without a result."),
   verified: z
-    .literal(false)
+    .boolean()
     .optional()
     .describe(
-      "Only for the system `external`: Troika does not verify the proof, which is a file `{file_id, sha256, bytes}`.",
+      "Only where the proof is a file `{file_id, sha256, bytes}`: whether Troika verifies it. False for the system `external`.",
     ),
   created_index: logIndex.optional().describe("Log index of the submission."),
   ended_index: logIndex.optional().describe("Log index of the entry that ended the task."),

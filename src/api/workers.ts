@@ -244,7 +244,7 @@ export const completion = z.object({
     .nonoptional()
     .meta(ANY_OBJECT)
     .describe(
-      "In the format of snarkjs. For SP1 `{proof, public_values}`, for RISC Zero `{seal, journal}`, for the system `external` `{file_id}`.",
+      "In the format of snarkjs. For SP1 `{proof, public_values}`, for RISC Zero `{seal, journal}`, for the systems `external` and `sp1-compressed` `{file_id}`.",
     ),
   public_inputs: z
     .unknown()

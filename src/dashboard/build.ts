@@ -11,6 +11,7 @@ import { gunzipSync } from "node:zlib";
 import { type BuildOptions, build } from "esbuild";
 import manifest from "../../package.json" with { type: "json" };
 import { withStackPointer } from "../proofs/systems/noir/stack-pointer.ts";
+import { withMemoryLimit } from "../proofs/systems/sp1-compressed/verifier-wasm.ts";
 
 const here = (name: string): string => fileURLToPath(new URL(name, import.meta.url));
 const DIRECTORY = here("../../.dashboard");
@@ -62,11 +63,18 @@ export async function bbWasm(): Promise<Buffer> {
   return Buffer.from(withStackPointer(gunzipSync(Buffer.from(base64, "base64"))));
 }
 
+export async function sp1Wasm(): Promise<Buffer> {
+  const file = "@ethproofs/sp1-hypercube-wasm-verifier/pkg/sp1_hypercube_wasm_verifier_bg.wasm";
+  return Buffer.from(withMemoryLimit(await readFile(createRequire(import.meta.url).resolve(file))));
+}
+
+/** The WebAssembly that the Worker takes from packages, by the names under which it imports them. */
+export const WASM_FILES = { "mcl.wasm": mclWasm, "bb.wasm": bbWasm, "sp1.wasm": sp1Wasm };
+
 export async function buildDashboard(): Promise<Readonly<Record<string, string>>> {
   const files = await dashboardFiles();
   await write("files.json", Buffer.from(JSON.stringify(files)));
-  await write("mcl.wasm", await mclWasm());
-  await write("bb.wasm", await bbWasm());
+  for (const [name, read] of Object.entries(WASM_FILES)) await write(name, await read());
   return files;
 }
 

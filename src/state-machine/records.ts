@@ -166,8 +166,8 @@ export interface SubmittedTask {
   readonly sealed_to?: string;
   /** The tasks whose results it waits for. */
   readonly after?: Parents;
-  /** Troika does not verify the proof, which is a file. */
-  readonly verified?: false;
+  /** Present only if the proof is a file: whether the router verifies it. */
+  readonly verified?: boolean;
   /** A secret random number that keeps others from guessing the input. Only the lease holder receives it. */
   readonly blinding: string;
   /** Hash of circuit and canonical input. In a record with an owner, a space and the owner follow. */

@@ -94,4 +94,6 @@ export const RULE = {
   /** The history has finer bins for proofs, and takes their time from the worker. */
   finerHistory: 11,
   namesTasks: 11,
+  /** A task with `verified: true` has a file as its proof, like one with `verified: false`. */
+  verifiedFiles: 11,
 } as const;

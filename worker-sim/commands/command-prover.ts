@@ -10,7 +10,7 @@ import { mkdir, mkdtemp, stat, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { type SpareGuard, startSpareGuard } from "../../process/guarded.ts";
 import { writeExactJson } from "../../src/proofs/exact-numbers.ts";
-import { factsOf, isVerified } from "../../src/proofs/systems/catalog.ts";
+import { factsOf, hasResultFile } from "../../src/proofs/systems/catalog.ts";
 import type { ArtifactCache } from "../artifacts/cache.ts";
 import { changeCosts, needsRestart, type Timings } from "../pool/decisions.ts";
 import type { PoolLog } from "../pool/log.ts";
@@ -161,7 +161,7 @@ export function createCommandProver(options: CommandProverOptions): CommandProve
   ): Promise<Proved> {
     const { circuit: name, task_id, attempt } = job;
     const began_ms = performance.now();
-    const output = isVerified(circuit.system) ? undefined : join(place, OUTPUT_FILE);
+    const output = hasResultFile(circuit.system) ? join(place, OUTPUT_FILE) : undefined;
     const paths = {
       input,
       witness: join(place, "witness.wtns"),

@@ -1,5 +1,5 @@
 /** The names in braces that a command uses, and whether a circuit and a task have what they stand for. */
-import { factsOf, isVerified } from "../../src/proofs/systems/catalog.ts";
+import { factsOf, hasResultFile, isVerified } from "../../src/proofs/systems/catalog.ts";
 import { type ProofJob, ProverError, type RegisteredCircuit } from "../prover/index.ts";
 import type { Command } from "./provers-file.ts";
 
@@ -34,7 +34,7 @@ export function taskFileValues(paths: Readonly<Record<string, string>>): Readonl
 export function missingFiles(command: Command, circuit: RegisteredCircuit): readonly string[] {
   const { artifacts, system } = circuit;
   const names = placeholdersOf(command, circuit).filter((name) => !name.startsWith(OF_TASK));
-  const known = new Set([...Object.keys(artifacts), ...ALWAYS, ...(isVerified(system) ? [] : ["output"])]);
+  const known = new Set([...Object.keys(artifacts), ...ALWAYS, ...(hasResultFile(system) ? ["output"] : [])]);
   return [...names, ...(names.includes("witness") ? ["wasm"] : [])].filter((name) => !known.has(name));
 }
 

@@ -10,7 +10,7 @@ import type { Identities } from "../../src/client/age.ts";
 import { addresses } from "../../src/client/channel.ts";
 import { isRefusal } from "../../src/client/errors.ts";
 import { type Client, ClientError, type ClientOptions, createClient } from "../../src/client/index.ts";
-import { isVerified } from "../../src/proofs/systems/catalog.ts";
+import { hasResultFile } from "../../src/proofs/systems/catalog.ts";
 import type { Abi } from "../../src/proofs/systems/noir/abi.ts";
 import { externalResult } from "../prover/external-result.ts";
 import type { ProofJob, Proved } from "../prover/index.ts";
@@ -44,7 +44,7 @@ export interface ProofRequest {
    * function that does not read this property fails the attempt, and copies of the request lack it.
    */
   readonly files?: Readonly<Record<string, string>>;
-  /** Only for an external circuit: the path to which the function writes its result. */
+  /** Only for the systems `external` and `sp1-compressed`: the path to which the function writes its result. */
   readonly output?: string;
   /** The public inputs that the proof must have, as decimal strings. Null where the prover determines the value. */
   readonly public_inputs: readonly (string | null)[];
@@ -166,7 +166,7 @@ async function work(
     const circuit = await circuitOf(name, client, log, signal);
     if (circuit === undefined) return;
     announced.push({ name, vk_hash: circuit.vk_hash });
-    if (circuit.source === "registered" && !isVerified(circuit.system)) external.add(name);
+    if (circuit.source === "registered" && hasResultFile(circuit.system)) external.add(name);
     if (circuit.source === "registered") abis.set(name, circuit.abi as Abi | undefined);
   }
   const metrics = new PoolMetrics();

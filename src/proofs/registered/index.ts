@@ -35,6 +35,8 @@ export function* checkInSteps(definition: CircuitDefinition): Steps<DefinitionCh
       ok: false,
       reason: "a circuit with a context signal takes no sealed tasks, so it cannot have sealed_only",
     };
+  if (definition.sealed_only && systemOf(definition).reveals_input)
+    return { ok: false, reason: `${definition.system} is not zero-knowledge, so it cannot have sealed_only` };
   const found = yield* judged(systemOf(definition).check(definition));
   return found.valid
     ? { ok: true, binds: found.binds, warnings: found.warnings }

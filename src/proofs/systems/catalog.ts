@@ -16,6 +16,8 @@ export interface SystemFacts {
    * proof. "public-values": bytes that are part of the proof. "nothing": the result is a file that Troika does not verify.
    */
   readonly states: "signals" | "public-values" | "nothing";
+  /** What a prover hands in: a JSON object in its completion, or a file that it has uploaded. */
+  readonly result: "json" | "file";
   /** The artifacts with which a pool proves a circuit by itself. False where it always needs a command. */
   readonly proved_with: readonly string[] | false;
   /** Whether the dashboard verifies proofs itself. Such a system has an entry in `protocols.ts`. */
@@ -25,12 +27,14 @@ export interface SystemFacts {
 const CIRCOM = {
   input: "signals",
   states: "signals",
+  result: "json",
   proved_with: ["wasm", "zkey"],
   in_browser: true,
 } as const;
 const ZKVM = {
   input: "json-or-file",
   states: "public-values",
+  result: "json",
   proved_with: false,
   in_browser: false,
 } as const;
@@ -40,10 +44,25 @@ const catalog = {
   plonk: { title: "PLONK", ...CIRCOM },
   fflonk: { title: "FFLONK", ...CIRCOM },
   "gnark-plonk": { title: "gnark PLONK", ...CIRCOM, proved_with: false },
-  noir: { title: "Noir", input: "json", states: "signals", proved_with: ["program"], in_browser: false },
+  noir: {
+    title: "Noir",
+    input: "json",
+    states: "signals",
+    result: "json",
+    proved_with: ["program"],
+    in_browser: false,
+  },
   sp1: { title: "SP1", ...ZKVM },
+  "sp1-compressed": { title: "SP1 compressed", ...ZKVM, result: "file" },
   risc0: { title: "RISC Zero", ...ZKVM },
-  external: { title: "External", input: "json", states: "nothing", proved_with: false, in_browser: false },
+  external: {
+    title: "External",
+    input: "json",
+    states: "nothing",
+    result: "file",
+    proved_with: false,
+    in_browser: false,
+  },
 } as const satisfies Record<string, SystemFacts>;
 
 export type SystemName = keyof typeof catalog;
@@ -53,6 +72,10 @@ export type BrowserSystemName = {
 
 export function isVerified(name: string | undefined): boolean {
   return factsOf(name)?.states !== "nothing";
+}
+
+export function hasResultFile(name: string | undefined): boolean {
+  return factsOf(name)?.result === "file";
 }
 
 /** Whether a pool proves a circuit with these artifacts without a command. */

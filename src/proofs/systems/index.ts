@@ -8,6 +8,7 @@ import { noir } from "./noir/system.ts";
 import { protocols } from "./protocols.ts";
 import { risc0 } from "./risc0/system.ts";
 import { sp1 } from "./sp1/system.ts";
+import { sp1Compressed } from "./sp1-compressed/system.ts";
 import type { ProofSystem } from "./system.ts";
 
 const systems = {
@@ -17,6 +18,7 @@ const systems = {
   "gnark-plonk": circuitSystem(protocols["gnark-plonk"]),
   noir,
   sp1,
+  "sp1-compressed": sp1Compressed,
   risc0,
   external,
 } satisfies Record<SystemName, ProofSystem>;

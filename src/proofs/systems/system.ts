@@ -15,6 +15,8 @@ export interface ProofSystem<Schema extends z.ZodType = z.ZodType, Definition = 
   readonly output: z.ZodType<ProverOutput>;
   /** Every value of `capability`. */
   readonly capabilities: readonly string[];
+  /** Its proofs are not zero-knowledge and the router reads them, so it takes no sealed tasks. */
+  readonly reveals_input?: true;
   /** Why this build of the router cannot verify the system's proofs, and what to do; undefined if it can. */
   unavailable?(): string | undefined;
   /** Whether proofs under the definition mean anything. Runs once, at registration, before the functions below. Throws `Malformed`. */
@@ -82,7 +84,7 @@ export interface ProverOutput {
 
 /** What a prover hands in. */
 export interface Submission {
-  /** A circuit's proof as snarkjs writes it, SP1's `{proof, public_values}` or RISC Zero's `{seal, journal}`. */
+  /** A circuit's proof as snarkjs writes it, SP1's `{proof, public_values}` or RISC Zero's `{seal, journal}`, or the bytes of a verified file. */
   readonly proof: unknown;
   /** All signals, as decimals. They may be left out where the statement has none. */
   readonly public_inputs?: unknown;

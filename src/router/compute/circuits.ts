@@ -14,7 +14,7 @@ import { type CanonicalInput, type Circuit, circuitsOf, type Steps } from "../..
 import { type Judged, judged } from "../../proofs/malformed.ts";
 import { circuitDefinition, statementOf } from "../../proofs/registered/index.ts";
 import { inOneStep } from "../../proofs/steps.ts";
-import { isVerified } from "../../proofs/systems/catalog.ts";
+import { hasResultFile, isVerified } from "../../proofs/systems/catalog.ts";
 import { checkClearInput, type PublicParts } from "../../proofs/systems/clear-input.ts";
 import { shallowJson } from "../../proofs/systems/fields.ts";
 import { systemNamed, systemOf } from "../../proofs/systems/index.ts";
@@ -169,6 +169,10 @@ const SEALED_WITH_CONTEXT = {
   field: "sealed",
   detail: "is not for a circuit with a context signal: a copy of the envelope would get a new valid proof",
 };
+const SEALED_AND_REVEALED = {
+  field: "sealed",
+  detail: "is not for this circuit: its proofs are not zero-knowledge, and the cluster reads them",
+};
 
 function secretInClear(definition: PublicParts, input: object): InvalidField | undefined {
   try {
@@ -205,6 +209,7 @@ function registeredCircuit({ name, vk_hash, definition: stored = {} }: CircuitVi
       inOneStep(() => {
         if (input.sealed === undefined && definition.sealed_only) return NOT_SEALED;
         if (input.sealed !== undefined && hasContext) return SEALED_WITH_CONTEXT;
+        if (input.sealed !== undefined && system.reveals_input) return SEALED_AND_REVEALED;
         const result = statement(input, "0");
         if (!result.ok) return result;
         return input.sealed === undefined
@@ -221,7 +226,7 @@ function registeredCircuit({ name, vk_hash, definition: stored = {} }: CircuitVi
           warnings,
           public_inputs,
           ...(hasContext ? { context } : {}),
-          ...(!isVerified(definition.system) && { verified: false as const }),
+          ...(hasResultFile(definition.system) && { verified: isVerified(definition.system) }),
           ...(expected_values === undefined ? {} : { expected_values }),
         };
       }),

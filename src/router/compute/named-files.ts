@@ -3,7 +3,7 @@ import { problem, type Result } from "../../api/problem.ts";
 import { invalid } from "../../api/validation.ts";
 import { NO_STORE } from "../../files/index.ts";
 import type { CircuitDefinition } from "../../proofs/registered/index.ts";
-import { isVerified } from "../../proofs/systems/catalog.ts";
+import { hasResultFile } from "../../proofs/systems/catalog.ts";
 import { isDownloadable } from "../../proofs/systems/fields.ts";
 import { type FileContent, storedIds } from "../../state-machine/file-records.ts";
 import type { RequestContext } from "../route.ts";
@@ -66,7 +66,8 @@ export async function definitionWithFiles(
   context: RequestContext,
   definition: CircuitDefinition,
 ): Promise<Result<CircuitDefinition>> {
-  if (!isVerified(definition.system) && context.configuration.file_store === undefined) return WITHOUT_STORE;
+  if (hasResultFile(definition.system) && context.configuration.file_store === undefined)
+    return WITHOUT_STORE;
   const contents = await contentsOf(context, [definition.artifacts]);
   const files = contents.ok ? filled(definition.artifacts, contents.value, "artifacts") : contents;
   if (!files.ok) return files;

@@ -18,7 +18,7 @@ import { withoutUndefined } from "../../api/render.ts";
 import { invalid, pathPart, validate } from "../../api/validation.ts";
 import { type Circuit, circuitsOf, isReservedName } from "../../proofs/index.ts";
 import { checkInSteps, circuitDefinition, immutablePart, vkHash } from "../../proofs/registered/index.ts";
-import { isVerified } from "../../proofs/systems/catalog.ts";
+import { hasResultFile, isVerified } from "../../proofs/systems/catalog.ts";
 import { systemNamed, systemOf } from "../../proofs/systems/index.ts";
 import { storedIds } from "../../state-machine/file-records.ts";
 import { mayUseCircuit } from "../../state-machine/owners.ts";
@@ -250,6 +250,11 @@ export const circuitRoutes: readonly Route[] = [
         return invalid([{ pointer: "/public_inputs", detail: "public_inputs is missing: it must be given" }]);
       if (!isVerified(circuit.value.circuit_type))
         return problem("invalid-request", `Troika cannot verify proofs of ${name}: its system is external`);
+      if (hasResultFile(circuit.value.circuit_type))
+        return problem(
+          "invalid-request",
+          `proofs of ${name} are files, which are verified only when they complete a task`,
+        );
       const signals = { given: public_inputs, expected: { public_inputs: public_inputs ?? [] } };
       const limits = { limiter: proofChecks, cluster: context.cluster };
       const verified = await verify(circuit.value, proof, signals, limits);

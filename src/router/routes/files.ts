@@ -44,12 +44,12 @@ const STORE_PROBLEMS = ["no-file-store", "file-not-found", "store-failed"] as co
 /** Results must still fit when inputs have reached a limit, because only finished tasks release their inputs. */
 const PROVERS_SHARE = 1.25;
 
-interface Found {
+export interface Found {
   readonly store: FileStore;
   readonly file: FileRecord;
 }
 
-async function findFile(
+export async function findFile(
   context: RequestContext,
   file_id: string,
   use: "upload" | "read",
@@ -67,7 +67,7 @@ async function findFile(
 }
 
 /** The time that the store takes does not count against the time for finding a leader. */
-async function stored<Value>(context: RequestContext, work: Promise<Value>): Promise<Result<Value>> {
+export async function stored<Value>(context: RequestContext, work: Promise<Value>): Promise<Result<Value>> {
   try {
     return { ok: true, value: await work };
   } catch (error) {

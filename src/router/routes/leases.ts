@@ -18,7 +18,7 @@ import {
   reportRepairs,
 } from "../../api/workers.ts";
 import { missesStatement } from "../../proofs/expected.ts";
-import { isVerified } from "../../proofs/systems/catalog.ts";
+import { hasResultFile, isVerified } from "../../proofs/systems/catalog.ts";
 import { type LeaseStanding, newNonce } from "../../protocol/rpc.ts";
 import type { CommandBody, CompleteLease } from "../../state-machine/commands.ts";
 import type { Cluster } from "../cluster-client/cluster-client.ts";
@@ -37,6 +37,7 @@ import {
   WRITE_PROBLEMS,
 } from "../route.ts";
 import { handOutLeases } from "./offers.ts";
+import { verifyProofFile } from "./proof-files.ts";
 import { propose } from "./requests.ts";
 
 type Lease = KnownLease & Partial<LeaseStanding>;
@@ -115,10 +116,19 @@ async function verifyFor(
     const error = { pointer: "/public_inputs", detail: "public_inputs is missing: it must be given" };
     return { type: "problem", problem: invalid([error]) };
   }
+  const began = Date.now();
+  if (hasResultFile(circuit.circuit_type) && isVerified(circuit.circuit_type)) {
+    const verdict = await verifyProofFile(context, circuit, proof, task);
+    if (!verdict.ok) return { type: "problem", problem: verdict.problem };
+    if (!verdict.value.valid) return { type: "invalid", reason: verdict.value.reason };
+    const { valid: _, proof: file, ...output } = verdict.value;
+    const proof_digest = await sha256Hex(canonicalJson(file));
+    const verified_ms = wholeMs(Date.now() - began);
+    return { type: "valid", accepted: { proof: file, proof_digest, verified_ms, ...output } };
+  }
   // If this lease has already completed the task, only the proof is compared.
   const given = task.outcome === "completed" ? task.public_inputs : public_inputs;
   const limits = { limiter: verifications, cluster: context.cluster };
-  const began = Date.now();
   const verified = await verify(circuit, proof, { given, expected: task }, limits);
   const verified_ms = wholeMs(Date.now() - began);
   if (verified.type === "too-busy") return { type: "problem", problem: tooBusy("proof verifications") };
@@ -173,6 +183,9 @@ export const leaseRoutes: readonly Route[] = [
       "proof-mismatch",
       "proof-invalid",
       "file-not-found",
+      "no-file-store",
+      "file-lost",
+      "store-failed",
       ...WRITE_PROBLEMS,
       "not-available",
     ],

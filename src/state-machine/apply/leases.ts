@@ -106,7 +106,7 @@ export function completeLease(state: State, command: CompleteLease): Outcome {
     return { ...accepted, duplicate: true, accepted_late, leases: next() };
   }
   if (!takesResult(state, task)) return superseded(lease);
-  const result = task.verified === false ? resultNamed(state, command.proof, command.by) : undefined;
+  const result = task.verified !== undefined ? resultNamed(state, command.proof, command.by) : undefined;
   if (result !== undefined && "type" in result) return result;
   if (result !== undefined) state.files.endHold([result.file_id]);
   state.putTask(complete(task, command.lease_id, result ? { ...command, proof: result } : command, state));

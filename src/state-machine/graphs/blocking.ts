@@ -35,7 +35,7 @@ export function relative(state: State, task_id: string): TaskRecord | undefined 
  */
 function mayFollow({ owner, verified, circuit }: TaskRecord, by: Caller | undefined): boolean {
   if (!mayUseCircuit(circuit, by)) return false;
-  return by === undefined || owner === by.owner || (owner === undefined && verified !== false);
+  return by === undefined || owner === by.owner || (owner === undefined && verified === undefined);
 }
 
 /** Why a new task cannot have these parents; undefined if it can. */

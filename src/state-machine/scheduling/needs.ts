@@ -17,7 +17,7 @@ function sortedTraits({ labels, capabilities = [] }: Traited): readonly string[]
 export function needsOf(task: OpenTask): string {
   if (!isWhole(task)) return task.needs ?? "";
   const { requires } = task;
-  const capabilities = task.files !== undefined || task.verified === false ? ["files"] : [];
+  const capabilities = task.files !== undefined || task.verified !== undefined ? ["files"] : [];
   if (task.sealed_to !== undefined) capabilities.push(task.sealed_to);
   if (task.after !== undefined) capabilities.push(PARENTS_CAPABILITY);
   if (requires === undefined && capabilities.length === 0) return "";

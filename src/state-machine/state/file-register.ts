@@ -43,9 +43,11 @@ function dueKey(file: FileRecord | undefined): string | undefined {
   return `${String(file.due).padStart(16, "0")} ${file.file_id}`;
 }
 
-/** The proof of a task that Troika does not verify is a file. */
+/** Returns the task's proof if that is a file. */
 export function resultOf(task: TaskRecord | undefined): StoredReference | undefined {
-  return task?.verified === false ? ((task.proof ?? undefined) as StoredReference | undefined) : undefined;
+  return task?.verified !== undefined
+    ? ((task.proof ?? undefined) as StoredReference | undefined)
+    : undefined;
 }
 
 export function referencesOf(task: TaskRecord | undefined): readonly string[] {

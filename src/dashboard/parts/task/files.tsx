@@ -8,7 +8,7 @@ type Shown = NonNullable<TaskView["files"]>[string];
 /** Ids and hashes come only for the task's owner and for operators. */
 export function Files({ task }: { readonly task: TaskView }) {
   const files = Object.entries(task.files ?? {});
-  const result = task.verified === false ? (task.proof as Shown | undefined) : undefined;
+  const result = task.verified !== undefined ? (task.proof as Shown | undefined) : undefined;
   if (result !== undefined) files.push(["Result", result]);
   if (files.length === 0) return null;
   return (

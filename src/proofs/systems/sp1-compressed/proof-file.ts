@@ -1,0 +1,239 @@
+// The file that SP1's SDK saves for a compressed proof: an `SP1ProofWithPublicValues` of circuit 6.1 in bincode. Integers are
+// little-endian, and a list begins with its length in 64 bits. The readers below have the names and the order of SP1's types.
+//
+// SP1's verifier parses the proof a second time. This parser accepts only one encoding of each value, so both read the same:
+// no field element that needs reducing, no key of a map twice, no bytes left over. It also makes the checks of shapes that
+// SP1 added after 6.3.1, the version of that verifier.
+
+import { Malformed } from "../../malformed.ts";
+import { PUBLIC_VALUES_BYTES_MAX } from "../zkvm/public-values.ts";
+
+/** The order of KoalaBear, SP1's field. */
+export const KOALA_BEAR = 2 ** 31 - 2 ** 24 + 1;
+/** `SP1_CIRCUIT_VERSION`, which the SDKs from 6.1 to 6.10 write. */
+const VERSION = "v6.1.0";
+/** The variants of `SP1Proof`. */
+const KINDS = ["core", "compressed", "PLONK", "Groth16"];
+/** SP1's recursion programs are the leaves of a tree. The verifier ignores the bits of an index above its height. */
+const RECURSION_KEYS = { count: 185_862, height: 18 };
+/** Where the fields of `RecursionPublicValues` begin. */
+const STATED = { values_digest: 32, program: 136, is_complete: 168, exit_code: 170, end: 187 };
+
+const malformed = (detail: string): Malformed =>
+  new Malformed(`the file is not a compressed proof as SP1's SDK saves it for ${VERSION}: ${detail}`);
+
+class Reader {
+  readonly #bytes: Uint8Array;
+  readonly #view: DataView;
+  at = 0;
+
+  constructor(bytes: Uint8Array) {
+    this.#bytes = bytes;
+    this.#view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
+  }
+
+  require(holds: boolean, what: string): void {
+    if (!holds) throw malformed(`${what}, before byte ${this.at}`);
+  }
+
+  /** Returns the position of the bytes that it has passed. */
+  #pass(length: number): number {
+    if (length > this.#bytes.length - this.at) throw malformed("it ends too early");
+    this.at += length;
+    return this.at - length;
+  }
+
+  u32(): number {
+    return this.#view.getUint32(this.#pass(4), true);
+  }
+
+  /** The verifier is a 32-bit program. */
+  usize(): number {
+    const low = this.u32();
+    this.require(this.u32() === 0, "a size is too large");
+    return low;
+  }
+
+  element(): number {
+    const value = this.u32();
+    this.require(value < KOALA_BEAR, "a number is outside the field");
+    return value;
+  }
+
+  isSome(): boolean {
+    const tag = this.#view.getUint8(this.#pass(1));
+    this.require(tag <= 1, "an option has an unknown tag");
+    return tag === 1;
+  }
+
+  bytes(): Uint8Array {
+    return this.#bytes.subarray(this.#pass(this.usize()), this.at);
+  }
+
+  name(): string {
+    const bytes = this.bytes();
+    this.require(
+      bytes.length <= 64 && bytes.every((byte) => byte > 32 && byte < 127),
+      "a name is not plain text",
+    );
+    return String.fromCharCode(...bytes);
+  }
+}
+
+/** Passes one value. Each takes at least one byte, so the file's size bounds every loop. */
+type Type = (reader: Reader) => unknown;
+
+const struct =
+  (fields: Readonly<Record<string, Type>>): Type =>
+  (reader) => {
+    for (const field of Object.values(fields)) field(reader);
+  };
+
+const array =
+  (item: Type, length: number): Type =>
+  (reader) => {
+    for (let i = 0; i < length; i++) item(reader);
+  };
+
+/** Returns its length. */
+const list = (item: Type) => (reader: Reader) => {
+  const length = reader.usize();
+  array(item, length)(reader);
+  return length;
+};
+
+const map =
+  (value: Type): Type =>
+  (reader) => {
+    let last = "";
+    list(() => {
+      const key = reader.name();
+      reader.require(key > last, "the names of a map are not in order");
+      last = key;
+      value(reader);
+    })(reader);
+  };
+
+/** The verifier trusts the dimensions, and would read beyond a tensor that has fewer items. */
+const tensor =
+  (item: Type, rank: number): Type =>
+  (reader) => {
+    const length = list(item)(reader);
+    let product = 1;
+    const dimensions = list(() => (product *= reader.usize()))(reader);
+    reader.require(dimensions === rank && product === length, "a tensor does not have its dimensions");
+  };
+
+const usize: Type = (reader) => reader.usize();
+const element: Type = (reader) => reader.element();
+const extension = array(element, 4);
+const digest = array(element, 8);
+const point = list(extension);
+const mleEval = tensor(extension, 1);
+
+const sumcheckProof = struct({
+  univariate_polys: list(list(extension)),
+  claimed_sum: extension,
+  point,
+  eval: extension,
+});
+
+const logupGkrProof = struct({
+  numerator: tensor(extension, 2),
+  denominator: tensor(extension, 2),
+  round_proofs: list(struct({ fractions: array(extension, 4), sumcheck_proof: sumcheckProof })),
+  point,
+  chip_openings: map(struct({ main: mleEval, preprocessed: (reader) => reader.isSome() && mleEval(reader) })),
+  witness: element,
+});
+
+const merkleOpening = struct({
+  values: tensor(element, 2),
+  merkle_root: digest,
+  log_tensor_height: usize,
+  width: usize,
+  paths: tensor(digest, 2),
+});
+
+const basefoldProof = struct({
+  univariate_messages: list(array(extension, 2)),
+  fri_commitments: list(digest),
+  component_openings: list(merkleOpening),
+  query_phase_openings: list(merkleOpening),
+  final_poly: extension,
+  pow_witness: element,
+  batch_grinding_witness: element,
+});
+
+const jaggedPcsProof = struct({
+  basefold_proof: basefoldProof,
+  batch_evaluations: list(mleEval),
+  sumcheck_proof: sumcheckProof,
+  jagged_eval_proof: sumcheckProof,
+  row_counts_and_column_counts: list(list(array(usize, 2))),
+  merkle_tree_commitments: list(digest),
+  expected_eval: extension,
+  max_log_row_count: usize,
+  log_m: usize,
+});
+
+const machineVerifyingKey = struct({
+  pc_start: array(element, 3),
+  initial_global_cumulative_sum: array(element, 14),
+  preprocessed_commit: digest,
+  enable_untrusted_programs: element,
+});
+
+/** A `ShardProof` after its public values. */
+const restOfShardProof = struct({
+  main_commitment: digest,
+  logup_gkr_proof: logupGkrProof,
+  zerocheck_proof: sumcheckProof,
+  opened_values: map(struct({ preprocessed: list(extension), main: list(extension), degree: list(element) })),
+  evaluation_proof: jaggedPcsProof,
+});
+
+/** What a file claims. None of it counts until the verifier has accepted `proof`. */
+export interface ProofFile {
+  /** The `SP1Proof`, from which all fields but `public_values` were read. */
+  readonly proof: Uint8Array;
+  /** The digest of the program's key. */
+  readonly program: readonly number[];
+  /** Whether the proof covers the whole execution. */
+  readonly is_complete: boolean;
+  readonly exit_code: number;
+  /** The hash of the public values, with one byte in each field element. */
+  readonly values_digest: readonly number[];
+  readonly public_values: Uint8Array;
+}
+
+/** Throws `Malformed`. */
+export function readProofFile(file: Uint8Array): ProofFile {
+  const reader = new Reader(file);
+  const kind = KINDS[reader.u32()];
+  if (kind !== "compressed")
+    throw malformed(kind ? `it begins as a ${kind} proof does` : "it begins wrongly");
+  machineVerifyingKey(reader);
+  reader.require(reader.usize() === STATED.end, "the recursion has another number of public values");
+  const stated = Array.from({ length: STATED.end }, () => reader.element());
+  restOfShardProof(reader);
+  const isLeaf = reader.usize() < RECURSION_KEYS.count && list(digest)(reader) === RECURSION_KEYS.height;
+  reader.require(isLeaf, "the recursion program is not one of SP1's");
+  const proof = file.subarray(0, reader.at);
+
+  const public_values = reader.bytes();
+  const version = reader.name();
+  if (version !== VERSION) throw malformed(`it is for ${version}`);
+  if (reader.isSome()) throw malformed("it has a tee_proof");
+  if (reader.at < file.length) throw malformed(`${file.length - reader.at} bytes follow it`);
+  if (public_values.length > PUBLIC_VALUES_BYTES_MAX)
+    throw new Malformed(`the public values have more than ${PUBLIC_VALUES_BYTES_MAX} bytes`);
+  return {
+    proof,
+    program: stated.slice(STATED.program, STATED.program + 8),
+    is_complete: stated[STATED.is_complete] === 1,
+    exit_code: Number(stated[STATED.exit_code]),
+    values_digest: stated.slice(STATED.values_digest, STATED.values_digest + 32),
+    public_values,
+  };
+}

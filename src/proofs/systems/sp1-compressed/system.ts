@@ -1,0 +1,67 @@
+// SP1's compressed proofs: one STARK over KoalaBear for a whole execution, which other SP1 programs can verify. It needs no setup,
+// and is not zero-knowledge. At 1.3 MB it is a file, and the router hands its bytes to the verifier as the proof.
+
+import { blake3 } from "@noble/hashes/blake3.js";
+import { sha256 } from "@noble/hashes/sha2.js";
+import { bytesToHex } from "@noble/hashes/utils.js";
+import { z } from "zod";
+import { Malformed } from "../../malformed.ts";
+import { inOneStep } from "../../steps.ts";
+import { commonFields } from "../fields.ts";
+import type { Accepted, ProofSystem } from "../system.ts";
+import { type PublicValuesCondition, requireCondition } from "../zkvm/public-values.ts";
+import { programId, programSystem } from "../zkvm/system.ts";
+import { KOALA_BEAR, readProofFile } from "./proof-file.ts";
+import { hasSp1Verifier, sp1Verifies } from "./verifier-wasm.ts";
+
+const NAME = "sp1-compressed";
+const OFF =
+  'this router has no verifier for compressed proofs of SP1: add the line `import "troika/worker/sp1";` to src/worker.ts ' +
+  '(in a clone, `import "./sp1.ts";`) and deploy again';
+
+const definition = z.strictObject({ system: z.literal(NAME), program_vkey: programId, ...commonFields });
+
+/** `program_vkey` has the eight field elements of the key's digest in 31 bits each, the first one highest. */
+function digestOf(program_vkey: string): readonly number[] {
+  const key = BigInt(program_vkey);
+  const elements = Array.from({ length: 8 }, (_, i) => Number((key >> BigInt(31 * (7 - i))) % 2n ** 31n));
+  if (key < 2n ** 248n && elements.every((element) => element < KOALA_BEAR)) return elements;
+  throw new Malformed("program_vkey is not the key of a program of SP1 6");
+}
+
+function verifyFile(
+  program_vkey: string,
+  condition: PublicValuesCondition | undefined,
+  file: unknown,
+): Accepted {
+  if (!(file instanceof Uint8Array)) throw new Malformed("the proof must be a file");
+  const { proof, program, is_complete, exit_code, values_digest, public_values } = readProofFile(file);
+  const expected = digestOf(program_vkey);
+  if (program.join() !== expected.join())
+    throw new Malformed("the proof is of another program than program_vkey");
+  if (!is_complete) throw new Malformed("the proof is incomplete: it covers only a part of the execution");
+  if (exit_code !== 0) throw new Malformed(`the program failed: its exit code is ${exit_code}`);
+  const digest = sha256(public_values);
+  // A program that is built with SP1's feature `blake3` hashes its values so, and its proof does not say it.
+  if (values_digest.join() !== digest.join() && values_digest.join() !== blake3(public_values).join())
+    throw new Malformed("the public values in the file are not those that the program committed");
+  requireCondition(condition, public_values, digest, "public_values");
+  if (!sp1Verifies(proof, expected)) throw new Malformed("SP1's verifier refuses the proof");
+  return { public_inputs: [], public_values: `0x${bytesToHex(public_values)}` };
+}
+
+export const sp1Compressed: ProofSystem<typeof definition> = {
+  ...programSystem({
+    title: "SP1",
+    definition,
+    versions: [],
+    output: z.never({ error: "is a file, not an object" }),
+    program: ({ program_vkey }) => ({ program_vkey }),
+    check: ({ program_vkey }) => void digestOf(program_vkey),
+    verify: ({ program_vkey }, condition, file) => inOneStep(() => verifyFile(program_vkey, condition, file)),
+  }),
+  capabilities: [NAME],
+  capability: () => NAME,
+  unavailable: () => (hasSp1Verifier() ? undefined : OFF),
+  reveals_input: true,
+};

@@ -1,0 +1,85 @@
+// Runs `SP1CompressedVerifierRaw::verify` of SP1's crate sp1-verifier, as @ethproofs/sp1-hypercube-wasm-verifier builds it for
+// WebAssembly. That package's loader can have only one instance, and a panic of Rust is a trap that leaves the instance broken.
+
+import { concatBytes } from "@noble/hashes/utils.js";
+
+/** `src/sp1.ts` is bundled apart from the Worker, so it hands the compiled module over under a global name. */
+const MODULE = Symbol.for("troika.sp1");
+
+interface Exports {
+  readonly memory: { readonly buffer: ArrayBuffer };
+  __wbindgen_malloc(bytes: number, alignment: number): number;
+  /** Frees both arguments. */
+  verify_stark(proof: number, proof_bytes: number, key: number, key_bytes: number): number;
+}
+
+const { WebAssembly: wasm } = globalThis as unknown as {
+  readonly WebAssembly: {
+    readonly Instance: new (module: object, imports: object) => { readonly exports: Exports };
+    readonly RuntimeError: new (message: string) => Error;
+  };
+};
+const globals = globalThis as { [MODULE]?: object | undefined };
+
+let instance: Exports | undefined;
+
+export function installSp1Verifier(module: object | undefined): void {
+  globals[MODULE] = module;
+  instance = undefined;
+}
+
+export const hasSp1Verifier = (): boolean => globals[MODULE] !== undefined;
+
+/** The module calls its imports only to report a panic. */
+function start(): Exports {
+  const module = globals[MODULE];
+  if (module === undefined) throw new Error("the WebAssembly of SP1's verifier is not installed");
+  const trap = (): never => {
+    throw new wasm.RuntimeError("SP1's verifier has panicked");
+  };
+  const imports = { "./sp1_hypercube_wasm_verifier_bg.js": new Proxy({}, { get: () => trap }) };
+  return new wasm.Instance(module, imports).exports;
+}
+
+function copyInto({ memory, __wbindgen_malloc }: Exports, bytes: Uint8Array): [at: number, length: number] {
+  const at = __wbindgen_malloc(bytes.length, 1);
+  new Uint8Array(memory.buffer).set(bytes, at);
+  return [at, bytes.length];
+}
+
+/**
+ * Checks neither the guest's exit code nor its public values. Throws only if the verifier itself fails, which must not count
+ * against a proof.
+ * @param program the digest of the program's key
+ */
+export function sp1Verifies(proof: Uint8Array, program: readonly number[]): boolean {
+  const exports = instance ?? start();
+  // The instance is kept only after a call that returns.
+  instance = undefined;
+  const key = new Uint8Array(Uint32Array.from(program).buffer);
+  const claim = [...copyInto(exports, proof), ...copyInto(exports, key)] as const;
+  try {
+    const is_valid = exports.verify_stark(...claim) === 1;
+    instance = exports;
+    return is_valid;
+  } catch (error) {
+    if (error instanceof wasm.RuntimeError) return false;
+    throw error;
+  }
+}
+
+/** The memory section of the published module: one memory of 17 pages, without a maximum. */
+const UNLIMITED = [5, 3, 1, 0, 17];
+/** The same with at most 256 pages, which are 16 MiB. A proof needs 4 MiB. */
+const LIMITED = [5, 5, 1, 1, 17, 0x80, 2];
+
+/** The verifier allocates by counts in the proof before it checks them. With this limit, a forged count is a trap. */
+export function withMemoryLimit(module: Uint8Array): Uint8Array {
+  const at = module.findIndex((_, start) => UNLIMITED.every((byte, i) => module[start + i] === byte));
+  if (at < 0) throw new Error("SP1's verifier is not the version that package.json names");
+  return concatBytes(
+    module.subarray(0, at),
+    Uint8Array.from(LIMITED),
+    module.subarray(at + UNLIMITED.length),
+  );
+}

@@ -1,0 +1,79 @@
+/**
+ * Verifies a proof that is a file. The verifier holds the thread for one long step, and on a host a replica has the same thread. So
+ * such proofs take turns, with a pause in which heartbeats pass, and only a few are in memory at a time.
+ */
+import { bytesToHex } from "@noble/hashes/utils.js";
+import { problem, type Result } from "../../api/problem.ts";
+import { chunksOf } from "../../files/reading.ts";
+import { atOnce } from "../../proofs/steps.ts";
+import { sleep } from "../../protocol/sleep.ts";
+import { FORWARD_MS } from "../cluster-client/cluster-client.ts";
+import type { ProofVerdict, TaskCircuit, TaskStatement } from "../compute/circuits.ts";
+import { tooBusy } from "../compute/concurrency-limiter.ts";
+import { countVerification } from "../http-metrics.ts";
+import type { RequestContext } from "../route.ts";
+import { type Found, findFile, stored } from "./files.ts";
+
+const PROOF_BYTES_MAX = 4_000_000;
+const PROOFS_IN_MEMORY_MAX = 4;
+const PAUSE_HEARTBEATS = 2;
+/** The runtime drops a request whose client disconnects, and runs no `finally` for it. */
+const ABANDONED_MS = 30_000;
+
+const admitted = new Set<{ readonly since: number }>();
+let last_ended_at = 0;
+
+/** Compares the hash again, because downloads are checked against it: the verified bytes must be those that clients get. */
+async function bytesOf({ store, file }: Found): Promise<Uint8Array> {
+  const bytes = new Uint8Array(file.bytes);
+  let at = 0;
+  for await (const chunk of chunksOf(store, file, { offset: 0, length: file.bytes })) {
+    bytes.set(chunk, at);
+    at += chunk.length;
+  }
+  if (bytesToHex(new Uint8Array(await crypto.subtle.digest("SHA-256", bytes))) === file.sha256) return bytes;
+  throw new Error(`it has other bytes for file ${file.file_id} than were uploaded`);
+}
+
+/** Only a verdict counts against the attempt. After a problem, the prover sends its completion again. */
+export async function verifyProofFile(
+  context: RequestContext,
+  circuit: TaskCircuit,
+  proof: unknown,
+  statement: Pick<TaskStatement, "public_inputs" | "expected_values">,
+): Promise<Result<ProofVerdict>> {
+  const { file_id } = Object(proof);
+  const refused = (reason: string) => ({ ok: true, value: { valid: false, reason } }) as const;
+  if (typeof file_id !== "string" || file_id.length > 128)
+    return refused("the proof must be {file_id} of an uploaded file");
+  const found = await findFile(context, file_id, "upload");
+  if (!found.ok) return found;
+  const { state, bytes } = found.value.file;
+  if (state !== "complete")
+    return { ok: false, problem: problem("file-not-found", `file ${file_id} is not complete`) };
+  if (bytes > PROOF_BYTES_MAX)
+    return refused(`the file has ${bytes} bytes, and a proof at most ${PROOF_BYTES_MAX}`);
+
+  for (const other of admitted) if (Math.abs(Date.now() - other.since) > ABANDONED_MS) admitted.delete(other);
+  if (admitted.size >= PROOFS_IN_MEMORY_MAX) return { ok: false, problem: tooBusy("proof verifications") };
+  const place = { since: Date.now() };
+  admitted.add(place);
+  try {
+    const read = await stored(context, bytesOf(found.value));
+    if (!read.ok) return read;
+    const pause_ms = PAUSE_HEARTBEATS * context.configuration.heartbeat_ms;
+    const paused_ms = () => Math.abs(Date.now() - last_ended_at);
+    while (paused_ms() < pause_ms) await sleep(pause_ms - paused_ms());
+    const began = Date.now();
+    try {
+      const verdict = atOnce(circuit.verify(read.value, undefined, statement));
+      countVerification(circuit.name, verdict.valid, Date.now() - began);
+      return { ok: true, value: verdict.valid ? { ...verdict, proof: { file_id } } : verdict };
+    } finally {
+      last_ended_at = Date.now();
+      context.cluster.extend(last_ended_at + FORWARD_MS - context.cluster.deadline);
+    }
+  } finally {
+    admitted.delete(place);
+  }
+}
