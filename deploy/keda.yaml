@@ -77,12 +77,15 @@ spec:
               - { name: spool, mountPath: /spool }
               - { name: home, mountPath: /home/node }
               - { name: tmp, mountPath: /tmp }
+              - { name: shm, mountPath: /dev/shm }
               - { name: authority, mountPath: /etc/troika, readOnly: true }
         volumes:
           - { name: spool, persistentVolumeClaim: { claimName: troika-spool } }
           # Each pod downloads its proving keys anew.
           - { name: home, emptyDir: {} }
           - { name: tmp, emptyDir: {} }
+          # SP1 keeps its guest's memory there, and a pod has only 64 MiB by default. What it uses counts as the pod's memory.
+          - { name: shm, emptyDir: { medium: Memory, sizeLimit: 16Gi } }
           - name: authority
             secret: { secretName: troika, optional: true, items: [{ key: ca.pem, path: ca.pem }] }
 ---

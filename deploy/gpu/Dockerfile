@@ -8,9 +8,9 @@ RUN apt-get update && apt-get install -y --no-install-recommends ca-certificates
   && install -d -o 1000 -g 1000 /home/node
 COPY --from=troika /usr/local/bin/node /usr/local/bin/
 COPY --from=troika /opt/troika /opt/troika
-COPY prover provers.json /opt/prover/
+# This takes the whole folder, with what your prover would otherwise download in every new pod.
+COPY . /opt/prover/
 
-# SP1 downloads its GPU server and its Groth16 files into the home folder. A volume there saves that for the next pod.
 ENV HOME=/home/node PATH=/opt/troika/node_modules/.bin:$PATH
 # Without CIRCUITS, the pool would also spend the machine on built-in circuits, and be ready although its prover cannot start.
 ENV PROVERS_FILE=/opt/prover/provers.json CIRCUITS=range-v1

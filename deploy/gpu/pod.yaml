@@ -10,3 +10,8 @@ spec:
           resources:
             requests: { cpu: "4", memory: 32Gi }
             limits: { memory: 32Gi, nvidia.com/gpu: 1 }
+          volumeMounts:
+            - { name: shm, mountPath: /dev/shm }
+      volumes:
+        # SP1 keeps its guest's memory there, and a pod has only 64 MiB by default. What it uses counts as the pod's memory.
+        - { name: shm, emptyDir: { medium: Memory, sizeLimit: 16Gi } }
