@@ -1,5 +1,5 @@
 /**
- * `npm run smoke -- https://…`: tests a deployment through its public API, step by step. It creates one operation, which is
+ * `npm run smoke -- https://…`: tests a deployment through its public API, step by step. It creates two operations, which are
  * deleted after a minute, one task, and a file that it deletes.
  */
 import { randomBytes } from "node:crypto";
@@ -7,8 +7,12 @@ import { setTimeout as sleep } from "node:timers/promises";
 import type { Command } from "commander";
 import { addresses } from "../../process/addresses.ts";
 import { Problem } from "../../process/problem.ts";
+import type { FileUpload } from "../../src/api/files.ts";
 import { isLoopback } from "../../src/api/loopback.ts";
+import { createChannel } from "../../src/client/channel.ts";
+import { ignoring } from "../../src/client/errors.ts";
 import { type Client, ClientError, createClient } from "../../src/client/index.ts";
+import { json } from "../../src/client/paths.ts";
 import { VERSION } from "../../src/config/version.ts";
 import { wholeNumber, withTimeout } from "../flags.ts";
 import { createTerminal } from "../local-cluster/terminal.ts";
@@ -33,8 +37,8 @@ const POLL_MS = 250;
 /** Cloudflare takes an idle object out of memory after about ten seconds. */
 const IDLE_S = 20;
 const IDLE_S_MAX = 3_600;
-const FILE_BYTES = 4_096;
 const STORE_MS = 10_000;
+const EVENT_MS = 10_000;
 const CIRCUIT = "merkle";
 
 interface Deployment {
@@ -133,10 +137,36 @@ const read: Check = async ({ urls, token, members, operation }) => {
   return `${members.length === 1 ? "the replica returns" : `all ${members.length} replicas return`} the operation`;
 };
 
-/** The cluster is healthy also while its store refuses every request. */
-const file: Check = async ({ client: { files }, options }) => {
-  const bytes = randomBytes(FILE_BYTES);
-  const retries = { retry_for_ms: Math.min(options.timeout_ms, STORE_MS) };
+/** The stream has only one event, because many would fill the buffer of a proxy and so pass it. */
+const events: Check = async ({ client }) => {
+  const { last = "latest" } = await client.events.list({ include: "system", after: "latest" });
+  await commit(client);
+  const signal = AbortSignal.timeout(EVENT_MS);
+  try {
+    for await (const _ of client.events.stream({ include: "system", after: last, signal })) break;
+  } catch (error) {
+    if (!signal.aborted) throw error;
+    throw new Problem(
+      `A stream brought no event in ${EVENT_MS / 1_000} s. Let your proxy pass answers on at once, in nginx with proxy_buffering off.`,
+    );
+  }
+  return "a stream brought a new event";
+};
+
+/** Only the beginning of an upload tells the size of a part. */
+async function partBytes({ urls, token, client }: Deployment): Promise<number> {
+  const send = createChannel({ urls, ...(token === undefined ? {} : { token }) });
+  const body = { sha256: randomBytes(32).toString("hex"), bytes: 1 };
+  const upload = await json<FileUpload>(await send({ method: "POST", path: "/api/v1/files", body }));
+  await client.files.delete(upload.file_id).catch(ignoring("version-unknown"));
+  return upload.part_bytes;
+}
+
+/** The cluster is healthy also while its store refuses every request, or a proxy every whole part. */
+const file: Check = async (deployment) => {
+  const { files } = deployment.client;
+  const bytes = randomBytes(await partBytes(deployment));
+  const retries = { retry_for_ms: Math.min(deployment.options.timeout_ms, STORE_MS) };
   const { file_id } = await files.upload(bytes, retries);
   const chunks: Uint8Array[] = [];
   for await (const chunk of files.read(file_id, retries)) chunks.push(chunk);
@@ -205,6 +235,7 @@ export async function smoke(options: SmokeOptions): Promise<void> {
     ["replicas", replicas],
     ["write", write],
     ["read", read],
+    ["events", events],
     ["file", file],
     ...(options.proof ? [["proof", proof] as const] : []),
     ...(options.thorough ? Object.entries(timingSteps) : []),

@@ -58,6 +58,7 @@ export async function issueCertificate(
 ): Promise<void> {
   const issuer = readAuthority(authority);
   // A host with a name listens on all addresses. Its own machine also reaches it on loopback, as at a container's published port.
-  const hostnames = isIP(hostname) === 0 ? [...new Set([hostname, "localhost", "127.0.0.1"])] : [hostname];
+  // All hosts have the name localhost, because nginx checks one name for all of them, and no addresses.
+  const hostnames = [...new Set([hostname, "localhost", ...(isIP(hostname) === 0 ? ["127.0.0.1"] : [])])];
   write(directory, "host", await createIdentity({ name: replica, hostnames, days: HOST_DAYS, issuer }));
 }

@@ -28,7 +28,7 @@ export function retryAfterMs(header: string | null | undefined): number | undefi
   return Number.isNaN(ms) ? undefined : Math.min(Math.max(ms, 0), RETRY_AFTER_MS_MAX);
 }
 
-/** Whether the same request may get another status soon. */
+/** Whether the same request may get another status soon. Traefik answers 499 if a body has taken too long. */
 export function isTransientStatus(status: number): boolean {
-  return status === 408 || status === 429 || status >= 500;
+  return status === 408 || status === 429 || status >= 499;
 }

@@ -89,6 +89,9 @@ export function askedPause({ code, retry_after_ms }: ClientError): number | unde
   return ["overloaded", "rate-limited", "unexpected-answer"].includes(code) ? retry_after_ms : undefined;
 }
 
+const PROXY_LIMIT =
+  "a proxy in front of the cluster limits the size of requests; raise that limit to 100 MB, in nginx with client_max_body_size";
+
 /** Reads the problem from a response outside 2xx. */
 export async function errorFrom(response: Response): Promise<ClientError> {
   const text = await response.text();
@@ -98,7 +101,7 @@ export async function errorFrom(response: Response): Promise<ClientError> {
     return new ClientError({
       code: "unexpected-answer",
       status: response.status,
-      message: `${response.url} answered ${response.status}: ${text.slice(0, 200)}`,
+      message: `${response.url} answered ${response.status}: ${response.status === 413 ? PROXY_LIMIT : text.slice(0, 200)}`,
       retryable: isTransientStatus(response.status),
       retry_after_ms,
     });

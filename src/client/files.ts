@@ -3,8 +3,9 @@
 import type { FileCheck, FileUpload, ListedFile, StoredFile } from "../api/files.ts";
 import type { TaskResult } from "../api/graphs.ts";
 import type { List } from "../api/tasks.ts";
+import { backoff } from "./backoff.ts";
 import { type Channel, pause } from "./channel.ts";
-import { ClientError, reasonOf } from "./errors.ts";
+import { askedPause, ClientError, reasonOf } from "./errors.ts";
 import { holdsTaken, noteHold } from "./holds.ts";
 import { at, json, query } from "./paths.ts";
 
@@ -176,19 +177,33 @@ export function fileCalls(channel: Channel, default_retry_ms = RETRY_FOR_MS): Fi
     onProgress?.({ phase: "uploading", done, total });
     const failed = new AbortController();
     const signal = AbortSignal.any([failed.signal, options.signal ?? failed.signal]);
-    const left = missing.values();
-    const send = async (): Promise<void> => {
-      for (const part of left) {
-        const bytes = await source.slice(part * part_bytes, (part + 1) * part_bytes).arrayBuffer();
-        const path = at`/api/v1/files/${file_id}/parts/${String(part)}`;
-        await channel({ method: "PUT", path, bytes, wait_ms: REQUEST_MS, signal, retry_for_ms, onTrouble });
-        done += bytes.byteLength;
-        onProgress?.({ phase: "uploading", done, total });
-      }
+    const left = new Set(missing);
+    const send = async (part: number, retry_for_ms: number): Promise<void> => {
+      const bytes = await source.slice(part * part_bytes, (part + 1) * part_bytes).arrayBuffer();
+      const path = at`/api/v1/files/${file_id}/parts/${String(part)}`;
+      await channel({ method: "PUT", path, bytes, wait_ms: REQUEST_MS, signal, retry_for_ms, onTrouble });
+      left.delete(part);
+      done += bytes.byteLength;
+      onProgress?.({ phase: "uploading", done, total });
     };
-    await Promise.all(
-      Array.from({ length: PARTS_AT_ONCE }, () => send().catch((error) => failed.abort(error))),
-    );
+    const untried = missing.values();
+    let trouble: ClientError | undefined;
+    const sendUntilTrouble = async (): Promise<void> => {
+      for (const part of untried) if (trouble === undefined) await send(part, 0);
+    };
+    const note = (error: unknown): void => {
+      if (error instanceof ClientError && error.retryable && retry_for_ms > 0) trouble = error;
+      else failed.abort(error);
+    };
+    // Parts that share a slow link can all miss the time limit of a proxy. So after a failure, each has the link to itself.
+    const sendSingly = async (cause: ClientError): Promise<void> => {
+      onTrouble?.(cause.message);
+      await pause(Math.min(backoff(0, { retry_after_ms: askedPause(cause) }), retry_for_ms), signal);
+      for (const part of left) await send(part, retry_for_ms);
+    };
+    await Promise.all(Array.from({ length: PARTS_AT_ONCE }, () => sendUntilTrouble().catch(note)));
+    if (trouble !== undefined && !signal.aborted)
+      await sendSingly(trouble).catch((error) => failed.abort(error));
     // Another process has uploaded the same bytes.
     if ((signal.reason as ClientError | undefined)?.code !== "file-complete") signal.throwIfAborted();
   }

@@ -1,12 +1,15 @@
 /** A bucket of any service with the API of S3. */
 import { AwsV4Signer } from "aws4fetch";
 import type { S3Settings } from "../config/file-store.ts";
+import { log } from "../telemetry/log.ts";
 import type { Bytes, FileStore } from "./store.ts";
 
 /** How long the store may take to begin its answer to a request without a body. */
 const ANSWER_MS = 30_000;
 /** Objects are deleted singly, because services disagree on the checksum that a request for several objects needs. */
 const DELETES_AT_ONCE = 2;
+const KEEPS_VERSIONS =
+  "the bucket keeps versions, so deleted files are only hidden: make sure that a lifecycle rule expires its noncurrent versions";
 
 interface S3Request {
   readonly method: "GET" | "PUT" | "DELETE";
@@ -18,6 +21,11 @@ function elements(xml: string, name: string): readonly string[] {
   return Array.from(xml.matchAll(new RegExp(`<${name}>([^<]*)</${name}>`, "g")), ([, text = ""]) => text);
 }
 
+/** A bucket that no longer makes versions adds a marker too, with the id `null`. */
+function isOnlyHidden({ headers }: Response): boolean {
+  return headers.get("x-amz-delete-marker") === "true" && headers.get("x-amz-version-id") !== "null";
+}
+
 export function s3Store({ url, region, accessKeyId, secretAccessKey, network }: S3Settings): FileStore {
   const signing = {
     accessKeyId,
@@ -26,6 +34,8 @@ export function s3Store({ url, region, accessKeyId, secretAccessKey, network }: 
     service: "s3",
     cache: new Map<string, ArrayBuffer>(),
   };
+
+  let has_warned = false;
 
   /** Returns undefined if there is no such object. */
   async function send(path: string, { body, ...request }: S3Request): Promise<Response | undefined> {
@@ -68,7 +78,13 @@ export function s3Store({ url, region, accessKeyId, secretAccessKey, network }: 
     async delete(keys) {
       const left = keys.values();
       const deleting = Array.from({ length: DELETES_AT_ONCE }, async () => {
-        for (const key of left) await (await send(`/${key}`, { method: "DELETE" }))?.arrayBuffer();
+        for (const key of left) {
+          const response = await send(`/${key}`, { method: "DELETE" });
+          await response?.arrayBuffer();
+          if (has_warned || response === undefined || !isOnlyHidden(response)) continue;
+          has_warned = true;
+          log({ level: "warn", replica: "store", message: KEEPS_VERSIONS });
+        }
       });
       await Promise.all(deleting);
     },

@@ -38,7 +38,8 @@ export const NO_CONTENT: Reply = { status: 204, body: null, headers: {} };
 
 /** Passes on the stream of a replica, with only those headers that are meant for clients. */
 export function forwardStream({ body, headers }: Response): Response {
-  const shown = new Headers();
+  // Without this header, nginx holds events back until its buffer is full.
+  const shown = new Headers({ "x-accel-buffering": "no" });
   for (const name of ["content-type", "cache-control", "x-raft-applied-index", "x-founding-id"]) {
     const value = headers.get(name);
     if (value !== null) shown.set(name, value);

@@ -66,6 +66,7 @@ export const TESTED_ELSEWHERE: readonly Exception[] = [
   ["containers", "printf", "test/package/package.test.ts"],
   ["install", "import { startCluster }", "test/package/package.test.ts"],
   ["deploy", "rule_files", "test/docs/alerts.system.test.ts"],
+  ["hosts", "upstream troika", "test/hosts/nginx.test.ts"],
   ["hosts", "global:", "test/docs/alerts.system.test.ts"],
   ["noir", "struct Payment", "test/proofs/noir/noir.system.test.ts"],
   ["noir", "balance = ", "test/proofs/noir/noir.system.test.ts"],

@@ -66,3 +66,22 @@ test("with a wrong key, the client of an upload learns that the store has failed
     message: expect.stringContaining("SignatureDoesNotMatch"),
   });
 });
+
+test("the leader warns if a deletion has only hidden the bytes", async () => {
+  const cluster = await startWorkerd(s3.variables);
+  onTestFinished(() => cluster.close());
+  const { files } = createClient({ url: cluster.url });
+  const storeAndDelete = async (seed: string) => {
+    const { file_id } = await files.upload(bytesOf(seed, 10));
+    await files.delete(file_id);
+    const listed = async () => (await s3.fetch("?list-type=2&prefix=files/")).text();
+    await eventually("it is not listed", async () => !(await listed()).includes(file_id));
+  };
+  const warnings = () => cluster.logs.filter((line) => line.includes("the bucket keeps versions"));
+  await storeAndDelete("without versions");
+  expect(warnings()).toEqual([]);
+  const body = "<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>";
+  expect((await s3.fetch("?versioning", { method: "PUT", body })).status).toBe(200);
+  await storeAndDelete("with versions");
+  await expect.poll(warnings).toHaveLength(1);
+});

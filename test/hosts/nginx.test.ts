@@ -1,0 +1,195 @@
+/** Three real hosts with a real S3 store behind a real nginx, which has the block of docs/hosts.md, or its own defaults. */
+import { type ChildProcess, execFile, spawn, spawnSync } from "node:child_process";
+import { once } from "node:events";
+import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir, userInfo } from "node:os";
+import { join } from "node:path";
+import { promisify } from "node:util";
+import { Agent, fetch as fetchWith, WebSocket } from "undici";
+import { afterAll, beforeAll, beforeEach, expect, onTestFinished, test, vi } from "vitest";
+import { createIdentity } from "../../cli/x509.ts";
+import { LAUNCHER } from "../../process/installation.ts";
+import { listOf, processIds } from "../../process/proc.ts";
+import { type Client, createClient } from "../../src/client/index.ts";
+import { troika } from "../cli/in-process.ts";
+import { eventually } from "../cluster/harness.ts";
+import { examplesOf } from "../docs/examples.ts";
+import { hashOfStored, sha256Of } from "../files/support.ts";
+import { directoryEndsWithUs, groupEndsWithUs, killGroup, undoneWithUs } from "../support/children.ts";
+import { freePort } from "../support/ports.ts";
+import { hasS3, type S3Server, startS3 } from "../support/s3.ts";
+
+vi.setConfig({ testTimeout: 180_000, hookTimeout: 240_000 });
+
+const RESULT_BYTES = 20_000_000;
+const NAMES = ["coordinator-1", "coordinator-2", "coordinator-3"];
+const root = directoryEndsWithUs(mkdtempSync(join(tmpdir(), "troika-nginx-")));
+const is_installed = hasS3() && spawnSync("nginx", ["-v"]).error === undefined;
+const children = new Map<string, ChildProcess>();
+const said = new Map<string, string>();
+const urls = { guide: "", defaults: "", buffering: "" };
+let env: NodeJS.ProcessEnv;
+let dispatcher: Agent;
+let s3: S3Server | undefined;
+let clientAt: (url: string, retry_for_ms?: number) => Client;
+
+function start(name: string, command: string, args: readonly string[]): void {
+  const child = groupEndsWithUs(spawn(command, args, { cwd: root, env, detached: true }));
+  for (const stream of [child.stdout, child.stderr])
+    stream.on("data", (text) => said.set(name, `${said.get(name) ?? ""}${text}`));
+  children.set(name, child);
+}
+
+function workerdOf(replica: string): number {
+  const isIt = ([program = "", ...args]: readonly string[]) =>
+    program.endsWith("workerd") && args.some((word) => word.startsWith(join(root, "hosts", replica)));
+  const pid = processIds().find((each) => isIt(listOf(each, "cmdline")));
+  if (pid === undefined) throw new Error(`${replica} has no workerd`);
+  return pid;
+}
+
+const smoke = (url: string) =>
+  promisify(execFile)(process.execPath, [...LAUNCHER, "smoke", url, "--no-proof"], { env });
+
+async function nginxConfiguration(hosts_port: number): Promise<string> {
+  const block = examplesOf("hosts").find(({ language }) => language === "nginx")?.text ?? "";
+  const [upstream, guide = ""] = block
+    .replaceAll(":8443", `:${hosts_port}`)
+    .replace("/etc/nginx/troika/ca.pem", "hosts/authority/ca.pem")
+    .replaceAll("/etc/nginx/troika/", "")
+    .split(/^(?=server )/m);
+  const defaults = guide.replace(/^ *(client_|proxy_(?!pass)).*\n/gm, "");
+  const buffering = defaults.replace("proxy_pass", "proxy_ignore_headers X-Accel-Buffering; $&");
+  const servers: string[] = [];
+  for (const [name, server] of Object.entries({ guide, defaults, buffering })) {
+    const address = `127.0.0.1:${await freePort()}`;
+    Object.assign(urls, { [name]: `https://${address}` });
+    servers.push(server.replace("listen 443", `listen ${address}`));
+  }
+  const folders = ["client_body", "proxy", "fastcgi", "uwsgi", "scgi"].map(
+    (name) => `${name}_temp_path ${name};`,
+  );
+  return `daemon off; pid nginx.pid; user ${userInfo().username}; events {}
+    http { ${folders.join(" ")} ${upstream} ${servers.join("")} }`;
+}
+
+beforeAll(async () => {
+  if (!is_installed) return;
+  s3 = await startS3();
+  const variables = join(root, "variables.json");
+  writeFileSync(variables, JSON.stringify(s3.variables));
+  const { token } = JSON.parse(
+    (await troika("token", "ops", "operator", "--file", variables, "--json")).output,
+  );
+  const [port, peer_port] = [await freePort(), await freePort()];
+  const peers = NAMES.flatMap((name, at) => ["--name", `${name}=https://127.0.0.${at + 1}:${peer_port}`]);
+  await troika(
+    "hosts",
+    "init",
+    join(root, "hosts"),
+    "--variables",
+    variables,
+    "--public-port",
+    `${port}`,
+    ...peers,
+  );
+  const issuer = await createIdentity({ name: "public authority", days: 10 });
+  const { key, certificate } = await createIdentity({
+    name: "public",
+    hostnames: ["127.0.0.1"],
+    days: 10,
+    issuer,
+  });
+  const files = { "public.key": key, "public.pem": certificate, "issuer.pem": issuer.certificate };
+  for (const [name, text] of Object.entries({ ...files, "nginx.conf": await nginxConfiguration(port) }))
+    writeFileSync(join(root, name), text);
+  env = { ...process.env, TROIKA_TOKEN: token, NODE_EXTRA_CA_CERTS: join(root, "issuer.pem") };
+  dispatcher = new Agent({ connect: { ca: issuer.certificate } });
+  const trusting = ((url: string, init: object) => fetchWith(url, { ...init, dispatcher })) as typeof fetch;
+  clientAt = (url, retry_for_ms = 15_000) => createClient({ url, token, fetch: trusting, retry_for_ms });
+  for (const name of NAMES) start(name, process.execPath, [...LAUNCHER, "serve", join(root, "hosts", name)]);
+  await eventually(
+    "the hosts serve",
+    async () => NAMES.every((name) => said.get(name)?.includes("serves clients")),
+    90_000,
+  );
+  start("nginx", "nginx", ["-p", root, "-c", "nginx.conf", "-e", "stderr"]);
+  await eventually("the cluster is ready", () => clientAt(urls.guide).ready(), 60_000);
+});
+beforeEach(({ skip }) => skip(!is_installed, "nginx or SeaweedFS is not installed"));
+afterAll(async () => {
+  const running = [...children.values()].filter(({ exitCode }) => exitCode === null);
+  for (const child of running) killGroup(child);
+  await Promise.all([...running.map((child) => once(child, "exit")), s3?.stop()]);
+  rmSync(root, { recursive: true, force: true });
+});
+
+test("with nginx's defaults, events arrive, and smoke fails at the file and names the setting", async () => {
+  await expect(smoke(urls.defaults)).rejects.toMatchObject({
+    code: 1,
+    stdout: expect.stringContaining("a stream brought a new event"),
+    stderr: expect.stringMatching(/^troika: file: .*413.*client_max_body_size/m),
+  });
+});
+
+test("smoke finds a proxy that holds events back", async () => {
+  await expect(smoke(urls.buffering)).rejects.toThrow(/^troika: events: .*proxy_buffering off/m);
+});
+
+test("with the guide's block, smoke passes", async () => {
+  expect((await smoke(urls.guide)).stdout).toMatch(/stored, read and deleted\n.* passed /);
+});
+
+test("a worker's WebSocket opens", async () => {
+  const worker = { worker_id: "socket", boot_id: "1", max_concurrent_tasks: 1, circuits: [] };
+  await clientAt(urls.guide).workers.register(worker);
+  const url = `${urls.guide.replace("https", "wss")}/api/v1/workers/socket/hints?boot_id=1`;
+  const socket = new WebSocket(url, { dispatcher, headers: { authorization: `Bearer ${env.TROIKA_TOKEN}` } });
+  onTestFinished(() => socket.close());
+  const messages: unknown[] = [];
+  socket.addEventListener("open", () => socket.send("ping"));
+  socket.addEventListener("message", ({ data }) => messages.push(data));
+  await eventually("the ping is answered", async () => messages.includes("pong"));
+});
+
+test("a pool delivers large results to long polls and streams, also while the leader's host is silent", async () => {
+  const client = clientAt(urls.guide);
+  await client.circuits.put("large", { system: "external" });
+  const run = [
+    "sh",
+    "-c",
+    `(cat "$0"; cat /dev/zero) | head -c ${RESULT_BYTES} > "$1"`,
+    "{input}",
+    "{output}",
+  ];
+  writeFileSync(join(root, "provers.json"), JSON.stringify({ circuits: { large: { run } } }));
+  const flags = ["--circuits", "large", "--provers-file", "provers.json", "--artifacts-dir", "cache"];
+  start("pool", process.execPath, [...LAUNCHER, "pool", "--url", urls.guide, ...flags]);
+  const stop = new AbortController();
+  const { last: after = "" } = await client.events.list({ include: "system", after: "latest" });
+  let streamed = "";
+  const following = (async () => {
+    for await (const { text } of client.events.stream({ include: "system", after, signal: stop.signal }))
+      streamed += `${text}\n`;
+  })().catch((error) => expect(error).toBe(stop.signal.reason));
+  const prove = async (block: number): Promise<void> => {
+    const { task_id } = await client.tasks.submit("large", { input: { block } });
+    const { proof } = await client.tasks.wait(task_id, { timeout_ms: 120_000 });
+    const expected = Buffer.alloc(RESULT_BYTES);
+    expected.write(JSON.stringify({ block }));
+    expect(await hashOfStored(client, (proof as { file_id: string }).file_id)).toBe(sha256Of(expected));
+    const completion = new RegExp(`task\\.completed.*${task_id}`);
+    await eventually("the stream has the completion", async () => completion.test(streamed), 90_000);
+  };
+  await prove(1);
+
+  const silent = workerdOf(String((await client.status()).current_leader));
+  process.kill(silent, "SIGSTOP");
+  onTestFinished(undoneWithUs(() => process.kill(silent, "SIGCONT")));
+  // nginx takes the hosts in turn, so one of three requests is meant for the silent one. None may need a second try.
+  const impatient = clientAt(urls.guide, 0);
+  await Promise.all(NAMES.map(() => impatient.service()));
+  await prove(2);
+  stop.abort();
+  await following;
+});
