@@ -1,16 +1,19 @@
 /** Runs the command line. Expected errors are shown without a stack trace. */
 
+import manifest from "../package.json" with { type: "json" };
 import { INSTALLATION, worded } from "../process/installation.ts";
 import { Problem, UsageProblem } from "../process/problem.ts";
 import { printable } from "../src/telemetry/printable.ts";
-import { createProgram, run, usageOf } from "./program.ts";
+import { createPoolProgram, createProgram, run, usageOf } from "./program.ts";
 
 // npm runs a script in the root of the clone, but files are named relative to the directory of the caller.
 const { INIT_CWD } = process.env;
 if (INIT_CWD && process.cwd() === INSTALLATION) process.chdir(INIT_CWD);
 
-const argv = process.argv.slice(2);
-const program = await createProgram(argv[0]);
+const is_only_pool = manifest.name === "troika-pool";
+// A manifest that was written for the image of the whole package names the command.
+const argv = process.argv.slice(is_only_pool && process.argv[2] === "pool" ? 3 : 2);
+const program = await (is_only_pool ? createPoolProgram() : createProgram(argv[0]));
 try {
   await run(program, argv);
   process.exitCode = 0;

@@ -11,6 +11,11 @@ type Entry = readonly [description: string, load: () => Promise<Definition>];
 /** These need only the list. */
 const OWN_FLAGS = ["-h", "--help", "-V", "--version"];
 
+const POOL: Entry = [
+  "start a worker pool; each flag can also be given as its variable",
+  async () => (await import("./commands/pool.ts")).poolCommand,
+];
+
 /** The commands are grouped by their heading in the help. */
 const COMMANDS: Readonly<Record<string, Readonly<Record<string, Entry>>>> = {
   "Local cluster:": {
@@ -73,10 +78,7 @@ const COMMANDS: Readonly<Record<string, Readonly<Record<string, Entry>>>> = {
     ],
   },
   "Workers:": {
-    pool: [
-      "start a worker pool; each flag can also be given as its variable",
-      async () => (await import("./commands/pool.ts")).poolCommand,
-    ],
+    pool: POOL,
     workers: [
       "show pools and their workers",
       async () => (await import("./commands/workers.ts")).workersCommand,
@@ -137,17 +139,30 @@ function completeSwitches(command: Command): void {
   command.commands.forEach(completeSwitches);
 }
 
-/** The program with the command `only`. If there is no such command, it has all, for help and suggestions. */
-export async function createProgram(only = ""): Promise<Command> {
-  const program = new Command("troika")
-    .description("A highly available job queue for zero-knowledge proofs")
+function emptyProgram(name: string): Command {
+  return new Command(name)
     .version(VERSION, "-V, --version", "print the version")
     .helpOption("-h, --help", "show this help")
-    .helpCommand("help [command]", "show the help of a command")
-    .configureHelp({ subcommandTerm: (command) => command.name() })
-    .enablePositionalOptions()
     .configureOutput({ outputError: () => undefined })
     .exitOverride();
+}
+
+/** The program of the package `troika-pool` is the command `pool` alone. */
+export async function createPoolProgram(): Promise<Command> {
+  const [description, load] = POOL;
+  const program = emptyProgram("troika-pool").description(description);
+  (await load())(program);
+  completeSwitches(program);
+  return program;
+}
+
+/** The program with the command `only`. If there is no such command, it has all, for help and suggestions. */
+export async function createProgram(only = ""): Promise<Command> {
+  const program = emptyProgram("troika")
+    .description("A highly available job queue for zero-knowledge proofs")
+    .helpCommand("help [command]", "show the help of a command")
+    .configureHelp({ subcommandTerm: (command) => command.name() })
+    .enablePositionalOptions();
   const known = Object.values(COMMANDS).some((group) => Object.hasOwn(group, only));
   for (const [heading, group] of Object.entries(COMMANDS)) {
     for (const [name, [description, load]] of Object.entries(group)) {

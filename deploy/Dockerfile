@@ -1,4 +1,4 @@
-# One image for hosts, pools and backups. Put the file that `npm pack` writes beside this one, then: docker build -t troika:0.5.0 .
+# The image with all commands, for hosts and backups. Put the file that `npm pack` writes beside this one, then: docker build -t troika:0.5.0 .
 # workerd needs glibc, so Alpine does not work.
 FROM node:24-bookworm-slim
 

@@ -15,6 +15,7 @@ spec:
   rollout: { strategy: gradual }
   successfulJobsHistoryLimit: 3
   failedJobsHistoryLimit: 10
+  # For hosts of your own, repeat the trigger with the address of each. KEDA skips one that fails, and takes the largest value.
   triggers:
     - type: metrics-api
       authenticationRef: { name: troika }
@@ -25,8 +26,11 @@ spec:
         # The slots of one pod.
         targetValue: "1"
         authMode: bearer
+        # In milliseconds. KEDA's default of 3 s is too short while a replica is silent.
+        timeout: "10000"
   jobTargetRef:
     # KEDA starts another job if one is still wanted.
+    # Set no activeDeadlineSeconds: it would end a pool in the middle of a proof.
     backoffLimit: 0
     template:
       metadata:
@@ -34,6 +38,7 @@ spec:
         # Node autoscalers must not move a pod in the middle of its proof.
         annotations:
           cluster-autoscaler.kubernetes.io/safe-to-evict: "false"
+          # Remove this on spot nodes, and give their NodePool the consolidationPolicy WhenEmpty. Otherwise the pod gets no SIGTERM after a notice.
           karpenter.sh/do-not-disrupt: "true"
       spec:
         restartPolicy: Never
@@ -50,7 +55,6 @@ spec:
           - name: pool
             # From gpu/Dockerfile.
             image: troika-gpu:0.5.0
-            args: [pool]
             env:
               - { name: TROIKA_URL, valueFrom: { secretKeyRef: { name: troika, key: url } } }
               - { name: TROIKA_TOKEN, valueFrom: { secretKeyRef: { name: troika, key: token } } }

@@ -27,8 +27,7 @@ spec:
         seccompProfile: { type: RuntimeDefault }
       containers:
         - name: pool
-          image: troika:0.5.0
-          args: [pool]
+          image: troika-pool:0.5.0
           env:
             - { name: TROIKA_URL, valueFrom: { secretKeyRef: { name: troika, key: url } } }
             - { name: TROIKA_TOKEN, valueFrom: { secretKeyRef: { name: troika, key: token } } }

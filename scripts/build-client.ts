@@ -1,13 +1,10 @@
 /** `npm run pack:client [FOLDER]`: packs `troika-client`, which is `troika/client` without the rest of the package. */
-import { execFileSync } from "node:child_process";
-import { cpSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
-import { dirname, join, resolve } from "node:path";
+import { cpSync, readFileSync } from "node:fs";
+import { dirname, join } from "node:path";
 import { build } from "esbuild";
 import manifest from "../package.json" with { type: "json" };
+import { compile, pack, ROOT } from "./packing.ts";
 
-const ROOT = join(import.meta.dirname, "..");
-const TSC = join(ROOT, "node_modules/typescript/bin/tsc");
 const ENTRY = "src/client/index";
 const SEALED = "src/client/sealed";
 /** Only users who seal tasks need this library, so it is an optional peer dependency. */
@@ -45,17 +42,9 @@ function copyDeclarations(from: string, to: string): void {
   }
 }
 
-const scratch = mkdtempSync(join(tmpdir(), "troika-client-"));
-try {
-  const [declarations, folder] = [join(scratch, "declarations"), join(scratch, "package")];
-  const project = [
-    "-p",
-    join(ROOT, "tsconfig.package.json"),
-    "--emitDeclarationOnly",
-    "--outDir",
-    declarations,
-  ];
-  execFileSync(process.execPath, [TSC, ...project], { stdio: "inherit" });
+await pack(README, async (folder, scratch) => {
+  const declarations = join(scratch, "declarations");
+  compile(declarations, "--emitDeclarationOnly");
   copyDeclarations(declarations, join(folder, "types"));
   await build({
     absWorkingDir: ROOT,
@@ -69,7 +58,7 @@ try {
     platform: "neutral",
     target: "es2022",
   });
-  const own = {
+  return {
     name: "troika-client",
     version: manifest.version,
     description: "The client of Troika, a job queue for zero-knowledge proofs",
@@ -87,14 +76,4 @@ try {
     peerDependencies: { [AGE]: `^${manifest.dependencies[AGE]}` },
     peerDependenciesMeta: { [AGE]: { optional: true } },
   };
-  writeFileSync(join(folder, "package.json"), `${JSON.stringify(own, undefined, 2)}\n`);
-  writeFileSync(join(folder, "README.md"), README);
-  cpSync(join(ROOT, "LICENSE"), join(folder, "LICENSE"));
-  const destination = resolve(process.argv[2] ?? ".");
-  execFileSync("npm", ["pack", "--silent", "--pack-destination", destination], {
-    cwd: folder,
-    stdio: "inherit",
-  });
-} finally {
-  rmSync(scratch, { recursive: true, force: true });
-}
+});

@@ -1,15 +1,11 @@
 /** Writes `dist/package`, the programs for Node as JavaScript, and `dist/worker`, the bundled Worker. */
-import { execFileSync } from "node:child_process";
-import { cpSync, globSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { buildHostWorker } from "../cli/hosts/build-worker.ts";
 import { SWITCHES } from "../cli/hosts/switches.ts";
 import { buildDashboard } from "../src/dashboard/build.ts";
 import { notices } from "./notices.ts";
-
-const TSC = "node_modules/typescript/bin/tsc";
-/** The programs read these files by their paths, so the compiler does not copy them. */
-const ASSETS = "src/**/*.wasm";
+import { compile, ROOT } from "./packing.ts";
 
 /** Cloudflare's types are left out, because they clash with those of Node in the user's project. */
 const WORKER_TYPES = `type Entry = new (context: unknown, env: unknown) => { fetch(request: Request): Promise<Response> };
@@ -21,13 +17,12 @@ declare const router: { fetch(request: Request, env: unknown, context: unknown):
 export default router;
 `;
 
-process.chdir(join(import.meta.dirname, ".."));
+process.chdir(ROOT);
 // A wrangler.toml without a [build] section needs the dashboard to be built already.
 await buildDashboard();
 
 rmSync("dist/package", { recursive: true, force: true });
-execFileSync(process.execPath, [TSC, "-p", "tsconfig.package.json"], { stdio: "inherit" });
-for (const file of globSync(ASSETS)) cpSync(file, join("dist/package", file));
+compile("dist/package");
 await buildHostWorker(process.cwd(), join(process.cwd(), "dist/worker"));
 // The dashboard shows commands.
 writeFileSync(

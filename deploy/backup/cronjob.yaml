@@ -10,6 +10,8 @@ spec:
   concurrencyPolicy: Forbid
   jobTemplate:
     spec:
+      # A job that never ends, as one whose image cannot be pulled, would block all later backups. Raise this if yours takes longer.
+      activeDeadlineSeconds: 82800
       template:
         spec:
           restartPolicy: Never

@@ -1,6 +1,6 @@
-# An example of an image with a GPU prover. Build the image troika:0.5.0 first, put your program beside this file as `prover`, then:
+# An example of an image with a GPU prover. Build the image troika-pool:0.5.0 first, put your program beside this file as `prover`, then:
 #   docker build -t troika-gpu:0.5.0 .
-FROM troika:0.5.0 AS troika
+FROM troika-pool:0.5.0 AS troika
 
 # Choose the version of CUDA that your prover needs. The driver comes from the node.
 FROM nvidia/cuda:12.8.1-runtime-ubuntu24.04
@@ -10,11 +10,12 @@ COPY --from=troika /usr/local/bin/node /usr/local/bin/
 COPY --from=troika /opt/troika /opt/troika
 # This takes the whole folder, with what your prover would otherwise download in every new pod.
 COPY . /opt/prover/
+# GKE mounts the driver here, where CUDA's image does not look. Without it the pod is ready, and each proof fails.
+ENV LD_LIBRARY_PATH=/usr/local/nvidia/lib64:$LD_LIBRARY_PATH
 
 ENV HOME=/home/node PATH=/opt/troika/node_modules/.bin:$PATH
 # Without CIRCUITS, the pool would also spend the machine on built-in circuits, and be ready although its prover cannot start.
 ENV PROVERS_FILE=/opt/prover/provers.json CIRCUITS=range-v1
 USER 1000:1000
 WORKDIR /home/node
-ENTRYPOINT ["tini", "--", "troika"]
-CMD ["pool"]
+ENTRYPOINT ["tini", "--", "troika-pool"]

@@ -1,15 +1,19 @@
 /** The containers of `deploy/` as plain processes: a mount becomes its source, and a service's name a loopback address. */
 import { execFileSync, spawnSync } from "node:child_process";
+import { readFileSync } from "node:fs";
+import { join } from "node:path";
+import { INSTALLATION } from "../../process/installation.ts";
 import type { Folder, Started, Variables } from "./user.ts";
 
 export interface Service {
   readonly command: readonly string[];
+  /** `troika` by default. */
+  readonly program?: string;
   readonly environment?: Variables;
   readonly volumes: readonly { readonly source: string; readonly target: string }[];
 }
 
 interface Container {
-  readonly args: readonly string[];
   readonly env: readonly {
     readonly name: string;
     readonly value?: string;
@@ -22,6 +26,13 @@ interface Container {
 
 /** Installed into the user's project, because only this test needs them. */
 export const VALIDATORS = "dockerfile-utils@0.16.3 kubernetes-models@5.1.0 yaml@2.9.1";
+
+/** The command with which a Dockerfile installs its package. */
+export function installationOf(dockerfile: string): string {
+  return (
+    /^RUN (npm install .*?) &&/m.exec(readFileSync(join(INSTALLATION, dockerfile), "utf8"))?.[1] ?? "false"
+  );
+}
 
 export function composeMissing(): string | undefined {
   return (
@@ -58,12 +69,12 @@ export async function podService(folder: Folder, given: Variables): Promise<Omit
     for (const claim of [spool, volume]) new PersistentVolumeClaim(claim).validate();
     console.log(JSON.stringify(pools.spec.template.spec.containers[0]));`,
   );
-  const { args, env }: Container = JSON.parse(await folder.run("node validate.mjs"));
+  const { env }: Container = JSON.parse(await folder.run("node validate.mjs"));
   const values = env.map(({ name, value, valueFrom: from }) => [
     name,
     value ?? given[from?.secretKeyRef?.key ?? from?.fieldRef?.fieldPath ?? ""],
   ]);
-  return { command: args, environment: Object.fromEntries(values) };
+  return { command: [], environment: Object.fromEntries(values) };
 }
 
 export function onLoopback(text: string, ports: Readonly<Record<string, number>>): string {
@@ -72,12 +83,12 @@ export function onLoopback(text: string, ports: Readonly<Record<string, number>>
 
 export function startService(
   folder: Folder,
-  { command, environment = {}, volumes }: Service,
+  { program = "../node_modules/.bin/troika", command, environment = {}, volumes }: Service,
   ports: Readonly<Record<string, number>>,
 ): Started {
   const here = (text: string): string =>
     volumes.find(({ target }) => target === text)?.source ?? String(ports[text] ?? onLoopback(text, ports));
   const variables = Object.entries(environment).map(([name, value]) => [name, here(value)]);
-  const line = `exec ../node_modules/.bin/troika ${command.map((word) => `'${here(word)}'`).join(" ")}`;
+  const line = `exec ${program} ${command.map((word) => `'${here(word)}'`).join(" ")}`;
   return folder.start(line, { METRICS_HOST: "127.0.0.1", ...Object.fromEntries(variables) });
 }

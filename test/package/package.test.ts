@@ -15,6 +15,7 @@ import { freePort } from "../support/ports.ts";
 import {
   composeMissing,
   composeServices,
+  installationOf,
   onLoopback,
   podService,
   startService,
@@ -61,7 +62,7 @@ describe("installed from the packed file", () => {
 
   beforeAll(async () => {
     execFileSync("npm", ["pack", "--silent", "--pack-destination", project.path], { cwd: ROOT });
-    await project.run(/^RUN (npm install .*?) &&/m.exec(read("deploy/Dockerfile"))?.[1] ?? "false");
+    await project.run(installationOf("deploy/Dockerfile"));
     await project.run("touch installed");
   });
 
@@ -211,13 +212,14 @@ describe("installed from the packed file", () => {
       const ports = { 8443: await freePort(), 9443: await freePort(), 9464: await freePort() };
       const steps = blocksOf("docs/containers.md", "sh").slice(0, 2).join("");
       const local = onLoopback(steps, ports).replace("hosts init", `$& --public-port ${ports[8443]}`);
+      execFileSync("npm", ["run", "--silent", "pack:pool", project.path], { cwd: ROOT });
       await project.run(`set -e\n${local.replaceAll(/^docker .*$/gm, "")}`);
       const deploy = user.folder("my project/deploy");
       const context = [PACKED, "package.json", "package-lock.json"];
       expect(context.filter((name) => !existsSync(join(deploy.path, name)))).toEqual([]);
       const admitted = (await deploy.run("sed -n 's/^!//p' .dockerignore")).trim().split("\n");
       expect(context.filter((name) => !admitted.some((pattern) => matchesGlob(name, pattern)))).toEqual([]);
-      for (const file of ["Dockerfile", "gpu/Dockerfile"])
+      for (const file of ["Dockerfile", "pool/Dockerfile", "gpu/Dockerfile"])
         expect(await deploy.run(`../node_modules/.bin/dockerfile-utils lint ${file}`)).toBe("");
 
       const { pool, ...hosts } = composeServices(deploy);
@@ -226,11 +228,13 @@ describe("installed from the packed file", () => {
       for (const host of serving) await host.prints(/serves clients/);
       const { TROIKA_URL: url = "", TROIKA_TOKEN: token = "" } = pool.environment;
       const pod = await podService(deploy, { url, token, "metadata.name": "troika-pool-1" });
+      await deploy.run(`cd pool && ${installationOf("deploy/pool/Dockerfile")}`);
+      const program = "pool/node_modules/.bin/troika-pool";
       const asOperator = {
         TROIKA_URL: onLoopback(url, ports),
         NODE_EXTRA_CA_CERTS: "hosts/authority/ca.pem",
       };
-      for (const [nth, service] of [pool, { ...pool, ...pod }].entries()) {
+      for (const [nth, service] of [pool, { ...pool, ...pod, program }].entries()) {
         const running = startService(deploy, service, ports);
         await running.prints(/ registered /);
         const submit = `TROIKA_TOKEN=$(cat token) npx troika submit preimage '{"preimage":["1","${nth}"]}'`;

@@ -1,0 +1,69 @@
+/** `npm run pack:pool [FOLDER]`: packs `troika-pool`, which is `troika pool` without the runtime and the tools of a cluster. */
+import { cpSync, globSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { build } from "esbuild";
+import manifest from "../package.json" with { type: "json" };
+import { compile, pack, ROOT } from "./packing.ts";
+
+/** Threads and guards are started by their paths, so no import leads to them. */
+const ENTRIES = ["cli/commands/pool.ts", "{worker-sim,process}/**/*.ts"];
+const FILES = ["cli/troika.js", "cli/select-node.js", "worker-sim/circuits"];
+const NOT_SHIPPED = /(\.ts|\/\.cache)$/;
+
+const README = `# troika-pool
+
+The worker pool of Troika, a job queue for zero-knowledge proofs. Its command takes the flags of \`troika pool\`.
+
+\`\`\`sh
+TROIKA_TOKEN=… npx troika-pool --url https://troika.example --provers-file provers.json
+\`\`\`
+
+Its reference is docs/pool.md in Troika's repository. It installs snarkjs, and has circuits that use circomlib. Both are under the GPL.
+`;
+
+/** Returns those of the whole package's dependencies that the pool imports. */
+async function dependencies(): Promise<Record<string, string>> {
+  const { metafile } = await build({
+    absWorkingDir: ROOT,
+    entryPoints: globSync(ENTRIES, { cwd: ROOT, exclude: ["worker-sim/circuits", "**/*.d.ts"] }),
+    bundle: true,
+    splitting: true,
+    packages: "external",
+    external: ["*.wasm"],
+    format: "esm",
+    outdir: "unwritten",
+    write: false,
+    metafile: true,
+  });
+  const imported = Object.values(metafile.inputs).flatMap(({ imports }) =>
+    imports.map(({ path }) => `${path}/`),
+  );
+  return Object.fromEntries(
+    Object.entries(manifest.dependencies).filter(([name]) =>
+      imported.some((path) => path.startsWith(`${name}/`)),
+    ),
+  );
+}
+
+await pack(README, async (folder) => {
+  const { version, license, type, engines, peerDependencies, peerDependenciesMeta } = manifest;
+  const identity = { name: "troika-pool", version, type };
+  compile(join(folder, "dist/package"), "--declaration", "false");
+  // The programs read their name and version from this copy.
+  writeFileSync(join(folder, "dist/package/package.json"), JSON.stringify(identity));
+  for (const path of FILES)
+    cpSync(join(ROOT, path), join(folder, path), {
+      recursive: true,
+      filter: (file) => !NOT_SHIPPED.test(file),
+    });
+  return {
+    ...identity,
+    description: "The worker pool of Troika, a job queue for zero-knowledge proofs",
+    license,
+    engines,
+    bin: { "troika-pool": "cli/troika.js" },
+    dependencies: await dependencies(),
+    peerDependencies,
+    peerDependenciesMeta,
+  };
+});

@@ -1,0 +1,90 @@
+/** `troika-pool`, installed alone in an empty folder, and started by the oldest Node that it supports. */
+import { execFileSync } from "node:child_process";
+import { readFileSync } from "node:fs";
+import { join } from "node:path";
+import { afterAll, afterEach, beforeAll, expect, test, vi } from "vitest";
+import manifest from "../../package.json" with { type: "json" };
+import { LAUNCHER, INSTALLATION as ROOT } from "../../process/installation.ts";
+import { startCluster, type TestCluster } from "../../testing/index.ts";
+
+import { hashOfStored, sha256Of } from "../files/support.ts";
+import { installationOf } from "./containers.ts";
+import { User } from "./user.ts";
+
+vi.setConfig({ testTimeout: 200_000, hookTimeout: 400_000 });
+
+const CIRCUIT = join(ROOT, "test/circuits/made/bn128/mul");
+const NODE_20 = `node-${process.platform}-${process.arch}@20.19.0`;
+const POOL = 'PATH="$HOME/old node/node_modules/.bin:$PATH" exec node_modules/.bin/troika-pool';
+
+const user = new User();
+const machine = user.folder("rented machine");
+let cluster: TestCluster;
+
+beforeAll(async () => {
+  execFileSync("npm", ["run", "--silent", "pack:pool", machine.path], { cwd: ROOT });
+  await machine.run(installationOf("deploy/pool/Dockerfile"));
+  const node = user.folder("old node");
+  expect(await node.run(`npm install --silent ${NODE_20} && node_modules/.bin/node --version`)).toBe(
+    "v20.19.0\n",
+  );
+  machine.write(
+    "provers.json",
+    JSON.stringify({ circuits: { copy: { run: ["cp", "{input}", "{output}"] } } }),
+  );
+  cluster = await startCluster({ variables: { REPLICAS: "1" } });
+  await cluster.client.circuits.put("copy", { system: "external" });
+});
+afterEach(() => user.endPrograms());
+afterAll(async () => {
+  await cluster?.close();
+  await user.remove();
+});
+
+test("it takes at most 120 MB on the disk", async () => {
+  expect(Number.parseInt(await machine.run("du -sk node_modules"), 10) * 1_024).toBeLessThanOrEqual(120e6);
+});
+
+test("its command has the version and the flags of troika pool", async () => {
+  const flagsIn = (help: string) =>
+    help.match(/(?<=^ +(-\w, )?)--[\w-]+/gm)?.filter((flag) => flag !== "--version");
+  const help = await machine.run(`${POOL} --help`);
+  expect(help).toMatch(/^Usage: troika-pool \[options\]/);
+  expect(flagsIn(help)).toEqual(
+    flagsIn(execFileSync(process.execPath, [...LAUNCHER, "pool", "--help"], { encoding: "utf8" })),
+  );
+  expect(await machine.run(`${POOL} --version`)).toBe(`${manifest.version}\n`);
+  await expect(machine.run(`${POOL} pool --nonsense`)).rejects.toThrow(
+    /ended with 2.*usage: troika-pool \[/s,
+  );
+});
+
+test("it proves a built-in circuit, a circom circuit and a command's task", async () => {
+  const { tasks } = cluster.client;
+  await cluster.addCircuit("mul", {
+    wasm: `${CIRCUIT}.wasm`,
+    zkey: `${CIRCUIT}.groth16.zkey`,
+    sym: `${CIRCUIT}.sym`,
+  });
+  const pool = machine.start(`${POOL} --url ${cluster.url} --provers-file provers.json --concurrency 1`);
+  await pool.prints(/ registered /);
+  const prove = async (circuit: string, input: Record<string, unknown>) => {
+    const task = await tasks.wait((await tasks.submit(circuit, { input })).task_id, { timeout_ms: 120_000 });
+    expect(task, pool.output()).toMatchObject({ status: "completed", attempt: 1 });
+    return task.proof as { file_id: string };
+  };
+  await prove("preimage", { preimage: ["7", "8"] });
+  await prove("mul", { p: "3", s: "5" });
+  const { file_id } = await prove("copy", { block: 7 });
+  expect(await hashOfStored(cluster.client, file_id)).toBe(sha256Of('{"block":7}'));
+  pool.child.kill("SIGTERM");
+  expect(await pool.ended).toMatch(/ ended\n$/);
+  expect(pool.output()).not.toMatch(/level=error|Cannot find/);
+});
+
+test("--try runs an entry", async () => {
+  const line = `${POOL} --url ${cluster.url} --provers-file provers.json --try copy '{"block":8}'`;
+  const [, result = ""] =
+    /The result is (.+)\. Nothing/.exec(await machine.run(line, { TMPDIR: machine.path })) ?? [];
+  expect(readFileSync(result, "utf8")).toBe('{"block":8}');
+});
