@@ -25,6 +25,10 @@ const CURVES = new Map<bigint, CurveName>([
 /** This is the smallest quadratic non-residue in both fields. The roots of unity in keys are its powers. */
 const NON_RESIDUE = 5n;
 
+export const GROTH16_SECTION = { IC: 3, terms: 4, A: 5, B1: 6, B: 7, C: 8, H: 9 } as const;
+/** A term has three indexes and a coefficient. */
+const TERM_BYTES = 12 + ELEMENT_BYTES;
+
 export type Protocol = "groth16" | "plonk" | "fflonk";
 export type CurveName = "bn128" | "bls12381";
 
@@ -39,6 +43,10 @@ export interface WitnessShape {
 }
 
 export interface ProvingKey extends WitnessShape {
+  /** The size of the file. */
+  readonly bytes: number;
+  /** The number of constraints, rounded up to a power of 2. */
+  readonly domain: number;
   /** The key has the form that snarkjs exports, without `vk_alphabeta_12`, which follows from the other points. */
   readonly verifying_key: {
     readonly protocol: Protocol;
@@ -70,10 +78,20 @@ class Section {
   }
 }
 
-async function withSections<Result>(
+/** A section that the file lacks has the length 0. */
+export interface Sections {
+  readonly file_bytes: number;
+  length(id: number): number;
+  beginning(id: number, bytes?: number): Promise<Section>;
+  /** Fills `target` with the section's bytes from `offset` on. */
+  fill(id: number, offset: number, target: Uint8Array): Promise<void>;
+}
+
+/** @throws {BadFile} */
+export async function withSections<Result>(
   path: string,
   kind: "zkey" | "wtns",
-  use: (section: (id: number) => Promise<Section>) => Promise<Result>,
+  use: (sections: Sections) => Promise<Result>,
 ): Promise<Result> {
   const file = await open(path);
   try {
@@ -95,9 +113,22 @@ async function withSections<Result>(
       at += HEAD_BYTES + length;
       if (at > size) throw new BadFile(`is cut off: it has ${size} bytes, and needs at least ${at}`);
     }
-    return await use(async (id) => {
-      const { at = 0, length = 0 } = places.get(id) ?? {};
-      return new Section(await read(at, Math.min(length, READ_BYTES_MAX)), length);
+    const placeOf = (id: number) => places.get(id) ?? { at: 0, length: 0 };
+    return await use({
+      file_bytes: size,
+      length: (id) => placeOf(id).length,
+      async beginning(id, bytes = READ_BYTES_MAX) {
+        const { at, length } = placeOf(id);
+        return new Section(await read(at, Math.min(length, bytes)), length);
+      },
+      async fill(id, offset, target) {
+        for (let done = 0; done < target.length; ) {
+          const bytes = Math.min(target.length - done, READ_BYTES_MAX);
+          const { bytesRead } = await file.read(target, done, bytes, placeOf(id).at + offset + done);
+          if (bytesRead === 0) throw new BadFile("was cut off while it was read");
+          done += bytesRead;
+        }
+      },
     });
   } finally {
     await file.close();
@@ -112,16 +143,40 @@ function fieldIn(header: Section) {
     throw new BadFile("is damaged: its header names no field");
   }
   const factor = invert(1n << BigInt(8 * bytes), order);
-  return { order, next: (from: Section = header) => String((from.integer(bytes) * factor) % order) };
+  return { order, bytes, next: (from: Section = header) => String((from.integer(bytes) * factor) % order) };
+}
+
+/** Provers allocate memory by the numbers in the header, so these must be those of the file. */
+async function checkGroth16Sizes(
+  sections: Sections,
+  [signals, publics, domain]: readonly [number, number, number],
+  point_bytes: number,
+): Promise<void> {
+  if (publics >= signals || domain === 0 || (domain & (domain - 1)) !== 0)
+    throw new BadFile("is damaged: its header has impossible sizes");
+  const expected = {
+    IC: (publics + 1) * point_bytes,
+    terms: 4 + (await sections.beginning(GROTH16_SECTION.terms, 4)).count() * TERM_BYTES,
+    A: signals * point_bytes,
+    B1: signals * point_bytes,
+    B: signals * 2 * point_bytes,
+    C: (signals - publics - 1) * point_bytes,
+    H: domain * point_bytes,
+  };
+  for (const [name, bytes] of Object.entries(expected)) {
+    const length = sections.length(GROTH16_SECTION[name as keyof typeof expected]);
+    if (length !== bytes) throw new BadFile(`is damaged: its section ${name} has ${length} bytes, and needs ${bytes}`);
+  }
 }
 
 /** @throws {BadFile} */
 export function readProvingKey(path: string): Promise<ProvingKey> {
-  return withSections(path, "zkey", async (section) => {
+  return withSections(path, "zkey", async (sections) => {
+    const { beginning: section, file_bytes: bytes } = sections;
     const protocol = PROTOCOLS.get((await section(1)).count());
     if (protocol === undefined) throw new BadFile("is not a key of Groth16, PLONK or FFLONK");
     const header = await section(2);
-    const { next: coordinate } = fieldIn(header);
+    const { next: coordinate, bytes: coordinate_bytes } = fieldIn(header);
     const { next: scalar, order } = fieldIn(header);
     const curve = CURVES.get(order);
     if (curve === undefined) throw new BadFile("is not a key on BN254 or BLS12-381");
@@ -139,13 +194,14 @@ export function readProvingKey(path: string): Promise<ProvingKey> {
     const [variables, nPublic, domain] = [header.count(), header.count(), header.count()];
     const head = { protocol, curve, nPublic };
     if (protocol === "groth16") {
+      await checkGroth16Sizes(sections, [variables, nPublic, domain], 2 * coordinate_bytes);
       // Only the prover needs beta and delta in G1.
       const [vk_alpha_1, , vk_beta_2, vk_gamma_2, , vk_delta_2] = [g1(), g1(), g2(), g2(), g1(), g2()];
-      const points = await section(3);
+      const points = await section(GROTH16_SECTION.IC);
       const IC: string[][] = [];
       while (IC.length <= nPublic) IC.push(g1(points));
       const verifying_key = { ...head, vk_alpha_1, vk_beta_2, vk_gamma_2, vk_delta_2, IC };
-      return { order, witness_size: variables, verifying_key };
+      return { order, bytes, domain, witness_size: variables, verifying_key };
     }
     const [additions, _constraints] = [header.count(), header.count()];
     const power = 31 - Math.clz32(domain);
@@ -158,7 +214,7 @@ export function readProvingKey(path: string): Promise<ProvingKey> {
         : { ...each("w3 w4 w8 wr", scalar), X_2: g2(), C0: g1() }),
       w: String(pow(NON_RESIDUE, (order - 1n) >> BigInt(power), order)),
     };
-    return { order, witness_size: variables - additions, verifying_key };
+    return { order, bytes, domain, witness_size: variables - additions, verifying_key };
   });
 }
 
@@ -171,7 +227,7 @@ export interface Witness extends WitnessShape {
 
 /** @throws {BadFile} */
 export function readWitness(path: string, public_count: number): Promise<Witness> {
-  return withSections(path, "wtns", async (section) =>
+  return withSections(path, "wtns", async ({ beginning: section }) =>
     witnessOf(path, await section(1), await section(2), public_count),
   );
 }

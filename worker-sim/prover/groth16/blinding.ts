@@ -1,0 +1,121 @@
+// Turns the sums into a proof that can be shown. All arithmetic here is mcl's, and none of ours.
+//
+// The sums give the proof without blinding: A = alpha + sum A, B = beta + sum B, C = sum C + sum H. It is a function of the witness,
+// so whoever sees it can test guesses. IT MUST NEVER LEAVE THE PROCESS. With u ≠ 0 and v from the system's random numbers,
+//
+//   A' = A/u,   B' = u·(B + v·delta),   C' = C + v·A
+//
+// holds if (A, B, C) does. A' and B' are then uniform and independent, and they determine C', so the result is distributed like a
+// proof with fresh blinding, whatever our arithmetic did before (Baghery, Kohlweiss, Siim and Volkhov 2021, "Another Look at
+// Extraction and Randomization of Groth's zk-SNARK"). That argument needs a VALID proof: in an invalid one, the amount
+// by which the equation fails is not blinded. So the caller verifies the result before anybody sees it.
+
+import { randomBytes } from "node:crypto";
+import mcl from "mcl-wasm";
+import type { VerifyingKey } from "../../../src/proofs/systems/groth16/key.ts";
+import type { SumName } from "./key.ts";
+import { WORDS } from "./limbs.ts";
+import type { PartialSum } from "./proof.ts";
+
+export interface ProofPoints {
+  readonly A: mcl.G1;
+  readonly B: mcl.G2;
+  readonly C: mcl.G1;
+}
+
+/** Twice the size of a scalar, so that the remainder is uniform to within 2^−256. */
+const RANDOM_BYTES = 64;
+const NUMBER_BYTES = 4 * WORDS;
+
+await mcl.init(mcl.BN_SNARK1);
+// The verifier checks the subgroup of the result.
+mcl.verifyOrderG1(false);
+mcl.verifyOrderG2(false);
+
+function elementOf(value: Uint8Array | string): mcl.Fp {
+  const element = new mcl.Fp();
+  if (typeof value === "string") element.setStr(value);
+  else element.setLittleEndianMod(value);
+  return element;
+}
+
+const ONE = elementOf("1");
+
+function g1([x = ONE, y = ONE]: readonly mcl.Fp[]): mcl.G1 {
+  const point = new mcl.G1();
+  point.setX(x);
+  point.setY(y);
+  point.setZ(ONE);
+  return point;
+}
+
+function g2([x0 = ONE, x1 = ONE, y0 = ONE, y1 = ONE]: readonly mcl.Fp[]): mcl.G2 {
+  const pair = (c0: mcl.Fp, c1: mcl.Fp) => {
+    const element = new mcl.Fp2();
+    element.set_a(c0);
+    element.set_b(c1);
+    return element;
+  };
+  const point = new mcl.G2();
+  point.setX(pair(x0, x1));
+  point.setY(pair(y0, y1));
+  point.setZ(pair(ONE, new mcl.Fp()));
+  return point;
+}
+
+/** Adds up the terms of these sums by Horner's rule. */
+function total<Point extends mcl.G1 | mcl.G2>(
+  sums: readonly PartialSum[],
+  names: readonly SumName[],
+  infinity: Point,
+  pointOf: (coordinates: readonly mcl.Fp[]) => Point,
+): Point {
+  const by_exponent: Point[][] = [];
+  for (const { sum, exponents, words } of sums.filter(({ sum }) => names.includes(sum))) {
+    const length = sum === "B" ? 4 : 2;
+    const coordinate = (n: number) => elementOf(new Uint8Array(words.buffer, n * NUMBER_BYTES, NUMBER_BYTES));
+    for (const [i, exponent] of exponents.entries()) {
+      by_exponent[exponent] ??= [];
+      by_exponent[exponent].push(pointOf(Array.from({ length }, (_, n) => coordinate(i * length + n))));
+    }
+  }
+  let result = infinity;
+  for (const points of by_exponent.toReversed())
+    result = (points ?? []).reduce((sum, point) => mcl.add(sum, point), mcl.dbl(result));
+  return result;
+}
+
+export function unblinded(sums: readonly PartialSum[], key: VerifyingKey): ProofPoints {
+  return {
+    A: mcl.add(total(sums, ["A"], new mcl.G1(), g1), g1(key.vk_alpha_1.map(elementOf))),
+    B: mcl.add(total(sums, ["B"], new mcl.G2(), g2), g2(key.vk_beta_2.flat().map(elementOf))),
+    C: total(sums, ["C", "H"], new mcl.G1(), g1),
+  };
+}
+
+function randomScalar(): mcl.Fr {
+  const scalar = new mcl.Fr();
+  while (scalar.isZero()) scalar.setLittleEndianMod(randomBytes(RANDOM_BYTES));
+  return scalar;
+}
+
+export function blinded({ A, B, C }: ProofPoints, key: VerifyingKey): ProofPoints {
+  const [u, v] = [randomScalar(), randomScalar()];
+  const delta = g2(key.vk_delta_2.flat().map(elementOf));
+  return {
+    A: mcl.mul(A, mcl.inv(u)),
+    B: mcl.mul(mcl.add(B, mcl.mul(delta, v)), u),
+    C: mcl.add(C, mcl.mul(A, v)),
+  };
+}
+
+/** The form of snarkjs. mcl writes a point as "1" and its affine coordinates, or as "0" for infinity. */
+export function proofOf({ A, B, C }: ProofPoints): Record<string, unknown> {
+  const inG1 = (point: mcl.G1) => {
+    const [z, x = "0", y = "1"] = point.getStr().split(" ");
+    return [x, y, z];
+  };
+  const [z, x0 = "0", x1 = "0", y0 = "1", y1 = "0"] = B.getStr().split(" ");
+  const pi_b = [[x0, x1], [y0, y1], [z, "0"]];
+  return { pi_a: inG1(A), pi_b, pi_c: inG1(C), protocol: "groth16", curve: "bn128" };
+}

@@ -1,0 +1,259 @@
+// Additions of many pairs of affine points of BN254, in G1 or G2. All slopes share one inversion (Montgomery 1987, section 10.3.1),
+// so an addition in G1 takes six products. In G2, whose coordinates are c0 + c1·u with u² = −1, a slope's denominator becomes its
+// norm, so that the inversion is in the base field there too.
+//
+// A point is a row of lone numbers in Montgomery's form: x and then y, with `degree` numbers each. All have weight 1 (field.ts).
+// No point is infinity, and none has y = 0, because both curves have an odd order.
+
+import { bn254 } from "@noble/curves/bn254.js";
+import { Field, R } from "./field.ts";
+import { type Address, type Instance, plus, type Routine } from "./generator.ts";
+import { isZero, LANES, LIMBS, laneAt, NUMBER_BYTES, pack, range, unpack, VECTOR_BYTES, WORDS } from "./limbs.ts";
+
+/** 1 for G1, and 2 for G2. */
+export type Degree = 1 | 2;
+
+/** So many additions share an inversion, which costs as much as 200 of them. A larger batch would not stay in the cache. */
+export const BATCH = 2_048;
+
+const { Fp } = bn254.fields;
+const V = VECTOR_BYTES;
+
+/** The places of the vectors that four additions keep between their two passes. */
+function slotOf(degree: Degree) {
+  const size = degree * V;
+  const [x1, y1, x2, rise, run, before] = [0, size, 2 * size, 3 * size, 4 * size, 5 * size];
+  // The denominator is in the base field. The numerator replaces the rise.
+  const denominator = degree === 1 ? run : before + V;
+  return { x1, y1, x2, rise, run, before, denominator, bytes: Math.max(before, denominator) + V };
+}
+
+/** Operations on coordinates. `out` is none of the factors. The comments give the largest sum of weights for the factors below. */
+function coordinatesOf(field: Field, degree: Degree) {
+  const [left, right] = [field.reserve(), field.reserve()];
+  const c1 = (coordinate: Address) => plus(coordinate, V);
+  const partwise = (operation: Field["add"]) => (out: Address, a: Address, b: Address) => {
+    for (const part of range(degree)) operation(plus(out, part * V), plus(a, part * V), plus(b, part * V));
+  };
+  return {
+    add: partwise((...addresses) => field.add(...addresses)),
+    subtract: partwise((...addresses) => field.subtract(...addresses)),
+    multiply(out: Address, a: Address, b: Address, subtrahends: readonly Address[] = []): void {
+      if (degree === 1) field.multiply(out, [[a, b]], subtrahends);
+      else if (a === b) {
+        field.add(left, a, c1(a));
+        field.subtract(right, a, c1(a));
+        field.multiply(out, [[left, right]], subtrahends);
+        field.add(left, a, a);
+        field.multiply(c1(out), [[left, c1(a)]], subtrahends.map(c1));
+      } else {
+        const [a1, b1] = [c1(a), c1(b)];
+        field.multiply(out, [[a, b], [a1, b1, -1]], subtrahends);
+        field.multiply(c1(out), [[a, b1], [a1, b]], subtrahends.map(c1));
+      }
+    },
+  };
+}
+
+/** Defines the routines of one group. No sum of weights exceeds 12, that of a tangent's rise times its run in G2. */
+function defineGroup(field: Field, degree: Degree, inverse: number, point: number): void {
+  const { generator } = field;
+  const { add, subtract, multiply } = coordinatesOf(field, degree);
+  const place = slotOf(degree);
+  const [slope, spare, factor] = [field.reserve(degree), field.reserve(degree), field.reserve()];
+  const [x, y] = [point, point + degree * V];
+  const define = (name: string, body: (...parameters: Address[]) => void) => generator.define(`${name} ${degree}`, body);
+  const partsOf = (slot: Address) => {
+    const at = (name: keyof typeof place) => plus(slot, place[name]);
+    const [x1, y1, x2, rise, run] = [at("x1"), at("y1"), at("x2"), at("rise"), at("run")];
+    return { x1, y1, x2, rise, run, before: at("before"), denominator: at("denominator") };
+  };
+
+  define("chord", (slot, firsts, seconds) => {
+    const { x1, y1, x2, rise, run } = partsOf(slot);
+    field.gather(x1, firsts, 2 * degree);
+    field.gather(x2, seconds, 2 * degree);
+    subtract(rise, rise, y1);
+    subtract(run, x2, x1);
+  });
+  // Writes the rise and the run of the tangent, one after the other, to `out`.
+  define("tangent", (slot, out) => {
+    const { x1, y1 } = partsOf(slot);
+    multiply(spare, x1, x1);
+    add(out, spare, spare);
+    add(out, out, spare);
+    add(plus(out, degree * V), y1, y1);
+  });
+  // The next slot gets the product of all denominators so far.
+  define("accumulate", (slot) => {
+    const { run, before, denominator } = partsOf(slot);
+    const run1 = plus(run, V);
+    if (degree === 2) field.multiply(denominator, [[run, run], [run1, run1]]);
+    field.multiply(plus(before, place.bytes), [[before, denominator]]);
+  });
+  // Goes from the inverse of the product up to this slot to that of the product before it.
+  define("finish", (slot, outs) => {
+    const { x1, y1, x2, rise, run, before, denominator } = partsOf(slot);
+    field.multiply(factor, [[inverse, before]]);
+    field.multiply(inverse, [[inverse, denominator]]);
+    if (degree === 1) field.multiply(slope, [[rise, factor]]);
+    else {
+      const [rise1, run1] = [plus(rise, V), plus(run, V)];
+      field.multiply(spare, [[rise, run], [rise1, run1]]);
+      field.multiply(spare + V, [[rise1, run], [rise, run1, -1]]);
+      for (const part of [0, V]) field.multiply(slope + part, [[spare + part, factor]]);
+    }
+    multiply(x, slope, slope, [x1, x2]);
+    subtract(spare, x1, x);
+    multiply(y, slope, spare, [y1]);
+    field.scatter(point, outs, 2 * degree);
+  });
+  // Brings `point` from the form of files, x·2^256, into ours. `out` gets y² − x³ − b.
+  define("convert", (out) => {
+    const twist = bn254.G2.Point.CURVE().b;
+    const b = degree === 1 ? [bn254.G1.Point.CURVE().b] : [twist.c0, twist.c1];
+    for (const part of range(2 * degree)) field.multiply(x + part * V, [[x + part * V, field.constant(R << 8n)]]);
+    multiply(spare, x, x);
+    multiply(slope, spare, x);
+    multiply(out, y, y, [slope]);
+    for (const [part, value] of b.entries())
+      field.subtract(plus(out, part * V), plus(out, part * V), field.constant(value * R));
+  });
+}
+
+/** The memory and the code for the points of one thread. */
+export function openCurve(cell_bytes: number): Readonly<Record<Degree, Group>> {
+  const field = new Field(Fp.ORDER);
+  const places = { inverse: field.reserve(), point: field.reserve(4), spare: field.reserve(4) };
+  const [one, plain] = [field.constant(R), field.constant(1n)];
+  field.generator.define("multiply", (out, a, b) => field.multiply(out, [[a, b]]));
+  field.generator.define("invert", (a) => field.invert(places.inverse, a));
+  for (const degree of [1, 2] as const) defineGroup(field, degree, places.inverse, places.point);
+  const lists = field.reserve(Math.ceil((8 * BATCH) / V));
+  const slots = field.reserve(((BATCH / LANES + 1) * slotOf(2).bytes) / V);
+  const instance = field.instantiate(cell_bytes);
+  const layout = { ...places, one, plain, lists, slots, cells: instance.free, modulus: field.limbs };
+  return { 1: new Group(1, instance, layout), 2: new Group(2, instance, layout) };
+}
+
+type Layout = Readonly<Record<"point" | "spare" | "one" | "plain" | "lists" | "slots" | "cells", number>> & {
+  readonly modulus: readonly number[];
+};
+
+/** Both groups of a thread have the same memory, so only one can work at a time. */
+export class Group {
+  readonly degree: Degree;
+  readonly doubles: Float64Array;
+  readonly point_bytes: number;
+  /** The memory for the caller's points begins here. */
+  readonly cells: number;
+  /** The addresses of the points that `addPairs` adds. */
+  readonly firsts: Int32Array;
+  readonly seconds: Int32Array;
+  /** `addPairs` sets an entry to 1 if that sum is infinity. */
+  readonly vanished = new Uint8Array(BATCH);
+  readonly #layout: Layout;
+  readonly #slot: ReturnType<typeof slotOf>;
+  readonly #run: Readonly<Record<"chord" | "tangent" | "accumulate" | "finish" | "convert" | "multiply" | "invert", Routine>>;
+
+  constructor(degree: Degree, { doubles, routine }: Instance, layout: Layout) {
+    this.degree = degree;
+    this.doubles = doubles;
+    this.point_bytes = 2 * degree * NUMBER_BYTES;
+    this.cells = layout.cells;
+    this.firsts = new Int32Array(doubles.buffer, layout.lists, BATCH);
+    this.seconds = new Int32Array(doubles.buffer, layout.lists + 4 * BATCH, BATCH);
+    this.#layout = layout;
+    this.#slot = slotOf(degree);
+    const own = (name: string) => routine(`${name} ${degree}`);
+    this.#run = {
+      chord: own("chord"),
+      tangent: own("tangent"),
+      accumulate: own("accumulate"),
+      finish: own("finish"),
+      convert: own("convert"),
+      multiply: routine("multiply"),
+      invert: routine("invert"),
+    };
+  }
+
+  /** Adds each of `count` second points to its first, in place. With `doubling`, each pair is one point twice. */
+  addPairs(count: number, doubling = false): void {
+    const { doubles, firsts, seconds } = this;
+    const { chord, tangent, accumulate, finish, invert } = this.#run;
+    const { lists, slots, one } = this.#layout;
+    const { bytes, before, rise } = this.#slot;
+    // Unused lanes repeat the last pair, and write the same sum.
+    const padded = LANES * Math.ceil(count / LANES);
+    firsts.fill(firsts[count - 1] ?? 0, count, padded);
+    seconds.fill(seconds[count - 1] ?? 0, count, padded);
+    this.vanished.fill(0, 0, padded);
+    doubles.copyWithin((slots + before) / 8, one / 8, (one + V) / 8);
+    let slot = slots;
+    for (let pair = 0; pair < padded; pair += LANES, slot += bytes) {
+      chord(slot, lists + 4 * pair, lists + 4 * (BATCH + pair));
+      if (doubling) tangent(slot, slot + rise);
+      accumulate(slot);
+      for (let lane = 0; lane < LANES; lane++)
+        if (isZero(doubles, laneAt(slot + bytes + before, lane))) this.#useTangent(slot, pair, lane);
+    }
+    invert(slot + before);
+    for (let pair = padded - LANES; pair >= 0; pair -= LANES) {
+      slot -= bytes;
+      finish(slot, lists + 4 * pair);
+    }
+  }
+
+  /** Two points have the same x. If they are opposite, the tangent only keeps the shared product from becoming 0. */
+  #useTangent(slot: number, pair: number, lane: number): void {
+    const { doubles, degree } = this;
+    const { spare } = this.#layout;
+    const rise = slot + this.#slot.rise;
+    if (!this.#isNull(rise, lane)) this.vanished[pair + lane] = 1;
+    this.#run.tangent(slot, spare);
+    for (let i = 0; i < 2 * degree * LIMBS * LANES; i += LANES)
+      doubles[laneAt(rise, lane) + i] = doubles[laneAt(spare, lane) + i] ?? 0;
+    this.#run.accumulate(slot);
+  }
+
+  /** Whether a lane of a coordinate is 0 modulo p. Reduces the coordinate. */
+  #isNull(coordinate: number, lane: number): boolean {
+    for (let part = coordinate; part < coordinate + this.degree * V; part += V) {
+      this.#run.multiply(part, part, this.#layout.one);
+      if (!isZero(this.doubles, laneAt(part, lane))) return false;
+    }
+    return true;
+  }
+
+  /** Converts the points with these indexes from a key's file into `out`. Returns the index of one that is not on the curve. */
+  read(words: Uint32Array, indexes: readonly number[], out: Float64Array): number | undefined {
+    const { doubles } = this;
+    const { point, spare } = this.#layout;
+    const numbers = 2 * this.degree;
+    for (let first = 0; first < indexes.length; first += LANES) {
+      const four = indexes.slice(first, first + LANES);
+      for (const [lane, index] of four.entries()) {
+        for (let n = 0; n < numbers; n++) unpack(doubles, laneAt(point + n * V, lane), words, (index * numbers + n) * WORDS);
+      }
+      this.#run.convert(spare);
+      for (let part = spare; part < spare + this.degree * V; part += V) this.#run.multiply(part, part, this.#layout.one);
+      for (const [lane, index] of four.entries()) {
+        if (!isZero(doubles, laneAt(spare, lane)) || !isZero(doubles, laneAt(spare + (this.degree - 1) * V, lane))) return index;
+        const to = (first + lane) * numbers * LIMBS;
+        for (let i = 0; i < numbers * LIMBS; i++) out[to + i] = doubles[laneAt(point, lane) + LANES * i] ?? 0;
+      }
+    }
+    return undefined;
+  }
+
+  /** Writes the plain coordinates of a point into words that are 0. */
+  write(cell: number, words: Uint32Array, at: number): void {
+    const { doubles } = this;
+    const { spare, plain, modulus } = this.#layout;
+    const numbers = 2 * this.degree;
+    for (let i = 0; i < numbers * LIMBS; i++)
+      doubles[laneAt(spare, Math.floor(i / LIMBS)) + LANES * (i % LIMBS)] = doubles[cell / 8 + i] ?? 0;
+    this.#run.multiply(spare, spare, plain);
+    for (let n = 0; n < numbers; n++) pack(words, at + n * WORDS, doubles, laneAt(spare, n), modulus);
+  }
+}

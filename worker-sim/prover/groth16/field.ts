@@ -1,0 +1,297 @@
+// Arithmetic modulo a prime p of 254 bits, on vectors of four numbers, as generated WebAssembly.
+//
+// Products are Montgomery's with R = 2^264, column by column (Koç, Acar and Kaliski 1996, "finely integrated product scanning").
+// Two fused multiply-adds give the high and the low half of a product of limbs exactly (Emmart, Zheng and Weems 2018).
+//
+// A number has the WEIGHT w if no limb exceeds w·2^43 in size, and its value does not exceed 2w·p. The invariants:
+//
+// 1. A constant and the result of `multiply` have weight 1. Any 256 bits from a file have weight 3.
+// 2. `add` and `subtract` carry nothing, so the weights of their arguments add up.
+// 3. In `multiply`, the products of the factors' weights add up to at most WEIGHT_MAX = 84, and so do the subtrahends' weights.
+//
+// Why 3 gives 1. A column has at most six terms for each product and six for the reduction, so its sum is at most
+// 6·(84 + 1)·2^86 < 2^95 − 2^86. ROUNDER plus this sum thus stays between 2^96 and 2^97, where doubles are the multiples of 2^44.
+// What a term loses there is at most 2^43, and is recovered exactly. These losses (at most 30) and the carry (below 2^51) stay below
+// 2^52, so their product with −1/p modulo 2^44 is below 2^95 too. With the subtrahends, which come later, they stay below 2^53.
+// The value is at most 84·(2p)²/R + p/2 < 0.75·p, because R > 1,354·p. So a product that is 0 modulo p has only limbs that are 0.
+// Subtrahends are first brought within p/2 and a little, which gives less than 1.26·p.
+
+import {
+  type Address,
+  add,
+  type Code,
+  Generator,
+  type Instance,
+  instantiate,
+  load,
+  loadAddress,
+  multiplyAdd,
+  multiplySubtract,
+  nearest,
+  pick,
+  subtract,
+  times,
+} from "./generator.ts";
+import { LANES, LIMB_BITS, LIMBS, limbsOf, RADIX, range, VECTOR_BYTES, writeVector } from "./limbs.ts";
+
+export const WEIGHT_MAX = 84;
+/** A number x in Montgomery's form is x·R modulo p. */
+export const R = 1n << BigInt(LIMBS * LIMB_BITS);
+/** Adding it rounds a sum to a multiple of 2^44. */
+const ROUNDER = 3 * 2 ** 95;
+/** An instruction works on two lanes. The two halves of a vector alternate, so that one runs while the other waits for a result. */
+const HALVES = [0, 1];
+const PAIR_BYTES = 16;
+
+/** Two factors, and −1 if their product is subtracted. If both are the same object or number, the square is cheaper. */
+export type Product = readonly [Address, Address, sign?: -1];
+
+const offsetOf = (limb: number, half: number): number => PAIR_BYTES * (2 * limb + half);
+const limbAt = (vector: Address, limb: number, half: number): Code => load(vector, offsetOf(limb, half));
+
+/** Two lanes of a product that is being computed. */
+interface Half {
+  readonly index: number;
+  /** The sum of the current column is `high` − ROUNDER + `low` + `carry`. */
+  high: Code;
+  low: Code | undefined;
+  carry?: Code;
+  /** The limbs of the multiple of p that clears the lower six columns. */
+  readonly quotient: Code[];
+  /** How often p fits into the subtrahends. */
+  excess?: Code;
+}
+
+/** Its operations add statements to the function that `generator` is defining. Their result may replace an argument. */
+export class Field {
+  readonly generator = new Generator();
+  readonly order: bigint;
+  readonly limbs: readonly number[];
+  /** −1/p modulo 2^44 */
+  readonly #inverse: number;
+  /** The first bytes of the memory stay unused, so that the address 0 can mean none. */
+  #reserved = VECTOR_BYTES;
+  readonly #doubles = new Map<number, number>();
+  readonly #constants = new Map<bigint, number>();
+  #module: object | undefined;
+
+  constructor(order: bigint) {
+    this.order = order;
+    this.limbs = limbsOf(order);
+    // Each step of Newton's method doubles the correct bits.
+    const inverse = range(6).reduce((x) => BigInt.asIntN(LIMB_BITS, x * (2n + order * x)), 1n);
+    this.#inverse = Number(inverse);
+  }
+
+  /** Returns the address of so many vectors, for intermediate results. */
+  reserve(vectors = 1): number {
+    this.#reserved += vectors * VECTOR_BYTES;
+    return this.#reserved - vectors * VECTOR_BYTES;
+  }
+
+  /** Returns the address of a vector that has this value in each lane. */
+  constant(value: bigint): number {
+    const address = this.#constants.get(value) ?? this.reserve();
+    this.#constants.set(value, address);
+    return address;
+  }
+
+  /** Call it after the last definition. The caller may use `bytes` bytes from the address `free`. */
+  instantiate(bytes: number): Instance & { readonly free: number } {
+    this.#module ??= this.generator.compile();
+    const instance = instantiate(this.#module, this.#reserved + bytes);
+    const { doubles } = instance;
+    for (const [value, address] of this.#doubles) doubles.fill(value, address / 8, address / 8 + 2);
+    for (const [value, address] of this.#constants) writeVector(doubles, address, () => value % this.order);
+    return { ...instance, free: this.#reserved };
+  }
+
+  add(out: Address, a: Address, b: Address): void {
+    this.#limbwise("add", add)(out, a, b);
+  }
+
+  subtract(out: Address, a: Address, b: Address): void {
+    this.#limbwise("subtract", subtract)(out, a, b);
+  }
+
+  /** out = (the sum of at most four products) / R − (the sum of the subtrahends) */
+  multiply(out: Address, products: readonly Product[], subtrahends: readonly Address[] = []): void {
+    const shape = products.map(([a, b, sign]) => `${sign ? "-" : "+"}${a === b ? "aa" : "ab"}`).join("");
+    const addresses = [out, ...products.flatMap(([a, b]) => [a, b]), ...subtrahends];
+    const body = (result: Code, ...rest: Code[]) => {
+      const factors = products.map(([a, b, sign]): Product => {
+        const [first = [], second = []] = rest.splice(0, 2);
+        return sign ? [first, a === b ? first : second, sign] : [first, a === b ? first : second];
+      });
+      this.#montgomery(factors, rest, (limb, half, value) =>
+        this.generator.store(result, offsetOf(limb, half), value),
+      );
+    };
+    this.generator.define(`${shape}-${subtrahends.length}`, body, addresses.length)(...addresses);
+  }
+
+  /** x, y = x + y·factor/R, x − y·factor/R. The weight of both is that of x plus 1. */
+  butterfly(x: Address, y: Address, factor: Address): void {
+    const { generator } = this;
+    this.#montgomery([[y, factor]], [], (limb, half, value) => {
+      const [left, right] = [generator.keep(limbAt(x, limb, half)), generator.keep(value)];
+      generator.store(x, offsetOf(limb, half), add(left, right));
+      generator.store(y, offsetOf(limb, half), subtract(left, right));
+    });
+  }
+
+  /** out = 1/a in Montgomery's form, as a^(p − 2) with one hexadecimal digit at a time. */
+  invert(out: Address, a: Address): void {
+    const powers = this.reserve(16);
+    const power = (exponent: number) => powers + exponent * VECTOR_BYTES;
+    this.add(power(0), this.constant(R), this.constant(0n));
+    for (const exponent of range(15)) this.multiply(power(exponent + 1), [[power(exponent), a]]);
+    this.add(out, power(0), this.constant(0n));
+    for (const digit of (this.order - 2n).toString(16)) {
+      for (const _ of range(4)) this.multiply(out, [[out, out]]);
+      if (digit !== "0") this.multiply(out, [[out, power(Number.parseInt(digit, 16))]]);
+    }
+  }
+
+  /** Each lane of `out` gets the next lane of `a`, and the last gets the first. */
+  rotate(out: Address, a: Address): void {
+    const { generator } = this;
+    generator.define("rotate", (to, from) => {
+      for (const limb of range(LIMBS)) {
+        const [left, right] = [generator.keep(limbAt(from, limb, 0)), generator.keep(limbAt(from, limb, 1))];
+        generator.store(to, offsetOf(limb, 0), pick(left, right, 1, 2));
+        generator.store(to, offsetOf(limb, 1), pick(left, right, 3, 0));
+      }
+    })(out, a);
+  }
+
+  /** Fills `count` vectors from four rows of as many lone numbers. `list` has the addresses of the rows. */
+  gather(vectors: Address, list: Address, count: number): void {
+    const { generator } = this;
+    generator.define(`gather ${count}`, (to, addresses) =>
+      this.#eachSquare(addresses, count, (left, right, limb, half) => {
+        const [a, b] = [generator.keep(load(left, 8 * limb)), generator.keep(load(right, 8 * limb))];
+        generator.store(to, offsetOf(limb, half), pick(a, b, 0, 2));
+        generator.store(to, offsetOf(limb + 1, half), pick(a, b, 1, 3));
+      }),
+    )(vectors, list);
+  }
+
+  /** The reverse of `gather`. */
+  scatter(vectors: Address, list: Address, count: number): void {
+    const { generator } = this;
+    generator.define(`scatter ${count}`, (from, addresses) =>
+      this.#eachSquare(addresses, count, (left, right, limb, half) => {
+        const a = generator.keep(limbAt(from, limb, half));
+        const b = generator.keep(limbAt(from, limb + 1, half));
+        generator.store(left, 8 * limb, pick(a, b, 0, 2));
+        generator.store(right, 8 * limb, pick(a, b, 1, 3));
+      }),
+    )(vectors, list);
+  }
+
+  /** Visits two limbs of two rows at a time. */
+  #eachSquare(list: Code, count: number, visit: (left: Code, right: Code, limb: number, half: number) => void) {
+    const rows = range(LANES).map((lane) => this.generator.keepAddress(loadAddress(list, 4 * lane)));
+    for (const half of HALVES) {
+      const [left = [], right = []] = rows.slice(2 * half);
+      for (let limb = 0; limb < count * LIMBS; limb += 2) visit(left, right, limb, half);
+    }
+  }
+
+  #limbwise(name: string, operation: typeof add) {
+    return this.generator.define(name, (out, a, b) => {
+      for (const limb of range(LIMBS)) {
+        for (const half of HALVES) {
+          const result = operation(limbAt(a, limb, half), limbAt(b, limb, half));
+          this.generator.store(out, offsetOf(limb, half), result);
+        }
+      }
+    });
+  }
+
+  /** Both halves of a constant come from memory, because V8 would build them with several instructions at each use. */
+  #double(value: number): Code {
+    const address = this.#doubles.get(value) ?? this.reserve();
+    this.#doubles.set(value, address);
+    return load(0, address);
+  }
+
+  #modulus(limb: number): Code {
+    return this.#double(this.limbs[limb] ?? 0);
+  }
+
+  /** Adds x·y, or subtracts it, exactly. */
+  #addTerm(half: Half, a: Code, b: Code, fused = multiplyAdd): void {
+    const { generator } = this;
+    const [x, y] = [generator.keep(a), generator.keep(b)];
+    const high = generator.keep(fused(x, y, half.high));
+    const lost = fused(x, y, subtract(half.high, high));
+    half.low = generator.keep(half.low === undefined ? lost : add(half.low, lost));
+    half.high = high;
+  }
+
+  /** Sums the terms whose limbs' indexes add up to `column`: those of the products, and then those of the reduction. */
+  #sumColumn(halves: readonly Half[], products: readonly Product[], column: number): void {
+    const rounder = this.generator.keep(this.#double(ROUNDER));
+    for (const half of halves) Object.assign(half, { high: rounder, low: undefined });
+    const indexes = range(LIMBS).filter((i) => i <= column && column - i < LIMBS);
+    for (const [a, b, sign] of products) {
+      for (const i of indexes.filter((i) => a !== b || 2 * i <= column)) {
+        for (const half of halves) {
+          const x = this.generator.keep(limbAt(a, i, half.index));
+          const factor = a === b && 2 * i < column ? add(x, x) : x;
+          this.#addTerm(half, factor, limbAt(b, column - i, half.index), sign ? multiplySubtract : multiplyAdd);
+        }
+      }
+    }
+    for (const i of indexes.filter((i) => i < column)) {
+      const limb = this.generator.keep(this.#modulus(column - i));
+      for (const half of halves) this.#addTerm(half, half.quotient[i] ?? [], limb);
+    }
+  }
+
+  /** Chooses the next limb of the quotient, so that the column becomes a multiple of 2^44, and carries all of it. */
+  #clearColumn(half: Half, low: Code): void {
+    const { generator } = this;
+    const [rounder, inverse] = [generator.keep(this.#double(ROUNDER)), generator.keep(this.#double(this.#inverse))];
+    const limb = generator.keep(multiplyAdd(low, inverse, subtract(rounder, multiplyAdd(low, inverse, rounder))));
+    const sum = add(subtract(half.high, rounder), multiplyAdd(limb, this.#modulus(0), low));
+    half.quotient.push(limb);
+    half.carry = generator.keep(times(sum, this.#double(1 / RADIX)));
+  }
+
+  /** Returns a limb of the subtrahends' sum, less the nearest multiple of p. */
+  #subtrahend(half: Half, subtrahends: readonly Address[], limb: number): Code {
+    const top = LIMBS - 1;
+    const sum = (i: number) => subtrahends.map((s) => limbAt(s, i, half.index)).reduce((a, b) => add(a, b));
+    half.excess ??= this.generator.keep(nearest(times(sum(top), this.#double(1 / (this.limbs[top] ?? 1)))));
+    return multiplySubtract(half.excess, this.#modulus(limb), sum(limb));
+  }
+
+  /** Gives each limb of the result to `write`, after the last use of that limb of the arguments. */
+  #montgomery(
+    products: readonly Product[],
+    subtrahends: readonly Address[],
+    write: (limb: number, half: number, value: Code) => void,
+  ): void {
+    const { generator } = this;
+    const halves = HALVES.map((index): Half => ({ index, high: [], low: undefined, quotient: [] }));
+    for (const column of range(2 * LIMBS)) {
+      this.#sumColumn(halves, products, column);
+      const limb = column - LIMBS;
+      for (const half of halves) {
+        const sum = [half.low, half.carry].filter((part) => part !== undefined).reduce((a, b) => add(a, b));
+        const subtracts = limb >= 0 && subtrahends.length > 0;
+        const low = generator.keep(subtracts ? subtract(sum, this.#subtrahend(half, subtrahends, limb)) : sum);
+        if (limb < 0) this.#clearColumn(half, low);
+        else if (limb === LIMBS - 1) write(limb, half.index, low);
+        else {
+          const rounded = generator.keep(add(half.high, low));
+          write(limb, half.index, add(low, subtract(half.high, rounded)));
+          half.carry = generator.keep(multiplyAdd(rounded, this.#double(1 / RADIX), this.#double(-ROUNDER / RADIX)));
+        }
+      }
+    }
+  }
+}

@@ -1,0 +1,115 @@
+// Loads a Groth16 key of snarkjs on BN254 into memory that all threads share, and checks each index and each point of it.
+// binary-files.ts has checked the header and the sizes of the sections. The section B1 is not needed (blinding.ts).
+
+import { bn254 } from "@noble/curves/bn254.js";
+import { bytesToNumberLE, numberToBytesLE } from "@noble/curves/utils.js";
+import { BadFile, GROTH16_SECTION, type ProvingKey, type Sections, withSections } from "../binary-files.ts";
+import { groupOf } from "./buckets.ts";
+import type { Degree } from "./curve.ts";
+import { DOMAIN_MAX } from "./fft.ts";
+import { isBlank, LIMBS, range, WORDS } from "./limbs.ts";
+import { TERM_WORDS } from "./quotient.ts";
+import { type Bases, sharedArray } from "./sums.ts";
+
+/** B comes first, because its parts take longest. H comes last, because it waits for the quotient. */
+export const SUMS = ["B", "A", "C", "H"] as const;
+export type SumName = (typeof SUMS)[number];
+
+export interface LoadedKey {
+  readonly header: ProvingKey;
+  readonly terms: Uint32Array;
+  readonly bases: Readonly<Record<SumName, Bases>>;
+}
+
+const POINTS_PER_READ = 16_384;
+/** The words of the terms then still have indexes of 31 bits. */
+const FILE_BYTES_MAX = 4e9;
+
+const { Fp, Fp2, Fr } = bn254.fields;
+
+export function isOnBn254({ verifying_key }: ProvingKey): boolean {
+  return verifying_key.protocol === "groth16" && verifying_key.curve === "bn128";
+}
+
+export function fits(header: ProvingKey): boolean {
+  return isOnBn254(header) && header.domain <= DOMAIN_MAX && header.bytes <= FILE_BYTES_MAX;
+}
+
+const bytesOf = (words: Uint32Array, at = 0, count = words.length) =>
+  new Uint8Array(words.buffer, words.byteOffset + 4 * at, 4 * count);
+
+/** A fault of our arithmetic must not pass for a damaged key, so noble has the last word. */
+function isOnCurve(words: Uint32Array, index: number, degree: Degree): boolean {
+  const [a = 0n, b = 0n, c = 0n, d = 0n] = range(2 * degree).map((n) =>
+    Fp.div(bytesToNumberLE(bytesOf(words, (2 * degree * index + n) * WORDS, WORDS)), Fp.create(1n << 256n)),
+  );
+  if (degree === 1) return Fp.sqr(b) === Fp.add(Fp.pow(a, 3n), bn254.G1.Point.CURVE().b);
+  const right = Fp2.add(Fp2.pow({ c0: a, c1: b }, 3n), bn254.G2.Point.CURVE().b);
+  return Fp2.eql(Fp2.sqr({ c0: c, c1: d }), right);
+}
+
+async function readBases(sections: Sections, name: SumName, first_index = 0): Promise<Bases> {
+  const [id, degree] = [GROTH16_SECTION[name], name === "B" ? 2 : 1] as const;
+  const [point_words, point_doubles] = [2 * degree * WORDS, 2 * degree * LIMBS];
+  const total = sections.length(id) / (4 * point_words);
+  // The room for points at infinity is never touched, so it takes no memory.
+  const [points, indexes] = [sharedArray(Float64Array, total * point_doubles), sharedArray(Uint32Array, total)];
+  const words = new Uint32Array(Math.min(total, POINTS_PER_READ) * point_words);
+  let count = 0;
+  for (let first = 0; first < total; first += POINTS_PER_READ) {
+    const length = Math.min(POINTS_PER_READ, total - first);
+    await sections.fill(id, 4 * first * point_words, bytesOf(words, 0, length * point_words));
+    const finite = range(length).filter((i) => !isBlank(words, i * point_words, point_words));
+    const wrong = groupOf(degree).read(words, finite, points.subarray(count * point_doubles));
+    if (wrong !== undefined) {
+      if (isOnCurve(words, wrong, degree)) throw new Error("the arithmetic refuses a point of the curve");
+      throw new BadFile(`is damaged: point ${first + wrong} of its section ${name} is not on the curve`);
+    }
+    for (const i of finite) indexes[count++] = first_index + first + i;
+  }
+  return { degree, points: points.subarray(0, count * point_doubles), indexes: indexes.subarray(0, count) };
+}
+
+async function readTerms(sections: Sections, { domain, witness_size }: ProvingKey): Promise<Uint32Array> {
+  // The section begins with the number of terms.
+  const terms = sharedArray(Uint32Array, sections.length(GROTH16_SECTION.terms) / 4 - 1);
+  await sections.fill(GROTH16_SECTION.terms, 4, bytesOf(terms));
+  for (let at = 0; at < terms.length; at += TERM_WORDS) {
+    if ((terms[at] ?? 0) > 1 || (terms[at + 1] ?? 0) >= domain || (terms[at + 2] ?? 0) >= witness_size)
+      throw new BadFile(`is damaged: term ${at / TERM_WORDS} of its constraints has an index that is too large`);
+  }
+  return terms;
+}
+
+/** @throws {BadFile} */
+export function loadKey(path: string, header: ProvingKey): Promise<LoadedKey> {
+  return withSections(path, "zkey", async (sections) => ({
+    header,
+    terms: await readTerms(sections, header),
+    bases: {
+      B: await readBases(sections, "B"),
+      A: await readBases(sections, "A"),
+      C: await readBases(sections, "C", header.verifying_key.nPublic + 1),
+      H: await readBases(sections, "H"),
+    },
+  }));
+}
+
+/** Returns the elements of a `.wtns` file, eight words for each. A file from elsewhere may have some that are not reduced. */
+export async function loadWitness(file: string | Uint8Array, size: number): Promise<Uint32Array> {
+  const words = sharedArray(Uint32Array, size * WORDS);
+  // In a calculator's result, the elements come last.
+  if (typeof file !== "string") bytesOf(words).set(file.subarray(-words.byteLength));
+  else await withSections(file, "wtns", (sections) => sections.fill(2, 0, bytesOf(words)));
+  const highest = Number(Fr.ORDER >> 224n);
+  for (let at = 0; at < words.length; at += WORDS) {
+    if ((words[at + WORDS - 1] ?? 0) < highest) continue;
+    const element = bytesOf(words, at, WORDS);
+    element.set(numberToBytesLE(Fr.create(bytesToNumberLE(element)), element.length));
+  }
+  return words;
+}
+
+export function publicSignalsOf(witness: Uint32Array, count: number): string[] {
+  return range(count).map((i) => String(bytesToNumberLE(bytesOf(witness, (i + 1) * WORDS, WORDS))));
+}

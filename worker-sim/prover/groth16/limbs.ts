@@ -1,0 +1,89 @@
+// How numbers lie in memory, and their conversion from and to the 32 little-endian bytes of files.
+//
+// A number is six signed limbs of 44 bits, each an integer in a double. A vector is four numbers, its lanes: first the lowest limb
+// of each, then the next. So the limbs of a lone number are 1 double apart, and those of a lane 4. field.ts has the bounds.
+
+export const LIMBS = 6;
+export const LANES = 4;
+export const LIMB_BITS = 44;
+export const RADIX = 2 ** LIMB_BITS;
+export const NUMBER_BYTES = 8 * LIMBS;
+export const VECTOR_BYTES = LANES * NUMBER_BYTES;
+/** A number in a file has so many words of 32 bits. */
+export const WORDS = 8;
+
+export const range = (length: number): number[] => Array.from({ length }, (_, i) => i);
+
+/** Each limb is at most 2^43 in size. */
+export function limbsOf(value: bigint): number[] {
+  let rest = value;
+  return range(LIMBS).map(() => {
+    const limb = BigInt.asIntN(LIMB_BITS, rest);
+    rest = (rest - limb) >> BigInt(LIMB_BITS);
+    return Number(limb);
+  });
+}
+
+/** The index, among the doubles of the memory, of the lowest limb of a lane. */
+export const laneAt = (vector: number, lane: number): number => (vector >> 3) + lane;
+
+export function writeVector(doubles: Float64Array, vector: number, valueIn: (lane: number) => bigint): void {
+  for (const lane of range(LANES)) {
+    for (const [i, limb] of limbsOf(valueIn(lane)).entries()) doubles[laneAt(vector, lane) + LANES * i] = limb;
+  }
+}
+
+/** Whether all limbs of a lane are 0. */
+export function isZero(doubles: Float64Array, lane_at: number): boolean {
+  for (let i = 0; i < LIMBS; i++) if (doubles[lane_at + LANES * i] !== 0) return false;
+  return true;
+}
+
+/** Whether all words of a number, or of several, are 0. */
+export function isBlank(words: Uint32Array, at: number, count = WORDS): boolean {
+  for (let i = at + count - 1; i >= at; i--) if (words[i] !== 0) return false;
+  return true;
+}
+
+/** Reads any 256 bits into a lane, whose limbs are then below 2^44. */
+export function unpack(doubles: Float64Array, lane_at: number, words: Uint32Array, at: number): void {
+  const w1 = words[at + 1] ?? 0;
+  const w2 = words[at + 2] ?? 0;
+  const w4 = words[at + 4] ?? 0;
+  const w5 = words[at + 5] ?? 0;
+  const w6 = words[at + 6] ?? 0;
+  doubles[lane_at] = (words[at] ?? 0) + (w1 & 0xfff) * 2 ** 32;
+  doubles[lane_at + LANES] = (w1 >>> 12) + (w2 & 0xffffff) * 2 ** 20;
+  doubles[lane_at + 2 * LANES] = (w2 >>> 24) + (words[at + 3] ?? 0) * 2 ** 8 + (w4 & 0xf) * 2 ** 40;
+  doubles[lane_at + 3 * LANES] = (w4 >>> 4) + (w5 & 0xffff) * 2 ** 28;
+  doubles[lane_at + 4 * LANES] = (w5 >>> 16) + (w6 & 0xfffffff) * 2 ** 16;
+  doubles[lane_at + 5 * LANES] = (w6 >>> 28) + (words[at + 7] ?? 0) * 2 ** 4;
+}
+
+/**
+ * Writes the residue from 0 to p − 1 of a lane into words that are 0. The lane must be a product without subtrahends: then it is
+ * between −p and p, and has the sign of its highest limb that is not 0.
+ */
+export function pack(
+  words: Uint32Array,
+  at: number,
+  doubles: Float64Array,
+  lane_at: number,
+  modulus: readonly number[],
+): void {
+  let highest = LIMBS - 1;
+  while (highest > 0 && doubles[lane_at + LANES * highest] === 0) highest--;
+  const multiple = Number((doubles[lane_at + LANES * highest] ?? 0) < 0);
+  for (let i = 0, carry = 0; i < LIMBS; i++) {
+    const sum = (doubles[lane_at + LANES * i] ?? 0) + multiple * (modulus[i] ?? 0) + carry;
+    carry = Math.floor(sum / RADIX);
+    const limb = sum - carry * RADIX;
+    const word = at + ((LIMB_BITS * i) >> 5);
+    const shift = (LIMB_BITS * i) & 31;
+    const above = Math.floor((limb * (1 << shift)) / 2 ** 32);
+    // A word takes the lowest 32 bits of what it is given. Only the third limb reaches into three words.
+    words[word] = (words[word] ?? 0) | (limb << shift);
+    words[word + 1] = above;
+    if (shift + LIMB_BITS > 64 && i < LIMBS - 1) words[word + 2] = above / 2 ** 32;
+  }
+}
