@@ -10,6 +10,7 @@ import { fileURLToPath } from "node:url";
 import { gunzipSync } from "node:zlib";
 import { type BuildOptions, build } from "esbuild";
 import manifest from "../../package.json" with { type: "json" };
+import { MCL_LOADER, moduleIn } from "../proofs/curves/mcl-loader.ts";
 import { withStackPointer } from "../proofs/systems/noir/stack-pointer.ts";
 import { withMemoryLimit } from "../proofs/systems/sp1-compressed/verifier-wasm.ts";
 
@@ -42,13 +43,10 @@ export async function dashboardFiles(): Promise<Readonly<Record<string, string>>
   ]);
 }
 
-/** The package has its WebAssembly only as text in its loader. It is written here because existing configurations run only this script. */
+/** The module is written here because existing configurations run only this script. */
 export async function mclWasm(): Promise<Buffer> {
-  const loader = createRequire(import.meta.url).resolve("mcl-wasm/dist/mcl_c.js");
-  const [, base64] = /wasmBase64 = '([^']+)'/.exec(await readFile(loader, "utf8")) ?? [];
-  if (base64 === undefined)
-    throw new Error(`${loader} has no WebAssembly: install the version of mcl-wasm that package.json names`);
-  return Buffer.from(base64, "base64");
+  const loader = await readFile(createRequire(import.meta.url).resolve(MCL_LOADER), "utf8");
+  return Buffer.from(moduleIn(loader), "base64");
 }
 
 /** The single-threaded build is in the package only as a data URL for browsers. */

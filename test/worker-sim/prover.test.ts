@@ -1,5 +1,4 @@
-// Real proofs from real threads, judged by our verifier and by snarkjs. Each proof costs about a second of a core, so
-// they are few; the verifier's own tests use one that was made before.
+// Real proofs from real threads, judged by our verifier and by snarkjs. The verifier's own tests use one that was made before.
 
 import { readdirSync, readFileSync } from "node:fs";
 import { constants, getPriority } from "node:os";
@@ -118,7 +117,7 @@ test("a prover announces its circuits with the hash of the key that they are ver
 });
 
 test.runIf(process.platform === "linux" && getPriority() < constants.priority.PRIORITY_BELOW_NORMAL)(
-  "the proving thread and its two helpers have a lower priority than the main thread and those that it shares with them",
+  "the proving thread and its helper have a lower priority than the main thread and those that it shares with them",
   async () => {
     await prover.prove(task(["01"], 0).job);
     const threads = readdirSync("/proc/self/task").map((id) => {
@@ -127,6 +126,6 @@ test.runIf(process.platform === "linux" && getPriority() < constants.priority.PR
       return { name: stat.slice(stat.indexOf("(") + 1, stat.lastIndexOf(")")), nice };
     });
     const lowered = threads.filter(({ nice }) => nice === constants.priority.PRIORITY_BELOW_NORMAL);
-    expect(lowered.map(({ name }) => name)).toEqual(Array(3).fill("WorkerThread"));
+    expect(lowered.map(({ name }) => name)).toEqual(Array(2).fill("WorkerThread"));
   },
 );

@@ -9,7 +9,7 @@ import { readPoolConfiguration } from "../../worker-sim/pool/configuration.ts";
 import { createProver } from "../../worker-sim/prover/index.ts";
 import { proveNatively } from "../../worker-sim/prover/rapidsnark.ts";
 import { startThreads } from "../../worker-sim/prover/threads.ts";
-import { CIRCUITS, circuitFiles, SCHEMES } from "../circuits/index.ts";
+import { CIRCUITS, circuitFiles, recorded, SCHEMES } from "../circuits/index.ts";
 import { until } from "./commands/processes.ts";
 
 const folder = mkdtempSync(join(tmpdir(), "troika-threads-"));
@@ -80,7 +80,7 @@ test("the file `witness` replaces the calculation, if it fits task and key", asy
 });
 
 test.runIf(process.platform === "linux")(
-  "all slots together start one thread per core, which a cancellation ends",
+  "a proof starts one helper for each idle core, which a cancellation ends",
   async () => {
     const count = () => readdirSync("/proc/self/task").length;
     const { job, verify } = builtIn("merkle", { leaves: ["01"] });
@@ -88,7 +88,9 @@ test.runIf(process.platform === "linux")(
     for (const result of await Promise.all([threads.run(job), threads.run(job)])) {
       expect(verify(result.type === "proved" && result.proof)).toEqual({ valid: true });
     }
-    expect(count()).toBe(before + CORES);
+    expect(count()).toBe(before + CORES - 2);
+    await threads.run(job);
+    expect(count()).toBe(before + CORES - 1);
     const abort = new AbortController();
     setImmediate(() => abort.abort());
     await expect(threads.run(job, abort.signal)).rejects.toMatchObject({ name: "AbortError" });
@@ -141,6 +143,15 @@ describe("RAPIDSNARK", () => {
       const result = await proveNatively(copying, threads.run, job, signal);
       expect([verify(result?.proof), result?.public_inputs]).toEqual([{ valid: true }, made.public_inputs]);
     }
+  });
+
+  test("an invalid proof of its making is not returned", async () => {
+    const { proof, public_inputs } = recorded("mul");
+    const files = [{ ...proof, pi_c: proof.pi_a }, public_inputs].map((part) =>
+      written(JSON.stringify(part)),
+    );
+    const copying = program(`cp "${files[0]}" "$3"; cp "${files[1]}" "$4"`);
+    await expect(proveNatively(copying, threads.run, job, signal)).rejects.toThrow("does not satisfy");
   });
 
   test("gets no circuit without public signals, which 0.0.8 cannot prove", async () => {

@@ -36,6 +36,11 @@ export class Machine extends EventEmitter<{ change: [] }> {
     this.memory_bytes = memory_gb === undefined ? USABLE_SHARE * presentMemory() : memory_gb * 1e9;
   }
 
+  /** The memory that no running proof has reserved. */
+  get spare_bytes(): number {
+    return this.memory_bytes - this.#bytes;
+  }
+
   /** How many more proofs of this size could begin. One that may not fit runs alone. */
   room(bytes: number): number {
     const fitting = bytes === 0 ? Infinity : Math.floor((this.memory_bytes - this.#bytes) / bytes);

@@ -16,6 +16,7 @@ const PROVING_BOUNDS_MS = [100, 250, 500, 1_000, 2_500, 5_000, 10_000, 30_000, 6
 export class PoolMetrics {
   readonly #ended = new Map<Outcome, number>(outcomes.map((outcome) => [outcome, 0]));
   readonly #proving = new Map<string, Histogram>();
+  #prover_faults = 0;
 
   ended(outcome: Outcome): void {
     this.#ended.set(outcome, this.count(outcome) + 1);
@@ -23,6 +24,10 @@ export class PoolMetrics {
 
   count(outcome: Outcome): number {
     return this.#ended.get(outcome) ?? 0;
+  }
+
+  proverFailed(): void {
+    this.#prover_faults++;
   }
 
   proved(circuit: string, duration_ms: number): void {
@@ -62,6 +67,12 @@ export class PoolMetrics {
         "counter",
         "Ended leases by result.",
         Array.from(this.#ended, ([outcome, count]) => [count, { outcome }]),
+      ),
+      family(
+        "troika_pool_prover_faults_total",
+        "counter",
+        "Proofs that snarkjs made after the built-in prover had failed.",
+        [[this.#prover_faults]],
       ),
       histograms(
         "troika_pool_proving_seconds",

@@ -74,7 +74,25 @@ export async function createPoolGroup(options: PoolGroupOptions): Promise<PoolGr
   const { rapidsnark: program, proof_cores: cores } = configuration;
   const rapidsnark =
     program === undefined ? undefined : { program, scratch: cache.scratch, env: withoutSecrets(env) };
-  const prover = createProver({ threads, cores, circuits: built_in, cache, rapidsnark });
+  const prover = createProver({
+    threads,
+    cores,
+    circuits: built_in,
+    cache,
+    rapidsnark,
+    built_in: {
+      spareBytes: () => common.machine.spare_bytes,
+      onUnusable: (reason) => log("snarkjs replaces the built-in prover", { reason }, "warn"),
+      onFault(circuit) {
+        metrics.proverFailed();
+        log(
+          "the built-in prover has failed, so snarkjs proves this circuit from now on",
+          { circuit },
+          "warn",
+        );
+      },
+    },
+  });
   const memoryOf = (circuit: string) => memory_bytes.get(circuit) ?? 0;
   const first = {
     prover,

@@ -165,7 +165,8 @@ async function checkGroth16Sizes(
   };
   for (const [name, bytes] of Object.entries(expected)) {
     const length = sections.length(GROTH16_SECTION[name as keyof typeof expected]);
-    if (length !== bytes) throw new BadFile(`is damaged: its section ${name} has ${length} bytes, and needs ${bytes}`);
+    if (length !== bytes)
+      throw new BadFile(`is damaged: its section ${name} has ${length} bytes, and needs ${bytes}`);
   }
 }
 

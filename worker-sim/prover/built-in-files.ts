@@ -21,6 +21,16 @@ export function builtInFiles(circuit: string): CircuitFiles {
   return { wasm: pathOf(`${circuit}/${circuit}.wasm`), zkey: pathOf(`${circuit}/${circuit}.zkey`) };
 }
 
+export function zkeyOf({
+  circuit,
+  files,
+}: {
+  readonly circuit: string;
+  readonly files?: CircuitFiles;
+}): string {
+  return (files ?? builtInFiles(circuit)).zkey;
+}
+
 /** Throws `ProverError`. */
 export async function builtInContent(circuit: string, kind: keyof CircuitFiles): Promise<Uint8Array> {
   const file = `${circuit}/${circuit}.${kind}`;

@@ -10,7 +10,7 @@ import { proveNatively, type Rapidsnark } from "./rapidsnark.ts";
 import { filesOf, type RegisteredCircuit, threadJobOf } from "./registered-circuit.ts";
 import { fetchTaskFiles } from "./task-files.ts";
 import type { TaskFiles, ThreadJob } from "./thread-job.ts";
-import { startThreads } from "./threads.ts";
+import { type BuiltInOptions, startThreads } from "./threads.ts";
 import type { Turn } from "./turn.ts";
 import { type ProofJob, validSecrets, witnessInput } from "./witness.ts";
 
@@ -80,6 +80,7 @@ export interface ProverOptions {
   /** The cache has the files of registered circuits. Without it, none can be added. */
   readonly cache?: ArtifactCache;
   readonly rapidsnark?: Rapidsnark | undefined;
+  readonly built_in?: BuiltInOptions;
 }
 
 const known = circuitsOf({ bench: true });
@@ -93,11 +94,13 @@ export function createProver({
   circuits = servedCircuits,
   cache,
   rapidsnark,
+  built_in,
 }: ProverOptions): ThreadProver {
   const served = circuits.flatMap((name) => known.get(name) ?? []);
   if (served.length !== circuits.length) throw new Error(`no such circuit among ${circuits.join(", ")}`);
   const registered = new Map<string, RegisteredCircuit>();
-  const { run, close } = startThreads(threads, cores);
+  const zkeys = new Map<string, string>();
+  const { run, forget, close } = startThreads(threads, cores, built_in);
   const over = new AbortController();
   const programs = new Set<Promise<unknown>>();
   const proveNoir = createNoirProver(run, cores);
@@ -120,6 +123,7 @@ export function createProver({
     if (wasm === undefined || zkey === undefined) {
       throw new ProverError("files-missing", `circuit ${name} is registered without wasm or zkey`);
     }
+    zkeys.set(name, zkey);
     return { ...threadJobOf(circuit, job, { wasm, zkey }), task_files };
   }
 
@@ -133,6 +137,8 @@ export function createProver({
     },
     remove(name) {
       registered.delete(name);
+      forget(zkeys.get(name) ?? "");
+      zkeys.delete(name);
     },
     takesTurn: ({ circuit, files }) => files !== undefined && circuit !== noop.name,
     async prove(job, { signal, files, turn } = {}) {

@@ -4,7 +4,7 @@ import { mkdir, mkdtemp, rm } from "node:fs/promises";
 import { join, resolve } from "node:path";
 import { type Result, readResult } from "../commands/result.ts";
 import { readProvingKey } from "./binary-files.ts";
-import { builtInFiles } from "./built-in-files.ts";
+import { zkeyOf } from "./built-in-files.ts";
 import { execute } from "./native-program.ts";
 import { ProverError } from "./prover-error.ts";
 import type { ThreadJob } from "./thread-job.ts";
@@ -26,7 +26,7 @@ export async function proveNatively(
   signal: AbortSignal,
 ): Promise<(Result & { readonly duration_ms: number }) | undefined> {
   const began_ms = performance.now();
-  const { zkey } = job.files ?? builtInFiles(job.circuit);
+  const zkey = zkeyOf(job);
   // The thread reports a key that cannot be read.
   const key = (await readProvingKey(zkey).catch(() => undefined))?.verifying_key;
   if (key?.protocol !== "groth16" || key.curve !== "bn128") return undefined;
@@ -49,6 +49,7 @@ export async function proveNatively(
       const message = `RAPIDSNARK left no proof; the disk may be full. ${cause.message}`;
       throw new ProverError("no-proof", message, { cause, fault: "machine" });
     });
+    await run({ ...job, input: undefined, to_verify: result }, signal);
     return { ...result, duration_ms: Math.round(performance.now() - began_ms) };
   } finally {
     await rm(directory, { recursive: true, force: true, maxRetries: 3 });

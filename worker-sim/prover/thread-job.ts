@@ -1,5 +1,7 @@
 /** The messages between the main thread and a proving thread. */
 import type { CircuitFiles } from "./built-in-files.ts";
+import type { KeyReport } from "./groth16/kept-keys.ts";
+import type { LoadedKey } from "./groth16/key.ts";
 import type { ProverErrorCode } from "./prover-error.ts";
 import type { ProofJob } from "./witness.ts";
 
@@ -9,6 +11,11 @@ export interface TaskFiles {
   readonly input?: string | undefined;
   /** A `.wtns` file, which replaces the calculation. */
   readonly witness?: string | undefined;
+}
+
+export interface ThreadProof {
+  readonly proof: Record<string, unknown>;
+  readonly public_inputs: readonly string[];
 }
 
 export interface ThreadJob extends Pick<ProofJob, "circuit" | "task_id" | "input"> {
@@ -23,23 +30,22 @@ export interface ThreadJob extends Pick<ProofJob, "circuit" | "task_id" | "input
   readonly witness_file?: string;
   /** The written witness must fit the zkey. Commands can have keys in other formats. */
   readonly for_zkey?: true;
+  /** If set, the thread only verifies this Groth16 proof on BN254, which rapidsnark has made. */
+  readonly to_verify?: ThreadProof;
 }
 
 export interface ThreadOrder extends ThreadJob {
   /** How many cores the proof may use. */
   readonly cores: number;
+  /** Absent if the built-in prover must not be used. It may use the cores that are idle now. */
+  readonly built_in?: { readonly key: LoadedKey | undefined; readonly cores: number } | undefined;
 }
 
 export type ThreadResult =
-  | { readonly type: "written" }
-  | {
-      readonly type: "proved";
-      readonly proof: Record<string, unknown>;
-      readonly public_inputs: readonly string[];
-      readonly duration_ms: number;
-    };
+  | { readonly type: "written" | "verified" }
+  | (ThreadProof & { readonly type: "proved"; readonly duration_ms: number });
 
 /** Errors are values, because they lose their class on the way to the main thread. */
 export type ThreadAnswer =
-  | ThreadResult
+  | (ThreadResult & { readonly report?: KeyReport | undefined })
   | { readonly type: "failed"; readonly code: ProverErrorCode; readonly message: string };

@@ -1,28 +1,21 @@
-// A worker thread that proves with snarkjs, in the protocol and on the curve of the proving key.
+// A worker thread that proves in the protocol and on the curve of the proving key: with the built-in prover, or else with snarkjs.
 
 import { copyFile, readFile, writeFile } from "node:fs/promises";
 import { constants, getPriority, setPriority } from "node:os";
 import { compiled, installPoseidon } from "../../src/proofs/poseidon/poseidon.ts";
-import {
-  BadFile,
-  type CurveName,
-  misfit,
-  type Protocol,
-  readProvingKey,
-  type WitnessShape,
-} from "./binary-files.ts";
-import { builtInContent, builtInFiles } from "./built-in-files.ts";
-import { useEngine } from "./engines.ts";
+import { BadFile, misfit, type ProvingKey, readProvingKey, type Witness } from "./binary-files.ts";
+import { builtInContent, zkeyOf } from "./built-in-files.ts";
+import { assertValid, proveBuiltIn } from "./groth16/checked.ts";
+import { collectWhenAsked } from "./groth16/garbage.ts";
+import { fits, isOnBn254 } from "./groth16/key.ts";
 import { witnessOf } from "./job-witness.ts";
 import { ProverError } from "./prover-error.ts";
-import { fflonk, groth16, plonk } from "./snarkjs.ts";
-import type { ThreadAnswer, ThreadOrder, ThreadResult } from "./thread-job.ts";
+import type { ThreadAnswer, ThreadOrder, ThreadProof } from "./thread-job.ts";
 
 /** Proofs must not delay the heartbeats of a cluster on the same machine. */
 const PRIORITY = constants.priority.PRIORITY_BELOW_NORMAL;
 /** For a smaller witness, the messages between threads take longer than the work. */
 const SPREAD_SIGNALS_MIN = 500;
-const PROTOCOLS = { groth16, plonk, fflonk };
 const POSEIDON = new URL("../../src/proofs/poseidon/poseidon.wasm", import.meta.url);
 
 // snarkjs prints the signals of circom 1, but the log must not contain inputs.
@@ -31,6 +24,7 @@ installPoseidon(compiled(await readFile(POSEIDON)));
 // On Linux this sets the priority of this thread only, and of threads that it starts later. The threads of libuv, which read
 // files, are running already. On other systems it sets the priority of the whole process.
 if (getPriority() < PRIORITY) setPriority(PRIORITY);
+collectWhenAsked();
 
 export default async function answer(order: ThreadOrder): Promise<ThreadAnswer> {
   try {
@@ -46,37 +40,63 @@ export default async function answer(order: ThreadOrder): Promise<ThreadAnswer> 
   }
 }
 
-async function carryOut(order: ThreadOrder): Promise<ThreadResult> {
-  const { witness_file, cores, noir } = order;
+async function carryOut(order: ThreadOrder): Promise<ThreadAnswer> {
+  const { circuit, witness_file, noir, to_verify, built_in } = order;
   if (noir !== undefined && witness_file !== undefined) {
     // The module is loaded only here, because it imports an optional package.
     const { writeNoirWitness } = await import("./noir/witness.ts");
     await writeNoirWitness(order, noir, witness_file);
     return { type: "written" };
   }
+  if (to_verify !== undefined) {
+    assertValid(circuit, await readProvingKey(zkeyOf(order)), to_verify);
+    return { type: "verified" };
+  }
   const began_ms = performance.now();
   const witness = await witnessOf(order);
-  const { file, witness_size } = witness;
+  const { file } = witness;
   if (witness_file !== undefined) {
-    if (order.for_zkey) await keyFor(order, witness);
+    if (order.for_zkey) await headerFor(order, witness);
     await (typeof file === "string" ? copyFile(file, witness_file) : writeFile(witness_file, file));
     return { type: "written" };
   }
-  const { zkey, protocol, curve } = await keyFor(order, witness);
-  await useEngine(curve, witness_size < SPREAD_SIGNALS_MIN ? 1 : cores);
-  const { proof, publicSignals } = await PROTOCOLS[protocol].prove(zkey, file);
-  const duration_ms = Math.round(performance.now() - began_ms);
-  return { type: "proved", proof, public_inputs: publicSignals, duration_ms };
+  const header = await headerFor(order, witness);
+  const first =
+    built_in && fits(header)
+      ? await proveBuiltIn(zkeyOf(order), header, built_in.key, witness, built_in.cores)
+      : undefined;
+  const made = first?.made ?? (await proveWithSnarkjs(order, header, witness));
+  return {
+    type: "proved",
+    ...made,
+    duration_ms: Math.round(performance.now() - began_ms),
+    report: first?.report,
+  };
 }
 
-async function keyFor(
-  { circuit, files, task_files }: ThreadOrder,
-  witness: WitnessShape,
-): Promise<{ zkey: string | Uint8Array; protocol: Protocol; curve: CurveName }> {
+async function proveWithSnarkjs(
+  order: ThreadOrder,
+  header: ProvingKey,
+  witness: Witness,
+): Promise<ThreadProof> {
+  const { circuit, files, cores } = order;
+  const { protocol, curve } = header.verifying_key;
+  // Most pools never need snarkjs, which takes long to load.
+  const [snarkjs, { useEngine }] = [await import("./snarkjs.ts"), await import("./engines.ts")];
+  await useEngine(curve, witness.witness_size < SPREAD_SIGNALS_MIN ? 1 : cores);
   const zkey = files?.zkey ?? (await builtInContent(circuit, "zkey"));
-  const key = await readProvingKey((files ?? builtInFiles(circuit)).zkey);
-  const reason = misfit(witness, key);
-  if (reason === undefined) return { ...key.verifying_key, zkey };
+  const { proof, publicSignals: public_inputs } = await snarkjs[protocol].prove(zkey, witness.file);
+  if (isOnBn254(header)) assertValid(circuit, header, { proof, public_inputs });
+  return { proof, public_inputs };
+}
+
+async function headerFor(order: ThreadOrder, witness: Witness): Promise<ProvingKey> {
+  const { circuit, files, task_files, built_in } = order;
+  // This compares a built-in key with the manifest.
+  if (files === undefined && built_in?.key === undefined) await builtInContent(circuit, "zkey");
+  const header = built_in?.key?.header ?? (await readProvingKey(zkeyOf(order)));
+  const reason = misfit(witness, header);
+  if (reason === undefined) return header;
   const code = task_files?.witness === undefined ? "key-mismatch" : "invalid-input";
   throw new ProverError(code, `the witness does not fit the proving key of ${circuit}: ${reason}`);
 }

@@ -116,6 +116,10 @@ export function proofOf({ A, B, C }: ProofPoints): Record<string, unknown> {
     return [x, y, z];
   };
   const [z, x0 = "0", x1 = "0", y0 = "1", y1 = "0"] = B.getStr().split(" ");
-  const pi_b = [[x0, x1], [y0, y1], [z, "0"]];
+  const pi_b = [
+    [x0, x1],
+    [y0, y1],
+    [z, "0"],
+  ];
   return { pi_a: inG1(A), pi_b, pi_c: inG1(C), protocol: "groth16", curve: "bn128" };
 }

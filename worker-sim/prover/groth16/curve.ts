@@ -8,7 +8,18 @@
 import { bn254 } from "@noble/curves/bn254.js";
 import { Field, R } from "./field.ts";
 import { type Address, type Instance, plus, type Routine } from "./generator.ts";
-import { isZero, LANES, LIMBS, laneAt, NUMBER_BYTES, pack, range, unpack, VECTOR_BYTES, WORDS } from "./limbs.ts";
+import {
+  isZero,
+  LANES,
+  LIMBS,
+  laneAt,
+  NUMBER_BYTES,
+  pack,
+  range,
+  unpack,
+  VECTOR_BYTES,
+  WORDS,
+} from "./limbs.ts";
 
 /** 1 for G1, and 2 for G2. */
 export type Degree = 1 | 2;
@@ -48,8 +59,22 @@ function coordinatesOf(field: Field, degree: Degree) {
         field.multiply(c1(out), [[left, c1(a)]], subtrahends.map(c1));
       } else {
         const [a1, b1] = [c1(a), c1(b)];
-        field.multiply(out, [[a, b], [a1, b1, -1]], subtrahends);
-        field.multiply(c1(out), [[a, b1], [a1, b]], subtrahends.map(c1));
+        field.multiply(
+          out,
+          [
+            [a, b],
+            [a1, b1, -1],
+          ],
+          subtrahends,
+        );
+        field.multiply(
+          c1(out),
+          [
+            [a, b1],
+            [a1, b],
+          ],
+          subtrahends.map(c1),
+        );
       }
     },
   };
@@ -62,7 +87,8 @@ function defineGroup(field: Field, degree: Degree, inverse: number, point: numbe
   const place = slotOf(degree);
   const [slope, spare, factor] = [field.reserve(degree), field.reserve(degree), field.reserve()];
   const [x, y] = [point, point + degree * V];
-  const define = (name: string, body: (...parameters: Address[]) => void) => generator.define(`${name} ${degree}`, body);
+  const define = (name: string, body: (...parameters: Address[]) => void) =>
+    generator.define(`${name} ${degree}`, body);
   const partsOf = (slot: Address) => {
     const at = (name: keyof typeof place) => plus(slot, place[name]);
     const [x1, y1, x2, rise, run] = [at("x1"), at("y1"), at("x2"), at("rise"), at("run")];
@@ -88,7 +114,11 @@ function defineGroup(field: Field, degree: Degree, inverse: number, point: numbe
   define("accumulate", (slot) => {
     const { run, before, denominator } = partsOf(slot);
     const run1 = plus(run, V);
-    if (degree === 2) field.multiply(denominator, [[run, run], [run1, run1]]);
+    if (degree === 2)
+      field.multiply(denominator, [
+        [run, run],
+        [run1, run1],
+      ]);
     field.multiply(plus(before, place.bytes), [[before, denominator]]);
   });
   // Goes from the inverse of the product up to this slot to that of the product before it.
@@ -99,8 +129,14 @@ function defineGroup(field: Field, degree: Degree, inverse: number, point: numbe
     if (degree === 1) field.multiply(slope, [[rise, factor]]);
     else {
       const [rise1, run1] = [plus(rise, V), plus(run, V)];
-      field.multiply(spare, [[rise, run], [rise1, run1]]);
-      field.multiply(spare + V, [[rise1, run], [rise, run1, -1]]);
+      field.multiply(spare, [
+        [rise, run],
+        [rise1, run1],
+      ]);
+      field.multiply(spare + V, [
+        [rise1, run],
+        [rise, run1, -1],
+      ]);
       for (const part of [0, V]) field.multiply(slope + part, [[spare + part, factor]]);
     }
     multiply(x, slope, slope, [x1, x2]);
@@ -112,7 +148,8 @@ function defineGroup(field: Field, degree: Degree, inverse: number, point: numbe
   define("convert", (out) => {
     const twist = bn254.G2.Point.CURVE().b;
     const b = degree === 1 ? [bn254.G1.Point.CURVE().b] : [twist.c0, twist.c1];
-    for (const part of range(2 * degree)) field.multiply(x + part * V, [[x + part * V, field.constant(R << 8n)]]);
+    for (const part of range(2 * degree))
+      field.multiply(x + part * V, [[x + part * V, field.constant(R << 8n)]]);
     multiply(spare, x, x);
     multiply(slope, spare, x);
     multiply(out, y, y, [slope]);
@@ -154,7 +191,9 @@ export class Group {
   readonly vanished = new Uint8Array(BATCH);
   readonly #layout: Layout;
   readonly #slot: ReturnType<typeof slotOf>;
-  readonly #run: Readonly<Record<"chord" | "tangent" | "accumulate" | "finish" | "convert" | "multiply" | "invert", Routine>>;
+  readonly #run: Readonly<
+    Record<"chord" | "tangent" | "accumulate" | "finish" | "convert" | "multiply" | "invert", Routine>
+  >;
 
   constructor(degree: Degree, { doubles, routine }: Instance, layout: Layout) {
     this.degree = degree;
@@ -233,12 +272,18 @@ export class Group {
     for (let first = 0; first < indexes.length; first += LANES) {
       const four = indexes.slice(first, first + LANES);
       for (const [lane, index] of four.entries()) {
-        for (let n = 0; n < numbers; n++) unpack(doubles, laneAt(point + n * V, lane), words, (index * numbers + n) * WORDS);
+        for (let n = 0; n < numbers; n++)
+          unpack(doubles, laneAt(point + n * V, lane), words, (index * numbers + n) * WORDS);
       }
       this.#run.convert(spare);
-      for (let part = spare; part < spare + this.degree * V; part += V) this.#run.multiply(part, part, this.#layout.one);
+      for (let part = spare; part < spare + this.degree * V; part += V)
+        this.#run.multiply(part, part, this.#layout.one);
       for (const [lane, index] of four.entries()) {
-        if (!isZero(doubles, laneAt(spare, lane)) || !isZero(doubles, laneAt(spare + (this.degree - 1) * V, lane))) return index;
+        if (
+          !isZero(doubles, laneAt(spare, lane)) ||
+          !isZero(doubles, laneAt(spare + (this.degree - 1) * V, lane))
+        )
+          return index;
         const to = (first + lane) * numbers * LIMBS;
         for (let i = 0; i < numbers * LIMBS; i++) out[to + i] = doubles[laneAt(point, lane) + LANES * i] ?? 0;
       }

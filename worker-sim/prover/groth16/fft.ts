@@ -51,7 +51,10 @@ export function defineShift(field: Field): (instance: Instance, rows: number, do
     generator.loop(row, plus(row, ROW_BYTES), V, (vector) => {
       const input = (d: number) => (d === 0 ? vector : rotated + d * V);
       for (const d of [1, 2, 3]) field.rotate(input(d), input(d - 1));
-      field.multiply(vector, range(LANES).map((d) => [input(d), factors + d * V]));
+      field.multiply(
+        vector,
+        range(LANES).map((d) => [input(d), factors + d * V]),
+      );
     });
     for (const d of range(LANES)) field.multiply(factors + d * V, [[factors + d * V, steps + d * V]]);
   });
@@ -87,7 +90,8 @@ export function defineShift(field: Field): (instance: Instance, rows: number, do
     const share = Fr.mul(Fr.inv(BigInt(domain)), R);
     for (const d of range(LANES)) {
       const exponent = (lane: number) => 1 + 2 * (lane - ((lane + d) % LANES));
-      const c = (lane: number) => range(lanes).reduce((sum, t) => sum + powerOfG(exponent(lane) * t * count), 0n);
+      const c = (lane: number) =>
+        range(lanes).reduce((sum, t) => sum + powerOfG(exponent(lane) * t * count), 0n);
       writeVector(doubles, factors + d * V, (lane) => Fr.mul(c(lane), share));
       writeVector(doubles, steps + d * V, (lane) => Fr.mul(powerOfG(exponent(lane)), R));
     }

@@ -117,7 +117,7 @@ export class Field {
   /** out = (the sum of at most four products) / R − (the sum of the subtrahends) */
   multiply(out: Address, products: readonly Product[], subtrahends: readonly Address[] = []): void {
     const shape = products.map(([a, b, sign]) => `${sign ? "-" : "+"}${a === b ? "aa" : "ab"}`).join("");
-    const addresses = [out, ...products.flatMap(([a, b]) => [a, b]), ...subtrahends];
+    const addresses = [out, ...products.flatMap((product) => [product[0], product[1]]), ...subtrahends];
     const body = (result: Code, ...rest: Code[]) => {
       const factors = products.map(([a, b, sign]): Product => {
         const [first = [], second = []] = rest.splice(0, 2);
@@ -191,7 +191,11 @@ export class Field {
   }
 
   /** Visits two limbs of two rows at a time. */
-  #eachSquare(list: Code, count: number, visit: (left: Code, right: Code, limb: number, half: number) => void) {
+  #eachSquare(
+    list: Code,
+    count: number,
+    visit: (left: Code, right: Code, limb: number, half: number) => void,
+  ) {
     const rows = range(LANES).map((lane) => this.generator.keepAddress(loadAddress(list, 4 * lane)));
     for (const half of HALVES) {
       const [left = [], right = []] = rows.slice(2 * half);
@@ -241,7 +245,12 @@ export class Field {
         for (const half of halves) {
           const x = this.generator.keep(limbAt(a, i, half.index));
           const factor = a === b && 2 * i < column ? add(x, x) : x;
-          this.#addTerm(half, factor, limbAt(b, column - i, half.index), sign ? multiplySubtract : multiplyAdd);
+          this.#addTerm(
+            half,
+            factor,
+            limbAt(b, column - i, half.index),
+            sign ? multiplySubtract : multiplyAdd,
+          );
         }
       }
     }
@@ -254,8 +263,13 @@ export class Field {
   /** Chooses the next limb of the quotient, so that the column becomes a multiple of 2^44, and carries all of it. */
   #clearColumn(half: Half, low: Code): void {
     const { generator } = this;
-    const [rounder, inverse] = [generator.keep(this.#double(ROUNDER)), generator.keep(this.#double(this.#inverse))];
-    const limb = generator.keep(multiplyAdd(low, inverse, subtract(rounder, multiplyAdd(low, inverse, rounder))));
+    const [rounder, inverse] = [
+      generator.keep(this.#double(ROUNDER)),
+      generator.keep(this.#double(this.#inverse)),
+    ];
+    const limb = generator.keep(
+      multiplyAdd(low, inverse, subtract(rounder, multiplyAdd(low, inverse, rounder))),
+    );
     const sum = add(subtract(half.high, rounder), multiplyAdd(limb, this.#modulus(0), low));
     half.quotient.push(limb);
     half.carry = generator.keep(times(sum, this.#double(1 / RADIX)));
@@ -283,13 +297,17 @@ export class Field {
       for (const half of halves) {
         const sum = [half.low, half.carry].filter((part) => part !== undefined).reduce((a, b) => add(a, b));
         const subtracts = limb >= 0 && subtrahends.length > 0;
-        const low = generator.keep(subtracts ? subtract(sum, this.#subtrahend(half, subtrahends, limb)) : sum);
+        const low = generator.keep(
+          subtracts ? subtract(sum, this.#subtrahend(half, subtrahends, limb)) : sum,
+        );
         if (limb < 0) this.#clearColumn(half, low);
         else if (limb === LIMBS - 1) write(limb, half.index, low);
         else {
           const rounded = generator.keep(add(half.high, low));
           write(limb, half.index, add(low, subtract(half.high, rounded)));
-          half.carry = generator.keep(multiplyAdd(rounded, this.#double(1 / RADIX), this.#double(-ROUNDER / RADIX)));
+          half.carry = generator.keep(
+            multiplyAdd(rounded, this.#double(1 / RADIX), this.#double(-ROUNDER / RADIX)),
+          );
         }
       }
     }

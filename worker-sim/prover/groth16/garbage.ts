@@ -5,13 +5,13 @@ import { setFlagsFromString } from "node:v8";
 import { runInNewContext } from "node:vm";
 import { BroadcastChannel } from "node:worker_threads";
 
-/** A collection takes some milliseconds, in which a prover cannot work through a hundredth of so many bytes of scalars. */
-const GARBAGE_BYTES_MAX = 2_000_000;
+/** So many scalars leave about 20 MB of garbage, and their proofs take a hundred times as long as a collection. */
+const SCALARS_MAX = 100_000;
 const CHANNEL = "troika: collect garbage";
 
 let gc: (() => void) | undefined;
 let is_due = false;
-let garbage_bytes = 0;
+let scalars = 0;
 
 /** Waits until the caller has returned, and holds nothing any more. */
 function collectSoon(): void {
@@ -21,15 +21,15 @@ function collectSoon(): void {
     if (gc === undefined) setFlagsFromString("--expose-gc");
     gc ??= runInNewContext("gc");
     is_due = false;
-    garbage_bytes = 0;
+    scalars = 0;
     gc?.();
   });
 }
 
 /** Counts the scalars that this thread has done with. */
-export function collectAfter(bytes: number): void {
-  garbage_bytes += bytes;
-  if (garbage_bytes > GARBAGE_BYTES_MAX) collectSoon();
+export function collectAfter(count: number): void {
+  scalars += count;
+  if (scalars > SCALARS_MAX) collectSoon();
 }
 
 export function collectEverywhere(): void {

@@ -4,6 +4,7 @@ import { constants, setPriority } from "node:os";
 import { parentPort } from "node:worker_threads";
 import { collectAfter, collectWhenAsked } from "./garbage.ts";
 import type { Request } from "./helpers.ts";
+import { WORDS } from "./limbs.ts";
 import { takeParts } from "./proof.ts";
 import { buildTable } from "./sums.ts";
 
@@ -16,5 +17,5 @@ parentPort?.on("message", (request: Request) => {
     return;
   }
   for (const result of takeParts(request.work)) parentPort?.postMessage({ proof: request.proof, result });
-  collectAfter(request.work.quotient.byteLength + request.work.witness.byteLength);
+  collectAfter((request.work.quotient.length + request.work.witness.length) / WORDS);
 });

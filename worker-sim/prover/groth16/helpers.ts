@@ -40,7 +40,8 @@ export const help: Help = (work, count) => {
   current = { proof: current.proof + 1, results: [], has_failed: false };
   while (helpers.size < count) addHelper();
   const chosen = [...helpers].slice(0, count);
-  for (const helper of chosen) helper.postMessage({ type: "sums", proof: current.proof, work } satisfies Request);
+  for (const helper of chosen)
+    helper.postMessage({ type: "sums", proof: current.proof, work } satisfies Request);
   return async (expected) => {
     for (const helper of chosen) helper.ref();
     while (current.results.length < expected && !current.has_failed) await once(events, "change");

@@ -53,7 +53,10 @@ async function readBases(sections: Sections, name: SumName, first_index = 0): Pr
   const [point_words, point_doubles] = [2 * degree * WORDS, 2 * degree * LIMBS];
   const total = sections.length(id) / (4 * point_words);
   // The room for points at infinity is never touched, so it takes no memory.
-  const [points, indexes] = [sharedArray(Float64Array, total * point_doubles), sharedArray(Uint32Array, total)];
+  const [points, indexes] = [
+    sharedArray(Float64Array, total * point_doubles),
+    sharedArray(Uint32Array, total),
+  ];
   const words = new Uint32Array(Math.min(total, POINTS_PER_READ) * point_words);
   let count = 0;
   for (let first = 0; first < total; first += POINTS_PER_READ) {
@@ -76,7 +79,9 @@ async function readTerms(sections: Sections, { domain, witness_size }: ProvingKe
   await sections.fill(GROTH16_SECTION.terms, 4, bytesOf(terms));
   for (let at = 0; at < terms.length; at += TERM_WORDS) {
     if ((terms[at] ?? 0) > 1 || (terms[at + 1] ?? 0) >= domain || (terms[at + 2] ?? 0) >= witness_size)
-      throw new BadFile(`is damaged: term ${at / TERM_WORDS} of its constraints has an index that is too large`);
+      throw new BadFile(
+        `is damaged: term ${at / TERM_WORDS} of its constraints has an index that is too large`,
+      );
   }
   return terms;
 }

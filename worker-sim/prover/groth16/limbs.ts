@@ -29,7 +29,8 @@ export const laneAt = (vector: number, lane: number): number => (vector >> 3) + 
 
 export function writeVector(doubles: Float64Array, vector: number, valueIn: (lane: number) => bigint): void {
   for (const lane of range(LANES)) {
-    for (const [i, limb] of limbsOf(valueIn(lane)).entries()) doubles[laneAt(vector, lane) + LANES * i] = limb;
+    for (const [i, limb] of limbsOf(valueIn(lane)).entries())
+      doubles[laneAt(vector, lane) + LANES * i] = limb;
   }
 }
 

@@ -6,7 +6,16 @@
 import { type LoadedKey, SUMS, type SumName } from "./key.ts";
 import { range, WORDS } from "./limbs.ts";
 import { computeQuotient } from "./quotient.ts";
-import { additions, bestWidth, loadOf, sharedArray, sumWindows, type Terms, type Windows, windowsOf } from "./sums.ts";
+import {
+  additions,
+  bestWidth,
+  loadOf,
+  sharedArray,
+  sumWindows,
+  type Terms,
+  type Windows,
+  windowsOf,
+} from "./sums.ts";
 
 /** An addition in G2 takes as long as so many in G1. */
 export const G2_COST = 2.5;
@@ -44,13 +53,18 @@ function plan(bases: LoadedKey["bases"], loads: Loads, cores: number): { parts: 
   const sums = SUMS.map((sum) => {
     const { table, degree } = bases[sum];
     const width = table?.width ?? bestWidth(loads[sum], false);
-    return { sum, width, cost: additions(loads[sum], width, table !== undefined) * (degree === 2 ? G2_COST : 1) };
+    return {
+      sum,
+      width,
+      cost: additions(loads[sum], width, table !== undefined) * (degree === 2 ? G2_COST : 1),
+    };
   });
   const total = sums.reduce((all, { cost }) => all + cost, 0);
   const threads = Math.min(cores, Math.ceil(total / ADDITIONS_PER_THREAD_MIN));
   const parts = sums.flatMap(({ sum, width, cost }) => {
     const windows = windowsOf(width);
-    const count = threads === 1 ? 1 : Math.min(windows, Math.ceil((cost / total) * threads * PARTS_PER_THREAD));
+    const count =
+      threads === 1 ? 1 : Math.min(windows, Math.ceil((cost / total) * threads * PARTS_PER_THREAD));
     const border = (i: number) => Math.round((i * windows) / count);
     return range(count).map((i) => ({ sum, width, first: border(i), end: border(i + 1) }));
   });

@@ -28,7 +28,10 @@ function defineQuotient() {
   field.generator.define("end", (row) => {
     const [a, b, c] = sides(row);
     field.multiply(a, [[a, one]]);
-    field.multiply(a, [[a, b], [c, one, -1]]);
+    field.multiply(a, [
+      [a, b],
+      [c, one, -1],
+    ]);
   });
   return { field, shift: defineShift(field), left, right, one };
 }
@@ -60,7 +63,8 @@ function sumTerms(
       // A lane that was reduced together with another has weight 1, or is still 0.
       weights[target] = (weights[target] ?? 0) + 1;
       const [to, from] = [laneAt(vector, constraint % LANES), laneAt(left, lane)];
-      for (let i = 0; i < LIMBS * LANES; i += LANES) doubles[to + i] = (doubles[to + i] ?? 0) + (doubles[from + i] ?? 0);
+      for (let i = 0; i < LIMBS * LANES; i += LANES)
+        doubles[to + i] = (doubles[to + i] ?? 0) + (doubles[from + i] ?? 0);
     }
     count = 0;
   }

@@ -129,7 +129,8 @@ function sumByBits(buckets: Buckets, sets: number, width: number): void {
 function positionsFrom({ indexes }: Bases, scalars: Uint32Array, bits: number): Uint32Array {
   const positions = new Uint32Array(indexes.length);
   let count = 0;
-  for (let i = 0; i < indexes.length; i++) if (bitLength(scalars, indexes[i] ?? 0) >= bits) positions[count++] = i;
+  for (let i = 0; i < indexes.length; i++)
+    if (bitLength(scalars, indexes[i] ?? 0) >= bits) positions[count++] = i;
   return positions.subarray(0, count);
 }
 
@@ -159,7 +160,8 @@ export function sumWindows(bases: Bases, scalars: Uint32Array, { width, first, e
   return { exponents, words };
 }
 
-/** Takes about 255 additions for each point. */
+export const tableAdditions = ({ indexes }: Bases): number => BITS * indexes.length;
+
 export function buildTable({ degree, points }: Bases, width: number): Table {
   const group = groupOf(degree);
   const { doubles, cells, point_bytes, firsts, seconds } = group;

@@ -1,0 +1,12 @@
+// The package mcl-wasm has its WebAssembly only as text in its loader.
+
+export const MCL_LOADER = "mcl-wasm/dist/mcl_c.js";
+
+/** Returns the module in base64. */
+export function moduleIn(loader: string): string {
+  const [, base64] = /wasmBase64 = '([^']+)'/.exec(loader) ?? [];
+  if (base64 !== undefined) return base64;
+  throw new Error(
+    `${MCL_LOADER} has no WebAssembly: install the version of mcl-wasm that package.json names`,
+  );
+}

@@ -1,0 +1,57 @@
+// Without blinding, proofs equal those of snarkjs byte for byte. The larger keys are in agreement.system.test.ts.
+
+import { bn254 } from "@noble/curves/bn254.js";
+import { bytesToNumberLE, numberToBytesLE } from "@noble/curves/utils.js";
+import { beforeAll, expect, test } from "vitest";
+import { Buckets } from "../../../worker-sim/prover/groth16/buckets.ts";
+import { R } from "../../../worker-sim/prover/groth16/field.ts";
+import { limbsOf, range } from "../../../worker-sim/prover/groth16/limbs.ts";
+import { circuitFiles } from "../../circuits/index.ts";
+import { expectAgreement, startSnarkjsWithoutBlinding, WITNESSES } from "./agreement.ts";
+import { changedKey } from "./changed-keys.ts";
+
+const { Fp } = bn254.fields;
+
+beforeAll(startSnarkjsWithoutBlinding);
+
+test.each(["nopub", "mul", "shapes"] as const)("the key of %s, with all kinds of witnesses", (name) =>
+  expectAgreement(circuitFiles(name).zkey),
+);
+
+test("a key that is large enough for several threads, and has a constraint with 256 terms", () =>
+  expectAgreement(circuitFiles("bits").zkey, [WITNESSES.random]));
+
+test.each([
+  ["equal", [1]],
+  ["opposite", [1, -1]],
+  ["equal, opposite and at infinity", [1, 1, -1, 0, -1, 1, -1]],
+  ["at infinity", [0]],
+])("a key whose points are %s", (_, signs) => {
+  const zkey = changedKey(circuitFiles("shapes").zkey, (section) => {
+    // These are alpha and beta.
+    const [g1, g2] = [section("header").subarray(84, 148), section("header").subarray(212, 340)];
+    for (const name of ["A", "B", "C", "H"] as const) {
+      const [points, point] = [section(name), name === "B" ? g2 : g1];
+      for (let at = 0; at < points.length; at += 32) {
+        const [sign = 0, offset] = [signs[Math.floor(at / point.length) % signs.length], at % point.length];
+        const factor = BigInt(offset < point.length / 2 ? Math.abs(sign) : sign);
+        points.set(
+          numberToBytesLE(Fp.create(factor * bytesToNumberLE(point.subarray(offset, offset + 32))), 32),
+          at,
+        );
+      }
+    }
+  });
+  return expectAgreement(zkey, [WITNESSES.ones, WITNESSES["minus ones"], WITNESSES.edges]);
+});
+
+test("one bucket takes more points than several batches hold", () => {
+  const { BASE } = bn254.G1.Point;
+  const point = Float64Array.from([BASE.x, BASE.y].flatMap((value) => limbsOf(Fp.mul(value, R))));
+  const buckets = new Buckets(1, 1);
+  for (const i of range(15_000)) buckets.add(0, point, 0, i % 3 === 0 ? -1 : 1);
+  const words = new Uint32Array(16);
+  buckets.group.write(buckets.sums()[0] ?? 0, words, 0);
+  const [x, y] = [0, 32].map((at) => bytesToNumberLE(new Uint8Array(words.buffer, at, 32)));
+  expect({ x, y }).toEqual(BASE.multiply(5_000n).toAffine());
+});

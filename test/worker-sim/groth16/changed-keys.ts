@@ -1,0 +1,22 @@
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { afterAll } from "vitest";
+import { GROTH16_SECTION } from "../../../worker-sim/prover/binary-files.ts";
+
+export const folder = mkdtempSync(join(tmpdir(), "troika-groth16-"));
+afterAll(() => rmSync(folder, { recursive: true }));
+
+export type SectionOf = (name: keyof typeof GROTH16_SECTION | "header") => Buffer;
+
+/** Returns the path of a copy, whose sections `change` has changed in place. */
+export function changedKey(zkey: string, change: (section: SectionOf) => unknown): string {
+  const file = readFileSync(zkey);
+  const sections = new Map<number, Buffer>();
+  for (let at = 12; at < file.length; at += 12 + file.readUInt32LE(at + 4))
+    sections.set(file.readUInt32LE(at), file.subarray(at + 12, at + 12 + file.readUInt32LE(at + 4)));
+  change((name) => sections.get(name === "header" ? 2 : GROTH16_SECTION[name]) ?? Buffer.alloc(0));
+  const path = join(folder, `${crypto.randomUUID()}.zkey`);
+  writeFileSync(path, file);
+  return path;
+}

@@ -1,0 +1,60 @@
+// What the threads do with the built-in prover's results: blinding, the check, and damaged keys.
+
+import { afterAll, expect, test } from "vitest";
+import { atOnce } from "../../../src/proofs/steps.ts";
+import { keyVerifier } from "../../../src/proofs/systems/circom/protocol.ts";
+import { groth16 } from "../../../src/proofs/systems/groth16/protocol.ts";
+import { startThreads } from "../../../worker-sim/prover/threads.ts";
+import { CIRCUITS, circuitFiles, recorded } from "../../circuits/index.ts";
+import { changedKey, type SectionOf } from "./changed-keys.ts";
+
+const faults: string[] = [];
+const threads = startThreads(1, 1, { onFault: (circuit) => faults.push(circuit) });
+afterAll(() => threads.close());
+
+const files = circuitFiles("mul");
+const job = { circuit: "mul", task_id: "task", input: CIRCUITS.mul.input, files };
+
+test("two proofs of one input are valid, and differ in all three points", async () => {
+  const verify = keyVerifier(groth16, recorded("mul").verifying_key);
+  const points = new Set<string>();
+  for (const made of [await threads.run(job), await threads.run(job)]) {
+    if (made.type !== "proved") expect.unreachable();
+    expect(Object.keys(made).sort()).toEqual(["duration_ms", "proof", "public_inputs", "type"]);
+    expect(atOnce(verify(made.proof, made.public_inputs))).toEqual({ valid: true });
+    for (const name of ["pi_a", "pi_b", "pi_c"]) points.add(JSON.stringify(made.proof[name]));
+  }
+  expect([points.size, faults]).toEqual([6, []]);
+});
+
+test("a witness that does not satisfy the key gives no proof and no number, and is not the prover's fault", async () => {
+  const error = await threads
+    .run({ ...job, files: { ...files, wasm: circuitFiles("mul2").wasm } })
+    .catch((e) => e);
+  expect(error).toMatchObject({ code: "no-proof", fault: "task", retryable: true });
+  expect(error.message).toMatch(/^the witness does not satisfy the proving key of mul\. \D+$/);
+  expect(faults).toEqual([]);
+});
+
+const flip = (bytes: Buffer, at: number) => bytes.writeUInt8(bytes.readUInt8(at) ^ 1, at);
+
+test.each<[string, (section: SectionOf) => unknown, string]>([
+  ["more public signals than signals", (s) => s("header").writeUInt32LE(2 ** 31, 76), "impossible sizes"],
+  ["a domain of 0", (s) => s("header").writeUInt32LE(0, 80), "impossible sizes"],
+  ["a domain of 3", (s) => s("header").writeUInt32LE(3, 80), "impossible sizes"],
+  ["a huge domain", (s) => s("header").writeUInt32LE(2 ** 31, 80), "section H has 256 bytes"],
+  ["a huge number of signals", (s) => s("header").writeUInt32LE(2 ** 32 - 1, 72), "section A has 256 bytes"],
+  ["a huge number of terms", (s) => s("terms").writeUInt32LE(2 ** 32 - 1), "section terms has"],
+  ["a third side", (s) => s("terms").writeUInt32LE(2, 4), "term 0 of its constraints"],
+  ["a constraint outside the domain", (s) => s("terms").writeUInt32LE(4, 8), "term 0 of its constraints"],
+  ["a signal outside the witness", (s) => s("terms").writeUInt32LE(4, 56), "term 1 of its constraints"],
+  ["a point off the curve", (s) => flip(s("H"), 200), "point 3 of its section H is not on the curve"],
+  ["a point off the twist", (s) => flip(s("B"), 100), "point 0 of its section B is not on the curve"],
+  ["a delta off the twist", (s) => flip(s("header"), 600), "vk_delta_2 is not on the curve"],
+])("a key with %s is called damaged", async (_, change, message) => {
+  const running = threads.run({ ...job, files: { ...files, zkey: changedKey(files.zkey, change) } });
+  await expect(running).rejects.toMatchObject({
+    code: "key-mismatch",
+    message: expect.stringContaining(message),
+  });
+});

@@ -1,0 +1,132 @@
+// The invariants of field.ts at their extremes, against BigInt.
+
+import { bn254 } from "@noble/curves/bn254.js";
+import { bytesToNumberLE, numberToBytesLE } from "@noble/curves/utils.js";
+import { describe, expect, test } from "vitest";
+import { DOMAIN_MAX } from "../../../worker-sim/prover/groth16/fft.ts";
+import { Field, type Product, R, WEIGHT_MAX } from "../../../worker-sim/prover/groth16/field.ts";
+import {
+  isZero,
+  laneAt,
+  pack,
+  range,
+  unpack,
+  writeVector,
+} from "../../../worker-sim/prover/groth16/limbs.ts";
+import { selfTest } from "../../../worker-sim/prover/groth16/self-test.ts";
+import { seeded } from "../../proofs/random.ts";
+
+const LIMB_MAX = 2 ** 43;
+const size = (value: bigint) => (value < 0n ? -value : value);
+const valueOfLimbs = (limbs: readonly number[]) =>
+  limbs.reduceRight((sum, limb) => (sum << 44n) + BigInt(limb), 0n);
+const limbsIn = (doubles: Float64Array, vector: number, lane: number) =>
+  range(6).map((i) => doubles[laneAt(vector, lane) + 4 * i] ?? Number.NaN);
+
+/** The weights of the factors, then the sign. One weight stands for a square. */
+const SHAPES: [string, [weights: number[], sign?: -1][], subtrahends: number[]][] = [
+  ["a heavy factor", [[[84, 1]]], []],
+  ["two heavy factors", [[[12, 7]]], []],
+  ["a square", [[[9]]], [42, 42]],
+  ["two squares", [[[6]], [[6]]], []],
+  ["a difference", [[[21, 2]], [[6, 7], -1]], [84]],
+  ["the middle of the FFT", range(4).map(() => [[1 + Math.log2(DOMAIN_MAX / 4), 1]]), []],
+];
+
+describe.each([
+  ["Fp", bn254.fields.Fp],
+  ["Fr", bn254.fields.Fr],
+])("in %s", (_, { ORDER: p }) => {
+  test.each(SHAPES)("%s gives the right residue, with weight 1", (_, terms, subtrahend_weights) => {
+    const random = seeded(1);
+    const field = new Field(p);
+    const weights = new Map<number, number>();
+    const vector = (weight: number) => {
+      const address = field.reserve();
+      weights.set(address, weight);
+      return address;
+    };
+    const products = terms.map(([factors, sign]) => {
+      const [a = 0, b = a] = factors.map(vector);
+      return (sign ? [a, b, sign] : [a, b]) satisfies Product as [number, number, -1?];
+    });
+    const subtrahends = subtrahend_weights.map(vector);
+    const total = products.reduce((sum, [a, b]) => sum + (weights.get(a) ?? 0) * (weights.get(b) ?? 0), 0);
+    expect(total).toBeLessThanOrEqual(WEIGHT_MAX);
+    const out = field.reserve();
+    field.generator.define("run", () => field.multiply(out, products, subtrahends));
+    const { doubles, routine } = field.instantiate(0);
+
+    for (const round of range(100)) {
+      for (const [address, weight] of weights) {
+        // Lane 0 has the largest limbs with one sign in each number, so that nothing in a column cancels.
+        const common = random.pick([1, -1]);
+        for (const lane of range(4)) {
+          for (const i of range(6)) {
+            const largest = i === 5 ? Number((2n * BigInt(weight) * p) >> 220n) - weight : weight * LIMB_MAX;
+            const sign = lane < 2 ? common : random.pick([1, -1]);
+            const less =
+              lane === 0
+                ? round % 2
+                : lane < 3
+                  ? random.below(2 ** 20)
+                  : Number(random.bigBelow(BigInt(largest)));
+            doubles[laneAt(address, lane) + 4 * i] = sign * (largest - less);
+          }
+        }
+      }
+      routine("run")();
+      for (const lane of range(4)) {
+        const value = (address: number) => valueOfLimbs(limbsIn(doubles, address, lane));
+        const sum = products.reduce((all, [a, b, sign = 1]) => all + BigInt(sign) * value(a) * value(b), 0n);
+        const taken = subtrahends.reduce((all, address) => all + value(address), 0n);
+        expect(((value(out) + taken) * R - sum) % p).toBe(0n);
+        expect(Math.max(...limbsIn(doubles, out, lane).map(Math.abs))).toBeLessThanOrEqual(LIMB_MAX);
+        expect(100n * size(value(out))).toBeLessThan((subtrahends.length === 0 ? 75n : 126n) * p);
+      }
+    }
+  });
+
+  test("any 256 bits come back as their residue, and multiples of p as limbs that are 0", () => {
+    const random = seeded(2);
+    const field = new Field(p);
+    const a = field.reserve();
+    field.generator.define("reduce", () => field.multiply(a, [[a, field.constant(R)]]));
+    const { doubles, routine } = field.instantiate(0);
+    const edges = [
+      ...range(6).map((i) => BigInt(i) * p),
+      ...range(256).map((i) => 1n << BigInt(i)),
+      (1n << 256n) - 2n,
+    ];
+    const values = [
+      ...edges.flatMap((edge) => [size(edge - 1n), edge, edge + 1n]),
+      ...range(200).map(() => random.bigBelow(1n << 256n)),
+    ];
+    for (const [i, value] of values.entries()) {
+      const [at, words] = [laneAt(a, i % 4), new Uint32Array(8)];
+      unpack(doubles, at, new Uint32Array(numberToBytesLE(value, 32).slice().buffer), 0);
+      routine("reduce")();
+      pack(words, 0, doubles, at, field.limbs);
+      expect([bytesToNumberLE(new Uint8Array(words.buffer)), isZero(doubles, at)]).toEqual([
+        value % p,
+        value % p === 0n,
+      ]);
+    }
+  });
+
+  test("a number times its inverse is 1", () => {
+    const field = new Field(p);
+    const [a, inverse] = [field.reserve(), field.reserve()];
+    field.generator.define("invert", () => field.invert(inverse, a));
+    const { doubles, routine } = field.instantiate(0);
+    const values = [1n, -1n, p - 2n, p / 3n];
+    writeVector(doubles, a, (lane) => values[lane] ?? 0n);
+    routine("invert")();
+    for (const [lane, value] of values.entries())
+      expect((value * valueOfLimbs(limbsIn(doubles, inverse, lane)) - R * R) % p).toBe(0n);
+  });
+});
+
+test("this machine passes the self-test", () => {
+  expect(selfTest()).toBeUndefined();
+});

@@ -1,0 +1,84 @@
+// Groth16 on BN254 in a proving thread. No proof leaves this file unless the router's verifier has accepted it: a mistake of our
+// arithmetic then costs time, but no task, and no invalid proof lets others test guesses at the witness (blinding.ts).
+
+import { readFile } from "node:fs/promises";
+import { createRequire } from "node:module";
+import { bn254OnMcl } from "../../../src/proofs/curves/bn254-mcl.ts";
+import { MCL_LOADER, moduleIn } from "../../../src/proofs/curves/mcl-loader.ts";
+import { Malformed } from "../../../src/proofs/malformed.ts";
+import { compiled } from "../../../src/proofs/poseidon/poseidon.ts";
+import { atOnce } from "../../../src/proofs/steps.ts";
+import { type KeyVerifier, keyVerifier } from "../../../src/proofs/systems/circom/protocol.ts";
+import { parseKey, type VerifyingKey } from "../../../src/proofs/systems/groth16/key.ts";
+import { groth16 } from "../../../src/proofs/systems/groth16/protocol.ts";
+import { BadFile, type ProvingKey, type Witness } from "../binary-files.ts";
+import { ProverError } from "../prover-error.ts";
+import type { ThreadProof } from "../thread-job.ts";
+import { blinded, proofOf, unblinded } from "./blinding.ts";
+import { collectAfter } from "./garbage.ts";
+import { help } from "./helpers.ts";
+import type { KeyReport } from "./kept-keys.ts";
+import { type LoadedKey, loadKey, loadWitness, publicSignalsOf } from "./key.ts";
+import { computeSums } from "./proof.ts";
+
+const VERIFIERS_MAX = 16;
+
+const loader = await readFile(createRequire(import.meta.url).resolve(MCL_LOADER), "utf8");
+const curve = bn254OnMcl(compiled(Buffer.from(moduleIn(loader), "base64")));
+const verifiers = new Map<string, KeyVerifier>();
+
+/** @throws {BadFile} */
+function verifierOf({ verifying_key }: ProvingKey): KeyVerifier {
+  const text = JSON.stringify(verifying_key);
+  const known = verifiers.get(text);
+  if (known !== undefined) return known;
+  try {
+    atOnce(parseKey(curve, verifying_key));
+  } catch (error) {
+    throw error instanceof Malformed ? new BadFile(`is damaged: ${error.message}`) : error;
+  }
+  if (verifiers.size === VERIFIERS_MAX) verifiers.clear();
+  const verifier = keyVerifier(groth16, verifying_key, curve);
+  verifiers.set(text, verifier);
+  return verifier;
+}
+
+function isValid(header: ProvingKey, { proof, public_inputs }: ThreadProof): boolean {
+  return atOnce(verifierOf(header)(proof, public_inputs)).valid;
+}
+
+/** @throws {ProverError} unless the proof, which another prover has made, is valid */
+export function assertValid(circuit: string, header: ProvingKey, made: ThreadProof): void {
+  if (isValid(header, made)) return;
+  throw new ProverError(
+    "no-proof",
+    `the witness does not satisfy the proving key of ${circuit}. The zkey and the wasm or witness file are of different circuits, or one is damaged`,
+  );
+}
+
+/** Reports "faulty" without a proof if it has no valid one. That is true only if snarkjs then finds one. @throws {BadFile} */
+export async function proveBuiltIn(
+  path: string,
+  header: ProvingKey,
+  kept: LoadedKey | undefined,
+  { file, witness_size }: Witness,
+  cores: number,
+): Promise<{ readonly made?: ThreadProof; readonly report: KeyReport }> {
+  verifierOf(header);
+  const verifying_key = header.verifying_key as unknown as VerifyingKey;
+  try {
+    const key = kept ?? (await loadKey(path, header));
+    const witness = await loadWitness(file, witness_size);
+    const { sums, loads } = await computeSums(key, witness, cores, help);
+    const proof = proofOf(blinded(unblinded(sums, verifying_key), verifying_key));
+    const made = { proof, public_inputs: publicSignalsOf(witness, verifying_key.nPublic) };
+    if (isValid(header, made))
+      return { made, report: { type: "used", loaded: kept ? undefined : key, loads } };
+  } catch (error) {
+    // Any other error is dropped unread, because it could quote a value from before the blinding.
+    if (error instanceof BadFile) throw error;
+  } finally {
+    collectAfter(header.domain + witness_size);
+  }
+  return { report: { type: "faulty" } };
+}

@@ -1,0 +1,29 @@
+// Finds a Node without relaxed SIMD, and a processor whose multiply-add rounds twice. Either makes the built-in prover useless.
+
+import { bn254 } from "@noble/curves/bn254.js";
+import { Field, R } from "./field.ts";
+import { isZero, LANES, laneAt, range, writeVector } from "./limbs.ts";
+
+/** Returns the reason if the built-in prover cannot run here. */
+export function selfTest(): string | undefined {
+  const { Fr } = bn254.fields;
+  const field = new Field(Fr.ORDER);
+  const [a, square] = [field.reserve(), field.reserve()];
+  field.generator.define("test", () =>
+    field.multiply(a, [
+      [a, a],
+      [square, field.constant(R), -1],
+    ]),
+  );
+  try {
+    const { doubles, routine } = field.instantiate(0);
+    const valueIn = (lane: number) => Fr.inv(BigInt(lane + 3));
+    writeVector(doubles, a, (lane) => Fr.mul(valueIn(lane), R));
+    writeVector(doubles, square, (lane) => Fr.mul(Fr.sqr(valueIn(lane)), R));
+    routine("test")();
+    const is_right = range(LANES).every((lane) => isZero(doubles, laneAt(a, lane)));
+    return is_right ? undefined : "this processor has no fused multiply-add";
+  } catch (error) {
+    return `this Node cannot run WebAssembly with relaxed SIMD: ${error}`;
+  }
+}
