@@ -206,7 +206,7 @@ export async function tryEntry(env: NodeJS.ProcessEnv, trial: Trial): Promise<vo
     await withProgress(`Fetching the files of ${name}`, () => filesOf(circuit, cache));
     if (command.gpus !== undefined)
       console.log(`This waits for GPU ${command.gpus[0]} if a pool of this machine uses it.`);
-    process.once("SIGINT", interrupt);
+    process.on("SIGINT", interrupt);
     const proved = await prover.prove(job, { signal: interrupted.signal }).finally(() => stopWatching());
     report(began_ms ?? 0, proved.measured);
     const refusal = await refusalOf?.(proved);
@@ -220,8 +220,8 @@ export async function tryEntry(env: NodeJS.ProcessEnv, trial: Trial): Promise<vo
     const effect = error.retryable ? EFFECTS[error.fault] : "A task would fail at once";
     throw new Problem(`The attempt failed as ${error.code}. ${effect}.\n${withoutControls(error.message)}`);
   } finally {
-    process.off("SIGINT", interrupt);
     for (const part of [prover, threads, cache]) await part.close();
+    process.off("SIGINT", interrupt);
     if (began_ms === undefined) await rm(directory, { recursive: true, force: true });
     else console.log(`The directory is kept: ${directory}`);
   }

@@ -8,6 +8,7 @@ import { getCACertificates, setDefaultCACertificates } from "node:tls";
 import { worded } from "../../process/installation.ts";
 import { type Lock, takeLock } from "../../process/lock.ts";
 import { Problem } from "../../process/problem.ts";
+import { listenForStop } from "../../process/stop-signal.ts";
 import { startSeparateProcesses } from "../hosts/separate-processes.ts";
 import { localConfiguration } from "../project/wrangler.ts";
 import { type CertificateFiles, ensureCertificate } from "./certificate.ts";
@@ -21,7 +22,6 @@ import { freePort, requireFreePorts } from "./ports.ts";
 import { startRuntime } from "./runtime.ts";
 import { showSample } from "./sample.ts";
 import { emptyState, openState, requireDirectory } from "./state.ts";
-import { listenForStop } from "./stop-signal.ts";
 import type { Terminal } from "./terminal.ts";
 import { tryNext } from "./try-next.ts";
 

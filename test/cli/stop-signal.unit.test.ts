@@ -1,7 +1,7 @@
 import { expect, test, vi } from "vitest";
-import { listenForStop } from "../../cli/local-cluster/stop-signal.ts";
+import { listenForStop } from "../../process/stop-signal.ts";
 
-test("a second SIGHUP lets the pool clean up, and a second Ctrl-C does not wait", ({ onTestFinished }) => {
+test("a second SIGHUP lets the pool clean up, and a later Ctrl-C does not wait", ({ onTestFinished }) => {
   const onSecondSignal = vi.fn();
   const { signal, dispose } = listenForStop("start", onSecondSignal);
   onTestFinished(dispose);
@@ -11,6 +11,13 @@ test("a second SIGHUP lets the pool clean up, and a second Ctrl-C does not wait"
   receive("SIGHUP");
   expect(signal.aborted).toBe(true);
   expect(onSecondSignal).not.toHaveBeenCalled();
+  const now = vi.spyOn(performance, "now").mockReturnValue(0);
+  onTestFinished(() => now.mockRestore());
+  receive("SIGINT");
+  now.mockReturnValue(999);
+  receive("SIGTERM");
+  expect(onSecondSignal).not.toHaveBeenCalled();
+  now.mockReturnValue(1_000);
   receive("SIGINT");
   expect(onSecondSignal).toHaveBeenCalledOnce();
 });

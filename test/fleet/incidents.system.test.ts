@@ -2,6 +2,7 @@
 import { mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
+import { setTimeout as sleep } from "node:timers/promises";
 import { pathToFileURL } from "node:url";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { troika } from "../cli/in-process.ts";
@@ -268,7 +269,11 @@ describe.concurrent("operators", () => {
     expect(machine.filesWith(secret)).toHaveLength(1);
     await Promise.all([
       machine.stop("SIGINT"),
-      machine.logs(" draining ").then(() => machine.stop("SIGINT")),
+      // Signals within a second count as one.
+      machine
+        .logs(" draining ")
+        .then(() => sleep(1_100))
+        .then(() => machine.stop("SIGINT")),
     ]);
     expect(machine.filesWith(secret)).toEqual([]);
     machine.reset();

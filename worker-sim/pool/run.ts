@@ -1,6 +1,7 @@
 /** Runs a worker pool as a process, which is configured by environment variables. */
 import { fstatSync } from "node:fs";
 import { Problem } from "../../process/problem.ts";
+import { listenForStop } from "../../process/stop-signal.ts";
 import { createClient } from "../../src/client/index.ts";
 import { misspeltVariables } from "../../src/config/near-miss.ts";
 import { readPoolConfiguration } from "./configuration.ts";
@@ -17,7 +18,7 @@ function outlivesTerminal(): boolean {
 }
 
 /**
- * Works until SIGTERM, SIGINT or SIGHUP, then finishes its proofs. A second SIGTERM or SIGINT ends it at once.
+ * Works until a signal or the end of its npm, then finishes its proofs. A later SIGTERM or SIGINT ends it at once.
  * @throws {Problem} when the coordinator refuses this pool, or the environment is wrong.
  */
 export async function runPool(env: NodeJS.ProcessEnv): Promise<void> {
@@ -34,16 +35,9 @@ export async function runPool(env: NodeJS.ProcessEnv): Promise<void> {
   const metrics = new PoolMetrics();
   const client = createClient({ urls: spread(urls, worker_id), ...(token === undefined ? {} : { token }) });
   const pool = await createPoolGroup({ configuration, client, metrics, log, env });
-  let asked = false;
-  for (const signal of ["SIGTERM", "SIGINT"] as const) {
-    process.on(signal, () => {
-      if (asked) process.exit(1);
-      asked = true;
-      pool.drain();
-    });
-  }
-  // A terminal that closes can send SIGHUP twice, and makes every later write fail.
-  process.on("SIGHUP", outlivesTerminal() ? () => log("SIGHUP ignored") : pool.drain);
+  const onHangup = outlivesTerminal() ? () => log("SIGHUP ignored") : undefined;
+  listenForStop(undefined, () => process.exit(1), onHangup).signal.addEventListener("abort", pool.drain);
+  // A terminal that closes makes every later write fail.
   for (const stream of [process.stdout, process.stderr]) stream.on("error", () => {});
   log("started", { urls: urls.join(","), threads, pid: process.pid });
   if (metrics_port !== undefined) {

@@ -2,9 +2,14 @@
  * Detects that the npm process which started this script has ended. npm runs scripts in a shell, which does not forward signals.
  * So without this check, the script would continue after npm was ended.
  */
-import { listOf, statOf } from "../../process/proc.ts";
+import { listOf, statOf } from "./proc.ts";
 
 const RUNNERS = /npm|npx|yarn|pnpm|bun/;
+/** Matches a script that runs Troika itself, and not through a program that detaches it. */
+const RUNS_TROIKA =
+  /(?:^|&&|;)\s*(?:(?:\w+=\S*|exec|node)\s+)*["']?(?:\S*\/)?troika(?:-pool|\.js)?["']?(?:\s|$)/;
+/** With a single `&`, the script means its command to outlive it. */
+const IN_BACKGROUND = /(?<![&>])&(?![&>])/;
 
 const parentOf = (pid: number): number | undefined => statOf(pid)?.parent;
 const commandOf = (pid: number): readonly string[] => listOf(pid, "cmdline");
@@ -16,10 +21,11 @@ function ancestry(): readonly (number | undefined)[] {
   return commandOf(parent)[1] === "-c" ? [parent, parentOf(parent)] : [parent];
 }
 
-/** Returns a function that says whether npm has ended. Undefined if npm did not start this process as the script `name` or as `npx troika`. */
-export function npmWatch(name: string): (() => boolean) | undefined {
+/** Returns a function that says whether npm has ended. Undefined unless npm runs the script `name`, or one that waits for Troika. */
+export function npmWatch(name: string | undefined): (() => boolean) | undefined {
   const { npm_lifecycle_event: event, npm_lifecycle_script: script = "" } = process.env;
-  if (event !== name && !(event === "npx" && /^\W?troika\W?$/.test(script))) return undefined;
+  const waits = RUNS_TROIKA.test(script) && !IN_BACKGROUND.test(script);
+  if (event === undefined || (event !== name && !waits)) return undefined;
   const first = ancestry();
   const top = first.at(-1);
   // npm had ended before, so the parent is the init process. In a container, npm itself may be process 1.
