@@ -43,11 +43,13 @@ const ASKED_PAUSE_MS_MAX = 60_000;
  */
 export async function fetchFile(artifact: Artifact, path: string, options: FetchOptions): Promise<void> {
   const { signal, retry_for_ms } = options;
+  const wrong_hashes: string[] = [];
   let best = { size: (await stat(path)).size, at: Date.now(), tries: 0 };
   for (;;) {
+    const damaged = wrong_hashes.length;
     const over = new AbortController();
     try {
-      return await receive(artifact, path, {
+      return await receive(artifact, path, wrong_hashes, {
         ...options,
         signal: AbortSignal.any([signal, over.signal]),
       }).finally(() => over.abort());
@@ -57,7 +59,10 @@ export async function fetchFile(artifact: Artifact, path: string, options: Fetch
       if (error.fault === "task") await rm(path, { force: true });
       if (error.fault !== "transient") throw error;
       const { size } = await stat(path);
-      best = size > best.size ? { size, at: Date.now(), tries: 0 } : { ...best, tries: best.tries + 1 };
+      // After wrong bytes, the download begins anew, with all its tries.
+      const is_anew = wrong_hashes.length > damaged;
+      best =
+        size > best.size || is_anew ? { size, at: Date.now(), tries: 0 } : { ...best, tries: best.tries + 1 };
       if (best.tries >= TRIES_MIN && Date.now() >= best.at + retry_for_ms) throw error;
       if (best.tries > 0) options.onStall?.(error.message, "server");
       const retry_after_ms = Math.min(error.retry_after_ms ?? 0, ASKED_PAUSE_MS_MAX);
@@ -72,10 +77,14 @@ export async function hashOf(path: string, signal: AbortSignal): Promise<Hash> {
   return hash;
 }
 
-/** Appends to the file until the connection ends. */
+/**
+ * Appends to the file until the connection ends.
+ * @param wrong_hashes those of the earlier downloads of the whole file. This adds to them
+ */
 async function receive(
   { url, file_id, sha256, bytes }: Artifact,
   path: string,
+  wrong_hashes: string[],
   options: FetchOptions,
 ): Promise<void> {
   let { size } = await stat(path);
@@ -108,8 +117,15 @@ async function receive(
       const short = `${size} of ${bytes} bytes came`;
       throw answer?.length === size || answer?.encoding ? differs(short) : cut(url, new Error(short));
     }
-    const hash = whole ?? (await hashOf(path, options.signal));
-    if (hash.digest("hex") !== sha256) throw differs(`its SHA-256 is not ${sha256}`);
+    const hash = (whole ?? (await hashOf(path, options.signal))).digest("hex");
+    if (hash === sha256) return;
+    // Damage on the way does not hit the same bits twice.
+    if (wrong_hashes.includes(hash)) throw differs(`its SHA-256 is not ${sha256}`);
+    await file.truncate(0);
+    const fault = wrong_hashes.push(hash) < TRIES_MIN ? "transient" : "machine";
+    const sentence =
+      "each download has other wrong bytes. Check the server, the network and this machine's memory.";
+    throw new ArtifactProblem(url, sentence, { fault });
   } finally {
     await file.close();
   }

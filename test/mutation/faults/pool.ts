@@ -101,8 +101,8 @@ export const pool: readonly Mutation[] = [
     id: "artifact-not-checked",
     fault: "a pool proves with a file of a circuit that is not the registered one",
     file: "worker-sim/artifacts/fetch-file.ts",
-    before: 'if (hash.digest("hex") !== sha256)',
-    after: 'if (hash.digest("hex") === "")',
+    before: "if (hash === sha256) return;",
+    after: "if (hash) return;",
     killer: test(
       "test/worker-sim/artifacts/cache.test.ts",
       "a file that changed on its server is refused, with the same length or another",
