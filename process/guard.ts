@@ -8,6 +8,7 @@ import { setPriority } from "node:os";
 import { setTimeout as sleep } from "node:timers/promises";
 import { fileURLToPath } from "node:url";
 import { processIds, statOf } from "./proc.ts";
+import { shortPathOf } from "./short-path.ts";
 
 export interface GuardOrder {
   /** The program's directory and environment, if they are not the guard's own. */
@@ -21,12 +22,20 @@ export interface GuardOrder {
   readonly grace_ms: number;
   /** Whether the program reads the guard's standard input. */
   readonly stdin: boolean;
+  /**
+   * After an exit with 0, the guard signals nothing until the launcher sends a message. If a signal comes first, the program counts as
+   * ended by it, because its work may be cut short.
+   */
+  readonly lingers?: boolean | undefined;
+  /** The program's directory for temporary files. `TMPDIR` gets a short path of it. */
+  readonly temporary?: string | undefined;
 }
 
 /** `group` is the process group of the program, and the process id of its first process. */
 export type GuardMessage =
   | { readonly type: "running"; readonly group: number }
   | { readonly type: "failed"; readonly reason: string }
+  | { readonly type: "lingering" }
   | { readonly type: "ended"; readonly code: number | null; readonly signal: string | null };
 
 /** In a clone, stripping the guard's types would otherwise take most of its start. The program does not inherit this cache. */
@@ -78,34 +87,48 @@ function report(message: GuardMessage): void {
 function guard(order: GuardOrder): void {
   if (order.nice > 0) setPriority(order.nice);
   const stdin = order.stdin ? "inherit" : "ignore";
-  const { cwd, env } = order;
+  const { cwd, env = process.env, temporary } = order;
   const child = spawn(order.command, order.args, {
     cwd,
-    env,
+    env: temporary === undefined ? env : { ...env, TMPDIR: shortPathOf(temporary) },
     stdio: [stdin, "inherit", "inherit"],
     detached: true,
   });
   let ending: Promise<void> | undefined;
+  let interrupted_by: string | undefined;
   const end = (grace_ms: number) => {
     if (child.pid === undefined) process.exit(1);
     ending ??= endGroup(child.pid, grace_ms);
     return ending;
   };
+  async function finish(code: number | null, signal: string | null): Promise<never> {
+    await end(order.grace_ms);
+    const is_cut = order.lingers && code === 0 && interrupted_by !== undefined;
+    const outcome = is_cut ? { code: null, signal: interrupted_by ?? null } : { code, signal };
+    report({ type: "ended", ...outcome });
+    process.exit(outcome.code ?? 1);
+  }
+  let resume = () => {};
+  function interrupt(signal: string, grace_ms: number): void {
+    if (ending === undefined) interrupted_by = signal;
+    void end(grace_ms);
+    resume();
+  }
   child.on("spawn", () => report({ type: "running", group: child.pid ?? 0 }));
   child.on("error", (error) => {
     report({ type: "failed", reason: error.message });
     process.exit(1);
   });
   child.on("exit", (code, signal) => {
-    void end(order.grace_ms).then(() => {
-      report({ type: "ended", code, signal });
-      process.exit(code ?? 1);
-    });
+    if (!order.lingers || code !== 0 || ending !== undefined) return void finish(code, signal);
+    resume = () => void finish(code, signal);
+    process.once("message", resume);
+    report({ type: "lingering" });
   });
   for (const signal of ["SIGTERM", "SIGINT", "SIGHUP"] as const) {
-    process.on(signal, () => void end(order.grace_ms));
+    process.on(signal, () => interrupt(signal, order.grace_ms));
   }
-  const orphaned = () => void end(Math.min(order.grace_ms, ORPHAN_GRACE_MS));
+  const orphaned = () => interrupt("SIGHUP", Math.min(order.grace_ms, ORPHAN_GRACE_MS));
   process.on("disconnect", orphaned);
   if (!process.connected) orphaned();
 }

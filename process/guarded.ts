@@ -14,19 +14,25 @@ export interface Ended {
 export interface Guarded {
   /** The process id of the guard, which is the program's parent. */
   readonly guard: number | undefined;
+  /** Returns the id of the program's first process and of its group, once it runs. */
+  group(): number | undefined;
   /** Null unless the program was started with `stdin`. */
   readonly stdin: Writable | null;
   readonly stdout: Readable;
   readonly stderr: Readable;
   /** Resolves when the program and all its processes have ended. */
   readonly ended: Promise<Ended>;
+  /** Resolves with true when a program that `lingers` has exited with 0, and with false when it has ended in another way. */
+  readonly lingering: Promise<boolean>;
+  /** Ends the processes that a lingering program has left. Unlike `end`, this keeps its exit code. */
+  release(): void;
   /** Ends all processes: with SIGTERM, and with SIGKILL after the grace period. Resolves when they have ended. */
   end(): Promise<void>;
   /** Ends all processes at once, with SIGKILL. */
   kill(): void;
 }
 
-export interface Program {
+export interface Program extends Pick<GuardOrder, "lingers" | "temporary"> {
   readonly command: string;
   readonly args: readonly string[];
   readonly cwd: string;
@@ -81,6 +87,8 @@ export function startGuarded(program: Program, spare?: SpareGuard): Guarded {
     nice: program.nice ?? 0,
     grace_ms: program.grace_ms,
     stdin: program.stdin ?? false,
+    lingers: program.lingers,
+    temporary: program.temporary,
   };
   const waiting = order.stdin ? undefined : spare?.take();
   // An error is ignored: if the guard has just ended, its exit reports that.
@@ -95,7 +103,7 @@ export function startGuarded(program: Program, spare?: SpareGuard): Guarded {
   guard.on("message", (message: GuardMessage) => {
     if (message.type === "running") group = message.group;
     else if (message.type === "failed") outcome = { code: 1, signal: null, reason: message.reason };
-    else outcome = { code: message.code, signal: message.signal };
+    else if (message.type === "ended") outcome = { code: message.code, signal: message.signal };
   });
   const ended = new Promise<Ended>((resolve) => {
     guard.on("error", (error) => resolve({ code: 1, signal: null, reason: error.message }));
@@ -104,6 +112,10 @@ export function startGuarded(program: Program, spare?: SpareGuard): Guarded {
       const swept = group === undefined ? Promise.resolve() : endGroup(group, ending ? program.grace_ms : 0);
       void swept.then(() => resolve(outcome ?? { code, signal }));
     });
+  });
+  const lingering = new Promise<boolean>((resolve) => {
+    guard.on("message", ({ type }: GuardMessage) => type === "lingering" && resolve(true));
+    void ended.then(() => resolve(false));
   });
   const kill = () => {
     ending = true;
@@ -116,6 +128,10 @@ export function startGuarded(program: Program, spare?: SpareGuard): Guarded {
     stdout,
     stderr,
     ended,
+    group: () => group,
+    lingering,
+    // An error is ignored: if the guard has just ended, its exit reports that.
+    release: () => guard.connected && guard.send("release", () => {}),
     kill,
     async end() {
       ending = true;

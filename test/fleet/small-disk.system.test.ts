@@ -71,6 +71,18 @@ describe.concurrent("transfers leave the provers their room and their places", (
     expect(await Promise.all(ended)).toEqual(["completed", "completed"]);
   });
 
+  test("a result that the full disk has cut completes no task, although the script exits with 0", async (context) => {
+    const ARTIFACTS_DIR = smallDisk(context);
+    const shop = await open(context);
+    const entry = { run: ["bash", "-c", 'head -c 30000000 /dev/zero | cat > "$0"; true', "{output}"] };
+    const { log } = await shop.pool({ [shop.name]: entry }, { env: { ARTIFACTS_DIR } });
+    await shop.submit(shop.name);
+    const ended = () => log.find((line) => /^(failed|proved)/.test(line));
+    expect(await eventually("the attempt has ended", async () => ended())).toMatch(
+      /^failed .*"cause":"machine"/,
+    );
+  });
+
   test("an urgent input takes the room of prefetched ones", async (context) => {
     const ARTIFACTS_DIR = smallDisk(context);
     const shop = await open(context);

@@ -37,6 +37,7 @@ async function proveWith(prove: Prover["prove"], given = job, abi?: Abi) {
     limit: () => undefined,
     end() {},
     worksIn() {},
+    loads() {},
     proved: () => void told.push("the time limit ends"),
     stalled: (note?: string) => void told.push(note),
   };

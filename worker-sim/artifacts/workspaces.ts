@@ -14,6 +14,11 @@ const WAIT_MS = 50;
 const FULL_BYTES = 1e6;
 const FULL_DISK = /no space left|quota exceeded|ENOSPC/i;
 
+/** Whether a prover has complained of a full disk, and the disk of its directory is full indeed. */
+export async function isFullAfter(stderr: string, directory: string): Promise<boolean> {
+  return FULL_DISK.test(stderr) && (await freeBytes(directory)) < FULL_BYTES;
+}
+
 /** The task that works in a directory. */
 export interface Occupant {
   readonly circuit: string;

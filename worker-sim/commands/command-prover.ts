@@ -6,12 +6,13 @@
  *     another one, a signal `exit-N`, `killed-SIGKILL`: the task is tried again; `ProverError` says at whose cost
  */
 
-import { mkdir, mkdtemp, stat, writeFile } from "node:fs/promises";
+import { mkdir, mkdtemp, rm, stat, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { type SpareGuard, startSpareGuard } from "../../process/guarded.ts";
 import { writeExactJson } from "../../src/proofs/exact-numbers.ts";
 import { factsOf, hasResultFile } from "../../src/proofs/systems/catalog.ts";
 import type { ArtifactCache } from "../artifacts/cache.ts";
+import { isFullAfter } from "../artifacts/workspaces.ts";
 import { changeCosts, needsRestart, type Timings } from "../pool/decisions.ts";
 import type { PoolLog } from "../pool/log.ts";
 import type { WorkerProblem } from "../pool/problems.ts";
@@ -36,19 +37,23 @@ import { fetchTaskFiles, INPUTS_FOLDER, OUTPUT_FILE } from "../prover/task-files
 import type { Turn } from "../prover/turn.ts";
 import type { FailedOutputs } from "./failed-outputs.ts";
 import { checkTaskFiles, filled, missingFiles, placeholdersOf, taskFileValues } from "./placeholders.ts";
-import type { Command, CommandGroup } from "./provers-file.ts";
-import { startResident } from "./resident-program.ts";
+import { type Command, type CommandGroup, foreignGpus } from "./provers-file.ts";
+import { type ResidentJob, startResident } from "./resident-program.ts";
 import { readResult } from "./result.ts";
 import { type CommandEnded, type Launch, runCommand, type Spectator } from "./run-command.ts";
-import { createSlots, type Slot } from "./slots.ts";
+import { createSlots, endResident, type Slot } from "./slots.ts";
 import { notStarted, obstacleTo, pathsWithoutFolder } from "./startable.ts";
 
 const INPUT_HAS_NO_PROOF = 65;
 /** A circuit is not announced for so long after its command failed to start for a hidden reason, such as a missing loader. */
 const NOT_STARTED_MS = 30_000;
 const LOAD_S_DEFAULT = 600;
-const UNDOCUMENTED =
-  "a line of the program that begins with { was taken as its answer, but is no documented one. If it is a log line, results can be incomplete: write logs to stderr";
+const WARNINGS = {
+  undocumented:
+    "a line of the program that begins with { is no documented answer, so the pool waits to see that the result is whole. If it is a log line, write logs to stderr",
+  left_open:
+    "the program answered without closing its result, so the pool had to wait and to end it. Close the result before the answer",
+} as const;
 const MAY_QUOTE_SECRETS = "The reason is withheld, because the same program has proved sealed tasks.";
 
 export interface CommandProverOptions {
@@ -96,6 +101,10 @@ function devicesOf({ commands }: CommandGroup): readonly (string | undefined)[] 
   return first?.gpus?.map(String) ?? Array.from({ length: first?.slots ?? 1 }, () => undefined);
 }
 
+function loadAllowanceOf({ load_s = LOAD_S_DEFAULT }: Command): number {
+  return Math.ceil(load_s * 1_000);
+}
+
 export function createCommandProver(options: CommandProverOptions): CommandProver {
   const { group, cache, threads, env, log, failed_outputs, spectator } = options;
   const circuits = new Map<string, RegisteredCircuit>();
@@ -104,10 +113,16 @@ export function createCommandProver(options: CommandProverOptions): CommandProve
   const running = new Set<Promise<unknown>>();
   const timings = new Map<string, Timings>();
   const not_started = new Map<string, { readonly reason: string; readonly until: number }>();
-  /** The circuits whose programs have given an answer that is not documented. */
+  /** Each warning is logged once for a circuit. */
   const warned = new Set<string>();
   const missing_scripts = new Map<string, string>();
-  for (const [circuit, { run, check = [] }] of Object.entries(group.commands)) {
+  /** The names of the files that tasks of each circuit have had, among those that its command needs. */
+  const seen_files = new Map<string, Set<string>>();
+  for (const [circuit, command] of Object.entries(group.commands)) {
+    const { run, check = [] } = command;
+    seen_files.set(circuit, new Set());
+    const foreign = foreignGpus(command, env);
+    if (foreign !== undefined) log?.(foreign, { circuit }, "warn");
     const found = [run, check].flatMap((line) =>
       group.folder ? pathsWithoutFolder(line, group.folder) : [],
     );
@@ -117,14 +132,32 @@ export function createCommandProver(options: CommandProverOptions): CommandProve
     }
   }
 
-  /** Returns the resident program of the slot, and starts it if it does not run. */
-  async function residentIn(slot: Slot, circuit: string, launch: Omit<Launch, "directory">, done?: string) {
+  /** Gives a job to the resident program of the slot, which is started if there is none. */
+  async function askResident(
+    slot: Slot,
+    { circuit, sealed }: ProofJob,
+    launch: Omit<Launch, "directory">,
+    asked: ResidentJob,
+  ) {
     if (slot.resident === undefined) {
       const directory = await mkdtemp(join(cache.scratch, "program-"));
-      const program = startResident({ ...launch, directory }, done);
+      const program = startResident({ ...launch, directory }, group.commands[circuit]?.done);
       slot.resident = { circuit, directory, program, failed_at: [], used: false };
     }
-    return slot.resident;
+    const { resident } = slot;
+    if (sealed !== undefined) resident.knows_secrets = true;
+    const asked_ms = performance.now();
+    const answered = await resident.program.prove(asked);
+    for (const conduct of ["undocumented", "left_open"] as const) {
+      if (!answered[conduct] || warned.has(`${circuit} ${conduct}`)) continue;
+      warned.add(`${circuit} ${conduct}`);
+      log?.(WARNINGS[conduct], { circuit }, "warn");
+    }
+    const timing = { [resident.used ? "later_ms" : "first_ms"]: performance.now() - asked_ms };
+    if ((answered.code === 0 && !answered.retired) || !resident.used)
+      timings.set(circuit, { ...timings.get(circuit), ...timing });
+    resident.used = true;
+    return answered;
   }
 
   async function fetchInto(place: string, job: ProofJob, signal: AbortSignal, turn?: Turn): Promise<Fetched> {
@@ -134,7 +167,7 @@ export function createCommandProver(options: CommandProverOptions): CommandProve
     if (circuit === undefined || command === undefined) {
       throw new ProverError("unknown-circuit", `this prover does not serve ${JSON.stringify(name)}`);
     }
-    checkTaskFiles(command, circuit, job);
+    checkTaskFiles(command, circuit, job, seen_files.get(name) ?? new Set());
     const task_files = await fetchTaskFiles(cache, job, place, signal, turn);
     const names = placeholdersOf(command, circuit);
     if (names.includes("files")) await mkdir(join(place, INPUTS_FOLDER), { recursive: true, mode: 0o700 });
@@ -216,31 +249,38 @@ export function createCommandProver(options: CommandProverOptions): CommandProve
     };
     const ofTask = { TROIKA_TASK_ID: task_id, TROIKA_ATTEMPT: String(attempt ?? 1) };
     const once = { ...launch, ...limits, env: { ...launch.env, ...ofTask } };
+    const expected = {
+      paths: output === undefined ? [paths.proof, paths.public] : [output],
+      read: (stdout: string) =>
+        output === undefined
+          ? readResult(circuit.system, paths, stdout)
+          : externalResult(output, command.empty_output === true),
+    };
     let ended: CommandEnded;
     if (command.job === undefined) {
-      ended = await runCommand({ ...once, spare });
+      ended = await runCommand({ ...once, spare, expected });
     } else {
-      const resident = await residentIn(slot, name, launch, command.done);
-      if (job.sealed !== undefined) resident.knows_secrets = true;
-      const asked_ms = performance.now();
-      const answered = await resident.program.prove({
-        ...limits,
-        line: filled(command.job, { ...values, task_id }),
-      });
-      if (answered.undocumented && !warned.has(name)) log?.(UNDOCUMENTED, { circuit: name }, "warn");
-      if (answered.undocumented) warned.add(name);
+      const asked = { ...limits, expected, line: filled(command.job, { ...values, task_id }) };
+      let answered = await askResident(slot, job, launch, asked);
+      if (answered.retired && answered.stopped === undefined) {
+        await endResident(slot);
+        for (const path of expected.paths) await rm(path, { recursive: true, force: true });
+        load_allowance_ms = loadAllowanceOf(command);
+        turn?.loads(load_allowance_ms);
+        answered = await askResident(slot, job, launch, asked);
+      }
       ended = answered;
-      const timing = { [resident.used ? "later_ms" : "first_ms"]: performance.now() - asked_ms };
-      if (ended.code === 0 || !resident.used) timings.set(name, { ...timings.get(name), ...timing });
-      resident.used = true;
     }
     signal.throwIfAborted();
     ends.push({ ...ended, stdout: "" });
-    const failure = failureOf(ended, command);
+    const failure = failureOf(ended, command) ?? ended.flaw;
     if (failure !== undefined) throw failure;
-    const result = await (output === undefined
-      ? readResult(circuit.system, paths, ended.stdout)
-      : externalResult(output, command.empty_output === true));
+    // A script does not notice that the last program of a pipe has failed.
+    if (output !== undefined && (await isFullAfter(ended.stderr, place)))
+      throw new ProverError("no-proof", `The disk is full, so the result may be cut. ${ended.stderr}`, {
+        fault: "machine",
+      });
+    const result = await expected.read(ended.stdout);
     if (command.check !== undefined) {
       const checked = await runCommand({ ...once, run: withPaths(command.check), onProgress: undefined });
       signal.throwIfAborted();
@@ -297,14 +337,13 @@ export function createCommandProver(options: CommandProverOptions): CommandProve
     spare: SpareGuard | undefined,
   ): Promise<Proved> {
     const { signal, turn } = options;
-    return slots.with(job.circuit, signal, async (slot) => {
-      const { job: line, load_s = LOAD_S_DEFAULT } = fetched.command;
-      const loads = line !== undefined && !slot.resident?.used;
+    return slots.with({ circuit: job.circuit, signal, onWait: turn?.stalled }, async (slot) => {
+      const loads = fetched.command.job !== undefined && !slot.resident?.used;
       const run: Run = {
         slot,
         spare,
         ends: [],
-        load_allowance_ms: loads ? Math.ceil(load_s * 1_000) : undefined,
+        load_allowance_ms: loads ? loadAllowanceOf(fetched.command) : undefined,
       };
       await turn?.begin(run.load_allowance_ms);
       const result = await proveIn(run, fetched, job, options).catch((error: unknown) => {
@@ -359,7 +398,7 @@ export function createCommandProver(options: CommandProverOptions): CommandProve
     async findProblems() {
       const reason = await cache.diskProblem();
       if (reason !== undefined) return [{ reason }];
-      const problems: WorkerProblem[] = slots.resting.map((gpu) => ({
+      const problems: WorkerProblem[] = Array.from(new Set(slots.resting), (gpu) => ({
         reason: `GPU ${gpu} rests, because it failed three times in a row while another GPU proved. It is tried again within ten minutes.`,
         partial: true,
       }));

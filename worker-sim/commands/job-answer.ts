@@ -19,40 +19,55 @@ export interface JobAnswer {
 const LEVELS = ["level", "lvl", "severity"];
 const OF_RESULT = ["proof", "seal"];
 const OF_OUTCOME = ["error", "exit", "ok", "success"];
-const EMPTY_ERRORS = [undefined, "null", "false", "0", '""', "{}", "[]"];
+/** Other languages' names for `error`. Loggers use them too. */
+const LIKE_ERROR = ["err", "errors", "exception"];
+const EMPTY_ERRORS = ["null", "false", "0", '""', "[]"];
 /** Python prints its own notation, and a shell script may not escape the quotes in a message. */
-const ERROR_IN_TEXT = /["']error["']\s*:\s*["'][^"']|["'](?:ok|success)["']\s*:\s*false/i;
+const ERROR_IN_TEXT =
+  /["'](?:err|errors?|exception)["']\s*:\s*\[?["'][^"']|["'](?:ok|success)["']\s*:\s*false|["']status["']\s*:\s*["'](?:error|failed)["']/i;
 
 /** Returns undefined for a log line. */
 export function answerIn(line: string): JobAnswer | undefined {
   if (!line.startsWith("{")) return undefined;
-  const [object] = objectsIn(line);
-  if (object === undefined)
+  const [written] = objectsIn(line);
+  if (written === undefined)
     return ERROR_IN_TEXT.test(line)
       ? { failure: { code: 1, signal: null, stderr: line } }
       : { undocumented: true };
-  const has = (names: readonly string[]): boolean => names.some((name) => name in object);
-  // Go's loggers write `level` and `error` for errors that the program survives.
-  const fails = failingField("level" in object ? { ...object, error: "" } : object) !== undefined;
-  const ends = fails || has([...OF_RESULT, "exit"]);
-  if (!ends && (has(LEVELS) || (has(["msg"]) && !has(OF_OUTCOME)))) return undefined;
-  const field = failingField(object);
+  const object = Object.fromEntries(
+    Object.entries(written).map(([key, value]) => [key.toLowerCase(), value]),
+  );
+  const has = (names: readonly string[], fields = object): boolean => names.some((name) => name in fields);
+  const failing = Object.keys(written).flatMap((key) => (fails(key, written[key]) ? key.toLowerCase() : []));
+  const has_level = has(LEVELS, written);
+  // Loggers write these beside a level, for errors that the program survives.
+  const logged = has_level ? [...LIKE_ERROR, "status", ...("level" in written ? ["error"] : [])] : [];
+  const ends = failing.some((name) => !logged.includes(name)) || has([...OF_RESULT, "exit"]);
+  if (!ends && (has_level || ("msg" in written && !has(OF_OUTCOME)))) return undefined;
+  const field = ["error", ...LIKE_ERROR].find((name) => failing.includes(name)) ?? failing[0];
   if (field !== undefined)
     return { failure: failureOf(object, field), may_be_log: has([...LEVELS, "msg"]) && !has(["exit"]) };
   return { undocumented: Object.keys(object).length > 0 && !has([...OF_RESULT, ...OF_OUTCOME]) };
 }
 
-function failingField(object: Fields): string | undefined {
-  if (!EMPTY_ERRORS.includes(JSON.stringify(object.error))) return "error";
-  if ("exit" in object && String(object.exit) !== "0") return "exit";
-  return ["ok", "success"].find((name) => object[name] === false);
+function fails(key: string, value: unknown): boolean {
+  const [name, json] = [key.toLowerCase(), JSON.stringify(value)];
+  if (name === "exit") return String(value) !== "0";
+  if (name === "ok" || name === "success") return value === false;
+  if (name === "status") return /^"(?:error|failed)"$/i.test(json);
+  if (name !== "error" && !LIKE_ERROR.includes(name)) return false;
+  // Go writes a value of its type `error` as {}. Under the documented name, that has always been an empty error.
+  return json === "{}" ? key !== "error" && name !== "errors" : !EMPTY_ERRORS.includes(json);
 }
 
 function failureOf(object: Fields, field: string): NonNullable<JobAnswer["failure"]> {
   const { [field]: value, exit, msg, message = msg } = object;
   const text = typeof value === "string" ? value : JSON.stringify(value);
   const said = typeof message === "string" ? `: ${message}` : ".";
-  const stderr = field === "error" ? text : `The program answered with "${field}": ${text}${said}`;
+  const stderr =
+    field === "error" || LIKE_ERROR.includes(field)
+      ? text
+      : `The program answered with "${field}": ${text}${said}`;
   const code = Number(exit);
   // Python reports a child that a signal has ended with the negative number of that signal.
   const [signal] = Object.entries(constants.signals).find(([, number]) => number === -code) ?? [];

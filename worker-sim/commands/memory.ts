@@ -1,8 +1,6 @@
 /** The memory of a program with all its processes, sampled from /proc. Other systems than Linux show nothing. */
 import { readFile, writeFile } from "node:fs/promises";
 import { setTimeout as sleep } from "node:timers/promises";
-import { processIds, statOf } from "../../process/proc.ts";
-import { hasMark } from "./orphans.ts";
 
 const FIRST_PAUSE_MS = 10;
 const PAUSE_MS_MAX = 250;
@@ -26,34 +24,15 @@ export async function memoryOfCommands(): Promise<number> {
 }
 
 export class MemoryMeter {
-  readonly #mark: string;
-  readonly #guard: number | undefined;
-  /** Whether each process belongs to the program. */
-  #known: ReadonlyMap<number, boolean>;
+  readonly #processes: () => readonly number[];
 
-  /** @param older the processes that ran before the program was started */
-  constructor(mark: string, guard: number | undefined, older: readonly number[]) {
-    this.#mark = mark;
-    this.#guard = guard;
-    this.#known = new Map(older.map((pid) => [pid, false]));
+  constructor(processes: () => readonly number[]) {
+    this.#processes = processes;
     meters.add(this);
   }
 
   close(): void {
     meters.delete(this);
-  }
-
-  /** A daemon has lost its parent, and a process with a new environment its mark, so either one counts. */
-  #processes(): readonly number[] {
-    const known = new Map<number, boolean>();
-    const isOwn = (pid: number): boolean => {
-      const parent = statOf(pid)?.parent ?? 0;
-      return parent === this.#guard || known.get(parent) === true || hasMark(pid, this.#mark);
-    };
-    for (const pid of processIds().toSorted((a, b) => a - b))
-      known.set(pid, this.#known.get(pid) ?? (pid !== this.#guard && isOwn(pid)));
-    this.#known = known;
-    return [...known.keys()].filter((pid) => known.get(pid));
   }
 
   /** `peak` also covers what a single process held between two samples. */

@@ -38,17 +38,30 @@ export function missingFiles(command: Command, circuit: RegisteredCircuit): read
   return [...names, ...(names.includes("witness") ? ["wasm"] : [])].filter((name) => !known.has(name));
 }
 
-/** @throws {ProverError} if the task lacks a file, or if the command would overlook its files and prove another input */
-export function checkTaskFiles(command: Command, circuit: RegisteredCircuit, { files = {} }: ProofJob): void {
+/**
+ * @param seen the needed files that earlier tasks had. This task's are added
+ * @throws {ProverError} if the task lacks a file, or if the command would overlook its files and prove another input
+ */
+export function checkTaskFiles(
+  command: Command,
+  circuit: RegisteredCircuit,
+  { files = {} }: ProofJob,
+  seen: Set<string>,
+): void {
   const { system } = circuit;
   const names = placeholdersOf(command, circuit);
   const needed = names.flatMap((name) => (name.startsWith(OF_TASK) ? name.slice(OF_TASK.length) : []));
-  const lacking = needed.find((name) => !Object.hasOwn(files, name));
-  if (lacking !== undefined)
-    throw new ProverError(
-      "invalid-input",
-      `the command needs the file ${lacking}, and the task has none of this name`,
-    );
+  const lacking = needed.filter((name) => !Object.hasOwn(files, name));
+  for (const name of needed) if (!lacking.includes(name)) seen.add(name);
+  if (lacking.length > 0) {
+    const known = lacking.find((name) => seen.has(name));
+    const has = Object.keys(files).join(", ") || "no files";
+    const message = `the command needs the file ${known ?? lacking[0]}, and the task has none of this name. It has ${has}`;
+    if (known !== undefined) throw new ProverError("invalid-input", message);
+    // The name may be misspelt on this machine alone.
+    const advice = "No task on this worker has had that file yet, so check the name in its PROVERS_FILE too.";
+    throw new ProverError("files-missing", `${message}. ${advice}`, { fault: "task" });
+  }
   if (needed.length > 0 || names.includes("files") || !isVerified(system)) return;
   const ofCircuit = names.includes("witness") ? ["input", "witness"] : ["input"];
   const overlooked = Object.keys(files).find(

@@ -11,8 +11,11 @@ import { identifier } from "../../src/api/fields.ts";
 import { parseJson } from "../../src/api/json-file.ts";
 import type { AllowedHosts } from "../artifacts/hosts.ts";
 import { servedCircuits } from "../prover/index.ts";
+import { gpusIn } from "./machine-locks.ts";
 
 const OF_ONE_PROOF = /\{(?:input|witness|proof|public|directory|file:[a-z0-9_-]+)\}/;
+
+const device = z.union([z.int().min(0).max(1_000), z.string().min(1).max(80)]);
 
 const command = z
   .strictObject({
@@ -44,11 +47,11 @@ const command = z
     empty_output: z.boolean().optional().describe("An external result may have 0 bytes."),
     slots: z.int().min(1).max(256).optional().describe("Proofs at the same time; 1 where absent."),
     gpus: z
-      .array(z.union([z.int().min(0).max(1_000), z.string().min(1).max(80)]))
-      .min(1)
-      .max(64)
+      .union([z.literal("visible"), z.array(device).min(1).max(64)], {
+        error: 'must be a list of 1 to 64 GPUs, such as [0, 1], or "visible"',
+      })
       .optional()
-      .describe("One proof at a time on each of these devices."),
+      .describe("One proof at a time for each item. `visible` takes them from CUDA_VISIBLE_DEVICES."),
     grace_s: z
       .number()
       .min(0)
@@ -65,7 +68,9 @@ const command = z
   .refine(({ run, job }) => job === undefined || !run.some((part) => OF_ONE_PROOF.test(part)), {
     error: "names a path of one proof in run: if there is a job, it belongs there",
   });
-export type Command = z.output<typeof command>;
+export type Command = Omit<z.output<typeof command>, "gpus"> & {
+  readonly gpus?: readonly z.output<typeof device>[];
+};
 
 const s3 = z.strictObject({
   access_key_id: z.string().min(1),
@@ -99,7 +104,7 @@ export interface ProversFile {
 }
 
 /** @throws {UsageProblem} */
-export function readProversFile(path: string): ProversFile {
+export function readProversFile(path: string, env: NodeJS.ProcessEnv = process.env): ProversFile {
   const wrong = (reason: string) => new UsageProblem(`PROVERS_FILE is "${path}", but ${reason}.`);
   let bytes: Uint8Array;
   try {
@@ -125,15 +130,40 @@ export function readProversFile(path: string): ProversFile {
     );
   }
   const folder = dirname(resolve(path));
-  const commands = Object.entries(parsed.data.circuits).map(([circuit, { job, ...found }]) => {
+  const commands = Object.entries(parsed.data.circuits).map(([circuit, { job, gpus, ...found }]) => {
     const line = job === undefined ? {} : { job: job.replaceAll("{folder}", folder) };
     const check = found.check && { check: withFolder(found.check, folder) };
-    return [circuit, { ...found, ...line, ...check, run: withFolder(found.run, folder) }] as const;
+    const devices = gpus && { gpus: gpus === "visible" ? visibleGpus(circuit, env, wrong) : gpus };
+    return [
+      circuit,
+      { ...found, ...line, ...check, ...devices, run: withFolder(found.run, folder) },
+    ] as const;
   });
   return {
     groups: groupsOf(commands, wrong).map((group) => ({ ...group, folder })),
     hosts: parsed.data.hosts,
   };
+}
+
+function visibleGpus(
+  circuit: string,
+  { CUDA_VISIBLE_DEVICES = "" }: NodeJS.ProcessEnv,
+  wrong: (reason: string) => UsageProblem,
+): readonly string[] {
+  const gpus = gpusIn(CUDA_VISIBLE_DEVICES);
+  // Schedulers hide all GPUs with values such as -1 and NoDevFiles.
+  if (gpus.length > 0 && gpus.every((gpu) => /^(?:\d+$|GPU-|MIG-)/.test(gpu))) return gpus;
+  throw wrong(
+    `${circuit} has "gpus": "visible", and CUDA_VISIBLE_DEVICES names no GPUs. Set that variable, or list the GPUs`,
+  );
+}
+
+/** Returns a warning if a command would get a GPU that the pool itself was not given. */
+export function foreignGpus({ gpus = [] }: Command, env: NodeJS.ProcessEnv): string | undefined {
+  const given = env.CUDA_VISIBLE_DEVICES;
+  const foreign = gpusIn(gpus.join(",")).filter((gpu) => given !== undefined && !gpusIn(given).includes(gpu));
+  if (foreign.length === 0) return undefined;
+  return `"gpus" names GPU ${[...new Set(foreign)].join(", ")} of the whole machine, but this pool was given CUDA_VISIBLE_DEVICES=${given}. To prove on those, write "gpus": "visible"`;
 }
 
 /** A command starts in a directory of its own, so paths are completed here. */
@@ -151,7 +181,7 @@ function groupsOf(
   const owners = new Map<string, string>();
   for (const [circuit, command] of commands) {
     const gpus = command.gpus?.map(String).sort() ?? [];
-    const key = gpus.length === 0 ? `circuit ${circuit}` : `gpus ${gpus.join(",")}`;
+    const key = gpus.length === 0 ? `circuit ${circuit}` : JSON.stringify(gpus);
     for (const gpu of gpus) {
       const owner = owners.get(gpu) ?? key;
       if (owner !== key) {

@@ -8,9 +8,12 @@ import { finished } from "node:stream/promises";
 import { setTimeout as sleep } from "node:timers/promises";
 import { type Ended, type Guarded, type SpareGuard, startGuarded } from "../../process/guarded.ts";
 import { processIds } from "../../process/proc.ts";
+import type { ProverError } from "../prover/prover-error.ts";
+import { changeSince, type ExpectedResult, evidenceOf } from "../prover/whole-result.ts";
 import { MemoryMeter } from "./memory.ts";
 import { killOrphansOf, MARK, markOf } from "./orphans.ts";
 import { createTail, type OnProgress, Transcript } from "./output.ts";
+import { followProcesses } from "./program-processes.ts";
 
 /** The limit applies to a proof with its public signals, or to the output of a program. */
 export const RESULT_BYTES_MAX = 4_000_000;
@@ -40,6 +43,8 @@ export interface Spectator {
 
 export interface Launched extends Guarded {
   readonly memory: MemoryMeter;
+  readonly grace_ms: number;
+  readonly processes: () => readonly number[];
 }
 
 /** A program is stopped when it reaches one of these limits. */
@@ -54,9 +59,16 @@ export interface Limits {
 
 export interface CommandRun extends Launch, Limits {
   readonly onProgress?: OnProgress;
+  /** Absent if the command makes no result. */
+  readonly expected?: ExpectedResult;
 }
 
-export interface CommandEnded extends Ended {
+export interface Concluded extends Ended {
+  /** Why the result must not be taken, although the program has reported no failure. */
+  readonly flaw?: ProverError | undefined;
+}
+
+export interface CommandEnded extends Concluded {
   /** Why the command was stopped. */
   readonly stopped?: "timed-out" | "disk-limit" | "aborted";
   /** The output has at least its first and its last {@link RESULT_BYTES_MAX} bytes. */
@@ -77,9 +89,31 @@ export async function runCommand(options: CommandRun): Promise<CommandEnded> {
   stderr.setEncoding("utf8").on("data", tail.take);
   stdout.on("data", (chunk: string) => transcript.stdout.take(chunk));
   stderr.on("data", (chunk: string) => transcript.stderr.take(chunk));
-  const { result, watched } = await withinLimits(program, [options.directory], options, program.ended);
+  const concluded = conclude(program, options.expected, output);
+  const { result, watched } = await withinLimits(program, [options.directory], options, concluded);
   await drain(program);
   return { ...result, ...watched, stdout: output(), stderr: tail.text(), transcript };
+}
+
+/** Waits for the program's exit. The processes that it leaves may finish its result before they are ended. */
+export async function conclude(
+  program: Launched,
+  expected: ExpectedResult | undefined,
+  stdout: () => string,
+): Promise<Concluded> {
+  const { processes, grace_ms } = program;
+  if (!(await program.lingering)) return program.ended;
+  // One look misses a process whose parent starts it and ends meanwhile.
+  const has_left_any = processes().length > 0 || processes().length > 0;
+  const evidence =
+    expected && has_left_any
+      ? await evidenceOf({ expected, stdout, processes, grace_ms, is_announced: false })
+      : undefined;
+  program.release();
+  const ended = await program.ended;
+  if (expected === undefined || evidence === undefined) return ended;
+  // A printed result may still have been in the pipe, so the caller finds out whether there is none.
+  return { ...ended, flaw: evidence.writer ? evidence.flaw : await changeSince(evidence, expected) };
 }
 
 /** Reads the rest of the output of a program that has ended. */
@@ -104,9 +138,11 @@ export function launch(
       command,
       args,
       cwd: directory,
-      env: { ...env, TMPDIR: directory, [MARK]: mark },
+      env: { ...env, [MARK]: mark },
+      temporary: directory,
       grace_ms,
       stdin,
+      lingers: true,
     },
     spare,
   );
@@ -115,14 +151,15 @@ export function launch(
     for (const input of [guarded.stdout, guarded.stderr])
       createInterface({ input }).on("line", spectator.printed);
   }
-  const memory = new MemoryMeter(mark, guarded.guard, older);
+  const processes = followProcesses(guarded, mark, older);
+  const memory = new MemoryMeter(processes);
   const ended = guarded.ended.then(async (outcome) => {
     memory.close();
     // A process that left the group, for example with setsid, still has the mark.
     await killOrphansOf(mark);
     return outcome;
   });
-  return { ...guarded, ended, memory };
+  return { ...guarded, ended, memory, processes, grace_ms };
 }
 
 /** Waits for `work`, and ends the program when it reaches a limit. */

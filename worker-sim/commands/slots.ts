@@ -1,7 +1,7 @@
 /**
  * Slots limit the number of proofs at the same time. A slot can have a GPU, which one pool of the machine uses at a time, and a
- * resident program, which keeps the GPU between two proofs. A dead GPU fails at once and is always free, so it would take task
- * after task. Its slot therefore rests while another one proves.
+ * resident program, which keeps the GPU between two proofs unless another pool needs it. A dead GPU fails at once and is always
+ * free, so it would take task after task. Its slot therefore rests while another one proves.
  */
 import { rm } from "node:fs/promises";
 import { lockGpu } from "./machine-locks.ts";
@@ -10,6 +10,12 @@ import type { ResidentProgram } from "./resident-program.ts";
 const FAILURES_UNTIL_REST = 3;
 const REST_FIRST_MS = 60_000;
 const REST_MS_MAX = 600_000;
+/** A program yields its GPU after so long without a job. A shorter gap lies between two tasks. */
+const IDLE_MS = 1_000;
+/** A busy program yields after the proof during which another pool has waited so long, because each change loads a key. */
+const TURN_MS = 300_000;
+/** A pool that has not asked for so long no longer waits. */
+const ASKS_EVERY_MS_MAX = 5_000;
 
 export interface Slot {
   readonly device: string | undefined;
@@ -39,6 +45,16 @@ interface LockableSlot extends Slot {
   rests: number;
   resting?: NodeJS.Timeout;
   busy_since?: number;
+  idle_since: number;
+  /** When another pool first and last asked for the GPU. */
+  wanted?: { readonly since: number; readonly at: number };
+}
+
+interface Waiter {
+  readonly circuit: string;
+  readonly signal: AbortSignal;
+  /** Called with the reason while the slot's GPU is in use elsewhere. */
+  readonly onWait?: ((reason: string) => void) | undefined;
 }
 
 export interface Slots {
@@ -52,11 +68,19 @@ export interface Slots {
   /** Forgets the failures before an accepted proof. Its verdict can arrive after further ones, which still count. */
   accepted(slot: Slot, proved_at: number): void;
   /** Waits for a slot. It is free again when `use` has ended, and no process is left but the resident program. */
-  with<Result>(circuit: string, signal: AbortSignal, use: (slot: Slot) => Promise<Result>): Promise<Result>;
+  with<Result>(waiter: Waiter, use: (slot: Slot) => Promise<Result>): Promise<Result>;
   /** Ends the resident programs of circuits that are no longer served. A program that is proving finishes first. */
   endRetired(): void;
   /** Call it when nothing is proved any more. */
   close(): Promise<void>;
+}
+
+/** The slot keeps its GPU. */
+export async function endResident(slot: Slot): Promise<void> {
+  if (slot.resident === undefined) return;
+  await slot.resident.program.end();
+  await rm(slot.resident.directory, { recursive: true, force: true });
+  delete slot.resident;
 }
 
 /** @param devices the GPU of each slot; undefined for a slot without one */
@@ -64,25 +88,54 @@ export function createSlots(
   devices: readonly (string | undefined)[],
   isServed: (circuit: string) => boolean,
 ): Slots {
-  const all: readonly LockableSlot[] = devices.map((device) => ({ device, failed_at: [], rests: 0 }));
+  const all: readonly LockableSlot[] = devices.map((device) => ({
+    device,
+    failed_at: [],
+    rests: 0,
+    idle_since: 0,
+  }));
   const free = [...all];
   const waiting: (() => void)[] = [];
   const releasing = new Set<Promise<void>>();
 
   async function vacate(slot: LockableSlot): Promise<void> {
-    await slot.resident?.program.end();
-    if (slot.resident !== undefined) await rm(slot.resident.directory, { recursive: true, force: true });
+    await endResident(slot);
     slot.unlock?.();
-    delete slot.resident;
     delete slot.unlock;
+    delete slot.wanted;
   }
 
-  async function release(slot: LockableSlot): Promise<void> {
-    const { resident } = slot;
-    if (!resident?.program.runs || resident.broken || !isServed(resident.circuit)) await vacate(slot);
+  async function release(slot: LockableSlot, yields = false): Promise<void> {
+    const { resident, wanted } = slot;
+    const is_overdue = wanted !== undefined && wanted.at - wanted.since >= TURN_MS;
+    if (yields || is_overdue || !resident?.program.runs || resident.broken || !isServed(resident.circuit))
+      await vacate(slot);
     delete slot.busy_since;
     free.push(slot);
     waiting.shift()?.();
+  }
+
+  /** Looks again at a free slot, which gets no proof meanwhile. */
+  function review(slot: LockableSlot, yields: boolean): void {
+    free.splice(free.indexOf(slot), 1);
+    const released = release(slot, yields).finally(() => releasing.delete(released));
+    releasing.add(released);
+  }
+
+  function onWanted(slot: LockableSlot): void {
+    const at = performance.now();
+    const { wanted } = slot;
+    slot.wanted = { since: wanted && at - wanted.at < ASKS_EVERY_MS_MAX ? wanted.since : at, at };
+    if (free.includes(slot) && at - slot.idle_since >= IDLE_MS) review(slot, true);
+  }
+
+  function lock(slot: LockableSlot, device: string, { signal, onWait }: Waiter): Promise<() => void> {
+    return lockGpu(device, signal, {
+      share: all.filter((other) => other.device === device).indexOf(slot),
+      onWait: () =>
+        onWait?.(`The proof waits for GPU ${device}, which another pool or entry of this machine uses.`),
+      onWanted: () => onWanted(slot),
+    });
   }
 
   function rest(slot: LockableSlot): void {
@@ -114,7 +167,7 @@ export function createSlots(
       const [since = 0] = slot.failed_at;
       const proves = ({ resting, failed_at, busy_since = Infinity }: LockableSlot): boolean =>
         resting === undefined && (failed_at.length === 0 || busy_since < since);
-      const is_alone = all.some((other) => other !== slot && proves(other));
+      const is_alone = all.some((other) => other.device !== slot.device && proves(other));
       if (slot.failed_at.length === FAILURES_UNTIL_REST && is_alone && slot.resting === undefined) rest(slot);
       return slot.resting !== undefined;
     },
@@ -128,7 +181,8 @@ export function createSlots(
     get loaded() {
       return all.flatMap(({ resident }) => resident?.circuit ?? []);
     },
-    async with(circuit, signal, use) {
+    async with(waiter, use) {
+      const { circuit, signal } = waiter;
       while (bestFor(circuit) < 0) await new Promise<void>((resolve) => waiting.push(resolve));
       const [slot] = free.splice(bestFor(circuit), 1);
       if (slot === undefined) throw new Error("there is no free slot");
@@ -137,21 +191,19 @@ export function createSlots(
         signal.throwIfAborted();
         const { resident } = slot;
         if (!resident?.program.runs || resident.broken || resident.circuit !== circuit) await vacate(slot);
-        if (slot.device !== undefined) slot.unlock ??= await lockGpu(slot.device, signal);
+        if (slot.device !== undefined) slot.unlock ??= await lock(slot, slot.device, waiter);
         return await use(slot);
       } finally {
+        slot.idle_since = performance.now();
         await release(slot);
       }
     },
     endRetired() {
-      for (const slot of free.splice(0)) {
-        const released = release(slot).finally(() => releasing.delete(released));
-        releasing.add(released);
-      }
+      for (const slot of [...free]) review(slot, false);
     },
     async close() {
       await Promise.all(releasing);
-      await Promise.all(free.map(vacate));
+      await Promise.all(free.splice(0).map(vacate));
     },
   };
 }

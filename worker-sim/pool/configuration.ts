@@ -142,7 +142,7 @@ export function readPoolConfiguration(env: NodeJS.ProcessEnv): PoolConfiguration
     drain_ms: wholeNumber("DRAIN_MS", env.DRAIN_MS, 0, DRAIN_MS_MAX),
     idle_exit_ms: wholeNumber("IDLE_EXIT_MS", env.IDLE_EXIT_MS, IDLE_EXIT_MS_MIN, DRAIN_MS_MAX),
     circuits: circuitNames(env.CIRCUITS),
-    provers: env.PROVERS_FILE ? readProversFile(env.PROVERS_FILE) : undefined,
+    provers: env.PROVERS_FILE ? readProversFile(env.PROVERS_FILE, env) : undefined,
     ...(env.ARTIFACTS_DIR ? { artifacts_dir: env.ARTIFACTS_DIR } : {}),
     artifacts_gb: wholeNumber("ARTIFACTS_GB", env.ARTIFACTS_GB, 1, ARTIFACTS_GB_MAX),
     metrics_port: wholeNumber("METRICS_PORT", env.METRICS_PORT, 0, PORT_MAX),

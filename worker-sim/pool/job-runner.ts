@@ -243,6 +243,10 @@ export function createJobRunner(options: JobRunnerOptions): JobRunner {
         job.state = "proving";
         job.proving_since = performance.now();
       },
+      loads(load_allowance_ms) {
+        job.load_allowance_ms = load_allowance_ms;
+        report();
+      },
       stalled(reason, by) {
         job.note = reason;
         stalled_once ||= by !== undefined;

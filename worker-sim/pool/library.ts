@@ -16,6 +16,7 @@ import { externalResult } from "../prover/external-result.ts";
 import type { ProofJob, Proved } from "../prover/index.ts";
 import { ProverError } from "../prover/prover-error.ts";
 import { fetchTaskFiles, OUTPUT_FILE } from "../prover/task-files.ts";
+import { evidenceOf } from "../prover/whole-result.ts";
 import { poolIdentities } from "../sealed/unsealing.ts";
 import { deliverSpool } from "./delivery.ts";
 import { functionInput } from "./function-input.ts";
@@ -233,6 +234,8 @@ async function work(
 
 type Paths = Pick<ProofRequest, "files" | "output">;
 
+const WRITE_GRACE_MS = 10_000;
+
 class FilesUnread extends Error {}
 
 /**
@@ -257,6 +260,15 @@ async function withFilesRead(
     if (isRead || !(error instanceof InputError)) throw error;
   }
   throw new FilesUnread("the task has files, but the pool's function did not read request.files");
+}
+
+/** A function can return before a stream has finished its file. */
+async function whenWritten(output: string, may_be_empty: boolean): ReturnType<typeof externalResult> {
+  const expected = { paths: [output], read: () => externalResult(output, may_be_empty) };
+  const watch = { expected, stdout: () => "", processes: () => [process.pid], grace_ms: WRITE_GRACE_MS };
+  const { flaw } = await evidenceOf({ ...watch, is_announced: true });
+  if (flaw !== undefined) throw flaw;
+  return expected.read();
 }
 
 async function proved(
@@ -285,7 +297,7 @@ async function proved(
     signal.throwIfAborted();
     const duration_ms = Math.round(performance.now() - began_ms);
     if (paths.output !== undefined)
-      return { ...(await externalResult(paths.output, empty_output)), duration_ms };
+      return { ...(await whenWritten(paths.output, empty_output)), duration_ms };
     if (!returned) throw new Error("the function returned no proof");
     const { proof, public_inputs = expected } = returned;
     const values = public_inputs.filter((value) => value !== null);

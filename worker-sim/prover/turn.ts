@@ -11,11 +11,13 @@ export interface Turn {
    * @param load_allowance_ms the limit is longer by this much, because a program first loads its key
    */
   begin(load_allowance_ms?: number): Promise<void>;
+  /** A program has to load its key after all, so the time limit is longer by this much. */
+  loads(load_allowance_ms: number): void;
   /** Frees the slot before the prover has cleaned up. Otherwise the pool does that afterwards. */
   end(): void;
   /** The result exists, and only has to be prepared for its delivery. This ends the time limit and frees the slot. */
   proved(): void;
-  /** A download waits for its server or for room; without arguments, it goes on. Throws if the pool will not wait for it. */
+  /** A download waits for its server or for room; without `by`, the proof waits for something else; without arguments, it goes on. Throws if the pool will not wait for it. */
   stalled(reason?: string, by?: "server" | "room"): void;
   /** Returns the current time limit, because that of a circuit can be raised during a proof. */
   limit(): number | undefined;

@@ -119,8 +119,10 @@ test.runIf(process.platform === "linux")(
     const failure = (task_id: string, more: object = {}) =>
       expect(output("age-v1", { task_id, ...more })).rejects;
     await failure("refuse").toMatchObject({ code: "invalid-input", message: "no such leaf" });
-    await failure("nonsense").toMatchObject({ code: "no-proof" });
     expect((await output("age-v1")).seal).toBe(first.seal);
+    await failure("nonsense").toMatchObject({ code: "no-proof" });
+    // The real answer may be yet to come.
+    expect((await output("age-v1")).seal).not.toBe(first.seal);
     await failure("end").toMatchObject({ code: "exit-3", message: "out of luck" });
     const second = await output("age-v1");
     expect(second.seal).not.toBe(first.seal);

@@ -2,7 +2,7 @@
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { afterAll, afterEach, beforeAll } from "vitest";
+import { afterAll, beforeAll } from "vitest";
 import { type ArtifactCache, openArtifactCache } from "../../../worker-sim/artifacts/cache.ts";
 import { type CommandProver, createCommandProver } from "../../../worker-sim/commands/command-prover.ts";
 import type { Command } from "../../../worker-sim/commands/provers-file.ts";
@@ -14,22 +14,19 @@ export const TASK = { circuit: "block", task_id: "task-1", input: { n: 1 } } as 
 export function scriptedProvers() {
   const root = mkdtempSync(join(tmpdir(), "troika-scripted-"));
   const provers: CommandProver[] = [];
-  const logged: string[] = [];
   let cache: ArtifactCache;
   beforeAll(async () => {
     const rules = { hosts: {}, loopback: true };
     cache = await openArtifactCache({ directory: join(root, "cache"), bytes_max: 1e9, rules });
   });
-  afterEach(async () => {
-    await Promise.all(provers.splice(0).map((prover) => prover.close()));
-    logged.length = 0;
-  });
   afterAll(async () => {
+    await Promise.all(provers.map((prover) => prover.close()));
     await cache.close();
     rmSync(root, { recursive: true, force: true });
   });
 
   function serve(entry: Pick<Command, "run"> & Partial<Command>, circuit: Partial<RegisteredCircuit> = {}) {
+    const logged: string[] = [];
     const prover = createCommandProver({
       group: { name: "block", commands: { block: { grace_s: 20, disk_gb: 1, ...entry } } },
       cache,
@@ -40,7 +37,7 @@ export function scriptedProvers() {
     provers.push(prover);
     const external = { name: "block", source: "registered", vk_hash: "", system: "external" } as const;
     prover.add({ ...external, signals: [], artifacts: {}, ...circuit });
-    return prover;
+    return Object.assign(prover, { logged });
   }
-  return { root, logged, serve };
+  return { root, serve };
 }

@@ -11,11 +11,11 @@ beforeEach(() => {
 });
 afterEach(() => void vi.useRealTimers());
 
-const fail = () => slots.with("c", signal, async (slot: Slot) => slots.failed(slot));
+const fail = () => slots.with({ circuit: "c", signal }, async (slot: Slot) => slots.failed(slot));
 
 test("a GPU that fails beside a long proof rests ever longer, until it proves again", async () => {
   const long = Promise.withResolvers<void>();
-  const proving = slots.with("c", signal, () => long.promise);
+  const proving = slots.with({ circuit: "c", signal }, () => long.promise);
   expect([await fail(), await fail(), await fail()]).toEqual([false, false, true]);
   const next_try = fail();
   vi.advanceTimersByTime(60_000);
@@ -23,7 +23,7 @@ test("a GPU that fails beside a long proof rests ever longer, until it proves ag
   vi.advanceTimersByTime(119_999);
   expect(slots.resting).toHaveLength(1);
   vi.advanceTimersByTime(1);
-  await slots.with("c", signal, async (slot) => slots.accepted(slot, performance.now()));
+  await slots.with({ circuit: "c", signal }, async (slot) => slots.accepted(slot, performance.now()));
   expect(await fail()).toBe(false);
   long.resolve();
   await proving;

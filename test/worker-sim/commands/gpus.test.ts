@@ -1,0 +1,60 @@
+/** Entries and pools that name the same GPUs. The devices are made up, and only their locks are real. */
+import { randomUUID } from "node:crypto";
+import { existsSync, mkdtempSync, readFileSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { describe, expect, test } from "vitest";
+import { readProversFile } from "../../../worker-sim/commands/provers-file.ts";
+import { until } from "./processes.ts";
+import { scriptedProvers, TASK } from "./scripted.ts";
+
+const { root, serve } = scriptedProvers();
+const gpu = () => `GPU-${randomUUID()}`;
+const SAYS_GPU = 'printf "$CUDA_VISIBLE_DEVICES" > "$0"';
+const soon = () => ({ signal: AbortSignal.timeout(20_000) });
+
+function groupsOf(circuits: object, env: NodeJS.ProcessEnv = {}) {
+  const path = join(root, randomUUID());
+  writeFileSync(path, JSON.stringify({ circuits }));
+  return readProversFile(path, env).groups;
+}
+
+describe.runIf(process.platform === "linux").concurrent("a GPU", () => {
+  test("is yielded by an idle program, which gets it back", async () => {
+    const run = ["sh", "-c", 'while read -r out; do echo $$ > "$out"; echo {}; done'];
+    const entry = { run, job: "{output}", gpus: [gpu()] };
+    const [first, second] = [serve(entry), serve(entry)];
+    const pids: string[] = [];
+    for (const pool of [first, first, second, first])
+      pids.push(readFileSync((await pool.prove(TASK, soon())).output ?? "", "utf8"));
+    expect(pids.map((pid) => pids.indexOf(pid))).toEqual([0, 0, 2, 3]);
+  });
+
+  test("that is listed twice runs two proofs at once", async () => {
+    const [device, folder] = [gpu(), mkdtempSync(join(root, "begun-"))];
+    const script = `touch ${folder}/$$; until [ $(ls ${folder} | wc -l) = 2 ]; do sleep 0.05; done; ${SAYS_GPU}`;
+    const pool = serve({ run: ["sh", "-c", script, "{output}"], gpus: [device, device] });
+    for (const { output = "" } of await Promise.all([pool.prove(TASK, soon()), pool.prove(TASK, soon())]))
+      expect(readFileSync(output, "utf8")).toBe(device);
+  });
+
+  test("is not free while a proof on two GPUs uses it", async () => {
+    const [one, other, busy] = [gpu(), gpu(), join(root, randomUUID())];
+    const script = `touch ${busy}; sleep 1; rm ${busy}; ${SAYS_GPU}`;
+    const both = serve({ run: ["sh", "-c", script, "{output}"], gpus: [`${one},${other}`] }).prove(TASK);
+    await until("the proof has begun", () => existsSync(busy));
+    await serve({ run: ["sh", "-c", `[ ! -e ${busy} ] && ${SAYS_GPU}`, "{output}"], gpus: [other] }).prove(
+      TASK,
+    );
+    expect(readFileSync((await both).output ?? "", "utf8")).toBe(`${one},${other}`);
+  });
+});
+
+test("one proof on two GPUs and two proofs on them are different workers", () => {
+  expect(groupsOf({ a: { run: ["a"], gpus: [0, 1] }, b: { run: ["b"], gpus: ["0,1"] } })).toHaveLength(2);
+});
+
+test.each([undefined, "", "-1", "NoDevFiles"])("visible GPUs are refused if the variable is %j", (value) => {
+  expect(() => groupsOf({ a: { run: ["a"], gpus: "visible" } }, { CUDA_VISIBLE_DEVICES: value })).toThrow(
+    "CUDA_VISIBLE_DEVICES names no GPUs",
+  );
+});

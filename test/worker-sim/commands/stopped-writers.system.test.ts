@@ -1,0 +1,81 @@
+/** Provers are stopped at random moments while they write, in each way in which a result is taken. `SEED` chooses other moments. */
+import { readFileSync, statSync } from "node:fs";
+import { join } from "node:path";
+import { describe, expect, test } from "vitest";
+import { type Proved, ProverError } from "../../../worker-sim/prover/index.ts";
+import { Random } from "../../simulation/random.ts";
+import { scriptedProvers, TASK } from "./scripted.ts";
+
+const SEED = Number(process.env.SEED ?? 1);
+const PIECES = 6;
+const WHOLE = `0x${"ab".repeat(PIECES)}`;
+
+const { serve } = scriptedProvers();
+
+/**
+ * `$id` is a piece and a stop. The function writes the pieces, and runs the stop after that one. A stop can freeze the writer, signal
+ * the whole program, or signal its guard too, as a service manager does.
+ */
+const PRELUDE = `
+  pieces() {
+    printf 0x
+    for ((n = 1; n <= ${PIECES}; n++)); do
+      printf ab; sleep 0.02
+      if [ $n = \${id%-*} ]; then
+        case \${id#*-} in
+          freeze) kill -STOP $BASHPID ;;
+          guard) kill $PPID; sleep 600 ;;
+          *) kill -\${id#*-} $PPID 0 ;;
+        esac
+      fi
+    done
+  }
+  object() { printf '{"journal":"0x","seal":"'; pieces; echo '"}'; }`;
+const STOPS = ["freeze", "guard", "TERM", "HUP", "KILL"];
+
+const WAYS: Readonly<Record<string, { script: string; job?: true; done?: string; system?: string }>> = {
+  "a file": { script: 'pieces > "$out"' },
+  "a file, with an exit of 0 on a signal": { script: `trap 'exit 0' TERM; pieces > "$out" & wait` },
+  "a file behind a pipe": { script: 'pieces > >(cat | cat > "$out") &' },
+  "a folder": { script: 'mkdir "$out"; echo > "$out/first"; pieces > "$out/last" &' },
+  "a printed object": { script: "object &", system: "risc0" },
+  "{proof}": { script: 'object > "$proof" &', system: "risc0" },
+  "an answer": { script: 'pieces > "$out"; echo {}', job: true },
+  "an unknown answer that comes early": { script: `pieces > "$out" & echo '{"took":3}'`, job: true },
+  "an answer that comes early": { script: 'exec 3> "$out"; pieces >&3 & exec 3>&-; echo {}', job: true },
+  "a result as the answer": { script: "object", job: true, system: "risc0" },
+  done: { script: 'exec 3> "$out"; pieces >&3 & exec 3>&-; echo DONE', job: true, done: "DONE" },
+};
+
+function contentOf({ output, proof }: Proved): unknown {
+  if (output === undefined) return Object(proof).seal;
+  return readFileSync(statSync(output).isDirectory() ? join(output, "last") : output, "utf8");
+}
+
+describe.runIf(process.platform === "linux").concurrent(`with seed ${SEED}, no cut result is taken`, () => {
+  test.each(Object.entries(WAYS).map(([name, way], nth) => ({ name, nth, ...way })))(
+    "from $name",
+    async ({ nth, script, job, done, system = "external" }) => {
+      const random = new Random(SEED * 100 + nth);
+      const out = system === "external" ? "{output}" : "{proof}";
+      const entry = job
+        ? {
+            run: ["bash", "-c", `${PRELUDE}; while read -r id out; do ${script}; done`],
+            job: `{task_id} ${out}`,
+            ...(done && { done }),
+          }
+        : { run: ["bash", "-c", `${PRELUDE}; id=$TROIKA_TASK_ID; out=$0; proof=$0; ${script}\n`, out] };
+      const prover = serve({ ...entry, grace_s: 1, ...(job && { load_s: 1 }) }, { system });
+      for (const stop of STOPS) {
+        const task_id = `${random.pick([1, 2, 3, 4, 5])}-${stop}`;
+        const ended = await prover
+          .prove({ ...TASK, task_id, max_runtime_ms: 4_000 })
+          .then(contentOf, (error) => error);
+        expect(ended, task_id).toBeInstanceOf(ProverError);
+      }
+      const patient = serve(entry, { system });
+      expect(contentOf(await patient.prove({ ...TASK, task_id: "0-none" }))).toBe(WHOLE);
+    },
+    120_000,
+  );
+});

@@ -1,0 +1,191 @@
+/** Provers that are not done when they seem to be. A result is either whole, or the attempt fails. */
+import { randomUUID } from "node:crypto";
+import { readFileSync } from "node:fs";
+import { join } from "node:path";
+import { gunzipSync } from "node:zlib";
+import { describe, expect, test } from "vitest";
+import type { CommandProver } from "../../../worker-sim/commands/command-prover.ts";
+import { remainingProcesses, until } from "./processes.ts";
+import { scriptedProvers, TASK } from "./scripted.ts";
+
+const { root, serve } = scriptedProvers();
+
+const command = (script: string, more = {}, mark = "bash") =>
+  serve({ run: ["bash", "-c", script, mark, "{output}"], ...more });
+/** The script runs for each job, with `$out` and `$id`. */
+const program = (script: string, more = {}) =>
+  serve({
+    run: ["bash", "-c", `while read -r out id; do ${script}; done`],
+    job: "{output} {task_id}",
+    ...more,
+  });
+
+async function resultOf(prover: CommandProver, task_id = "task-1"): Promise<string> {
+  return readFileSync((await prover.prove({ ...TASK, task_id })).output ?? "", "utf8");
+}
+
+describe.runIf(process.platform === "linux").concurrent("a command that exits with 0", () => {
+  test.each([
+    ["has the file open", '{ head -c 1; sleep 1; cat; } > "$1"'],
+    ["is the second of a pipe", '{ head -c 1; sleep 1; cat; } | cat > "$1"'],
+    ["has not opened the file yet", 'sleep 1; cat > "$1"'],
+    ["has left the process group", `setsid sh -c 'head -c 1; sleep 1; cat' > "$1"`],
+    ["has an empty environment", `exec env -i sh -c 'head -c 1; sleep 1; cat' > "$1"`],
+  ])("has its whole result taken if the writer %s", async (_, writer) => {
+    const script = `{ printf w; sleep 0.1; printf hole; } > >(${writer})`;
+    expect(await resultOf(command(script))).toBe("whole");
+  });
+
+  test("has a compressed result taken whole", async () => {
+    const { output = "" } = await command('seq 300000 > >(gzip -9 > "$1")').prove(TASK);
+    expect(gunzipSync(readFileSync(output)).toString()).toMatch(/^1\n.*\n300000\n$/s);
+  });
+
+  test("has a folder taken only when its last file is closed", async () => {
+    const script = 'mkdir -p "$1/a"; exec 3> "$1/a/b"; printf w >&3; { sleep 1; printf hole >&3; } &';
+    const { output = "" } = await command(script).prove(TASK);
+    expect(readFileSync(join(output, "a/b"), "utf8")).toBe("whole");
+  });
+
+  test("may print its result through a slow pipe", async () => {
+    const run = ["bash", "-c", `echo '{"seal":"0x01","journal":"0x"}' > >(sleep 1; cat)`];
+    const { proof } = await serve({ run }, { system: "risc0" }).prove(TASK);
+    expect(proof).toMatchObject({ seal: "0x01" });
+  });
+
+  test.each([0, 3_600])(
+    "does not wait for a daemon that only reads, with a grace_s of %i",
+    async (grace_s) => {
+      const mark = `troika-test-${randomUUID()}`;
+      const script = 'printf whole > "$1"; (exec -a "$0" sleep 600 < "$1") &';
+      expect(await resultOf(command(script, { grace_s }, mark))).toBe("whole");
+      expect(remainingProcesses(mark)).toEqual([]);
+    },
+  );
+
+  test("fails if a writer remains after grace_s", async () => {
+    const script = 'exec 3> "$1"; printf half >&3; sleep 600 &';
+    await expect(resultOf(command(script, { grace_s: 0.3 }))).rejects.toThrow("still writing");
+  });
+
+  test("fails if a process changes the result when it is ended", async () => {
+    const daemon = `trap 'printf mo >> "$1"; exit' TERM; touch ready; sleep 600 & wait`;
+    const script = `printf half > "$1"; (${daemon}) & until [ -e ready ]; do sleep 0.02; done`;
+    await expect(resultOf(command(script))).rejects.toThrow("still writing");
+  });
+
+  test("only because its guard was told to stop has not proved", async () => {
+    const script = `trap 'exit 0' TERM; printf half > "$1"; kill $PPID; sleep 600 & wait`;
+    await expect(resultOf(command(script))).rejects.toMatchObject({
+      code: "killed-SIGTERM",
+      fault: "transient",
+    });
+  });
+});
+
+describe.runIf(process.platform === "linux").concurrent("a job's program", () => {
+  test("fails with the answers of other languages", async () => {
+    const prover = program(`printf half > "$out"; printf '%s\\n' "$id"`);
+    for (const [answer, code, message] of [
+      ['{"Error":"no leaf","Exit":1}', "exit-1", "no leaf"],
+      ['{"Error":"no leaf","Exit":65}', "invalid-input", "no leaf"],
+      ['{"Err":"no leaf"}', "exit-1", "no leaf"],
+      ['{"Err":{}}', "exit-1", "{}"],
+      ['{"errors":["no leaf"]}', "exit-1", "no leaf"],
+      ['{"EXCEPTION":"no leaf"}', "exit-1", "no leaf"],
+      ['{"status":"error","msg":"no leaf"}', "exit-1", "no leaf"],
+      ['{"Status":"FAILED"}', "exit-1", "FAILED"],
+      ['{"OK":false}', "exit-1", "false"],
+      ["{'status': 'failed'}", "exit-1", "failed"],
+    ] as const) {
+      const failure = { code, message: expect.stringContaining(message) };
+      await expect(resultOf(prover, answer), answer).rejects.toMatchObject(failure);
+    }
+  });
+
+  test("succeeds with their empty errors, and may log errors that it survives", async () => {
+    const log = `echo '{"level":"warn","err":"slow","status":"failed"}'`;
+    const prover = program(`${log}; printf whole > "$out"; printf '%s\\n' "$id"`);
+    for (const answer of [
+      '{"Error":"","Exit":0}',
+      '{"Ok":null}',
+      '{"errors":[],"status":"ok"}',
+      '{"took":3}',
+    ])
+      expect(await resultOf(prover, answer)).toBe("whole");
+  });
+
+  test("has its real answer awaited after an unknown line", async () => {
+    const prover = program(
+      `{ printf w; echo '{"step":1}' >&2; sleep 1; printf hole; } 2>&1 > "$out"; echo "$id"`,
+    );
+    await expect(resultOf(prover, '{"error":"no leaf"}')).rejects.toThrow("no leaf");
+    expect(await resultOf(prover, "{}")).toBe("whole");
+  });
+
+  test("is ended if an unknown line has no evidence, so that its answer completes no other job", async () => {
+    const slow = `exec 3> "$out"; printf half >&3; echo '{"step":1}'; sleep 600`;
+    const prover = program(`if [ $id = slow ]; then ${slow}; fi; printf whole > "$out"; echo {}`, {
+      grace_s: 0.3,
+    });
+    await expect(resultOf(prover, "slow")).rejects.toThrow("still writing");
+    expect(await resultOf(prover, "next")).toBe("whole");
+  });
+
+  test("does not complete a job with the late answer to the one before", async () => {
+    const late = `printf whole > "$out"; echo '{"step":1}'; read -r out id; printf w > "$out"; echo {}`;
+    const prover = program(`${late}; sleep 0.1; printf hole >> "$out"; echo {}`);
+    expect([await resultOf(prover), await resultOf(prover)]).toEqual(["whole", "whole"]);
+  });
+
+  test("fails if it crashes after an unknown line", async () => {
+    const prover = program(`exec 3> "$out"; printf half >&3; echo '{"step":1}'; sleep 0.2; kill -KILL $$`);
+    await expect(resultOf(prover)).rejects.toMatchObject({ code: "killed-SIGKILL" });
+  });
+
+  test.each([
+    ["{}", {}],
+    ["DONE", { done: "DONE" }],
+  ])("has its writer awaited after the answer %s", async (answer, more) => {
+    const prover = program(
+      `exec 3> "$out"; printf w >&3; { sleep 1; printf hole >&3; } & exec 3>&-; echo $id`,
+      more,
+    );
+    expect(await resultOf(prover, answer)).toBe("whole");
+  });
+
+  test("that never closes its result is asked to end, and has then written all of it", async () => {
+    const script = `trap 'printf hole >&3' EXIT; exec 3> "$out"; printf w >&3; echo {}`;
+    const prover = program(script, { grace_s: 1 });
+    expect([await resultOf(prover), await resultOf(prover)]).toEqual(["whole", "whole"]);
+    expect(prover.logged).toEqual([expect.stringContaining("without closing its result")]);
+  });
+
+  test.each([
+    ["after its second answer", `printf $id > "$out"; echo {}; if ((++n == 2)); then sleep 0.3; exit; fi`],
+    ["at once after each answer", `printf $id > "$out"; echo {}; exit`],
+    [
+      "in its third job",
+      `if ((++n == 3)); then printf half > "$out"; exit; fi; printf $id >> "$out"; echo {}`,
+    ],
+  ])("may end with 0 %s, at no cost to a task", async (_, script) => {
+    const prover = program(script);
+    for (const task_id of ["a", "b", "c", "d"]) expect(await resultOf(prover, task_id)).toBe(task_id);
+  });
+
+  test("gets a job only once more after such an end", async () => {
+    const starts = join(root, randomUUID());
+    const prover = program(
+      `if [ $id = bad ]; then echo >> ${starts}; exit; fi; printf $id > "$out"; echo {}`,
+    );
+    await resultOf(prover);
+    await expect(resultOf(prover, "bad")).rejects.toMatchObject({ code: "no-proof" });
+    expect(readFileSync(starts, "utf8")).toBe("\n\n");
+  });
+
+  test("leaves no process when it ends between two jobs", async () => {
+    const mark = `troika-test-${randomUUID()}`;
+    await resultOf(program(`(exec -a ${mark} sleep 600) & printf whole > "$out"; echo {}; exit`));
+    await until("its daemon has ended", () => remainingProcesses(mark).length === 0);
+  });
+});
