@@ -38,7 +38,15 @@ const REPLICA_LAYERS = [
 
 /** The same rule holds among the folders and files of `src/state-machine`. */
 const STATE_MACHINE_LAYERS = [
-  ["rules.ts", "owners.ts", "task-status.ts", "graph-records.ts", "page-builder.ts", "shortened.ts"],
+  [
+    "rules.ts",
+    "owners.ts",
+    "task-status.ts",
+    "graph-records.ts",
+    "page-builder.ts",
+    "shortened.ts",
+    "hash.ts",
+  ],
   ["file-records.ts"],
   ["records.ts"],
   ["record-store.ts", "export-format.ts", "outcomes.ts"],

@@ -81,6 +81,7 @@ const workerFailure = z.strictObject({
   worker_id: word,
   repeat_at: instant.optional(),
   spent: z.literal(true).optional(),
+  unable: z.literal(true).optional(),
   lacks_memory: z.literal(true).optional(),
   awaited: z.literal(true).optional(),
 } satisfies FieldsOf<WorkerFailure>);
@@ -200,6 +201,7 @@ const file = z.strictObject({
     .array(z.tuple([word, text.max(64)]))
     .max(NAMED_TASKS_MAX)
     .optional(),
+  task_circuits: z.array(z.tuple([word, position])).optional(),
   unfinished: z.literal(true).optional(),
   undeleted: z.literal(true).optional(),
 } satisfies FieldsOf<FileRecord>);

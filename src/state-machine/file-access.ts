@@ -30,12 +30,12 @@ export function circuitsWith(state: State, { file_id, references }: FileRecord):
 
 /**
  * Tells whether the caller's limit to circuits admits the file. Ownership is not enough, because a token of the same name may have
- * had more circuits. A file names only its newest tasks, so if it names none of its users, only an upload under way admits it.
+ * had more circuits. A file from before rules 11 may know none of its users, and then only an upload under way admits it.
  */
 export function isWithinLimit(state: State, file: FileRecord, by: Caller | undefined): boolean {
   if (by?.circuits === undefined || file.references.length === 0) return true;
-  const { tasks = [] } = file;
-  const circuits = circuitsWith(state, file);
+  const { tasks = [], task_circuits = [] } = file;
+  const circuits = [...circuitsWith(state, file), ...task_circuits.map(([circuit]) => circuit)];
   if (tasks.length + circuits.length === 0) return state.files.holds(file) > 0;
   if (circuits.some((circuit) => mayUseCircuit(circuit, by))) return true;
   for (const [, task] of state.findTasks(tasks.map(([task_id]) => ({ task_id }))))

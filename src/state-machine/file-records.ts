@@ -57,6 +57,8 @@ export interface FileRecord extends StoredReference, Owned {
   readonly closed_at?: number;
   /** The newest of the tasks that refer to it, so that a refusal can name them. Older rules noted none. */
   readonly tasks?: readonly (readonly [task_id: string, referrer: string])[];
+  /** The tasks that refer to it, counted by circuit. Of those from before rules 11, only the ones in `tasks` are counted. */
+  readonly task_circuits?: readonly (readonly [circuit: string, count: number])[];
   /** The file is being uploaded, and counts only against the quota of its owner. */
   readonly unfinished?: true;
   /** The file is deleted, but the store has failed to remove its objects. */

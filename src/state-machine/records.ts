@@ -79,9 +79,16 @@ export interface WorkerFailure {
   readonly repeat_at?: Instant;
   /** The worker has spent one of the task's attempts. */
   readonly spent?: true;
+  /** It has failed the task by more than one lost connection, so the last attempt does not wait for it. */
+  readonly unable?: true;
   readonly lacks_memory?: true;
   /** Its failure in the last round was transient. It only backs off, and the round still awaits it. */
   readonly awaited?: true;
+}
+
+/** Whether the worker's failure says that it cannot prove the task. Rules 10 did not set `unable`. */
+export function isUnable({ unable, spent, lacks_memory, awaited }: WorkerFailure): boolean {
+  return unable ?? spent ?? lacks_memory ?? awaited ?? false;
 }
 
 /** A task's failures since it was submitted or retried (`apply/failures.ts`). `advance-tasks` removes times that have passed. */
@@ -109,8 +116,13 @@ export function isDoubted({ failing }: Pick<TaskRecord, "failing">): boolean {
   return failing !== undefined && failing.failures >= 2;
 }
 
+export type ByCircuit<Value> = readonly (readonly [circuit: string, value: Value])[];
+
 /** For each circuit, the `sequence` of the last few tasks that have failed since its last accepted proof. */
-export type Streaks = readonly (readonly [circuit: string, tasks: readonly number[]])[];
+export type Streaks = ByCircuit<readonly number[]>;
+
+/** For each circuit, the number of doubted tasks that were proved since its last failure. */
+export type Recoveries = ByCircuit<number>;
 
 /** A worker on which a task has failed by rules 9. */
 export interface FailedWorker {
@@ -544,6 +556,7 @@ export interface MetaRecord {
   readonly graphs?: GraphProgress;
   /** The tasks that have failed in a row on any worker; absent: none. */
   readonly streaks?: Streaks;
+  readonly recoveries?: Recoveries;
   /** Circuits whose tasks are not handed out; absent: none. */
   readonly paused?: readonly string[];
   /** For circuits in which several tenants wait: the order of their turns. */

@@ -89,11 +89,19 @@ export const RULE = {
   sparesKeyLoads: 10,
 
   // Rules 11, in alphabetical order.
+  /** A file counts its tasks by circuit, so a limited token finds its own among any number of others. */
+  countsFileCircuits: 11,
   /** A worker counts the tasks that it has ended with a final error since its last accepted proof. */
   countsFinalErrors: 11,
+  /** Prefetched tasks count as waiting, and not as running, in the estimate that precedes `sparesKeyLoads`. */
+  countsPrefetchedForLoads: 11,
   /** The history has finer bins for proofs, and takes their time from the worker. */
   finerHistory: 11,
+  /** Proofs of doubted tasks count for the autoscaler, and no task waits for a worker that has failed it (`apply/failures.ts`). */
+  marksEndWithEvidence: 11,
   namesTasks: 11,
+  /** A failed task does not learn of a cause that has itself been retried (`graphs/reopening.ts`). */
+  skipsOutdatedCauses: 11,
   /** A task with `verified: true` has a file as its proof, like one with `verified: false`. */
   verifiedFiles: 11,
 } as const;

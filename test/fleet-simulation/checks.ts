@@ -5,7 +5,7 @@
  *    `expires`: a task expires only at its deadline. `loses`: it is given up only after ten of its machines have really vanished.
  * 2. `keeps-results`: no finished result is dropped while its task could use it.
  * 3. `ends`: a task that no machine can prove ends.
- * 4. `works`: no machine idles for long beside a task, unless it leaves it to another one by the rules. Every open task has a reason.
+ * 4. `works`: no machine idles for long beside a task, unless it leaves it to one that could do better. Every open task has a reason.
  * 5. `prefetches`: a prefetched task is not kept from an idle machine, does not start while its circuit is paused, and does not time out.
  * 6. `order`: a free slot gets the most urgent task that has not begun (order.ts).
  */
@@ -46,7 +46,10 @@ export type Ends = Record<
 /** What the machines know of a task's failures. */
 interface Failures {
   readonly first_at: number;
-  readonly workers: Set<string>;
+  /** When each worker has last failed the task, and when it has done so by more than a lost connection. */
+  readonly workers: Map<string, { readonly at: number; readonly broke_at: number }>;
+  /** The workers that have failed it by more than one lost connection. */
+  readonly unable: Set<string>;
   readonly lacking_memory: Set<string>;
 }
 
@@ -103,11 +106,18 @@ export class Checks implements Witness {
   failed(_: Pool, { lease: { task_id }, worker_id, failure }: Job): void {
     const failures = this.#failures.get(task_id) ?? {
       first_at: this.#agenda.now,
-      workers: new Set(),
+      workers: new Map(),
+      unable: new Set(),
       lacking_memory: new Set(),
     };
     this.#failures.set(task_id, failures);
-    failures.workers.add(worker_id);
+    const { now } = this.#agenda;
+    const before = failures.workers.get(worker_id);
+    if (failure !== "transient" || before !== undefined) failures.unable.add(worker_id);
+    failures.workers.set(worker_id, {
+      at: now,
+      broke_at: failure === "transient" ? (before?.broke_at ?? 0) : now,
+    });
     if (failure === "memory") failures.lacking_memory.add(worker_id);
   }
 
@@ -158,14 +168,13 @@ export class Checks implements Witness {
   #taskFor({ plan, worker_id }: Pool): OpenTask | undefined {
     const { state, records } = this.#cluster;
     if (state.counts.tasks.pending + state.leases.prefetched() === 0) return undefined;
-    const is_failing = state.workerRecord(worker_id)?.paused_until !== undefined;
     for (const task of records.openTasks() as Iterable<TaskRecord>) {
       const { task_id, circuit, status, attempts } = task;
       if (!plan.circuits.includes(circuit) || this.paused.has(circuit)) continue;
       if (status === "pending" && !this.#mayLeave(task, worker_id)) return task;
       const last = attempts.at(-1);
       if (last?.phase !== "waiting" || last.outcome !== undefined || last.worker_id === worker_id) continue;
-      if (!is_failing && !this.#failures.get(task_id)?.workers.has(worker_id)) return task;
+      if (!this.#failures.get(task_id)?.unable.has(worker_id)) return task;
     }
     return undefined;
   }
@@ -176,24 +185,31 @@ export class Checks implements Witness {
    */
   #sparedLoadMs(pool: Pool, { task_id, circuit }: OpenTask): number {
     const hasKey = (other: Pool): boolean =>
-      other !== pool && other.jobs.some(({ plan }) => plan.circuit === circuit);
+      other !== pool && other.jobs.some(({ plan, state }) => plan.circuit === circuit && state !== "ready");
     return !this.#failures.has(task_id) && this.pools.some(hasKey) ? 2 * pool.loadMs(circuit) : 0;
   }
 
-  /** The three cases in which a worker that has failed a task leaves it to another one, for half the time until its deadline. */
+  /**
+   * A worker that has failed a task may leave it to one that could do better, for half the time until its deadline: for the last
+   * attempt, after a lack of memory, and in the last round.
+   */
   #mayLeave(task: TaskRecord, worker_id: string): boolean {
     const { now } = this.#agenda;
     const failures = this.#failures.get(task.task_id);
-    if (!failures?.workers.has(worker_id)) return false;
+    const own = failures?.workers.get(worker_id);
+    if (failures === undefined || own === undefined) return false;
     const { deadline = Number.POSITIVE_INFINITY, attempts, circuit } = task;
     if (now > ((attempts.at(-1)?.ended_at ?? now) + deadline) / 2) return false;
-    const has_reason =
-      task.attempts_spent + 1 === task.max_attempts ||
-      failures.lacking_memory.has(worker_id) ||
-      now >= failures.first_at + this.#scenario.fault_wait_ms;
+    const needs_better =
+      task.attempts_spent + 1 === task.max_attempts || failures.lacking_memory.has(worker_id);
+    const is_overdue = now >= failures.first_at + this.#scenario.fault_wait_ms;
+    const couldDoBetter = (other: string): boolean =>
+      (needs_better && !failures.unable.has(other)) ||
+      (is_overdue && (failures.workers.get(other)?.broke_at ?? 0) < own.at);
     const isRival = (other: WorkerRecord): boolean =>
       other.worker_id !== worker_id && other.state !== "dead" && other.circuits.includes(circuit);
-    return has_reason && [...this.#cluster.state.workerRecords()].some(isRival);
+    const rivals = [...this.#cluster.state.workerRecords()].filter(isRival);
+    return rivals.some((other) => couldDoBetter(other.worker_id));
   }
 
   /** Called when the run is over. */

@@ -51,6 +51,6 @@ incident("the URLs of 200 tasks have expired, on five workers", {
 incident("the cluster is upgraded while expired URLs pause its workers", {
   machines: many(2, {}),
   tasks: [...many(30, { proof_ms: SECOND, flaw: "machine" as const }), ...later(4, 5)],
-  incidents: [{ type: "upgrade", at: 3 * HOUR, ms: 0 }],
+  incidents: [{ type: "upgrade", from: 9, at: 3 * HOUR, ms: 0 }],
   bounds: { waited: SECOND, bad_ended_at: 29 * HOUR, commands: 18_000 },
 });

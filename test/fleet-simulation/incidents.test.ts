@@ -173,7 +173,7 @@ incident("a result arrives from a machine that was cut off, after its task has f
 incident("the cluster is upgraded while a proof of two hours rests after two failures", {
   machines: [fault(0, 3 * HOUR, "disk", 1)],
   tasks: [{ proof_ms: 2 * HOUR }],
-  incidents: [{ type: "upgrade", at: 5 * HOUR, ms: 0 }],
+  incidents: [{ type: "upgrade", from: 9, at: 5 * HOUR, ms: 0 }],
   bounds: { done_at: 7 * HOUR + MINUTE, commands: 20 },
 });
 
@@ -237,4 +237,28 @@ incident("a proof of two hours fails three times at its end", {
   machines: [fault(0, 5 * HOUR, "disk", 1)],
   tasks: [{ proof_ms: 2 * HOUR }],
   bounds: { done_at: 8 * HOUR + MINUTE, commands: 30 },
+});
+
+/** The good machine fails the task three times before the other joins. */
+const ONE_ATTEMPT_LEFT = {
+  machines: [fault(0, 4 * SECOND), { from: 4 * SECOND, ...fault(0, NEVER, "machine") }],
+  tasks: [{ proof_ms: MINUTE }],
+};
+
+incident("a task has one attempt left, and the only other machine has a dead GPU", {
+  ...ONE_ATTEMPT_LEFT,
+  bounds: { done_at: 2 * MINUTE, commands: 30 },
+});
+
+incident("the cluster is upgraded while a last attempt waits for a machine with a dead GPU", {
+  ...ONE_ATTEMPT_LEFT,
+  incidents: [{ type: "upgrade", from: 10, at: HOUR, ms: 0 }],
+  bounds: { done_at: HOUR + 3 * MINUTE, commands: 300 },
+});
+
+incident("the cluster is upgraded while a bad image fails a backlog", {
+  machines: many(2, fault(0, HOUR)),
+  tasks: many(60, { proof_ms: MINUTE }),
+  incidents: [{ type: "upgrade", from: 10, at: 30 * MINUTE, ms: 0 }],
+  bounds: { done_at: HOUR + 32 * MINUTE, commands: 2_100 },
 });

@@ -29,7 +29,6 @@ export function passedOver(
   // A worker leaves the last tasks of a circuit to those that have its key.
   if ((pool.change_ms?.[own.circuit] ?? 0) > 0) return undefined;
   if (job.state === "proving" && !mayMove(own)) return undefined;
-  const is_failing = state.workerRecord(pool.worker_id)?.paused_until !== undefined;
   for (const open of records.openTasks()) {
     if (open.circuit !== own.circuit || open.priority <= own.priority) continue;
     const other = state.task(open.task_id);
@@ -38,7 +37,7 @@ export function passedOver(
     if (status === "pending" && not_before <= now && deadline > now) return task_id;
     const last = attempts.at(-1);
     if (last?.phase !== "waiting" || last.outcome !== undefined) continue;
-    if (last.worker_id !== pool.worker_id && mayMove(other) && !is_failing) return task_id;
+    if (last.worker_id !== pool.worker_id && mayMove(other)) return task_id;
     const held = pool.jobs.find(({ lease }) => lease.lease_id === last.lease_id);
     // A pool keeps the order in which it got its tasks, also if a priority is raised later.
     if (job.state === "proving" && held?.state === "ready" && held.plan.priority === other.priority)

@@ -63,8 +63,8 @@ export type Incident = { readonly at: number; readonly ms: number } & (
   | { readonly type: "crash" | "stop" | "offline" | "disk-full"; readonly machine: number }
   | { readonly type: "pause"; readonly circuit: string }
   | { readonly type: "scale-to-zero" | "new-leader" | "restore" }
-  /** The cluster runs the rules of the last release until then. */
-  | { readonly type: "upgrade" }
+  /** The cluster runs the rules of an earlier release until then. */
+  | { readonly type: "upgrade"; readonly from: number }
 );
 
 export interface Scenario {

@@ -3,7 +3,7 @@ import { expect, test } from "vitest";
 import { RULES_VERSION } from "../../src/state-machine/index.ts";
 import { scenarioOf } from "./scenario.ts";
 import { simulate } from "./simulation.ts";
-import { fault, HOUR, MINUTE, many, scenarioFrom } from "./stories.ts";
+import { fault, HOUR, MINUTE, many, NEVER, scenarioFrom } from "./stories.ts";
 
 const SEEDS = [
   ...Array.from({ length: 30 }, (_, nth) => nth + 1),
@@ -24,6 +24,16 @@ test("by rules 9, the simulator finds that urgent tasks wait behind prefetched o
   const finds = (seed: number) =>
     simulate(scenarioOf(seed), 9).violations.some(({ invariant }) => invariant === "order");
   expect(SEEDS.some(finds)).toBe(true);
+});
+
+test("by rules 10, the simulator finds a machine that idles beside a prefetched task", () => {
+  expect(simulate(scenarioOf(10), 10).violations).toMatchObject([{ invariant: "prefetches" }]);
+});
+
+test("by rules 10, the simulator finds a machine that leaves a last attempt to a broken one", () => {
+  const machines = [fault(0, 4_000), { from: 4_000, ...fault(0, NEVER, "machine") }];
+  const story = { machines, tasks: [{ proof_ms: MINUTE }], lease_ms: MINUTE, until: HOUR };
+  expect(simulate(scenarioFrom(story), 10).violations[0]).toMatchObject({ invariant: "works" });
 });
 
 test("the same seed gives the same run", () => {

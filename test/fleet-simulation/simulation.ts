@@ -20,7 +20,6 @@ export interface Result {
 }
 
 const HEARTBEATS_PER_LEASE = 3;
-const RELEASED_RULES = 9;
 
 /** @param followed whether a second replica checks each outcome, which takes several times as long */
 export function simulate(scenario: Scenario, rules = RULES_VERSION, followed = false): Result {
@@ -33,8 +32,8 @@ export function simulate(scenario: Scenario, rules = RULES_VERSION, followed = f
     commands_max = Number.POSITIVE_INFINITY,
   } = scenario;
   const agenda = new Agenda();
-  const upgrades = incidents.some(({ type }) => type === "upgrade");
-  const cluster = new Cluster(agenda, lease_ms, upgrades ? RELEASED_RULES : rules, followed);
+  const upgrade = incidents.find((incident) => incident.type === "upgrade");
+  const cluster = new Cluster(agenda, lease_ms, upgrade?.from ?? rules, followed);
   const checks = new Checks(scenario, agenda, cluster);
   const plans = new Map<string, TaskPlan>();
   const graphs = new GraphChecks(cluster, checks.violations);

@@ -64,13 +64,17 @@ describe("the backlog", () => {
     expect(noRoom(submission("b"), full)).toBeDefined();
   });
 
-  test("of a full group can be processed: up to a hundred workers may register", () => {
+  test.each([
+    ["a thousand usual", { labels: 8, workers: 1_000 }],
+    ["a hundred very large", { labels: 100, workers: 100 }],
+  ])("of a full group can be processed: %s workers may register", (_, row) => {
     const full = "the state is full";
     const limits = { tasks: 1_000, bytes: 1_000_000, full };
-    const worker = { worker_id: "new", boot_id: "b", max_concurrent_tasks: 1, circuits: [], labels: {} };
+    const labels = Object.fromEntries(Array.from({ length: row.labels }, (_, nth) => [nth, "x".repeat(200)]));
+    const worker = { worker_id: "new", boot_id: "b", max_concurrent_tasks: 1, circuits: [], labels };
     const registration = { v: 1, id: "r", type: "register-worker", worker } as const;
     expect(noRoom(submission("a"), limits)).toBe(full);
-    for (let count = 1; count < 100; count++) {
+    for (let count = 1; count < row.workers; count++) {
       expect(machine.coordinator.backlogRefusal(registration, limits)).toBeUndefined();
       machine.register(`worker-${count}`);
     }

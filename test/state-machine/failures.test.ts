@@ -2,7 +2,7 @@
 import { expect, test } from "vitest";
 import { missesStatement } from "../../src/proofs/expected.ts";
 import { AVOIDANCE_BYTES_MAX } from "../../src/state-machine/apply/failures.ts";
-import type { CommandBody } from "../../src/state-machine/index.ts";
+import { type CommandBody, RULES_VERSION } from "../../src/state-machine/index.ts";
 import { Graphs } from "./graphs.ts";
 import { Machine } from "./machine.ts";
 
@@ -124,4 +124,41 @@ test("a machine that is still broken spends no attempt while a backup is being r
   }
   expect(copy.task("a").attempts).toHaveLength(2);
   expect(copy.statuses("a", "b", "c", "d")).toEqual(["pending", "pending", "pending", "pending"]);
+});
+
+/** The worker `w` has spent all attempts of the task `t` but one, and leaves that to `other`. */
+function beforeLastAttempt(v: number): Machine {
+  const machine = new Machine();
+  machine.v = v;
+  for (const worker_id of ["w", "other"]) machine.register(worker_id);
+  machine.submit({ task_id: "t", max_attempts: 2 });
+  machine.fail(machine.grant("w", 1)[0] ?? "", "w");
+  machine.pass(MINUTE);
+  expect(machine.grant("w", 1)).toEqual([]);
+  return machine;
+}
+
+test.each([
+  ["a dead GPU, the last attempt does not wait for it", { causes: ["machine"], waits: false }],
+  ["one lost connection, the last attempt waits for it", { causes: ["transient"], waits: true }],
+  [
+    "two lost connections, the last attempt does not wait for it",
+    { causes: ["transient", "transient"], waits: false },
+  ],
+] as const)("if the only other worker has failed the task with %s", (_, row) => {
+  const machine = beforeLastAttempt(RULES_VERSION);
+  for (const cause of row.causes) fails(machine, "other", cause);
+  machine.coordinator.takeChanges();
+  const restarted = new Machine(machine.records).coordinator;
+  expect(restarted.grantable("w", "boot-1", 1, machine.time)).toBe(row.waits ? "no-task" : "yes");
+  expect(machine.grant("w", 1)).toHaveLength(row.waits ? 0 : 1);
+});
+
+test("a last attempt that rules 10 have withheld is free after the broken worker's next failure", () => {
+  const machine = beforeLastAttempt(10);
+  fails(machine, "other");
+  expect(machine.grant("w", 1)).toEqual([]);
+  machine.v = RULES_VERSION;
+  fails(machine, "other");
+  expect(machine.grant("w", 1)).toHaveLength(1);
 });

@@ -1,5 +1,5 @@
 /** Priority, deadlines and retries apply to a pipeline as a whole. */
-import { expect, test } from "vitest";
+import { expect, test, vi } from "vitest";
 import type { RequestContext } from "../../src/router/route.ts";
 import { warnOfDependents } from "../../src/router/routes/cancel-warning.ts";
 import type { Pipeline, Query } from "../../src/state-machine/views.ts";
@@ -122,6 +122,36 @@ test("a descendant with a second cause stays failed, names that cause, and still
   m.forget(0);
   expect(m.statuses("join", "last")).toEqual([undefined, undefined]);
 });
+
+test.each([
+  ["newest", 500, Infinity],
+  ["oldest", 500, Infinity],
+  ["newest", 50, 1],
+])(
+  "the expired leaves of a chain are retried with a few writes each: %s first, %s at once",
+  (order, at_once, slices) => {
+    const m = Graphs.begun();
+    const leaves = Array.from({ length: 1_000 }, (_, nth) => `leaf${nth}`);
+    for (const [nth, leaf] of leaves.entries()) {
+      m.add(leaf, [], { deadline: m.time + 1_000 + (999 - nth) });
+      m.add(`link${nth}`, nth === 0 ? [leaf] : [`link${nth - 1}`, leaf]);
+    }
+    m.pass(2_000);
+    const writes = vi.spyOn(m.records, "put");
+    const retried = leaves.filter((leaf) => leaf !== "leaf700");
+    if (order === "newest") retried.reverse();
+    while (retried.length > 0) {
+      m.apply({ type: "change-tasks", action: "retry", task_ids: retried.splice(0, at_once) });
+      for (let slice = 0; slice < slices && m.coordinator.nextAdvance !== undefined; slice++)
+        m.apply({ type: "advance-tasks", limit: 200 });
+    }
+    m.pass(1);
+    expect(writes.mock.calls.filter(([table]) => table === "tasks").length).toBeLessThan(6 * leaves.length);
+    // Each link names the one leaf that still lacks its result.
+    const links = leaves.map((_, nth) => m.task(`link${nth}`).failed_parent ?? m.task(`link${nth}`).status);
+    expect(links).toEqual(leaves.map((_, nth) => (nth < 700 ? "blocked" : "leaf700")));
+  },
+);
 
 test("a descendant that cannot be reopened says why", () => {
   const m = Graphs.begun();

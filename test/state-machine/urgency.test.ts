@@ -2,6 +2,7 @@
 import { expect, test, vi } from "vitest";
 import { WorkerLiveness } from "../../src/replica/leader/worker-liveness.ts";
 import type { ChangeCosts, LeasePhase } from "../../src/state-machine/index.ts";
+import type { FailureCause } from "../../src/state-machine/records.ts";
 import { Machine } from "./machine.ts";
 
 type Task = Omit<Parameters<Machine["submit"]>[0], "task_id">;
@@ -48,6 +49,19 @@ class Fleet extends Machine {
     this.beat(worker_id, { [this.pull(worker_id, 1)[0] ?? ""]: "proving" });
     this.add(prefetched, task);
     this.beat(worker_id, { [this.pull(worker_id, 1)[0] ?? ""]: "waiting" });
+  }
+
+  /** A new worker fails six bad inputs twice, which pauses it. They are then cancelled. */
+  paused(worker_id: string): void {
+    const bad = "1 2 3 4 5 6";
+    this.register(worker_id, { slots: 1 });
+    this.add(bad);
+    for (let failures = 0; failures < 12; failures++) {
+      this.pass(60_000);
+      this.fail(this.grant(worker_id, 1)[0] ?? "", worker_id);
+    }
+    this.apply({ type: "change-tasks", action: "cancel", task_ids: bad.split(" ") });
+    expect(this.coordinator.failingWorkers).toBe(1);
   }
 
   /** Gives the circuit its usual time. */
@@ -288,4 +302,86 @@ test("a pull that leaves all prefetched tasks to loaded workers reads each task 
   fleet.add("other", { circuit: "range" });
   expect(fleet.pull("idle", 2, { merkle: 3_000 })).toEqual(["other.1"]);
   expect(reads.mock.calls.length).toBeLessThan(20 * workers);
+});
+
+test.each([
+  ["is empty", []],
+  ["has other tasks", ["other"]],
+])("a paused worker takes over an urgent task when the queue %s", (_, queued) => {
+  const fleet = new Fleet();
+  fleet.paused("healthy");
+  fleet.busy("slow", "long", "urgent", { priority: 100 });
+  for (const task_id of queued) fleet.add(task_id);
+  expect(fleet.pull("healthy", 1)).toEqual(["urgent.2"]);
+});
+
+/** The worker `slow` prefetches these tasks after each of the given workers has failed them. */
+function prefetchedAfter(fleet: Fleet, task_ids: string, failures: Record<string, FailureCause>): void {
+  fleet.join("slow", 2);
+  fleet.add("long");
+  fleet.beat("slow", { [fleet.pull("slow", 1)[0] ?? ""]: "proving" });
+  fleet.add(task_ids);
+  for (const [worker_id, cause] of Object.entries(failures)) {
+    fleet.register(worker_id);
+    for (const lease_id of fleet.grant(worker_id, 2))
+      fleet.apply({
+        type: "fail-lease",
+        lease_id,
+        worker_id,
+        cause,
+        error_code: "e",
+        message: "",
+        retryable: true,
+      });
+    fleet.apply({ type: "remove-worker", worker_id });
+  }
+  for (const lease_id of fleet.pull("slow", 2)) fleet.beat("slow", { [lease_id]: "waiting" });
+}
+
+test("a paused worker takes over one task that has failed twice for each pause", () => {
+  const fleet = new Fleet();
+  fleet.paused("healthy");
+  fleet.register("healthy", { slots: 2 });
+  prefetchedAfter(fleet, "a b", { x: "machine", y: "machine" });
+  expect(fleet.pull("healthy", 2)).toEqual([]);
+  fleet.pass(1_000);
+  expect([fleet.pull("healthy", 2), fleet.pull("healthy", 1)]).toEqual([["a.4"], []]);
+});
+
+test.each([
+  ["transient", ["a.3"]],
+  ["machine", []],
+] as const)(
+  "an idle worker takes over a task that it has failed only after a lost connection: %s",
+  (cause, granted) => {
+    const fleet = new Fleet();
+    prefetchedAfter(fleet, "a", { idle: cause });
+    fleet.register("idle");
+    expect(fleet.pull("idle", 1)).toEqual(granted);
+  },
+);
+
+test("a grant reads as many tasks beside 1,200 prefetched ones as beside 300", () => {
+  const readsBeside = (workers: number): number => {
+    const fleet = new Fleet();
+    fleet.measure("merkle", 2_000);
+    for (let nth = 0; nth < workers; nth++) {
+      fleet.join(`w${nth}`, 100);
+      for (let task = 0; task <= 100; task++) fleet.add(`t${nth}-${task}`);
+      const leases = fleet.pull(`w${nth}`, 101).map((id, at) => [id, at === 0 ? "proving" : "waiting"]);
+      fleet.beat(`w${nth}`, Object.fromEntries(leases));
+    }
+    expect(fleet.coordinator.leases.prefetched()).toBe(100 * workers);
+    fleet.register("free", { slots: 4 });
+    fleet.add("queued");
+    const reads = vi.spyOn(fleet.records, "get");
+    // These find a task in the queue, none in the queue, an overdue one, and one whose key the worker must load.
+    const granted = [fleet.pull("free", 1), fleet.pull("free", 1)];
+    fleet.pass(60_000);
+    fleet.add("later");
+    granted.push(fleet.pull("free", 1), fleet.pull("free", 1, { merkle: 3_000 }));
+    expect(granted.flat()).toEqual(["queued.1", "t0-1.2", "t0-2.2", "t0-3.2"]);
+    return reads.mock.calls.filter(([table]) => table === "tasks").length;
+  };
+  expect(readsBeside(12)).toBe(readsBeside(3));
 });

@@ -116,6 +116,55 @@ test("tasks that have failed twice are one slot together, and ask for none besid
   expect(fleet.wanted).toBe(running);
 });
 
+/** A bad image has failed 60 tasks of five minutes twice, and its machines are gone. */
+function afterBadImage(): Fleet {
+  const fleet = new Fleet().usually(5 * MINUTE).add(60);
+  for (const worker_id of ["a", "b"]) {
+    fleet.register(worker_id, { slots: 60 });
+    for (const lease_id of fleet.grant(worker_id, 60)) fleet.fail(lease_id, worker_id);
+    fleet.apply({ type: "remove-worker", worker_id });
+    fleet.pass(MINUTE);
+  }
+  fleet.register("repaired", { slots: 1 });
+  return fleet;
+}
+
+/** Returns the wanted slots after each proof. */
+function prove(fleet: Fleet, proofs: number): number[] {
+  return Array.from({ length: proofs }, () => {
+    const [lease_id = ""] = fleet.grant("repaired", 1);
+    fleet.pass(5 * MINUTE);
+    fleet.complete(lease_id, "repaired");
+    return fleet.wanted;
+  });
+}
+
+test("after a repair, each proof of a task that has failed twice doubles their slots, up to the usual number", () => {
+  const fleet = afterBadImage();
+  expect(fleet.workload).toEqual({ wanted_slots: 1 });
+  expect(prove(fleet, 10)).toEqual([2, 4, 8, 16, 28, 27, 27, 26, 26, 25]);
+  fleet.coordinator.takeChanges();
+  const restarted = new Machine(fleet.records).coordinator.workloads(fleet.time, TARGET_MS).get("merkle");
+  expect(restarted).toEqual({ wanted_slots: 25, finish_ms: 250 * MINUTE });
+  expect(fleet.add(40, { requires: { gpu: "h100" } }).wanted).toBe(25);
+});
+
+test("a new failure ends the doubling, unless its worker is known to fail every task", () => {
+  const fleet = afterBadImage();
+  const failOne = (): void => {
+    fleet.fail(fleet.grant("old", 1)[0] ?? "", "old");
+    fleet.pass(MINUTE);
+  };
+  fleet.register("old");
+  prove(fleet, 2);
+  failOne();
+  expect(fleet.wanted).toBe(1);
+  while (fleet.coordinator.failingWorkers === 0) failOne();
+  expect(prove(fleet, 2)).toEqual([2, 4]);
+  failOne();
+  expect(fleet.wanted).toBe(4);
+});
+
 test("the time to finish follows the slots as they become free", () => {
   const fleet = new Fleet().usually(10 * MINUTE).add(5);
   expect(fleet.workload?.finish_ms).toBeUndefined();

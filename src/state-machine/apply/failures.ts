@@ -5,6 +5,7 @@
 import type { ExportedRecords } from "../export-format.ts";
 import {
   type AttemptRecord,
+  type ByCircuit,
   type Failing,
   type Instant,
   isDoubted,
@@ -12,6 +13,7 @@ import {
   type TaskRecord,
   type WorkerFailure,
 } from "../records.ts";
+import { RULE } from "../rules.ts";
 import { failingAt } from "../scheduling/avoidance.ts";
 import { needsOf } from "../scheduling/needs.ts";
 import type { State } from "../state/state.ts";
@@ -44,21 +46,25 @@ function othersIn(streaks: Streaks = [], { circuit, sequence }: TaskRecord): rea
   return streaks.find(([name]) => name === circuit)?.[1].filter((one) => one !== sequence) ?? [];
 }
 
-function withoutCircuit(streaks: Streaks = [], circuit: string): Streaks {
-  return streaks.filter(([name]) => name !== circuit);
+function withoutCircuit<Value>(rows: ByCircuit<Value> = [], circuit: string): ByCircuit<Value> {
+  return rows.filter(([name]) => name !== circuit);
 }
 
-function withStreak(streaks: Streaks | undefined, circuit: string, tasks: readonly number[]): Streaks {
-  return [...withoutCircuit(streaks, circuit), [circuit, tasks] as const].slice(-STREAK_CIRCUITS_MAX);
+function withCircuit<Value>(
+  rows: ByCircuit<Value> | undefined,
+  circuit: string,
+  value: Value,
+): ByCircuit<Value> {
+  return [...withoutCircuit(rows, circuit), [circuit, value] as const].slice(-STREAK_CIRCUITS_MAX);
 }
 
 function withTask(streaks: Streaks | undefined, task: TaskRecord): Streaks {
-  return withStreak(streaks, task.circuit, [...othersIn(streaks, task).slice(-IN_A_ROW), task.sequence]);
+  return withCircuit(streaks, task.circuit, [...othersIn(streaks, task).slice(-IN_A_ROW), task.sequence]);
 }
 
 /** A restore is no evidence of a repair. Without the streak, a machine that is still broken would fail two more tasks. */
 export function restoreStreak(state: State, { circuit, tasks }: ExportedRecords["streak"]): undefined {
-  state.streaks = withStreak(state.streaks, circuit, tasks);
+  state.streaks = withCircuit(state.streaks, circuit, tasks);
 }
 
 /** The worker's streak finds a broken machine among good ones, and the circuit's finds broken machines with ever new ids. */
@@ -68,8 +74,16 @@ export function isExcused(state: State, { task, attempt }: LeaseView, { fault_wa
   return lists.some((streaks) => othersIn(streaks, task).length >= IN_A_ROW);
 }
 
+/** The number of doubted tasks that were proved since the circuit's last failure. */
+export function provedInARow({ recoveries }: State, circuit: string): number {
+  return recoveries.find(([name]) => name === circuit)?.[1] ?? 0;
+}
+
 /** Only an accepted proof ends a streak. */
-export function recordProof(state: State, worker_id: string, circuit: string): void {
+export function recordProof(state: State, worker_id: string, task: TaskRecord): void {
+  const { circuit } = task;
+  if (isDoubted(task) && state.rules >= RULE.marksEndWithEvidence)
+    state.recoveries = withCircuit(state.recoveries, circuit, provedInARow(state, circuit) + 1);
   clearFailures(state, worker_id);
   if (state.streaks.length > 0) state.streaks = withoutCircuit(state.streaks, circuit);
   const worker = state.workers.get(worker_id);
@@ -82,6 +96,8 @@ export function recordFailure(state: State, task: TaskRecord, attempt: AttemptRe
   const is_evidence = fault.fault_wait_ms !== undefined && task.attempts_spent < GUILTY_ATTEMPTS;
   if (is_evidence) state.streaks = withTask(state.streaks, task);
   const before = state.workers.get(attempt.worker_id);
+  // A paused worker is known to fail, so one machine that was not repaired does not keep the fleet small.
+  if (before?.paused_until === undefined) state.recoveries = withoutCircuit(state.recoveries, task.circuit);
   if (before === undefined) return;
   // While a task was only prefetched, the worker spent its time on other proofs.
   const tried_ms = attempt.phase === "waiting" ? 0 : state.now - (attempt.proving_at ?? attempt.granted_at);
@@ -115,8 +131,10 @@ export function afterFailure(
   if (!spends(attempt)) return { ...task, failing: failingAt(withoutRound(counted), now) };
 
   const { worker_id, cause } = attempt;
-  const has_spent =
-    cause === undefined || before.workers.some((one) => one.worker_id === worker_id && one.spent);
+  const earlier = before.workers.find((one) => one.worker_id === worker_id);
+  const has_spent = cause === undefined || earlier?.spent;
+  const is_unable =
+    state.rules >= RULE.marksEndWithEvidence && (cause !== "transient" || earlier !== undefined);
   const repeat_at = now + Math.min(BACKOFF_MAX_MS, backoff(task.task_id, failures));
   const { fault_wait_ms = FAULT_WAIT_MS_DEFAULT } = fault;
   const timed = cause ? withFailingTime(state, counted, fault_wait_ms) : counted;
@@ -130,6 +148,7 @@ export function afterFailure(
     worker_id,
     repeat_at,
     ...(has_spent && { spent: true }),
+    ...(is_unable && { unable: true }),
     ...(fault.lacks_memory && cause !== undefined && { lacks_memory: true }),
   });
   if (!cause || !isRoundOver(state, task, failing, fault_wait_ms))

@@ -55,7 +55,8 @@ export function grant(
   const { tasks, round } = select(state, asking, limit, max);
   round?.commit();
   const recalled = tasks.length === 0 && limit > 0 ? recallable(state, asking, max) : undefined;
-  const fresh = (recalled === undefined ? tasks : [recalled]).map((chosen): LeaseView => {
+  const granted = recalled === undefined ? tasks : [recalled];
+  const fresh = granted.map((chosen): LeaseView => {
     const task = currentAttempt(chosen) === undefined ? chosen : giveBack(state, chosen);
     const assigned = assign(task, worker, nonce, state);
     state.putTask(assigned, task);
@@ -65,7 +66,7 @@ export function grant(
   });
   if (fresh.length > 0) {
     state.workers.countGranted(worker, fresh.length);
-    recordGrant(state, worker.worker_id, tasks);
+    recordGrant(state, worker.worker_id, granted);
   }
   return [...again, ...fresh].map((lease) => leaseGrant(lease, state));
 }

@@ -29,7 +29,11 @@ export function leavesToLoaded(
   if (state.rules < RULE.sparesKeyLoads || load_ms === 0 || usual_ms === undefined) return false;
   const own_ms = load_ms + (prefetches ? usual_ms : 0);
   let unstarted = state.tasks.queue.by_circuit.get(circuit);
-  const may_be_sooner = unstarted * usual_ms <= state.tasks.leased.get(circuit) * (own_ms + usual_ms);
+  // This estimate saves reading all leases. The worker's own prefetched tasks are not for the others.
+  const { prefetched, leased } = state.tasks;
+  const waiting = state.rules >= RULE.countsPrefetchedForLoads ? prefetched.by_circuit.get(circuit) : 0;
+  const ahead = unstarted + Math.max(0, waiting - state.capacity.leases(worker.worker_id).size);
+  const may_be_sooner = ahead * usual_ms <= (leased.get(circuit) - waiting) * (own_ms + usual_ms);
   if (!may_be_sooner || task.failing !== undefined) return false;
   const free_in: number[] = [];
   for (const other of state.capacity.serving(circuit, needsOf(task))) {

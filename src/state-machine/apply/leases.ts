@@ -110,7 +110,7 @@ export function completeLease(state: State, command: CompleteLease): Outcome {
   if (result !== undefined && "type" in result) return result;
   if (result !== undefined) state.files.endHold([result.file_id]);
   state.putTask(complete(task, command.lease_id, result ? { ...command, proof: result } : command, state));
-  recordProof(state, command.worker_id, task.circuit);
+  recordProof(state, command.worker_id, task);
   if (state.rules >= RULE.countsEndedLeases) {
     state.workers.countEnded(command.worker_id, "leases_completed");
     if (attempt.outcome !== undefined && countsAsFailedAssignment(attempt.outcome))

@@ -2,10 +2,12 @@
  * A worker can hold tasks whose proofs have not begun, to fetch their files while it proves. Such a task never waits behind a proof
  * while another worker could start it, and goes back to the queue when its circuit is paused or its worker drains. None of this costs the task anything.
  */
-import type { TaskRecord, WorkerRecord } from "../records.ts";
+import { oldestByRules9 } from "../legacy/prefetching.ts";
+import { isDoubted, isUnable, type TaskRecord, type WorkerRecord } from "../records.ts";
 import { RULE } from "../rules.ts";
+import { doubtedFor } from "../scheduling/avoidance.ts";
 import { meets, needsOf } from "../scheduling/needs.ts";
-import { PRIORITY_STEP_MS } from "../scheduling/task-queue.ts";
+import { earlier, type Search } from "../scheduling/prefetched.ts";
 import type { State } from "../state/state.ts";
 import { currentAttempt, endAttempt, isPrefetched } from "../state/task-lifecycle.ts";
 import { isWorking } from "../state/worker-capacity.ts";
@@ -33,30 +35,27 @@ export function mayLease(
   return left > idle_others;
 }
 
-/** The place of a task in the order of the queue; the lowest goes first. */
-function rank({ failing, created_at, priority }: TaskRecord): number {
-  return (failing?.queued_at ?? created_at) - priority * PRIORITY_STEP_MS;
+/** Whether the worker's own failures allow it to take the task from another worker. */
+function isTrustedWith(state: State, { worker, now }: Asking, task: TaskRecord): boolean {
+  const own = task.failing?.workers.find((one) => one.worker_id === worker.worker_id);
+  if (state.rules < RULE.marksEndWithEvidence) return own === undefined && isWorking(worker);
+  if (own !== undefined && isUnable(own)) return false;
+  return worker.state === "active" && !(isDoubted(task) && doubtedFor(worker, now) === "withheld");
 }
 
-export function ranksBefore(a: TaskRecord, b: TaskRecord): boolean {
-  return (rank(a) - rank(b) || a.sequence - b.sequence) < 0;
-}
-
-/** Returns a check whether a free slot may take a task that another worker has prefetched. It holds until the state changes. */
-export function recallCheck(
-  state: State,
-  asking: Asking,
-  leases_max = LEASES_PER_WORKER_MAX,
-): (task: TaskRecord) => boolean {
+/** Searches the tasks of other workers that a free slot may take. It holds until the state changes. */
+export function recallSearch(state: State, asking: Asking, leases_max = LEASES_PER_WORKER_MAX): Search {
   const { worker } = asking;
   const isOwn = (one: { readonly worker_id: string }): boolean => one.worker_id === worker.worker_id;
   const isLeft = leavingCheck(state, asking);
-  return (task) => {
-    if (task.worker_id === worker.worker_id || (task.failing ?? task.avoids)?.workers.some(isOwn))
-      return false;
-    if (task.avoids?.awaits === "trusted" && worker.failures !== undefined) return false;
-    if (task.attempts.filter(isOwn).length >= leases_max || !meets(worker, needsOf(task))) return false;
-    return isWorking(worker) && !isLeft(task);
+  return {
+    suffices: ({ task }) =>
+      !worker.draining && isTrustedWith(state, asking, task) && meets(worker, needsOf(task)) && !isLeft(task),
+    accepts(task) {
+      if (task.failing === undefined && task.avoids?.workers.some(isOwn)) return false;
+      if (task.avoids?.awaits === "trusted" && worker.failures !== undefined) return false;
+      return task.worker_id !== worker.worker_id && task.attempts.filter(isOwn).length < leases_max;
+    },
   };
 }
 
@@ -69,18 +68,9 @@ export function recallable(state: State, asking: Asking, max: number): TaskRecor
   const { worker } = asking;
   const { prefetched } = state.tasks;
   if (prefetched.size === 0 || state.capacity.idleSlots(worker) === 0) return undefined;
-  const leases_max = max > (worker.prefetch ?? 0) ? LEASES_PER_WORKER_MAX : 1;
-  const before: typeof ranksBefore =
-    state.rules >= RULE.prefetchIsHint ? ranksBefore : (a, b) => a.sequence < b.sequence;
-  const mayRecall = recallCheck(state, asking, leases_max);
-  let first: TaskRecord | undefined;
-  for (const circuit of worker.circuits) {
-    for (const task_id of prefetched.get(circuit) ?? []) {
-      const task = state.requireTask(task_id);
-      if ((first === undefined || before(task, first)) && mayRecall(task)) first = task;
-    }
-  }
-  return first;
+  const search = recallSearch(state, asking, max > (worker.prefetch ?? 0) ? LEASES_PER_WORKER_MAX : 1);
+  if (state.rules < RULE.prefetchIsHint) return oldestByRules9(prefetched, worker.circuits, search);
+  return worker.circuits.map((circuit) => prefetched.first(circuit, search)).reduce(earlier, undefined);
 }
 
 /** Puts a task back into the queue if its proof has not begun, and its circuit is paused or its worker drains. */

@@ -6,6 +6,7 @@ import type { Consent } from "../commands.ts";
 import { type Instant, isDoubted, type TaskRecord } from "../records.ts";
 import { RULE } from "../rules.ts";
 import { changeMs, LEAD_FACTOR, PRIORITY_RUN_MS } from "../scheduling/fair-share.ts";
+import { type Best, earlier, moves, ranksBefore, type Search, tenantOf } from "../scheduling/prefetched.ts";
 import type { Waiting } from "../scheduling/task-queue.ts";
 import type { State } from "../state/state.ts";
 import { LEASED_STATEMENT_BYTES, statementBytes } from "../state/statement-bytes.ts";
@@ -13,7 +14,7 @@ import { currentAttempt, isPrefetched } from "../state/task-lifecycle.ts";
 import type { LeaseView } from "../views.ts";
 import { type Candidate, Candidates } from "./candidates.ts";
 import { type Asking, leavesToLoaded } from "./key-loads.ts";
-import { giveBack, ranksBefore, recallCheck } from "./prefetching.ts";
+import { giveBack, recallSearch } from "./prefetching.ts";
 
 const MOVES_MAX = 2;
 /** A prefetched task has waited too long after so many of its circuit's usual proofs. */
@@ -21,18 +22,15 @@ const PATIENCE = 2;
 /** How far into a circuit's queue a consent looks for an urgent task. */
 const LOOKED_AT_MAX = 16;
 
-function tenantOf({ takes_turns, owner }: TaskRecord): string {
-  return (takes_turns && owner) || "";
-}
-
-/** Whether a task goes first by its priority. That does not count between the tenants of a circuit, who take turns. */
-function passes(a: TaskRecord, b: TaskRecord): boolean {
+/** Whether a task's place in the queue counts against another. It does not between the tenants of a circuit, who take turns. */
+function precedes(a: TaskRecord, b: TaskRecord): boolean {
   const takes_turns = a.circuit === b.circuit && tenantOf(a) !== tenantOf(b);
-  return a.priority > b.priority && !takes_turns && !isDoubted(a) && ranksBefore(a, b);
+  return !takes_turns && !isDoubted(a) && ranksBefore(a, b);
 }
 
-function moves({ attempts }: TaskRecord): number {
-  return attempts.filter(({ outcome, phase }) => outcome === "released" && phase === "waiting").length;
+/** Whether a task goes first by its priority. */
+function passes(a: TaskRecord, b: TaskRecord): boolean {
+  return a.priority > b.priority && precedes(a, b);
 }
 
 /** For how long a task has been prefetched; 0 for one in the queue. */
@@ -41,11 +39,15 @@ function waitedMs(task: TaskRecord, now: Instant): number {
 }
 
 /** Deep prefetching makes all tasks wait for several proofs, and moving them would not help. So the rival's wait counts too. */
-function isOverdue(state: State, task: TaskRecord, rival: TaskRecord, now: Instant): boolean {
-  const waited_ms = waitedMs(task, now);
+function isOverdue(
+  state: State,
+  { task, granted_at, deadline }: Best,
+  rival: TaskRecord,
+  now: Instant,
+): boolean {
+  const waited_ms = now - granted_at;
   const usual_ms = Math.max(state.runMs(task.circuit) ?? Infinity, waitedMs(rival, now));
   if (waited_ms >= PATIENCE * usual_ms) return true;
-  const { deadline = Infinity } = task;
   const is_nearer = currentAttempt(rival) === undefined || deadline < (rival.deadline ?? Infinity);
   return is_nearer && waited_ms >= deadline - now;
 }
@@ -63,36 +65,32 @@ export function betterPrefetched(
 ): TaskRecord | undefined {
   const { worker, change_ms, now } = asking;
   if (state.rules < RULE.prefetchIsHint) return undefined;
-  const mayRecall = recallCheck(state, asking);
-  const mayMove = (task: TaskRecord): boolean =>
-    !isDoubted(task) &&
-    moves(task) < MOVES_MAX &&
-    !taken.some(({ task_id }) => task_id === task.task_id) &&
-    mayRecall(task);
-  let best: TaskRecord | undefined;
-  for (const circuit of worker.circuits) {
+  const recall = recallSearch(state, asking);
+  const firstOf = (circuit: string, suffices: Search["suffices"]): TaskRecord | undefined =>
+    state.tasks.prefetched.first(circuit, {
+      suffices: (best) =>
+        suffices(best) && !isDoubted(best.task) && moves(best.task) < MOVES_MAX && recall.suffices(best),
+      accepts: (task) => !taken.some(({ task_id }) => task_id === task.task_id) && recall.accepts(task),
+    });
+  const betterOf = (circuit: string): TaskRecord | undefined => {
     // While a circuit has a backlog of some priority, fair sharing decides when another circuit yields to it.
     const backlog = circuit === rival.circuit ? undefined : queued.find((one) => one.circuit === circuit);
     const lead_ms = circuit === rival.circuit ? 0 : LEAD_FACTOR * changeMs(change_ms, circuit);
-    for (const task_id of state.tasks.prefetched.get(circuit) ?? []) {
-      const task = state.requireTask(task_id);
-      if (best !== undefined && ranksBefore(best, task)) continue;
-      const is_urgent = passes(task, rival) && task.priority > (backlog?.priority ?? -Infinity);
-      if (!is_urgent && (passes(rival, task) || !isOverdue(state, task, rival, now))) continue;
-      if (waitedMs(task, now) + (task.priority - rival.priority) * PRIORITY_RUN_MS < lead_ms && lead_ms > 0)
-        continue;
-      if (mayMove(task)) best = task;
-    }
-  }
-  if (best === undefined) return undefined;
+    return firstOf(circuit, (best) => {
+      const { task, priority, granted_at } = best;
+      if (lead_ms > 0 && now - granted_at + (priority - rival.priority) * PRIORITY_RUN_MS < lead_ms)
+        return false;
+      if (priority > Math.max(rival.priority, backlog?.priority ?? -Infinity) && precedes(task, rival))
+        return true;
+      return !(rival.priority > priority && precedes(rival, task)) && isOverdue(state, best, rival, now);
+    });
+  };
+  const better = worker.circuits.map(betterOf).reduce(earlier, undefined);
+  if (better === undefined) return undefined;
   // A task that has waited too long wins the slot for its circuit, but does not pass a more urgent one.
-  // The order of the set differs between replicas, so the first by rank is chosen.
-  let first = best;
-  for (const task_id of state.tasks.prefetched.get(best.circuit) ?? []) {
-    const task = state.requireTask(task_id);
-    if (passes(task, best) && ranksBefore(task, first) && mayMove(task)) first = task;
-  }
-  return first;
+  const passesBetter = ({ task, priority }: Best): boolean =>
+    priority > better.priority && precedes(task, better);
+  return firstOf(better.circuit, passesBetter) ?? better;
 }
 
 /**

@@ -71,11 +71,18 @@ export function failedThrough(state: State, task: TaskRecord, cause: string, err
   return { ...rest, status: "failed", ...taskEnd(state), failed_parent: cause, error };
 }
 
+/** The parent's own error is not copied, because it is deleted with the parent. */
+export function endOf({
+  task_id,
+  status,
+}: TaskRecord): Required<Pick<TaskRecord, "failed_parent" | "error">> {
+  return { failed_parent: task_id, error: `parent-failed: task ${task_id} ended as ${status}` };
+}
+
 export function failedWith(state: State, task: TaskRecord, parent: TaskRecord): TaskRecord {
-  const { task_id, status, failed_parent, error = "" } = parent;
-  if (failed_parent !== undefined) return failedThrough(state, task, failed_parent, error);
-  // The parent's own error is not copied, because it is deleted with the parent.
-  return failedThrough(state, task, task_id, `parent-failed: task ${task_id} ended as ${status}`);
+  const { failed_parent = parent.task_id, error = "" } =
+    parent.failed_parent === undefined ? endOf(parent) : parent;
+  return failedThrough(state, task, failed_parent, error);
 }
 
 /** A released task keeps the place of its submission in the queue, so started work goes first. Its waiting time begins now. */

@@ -1,11 +1,23 @@
 /** When a task is retried, the descendants that failed because of it are opened again, level by level. */
 import { parentIds } from "../graph-records.ts";
 import type { TaskRecord } from "../records.ts";
+import { RULE } from "../rules.ts";
 import type { State } from "../state/state.ts";
-import { afterParents, failedWith, lacksResult, relative } from "./blocking.ts";
+import { hasEnded } from "../task-status.ts";
+import { afterParents, endOf, failedWith, lacksResult, relative } from "./blocking.ts";
 import { type RetryRefusal, reopened } from "./retrying.ts";
 
 type Cause = Pick<TaskRecord, "failed_parent" | "error">;
+
+/**
+ * Whether the parent's cause is about to change, because it was retried or is itself the effect of another. The child then names
+ * the parent until its next step. Passing such causes on would rewrite the rest of a chain for each retried leaf.
+ */
+function isOutdated(state: State, { failed_parent }: TaskRecord): boolean {
+  if (failed_parent === undefined || state.rules < RULE.skipsOutdatedCauses) return false;
+  const cause = relative(state, failed_parent);
+  return cause !== undefined && (!hasEnded(cause.status) || cause.failed_parent !== undefined);
+}
 
 /** Why the child must stay failed, as its parents are now; undefined if it can be opened. */
 function causeOf(state: State, child: TaskRecord, refusalOf: RetryRefusal): Cause | undefined {
@@ -21,7 +33,7 @@ function causeOf(state: State, child: TaskRecord, refusalOf: RetryRefusal): Caus
     else if (lacksResult(parent)) {
       const { failed_parent = parent_id, error = "" } = failedWith(state, child, parent);
       if (failed_parent === child.failed_parent) return {};
-      other ??= { failed_parent, error };
+      other ??= isOutdated(state, parent) ? endOf(parent) : { failed_parent, error };
     }
   }
   const refusal = other === undefined ? refusalOf(state, child) : undefined;

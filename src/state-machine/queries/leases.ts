@@ -31,9 +31,7 @@ export class LeaseQueries {
 
   /** Number of leased tasks that wait for the end of another proof. */
   prefetched(): number {
-    let all = 0;
-    for (const tasks of this.#state.tasks.prefetched.values()) all += tasks.size;
-    return all;
+    return this.#state.tasks.prefetched.size;
   }
 
   overtaken(lease_ids: readonly string[]): ReadonlyMap<string, string> {

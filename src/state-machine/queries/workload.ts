@@ -1,4 +1,5 @@
 /** How much work each circuit has: the slots that an autoscaler should provide, and the time until the work is done. */
+import { provedInARow } from "../apply/failures.ts";
 import { PARENTS_CAPABILITY } from "../graph-records.ts";
 import { slotUse } from "../pools.ts";
 import { failuresInARow, type Instant, isDoubted, isFailing, type WorkerRecord } from "../records.ts";
@@ -21,9 +22,12 @@ interface Tasks {
   readonly running_ms: number[];
   /** Tasks that wait for a slot, in the queue or at a worker. */
   queued: number;
-  /** Tasks that have failed twice, or that no worker can take. More machines would not help them, so they are not counted above. */
-  doubtful: number;
-  doubtful_running: number;
+  /** Tasks that have failed twice, or that no worker can take. More machines may not help them, so they are not counted above. */
+  doubted: number;
+  doubted_running: number;
+  unmatched: number;
+  /** The number of doubted tasks that were proved in a row. */
+  readonly proved: number;
 }
 
 /**
@@ -77,30 +81,32 @@ function tasksByCircuit(state: State, now: Instant): ReadonlyMap<string, Tasks> 
   const { capacity, workers } = state;
   const { queue } = state.tasks;
   const circuits = new Map<string, Tasks>();
-  const promising = queue.promising(now, (circuit) =>
+  const tasksOf = (circuit: string): Tasks => {
+    const none = { running_ms: [], queued: 0, doubted: 0, doubted_running: 0, unmatched: 0 };
+    const tasks = circuits.get(circuit) ?? { ...none, proved: provedInARow(state, circuit) };
+    circuits.set(circuit, tasks);
+    return tasks;
+  };
+  const takeable = queue.takeable(now, (circuit) =>
     capacity.provers.get(circuit) === 0 ? [PLAIN_POOL] : capacity.serving(circuit, ""),
   );
   for (const [circuit, { due }] of queue.demand(now)) {
     if (queue.paused.has(circuit)) continue;
-    const queued = promising.get(circuit);
-    circuits.set(circuit, { running_ms: [], queued, doubtful: due - queued, doubtful_running: 0 });
+    const tasks = tasksOf(circuit);
+    tasks.queued = takeable.promising.get(circuit);
+    tasks.doubted = takeable.doubted.get(circuit);
+    tasks.unmatched = due - tasks.queued - tasks.doubted;
   }
   const begun = new Tally();
   for (const { task, attempt } of state.leases()) {
-    const tasks = circuits.get(task.circuit) ?? {
-      running_ms: [],
-      queued: 0,
-      doubtful: 0,
-      doubtful_running: 0,
-    };
-    circuits.set(task.circuit, tasks);
+    const tasks = tasksOf(task.circuit);
     const { worker_id, phase, granted_at, proving_at = granted_at } = attempt;
     const { max_concurrent_tasks = 1, prefetch = 0 } = workers.get(worker_id) ?? {};
     // A worker holds more leases than it has slots. If all counted as running, each new machine would ask for a further one.
     const place = `${task.circuit} ${worker_id}`;
     const runs = phase !== "waiting" && begun.get(place) < max_concurrent_tasks - prefetch;
     if (runs) begun.add(place, 1);
-    if (isDoubted(task)) tasks[runs ? "doubtful_running" : "doubtful"]++;
+    if (isDoubted(task)) tasks[runs ? "doubted_running" : "doubted"]++;
     else if (runs) tasks.running_ms.push(Math.max(0, now - proving_at));
     else if (phase !== "delivering") tasks.queued++;
   }
@@ -108,19 +114,21 @@ function tasksByCircuit(state: State, now: Instant): ReadonlyMap<string, Tasks> 
 }
 
 function wantedSlots(tasks: Tasks, usual_ms: number, target_ms: number): number {
-  const { running_ms, queued, doubtful, doubtful_running } = tasks;
+  const { running_ms, queued, doubted, doubted_running, unmatched, proved } = tasks;
   // A task fills at most one slot. A proof that runs longer than usual counts with its age, so that the queue does not wait for it.
   const workOf = (age_ms: number): number => Math.min(Math.max(usual_ms, age_ms), target_ms);
   const work_ms = running_ms.reduce((sum, age_ms) => sum + workOf(age_ms), queued * workOf(0));
-  const slots = Math.ceil(work_ms / target_ms) + Math.min(doubtful + doubtful_running, 1);
-  return Math.max(slots, running_ms.length + doubtful_running);
+  const slotsFor = (ms: number): number => Math.ceil(ms / target_ms);
+  const usual = slotsFor(work_ms + (doubted + doubted_running) * workOf(0));
+  // The doubted tasks get one slot, and each of their proofs doubles it.
+  const trusted = Math.min(usual, slotsFor(work_ms) + 2 ** proved);
+  const least = slotsFor(work_ms) + Math.min(doubted + doubted_running + unmatched, 1);
+  return Math.max(trusted, least, running_ms.length + doubted_running);
 }
 
-function finishMs(
-  { running_ms, queued }: Tasks,
-  usual_ms: number | undefined,
-  slots: number,
-): number | undefined {
+function finishMs(tasks: Tasks, usual_ms: number | undefined, slots: number): number | undefined {
+  const { running_ms, doubted, doubted_running, proved } = tasks;
+  const queued = tasks.queued + (proved > 0 ? doubted + doubted_running : 0);
   if (usual_ms === undefined || queued + running_ms.length === 0) return undefined;
   // The slots begin the queued tasks in turn, in the order in which they become free.
   const left_ms = running_ms.map((age_ms) => Math.max(0, usual_ms - age_ms)).sort((a, b) => a - b);

@@ -19,8 +19,10 @@ export interface Rivals extends RivalsByRules9 {
 interface Key {
   readonly doubted: boolean;
   readonly backing_off: readonly string[];
-  /** These leave the task to any worker that is not among them. */
+  /** These leave the task to any worker that is neither among them nor `unable`. */
   readonly spent: readonly string[];
+  /** Absent if it is empty, because the size of the keys of rules 10 must not change. */
+  readonly unable?: readonly string[];
   /** These leave the task to any worker that is not among the `failed`. */
   readonly leaving: readonly string[];
   readonly failed: readonly string[];
@@ -47,7 +49,16 @@ export function avoidingOf(task: OpenTask): Avoiding | undefined {
   const spent = ids((one) => !hurries && is_last && one.spent);
   const leaving = ids((one) => !hurries && !one.awaited && (one.lacks_memory || overdue_at !== undefined));
   const failed = ids((one) => !one.awaited && leaving.length > 0);
-  const key: Key = { doubted, backing_off, spent, leaving, failed, joined_by: overdue_at };
+  const unable = ids((one) => spent.length > 0 && one.unable && !one.spent);
+  const key: Key = {
+    doubted,
+    backing_off,
+    spent,
+    leaving,
+    failed,
+    joined_by: overdue_at,
+    ...(unable.length > 0 && { unable }),
+  };
   const is_left = spent.length + leaving.length > 0;
   const times = [...workers.map((one) => one.repeat_at), is_left ? hurries_at : undefined].filter(
     (at) => at !== undefined,
@@ -80,7 +91,15 @@ export interface Avoided {
 
 export function avoidedBy(key: string): Avoided {
   if (key.startsWith("[")) return new AvoidedByRules9(key);
-  const { doubted, backing_off, spent, leaving, failed, joined_by = Infinity } = JSON.parse(key) as Key;
+  const {
+    doubted,
+    backing_off,
+    spent,
+    unable = [],
+    leaving,
+    failed,
+    joined_by = Infinity,
+  } = JSON.parse(key) as Key;
   return {
     doubted,
     obstacle({ worker_id }, rivals) {
@@ -88,7 +107,7 @@ export function avoidedBy(key: string): Avoided {
         rivals
           .online()
           .some((one) => !ids.includes(one.worker_id) && (one.first_registered_at ?? 0) <= joined_by);
-      if (spent.includes(worker_id) && hasRivalBeside(spent)) return "rival";
+      if (spent.includes(worker_id) && hasRivalBeside([...spent, ...unable])) return "rival";
       if (leaving.includes(worker_id) && hasRivalBeside(failed)) return "rival";
       return backing_off.includes(worker_id) ? "backoff" : undefined;
     },

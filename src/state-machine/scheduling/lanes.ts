@@ -16,8 +16,8 @@ export interface Lane<Entry> {
   readonly ready: Heap<Entry>;
   /** The number of tasks, including delayed ones. */
   tasks: number;
-  /** The number of tasks that are not delayed and have not failed twice. */
-  promising: number;
+  /** The number of tasks that are not delayed: those that have not failed twice, and the others. */
+  readonly due: Record<"promising" | "doubted", number>;
   /** The lane's tasks that avoid some workers. They are not in `ready`. Absent: none. */
   retries?: Retries<Entry> | undefined;
 }
@@ -82,7 +82,7 @@ export class Lanes<Entry> {
   enter(needs: string, tenant: string): Lane<Entry> {
     let lane = this.lane(needs, tenant);
     if (lane === undefined) {
-      lane = { needs, tenant, ready: new Heap(this.#before), tasks: 0, promising: 0 };
+      lane = { needs, tenant, ready: new Heap(this.#before), tasks: 0, due: { promising: 0, doubted: 0 } };
       this.#lanes.set(needs, (this.#lanes.get(needs) ?? new Map()).set(tenant, lane));
       this.#count(lane, 1);
     }

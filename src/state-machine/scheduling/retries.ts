@@ -33,7 +33,10 @@ export class Retries<Entry> {
   bytes = 0;
   readonly #groups = new Map<string, RetryGroup<Entry>>();
   readonly #before: (a: Entry, b: Entry) => boolean;
-  /** Workers that may take no task, as of a revision of the workers and the rules, and whether that includes doubted ones. */
+  /**
+   * The workers for which the last search found nothing. The value says whether it included the doubted tasks. A new task, or a new
+   * `#revision` of workers and rules, clears the map.
+   */
   readonly #barred = new Map<string, boolean>();
   #revision = -1;
 

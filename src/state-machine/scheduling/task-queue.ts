@@ -72,6 +72,12 @@ function waitsLonger(a: Waiting, b: Waiting): boolean {
   return dueSince(a) < dueSince(b);
 }
 
+type Standing = keyof Lane<Waiting>["due"];
+
+function standingOf({ doubted }: Waiting): Standing {
+  return doubted ? "doubted" : "promising";
+}
+
 /** The tasks of a circuit whose delay or backoff is over. */
 export interface Demand {
   due: number;
@@ -165,7 +171,7 @@ export class WaitingQueue {
       tried_by,
       queued: false,
     };
-    if (!entry.doubted) lane.promising++;
+    lane.due[standingOf(entry)]++;
     this.#waiting.set(task_id, entry);
     this.by_circuit.add(circuit, 1);
     const by_age = this.#by_age.get(circuit) ?? new Heap(waitsLonger);
@@ -205,7 +211,7 @@ export class WaitingQueue {
     if (this.by_circuit.get(circuit) === 0) this.#lanes.delete(circuit);
     this.#trimAges(circuit);
     if (entry.queued === "delayed") this.#countDelayed(entry, -1);
-    if (!entry.doubted) lane.promising--;
+    lane.due[standingOf(entry)]--;
     if (!entry.queued) return;
     this.#stale++;
     if (this.#stale > this.#waiting.size + STALE_MAX) this.#clean();
@@ -303,19 +309,20 @@ export class WaitingQueue {
     return demands;
   }
 
-  /** Counts the due tasks of each circuit that have not failed twice, and that one of its workers can take. */
-  promising(now: Instant, workersOf: (circuit: string) => Iterable<Traited>): Tally {
-    const tasks = new Tally();
+  /** Counts the due tasks of each circuit that one of its workers can take. */
+  takeable(now: Instant, workersOf: (circuit: string) => Iterable<Traited>): Record<Standing, Tally> {
+    const tasks = { promising: new Tally(), doubted: new Tally() };
     const served = new Set<Lane<Waiting>>();
     for (const [circuit, lanes] of this.#lanes) {
       const met = new Set(Array.from(workersOf(circuit), (worker) => lanes.metBy(worker)).flat());
       for (const lane of [...met].flatMap((needs) => [...lanes.withNeeds(needs)])) {
         served.add(lane);
-        tasks.add(circuit, lane.promising);
+        tasks.promising.add(circuit, lane.due.promising);
+        tasks.doubted.add(circuit, lane.due.doubted);
       }
     }
-    this.#eachFallenDue(now, ({ circuit, lane, doubted }) => {
-      if (!doubted && served.has(lane)) tasks.add(circuit, 1);
+    this.#eachFallenDue(now, (entry) => {
+      if (served.has(entry.lane)) tasks[standingOf(entry)].add(entry.circuit, 1);
     });
     return tasks;
   }
@@ -363,9 +370,9 @@ export class WaitingQueue {
     else lane.retries?.push(group, entry);
   }
 
-  #countDelayed({ circuit, lane, doubted }: Waiting, more: 1 | -1): void {
-    this.#delayed_by_circuit.add(circuit, more);
-    if (!doubted) lane.promising -= more;
+  #countDelayed(entry: Waiting, more: 1 | -1): void {
+    this.#delayed_by_circuit.add(entry.circuit, more);
+    entry.lane.due[standingOf(entry)] -= more;
   }
 
   /** Number of entries in memory, including stale ones. */

@@ -37,6 +37,14 @@ function contentKey({ sha256, bytes, owner = NOBODY }: Content): string {
   return `${sha256} ${bytes} ${owner}`;
 }
 
+type Counts = readonly (readonly [name: string, count: number])[];
+
+function counted(before: Counts, name: string, more: number): Counts {
+  const counts = new Map(before);
+  counts.set(name, (counts.get(name) ?? 0) + more);
+  return [...counts].filter(([, count]) => count > 0);
+}
+
 /** The keys sort by time. A file with references has none, because nothing falls due for it. */
 function dueKey(file: FileRecord | undefined): string | undefined {
   if (file === undefined || file.references.length > 0) return undefined;
@@ -97,7 +105,8 @@ export class FileRegister {
     const { file_id } = file;
     const before = this.#tables.get("files", file_id);
     this.#tables.put("files", file_id, file);
-    this.changed_bytes += CHANGE_BYTES + NAMED_TASK_BYTES * (file.tasks?.length ?? 0);
+    this.changed_bytes +=
+      CHANGE_BYTES + NAMED_TASK_BYTES * ((file.tasks?.length ?? 0) + (file.task_circuits?.length ?? 0));
     this.#moveDue(file_id, dueKey(before), dueKey(file));
     const more =
       Number(file.state !== "deleted") - Number(before !== undefined && before.state !== "deleted");
@@ -138,9 +147,9 @@ export class FileRegister {
   /** Must be called for every change of a task, also when it is deleted. */
   taskChanged(before: TaskRecord | undefined, task: TaskRecord | undefined): void {
     if (this.#usage === undefined) return;
-    const { owner = NOBODY, task_id } = task ?? before ?? {};
-    const named = this.#tables.rules >= RULE.namesFileUsers ? task_id : undefined;
-    this.refer(owner, referencesOf(before), referencesOf(task), named);
+    const user = task ?? before;
+    const named = this.#tables.rules >= RULE.namesFileUsers ? user : undefined;
+    this.refer(user?.owner ?? NOBODY, referencesOf(before), referencesOf(task), named);
   }
 
   /** Moves the references of a task or circuit from the files `before` to the files `after`. */
@@ -148,24 +157,30 @@ export class FileRegister {
     referrer: string,
     before: readonly string[] = [],
     after: readonly string[] = [],
-    task_id?: string,
+    task?: TaskRecord,
   ): void {
     for (const file_id of new Set([...before, ...after])) {
       const more = Number(after.includes(file_id)) - Number(before.includes(file_id));
       const file = more === 0 ? undefined : this.get(file_id);
       if (file === undefined) continue;
-      const counts = new Map(file.references);
-      counts.set(referrer, (counts.get(referrer) ?? 0) + more);
       const { tasks: known = [], ...rest } = file;
-      const tasks = known.filter(([other]) => other !== task_id);
-      if (more > 0 && task_id !== undefined) tasks.push([task_id, referrer]);
+      const tasks = known.filter(([other]) => other !== task?.task_id);
+      if (more > 0 && task !== undefined) tasks.push([task.task_id, referrer]);
+      const counts_circuit = task !== undefined && this.#tables.rules >= RULE.countsFileCircuits;
       this.put({
         ...rest,
-        references: [...counts].filter(([, count]) => count > 0),
+        references: counted(file.references, referrer, more),
+        ...(counts_circuit && { task_circuits: counted(this.#taskCircuits(file), task.circuit, more) }),
         ...(tasks.length > 0 && { tasks: tasks.slice(-NAMED_TASKS_MAX) }),
       });
       this.#released.add(file_id);
     }
+  }
+
+  #taskCircuits({ task_circuits, tasks = [] }: FileRecord): Counts {
+    if (task_circuits !== undefined) return task_circuits;
+    const circuits = tasks.flatMap(([task_id]) => this.#tables.get("tasks", task_id)?.circuit ?? []);
+    return circuits.reduce<Counts>((counts, circuit) => counted(counts, circuit, 1), []);
   }
 
   /**

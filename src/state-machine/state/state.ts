@@ -25,6 +25,7 @@ import type {
   ImportRecord,
   Instant,
   MetaRecord,
+  Recoveries,
   Streaks,
   TaskRecord,
 } from "../records.ts";
@@ -83,6 +84,7 @@ export class State {
   imported: ImportRecord | undefined;
   /** The tasks that have failed in a row on any worker. */
   streaks: Streaks;
+  recoveries: Recoveries;
   /** Ended tasks in the order in which they ended, so that the oldest can be deleted first. */
   readonly ended: BucketQueue<EndedEntry>;
   onTaskEnded: ((task_id: string) => void) | undefined;
@@ -119,6 +121,7 @@ export class State {
     this.#last_sequence = meta.last_sequence ?? 0;
     this.imported = meta.imported;
     this.streaks = meta.streaks ?? [];
+    this.recoveries = meta.recoveries ?? [];
     this.erasures = new Erasures(meta);
     this.ended = new BucketQueue(bucketsOf(this, "ended"), meta.ended ?? NO_RING);
     this.#shares = new FairShare(meta.shares ?? {});
@@ -472,6 +475,7 @@ export class State {
       ...beside,
       ...this.tasks.queue.stored,
       ...(this.streaks.length === 0 ? {} : { streaks: this.streaks }),
+      ...(this.recoveries.length === 0 ? {} : { recoveries: this.recoveries }),
       ...this.erasures.stored,
       ...this.graphs.stored,
       last_sequence: this.#last_sequence,

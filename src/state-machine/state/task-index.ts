@@ -7,6 +7,7 @@ import { type Avoiding, isWhole, type OpenTask } from "../record-store.ts";
 import type { AttemptRecord, EndedEntry, Instant, MetaRecord, TaskRecord, TaskStatus } from "../records.ts";
 import { avoidingOf } from "../scheduling/avoidance.ts";
 import { Deadlines } from "../scheduling/deadlines.ts";
+import { Prefetched } from "../scheduling/prefetched.ts";
 import { Tally } from "../scheduling/tally.ts";
 import { WaitingQueue } from "../scheduling/task-queue.ts";
 import { hasEnded, isQueued } from "../task-status.ts";
@@ -22,8 +23,7 @@ export class TaskIndex {
   readonly deadlines = new Deadlines();
   /** Leases that came with an import and that no heartbeat has listed, by the time of the import. */
   readonly imported = new Deadlines();
-  /** The leased tasks that wait behind another proof, by circuit. */
-  readonly prefetched = new Map<string, Set<string>>();
+  readonly prefetched = new Prefetched();
   /** Waiting tasks by the time of their next change: the end of a delay, or of one of the times in `failing`. */
   readonly scheduled = new Deadlines();
   /** Open tasks by their deadline. */
@@ -129,16 +129,12 @@ export class TaskIndex {
     if (isWhole(after) && current) this.leased_statement_bytes += statementBytes(after);
     this.leased.add(after.circuit, Number(current !== undefined) - Number(previous !== undefined));
     if (previous?.lease_id !== current?.lease_id) this.#replaceLease(previous, current);
-    if (previous?.phase === "waiting") this.#unlistPrefetched(after);
+    if (before && previous?.phase === "waiting") this.prefetched.remove(before);
     if (current === undefined || !isWhole(after)) return;
     const { worker_id, lease_id, phase, imported_at } = current;
     if (after.status === "in_progress")
       this.#capacity.startLease(worker_id, lease_id, phase === "delivering");
-    if (phase === "waiting")
-      this.prefetched.set(
-        after.circuit,
-        (this.prefetched.get(after.circuit) ?? new Set()).add(after.task_id),
-      );
+    if (phase === "waiting") this.prefetched.add(after, current.granted_at);
     if (imported_at === undefined) this.imported.remove(lease_id);
     else this.imported.add(lease_id, imported_at);
     this.setTimeLimit(after, current);
@@ -150,12 +146,6 @@ export class TaskIndex {
     const limit_ms = this.#limitOf(task);
     if (since === undefined || limit_ms === undefined) this.deadlines.remove(attempt.lease_id);
     else this.deadlines.add(attempt.lease_id, since + limit_ms + (attempt.load_allowance_ms ?? 0));
-  }
-
-  #unlistPrefetched({ circuit, task_id }: OpenTask): void {
-    const tasks = this.prefetched.get(circuit);
-    tasks?.delete(task_id);
-    if (tasks?.size === 0) this.prefetched.delete(circuit);
   }
 
   #replaceLease(previous: AttemptRecord | undefined, current: AttemptRecord | undefined): void {

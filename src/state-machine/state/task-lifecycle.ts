@@ -1,6 +1,7 @@
 /** The transitions of one task, as pure functions from record to record. */
 
 import type { CompleteLease, LeaseReport } from "../commands.ts";
+import { hash } from "../hash.ts";
 import type { LeaseGrant } from "../outcomes.ts";
 import type { AttemptOutcome, AttemptRecord, Instant, TaskRecord, WorkerRecord } from "../records.ts";
 import { RULE } from "../rules.ts";
@@ -376,15 +377,6 @@ export function backoff(task_id: string, spent: number): number {
   const base = Math.min(BACKOFF_MAX_MS, BACKOFF_FIRST_MS * 2 ** (spent - 1));
   const fraction = hash(`${task_id}.${spent}`) / 2 ** 32;
   return Math.round(base * (1 - BACKOFF_JITTER + 2 * BACKOFF_JITTER * fraction));
-}
-
-/** FNV-1a with the last mixing step of MurmurHash3, 32 bits. */
-function hash(text: string): number {
-  let h = 0x811c9dc5;
-  for (let at = 0; at < text.length; at++) h = Math.imul(h ^ text.charCodeAt(at), 0x01000193);
-  h = Math.imul(h ^ (h >>> 16), 0x85ebca6b);
-  h = Math.imul(h ^ (h >>> 13), 0xc2b2ae35);
-  return (h ^ (h >>> 16)) >>> 0;
 }
 
 /** Makes a waiting task pending, and removes the times of its failures that have passed. */

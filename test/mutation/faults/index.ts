@@ -3,6 +3,7 @@ import type { Mutation } from "../mutation.ts";
 import { client } from "./client.ts";
 import { durability } from "./durability.ts";
 import { elections } from "./elections.ts";
+import { evidence } from "./evidence.ts";
 import { failures } from "./failures.ts";
 import { files } from "./files.ts";
 import { membership } from "./membership.ts";
@@ -29,6 +30,7 @@ export const mutations: readonly Mutation[] = [
   ...tasks,
   ...stateMachine,
   ...failures,
+  ...evidence,
   ...replica,
   ...router,
   ...proofs,

@@ -16,8 +16,8 @@ export const order: readonly Mutation[] = [
     id: "prefetch-never-moved",
     fault: "an urgent task waits behind a long proof while other slots take less urgent ones",
     file: "src/state-machine/apply/urgency.ts",
-    before: "if (mayMove(task)) best = task;",
-    after: "",
+    before: "if (better === undefined) return undefined;",
+    after: "return undefined;",
     killer,
   },
 ];

@@ -238,13 +238,13 @@ export const stateMachine: readonly Mutation[] = [
   },
   {
     id: "full-refuses-workers",
-    fault: "a full group lets no worker in, so that it stays full",
+    fault: "a full group lets too few workers in, so that it stays full",
     file: "src/state-machine/apply/backlog-limits.ts",
-    before: "const WORKERS_WHEN_FULL = 100;",
-    after: "const WORKERS_WHEN_FULL = 0;",
+    before: "most: 1_000",
+    after: "most: 100",
     killer: test(
       "test/state-machine/backlog.test.ts",
-      "of a full group can be processed: up to a hundred workers may register",
+      "of a full group can be processed: %s workers may register",
     ),
   },
   {

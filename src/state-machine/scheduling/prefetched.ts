@@ -1,0 +1,135 @@
+/**
+ * The leased tasks that wait behind another proof. Each grant asks for the first of them that meets some condition, so they are kept in
+ * search trees, in which each node knows the best that its subtree has. A search skips the subtrees in which even that is not enough.
+ */
+import { hash } from "../hash.ts";
+import { type Instant, isDoubted, isUnable, type TaskRecord } from "../records.ts";
+import { needsOf } from "./needs.ts";
+import { Tally } from "./tally.ts";
+import { PRIORITY_STEP_MS } from "./task-queue.ts";
+
+/** The place of a task in the order of the queue; the lowest goes first. */
+function rank({ failing, created_at, priority }: TaskRecord): number {
+  return (failing?.queued_at ?? created_at) - priority * PRIORITY_STEP_MS;
+}
+
+export function ranksBefore(a: TaskRecord, b: TaskRecord): boolean {
+  return (rank(a) - rank(b) || a.sequence - b.sequence) < 0;
+}
+
+export function tenantOf({ takes_turns, owner }: TaskRecord): string {
+  return (takes_turns && owner) || "";
+}
+
+/** How often the task was given back while it was prefetched. */
+export function moves({ attempts }: TaskRecord): number {
+  return attempts.filter(({ outcome, phase }) => outcome === "released" && phase === "waiting").length;
+}
+
+/** The tasks of one tree agree in all this, so any of them can answer for the others. */
+function kindOf(task: TaskRecord): string {
+  const failed = task.failing?.workers.map((one) => [one.worker_id, isUnable(one)]);
+  return JSON.stringify([needsOf(task), tenantOf(task), moves(task), isDoubted(task), failed]);
+}
+
+/** The best that some tasks of one kind have: the first by rank, the highest priority, and the earliest times. */
+export interface Best {
+  readonly task: TaskRecord;
+  readonly priority: number;
+  readonly granted_at: Instant;
+  readonly deadline: Instant;
+}
+
+/** A node of a treap: a search tree by rank that is also a heap by `weight`, which keeps it shallow. */
+interface Node {
+  readonly own: Best;
+  readonly weight: number;
+  readonly left: Tree;
+  readonly right: Tree;
+  readonly best: Best;
+}
+type Tree = Node | undefined;
+
+function nodeOf({ own, weight }: Pick<Node, "own" | "weight">, left: Tree, right: Tree): Node {
+  const [before, after] = [left?.best ?? own, right?.best ?? own];
+  const best = {
+    task: before.task,
+    priority: Math.max(before.priority, own.priority, after.priority),
+    granted_at: Math.min(before.granted_at, own.granted_at, after.granted_at),
+    deadline: Math.min(before.deadline, own.deadline, after.deadline),
+  };
+  return { own, weight, left, right, best };
+}
+
+/** Returns the tasks before this one and those after it. */
+function around(tree: Tree, task: TaskRecord): readonly [Tree, Tree] {
+  if (tree === undefined) return [undefined, undefined];
+  if (tree.own.task.task_id === task.task_id) return [tree.left, tree.right];
+  const goes_left = ranksBefore(task, tree.own.task);
+  const [before, after] = around(goes_left ? tree.left : tree.right, task);
+  return goes_left ? [before, nodeOf(tree, after, tree.right)] : [nodeOf(tree, tree.left, before), after];
+}
+
+function joined(before: Tree, after: Tree): Tree {
+  if (before === undefined || after === undefined) return before ?? after;
+  return before.weight > after.weight
+    ? nodeOf(before, before.left, joined(before.right, after))
+    : nodeOf(after, joined(before, after.left), after.right);
+}
+
+export interface Search {
+  /** It must also hold for the best of any tasks among which it holds for one. */
+  readonly suffices: (best: Best) => boolean;
+  readonly accepts: (task: TaskRecord) => boolean;
+}
+
+function firstIn(tree: Tree, search: Search): TaskRecord | undefined {
+  if (tree === undefined || !search.suffices(tree.best)) return undefined;
+  const { left, own, right } = tree;
+  const before = firstIn(left, search);
+  if (before !== undefined) return before;
+  return search.suffices(own) && search.accepts(own.task) ? own.task : firstIn(right, search);
+}
+
+export function earlier(a: TaskRecord | undefined, b: TaskRecord | undefined): TaskRecord | undefined {
+  return a === undefined || (b !== undefined && ranksBefore(b, a)) ? b : a;
+}
+
+export class Prefetched {
+  size = 0;
+  readonly by_circuit = new Tally();
+  /** The trees by circuit, then by kind. */
+  readonly #trees = new Map<string, Map<string, Node>>();
+
+  add(task: TaskRecord, granted_at: Instant): void {
+    const { priority, deadline = Infinity, task_id } = task;
+    const own = { task, priority, granted_at, deadline };
+    this.#replace(task, nodeOf({ own, weight: hash(task_id) }, undefined, undefined));
+  }
+
+  /** @param task as it was added */
+  remove(task: TaskRecord): void {
+    this.#replace(task, undefined);
+  }
+
+  #replace(task: TaskRecord, node: Tree): void {
+    const [trees, kind] = [this.#trees.get(task.circuit) ?? new Map<string, Node>(), kindOf(task)];
+    const [before, after] = around(trees.get(kind), task);
+    const tree = joined(joined(before, node), after);
+    if (tree === undefined) trees.delete(kind);
+    else trees.set(kind, tree);
+    if (trees.size === 0) this.#trees.delete(task.circuit);
+    else this.#trees.set(task.circuit, trees);
+    const more = node === undefined ? -1 : 1;
+    this.size += more;
+    this.by_circuit.add(task.circuit, more);
+  }
+
+  /** The first by rank, so the answer does not depend on the order in which this replica has added the tasks. */
+  first(circuit: string, search: Search): TaskRecord | undefined {
+    let first: TaskRecord | undefined;
+    for (const tree of this.#trees.get(circuit)?.values() ?? [])
+      first = earlier(first, firstIn(tree, search));
+    return first;
+  }
+}

@@ -1,0 +1,148 @@
+/** Faults by which a mark of failure outlives its evidence, or work grows faster than the queue. */
+import { type Mutation, test } from "../mutation.ts";
+
+export const evidence: readonly Mutation[] = [
+  {
+    id: "gauge-never-doubles",
+    fault: "after a repair, one machine proves the whole backlog",
+    file: "src/state-machine/queries/workload.ts",
+    before: "2 ** proved",
+    after: "1",
+    killer: test(
+      "test/state-machine/workload.test.ts",
+      "after a repair, each proof of a task that has failed twice doubles their slots, up to the usual number",
+    ),
+  },
+  {
+    id: "recoveries-not-stored",
+    fault: "a replica that restarts asks for fewer machines than the others",
+    file: "src/state-machine/state/state.ts",
+    before: "meta.recoveries ?? []",
+    after: "[]",
+    killer: test(
+      "test/state-machine/workload.test.ts",
+      "after a repair, each proof of a task that has failed twice doubles their slots, up to the usual number",
+    ),
+  },
+  {
+    id: "recoveries-outlive-failures",
+    fault: "a second bad image rents the whole fleet",
+    file: "src/state-machine/apply/failures.ts",
+    before: "before?.paused_until === undefined",
+    after: "false",
+    killer: test(
+      "test/state-machine/workload.test.ts",
+      "a new failure ends the doubling, unless its worker is known to fail every task",
+    ),
+  },
+  {
+    id: "last-attempt-awaits-broken",
+    fault: "a healthy worker leaves the last attempt to one with a dead GPU",
+    file: "src/state-machine/scheduling/avoidance.ts",
+    before: "[...spent, ...unable]",
+    after: "spent",
+    killer: test(
+      "test/state-machine/failures.test.ts",
+      "if the only other worker has failed the task with %s",
+    ),
+  },
+  {
+    id: "lost-connection-disqualifies",
+    fault: "one lost connection of the good machine lets a broken one spend the last attempt",
+    file: "src/state-machine/apply/failures.ts",
+    before: '(cause !== "transient" || earlier !== undefined)',
+    after: "true",
+    killer: test(
+      "test/state-machine/failures.test.ts",
+      "if the only other worker has failed the task with %s",
+    ),
+  },
+  {
+    id: "pause-withholds-prefetched",
+    fault: "a paused worker idles while an urgent task waits behind a long proof",
+    file: "src/state-machine/apply/prefetching.ts",
+    before: 'worker.state === "active" &&',
+    after: "isWorking(worker) &&",
+    killer: test(
+      "test/state-machine/urgency.test.ts",
+      "a paused worker takes over an urgent task when the queue %s",
+    ),
+  },
+  {
+    id: "takeover-starts-no-pause",
+    fault: "a broken worker takes all doubted tasks from the others at once",
+    file: "src/state-machine/apply/grant.ts",
+    before: "worker.worker_id, granted)",
+    after: "worker.worker_id, tasks)",
+    killer: test(
+      "test/state-machine/urgency.test.ts",
+      "a paused worker takes over one task that has failed twice for each pause",
+    ),
+  },
+  {
+    id: "unable-worker-takes-over",
+    fault: "a broken worker takes a task back from the one that could prove it",
+    file: "src/state-machine/apply/prefetching.ts",
+    before: "own !== undefined && isUnable(own)",
+    after: "false",
+    killer: test(
+      "test/state-machine/urgency.test.ts",
+      "an idle worker takes over a task that it has failed only after a lost connection: %s",
+    ),
+  },
+  {
+    id: "outdated-causes-passed-on",
+    fault: "a bulk retry rewrites a chain once for each leaf",
+    file: "src/state-machine/graphs/reopening.ts",
+    before: "isOutdated(state, parent) ?",
+    after: "false ?",
+    killer: test(
+      "test/state-machine/pipelines.test.ts",
+      "the expired leaves of a chain are retried with a few writes each: %s first, %s at once",
+    ),
+  },
+  {
+    id: "prefetched-search-reads-all",
+    fault: "each grant looks at all prefetched tasks",
+    file: "src/state-machine/scheduling/prefetched.ts",
+    before: " || !search.suffices(tree.best)",
+    after: "",
+    killer: test(
+      "test/state-machine/prefetched.test.ts",
+      "a search among 6,000 tasks looks at fewer than a hundred",
+    ),
+  },
+  {
+    id: "prefetched-best-too-low",
+    fault: "an urgent task is overlooked among other prefetched ones",
+    file: "src/state-machine/scheduling/prefetched.ts",
+    before: "own.priority, after.priority",
+    after: "own.priority",
+    killer: test(
+      "test/state-machine/prefetched.test.ts",
+      "a search finds the first task that meets its condition, while tasks come and go",
+    ),
+  },
+  {
+    id: "key-load-reads-all-leases",
+    fault: "a worker that must load a key reads all prefetched tasks",
+    file: "src/state-machine/apply/key-loads.ts",
+    before: "state.rules >= RULE.countsPrefetchedForLoads",
+    after: "false",
+    killer: test(
+      "test/state-machine/urgency.test.ts",
+      "a grant reads as many tasks beside 1,200 prefetched ones as beside 300",
+    ),
+  },
+  {
+    id: "file-forgets-circuits",
+    fault: "a limited token gets 404 for its own result",
+    file: "src/state-machine/state/file-register.ts",
+    before: "if (task_circuits !== undefined) return task_circuits;",
+    after: "",
+    killer: test(
+      "test/state-machine/files.test.ts",
+      "a limited token reads the %s of its task of rules %s, whatever other tasks have it",
+    ),
+  },
+];
