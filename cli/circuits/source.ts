@@ -31,7 +31,7 @@ export async function reading<Content>(given: string, read: () => Promise<Conten
 }
 
 export async function* chunksOf(given: string): AsyncGenerator<Uint8Array> {
-  if (!isUrl(given)) return yield* createReadStream(given);
+  if (!isUrl(given)) return yield* createReadStream(given, { highWaterMark: 2 ** 20 });
   const response = await fetch(given);
   if (!response.ok || response.body === null) throw new Error(`the server answered ${response.status}`);
   yield* response.body;

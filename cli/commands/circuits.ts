@@ -10,6 +10,7 @@ import type {
   CircuitView,
   RegisteredCircuit,
 } from "../../src/api/circuits.ts";
+import { repairText } from "../../src/api/failing-worker.ts";
 import type { CircuitOverview } from "../../src/api/overview.ts";
 import { pagesOf } from "../../src/client/pages.ts";
 import { isVerified } from "../../src/proofs/systems/catalog.ts";
@@ -57,8 +58,9 @@ function sourceOf(circuit: CircuitView): string {
   return (retired ? "retired" : circuit.source) + (circuit.paused ? ", paused" : "");
 }
 
-function workOf({ waiting = 0, leased = 0, finish_ms }: Partial<CircuitOverview> = {}): string {
+function workOf({ waiting = 0, leased = 0, finish_ms, repair }: Partial<CircuitOverview> = {}): string {
   if (waiting + leased === 0) return "-";
+  if (repair !== undefined) return `${waiting + leased} open, ${repairText({})}`;
   return `${waiting + leased} open${finish_ms === undefined ? "" : `, about ${roughly(finish_ms)} left`}`;
 }
 
@@ -170,6 +172,8 @@ async function list(flags: TargetFlags): Promise<void> {
     circuit.description ?? "",
   ]);
   console.log(table([["CIRCUIT", "SOURCE", "KEY", "TASKS", "DESCRIPTION"], ...rows]));
+  for (const [name, { repair }] of loads)
+    if (repair !== undefined) print(`${name} on ${repair.worker_id} ${repairText(repair)}`);
 }
 
 async function remove(name: string, flags: TargetFlags): Promise<void> {

@@ -68,7 +68,7 @@ function changeCommand(command: Command, action: Action): void {
     .argument("[task]", "id or short id of one task, instead of the flags that select tasks")
     .addOption(new Option("--status <status>", "tasks with this status").choices(taskStatuses))
     .option("--circuit <name>", "tasks of this circuit")
-    .option("--worker <id>", "tasks that this worker has or had")
+    .option("--worker <id>", "tasks that this pool or worker has or had")
     .option("--tag <tag>", "tasks with this tag")
     .option("--created-before <time>", "tasks submitted before a time like 2027-01-31T12:00:00Z")
     .option("--created-after <time>", "tasks submitted after such a time")

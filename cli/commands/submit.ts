@@ -4,14 +4,14 @@ import type { Command } from "commander";
 import { UsageProblem } from "../../process/problem.ts";
 import { stateRootOf } from "../directories.ts";
 import { required, type TargetFlags, withTarget, withTimeout } from "../flags.ts";
-import { checkInput } from "../submit/bare-input.ts";
+import { checkArgument } from "../submit/bare-input.ts";
 import { readInput } from "../submit/input.ts";
 import { examineInputFile } from "../submit/input-file.ts";
 import { requestBody, type TaskFlags, withTaskFlags } from "../submit/request.ts";
 import { type SealFlags, sealingOf, uploadSealed, withSealFlags } from "../submit/sealing.ts";
 import { uploadAll } from "../transfers.ts";
 import { printJson } from "./output.ts";
-import { clientFor, orProblem, type Target, warnOnce } from "./target.ts";
+import { clientFor, orProblem, type Target } from "./target.ts";
 import { follow, waitingClient } from "./watch.ts";
 
 export interface SubmitOptions extends Target, TaskFlags, SealFlags {
@@ -29,11 +29,7 @@ export async function submit(stateRoot: string, options: SubmitOptions): Promise
   const given = readInput(options.input);
   const client = waitingClient(options, stateRoot);
   const circuit = await orProblem("The circuit cannot be read", client.circuits.get(options.circuit));
-  try {
-    for (const text of checkInput(given, circuit)) warnOnce(text);
-  } catch (error) {
-    throw error instanceof SyntaxError ? new UsageProblem(`The input ${error.message}.`) : error;
-  }
+  checkArgument(given, circuit);
   const sealing = await sealingOf(options, circuit);
   const request = requestBody(given, {
     circuit,
@@ -71,15 +67,19 @@ async function run(
   flags: SubmitFlags,
   command: Command,
 ): Promise<void> {
-  const { each } = flags;
+  const { each, asFile } = flags;
+  if (asFile !== undefined) required(each, "flag --each with the folder for --as-file");
+  if (asFile !== undefined && Object.hasOwn(flags.file ?? {}, asFile))
+    throw new UsageProblem(`--as-file and --file both have the name ${asFile}.`);
   if (each !== undefined) {
-    if (input !== undefined) throw new UsageProblem("--each takes one file or folder, and no other input.");
+    if (input !== undefined && asFile === undefined)
+      throw new UsageProblem("--each takes one file or folder, and no other input.");
     if (flags.wait) required(flags.out, "flag --out with the folder for the results");
     if (flags.seal !== undefined) required(flags.out, "flag --out with the folder for the journal");
     const isLimited = command.getOptionValueSource("timeout") !== "default";
     const timeout_ms = isLimited ? flags.timeout * 1_000 : undefined;
     const { submitEach } = await import("../submit/each.ts");
-    return submitEach(stateRootOf(flags), { ...flags, circuit, each, timeout_ms });
+    return submitEach(stateRootOf(flags), { ...flags, circuit, each, input, timeout_ms });
   }
   if (flags.out !== undefined && !flags.wait)
     throw new UsageProblem("--out needs the result, so it does not go with --no-wait.");
@@ -96,7 +96,7 @@ export function submitCommand(command: Command): void {
     .argument("<circuit>", "name of the circuit")
     .argument(
       "[input]",
-      'JSON, @file, or - for standard input: the inputs alone, or a request like {"input":{…},"expect":{…},"priority":5}; can be left out with --file or --after',
+      'JSON, @file, or - for standard input: the inputs alone, or a request like {"input":{…},"expect":{…},"priority":5}; can be left out with --file, --as-file or --after',
     )
     .option(
       "--each <file|folder>",

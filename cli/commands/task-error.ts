@@ -13,5 +13,6 @@ export async function errorWithCause(
     if (failure instanceof ClientError) return undefined;
     throw failure;
   });
-  return cause?.error === undefined ? error : `${error}\nIts error: ${cause.error}`;
+  if (cause?.error === undefined) return error;
+  return `${error}\n${cause.name === undefined ? "Its error" : `The error of ${cause.name}`}: ${cause.error}`;
 }

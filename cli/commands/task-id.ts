@@ -1,11 +1,23 @@
 /** Finds the task that a short id stands for, as the dashboard shows it. */
 import { Problem } from "../../process/problem.ts";
 import type { Client } from "../../src/client/index.ts";
+import { printable } from "../../src/telemetry/printable.ts";
 import { orProblem } from "./target.ts";
 
 export const TASK_ARGUMENT = "id of the task, its short id, or a part that no other id has";
 const WHOLE_LENGTH = 36;
 const SHOWN_MAX = 5;
+
+/** Names a task in a message. The name is other people's text, so it is made safe to print. */
+export function titleOf({
+  task_id,
+  name,
+}: {
+  readonly task_id: string;
+  readonly name?: string | undefined;
+}): string {
+  return name === undefined ? task_id : `${printable(name)} (${task_id})`;
+}
 
 /** @throws {Problem} unless exactly one task has this id, short id like `019b5f3a…c41d`, or part of an id */
 export async function wholeId(client: Client, id: string): Promise<string> {

@@ -1,12 +1,14 @@
 /** The ancestors and descendants of a task, as text. */
 import type { Relatives } from "../../src/api/graphs.ts";
 import { type Client, ClientError } from "../../src/client/index.ts";
+import { titleOf } from "./task-id.ts";
 
 /** The tree is cut after so many lines. */
 const LINES_MAX = 60;
 const WITHOUT_RESULT: readonly (string | undefined)[] = ["failed", "cancelled", "expired"];
 
 type Family = Pick<Relatives, "parents" | "children" | "next_cursor">;
+type Names = ReadonlyMap<string, string | undefined>;
 type Reader = (task_id: string) => Promise<Family | undefined>;
 
 /** A 404 means that the task was deleted meanwhile, or that the cluster is too old for the request. */
@@ -20,11 +22,16 @@ export function relativesOf(client: Client, task_id: string): Promise<Relatives 
 }
 
 /** Reads the whole pipeline at once if it fits into one answer, because a request for each line is slow on a busy cluster. */
-export async function relativesReader(client: Client, start: string): Promise<Reader> {
+export async function relativesReader(
+  client: Client,
+  start: string,
+): Promise<{ readonly read: Reader; readonly names: Names }> {
   const pipeline = await client.tasks.pipeline(start).catch(unlessMissing);
-  if (pipeline === undefined || pipeline.truncated) return (task_id) => relativesOf(client, task_id);
+  const names = new Map(pipeline?.steps.map(({ task_id, name }) => [task_id, name]));
+  if (pipeline === undefined || pipeline.truncated)
+    return { names, read: (task_id) => relativesOf(client, task_id) };
   const steps = new Map(pipeline.steps.map((step) => [step.task_id, step]));
-  return async (id) => ({
+  const read: Reader = async (id) => ({
     parents: Object.entries(steps.get(id)?.after ?? {}).map(([name, task_id]) => ({
       ...steps.get(task_id),
       task_id,
@@ -32,6 +39,7 @@ export async function relativesReader(client: Client, start: string): Promise<Re
     })),
     children: pipeline.steps.filter(({ after = {} }) => Object.values(after).includes(id)),
   });
+  return { read, names };
 }
 
 /**
@@ -42,6 +50,7 @@ export async function treeRows(
   read: Reader,
   root: Family | undefined,
   direction: "parents" | "children",
+  names: Names = new Map(),
 ): Promise<readonly (readonly string[])[]> {
   const rows: string[][] = [];
   const seen = new Set<string>();
@@ -54,8 +63,9 @@ export async function treeRows(
       if (rows.length >= LINES_MAX) return void rows.push([`${indent}└ …`]);
       const { task_id, status, circuit = "" } = task;
       const is_last = nth === tasks.length - 1 && !has_more;
-      const name = "name" in task ? String(task.name) : "";
-      rows.push([`${indent}${is_last ? "└" : "├"} ${task_id}`, status ?? "deleted", circuit, name]);
+      const file = direction === "parents" && "name" in task ? String(task.name) : "";
+      const title = titleOf({ task_id, name: names.get(task_id) });
+      rows.push([`${indent}${is_last ? "└" : "├"} ${title}`, status ?? "deleted", circuit, file]);
       if (status === undefined || seen.has(task_id) || (causes.length > 0 && nth >= causes.length)) continue;
       seen.add(task_id);
       const next = await read(task_id);

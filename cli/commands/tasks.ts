@@ -61,7 +61,9 @@ async function showTask(id: string, flags: TargetFlags): Promise<void> {
   const family = parents.length + children.length === 0 ? {} : { parents, children };
   if (flags.json) return printJson({ ...task, attempts: attempts.items, ...family });
   const error = await errorWithCause(client, task);
-  const fields = Object.entries(task).filter(([name]) => !["success", "request_id", "after"].includes(name));
+  const fields = Object.entries({ ...(task.name && { name: task.name }), ...task }).filter(
+    ([name]) => !["success", "request_id", "after"].includes(name),
+  );
   console.log(
     table(
       fields.flatMap(([name, value]) =>
@@ -72,9 +74,12 @@ async function showTask(id: string, flags: TargetFlags): Promise<void> {
     ),
   );
   if (parents.length + children.length > 0) {
-    const read = await orProblem("The pipeline cannot be shown", relativesReader(client, task_id));
+    const { read, names } = await orProblem("The pipeline cannot be shown", relativesReader(client, task_id));
     for (const direction of ["parents", "children"] as const) {
-      const rows = await orProblem(`The ${direction} cannot be shown`, treeRows(read, relatives, direction));
+      const rows = await orProblem(
+        `The ${direction} cannot be shown`,
+        treeRows(read, relatives, direction, names),
+      );
       if (rows.length > 0) console.log(`\n${table(rows)}`);
     }
   }
@@ -119,10 +124,12 @@ async function showTasks(flags: TasksFlags): Promise<void> {
   if (json) return printJson(page);
   const failed = page.items.some(({ error }) => error !== undefined);
   const owned = page.items.some(({ owner }) => owner !== undefined);
+  const named = page.items.some(({ name }) => name !== undefined);
   const tagged = page.items.some(({ tags = [] }) => tags.length > 0);
   console.log(
     table([
       [
+        ...(named ? ["NAME"] : []),
         "TASK",
         "STATUS",
         "CIRCUIT",
@@ -134,6 +141,7 @@ async function showTasks(flags: TasksFlags): Promise<void> {
         ...(failed ? ["ERROR"] : []),
       ],
       ...page.items.map((task) => [
+        ...(named ? [task.name ?? "-"] : []),
         task.task_id,
         task.status +
           (task.status === "completed" && task.verified === false ? ", not verified" : "") +
@@ -158,7 +166,7 @@ export function tasksCommand(command: Command): void {
     .argument("[task]", TASK_ARGUMENT)
     .addOption(new Option("--status <status>", "only tasks with this status").choices(taskStatuses))
     .option("--circuit <name>", "only tasks of this circuit")
-    .option("--worker <id>", "only tasks of this worker")
+    .option("--worker <id>", "only tasks of this pool or worker")
     .option("--tag <tag>", "only tasks with this tag")
     .option("--id <part>", "only tasks with this part of an id, or this short id")
     .option("--unmatched", "only waiting tasks whose needs no worker meets")

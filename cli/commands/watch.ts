@@ -17,7 +17,7 @@ import { withIdentity } from "../submit/sealing.ts";
 import { linesOf, print, printJson, short } from "./output.ts";
 import { clientFor, explained, orProblem, type Target } from "./target.ts";
 import { errorWithCause } from "./task-error.ts";
-import { TASK_ARGUMENT, wholeId } from "./task-id.ts";
+import { TASK_ARGUMENT, titleOf, wholeId } from "./task-id.ts";
 
 /** Seconds of one long poll. Changes of the status become visible only between polls. */
 const POLL_S = 0.5;
@@ -128,12 +128,12 @@ function taskOrOutage(client: Client, task_id: string): Promise<TaskAnswer | Cli
 
 async function conclude(client: Client, task: TaskAnswer, options: WatchOptions): Promise<void> {
   const { json, out } = options;
-  const { task_id, status } = task;
+  const { status } = task;
   if (json) printJson(task);
   if (status !== "completed") {
     const error = await errorWithCause(client, task);
     const reason = error === undefined ? "" : `: ${linesOf(error).join("\n  ")}`;
-    throw new Problem(`Task ${task_id} ended as ${status}${reason}.`);
+    throw new Problem(`Task ${titleOf(task)} ended as ${status}${reason}.`);
   }
   const saved = out === undefined ? undefined : await saveOrExplain(client, task, out, options);
   if (json) return;

@@ -1,12 +1,15 @@
 /** The table of `workers` and `status`: a row for each pool, and below it one for each of its workers if it has several. */
-import { failingText } from "../../src/api/failing-worker.ts";
+import { failingText, isFlagged } from "../../src/api/failing-worker.ts";
 import type { WorkerView } from "../../src/api/workers.ts";
 import { byPool, slotUse } from "../../src/state-machine/pools.ts";
 import { printable } from "../../src/telemetry/printable.ts";
 import { table } from "./output.ts";
 
-function stateOf({ state, draining, paused }: WorkerView): string {
-  return [state, ...(draining ? ["draining"] : []), ...(paused ? ["paused"] : [])].join(", ");
+function stateOf(worker: WorkerView): string {
+  const { state, draining, paused } = worker;
+  return [state, isFlagged(worker) && "failing", draining && "draining", paused && "paused"]
+    .filter(Boolean)
+    .join(", ");
 }
 
 /** Leases that are prefetched or being delivered follow a plus sign. */

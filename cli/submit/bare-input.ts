@@ -3,6 +3,7 @@
  * would go to the prover and check nothing, and an input beside `input` would be dropped.
  */
 import { z } from "zod";
+import { UsageProblem } from "../../process/problem.ts";
 import type { CircuitAnswer } from "../../src/api/circuits.ts";
 import { OPTION_NAMES } from "../../src/api/task-options.ts";
 import { lettersOf, nearMiss } from "../../src/config/near-miss.ts";
@@ -10,6 +11,7 @@ import { ExactNumber } from "../../src/proofs/exact-numbers.ts";
 import { blankWarnings, rootOf } from "../../src/proofs/signal-input.ts";
 import { factsOf } from "../../src/proofs/systems/catalog.ts";
 import { isSealed, namesFiles, namesParents, registeredSubmission } from "../circuits/submission.ts";
+import { warnOnce } from "../commands/target.ts";
 
 const OUTPUT_CONDITIONS = ["sha256", "prefix", "equals"];
 const named = z.array(z.object({ name: z.string() })).catch([]);
@@ -91,4 +93,13 @@ export function checkInput(given: object, circuit: CircuitAnswer): readonly stri
   if (input !== given) checkRequest(given, circuit.name);
   const mayBeMixed = input === given && Object.keys(given).some((name) => nearMiss(name, OPTION_NAMES));
   return mayBeMixed ? [...checkBare(given, system, knownInputs(circuit)), ...blanks] : blanks;
+}
+
+/** Checks the input that is an argument of `submit`, and prints its warnings. */
+export function checkArgument(given: object, circuit: CircuitAnswer): void {
+  try {
+    for (const text of checkInput(given, circuit)) warnOnce(text);
+  } catch (error) {
+    throw error instanceof SyntaxError ? new UsageProblem(`The input ${error.message}.`) : error;
+  }
 }

@@ -7,18 +7,20 @@ import { worded } from "../../process/installation.ts";
 import { Problem } from "../../process/problem.ts";
 import type { CircuitAnswer } from "../../src/api/circuits.ts";
 import { headline } from "../../src/api/headline.ts";
+import { NAME_CHARACTERS_MAX } from "../../src/api/tasks.ts";
 import { backoff } from "../../src/client/backoff.ts";
 import { pause } from "../../src/client/channel.ts";
-import { type Client, ClientError, type FileProgress, type StoredFile } from "../../src/client/index.ts";
-import type { SealedFile, Sealing } from "../../src/client/sealed.ts";
+import { type Client, ClientError } from "../../src/client/index.ts";
+import type { Sealing } from "../../src/client/sealed.ts";
+import type { EndedTask } from "../../src/client/task-waits.ts";
 import { hasEnded } from "../../src/state-machine/task-status.ts";
 import { print, printJson, shellWord } from "../commands/output.ts";
 import { clientFor, explained, orProblem, type Target } from "../commands/target.ts";
 import { errorWithCause } from "../commands/task-error.ts";
 import { missingWorker, WORKER_MISSING_MS } from "../commands/watch.ts";
-import { megabytes, reportingTo, withProgress } from "../progress.ts";
-import type { NamedPaths } from "../transfers.ts";
-import { noteUpload } from "../uploads.ts";
+import { withProgress } from "../progress.ts";
+import { checkArgument } from "./bare-input.ts";
+import { readInput } from "./input.ts";
 import { examineInputFile } from "./input-file.ts";
 import { INPUT_REFUSALS, Journal, type Sent } from "./journal.ts";
 import { type Input, type Plan, planRun } from "./plan.ts";
@@ -26,12 +28,15 @@ import { progressBar } from "./progress-bar.ts";
 import { requestBody, requireFits, type TaskFlags } from "./request.ts";
 import { ResultUnopened, saveResult } from "./result.ts";
 import { ResultFolder } from "./result-folder.ts";
-import { type SealFlags, sealFiles, sealingOf } from "./sealing.ts";
+import { FileChanged, RunFiles } from "./run-files.ts";
+import { type SealFlags, sealingOf } from "./sealing.ts";
 
 export interface EachOptions extends Target, TaskFlags, SealFlags {
   readonly circuit: string;
   /** A file with one input on each line, a JSON list, or a folder. */
   readonly each: string;
+  /** With `--as-file`, all tasks share this input: JSON, `@file` or `-`. */
+  readonly input?: string | undefined;
   /** The folder for the results is required with `wait`. */
   readonly out?: string;
   readonly wait: boolean;
@@ -47,7 +52,7 @@ interface Failure {
   readonly error: string;
 }
 
-type Files = Readonly<Record<string, StoredFile>>;
+type Awaited = Omit<Input, "given">;
 
 interface RunParts {
   readonly client: Client;
@@ -64,7 +69,9 @@ interface RunParts {
 const SUBMISSIONS_AT_ONCE = 8;
 const SIGNALS = ["SIGINT", "SIGTERM"] as const;
 const GOES_ON = "The submitted tasks go on, and the same command continues the run.";
-const FAULT_CHECK_MS = { first_ms: 2_000, max_ms: 30_000 };
+const FAULT_CHECK_MS = { first_ms: 2_000, max_ms: 10_000 };
+/** The files of an erased input leave the store within this time. */
+const ERASURE_MS = 20_000;
 const PAUSE_MS = { first_ms: 250, max_ms: 10_000 };
 
 /** Has at most `limit` calls under way, and yields each result as it comes. */
@@ -98,33 +105,58 @@ async function* mapAhead<Item, Result>(
   yield* downTo(0);
 }
 
+/** A name that is too long loses its beginning, because the names of one run differ at their ends. */
+function fitting(label: string): string {
+  const characters = [...label];
+  return characters.length > NAME_CHARACTERS_MAX
+    ? `…${characters.slice(1 - NAME_CHARACTERS_MAX).join("")}`
+    : label;
+}
+
 class Run {
-  readonly failures: Failure[] = [];
+  failures: Failure[] = [];
   /** Inputs whose result this run has saved; without waiting, those that it has submitted. */
   succeeded = 0;
   report: (state: string) => void = () => undefined;
   note: (line: string) => void = () => undefined;
   readonly #parts: RunParts;
   /** The inputs that wait for a result, by task. Equal inputs share a task. */
-  readonly #awaited = new Map<string, Omit<Input, "given">[]>();
+  readonly #awaited = new Map<string, Awaited[]>();
   readonly #noted = new Set<string>();
   readonly #began = Date.now();
   #pace = { tasks: 0, ms: 0 };
-  /** The uploads of `--file` take turns, so that only the first sends the bytes. */
-  #uploading: Promise<unknown> = Promise.resolve();
-  /** The files of `--file` are encrypted once, for all tasks of the run. */
-  #sealed_files: Readonly<Record<string, SealedFile>> | undefined;
+  /** The inputs of the tasks that have ended without a result, and when they did. Somebody may retry them during the run. */
+  readonly #failed = new Map<
+    string,
+    { readonly inputs: readonly Awaited[]; readonly at: string | undefined }
+  >();
+  readonly #files: RunFiles;
+  #sent_bytes = 0;
+  #repair: string | undefined;
+  #last_end_at = 0;
+  #names_tasks: boolean;
 
   constructor(parts: RunParts) {
+    const { client, flags, plan, sealing, signal } = parts;
     this.#parts = parts;
+    this.#names_tasks = sealing === undefined;
+    this.#files = new RunFiles({
+      client,
+      signal,
+      paths: flags.file ?? {},
+      hashes: plan.hashes,
+      seals: sealing !== undefined,
+      persist: (call) => this.#persist(call),
+      report: (state) => this.report(state),
+    });
   }
 
   get done(): number {
     return this.#parts.plan.saved + this.succeeded + this.failures.length;
   }
 
-  async close(): Promise<void> {
-    for (const file of Object.values(this.#sealed_files ?? {})) await file.close();
+  close(): Promise<void> {
+    return this.#files.close();
   }
 
   async submitAll(): Promise<void> {
@@ -137,95 +169,140 @@ class Run {
 
   async proveAll(results: ResultFolder): Promise<void> {
     const over = new AbortController();
-    this.#noteFaults(over.signal).catch(() => undefined);
-    await this.#saveAll(results).finally(() => over.abort());
+    this.#watchFaults(over.signal).catch(() => undefined);
+    try {
+      await this.#saveAll(this.#submitted(), results);
+      while ((await this.#saveAll([...this.#failed.keys()], results)) > 0);
+    } finally {
+      over.abort();
+    }
   }
 
-  /** The tasks of a broken prover do not end, so the run would show nothing. This looks at the oldest one, and notes the first fault. */
-  async #noteFaults(signal: AbortSignal): Promise<void> {
+  /** The tasks of a broken prover do not end, so the run would only show a time that never comes. */
+  async #watchFaults(signal: AbortSignal): Promise<void> {
+    const { client, circuit } = this.#parts;
     for (let checks = 0; ; checks++) {
       await pause(backoff(checks, FAULT_CHECK_MS), signal);
       const [task_id] = this.#awaited.keys();
       if (task_id === undefined) continue;
-      const task = await this.#parts.client.tasks.get(task_id, { signal }).catch(() => undefined);
-      if (task?.waiting?.fault !== undefined)
-        return this.note(`${task.waiting.reason} Last error: ${headline(task.error ?? "")}`);
+      const [task, overview] = await Promise.all([
+        client.tasks.get(task_id, { signal }).catch(() => undefined),
+        client.overview({ signal }).catch(() => undefined),
+      ]);
+      const fault = task?.waiting?.fault && { error: task.error };
+      if (fault)
+        this.#noteOnce("fault", `${task.waiting?.reason} Last error: ${headline(fault.error ?? "")}`);
+      // A tenant sees only its own tasks.
+      const repair = overview?.circuits === undefined ? fault : overview.circuits[circuit.name]?.repair;
+      this.#repair = repair && (repair.error ?? "");
+      if (this.#repair !== undefined) this.#show();
     }
   }
 
-  async #saveAll(results: ResultFolder): Promise<void> {
-    const { client, flags, signal } = this.#parts;
+  /** Waits until the tasks have ended. Returns the number of those that have not ended just as this run knew. */
+  async #saveAll(task_ids: Iterable<string> | AsyncIterable<string>, results: ResultFolder): Promise<number> {
+    const { client, signal } = this.#parts;
     const options = { signal, retry_for_ms: Number.POSITIVE_INFINITY };
-    for await (const task of client.tasks.waitMany(this.#submitted(), options)) {
+    let news = 0;
+    for await (const task of client.tasks.waitMany(task_ids, options)) {
       const { task_id } = task;
+      const at = task.status === "not-found" ? undefined : task.completed_at;
+      const earlier = this.#failed.get(task_id);
       const inputs = this.#awaited.get(task_id) ?? [];
+      if (inputs.length === 0 && (at === undefined || at === earlier?.at)) continue;
+      news++;
       this.#awaited.delete(task_id);
-      for (const input of inputs) {
-        const fail = (error: string) => this.failures.push({ input: input.place, task_id, error });
-        if (task.status === "not-found") fail("the cluster no longer has the task");
-        else if (task.status !== "completed") fail((await errorWithCause(client, task)) ?? task.status);
-        else {
-          const write = (directory: string) =>
-            this.#persist(() => saveResult(client, task, directory, flags));
-          await results.save({ ...input, task_id }, write).then(
-            () => this.succeeded++,
-            (error: unknown) => {
-              if (error instanceof ResultUnopened) return fail(error.message);
-              if (error instanceof ClientError && error.code === "file-lost")
-                return fail(
-                  "the store has lost the result: restore it, or delete the task to prove it again",
-                );
-              if (error instanceof Error && "syscall" in error)
-                throw new Problem(`${results.pathOf(input.name)} cannot be written: ${error.message}.`);
-              // The task may have been deleted just now.
-              if (!(error instanceof ClientError && error.status === 404)) throw error;
-              return fail(explained(error));
-            },
-          );
-        }
+      if (this.#failed.delete(task_id)) {
+        inputs.push(...(earlier?.inputs ?? []));
+        this.failures = this.failures.filter((failure) => failure.task_id !== task_id);
       }
-      if (task.status !== "not-found" && Date.parse(task.completed_at ?? "") >= this.#began)
+      if (task.status === "completed") this.#repair = undefined;
+      else this.#failed.set(task_id, { inputs, at });
+      for (const input of inputs) {
+        const error = await this.#save(task, input, results);
+        if (error === undefined) this.succeeded++;
+        else this.failures.push({ input: input.place, task_id, error });
+      }
+      this.#last_end_at = Date.now();
+      if (Date.parse(at ?? "") >= this.#began)
         this.#pace = { tasks: this.#pace.tasks + inputs.length, ms: Date.now() - this.#began };
       this.#show();
+    }
+    return news;
+  }
+
+  /** Returns why the input has no result. */
+  async #save(task: EndedTask, input: Awaited, results: ResultFolder): Promise<string | undefined> {
+    const { client, flags } = this.#parts;
+    if (task.status === "not-found") return "the cluster no longer has the task";
+    if (task.status !== "completed") return (await errorWithCause(client, task)) ?? task.status;
+    const write = (directory: string) => this.#persist(() => saveResult(client, task, directory, flags));
+    try {
+      await results.save({ ...input, task_id: task.task_id }, write);
+      return undefined;
+    } catch (error) {
+      if (error instanceof ResultUnopened) return error.message;
+      if (error instanceof ClientError && error.code === "file-lost")
+        return "the store has lost the result: restore it, or delete the task to prove it again";
+      if (error instanceof Error && "syscall" in error)
+        throw new Problem(`${results.pathOf(input.name)} cannot be written: ${error.message}.`);
+      // The task may have been deleted just now.
+      if (error instanceof ClientError && error.status === 404) return explained(error);
+      throw error;
     }
   }
 
   async *#submitted(): AsyncGenerator<string> {
     this.#show();
-    const inputs = this.#parts.plan.remaining();
+    const inputs = this.#parts.plan.remaining((input, error) => this.failures.push({ input, error }));
     for await (const task_id of mapAhead(inputs, SUBMISSIONS_AT_ONCE, (input) => this.#submit(input)))
       if (task_id !== undefined) yield task_id;
+    this.#sent_bytes = this.#parts.plan.bytes;
   }
 
   /** Returns the id of the task, or undefined if the input is refused. */
   async #submit({ given, ...input }: Input): Promise<string | undefined> {
+    let counted = 0;
+    const onBytes = (bytes: number): void => {
+      this.#sent_bytes += Math.round(bytes) - counted;
+      counted = Math.round(bytes);
+      this.#show();
+    };
     try {
-      const task_id = await this.#taskOf({ given, ...input });
+      const task_id = await this.#taskOf({ given, ...input }, onBytes);
       const sharing = this.#awaited.get(task_id) ?? [];
       sharing.push(input);
       this.#awaited.set(task_id, sharing);
-      this.#show();
       return task_id;
     } catch (error) {
-      if (!(error instanceof ClientError && INPUT_REFUSALS.includes(error.code))) throw error;
+      const isRefusal = error instanceof ClientError && INPUT_REFUSALS.includes(error.code);
+      if (!isRefusal && !(error instanceof FileChanged)) throw error;
       this.failures.push({ input: input.place, error: error.message });
-      this.#show();
       return undefined;
+    } finally {
+      onBytes(input.own?.bytes ?? 0);
     }
   }
 
-  async #taskOf({ given, digest, place }: Input): Promise<string> {
+  async #taskOf(input: Input, onBytes: (bytes: number) => void): Promise<string> {
+    const { given, digest, place, own } = input;
     const { client, circuit, flags, sealing, returned, journal, signal } = this.#parts;
+    const { asFile = "" } = flags;
+    const name = this.#names_tasks ? fitting(input.label) : undefined;
     const options = { signal, retry_for_ms: 0 };
     const prepare = async (): Promise<Sent> => ({
       body: await requestBody(given, {
         client,
         circuit,
-        flags,
+        flags: own ? { ...flags, file: { ...flags.file, [asFile]: own.path } } : flags,
         sealing,
         place,
-        returned,
-        upload: (paths) => this.#hold(paths),
+        name,
+        returned: own && asFile === "input" ? await examineInputFile(own.path, circuit) : returned,
+        upload: async () => ({
+          ...(await this.#files.holdShared()),
+          ...(own && { [asFile]: await this.#files.holdOwn(own, onBytes) }),
+        }),
       }),
       idempotency_key: crypto.randomUUID(),
     });
@@ -238,53 +315,41 @@ class Run {
         (error: unknown) =>
           error instanceof ClientError && error.status === 404 ? false : Promise.reject(error),
       );
-    return journal?.taskOf(digest, { prepare, send, isAlive }) ?? send(await prepare());
-  }
-
-  /** Takes a hold on each file for one task. Once the cluster has the bytes, that costs one request for each file. */
-  #hold(paths: NamedPaths): Promise<Files> {
-    const { client, plan, sealing, signal } = this.#parts;
-    const held = this.#uploading.then(async () => {
-      if (sealing !== undefined) this.#sealed_files ??= await sealFiles(paths);
-      const files: Record<string, StoredFile> = {};
-      for (const [name, path] of Object.entries(paths)) {
-        const onProgress = ({ phase, done, total }: FileProgress): void => {
-          if (done < total) this.report(`${path}, ${phase}, ${megabytes(done)} of ${megabytes(total)}`);
-        };
-        const sha256 = plan.hashes[name] ?? "";
-        const { onTrouble } = reportingTo((state) => this.report(`${path}, ${state}`));
-        const options = { signal, onProgress, onTrouble, idempotency_key: crypto.randomUUID() };
-        const sealed = this.#sealed_files?.[name];
-        const file = await this.#persist<StoredFile>(
-          () => sealed?.upload(client, options) ?? client.files.upload(path, { ...options, sha256 }),
-        );
-        noteUpload(file.file_id);
-        files[name] = file;
-      }
-      return files;
+    if (journal !== undefined) return journal.taskOf(digest, { prepare, send, isAlive });
+    return send(await prepare()).catch((error: unknown) => {
+      // With --after, an older cluster refuses the fields that it does not know.
+      if (!(name && error instanceof ClientError && error.message.startsWith("name is unknown"))) throw error;
+      this.#names_tasks = false;
+      return this.#taskOf(input, onBytes);
     });
-    this.#uploading = held;
-    return held;
   }
 
-  /** Waits out a full backlog or an outage, and prints each kind of reason once. */
+  /** Waits out a full backlog or an outage, and a full store while the tasks of this run may free it. */
   async #persist<Result>(call: () => Promise<Result>): Promise<Result> {
     for (let failures = 0; ; failures++) {
       try {
         return await call();
       } catch (error) {
-        if (!(error instanceof ClientError && error.retryable)) throw error;
-        if (!this.#noted.has(error.code)) this.note(`Waiting, because ${error.message}.`);
-        this.#noted.add(error.code);
+        if (!(error instanceof ClientError)) throw error;
+        const may_free = this.#awaited.size > 0 || Date.now() - this.#last_end_at < ERASURE_MS;
+        if (!error.retryable && !(error.code === "file-limit" && may_free)) throw error;
+        this.#noteOnce(error.code, `Waiting, because ${error.message}.`);
         const { retry_after_ms } = error;
         await pause(backoff(failures, { ...PAUSE_MS, retry_after_ms }), this.#parts.signal);
       }
     }
   }
 
+  #noteOnce(kind: string, line: string): void {
+    if (!this.#noted.has(kind)) this.note(line);
+    this.#noted.add(kind);
+  }
+
   #show(): void {
-    const { total } = this.#parts.plan;
-    this.report(progressBar({ total, done: this.done, failed: this.failures.length, pace: this.#pace }));
+    const { total, bytes } = this.#parts.plan;
+    const counts = { total, done: this.done, failed: this.failures.length };
+    const uploads = { done: this.#sent_bytes, total: bytes };
+    this.report(progressBar({ ...counts, pace: this.#pace, uploads, repair: this.#repair }));
   }
 }
 
@@ -321,16 +386,19 @@ function cancelAdvice({ circuit, tag: [tag] = [] }: EachOptions): string {
 }
 
 export async function submitEach(stateRoot: string, options: EachOptions): Promise<void> {
-  const { each, file, out, wait, timeout_ms } = options;
+  const { each, file, asFile, out, wait, timeout_ms } = options;
   const client = clientFor(options, stateRoot);
   const circuit = await orProblem("The circuit cannot be read", client.circuits.get(options.circuit));
   requireFits(options, circuit);
   const results = out === undefined ? undefined : new ResultFolder(out);
   const sealing = await sealingOf(options, circuit);
   const journal = sealing && results && new Journal(results.records, sealing);
+  const as_file =
+    asFile === undefined ? undefined : { name: asFile, input: readInput(options.input ?? "{}") };
+  if (as_file !== undefined) checkArgument(as_file.input, circuit);
   const plan = await orProblem(
     "Nothing was submitted",
-    planRun({ parents: options.after, each, circuit, file, results }),
+    planRun({ parents: options.after, each, circuit, file, as_file, results }),
   );
   await orProblem("Nothing was submitted", Promise.resolve(results?.create()));
   const returned = await examineInputFile(file?.input, circuit);

@@ -1,17 +1,21 @@
 /** The inputs of `submit --each`: the lines of a file, the items of a JSON list, or the files of a folder. Only one is in memory at a time. */
 import { createReadStream } from "node:fs";
-import { readdir, readFile, stat } from "node:fs/promises";
-import { join } from "node:path";
-import { Problem } from "../../process/problem.ts";
+import { readFile, stat } from "node:fs/promises";
+import { basename, join } from "node:path";
+import { Problem, UsageProblem } from "../../process/problem.ts";
 import { encodingOf } from "../../src/api/json-file.ts";
-import { shellWord, warn } from "../commands/output.ts";
+import { shellWord } from "../commands/output.ts";
+import { visibleIn, warnOfSkipped } from "./folder.ts";
 
 export interface Unparsed {
-  /** The name of its result: the number of the line or item, or the name of the file without its extension. */
+  /** The name of its result: the number of the line or item, or the name of the file, without `.json` or `.toml` if it is parsed. */
   readonly name: string;
+  /** The name of its task: `inputs.jsonl:7` or the name of its file, without a folder. */
+  readonly label: string;
   /** Names the input in messages, as `inputs.jsonl:7` or as the path of its file. */
   readonly place: string;
-  readonly content: Uint8Array | string;
+  /** A file of `--as-file` has none, because it is uploaded as it is. */
+  readonly content?: Uint8Array | string;
 }
 
 /** Each call reads the inputs from the beginning. */
@@ -20,10 +24,14 @@ export type InputSet = () => AsyncGenerator<Unparsed>;
 const INPUT_FILE = /\.(json|toml)$/i;
 /** A request has at most 1 MiB, but a file may have many more spaces. */
 const INPUT_BYTES_MAX = 16 * 2 ** 20;
-const SKIPPED_SHOWN_MAX = 3;
 
 const tooLarge = (place: string): Problem =>
   new Problem(`${place} is far larger than the 1 MiB of an input: send large inputs as files, with --file.`);
+
+const numbered = (path: string, number: number) => ({
+  name: String(number),
+  label: `${basename(path)}:${number}`,
+});
 
 const LINE_BREAK = /\r\n|\n|\r(?!$)/;
 
@@ -49,7 +57,7 @@ async function* linesOf(path: string): AsyncGenerator<Unparsed> {
     for (const line of lines) {
       number++;
       const content = line.trimEnd().replace(/,$/, "");
-      if (/[^\s\0]/.test(content)) yield { name: String(number), place: `${path}:${number}`, content };
+      if (/[^\s\0]/.test(content)) yield { ...numbered(path, number), place: `${path}:${number}`, content };
     }
   }
   for await (const text of textOf(path)) {
@@ -76,7 +84,7 @@ async function* itemsOf(path: string): AsyncGenerator<Unparsed> {
       if (at.closed) throw new Problem(`${path}:${at.line} goes on after the end of the list.`);
       if (at.level === 0) at.level = 1;
       else if (at.level === 1 && !at.in_string && ",]".includes(character)) {
-        if (content !== "") yield { name: String(++at.items), place, content };
+        if (content !== "") yield { ...numbered(path, ++at.items), place, content };
         content = "";
         at.closed = character === "]";
       } else {
@@ -119,37 +127,44 @@ async function inputsIn(path: string): Promise<InputSet> {
 }
 
 async function filesIn(folder: string): Promise<InputSet> {
-  const visible = (await readdir(folder))
-    .filter((file) => !file.startsWith("."))
-    .sort(new Intl.Collator("en", { numeric: true }).compare);
   const files = new Map<string, string>();
   const skipped: string[] = [];
-  for (const file of visible) {
+  for (const file of await visibleIn(folder)) {
     const name = file.replace(INPUT_FILE, "");
     if (name === file) skipped.push(file);
     else if (files.has(name))
       throw new Problem(`${files.get(name)} and ${file} in ${folder} would have one result: rename one.`);
     else files.set(name, file);
   }
-  if (skipped.length > 0) {
-    const more = skipped.length > SKIPPED_SHOWN_MAX ? ` and ${skipped.length - SKIPPED_SHOWN_MAX} more` : "";
-    const names = skipped.slice(0, SKIPPED_SHOWN_MAX).join(", ");
-    warn(`Only the .json and .toml files of ${folder} are inputs, so this leaves out ${names}${more}.`);
-  }
+  warnOfSkipped(`Without --as-file, only the .json and .toml files of ${folder} are inputs`, skipped);
   return async function* () {
     for (const [name, file] of files) {
       const place = join(folder, file);
       const found = await stat(place);
       if (!found.isFile()) throw new Problem(`${place} is not a regular file.`);
       if (found.size > INPUT_BYTES_MAX) throw tooLarge(place);
-      yield { name, place, content: await readFile(place) };
+      yield { name, label: file, place, content: await readFile(place) };
     }
   };
 }
 
-export async function openInputs(path: string): Promise<InputSet> {
+async function anyFilesIn(folder: string): Promise<InputSet> {
+  const [files, skipped]: [string[], string[]] = [[], []];
+  for (const name of await visibleIn(folder)) {
+    // A link that leads nowhere stays among the inputs, so that it is reported as a mistake.
+    const found = await stat(join(folder, name)).catch(() => undefined);
+    (found?.isFile() === false ? skipped : files).push(name);
+  }
+  warnOfSkipped(`Only the files directly in ${folder} are inputs`, skipped);
+  return async function* () {
+    for (const name of files) yield { name, label: name, place: join(folder, name) };
+  };
+}
+
+export async function openInputs(path: string, as_files = false): Promise<InputSet> {
   const found = path === "-" ? undefined : await stat(path);
-  if (found?.isDirectory()) return filesIn(path);
+  if (found?.isDirectory()) return (as_files ? anyFilesIn : filesIn)(path);
+  if (as_files) throw new UsageProblem(`--as-file needs a folder in --each, and ${path} is none.`);
   if (found?.isFile()) return inputsIn(path);
   throw new Problem("--each reads its inputs twice, so it takes no pipe: save them in a file first.");
 }

@@ -9,6 +9,7 @@ import { warnOnce } from "../commands/target.ts";
 import { withProgress } from "../progress.ts";
 import type { NamedPaths } from "../transfers.ts";
 import { checkInput } from "./bare-input.ts";
+import { hashed, type OwnFile } from "./folder.ts";
 import { parseInputFile } from "./input.ts";
 import { openInputs, type Unparsed } from "./input-set.ts";
 import { contentOf } from "./request.ts";
@@ -18,22 +19,27 @@ export interface Input extends Omit<Unparsed, "content"> {
   readonly given: object;
   /** A hash of everything that decides the input's result. */
   readonly digest: string;
+  readonly own?: OwnFile | undefined;
 }
 
 export interface Plan {
   readonly total: number;
   /** The number of inputs whose result an earlier run has saved. */
   readonly saved: number;
+  /** The size of the other inputs' files, with `--as-file`. */
+  readonly bytes: number;
   /** SHA-256 of each file of `--file`, by its name. */
   readonly hashes: Readonly<Record<string, string>>;
-  /** Reads the other inputs again. */
-  remaining(): AsyncGenerator<Input>;
+  /** Reads the other inputs again. A file of `--as-file` that has gone meanwhile is a mistake that stops no other. */
+  remaining(onMistake: (place: string, mistake: string) => void): AsyncGenerator<Input>;
 }
 
 interface PlanOptions {
   readonly each: string;
   readonly circuit: CircuitAnswer;
   readonly file: NamedPaths | undefined;
+  /** With `--as-file`: the name that a file has in its task, and the input that all tasks share. */
+  readonly as_file?: { readonly name: string; readonly input: object } | undefined;
   /** The parents that `--after` names. */
   readonly parents?: object | undefined;
   readonly results: ResultFolder | undefined;
@@ -62,39 +68,48 @@ class PlacedWarnings {
   }
 }
 
-export async function planRun({ each, circuit, file = {}, parents, results }: PlanOptions): Promise<Plan> {
-  const inputs = await openInputs(each);
+export async function planRun(options: PlanOptions): Promise<Plan> {
+  const { each, circuit, file = {}, as_file, parents, results } = options;
+  const inputs = await openInputs(each, as_file !== undefined);
+  const own_files = new Map<string, OwnFile>();
   const hashes: Record<string, string> = {};
   for (const [name, path] of Object.entries(file)) hashes[name] = (await openSource(path, tmpdir())).sha256;
 
   async function examine(unparsed: Unparsed, warnings?: PlacedWarnings): Promise<Finding> {
-    const { name, place, content } = unparsed;
+    const { name, label, place, content } = unparsed;
     let given: object;
     let text: string;
+    let own: OwnFile | undefined;
     try {
-      given = parseInputFile(place, content);
-      for (const warning of checkInput(given, circuit)) warnings?.add(warning, place);
+      given = as_file?.input ?? parseInputFile(place, content ?? "");
+      if (as_file === undefined)
+        for (const warning of checkInput(given, circuit)) warnings?.add(warning, place);
+      else {
+        own = await hashed(place, own_files.get(name));
+        own_files.set(name, own);
+      }
       text = canonicalJson([
         circuit.name,
         circuit.vk_hash,
         contentOf(given, circuit),
-        hashes,
+        as_file ? { ...hashes, [as_file.name]: own?.sha256 } : hashes,
         ...(parents ? [parents] : []),
       ]);
     } catch (error) {
+      if (error instanceof Problem) return { mistake: error.message.replace(/\.$/, "") };
       if (error instanceof RangeError) return { mistake: `${place} is nested too deeply` };
       if (!(error instanceof SyntaxError)) throw error;
       return { mistake: `${place} ${error.message}` };
     }
     const digest = await sha256Hex(text);
     const found = await results?.contentOf(name, digest);
-    if (found !== "other") return found === "result" ? "saved" : { name, place, given, digest };
+    if (found !== "other") return found === "result" ? "saved" : { name, label, place, given, digest, own };
     return {
       mistake: `${results?.pathOf(name)} is not the result of ${place} as it is now: move it away, or choose another --out`,
     };
   }
 
-  const counts = { total: 0, saved: 0, wrong: 0 };
+  const counts = { total: 0, saved: 0, wrong: 0, bytes: 0 };
   const mistakes: string[] = [];
   const warnings = new PlacedWarnings();
   await withProgress(`Checking ${each}`, async (report) => {
@@ -102,8 +117,8 @@ export async function planRun({ each, circuit, file = {}, parents, results }: Pl
       const finding = await examine(unparsed, warnings);
       report(`${++counts.total} inputs`);
       if (finding === "saved") counts.saved++;
-      else if ("mistake" in finding && counts.wrong++ < MISTAKES_SHOWN_MAX)
-        mistakes.push(`${finding.mistake}.`);
+      else if (!("mistake" in finding)) counts.bytes += finding.own?.bytes ?? 0;
+      else if (counts.wrong++ < MISTAKES_SHOWN_MAX) mistakes.push(`${finding.mistake}.`);
     }
   });
   warnings.print();
@@ -113,14 +128,15 @@ export async function planRun({ each, circuit, file = {}, parents, results }: Pl
   return {
     total: counts.total,
     saved: counts.saved,
+    bytes: counts.bytes,
     hashes,
-    async *remaining() {
+    async *remaining(onMistake) {
       for await (const unparsed of inputs()) {
         const finding = await examine(unparsed);
         if (finding === "saved") continue;
-        if ("mistake" in finding)
-          throw new Problem(`${each} has changed during the run: ${finding.mistake}.`);
-        yield finding;
+        if (!("mistake" in finding)) yield finding;
+        else if (as_file !== undefined) onMistake(unparsed.place, finding.mistake);
+        else throw new Problem(`${each} has changed during the run: ${finding.mistake}.`);
       }
     },
   };

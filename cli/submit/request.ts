@@ -27,6 +27,8 @@ type Labels = Readonly<Record<string, string>>;
 /** {@link withTaskFlags} adds these flags. */
 export interface TaskFlags {
   readonly file?: NamedPaths;
+  /** With `--each`: the name that each file of the folder has in its task. */
+  readonly asFile?: string;
   /** The ids or short ids of the parents, by name. */
   readonly after?: Labels;
   readonly requires?: Labels;
@@ -45,6 +47,8 @@ export interface RequestParts {
   readonly flags: TaskFlags;
   /** Where the input is from: the argument of `submit`, or a place in `--each`. */
   readonly place: string;
+  /** The task's name, unless the input gives one. */
+  readonly name?: string | undefined;
   /** The `return` in the file `input` of a Noir program. */
   readonly returned: unknown;
   /** If the task is sealed, `upload` must upload sealed files. */
@@ -75,6 +79,11 @@ function addParent(text: string, before: Labels = {}): Labels {
   return { ...before, [name]: id };
 }
 
+function fileName(name: string): string {
+  if (FILE_NAME.test(name)) return name;
+  throw new UsageProblem("--as-file must be a name of lower-case letters, digits, - or _, such as input.");
+}
+
 async function withWholeIds(client: Client, parents: Labels): Promise<Labels> {
   const whole: Record<string, string> = {};
   for (const [name, id] of Object.entries(parents)) whole[name] = await wholeId(client, id);
@@ -92,6 +101,11 @@ function checked<Value>(flag: string, field: "tags" | "deadline", value: Value):
 export function withTaskFlags(command: Command): Command {
   return command
     .option("--file <name=path>", "upload a file for the task; can be repeated", namedPath)
+    .option(
+      "--as-file <name>",
+      "with --each: make a task of each file of the folder, which gets it under this name",
+      fileName,
+    )
     .option(
       "--after <name=task>",
       "wait for this task, and get its result as a file of this name; can be repeated",
@@ -133,17 +147,17 @@ export function contentOf(given: object, circuit: CircuitAnswer): object {
   return Object.fromEntries(fields.filter(([name]) => !SCHEDULING.includes(name) || isKept(name)));
 }
 
-export function requireFits({ file, after }: TaskFlags, circuit: CircuitAnswer): void {
-  if ((file ?? after) !== undefined && circuit.source === "built-in")
+export function requireFits({ file, after, asFile }: TaskFlags, circuit: CircuitAnswer): void {
+  if ((file ?? after ?? asFile) !== undefined && circuit.source === "built-in")
     throw new UsageProblem(
-      `--${file ? "file" : "after"} is only for registered circuits, and ${circuit.name} is built in.`,
+      `--${asFile ? "as-file" : file ? "file" : "after"} is only for registered circuits, and ${circuit.name} is built in.`,
     );
 }
 
 /** Flags replace the options of the input, but tags, parents and files are added to its own. */
 async function withFlags(
   given: object,
-  { client, circuit, flags, sealing, upload }: RequestParts,
+  { client, circuit, flags, sealing, name, upload }: RequestParts,
 ): Promise<Readonly<Record<string, unknown>>> {
   const { file, tag, maxRuntime, delay } = flags;
   requireFits(flags, circuit);
@@ -157,6 +171,7 @@ async function withFlags(
     throw new Problem(`The input was not sent: ${circuit.name} takes only sealed tasks, so give --seal.`);
   const uploaded = file && (await upload(file));
   const options = {
+    name: submission.name ?? name,
     requires: flags.requires,
     priority: flags.priority,
     max_attempts: flags.maxAttempts,
@@ -172,7 +187,7 @@ async function withFlags(
       ...(submission.files as object | undefined),
       ...(sealing ? uploaded : await withExtensions(client, file, uploaded ?? {})),
     },
-  } satisfies Record<Exclude<OptionName, "input" | "expect" | "sealed" | "name">, unknown>;
+  } satisfies Record<Exclude<OptionName, "input" | "expect" | "sealed">, unknown>;
   return {
     ...submission,
     ...Object.fromEntries(Object.entries(options).filter(([, value]) => value !== undefined)),

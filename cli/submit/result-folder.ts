@@ -2,11 +2,13 @@
  * The folder of `submit --each --out`. A result appears whole or not at all, and the folder remembers which input it belongs to, so
  * that a later run can leave it out, also after the cluster has forgotten the task.
  */
-import { mkdir, open, readdir, readFile, rename, writeFile } from "node:fs/promises";
+import { hash } from "node:crypto";
+import { mkdir, open, readdir, readFile, rename, stat, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 
 /** Only the user may read this folder, because the hash of a secret input confirms a guess. */
 const RECORDS = ".troika-each";
+const FILE_NAME_BYTES_MAX = 255;
 
 function unlessMissing(error: NodeJS.ErrnoException): undefined {
   if (error.code !== "ENOENT") throw error;
@@ -36,7 +38,9 @@ export class ResultFolder {
 
   /** Says what lies under this name: nothing, the result of the input with this digest, or something else. */
   async contentOf(name: string, digest: string): Promise<"nothing" | "result" | "other"> {
-    const files = await readdir(this.pathOf(name)).catch(unlessMissing);
+    const found = await stat(this.pathOf(name)).catch(unlessMissing);
+    if (found?.isDirectory() === false) return "other";
+    const files = found && (await readdir(this.pathOf(name)));
     if (files === undefined || files.length === 0) return "nothing";
     const saved = await readFile(this.#record(name), "utf8").catch(unlessMissing);
     return saved === digest ? "result" : "other";
@@ -60,6 +64,7 @@ export class ResultFolder {
   }
 
   #record(name: string): string {
-    return join(this.#path, RECORDS, `${name}.hash`);
+    const fits = Buffer.byteLength(`${name}.hash`) <= FILE_NAME_BYTES_MAX;
+    return join(this.#path, RECORDS, `${fits ? name : hash("sha256", name)}.hash`);
   }
 }

@@ -1,9 +1,24 @@
 /** What the command line and the dashboard say about a worker that seems broken. */
+import { FAILING_FROM } from "../state-machine/records.ts";
 import { headline } from "./headline.ts";
 import type { WorkerView } from "./workers.ts";
 
-export function failingText({ failures, error }: NonNullable<WorkerView["failing"]>): string {
+/** Whether the worker's state is shown as failing. A single fault of its machine is only explained below it. */
+export function isFlagged({ failing, state }: Pick<WorkerView, "failing" | "state">): boolean {
+  return state !== "dead" && (failing?.failures ?? 0) >= FAILING_FROM;
+}
+
+export function failingText({ failures, final_errors, error }: NonNullable<WorkerView["failing"]>): string {
   const attempts = failures === 1 ? "Its last attempt has" : `Its last ${failures} attempts have`;
+  const effect =
+    final_errors === undefined
+      ? "Tasks that no other worker proves wait for a repair."
+      : `It has ended ${final_errors} of these tasks for good: if their inputs are right, repair it and retry them.`;
   const last = error === undefined ? "" : ` Last error: ${headline(error)}`;
-  return `${attempts} failed. Tasks that no other worker proves wait for a repair.${last}`;
+  return `${attempts} failed. ${effect}${last}`;
+}
+
+/** Stands where the time left would. */
+export function repairText({ error }: { readonly error?: string | undefined }): string {
+  return error ? `waits for a repair: ${headline(error)}` : "waits for a repair";
 }

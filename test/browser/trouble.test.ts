@@ -213,7 +213,7 @@ describe.skipIf(browserMissing() !== undefined)("the dashboard of a cluster in t
     await page.getByRole("link", { name: CIRCUIT, exact: true }).waitFor();
   });
 
-  test("the overview puts running proofs before prefetched tasks, and tells them apart", async () => {
+  test("the overview lists as many proofs as it counts, and only counts the prefetched tasks", async () => {
     const { cluster } = stage;
     const busy = new TestProver(cluster, "busy", 7);
     await busy.register({ capabilities: ["phases"], prefetch: 6 });
@@ -226,9 +226,11 @@ describe.skipIf(browserMissing() !== undefined)("the dashboard of a cluster in t
     await page.goto("/dashboard");
     const shown = page.locator(".being-proved li");
     await shown.first().waitFor();
-    const texts = await shown.allInnerTexts();
-    expect(texts[0]).toContain(leases[0]?.task_id.slice(-4));
-    expect(texts.map((text) => text.includes("not begun"))).toEqual([false, true, true, true, true]);
+    expect(await shown.allInnerTexts()).toEqual([
+      expect.stringContaining(leases[0]?.task_id.slice(-4) ?? ""),
+    ]);
+    expect(await page.locator(".figure", { hasText: "Proving" }).locator("strong").innerText()).toBe("1");
+    await page.getByRole("link", { name: "All 7 assigned" }).waitFor();
   });
 
   test("a stopped replica is started from the overview", async () => {

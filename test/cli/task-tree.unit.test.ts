@@ -19,7 +19,7 @@ function treeOf(failed: readonly string[], truncated = false) {
 }
 
 async function linesOf(client: Client, task_id: string, direction: "parents" | "children") {
-  const read = await relativesReader(client, task_id);
+  const { read } = await relativesReader(client, task_id);
   const rows = await treeRows(read, await read(task_id), direction);
   return rows.map((row) => row.join(" "));
 }

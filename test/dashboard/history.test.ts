@@ -87,6 +87,7 @@ test("failed tasks are grouped by reason, prover and circuit", () => {
   ];
   expect(failureGroups(tasks)).toEqual([
     {
+      names: [],
       reason: "gave a proof that is not valid",
       worker_id: "pool-c",
       circuit: "merkle",
@@ -96,6 +97,7 @@ test("failed tasks are grouped by reason, prover and circuit", () => {
       alike: false,
     },
     {
+      names: [],
       reason: "reported “timeout”",
       worker_id: "pool-b",
       circuit: "merkle",

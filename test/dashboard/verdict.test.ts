@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import type { Overview } from "../../src/api/overview.ts";
+import type { CircuitOverview, Overview } from "../../src/api/overview.ts";
 import { canWrite, verdictOf } from "../../src/dashboard/model/verdict.ts";
 import { absent, overviewOf, replica } from "./overviews.ts";
 
@@ -164,8 +164,27 @@ test("a worker that fails all its tasks is named, also while the cluster is idle
     expect(verdict({ failing_workers, asleep })).toEqual({
       mood: "warning",
       headline: "pool-c failed all recent tasks",
-      detail: "It gets few tasks until one succeeds. Find the cause, or remove it.",
+      detail: "Its page has the last error. Repair it, or drain it.",
     });
+});
+
+test("the trouble that holds up the most tasks comes first", () => {
+  const repair = { worker_id: "gpu.block", error: "exit-1: no CUDA device" };
+  const block = { waiting: 180, leased: 1, provers: 1, slots: 1, repair };
+  const headlineWith = (other: CircuitOverview, more: Partial<Overview> = {}) =>
+    verdict({ circuits: { other, block }, ...more }).headline;
+  const alone = { waiting: 1, leased: 0, provers: 0, slots: 0 };
+  expect(verdict({ circuits: { other: alone, block } })).toEqual({
+    mood: "warning",
+    headline: "181 tasks wait for a repair",
+    detail: "Every worker of block fails. The last error on gpu.block: exit-1: no CUDA device",
+  });
+  for (const more of [{ asleep: true }, { degraded: "coordinator-3 is a learner: promote it" }])
+    expect(headlineWith(alone, more)).toBe("181 tasks wait for a repair");
+  expect(headlineWith({ ...alone, waiting: 182 })).toBe("No worker for other");
+  expect(headlineWith({ ...alone, waiting: 500, unmatched: 182, slots: 1 })).toBe(
+    "No worker matches 182 tasks",
+  );
 });
 
 test("scheduled tasks need no worker yet", () => {
@@ -180,7 +199,7 @@ test("tasks of several circuits that no worker can take", () => {
     semaphore: { waiting: 2, leased: 0, provers: 0, slots: 0 },
   };
   expect(verdict({ circuits })).toMatchObject({
-    headline: "No worker for credential and 1 other circuit",
+    headline: "No worker for semaphore and 1 other circuit",
     detail: "3 tasks wait. Connect a worker that supports these circuits.",
   });
 });

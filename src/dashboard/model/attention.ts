@@ -3,7 +3,7 @@ import { headline } from "../../api/headline.ts";
 import type { TaskView } from "../../api/tasks.ts";
 import { endingOf } from "./tasks/timeline.ts";
 
-type Failed = Pick<TaskView, "error" | "worker_id" | "circuit" | "completed_at">;
+type Failed = Pick<TaskView, "name" | "error" | "worker_id" | "circuit" | "completed_at">;
 
 export interface FailureGroup {
   /** Continues a sentence that begins with the name of the worker. Undefined if the cluster itself has failed the tasks. */
@@ -12,6 +12,8 @@ export interface FailureGroup {
   readonly worker_id: string | undefined;
   readonly circuit: string;
   readonly count: number;
+  /** The names of the first few tasks that have one. */
+  readonly names: readonly string[];
   /** When the newest one failed. */
   readonly last: string | undefined;
   /** The prover's message about the failure, in one line. */
@@ -28,6 +30,7 @@ function reasonOf({ error }: Failed): string | undefined {
   return endingOf(code)?.words ?? `reported “${code}”`;
 }
 
+const NAMES_MAX = 3;
 const WITH_ANCESTOR = "An earlier step of the pipeline ended without a result. A task's page shows which.";
 
 function messageOf({ error = "" }: Failed): string | undefined {
@@ -47,10 +50,16 @@ export function failureGroups(tasks: readonly Failed[]): readonly FailureGroup[]
     const { count, last, message, alike } = groups.get(key) ?? { count: 0, alike: true, ...own };
     const newest = (completed_at ?? "") > (last ?? "") ? own : { last, message };
     const same = alike && message === own.message;
-    groups.set(key, { reason, worker_id, circuit, count: count + 1, alike: same, ...newest });
+    const names = [...(groups.get(key)?.names ?? []), task.name ?? []].flat().slice(0, NAMES_MAX);
+    groups.set(key, { reason, worker_id, circuit, names, count: count + 1, alike: same, ...newest });
   }
   const follows = ({ message }: FailureGroup): number => Number(message === WITH_ANCESTOR);
   return [...groups.values()].sort((one, other) => follows(one) - follows(other) || other.count - one.count);
+}
+
+/** Continues "3 tasks failed". */
+export function namesOf({ names, count }: FailureGroup): string {
+  return names.length === 0 ? "" : `: ${names.join(", ")}${count > names.length ? ", …" : ""}`;
 }
 
 /** Shows a message as that of the whole group only if all its tasks have it. */

@@ -1,4 +1,5 @@
 /** Provers and their slots, as cells of a drawing. */
+import { isFlagged } from "../../api/failing-worker.ts";
 import type { WorkerView } from "../../api/workers.ts";
 import { slotUse } from "../../state-machine/pools.ts";
 
@@ -7,19 +8,22 @@ export const slotStates = ["busy", "silent", "free", "off"] as const;
 export type SlotState = (typeof slotStates)[number];
 
 /** A worker has the first of these states that applies. The API has these facts in three fields. */
-export const proverStates = ["dead", "suspect", "draining", "paused", "active"] as const;
+export const proverStates = ["dead", "suspect", "draining", "failing", "paused", "active"] as const;
 export type ProverState = (typeof proverStates)[number];
 
-export function stateOf({ state, draining, paused }: WorkerView): ProverState {
+export function stateOf(worker: WorkerView): ProverState {
+  const { state, draining, paused } = worker;
   if (state !== "active") return state;
   if (draining) return "draining";
+  if (isFlagged(worker)) return "failing";
   return paused === undefined ? "active" : "paused";
 }
 
 export type SlotCounts = Readonly<Record<SlotState, number>>;
 
-/** A pool is in the best state of its workers. */
+/** A pool is in the best state of its workers, unless one of them fails. */
 export function poolState(workers: readonly WorkerView[]): ProverState {
+  if (workers.some((worker) => stateOf(worker) === "failing")) return "failing";
   return proverStates.findLast((state) => workers.some((worker) => stateOf(worker) === state)) ?? "dead";
 }
 
@@ -28,7 +32,7 @@ function slotsOf(prover: WorkerView): SlotCounts {
   const { busy, slots } = slotUse(prover, prover.leases.length);
   const others = Math.max(0, slots - busy);
   if (state === "dead" || state === "suspect") return { busy: 0, silent: busy + others, free: 0, off: 0 };
-  const takesMore = state === "active" && prover.circuits.length > 0;
+  const takesMore = state !== "draining" && prover.paused === undefined && prover.circuits.length > 0;
   return { busy, silent: 0, free: takesMore ? others : 0, off: takesMore ? 0 : others };
 }
 

@@ -2,6 +2,7 @@
 import type { Overview, ReplicaOverview } from "../../api/overview.ts";
 import type { ClientError } from "../../client/index.ts";
 import { clock, count, moment, plural, roughDuration } from "./format.ts";
+import { type Holdup, holdupsOf } from "./holdups.ts";
 
 export type Mood = "good" | "busy" | "idle" | "warning" | "bad";
 
@@ -93,6 +94,8 @@ function idle(overview: Overview): Verdict | undefined {
     applied_at === undefined ? "" : ` since ${moment(Date.parse(applied_at), Date.parse(overview.now))}`;
   const detail = `Nothing to do${since}, so nothing runs. The next request wakes the cluster.`;
   const absent = replicas.filter((replica) => !("role" in replica));
+  const held = absent.length === 0 || canWrite(overview) ? heldUp(overview) : undefined;
+  if (held !== undefined) return held;
   if (degraded !== undefined)
     return {
       mood: "warning",
@@ -105,11 +108,7 @@ function idle(overview: Overview): Verdict | undefined {
       headline: `Idle, but ${names(absent)} ${absent.length === 1 ? "does" : "do"} not take part`,
       detail,
     };
-  return (
-    unproven(overview) ??
-    failing(overview) ??
-    unmatched(overview) ?? { mood: "idle", headline: "Idle", detail }
-  );
+  return failing(overview) ?? { mood: "idle", headline: "Idle", detail };
 }
 
 /** Under the address of one replica, the overview has only that replica. */
@@ -156,42 +155,44 @@ function fragile({ degraded }: Overview): Verdict | undefined {
   return { mood: "warning", headline: "Works, but no further replica may fail", detail: `${degraded}.` };
 }
 
-/** Circuits with waiting tasks that no registered prover supports. Scheduled tasks and paused circuits need none yet. */
-export function withoutProver({ circuits, tasks }: Overview): readonly (readonly [string, number])[] {
-  if (tasks?.pending === 0) return [];
-  return Object.entries(circuits ?? {}).flatMap(([name, { waiting, slots, paused }]) =>
-    waiting > 0 && slots === 0 && !paused ? [[name, waiting] as const] : [],
-  );
+function wordsOf({ kind, circuit, repair }: Holdup, circuits: number, tasks: number): Omit<Verdict, "mood"> {
+  const more = circuits === 1 ? "" : ` and ${plural(circuits - 1, "other circuit")}`;
+  const wait = plural(tasks, "task waits", "tasks wait");
+  switch (kind) {
+    case "no-worker":
+      return {
+        headline: `No worker for ${circuit}${more}`,
+        detail: `${wait}. Connect a worker that supports ${more === "" ? "this circuit" : "these circuits"}.`,
+      };
+    case "unmatched":
+      return {
+        headline: `No worker matches ${plural(tasks, "task")}`,
+        detail: "Connect a worker with the required labels and capabilities. Other tasks are not held up.",
+      };
+    case "repair":
+      return {
+        headline: `${wait} for a repair`,
+        detail: `Every worker of ${circuit}${more} fails. The last error on ${repair?.worker_id}: ${repair?.error ?? "none"}`,
+      };
+  }
 }
 
-function unproven(overview: Overview): Verdict | undefined {
-  const found = withoutProver(overview);
-  const [first, ...others] = found;
-  if (first === undefined) return undefined;
-  const more = others.length === 0 ? "" : ` and ${plural(others.length, "other circuit")}`;
-  const waiting = found.reduce((sum, [, tasks]) => sum + tasks, 0);
+/** Names the kind of trouble that holds up the most tasks. */
+function heldUp(overview: Overview): Verdict | undefined {
+  const holdups = holdupsOf(overview);
+  const [worst] = holdups
+    .map((first) => {
+      const alike = holdups.filter(({ kind }) => kind === first.kind);
+      return { first, circuits: alike.length, tasks: alike.reduce((sum, { tasks }) => sum + tasks, 0) };
+    })
+    .sort((one, other) => other.tasks - one.tasks);
+  if (worst === undefined) return undefined;
+  const { headline, detail } = wordsOf(worst.first, worst.circuits, worst.tasks);
+  const { degraded } = overview;
   return {
     mood: "warning",
-    headline: `No worker for ${first[0]}${more}`,
-    detail: `${plural(waiting, "task waits", "tasks wait")}. Connect a worker that supports ${more === "" ? "this circuit" : "these circuits"}.`,
-  };
-}
-
-/** Circuits that have provers, and tasks that require what none of them has. */
-export function withUnmatched({ circuits, tasks }: Overview): readonly (readonly [string, number])[] {
-  if (tasks?.pending === 0) return [];
-  return Object.entries(circuits ?? {}).flatMap(([name, { unmatched = 0, slots, paused }]) =>
-    unmatched > 0 && slots > 0 && !paused ? [[name, unmatched] as const] : [],
-  );
-}
-
-function unmatched(overview: Overview): Verdict | undefined {
-  const waiting = withUnmatched(overview).reduce((sum, [, tasks]) => sum + tasks, 0);
-  if (waiting === 0) return undefined;
-  return {
-    mood: "warning",
-    headline: `No worker matches ${plural(waiting, "task")}`,
-    detail: "Connect a worker with the required labels and capabilities. Other tasks are not held up.",
+    headline,
+    detail: degraded === undefined ? detail : `${detail} Also, ${degraded}.`,
   };
 }
 
@@ -203,8 +204,8 @@ function failing({ failing_workers = [] }: Overview): Verdict | undefined {
     headline: `${first.worker_id}${others.length === 0 ? "" : ` and ${plural(others.length, "other worker")}`} failed all recent tasks`,
     detail:
       others.length === 0
-        ? "It gets few tasks until one succeeds. Find the cause, or remove it."
-        : "They get few tasks until one succeeds. Find the cause, or remove them.",
+        ? "Its page has the last error. Repair it, or drain it."
+        : "Their pages have the last errors. Repair them, or drain them.",
   };
 }
 
@@ -270,10 +271,9 @@ export function verdictOf(
     idle(overview) ??
     ownView(overview) ??
     leaderless(overview, leaderless_ms) ??
+    heldUp(overview) ??
     fragile(overview) ??
-    unproven(overview) ??
     failing(overview) ??
-    unmatched(overview) ??
     healthy(overview)
   );
 }

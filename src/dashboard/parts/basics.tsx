@@ -4,6 +4,7 @@ import type { ComponentChildren, RenderableProps } from "preact";
 import { useEffect } from "preact/hooks";
 import type { ClientError } from "../../client/index.ts";
 import { age, exactTime, shortened } from "../model/format.ts";
+import { href } from "../routes.ts";
 import { Icon, type IconName } from "./icon.tsx";
 
 const now = signal(Date.now());
@@ -44,6 +45,24 @@ export function Id({ of, href }: { readonly of: string; readonly href?: string }
     </code>
   );
   return href === undefined ? short : <a href={href}>{short}</a>;
+}
+
+/** Links to a task. Its name stands before its id. */
+export function TaskLink({
+  of: { task_id, name },
+}: {
+  readonly of: { readonly task_id: string; readonly name?: string | undefined };
+}) {
+  return (
+    <a class="task-link" href={href("tasks", task_id)}>
+      {name !== undefined && (
+        <>
+          <bdi>{name}</bdi>{" "}
+        </>
+      )}
+      <Id of={task_id} />
+    </a>
+  );
 }
 
 export interface ButtonProps {

@@ -38,6 +38,7 @@ const others: Readonly<Record<string, Appearance>> = {
   suspect: { word: "Silent", icon: "warning", tone: "waiting" },
   dead: { word: "Lost", icon: "cross", tone: "failed" },
   draining: { word: "Draining", icon: "pause", tone: "scheduled" },
+  failing: { word: "Failing", icon: "warning", tone: "failed" },
   paused: { word: "Paused", icon: "pause", tone: "waiting" },
   leader: { word: "Leader", icon: "check", tone: "accent" },
   follower: { word: "Follower", icon: "check", tone: "done" },

@@ -70,14 +70,20 @@ function proversNote({ workers, failing_workers = [] }: Overview): string {
     : "active";
 }
 
+/** Tasks that are prefetched are leased, and keep no slot busy. */
+function slotsOf({ tasks, fleet }: Overview): { readonly leased: number; readonly busy: number } {
+  const leased = countIn("leased", tasks);
+  return { leased, busy: Math.min(leased, fleet?.busy ?? leased) };
+}
+
 function Figures(seen: Overview) {
   const { tasks, fleet, workers } = seen;
   if (tasks === undefined) return null;
   const list = (status: string) => href("tasks", undefined, { status });
   const { scheduled = 0 } = tasks;
   const waiting = countIn("waiting", tasks);
-  const leased = countIn("leased", tasks);
-  const { busy = leased, slots = 0, pools = workers?.active ?? 0 } = fleet ?? {};
+  const { leased, busy } = slotsOf(seen);
+  const { slots = 0, pools = workers?.active ?? 0 } = fleet ?? {};
   const others = leased > busy ? `, and ${shortCount(leased - busy)} more assigned` : "";
   return (
     <div class="figures">
@@ -137,7 +143,7 @@ export function OverviewView() {
           ) : hasTasks(seen) ? (
             <>
               <Attention seen={seen} />
-              <BeingProved number={countIn("leased", seen.tasks)} />
+              <BeingProved {...slotsOf(seen)} />
             </>
           ) : (
             <TryIt provers={seen.workers?.active ?? 0} />

@@ -7,7 +7,7 @@ import { client } from "../live/session.ts";
 import { clock } from "../model/format.ts";
 import { stateOf } from "../model/slots.ts";
 import { Actions } from "../parts/actions.tsx";
-import { Age, Empty, Fact, Failure, Id, Loading, Panel } from "../parts/basics.tsx";
+import { Age, Empty, Fact, Failure, Loading, Panel, TaskLink } from "../parts/basics.tsx";
 import { Icon } from "../parts/icon.tsx";
 import { Labels } from "../parts/labels.tsx";
 import { ProverActions } from "../parts/provers/actions.tsx";
@@ -76,7 +76,7 @@ function Facts({ prover }: { readonly prover: WorkerView }) {
 
 /** What became of the task elsewhere, after this prover had it. */
 function Later({ id, task: { status, worker_id } }: { readonly id: string; readonly task: TaskView }) {
-  if (worker_id === id) return null;
+  if (worker_id === id || worker_id?.startsWith(`${id}.`)) return null;
   return (
     <>
       {statusWord(status)}
@@ -116,7 +116,7 @@ function Tasks({ id, tasks }: { readonly id: string; readonly tasks: readonly Ta
                   <Status of={task.worker_outcome ?? "in_progress"} />
                 </td>
                 <td>
-                  <Id of={task.task_id} href={href("tasks", task.task_id)} />
+                  <TaskLink of={task} />
                 </td>
                 <td>{task.circuit}</td>
                 <td class="muted">

@@ -67,6 +67,11 @@ function Header({ task, changed }: { readonly task: Task; readonly changed: () =
     <header class="task-header">
       <div>
         <h1>
+          {task.name !== undefined && (
+            <>
+              <bdi>{task.name}</bdi>{" "}
+            </>
+          )}
           <code>{task_id}</code> <Copy text={task_id} what="the task id" />
         </h1>
         <p>

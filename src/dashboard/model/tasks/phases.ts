@@ -1,4 +1,5 @@
 /** Groups of statuses, taken from the table of the state machine so that a new status belongs to its group everywhere. */
+import type { TaskView } from "../../../api/tasks.ts";
 import {
   type EndedStatus,
   isQueued,
@@ -25,4 +26,15 @@ export function countIn(phase: TaskPhase, tasks: Partial<Readonly<Record<TaskSta
   return statusesIn(phase)
     .filter((status) => phase !== "waiting" || isQueued(status))
     .reduce((sum, status) => sum + (tasks[status] ?? 0), 0);
+}
+
+type Leased = Pick<TaskView, "waiting" | "progress" | "started_at">;
+
+export const hasBegun = ({ waiting }: Leased): boolean => waiting?.for !== "slot" && waiting?.for !== "files";
+
+/** A worker says only with its next heartbeat that a task waits, so the tasks with progress come first, and then the oldest. */
+export function inSlots<Task extends Leased>(leased: readonly Task[], slots: number): readonly Task[] {
+  const rank = (task: Leased): number => (task.progress !== undefined ? 0 : hasBegun(task) ? 1 : 2);
+  const since = ({ started_at = "" }: Leased): number => Date.parse(started_at) || 0;
+  return leased.toSorted((a, b) => rank(a) - rank(b) || since(a) - since(b)).slice(0, slots);
 }

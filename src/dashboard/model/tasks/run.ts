@@ -1,8 +1,10 @@
 /** The progress of the tasks that have one tag. */
+import type { Overview } from "../../../api/overview.ts";
 import type { List, TaskView } from "../../../api/tasks.ts";
 import { hasEnded, type TaskStatus } from "../../../state-machine/task-status.ts";
 
-type Counted = Pick<TaskView, "task_id" | "status" | "completed_at">;
+type Counted = Pick<TaskView, "task_id" | "status" | "completed_at"> &
+  Partial<Pick<TaskView, "circuit" | "waiting" | "error">>;
 
 export interface Run {
   readonly tasks: Partial<Readonly<Record<TaskStatus, number>>>;
@@ -14,6 +16,10 @@ export interface Run {
   readonly oldest: string | undefined;
   /** When the run's newest tasks ended, in order. */
   readonly ends: readonly number[];
+  /** The circuits of its open tasks. */
+  readonly circuits?: ReadonlySet<string>;
+  /** An open task waits after this fault of a machine. */
+  readonly fault?: { readonly error?: string | undefined } | undefined;
 }
 
 /** The speed is that of the last tasks: provers come and go, and a cached task may have ended days ago. */
@@ -31,14 +37,18 @@ export async function countRun(
   const tasks: Partial<Record<TaskStatus, number>> = {};
   const run = { total: 0, ended: 0, whole: false, oldest: undefined as string | undefined };
   let ends: number[] = [];
+  const circuits = new Set<string>();
+  let fault: Run["fault"];
   let cursor: string | undefined;
   for (let page = 0; page < pages_max; page++) {
     const { items, next_cursor } = await read(cursor);
-    for (const { task_id, status, completed_at } of items) {
+    for (const { task_id, status, completed_at, circuit = "", waiting, error } of items) {
       tasks[status] = (tasks[status] ?? 0) + 1;
       run.total++;
       run.oldest = task_id;
       if (hasEnded(status)) run.ended++;
+      else circuits.add(circuit);
+      if (waiting?.fault) fault ??= { error };
       if (status === "completed" && completed_at !== undefined) ends.push(Date.parse(completed_at));
     }
     ends = ends.sort((one, other) => one - other).slice(-ENDS_MAX);
@@ -47,7 +57,13 @@ export async function countRun(
     run.whole = cursor === undefined || (isKnown && before?.whole === true);
     if (cursor === undefined || isKnown) break;
   }
-  return { ...run, tasks, ends };
+  return { ...run, tasks, ends, circuits, fault };
+}
+
+/** The trouble that keeps the run from ending. A tenant gets no circuits in the overview, and sees only the faults of its own tasks. */
+export function repairOf({ circuits = new Set(), fault }: Run, seen: Overview | undefined): Run["fault"] {
+  if (seen?.circuits === undefined) return fault;
+  return Object.entries(seen.circuits).find(([name, { repair }]) => repair && circuits.has(name))?.[1].repair;
 }
 
 /** Returns undefined if nothing is being proved, or if too few tasks have ended for an estimate. */

@@ -1,3 +1,4 @@
+import { repairText } from "../../../api/failing-worker.ts";
 import { act } from "../../live/actions.ts";
 import { mayAct } from "../../live/permission.ts";
 import { client } from "../../live/session.ts";
@@ -32,7 +33,7 @@ function Load({ row: { name: circuit, load } }: { readonly row: CircuitRow }) {
         No numbers available
       </td>
     );
-  const { waiting, waiting_since, unmatched = 0, leased, provers, slots, finish_ms } = load;
+  const { waiting, waiting_since, unmatched = 0, leased, provers, slots, finish_ms, repair } = load;
   const tasks = (number: number, word: string, status: string) =>
     number === 0 ? (
       <span class="muted">0 {word}</span>
@@ -59,6 +60,7 @@ function Load({ row: { name: circuit, load } }: { readonly row: CircuitRow }) {
       <td class="load">
         {tasks(leased, "proving", PROVING)}
         {finish_ms !== undefined && <small>about {roughDuration(Math.max(1_000, finish_ms))} left</small>}
+        {repair !== undefined && <small class="prover-problem reason">{repairText(repair)}</small>}
       </td>
       <td class="load">
         {provers === 0 ? (

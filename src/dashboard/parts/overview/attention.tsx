@@ -7,11 +7,11 @@ import { overview } from "../../live/overview.ts";
 import { mayAct, session } from "../../live/permission.ts";
 import { useQuery } from "../../live/query.ts";
 import { client } from "../../live/session.ts";
-import { detailOf, failureGroups } from "../../model/attention.ts";
+import { detailOf, failureGroups, namesOf } from "../../model/attention.ts";
 import { plural } from "../../model/format.ts";
+import { type Holdup, holdupsOf } from "../../model/holdups.ts";
 import { hasAnswered, problemOf } from "../../model/replica.ts";
 import { PROVING, WAITING } from "../../model/tasks/phases.ts";
-import { withoutProver, withUnmatched } from "../../model/verdict.ts";
 import { href } from "../../routes.ts";
 import { Age, Panel } from "../basics.tsx";
 import { Icon, type IconName } from "../icon.tsx";
@@ -115,6 +115,7 @@ function Failures() {
           >
             {plural(count, `${circuit} task`)} failed
           </a>
+          {namesOf(group)}
         </Item>
       );
     });
@@ -167,6 +168,38 @@ function SilentProvers() {
   ));
 }
 
+function HeldUp({ kind, circuit, tasks, repair }: Holdup) {
+  const wait = plural(tasks, `${circuit} task waits`, `${circuit} tasks wait`);
+  const { text, detail } = {
+    "no-worker": {
+      text: wait,
+      detail: (
+        <>
+          No worker supports this circuit. <a href={href("provers")}>Connect one</a>
+        </>
+      ),
+    },
+    unmatched: {
+      text: `${plural(tasks, `${circuit} task matches`, `${circuit} tasks match`)} no worker`,
+      detail: "No worker has the required labels or capabilities.",
+    },
+    repair: {
+      text: `${wait} for a repair`,
+      detail: (
+        <>
+          <a href={href("provers", repair?.worker_id)}>{repair?.worker_id}</a>: {repair?.error}
+        </>
+      ),
+    },
+  }[kind];
+  const filter = kind === "unmatched" ? { circuit, unmatched: "true" } : { status: WAITING, circuit };
+  return (
+    <Item icon="warning" tone={kind === "repair" ? "failed" : "waiting"} detail={detail}>
+      <a href={href("tasks", undefined, filter)}>{text}</a>
+    </Item>
+  );
+}
+
 export function Attention({ seen }: { readonly seen: Overview }) {
   const { tasks, workers, replicas, source } = seen;
   const absent = replicas.filter((replica) => !hasAnswered(replica));
@@ -176,6 +209,9 @@ export function Attention({ seen }: { readonly seen: Overview }) {
   return (
     <Panel title="Needs attention" name="problems">
       <ul class="attention">
+        {holdupsOf(seen).map((holdup) => (
+          <HeldUp key={`${holdup.kind} ${holdup.circuit}`} {...holdup} />
+        ))}
         {absent.map((replica) => (
           <Item
             key={replica.node_id}
@@ -197,37 +233,9 @@ export function Attention({ seen }: { readonly seen: Overview }) {
             key={worker_id}
             icon="warning"
             tone="failed"
-            detail="It gets few tasks until one succeeds. Its page has the tasks."
+            detail="Its page has the tasks and the last error."
           >
             <a href={href("provers", worker_id)}>{worker_id}</a> failed all recent tasks
-          </Item>
-        ))}
-        {withoutProver(seen).map(([circuit, waiting]) => (
-          <Item
-            key={circuit}
-            icon="warning"
-            tone="waiting"
-            detail={
-              <>
-                No worker supports this circuit. <a href={href("provers")}>Connect one</a>
-              </>
-            }
-          >
-            <a href={href("tasks", undefined, { status: WAITING, circuit })}>
-              {plural(waiting, `${circuit} task waits`, `${circuit} tasks wait`)}
-            </a>
-          </Item>
-        ))}
-        {withUnmatched(seen).map(([circuit, waiting]) => (
-          <Item
-            key={circuit}
-            icon="warning"
-            tone="waiting"
-            detail="No worker has the required labels or capabilities."
-          >
-            <a href={href("tasks", undefined, { circuit, unmatched: "true" })}>
-              {plural(waiting, `${circuit} task matches`, `${circuit} tasks match`)} no worker
-            </a>
           </Item>
         ))}
         {Object.entries(seen.circuits ?? {})

@@ -9,7 +9,7 @@ import { client } from "../../live/session.ts";
 import { count, plural } from "../../model/format.ts";
 import { layoutOf, type Row } from "../../model/tasks/pipeline.ts";
 import { href } from "../../routes.ts";
-import { Id, Panel } from "../basics.tsx";
+import { Panel, TaskLink } from "../basics.tsx";
 import { Status, statusWord, toneOf } from "../status.tsx";
 
 const wide = matchMedia("(min-width: 1100px)");
@@ -36,8 +36,9 @@ function Step({ step, scene }: { readonly step: PipelineStep; readonly scene: Sc
       title={`${task_id} (${circuit})`}
       aria-current={task_id === scene.current ? "page" : undefined}
     >
-      <strong>{circuit}</strong>
+      <strong>{step.name ?? circuit}</strong>
       <small>
+        {step.name !== undefined && `${circuit} `}
         {name} <span>…{task_id.slice(-4)}</span>
       </small>
       <Status of={status} />
@@ -142,7 +143,7 @@ function FirstCause({ found: { steps, first_cause } }: { readonly found: Found }
   const followers = steps.filter(({ failed_parent }) => failed_parent === task_id).length;
   return (
     <p class="note failed">
-      <strong>First cause:</strong> <Id of={task_id} href={href("tasks", task_id)} /> of {circuit} ended as{" "}
+      <strong>First cause:</strong> <TaskLink of={step} /> of {circuit} ended as{" "}
       {statusWord(status).toLowerCase()}
       {followers > 0 && `, and ${plural(followers, "task")} failed with it. A retry of it reopens them`}.{" "}
       <span class="error-text">{first_cause?.error}</span>

@@ -1,10 +1,12 @@
 /** Shows the progress of a run, above the tasks of its tag. */
 import { useRef } from "preact/hooks";
+import { repairText } from "../../../api/failing-worker.ts";
+import { overview } from "../../live/overview.ts";
 import { type Query, useQuery } from "../../live/query.ts";
 import { client } from "../../live/session.ts";
 import { count, plural, roughDuration } from "../../model/format.ts";
 import { tabs } from "../../model/tasks/filter.ts";
-import { countRun, type Run, timeLeft } from "../../model/tasks/run.ts";
+import { countRun, type Run, repairOf, timeLeft } from "../../model/tasks/run.ts";
 import { Button, Failure, Panel } from "../basics.tsx";
 import { StatusIcon, toneOf } from "../status.tsx";
 import { linkTo } from "./filters.tsx";
@@ -42,7 +44,8 @@ export function RunProgress({ tag }: { readonly tag: string }) {
       status: statuses.at(-1),
     }))
     .filter(({ number }) => number > 0);
-  const left_ms = timeLeft(run);
+  const repair = repairOf(run, overview.value);
+  const left_ms = repair ? undefined : timeLeft(run);
   return (
     <Panel
       name={stale ? "run stale" : "run"}
@@ -61,6 +64,7 @@ export function RunProgress({ tag }: { readonly tag: string }) {
           </a>
         ))}
       </p>
+      {repair && <p class="note failed">The run {repairText(repair)}</p>}
       {!run.whole && (
         <p class="actions muted">
           Older tasks may have this tag, too. <Button onClick={searchFurther}>Count further</Button>

@@ -4,7 +4,7 @@ import { isLeased, isWaiting } from "../../../state-machine/task-status.ts";
 import { overview } from "../../live/overview.ts";
 import { duration } from "../../model/format.ts";
 import { href } from "../../routes.ts";
-import { Age, Id } from "../basics.tsx";
+import { Age, TaskLink } from "../basics.tsx";
 import { Labels } from "../labels.tsx";
 import { Status } from "../status.tsx";
 import { Tags } from "../tags.tsx";
@@ -47,7 +47,7 @@ function Row({
       <td>
         <input
           type="checkbox"
-          aria-label={`Select task ${task_id}`}
+          aria-label={`Select task ${task.name ?? task_id}`}
           checked={selected}
           onChange={() => select(task_id)}
         />
@@ -60,7 +60,7 @@ function Row({
         {task.unmatched && <small>no worker matches</small>}
       </td>
       <td>
-        <Id of={task_id} href={href("tasks", task_id)} />
+        <TaskLink of={task} />
       </td>
       <td>
         <span class="task-about">

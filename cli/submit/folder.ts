@@ -1,0 +1,46 @@
+/** The files of a folder that `submit --each` takes. */
+import { readdir, stat } from "node:fs/promises";
+import { tmpdir } from "node:os";
+import { Problem } from "../../process/problem.ts";
+import { openSource, reading } from "../circuits/source.ts";
+import { warn } from "../commands/output.ts";
+
+/** Windows hides its own files by an attribute, and not by a dot. */
+const HIDDEN = /^(\.|thumbs\.db$|desktop\.ini$)/i;
+const SKIPPED_SHOWN_MAX = 3;
+
+/** Lists the names as people count, so `block-9` comes before `block-10`. */
+export async function visibleIn(folder: string): Promise<readonly string[]> {
+  const names = await readdir(folder);
+  return names.filter((name) => !HIDDEN.test(name)).sort(new Intl.Collator("en", { numeric: true }).compare);
+}
+
+export function warnOfSkipped(rule: string, skipped: readonly string[]): void {
+  if (skipped.length === 0) return;
+  const more = skipped.length > SKIPPED_SHOWN_MAX ? ` and ${skipped.length - SKIPPED_SHOWN_MAX} more` : "";
+  warn(`${rule}, so this leaves out ${skipped.slice(0, SKIPPED_SHOWN_MAX).join(", ")}${more}.`);
+}
+
+/** The file that `--as-file` gives to one task. */
+export interface OwnFile {
+  readonly path: string;
+  readonly sha256: string;
+  readonly bytes: number;
+  /** Changes whenever the file is written or replaced. */
+  readonly version: string;
+}
+
+export async function versionOf(path: string): Promise<string> {
+  const { ino, size, mtimeMs } = await reading(path, () => stat(path));
+  return [ino, size, mtimeMs].join();
+}
+
+/** Reads the file, unless it is still as it was `before`. @throws {Problem} that names it */
+export async function hashed(path: string, before: OwnFile | undefined): Promise<OwnFile> {
+  if (path.includes("\uFFFD") && (await stat(path).catch(() => undefined)) === undefined)
+    throw new Problem(`${path} has a name that is not UTF-8: rename it.`);
+  const version = await versionOf(path);
+  if (before?.version === version) return before;
+  const { sha256, bytes } = await openSource(path, tmpdir());
+  return { path, sha256, bytes, version };
+}

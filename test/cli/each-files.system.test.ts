@@ -1,0 +1,264 @@
+/** `submit --each --as-file`, the names of a run's tasks, and what the commands say while its prover is broken. */
+import { cpSync, mkdirSync, readdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
+import { dirname, join } from "node:path";
+import { buffer } from "node:stream/consumers";
+import { afterAll, beforeAll, expect, onTestFinished, test, vi } from "vitest";
+import { createProgram, run } from "../../cli/program.ts";
+import { Problem } from "../../process/problem.ts";
+import type { LeaseOffer } from "../../src/api/workers.ts";
+import { type Client, createClient } from "../../src/client/index.ts";
+import { type Cluster, eventually, ready, startCluster } from "../cluster/harness.ts";
+import { troika } from "./in-process.ts";
+
+let cluster: Cluster;
+let client: Client;
+beforeAll(async () => {
+  const variables = {
+    REPLICAS: "1",
+    LEASE_MS: "3600000",
+    INPUT_RETENTION: "until-proved",
+    FILE_STORAGE_MB: "2",
+  };
+  cluster = await startCluster({ variables });
+  await ready(cluster);
+  client = createClient({ url: cluster.url });
+  for (const name of ["block", "echo", "broken"]) await client.circuits.put(name, { system: "external" });
+});
+afterAll(() => cluster.stop());
+
+const path = (name: string): string => join(cluster.directory, name);
+
+function written(name: string, content: string | Uint8Array): string {
+  mkdirSync(dirname(path(name)), { recursive: true });
+  writeFileSync(path(name), content);
+  return path(name);
+}
+
+/** The lines that the command prints, with its error as the last. */
+async function submit(...args: readonly string[]): Promise<string> {
+  const lines: string[] = [];
+  const spies = (["log", "error"] as const).map((name) =>
+    vi.spyOn(console, name).mockImplementation((line) => void lines.push(line)),
+  );
+  const problem = await run(await createProgram("submit"), ["submit", ...args, "--url", cluster.url])
+    .catch((error: unknown) => (error instanceof Problem ? error : Promise.reject(error)))
+    .finally(() => spies.map((spy) => spy.mockRestore()));
+  return [...lines, problem?.message ?? ""].join("\n").replaceAll(`${cluster.directory}/`, "");
+}
+
+const printed = async (...args: readonly string[]) => (await troika(...args, "--url", cluster.url)).output;
+const namesOf = async (tag: string) =>
+  (await client.tasks.list({ tag })).items.map(({ name }) => name).sort();
+
+/** A worker that the test drives. */
+async function workerFor(circuit: string, worker_id: string) {
+  const worker = { worker_id, boot_id: "boot" };
+  const circuits = [await client.circuits.get(circuit)];
+  await client.workers.register({ ...worker, max_concurrent_tasks: 1, circuits, capabilities: ["files"] });
+  const stop = new AbortController();
+  onTestFinished(async () => {
+    stop.abort();
+    await client.workers.remove(worker_id);
+  });
+  const driven = {
+    async take(): Promise<LeaseOffer> {
+      for (;;)
+        for (const lease of await client.workers.pull(worker_id, { ...worker, max: 1, wait: 5 }, stop))
+          return lease;
+    },
+    complete: async ({ lease_id }: LeaseOffer, result: string) =>
+      client.workers.complete(lease_id, { ...worker, proof: await client.files.upload(Buffer.from(result)) }),
+    fail: ({ lease_id }: LeaseOffer, message: string, retryable = false) =>
+      client.workers.fail(lease_id, { ...worker, error_code: "exit-1", message, retryable }),
+    /** Until the test ends, the result of a task is its input and the beginnings of its files. A file `bad` fails. */
+    echo(): void {
+      const proving = async (): Promise<void> => {
+        for (;;) {
+          const lease = await driven.take();
+          const parts = [JSON.stringify(lease.input)];
+          for (const [name, file] of Object.entries(lease.files ?? {}).sort()) {
+            const { file_id, extension = "" } = Object(file);
+            const bytes = await buffer(client.files.read(file_id));
+            parts.push(`${name}${extension}=${bytes.subarray(0, 8)}`);
+          }
+          const result = parts.join(" ");
+          await (result.includes("=bad")
+            ? driven.fail(lease, "no receipts")
+            : driven.complete(lease, result));
+        }
+      };
+      proving().catch((error: unknown) => expect(stop.signal.aborted || error).toBe(true));
+    },
+  };
+  return driven;
+}
+
+const results = (out: string): Record<string, string> =>
+  Object.fromEntries(
+    readdirSync(path(out)).flatMap((name) =>
+      name.startsWith(".") ? [] : [[name, readFileSync(path(join(out, name, "result.bin")), "utf8")]],
+    ),
+  );
+
+test("each file of a folder is a task with its name, and the next run proves only what has failed", async () => {
+  const long = `${"ü".repeat(125)}.bin`;
+  const contents = {
+    "7.bin": "seven",
+    "7.ssz": "other",
+    "-a <b>\n\u001b[2J": "odd",
+    empty: "",
+    [long]: "long",
+  };
+  for (const [name, content] of Object.entries({ ...contents, "8.bin": "bad" }))
+    written(`blocks/${name}`, content);
+  for (const name of [".DS_Store", "._7.bin", "Thumbs.db", "old/6.bin"]) written(`blocks/${name}`, "bad");
+  symlinkSync(written("elsewhere.bin", "linked"), path("blocks/link.bin"));
+  const flags = ["block", '{"chain":1}', "--each", path("blocks"), "--as-file", "block", "--tag", "run"];
+  flags.push("--file", `key=${written("key", "shared")}`, "--out", path("proofs"));
+  (await workerFor("block", "gpu")).echo();
+
+  expect(await submit(...flags)).toMatch(
+    /leaves out old\.\nblocks\/8\.bin: exit-1: no receipts \(task \S+\)\n6 of 7 results are in proofs\.\n1 of 7 inputs failed/,
+  );
+  const resultOf = (file: string) => `{"chain":1} block${file} key=shared`;
+  expect(results("proofs")).toEqual({
+    "7.bin": resultOf(".bin=seven"),
+    "7.ssz": resultOf(".ssz=other"),
+    "-a <b>\n\u001b[2J": resultOf("=odd"),
+    empty: resultOf("="),
+    "link.bin": resultOf(".bin=linked"),
+    [long]: resultOf(".bin=long"),
+  });
+  const cut = `…${long.slice(-99)}`;
+  expect(await namesOf("run")).toEqual([
+    "-a <b>\n\u001b[2J",
+    "7.bin",
+    "7.ssz",
+    "8.bin",
+    "empty",
+    "link.bin",
+    cut,
+  ]);
+  const listed = await printed("tasks", "--tag", "run");
+  expect(listed).toMatch(/^NAME +TASK.*\n8\.bin +[\w-]{36} +failed/s);
+  expect(listed).toContain("-a <b>\\n\\u001b[2J");
+  const [{ task_id = "" } = {}] = (await client.tasks.list({ tag: "run", status: "failed" })).items;
+  await expect(printed("watch", task_id)).rejects.toThrow(`Task 8.bin (${task_id}) ended as failed`);
+
+  written("blocks/8.bin", "eight");
+  expect(await submit(...flags)).toContain("7 of 7 results are in proofs, 6 of them from an earlier run.");
+  expect(await namesOf("run")).toHaveLength(8);
+
+  written("blocks/7.bin", "SEVEN");
+  symlinkSync(path("nowhere"), path("blocks/9.bin"));
+  expect(await submit(...flags)).toMatch(
+    /Nothing was submitted:\nproofs\/7\.bin is not the result of blocks\/7\.bin as it is now.*\nblocks\/9\.bin cannot be read/,
+  );
+});
+
+test("a file that changes or goes during the run fails alone, and a full store only makes the run wait", async () => {
+  for (let nth = 10; nth < 25; nth++) written(`large/${nth}`, Buffer.alloc(450_000, `${nth}`));
+  const running = submit("block", "--each", path("large"), "--as-file", "block", "--out", path("of-large"));
+  const worker = await workerFor("block", "gpu");
+  const first = await worker.take();
+  // The store has room for four of the files, so the last ones have not been read again.
+  written("large/23", "changed!");
+  rmSync(path("large/24"));
+  await worker.complete(first, "first");
+  worker.echo();
+  expect(await running).toMatch(
+    /Waiting, because there is no room.*large\/24: .*cannot be read.*\n14 of 15 results/s,
+  );
+  expect(results("of-large")[23]).toBe("{} block=changed!");
+});
+
+test.each([
+  [["block", "--as-file", "a"], "flag --each"],
+  [["block", "--as-file", "A.bin", "--each", "."], "--as-file must be a name"],
+  [["merkle", "--as-file", "a", "--each", ".", "--no-wait"], "--as-file is only for registered circuits"],
+  [["block", "--as-file", "a", "--each", "package.json", "--no-wait"], "--as-file needs a folder"],
+  [["block", "--as-file", "a", "--file", "a=package.json", "--each", "."], "both have the name a"],
+])("%j is refused", async (args, message) => {
+  expect(await submit(...args)).toContain(message);
+});
+
+test("lines and JSON files are named by their place, and never by their content", async () => {
+  const lines = ['{"name":"secret"}', "", '{"input":{"n":1},"name":"own"}', '{"n":2}'];
+  written("json/block-7.json", '{"n":3}');
+  for (const each of [written("deep/inputs.jsonl", lines.join("\n")), path("json")])
+    expect(await submit("echo", "--each", each, "--no-wait", "--tag", "lines")).not.toContain("warning");
+  expect(await namesOf("lines")).toEqual(["block-7.json", "inputs.jsonl:1", "inputs.jsonl:4", "own"]);
+  await client.tasks.bulk({ action: "cancel", filter: { tag: "lines" } });
+});
+
+test("a run of release 0.4.0 continues with its saved result and its journal", async () => {
+  cpSync(new URL("each-of-0.4.0", import.meta.url), path("released"), { recursive: true });
+  const plain = ["echo", "--each", path("released/inputs.jsonl"), "--out", path("released/plain")];
+  expect(await submit(...plain)).toBe(
+    "1 of 1 results are in released/plain, 1 of them from an earlier run.\n",
+  );
+
+  const records = path("released/sealed/.troika-each");
+  const [entry = ""] = readdirSync(records);
+  const { body, idempotency_key } = JSON.parse(readFileSync(join(records, entry), "utf8"));
+  const { task_id } = await client.tasks.submit("echo", body, { idempotency_key });
+  const sealed = [...plain.slice(0, 3), "--out", path("released/sealed"), "--seal", body.sealed.recipient];
+  expect(await submit(...sealed, "--no-wait")).toContain("1 of 1 inputs are submitted");
+  expect((await client.tasks.list({ circuit: "echo", status: "pending" })).items).toMatchObject([
+    { task_id },
+  ]);
+  await client.tasks.cancel(task_id);
+});
+
+test("tasks that were retried during the run do not count as failed, and a pool's name selects them", async () => {
+  const lines = written("retried.jsonl", '{"n":11}\n{"n":12}\n{"n":13}');
+  const running = submit("echo", "--each", lines, "--out", path("retried"));
+  const worker = await workerFor("echo", "pool.echo");
+  await worker.fail(await worker.take(), "no CUDA device");
+  await worker.complete(await worker.take(), "second");
+  // Results are saved in order, so the run knows of the failure by now.
+  await eventually("a saved result", async () => Object.keys(results("retried")).length === 1);
+  const last = await worker.take();
+  await client.tasks.retry(
+    (await client.tasks.list({ circuit: "echo", status: "failed" })).items[0]?.task_id ?? "",
+  );
+  await worker.complete(last, "third");
+  await worker.complete(await worker.take(), "first");
+  expect(await running).toBe("3 of 3 results are in retried.\n");
+  expect((await printed("tasks", "--worker", "pool")).match(/completed/g)).toHaveLength(3);
+  expect(await printed("delete", "--worker", "pool", "--dry-run")).toMatch(/^3 matched/);
+});
+
+test("while the only prover fails every task, no command promises a time, and all show the error", async () => {
+  const lines = Array.from({ length: 30 }, (_, n) => `{"n":${n}}`).join("\n");
+  const shown: string[] = [];
+  const write = vi.spyOn(process.stderr, "write").mockImplementation((text) => shown.push(String(text)) > 0);
+  const { isTTY, columns } = process.stderr;
+  Object.assign(process.stderr, { isTTY: true, columns: 200 });
+  onTestFinished(() => {
+    write.mockRestore();
+    Object.assign(process.stderr, { isTTY, columns });
+  });
+  const running = submit("broken", "--each", written("broken.jsonl", lines), "--out", path("of-broken"));
+  const worker = await workerFor("broken", "gpu-7");
+  await worker.complete(await worker.take(), "proof");
+  for (let nth = 0; nth < 10; nth++) await worker.fail(await worker.take(), "no CUDA device");
+  const line = /10 failed, waits for a repair: exit-1: no CUDA device \(\d+ s\)$/;
+  await eventually("the run says so", async () => line.test(shown.at(-1) ?? ""), 30_000);
+  const { circuits, failing_workers } = await client.overview();
+  expect([circuits?.broken?.finish_ms, failing_workers]).toEqual([
+    undefined,
+    [{ worker_id: "gpu-7", failures: 10 }],
+  ]);
+  await client.tasks.bulk({ action: "cancel", filter: { circuit: "broken" } });
+  await running;
+
+  await client.tasks.submit("broken", { input: { n: "more" } });
+  expect(await printed("circuits")).toMatch(
+    /broken .* 1 open, waits for a repair\n.*broken on gpu-7 waits for a repair: exit-1: no CUDA device\n$/s,
+  );
+  expect(await printed("workers")).toMatch(
+    /gpu-7 +active, failing .*ended 10 of these tasks.*no CUDA device/s,
+  );
+  expect(await (await fetch(`${cluster.url}/metrics`)).text()).toMatch(/^coordinator_workers_failing\S* 1$/m);
+});
