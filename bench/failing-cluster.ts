@@ -18,8 +18,8 @@ export interface FailingCluster {
   readonly kinds: readonly string[];
   /** The address of the router beside a replica. */
   routerOf(replica: string): string;
-  /** Makes the leader fail. */
-  fail(kind: string): Promise<Failure>;
+  /** Makes the leader fail. On hosts, `before` runs when the leader has been chosen. */
+  fail(kind: string, before?: () => Promise<void>): Promise<Failure>;
   close(): Promise<void>;
 }
 
@@ -64,8 +64,9 @@ export async function threeProcesses(): Promise<FailingCluster> {
     group,
     kinds: ["kill", "freeze", ...(links === undefined ? [] : ["cut"]), "lose"],
     routerOf: (replica) => hosts.get(replica)?.url ?? group.url,
-    async fail(kind) {
+    async fail(kind, before) {
       const victim = await cluster.victim();
+      await before?.();
       const { replica } = victim.settings;
       if (kind === "freeze") {
         victim.freeze();

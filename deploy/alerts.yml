@@ -177,6 +177,14 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} does not answer"
           runbook: "docs/operations.md, One replica down"
+      - alert: TroikaReplicaSilent
+        # Prometheus may reach a host that the other hosts cannot reach.
+        expr: count by (peer) (max by (node, peer) (troika_peer_silent)) > scalar(max(cluster_total_nodes)) / 2
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.peer }} does not answer the other replicas"
+          runbook: "docs/operations.md, One replica down"
       - alert: TroikaCertificateExpires
         # 0 means that there is no certificate.
         expr: min by (node) (troika_certificate_expiry_seconds > 0) - time() < 30 * 86400

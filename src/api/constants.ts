@@ -19,3 +19,6 @@ export const endedStatuses: ReadonlySet<string> = new Set(statusesIn("ended"));
 export const MS_PER_SIGNAL = 5;
 /** More time for a request that checks a verifying key, which can have thousands of points. */
 export const KEY_CHECK_MS_MAX = 30_000;
+
+/** This header of an event stream has the time between its heartbeats. */
+export const HEARTBEAT_HEADER = "x-heartbeat-ms";

@@ -1,13 +1,14 @@
 /**
  * Sends one request and repeats it until there is a definite response. It tries every address in turn, beginning with the one
- * that answered last. After a refused connection, a stopped replica or a 503, it tries the next address. Every call must
- * therefore be safe to repeat, by its own id or by an idempotency key.
+ * that answered last. After a refused connection, a stopped replica, a 503 or a silent host, it tries the next address. Every call
+ * must therefore be safe to repeat, by its own id or by an idempotency key.
  */
 import { isLoopback } from "../api/loopback.ts";
 import { backoff } from "./backoff.ts";
 import { checkHeaders, encodeBody, notSent } from "./encode.ts";
 import { askedPause, ClientError, errorFrom, isUntrusted, unreachable } from "./errors.ts";
 import { ownTimeout } from "./own-timeout.ts";
+import { SilentHosts } from "./silent-hosts.ts";
 
 export interface ClientOptions {
   /** One or more addresses of the router or of replicas, separated by commas. */
@@ -111,6 +112,9 @@ export function createChannel(options: ClientOptions): Channel {
   const urls = addresses(options);
   if (options.token !== undefined) warnOfPlainHttp(urls);
   const send = options.fetch ?? fetch;
+  const silentHosts = new SilentHosts(urls, send);
+  /** Calls that have left a silent host. They leave no second one, because their own work may be what keeps a host from answering. */
+  const moved = new WeakSet<Call>();
   let preferred = 0;
 
   function requestOf({ method, body, headers: more }: Call): RequestInit {
@@ -132,7 +136,18 @@ export function createChannel(options: ClientOptions): Channel {
     const { signal: timeout, clear } = call.streamed
       ? untilCleared(timeout_ms)
       : { signal: AbortSignal.timeout(timeout_ms), clear: undefined };
-    const signal = call.signal === undefined ? timeout : AbortSignal.any([timeout, call.signal]);
+    const left = new AbortController();
+    const unwatch = moved.has(call)
+      ? undefined
+      : silentHosts.watch(url, (reason) => {
+          moved.add(call);
+          left.abort(reason);
+        });
+    const signal = AbortSignal.any([
+      timeout,
+      left.signal,
+      ...(call.signal === undefined ? [] : [call.signal]),
+    ]);
     try {
       const path = typeof call.path === "string" ? call.path : call.path();
       const response = await send(`${url}${path}`, {
@@ -147,14 +162,18 @@ export function createChannel(options: ClientOptions): Channel {
       clear?.();
       call.signal?.throwIfAborted();
       return unreachable(url, cause);
+    } finally {
+      unwatch?.();
     }
   }
 
   /** Tries every address once. Returns the first response, or an error of a server rather than a connection error. */
   async function round(call: Call, request: RequestInit): Promise<Response | ClientError> {
     let failure: ClientError | undefined;
+    // Other calls change the preferred address while this one waits.
+    const first = preferred;
     for (let i = 0; i < urls.length; i++) {
-      const index = (preferred + i) % urls.length;
+      const index = (first + i) % urls.length;
       const result = await attempt(urls[index] ?? "", call, request);
       if (!(result instanceof ClientError)) {
         preferred = index;

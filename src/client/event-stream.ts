@@ -1,12 +1,15 @@
 /** A stream of events that reconnects by itself and continues after the last received event, at any replica. */
+import { HEARTBEAT_HEADER } from "../api/constants.ts";
 import { backoff } from "./backoff.ts";
 import { type Channel, pause } from "./channel.ts";
 import type { EventsOptions, StreamedEvent } from "./client.ts";
 import { bodyOf, query } from "./paths.ts";
 import { type ServerSentEvent, serverSentEvents } from "./server-sent-events.ts";
 
-/** The server sends a heartbeat every 15 s. After three missing heartbeats, the connection counts as lost. */
-const IDLE_MS = 45_000;
+/** Older clusters do not say how often they send a heartbeat. */
+const OLDER_HEARTBEAT_MS = 15_000;
+/** After this many intervals without data, the connection counts as lost. */
+const IDLE_HEARTBEATS = 2.5;
 
 export async function* followEvents(
   channel: Channel,
@@ -14,12 +17,26 @@ export async function* followEvents(
 ): AsyncGenerator<StreamedEvent, never> {
   const { consistency, include, signal, retry_for_ms } = options;
   let { after } = options;
+  let repeat_until: number | undefined;
   for (let failures = 0; ; failures++) {
     const path = `/events${query({ after, include, consistency })}`;
     const headers = { accept: "text/event-stream" };
-    const response = await channel({ method: "GET", path, headers, streamed: true, signal, retry_for_ms });
-    for await (const { id, event, data } of untilCut(bodyOf(response), signal)) {
+    const call = {
+      method: "GET",
+      path,
+      headers,
+      streamed: true,
+      signal,
+      retry_for_ms,
+      repeat_until,
+    } as const;
+    const response = await channel(call);
+    repeat_until = undefined;
+    for await (const { id, event, data } of untilCut(response, signal)) {
       after = id ?? after;
+      // The cluster runs but has no leader. A stream waits for one, unless the caller has limited the repeats.
+      if (event === "end" && data?.includes('"no-leader"') && retry_for_ms === undefined)
+        repeat_until = Number.POSITIVE_INFINITY;
       if (data === undefined || event === "end") continue;
       failures = 0;
       yield { ...(id === undefined ? {} : { id }), event: JSON.parse(data), text: data };
@@ -30,11 +47,13 @@ export async function* followEvents(
 
 /** Ends without an error if the connection breaks. */
 async function* untilCut(
-  body: ReadableStream<Uint8Array>,
+  response: Response,
   signal: AbortSignal | undefined,
 ): AsyncGenerator<ServerSentEvent> {
+  const body = bodyOf(response);
+  const heartbeat_ms = Number(response.headers.get(HEARTBEAT_HEADER)) || OLDER_HEARTBEAT_MS;
   try {
-    yield* serverSentEvents(body, IDLE_MS);
+    yield* serverSentEvents(body, IDLE_HEARTBEATS * heartbeat_ms);
   } catch {
     signal?.throwIfAborted();
   }

@@ -11,7 +11,9 @@ import { at, query } from "./paths.ts";
 /** The server sends this before it closes the socket, because the runtime reports the end of a connection late. */
 const OVER = JSON.stringify({ type: "over" });
 /** The runtime answers pings without waking the replica. */
-const PING_MS = 10_000;
+const PING_MS = 3_000;
+/** The router may need five seconds to find the leader. */
+const OPEN_MS = 6_000;
 const PAUSES = { first_ms: 500, max_ms: 30_000 };
 
 /** The used part of a WebSocket. Only Node supports headers; other runtimes ignore them. */
@@ -102,16 +104,22 @@ export class WorkHints {
       let opened = false;
       let ended = false;
       let answered = true;
-      const pinging = setInterval(() => {
+      const ping = (): void => {
         // `close` alone would wait for an answer that never comes.
-        if (!opened || !answered) return stop();
+        if (!opened || !answered) {
+          stop();
+          return;
+        }
         answered = false;
         socket.send("ping");
-      }, PING_MS);
+        clearTimeout(timer);
+        timer = setTimeout(ping, PING_MS);
+      };
+      let timer = setTimeout(ping, OPEN_MS);
       const end = (): void => {
         if (ended) return;
         ended = true;
-        clearInterval(pinging);
+        clearTimeout(timer);
         this.#signal.removeEventListener("abort", stop);
         this.#open = false;
         this.#tell();
@@ -126,7 +134,7 @@ export class WorkHints {
       socket.addEventListener("open", () => {
         opened = true;
         // From the first ping on, the leader notices when they end.
-        socket.send("ping");
+        ping();
         this.connections++;
         this.#open = true;
         this.#tell();

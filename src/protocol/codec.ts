@@ -145,6 +145,8 @@ interface PeerMessages {
   readonly messages: readonly PeerMessage[];
   /** Clients of this peer listen to Ephemeral events. */
   readonly listening?: true;
+  /** The peer hears its leader, but its own calls to the leader get no answer. */
+  readonly cannot_call?: true;
   /** The time on the peer's clock. It is absent in answers of older code. */
   readonly time?: number;
   /** How far the peer has applied the log, and a digest of the outcomes. */
@@ -167,11 +169,12 @@ export type PeerRefusal =
 /** What a replica says of itself with each answer. */
 export type AnswerNotes = Pick<PeerMessages, "time" | "outcomes" | "heartbeat_ms"> & {
   readonly listening: boolean;
+  readonly cannot_call?: boolean;
 };
 
 export function encodeAnswer(
   messages: readonly PeerMessage[],
-  { time, listening, outcomes, heartbeat_ms }: AnswerNotes,
+  { time, listening, cannot_call, outcomes, heartbeat_ms }: AnswerNotes,
 ): JsonText<PeerAnswer> {
   const notes = JSON.stringify({
     rules: RULES_VERSION,
@@ -179,6 +182,7 @@ export function encodeAnswer(
     heartbeat_ms,
     outcomes,
     ...(listening ? { listening } : {}),
+    ...(cannot_call ? { cannot_call } : {}),
   }).slice(1, -1);
   return `{"v":${VERSIONS.messages.newest},"type":"messages",${notes},"messages":[${messages.map(encodeMessage).join(",")}]}` as JsonText<PeerAnswer>;
 }

@@ -160,6 +160,8 @@ export interface ReadEvents extends WithCaller {
   readonly wait_ms?: number;
   /** Answer with server-sent events, and keep the stream open. */
   readonly follow?: boolean;
+  /** End the stream if the replica is cut off, because another one can continue it. */
+  readonly movable?: boolean;
 }
 
 /** Some of the requested events are no longer kept. */
@@ -235,6 +237,8 @@ export interface Observe {
   readonly what: keyof Observations;
   /** With `requests`: counts to add first. */
   readonly add?: readonly Series[];
+  /** The leader does not answer the router, or does not hear this replica. The replica then checks its links. */
+  readonly doubt?: boolean;
 }
 
 /** A change of the members or of the leader. */
@@ -310,6 +314,8 @@ export interface Applied {
   readonly outcome: Outcome;
   /** Whether this is the stored first answer, because the client repeated its idempotency key. */
   readonly replayed: boolean;
+  /** Members that the leader has not heard since it woke. They may still take the group for idle. */
+  readonly unheard?: readonly ReplicaName[];
 }
 
 export interface Answer<Result = unknown> {

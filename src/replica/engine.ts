@@ -32,6 +32,7 @@ import { nextJobAt } from "./leader/timed-jobs.ts";
 import type { WorkNotifier } from "./leader/work-notifications.ts";
 import { recordLimits } from "./limits.ts";
 import type { Observation } from "./local-events.ts";
+import { LinkCheck } from "./membership/link-check.ts";
 import { Members } from "./membership/members.ts";
 import { Membership } from "./membership/membership-changes.ts";
 import { StateAgreement } from "./membership/state-agreement.ts";
@@ -84,6 +85,7 @@ export class Engine {
   readonly leadership: LeadershipState;
   readonly quiescence: Quiescence;
   readonly members: Members;
+  readonly linkCheck: LinkCheck;
   readonly membership: Membership;
   readonly agreement: StateAgreement;
   readonly checkpoints: Checkpoints;
@@ -146,6 +148,7 @@ export class Engine {
     this.readIndex = this.#createReadIndex();
     this.quiescence = this.#createQuiescence();
     this.members = this.#createMembers();
+    this.linkCheck = this.#createLinkCheck();
     this.membership = this.#createMembership();
     this.agreement = this.#createAgreement();
     this.metrics = this.#createMetrics();
@@ -232,6 +235,7 @@ export class Engine {
       }
     }
     this.agreement.update(status);
+    this.linkCheck.update(status);
     wrote = checkpoints.update() || wrote;
     const durable = wrote ? this.adaptiveTimeout.wrote() : undefined;
     // Only a leader flushes. The platform holds a follower's answers back until its writes are durable.
@@ -350,6 +354,13 @@ export class Engine {
     else this.event(() => {});
   }
 
+  /** Whether the group is idle although its leader's alarm should have woken it. */
+  get hasOverslept(): boolean {
+    if (!this.quiescence.idle) return false;
+    const due = nextJobAt(this.stateMachine, this.#options.configuration);
+    return due !== undefined && due < this.logClock.estimate();
+  }
+
   receive(messages: readonly PeerMessage[]): void {
     this.event(() => {
       for (const message of messages) {
@@ -368,6 +379,7 @@ export class Engine {
     this.#stopLeading(answer, "the replica that led was stopped before the entry was committed");
     this.readIndex.close(answer);
     this.quiescence.close();
+    this.linkCheck.close();
     this.eventStreams.close();
     this.taskWaits.wakeAll();
     this.#options.notifier.closeAll("this replica was stopped");
@@ -518,7 +530,32 @@ export class Engine {
       event: (input) => this.event(input),
       now: () => this.quiescence.activeTime,
       digests: this.applier.digests,
-      cutOff: () => this.quiescence.noLeader(),
+      cutOff: () => {
+        this.quiescence.noLeader();
+        this.eventStreams.endMovableStreams();
+        // The last leader of an idle group has sockets although a new instance of it has never led.
+        this.#options.notifier.closeAll("this replica is cut off");
+      },
+    });
+  }
+
+  #createLinkCheck(): LinkCheck {
+    const { id, configuration, store, now, log } = this.#options;
+    const { raft, peers, members, leadership, quiescence } = this;
+    const onHost = configuration.hosts?.own !== undefined;
+    const event = (input: () => void): void => this.event(input);
+    return new LinkCheck({
+      id,
+      onHost,
+      raft,
+      store,
+      peers,
+      members,
+      leadership,
+      quiescence,
+      now,
+      event,
+      log,
     });
   }
 

@@ -92,8 +92,9 @@ const MEMBER: {
     engine.readIndex.grantAsLeader(
       term === undefined || commit === undefined ? undefined : { replica: from, term, commit },
     ),
-  "/peer/rouse"(_, { engine, store }) {
+  "/peer/rouse"({ sleeps_at }, { engine, store }) {
     store.assertCurrentInstance();
+    if (sleeps_at !== undefined) return { v, roused: false, sleeps: engine.quiescence.sleepsAt(sleeps_at) };
     return { v, roused: engine.quiescence.wokenByPeer() };
   },
   "/peer/transfer"({ from, request }, { engine, store, now }) {
@@ -137,6 +138,7 @@ function notesOf({ engine }: MemberCallContext): AnswerNotes {
   return {
     time: Date.now(),
     listening,
+    cannot_call: engine.linkCheck.missesLeader,
     heartbeat_ms: engine.peers.ownHeartbeat_ms,
     ...(outcomes === undefined ? {} : { outcomes }),
   };

@@ -470,11 +470,12 @@ export class Replica extends DurableObject<Env> {
     this.#memberCommands = new MemberCommands();
   }
 
-  async #observe({ what, add = [] }: Observe, identity: Identity): Promise<object> {
+  async #observe({ what, add = [], doubt }: Observe, identity: Identity): Promise<object> {
     if (what === "requests")
       return { type: "answer", applied_index: 0, result: addRequests(this.#store, add) };
     const engine = this.#onRequest();
     engine?.quiescence.retryIfInterrupted();
+    if (engine?.closed === false && (doubt === true || engine.hasOverslept)) void engine.linkCheck.doubt();
     const waking = engine?.quiescence.wakingAlone;
     if (waking) {
       await waking;

@@ -1,5 +1,6 @@
 /** Answers the router's calls at a replica that takes part in the group. */
 
+import { nameOf } from "../protocol/replica-id.ts";
 import type {
   Answer,
   Consistency,
@@ -164,6 +165,10 @@ function withOffset(answer: ProposeAnswer, offset: number): ProposeAnswer {
 
 function withReplicated(engine: Engine, proposed: ProposeAnswer): ProposeAnswer {
   const answer = withOffset(proposed, engine.stateMachine.feed.offset);
+  if (answer.type === "applied") {
+    const { unheard } = engine.members;
+    return unheard.length === 0 ? answer : { ...answer, unheard: unheard.map(nameOf) };
+  }
   if (answer.type !== "appended") return answer;
   return { ...answer, replicated: engine.pendingOperations.replicated(answer.index) };
 }

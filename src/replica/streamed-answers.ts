@@ -1,10 +1,12 @@
 /** Answers that may be too large for memory. They are streamed, and only one piece is in memory at a time. */
+import { HEARTBEAT_HEADER } from "../api/constants.ts";
 import { renderOperation, renderTime } from "../api/render.ts";
 import { nextTurn } from "../protocol/next-turn.ts";
 import type { Compacted, Declined, QueryAnswers, ReadEvents } from "../protocol/rpc.ts";
 import type { Caller, FeedCursor, FeedReader, StateMachine } from "../state-machine/index.ts";
 import type { Engine } from "./engine.ts";
 import { noFreeSlot } from "./events/client-slots.ts";
+import { HEARTBEAT_MS } from "./events/event-streams.ts";
 
 const PIECE_EVENTS = 500;
 /** A piece is closed when it is longer; an event has at most 1 MiB. */
@@ -43,17 +45,21 @@ function streamed(
 
 /** Events as one body or as a stream. The caller has checked that this replica can answer. */
 export async function eventsOf(engine: Engine, asked: ReadEvents): Promise<Response | Compacted | Declined> {
-  const { limit, system = false, wait_ms = 0, follow = false, by } = asked;
+  const { limit, system = false, wait_ms = 0, follow = false, movable = false, by } = asked;
   const feed = (): FeedReader => engine.stateMachine.feed;
   const after = asked.after === "latest" ? feed().latest(system) : asked.after;
   let cursor = feed().open(after, system, by);
   if (cursor === undefined) return { type: "compacted", detail: feed().oldest };
   if (follow) {
-    const body = engine.eventStreams.stream(cursor, { id: after, owner: by?.owner });
+    const body = engine.eventStreams.stream(cursor, { id: after, owner: by?.owner, movable });
     if (body === undefined) return noFreeSlot;
     const headers = { "content-type": "text/event-stream", "cache-control": "no-store" };
     return new Response(body, {
-      headers: { ...headers, "x-raft-applied-index": String(engine.appliedIndex) },
+      headers: {
+        ...headers,
+        [HEARTBEAT_HEADER]: String(HEARTBEAT_MS),
+        "x-raft-applied-index": String(engine.appliedIndex),
+      },
     });
   }
   const until = Date.now() + wait_ms;

@@ -1,4 +1,5 @@
 /** Makes the successful responses of handlers. */
+import { HEARTBEAT_HEADER } from "../api/constants.ts";
 import type { Reply } from "../api/problem.ts";
 import { writeExactJson } from "../proofs/exact-numbers.ts";
 import type { RequestContext } from "./route.ts";
@@ -40,7 +41,13 @@ export const NO_CONTENT: Reply = { status: 204, body: null, headers: {} };
 export function forwardStream({ body, headers }: Response): Response {
   // Without this header, nginx holds events back until its buffer is full.
   const shown = new Headers({ "x-accel-buffering": "no" });
-  for (const name of ["content-type", "cache-control", "x-raft-applied-index", "x-founding-id"]) {
+  for (const name of [
+    "content-type",
+    "cache-control",
+    "x-raft-applied-index",
+    "x-founding-id",
+    HEARTBEAT_HEADER,
+  ]) {
     const value = headers.get(name);
     if (value !== null) shown.set(name, value);
   }

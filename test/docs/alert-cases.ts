@@ -404,6 +404,23 @@ export const cases: readonly Case[] = [
   },
   { alert: "TroikaReplicaUnreachable", when: "all answer", series: { 'up{job="troika"}': [1] } },
   {
+    alert: "TroikaReplicaSilent",
+    when: "one replica is cut off, and does not reach the others either",
+    series: {
+      ...nodes(3),
+      'troika_peer_silent{node="coordinator-1",peer="coordinator-2"}': [1],
+      'troika_peer_silent{node="coordinator-3",peer="coordinator-2"}': [1],
+      'troika_peer_silent{node="coordinator-2",peer="coordinator-1"}': [1],
+      'troika_peer_silent{node="coordinator-2",peer="coordinator-3"}': [1],
+    },
+    after_s: 60,
+  },
+  {
+    alert: "TroikaReplicaSilent",
+    when: "only one replica misses another",
+    series: { ...nodes(3), 'troika_peer_silent{node="coordinator-1",peer="coordinator-2"}': [1] },
+  },
+  {
     alert: "TroikaCertificateExpires",
     when: "two certificates expire in 29 days",
     series: replicas("troika_certificate_expiry_seconds", 29 * DAY_S, 29 * DAY_S, 800 * DAY_S),

@@ -73,7 +73,7 @@ class Run {
     if (situation === "idle") {
       if (this.#lease !== undefined) await routed.complete(this.#lease);
       this.#lease = undefined;
-      await time.pass(this.#pick([3_000, 60_000, HOUR_MS]));
+      await this.#group.passQuickly(this.#pick([3_000, 60_000, HOUR_MS]));
     }
     const wrong = this.#pick([group.seen.leader ?? NAMES[0], ...NAMES]);
     const step_ms = this.#pick(STEPS_MS) * this.#pick([1, -1]);

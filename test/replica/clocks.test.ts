@@ -97,7 +97,7 @@ test("an idle leader that is eight days ahead for some seconds deletes no proof 
 test("the first entry after a long idle time has the true time, although the first follower to answer is behind", async () => {
   await found();
   const [behind] = group.followers;
-  await group.time.pass(DAY_MS);
+  await group.passQuickly(DAY_MS);
   group.time.step(behind, -HOUR_MS);
   group.platform.latency = ({ to }) => (to === behind ? 1 : 40);
   expect(Math.abs(await errorOfEntry("a"))).toBeLessThan(1_000);
@@ -120,8 +120,9 @@ test.each([8 * DAY_MS, -10 * MINUTE_MS])(
 
 test("the first entry after an idle hour has the true time, although the leader's clock went back by that hour", async () => {
   await found();
-  await group.time.until("the group is idle", 10_000, () => group.time.nextTimer(group.leader) === undefined);
-  await group.time.pass(HOUR_MS);
+  await group.time.pass(10_000);
+  expect(await gauge("consensus_asleep")).toBe(1);
+  await group.passQuickly(HOUR_MS);
   group.time.step(group.leader, -HOUR_MS);
   expect(Math.abs(await errorOfEntry("a"))).toBeLessThan(1_000);
 });

@@ -155,7 +155,7 @@ describe("a stream", () => {
   });
 });
 
-test("the number of streams is limited, and a stream whose client reads nothing for four heartbeats is closed", async () => {
+test("the number of streams is limited, and a stream whose client reads nothing for a minute is closed", async () => {
   const listened = new Listened();
   const bodies = Array.from({ length: CLIENT_SLOTS_MAX }, () => listened.open());
   expect(() => listened.open()).toThrow("no stream");
@@ -164,7 +164,7 @@ test("the number of streams is limited, and a stream whose client reads nothing 
   await first?.cancel();
   expect(listened.subscribers.streams).toBe(CLIENT_SLOTS_MAX - 1);
   listened.open();
-  await vi.advanceTimersByTimeAsync(4 * HEARTBEAT_MS + 1);
+  await vi.advanceTimersByTimeAsync(60_001);
   listened.open();
   expect(listened.subscribers.streams).toBe(1);
 });

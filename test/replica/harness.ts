@@ -125,6 +125,7 @@ export class Group {
         } as never),
     });
     this.time = this.platform.time;
+    this.platform.countsDepth = options.onHosts !== true;
     this.platform.latency = () => (options.round_trip_ms ?? 2) / 2;
     vi.spyOn(Math, "random").mockImplementation(random.next);
     vi.spyOn(console, "log").mockImplementation((line: string) => void this.logs.push(line));
@@ -197,6 +198,21 @@ export class Group {
 
   fault(name: string, action: Fault["action"], degree: Omit<Fault, "action"> = {}): Promise<Answer> {
     return this.time.outcome(this.call(name, "/fault", { action, ...degree }));
+  }
+
+  /** Lets a long time pass on hosts. While the group is idle it skips to the next alarm, and so leaves out the checks of the links. */
+  async passQuickly(ms: number): Promise<void> {
+    const { time, platform } = this;
+    const end = time.now + ms;
+    while (time.now < end) {
+      const before = platform.invocations.length;
+      await time.pass(Math.min(5_000, end - time.now));
+      if (platform.invocations.slice(before).some(({ path }) => path !== "/peer/rouse")) continue;
+      const alarms = NAMES.map(
+        (name) => (platform.instance(name).disk.alarm ?? Infinity) - (time.ahead.get(name) ?? 0),
+      );
+      time.skip(Math.max(0, Math.min(end, ...alarms) - 5_000 - time.now));
+    }
   }
 
   /** `clients` that each propose, wait for the answer and propose again, until the returned function is called. */

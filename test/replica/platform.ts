@@ -33,6 +33,7 @@ export interface Durable {
   ask(path: string, text: string): Promise<string | undefined>;
   fetch(request: Request): Promise<Response>;
   alarm?(): Promise<void>;
+  webSocketClose?(socket: WebSocket): void | Promise<void>;
 }
 
 /** An incoming event and everything that it caused. */
@@ -207,9 +208,10 @@ export class Instance {
           (step) => this.#reached(step),
         ),
         abort: () => this.destroy(),
-        getWebSockets: () => [...this.#platform.sockets],
-        acceptWebSocket: () => {
-          throw new Error("there are no sockets here");
+        getWebSockets: () => [...this.#platform.sockets, ...(this.#platform.accepted.get(this.name) ?? [])],
+        acceptWebSocket: (socket) => {
+          const { accepted } = this.#platform;
+          accepted.set(this.name, [...(accepted.get(this.name) ?? []), socket]);
         },
         setWebSocketAutoResponse: () => {},
         getWebSocketAutoResponseTimestamp: (socket: WebSocket & { pinged_at?: Date }) =>
@@ -388,6 +390,8 @@ export class Platform {
   readonly invocations: Invocation[] = [];
   readonly #production: boolean;
   depthRule: DepthRule = "newest";
+  /** Calls between hosts have no depth. */
+  countsDepth = true;
   depthErrors = 0;
   /** Whether a call says how deep it is. Those of older releases do not. */
   namesDepth: (from: Instance) => boolean = () => true;
@@ -409,6 +413,8 @@ export class Platform {
     () => undefined;
   /** Those that every object is told to have kept from an earlier instance. */
   sockets: readonly WebSocket[] = [];
+  /** The sockets that each object has accepted. They outlive its instances. */
+  readonly accepted = new Map<string, readonly WebSocket[]>();
   /** What is made of a response beside the protocol on its way. */
   garble: (call: Call, text: string) => string = (_, text) => text;
   /** Sees every call when it is made, and every answer when it arrives. */
@@ -493,6 +499,11 @@ export class Platform {
     return this.#event(name, path, depth, (object) => object.fetch(request));
   }
 
+  /** The other side has closed a socket that the object accepted. */
+  socketClosed(name: string, socket: WebSocket): Promise<void> {
+    return this.#event(name, "close", 0, async (object) => object.webSocketClose?.(socket));
+  }
+
   #entered(invocation: Invocation): void {
     this.invocations.push(invocation);
     invocation.instance.newest = invocation;
@@ -542,7 +553,7 @@ export class Platform {
       first ??= from.newest;
       const depth = ((this.depthRule === "newest" ? from.newest : first)?.depth ?? 0) + 1;
       // Depths count from 0 here, and the router is a level of its own.
-      if (depth + 2 > CALL_DEPTH_MAX) {
+      if (this.countsDepth && depth + 2 > CALL_DEPTH_MAX) {
         this.depthErrors++;
         throw depthError();
       }
@@ -576,7 +587,7 @@ export class Platform {
               pathname,
               body,
               depth,
-              this.namesDepth(from) ? url : origin + pathname,
+              !this.countsDepth ? `${origin}${pathname}?1` : this.namesDepth(from) ? url : origin + pathname,
             );
             status = response.status;
             return response.headers.get(ANSWER_HEADER) ?? response.text();

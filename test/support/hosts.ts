@@ -72,6 +72,8 @@ export interface HostsOptions {
   readonly links?: boolean;
   /** By default that of this checkout. */
   readonly worker?: BuiltWorker;
+  /** More variables for the process of the host with this directory. */
+  readonly environment?: (directory: string) => Readonly<Record<string, string>>;
 }
 
 export async function buildHostWorker(directory: string): Promise<BuiltWorker> {
@@ -96,7 +98,8 @@ export async function startHosts(options: HostsOptions = {}): Promise<Hosts> {
     const [directory, port] = [join(root, name), await freePort()];
     const settings = { ...readSettings(directory), public: `http://127.0.0.1:${port}` };
     const given = { FAULTS: "on", ...options.variables };
-    hosts.set(name, new HostProcess({ directory, settings, variables: given, worker, links, logs }));
+    const env = { ...process.env, ...options.environment?.(directory) };
+    hosts.set(name, new HostProcess({ directory, settings, variables: given, env, worker, links, logs }));
   }
   await Promise.all(Array.from(hosts.values(), (host) => host.start()));
   const group = new Group(hosts.get(ENTRY)?.url ?? "");
@@ -126,6 +129,7 @@ class HostProcess implements Host {
   readonly settings: HostSettings;
   readonly url: string;
   readonly #variables: Readonly<Record<string, string>>;
+  readonly #env: NodeJS.ProcessEnv;
   readonly #links: Links | undefined;
   readonly #logs: string[];
   #worker: BuiltWorker;
@@ -134,6 +138,7 @@ class HostProcess implements Host {
   constructor(
     options: Pick<Host, "directory" | "settings"> & {
       readonly variables: Readonly<Record<string, string>>;
+      readonly env: NodeJS.ProcessEnv;
       readonly worker: BuiltWorker;
       readonly links: Links | undefined;
       readonly logs: string[];
@@ -143,6 +148,7 @@ class HostProcess implements Host {
     this.settings = options.settings;
     this.url = options.settings.public;
     this.#variables = options.variables;
+    this.#env = options.env;
     this.#worker = options.worker;
     this.#links = options.links;
     this.#logs = options.logs;
@@ -168,7 +174,7 @@ class HostProcess implements Host {
     const links = this.#links;
     const child = endsWithUs(
       links === undefined
-        ? spawn(WORKERD, [...args, file], { stdio: ["ignore", "pipe", "pipe"] })
+        ? spawn(WORKERD, [...args, file], { env: this.#env, stdio: ["ignore", "pipe", "pipe"] })
         : await this.#spawnInside(links, [...args, "--socket-fd", "public=3", file]),
     );
     const keep = (chunk: Buffer) => void this.#logs.push(...chunk.toString().trimEnd().split("\n"));
@@ -181,7 +187,7 @@ class HostProcess implements Host {
   async #spawnInside(links: Links, args: readonly string[]): Promise<ChildProcess> {
     const listening = await listen(Number(new URL(this.url).port));
     const [command = "", ...rest] = links.inside(this.settings.replica, [WORKERD, ...args]);
-    const child = spawn(command, rest, { stdio: ["ignore", "pipe", "pipe", listening.fd] });
+    const child = spawn(command, rest, { env: this.#env, stdio: ["ignore", "pipe", "pipe", listening.fd] });
     listening.close();
     return child;
   }

@@ -10,6 +10,7 @@ const NETWORK = "10.99.0";
 export interface Links {
   /** The address of each host, which only the other hosts can reach. */
   readonly addresses: ReadonlyMap<string, string>;
+  namespaceOf(host: string): string;
   /** The command that runs `command` in the network of a host, as the same process. */
   inside(host: string, command: readonly string[]): readonly string[];
   cut(host: string): void;
@@ -33,6 +34,18 @@ export function linksMissing(): string | undefined {
     if (process.env.CI) throw new Error(how);
     return how;
   }
+}
+
+/** Drops the packets that match one of these expressions of nftables, in a namespace that {@link createLinks} has made. */
+export function dropPackets(
+  namespace: string,
+  matches: { readonly input?: readonly string[]; readonly output?: readonly string[] },
+): void {
+  const chains = Object.entries(matches).map(([hook, list]) => {
+    const rules = list.map((match) => `${match} drop;`).join(" ");
+    return `chain ${hook} { type filter hook ${hook} priority 0; ${rules} };`;
+  });
+  execFileSync("nsenter", [`--net=/run/netns/${namespace}`, "nft", `table ip cut { ${chains.join(" ")} }`]);
 }
 
 export function createLinks(hosts: readonly string[]): Links {
@@ -61,6 +74,7 @@ export function createLinks(hosts: readonly string[]): Links {
   }
   return {
     addresses,
+    namespaceOf,
     inside: (host, command) => ["nsenter", `--net=/run/netns/${namespaceOf(host)}`, ...command],
     cut: (host) => ip("-n", hub, "link", "set", host, "down"),
     restore: (host) => ip("-n", hub, "link", "set", host, "up"),

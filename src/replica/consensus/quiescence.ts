@@ -69,6 +69,12 @@ export class Quiescence {
     return this.idleSince !== undefined;
   }
 
+  /** Whether this replica is quiescent in this term, with a log that ends at this index. */
+  sleepsAt({ term, index }: { readonly term: number; readonly index: number }): boolean {
+    const { status } = this.#options.raft;
+    return this.quiesced && status.term === term && status.lastLog.index === index;
+  }
+
   /** Must be called after every event. */
   update(status: Status): void {
     const { now, onQuiesced, onWoken } = this.#options;

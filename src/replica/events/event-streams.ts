@@ -11,9 +11,10 @@ import { type Caller, maySee } from "../../state-machine/owners.ts";
 import type { Observation } from "../local-events.ts";
 import type { ClientSlots, WaitEnd } from "./client-slots.ts";
 
-export const HEARTBEAT_MS = 15_000;
+/** Clients learn from missing heartbeats that this replica is silent. */
+export const HEARTBEAT_MS = 3_000;
 /** A stream ends if its client takes nothing for so long. */
-const STALLED_MS = 4 * HEARTBEAT_MS;
+const STALLED_MS = 60_000;
 const LIVE_ITEMS_MAX = 1_000;
 const LIVE_CHARACTERS_MAX = 512 * 1024;
 const PIECE_ITEMS = 500;
@@ -29,7 +30,12 @@ const COLLECT_MS_PER_STREAM = 2;
 const COLLECT_MS_MIN = 10;
 
 /** Why a stream ends; the client may resume it, here or elsewhere. */
-export type StreamEnd = "replica-stopped" | "subscriber-too-slow" | "events-compacted" | "overloaded";
+export type StreamEnd =
+  | "replica-stopped"
+  | "subscriber-too-slow"
+  | "events-compacted"
+  | "overloaded"
+  | "no-leader";
 
 export interface EventStreamsOptions {
   /** Returns the feed of the current state. It is a function because a snapshot may replace the state. */
@@ -45,6 +51,7 @@ export interface EventStreamsOptions {
 export class EventStreams {
   readonly #options: EventStreamsOptions;
   readonly #streams = new Set<EventStream>();
+  readonly #movable = new WeakSet<EventStream>();
   readonly #waitingReads = new Set<() => void>();
   #length: number;
   #closed = false;
@@ -121,10 +128,19 @@ export class EventStreams {
    *
    * @param id of the event before the cursor, if there is one: the client resumes there until it has received a newer one
    * @param owner name of the client's token
+   * @param movable another replica may continue the stream
    */
   stream(
     cursor: FeedCursor,
-    { id, owner }: { readonly id?: string | undefined; readonly owner?: string | undefined } = {},
+    {
+      id,
+      owner,
+      movable,
+    }: {
+      readonly id?: string | undefined;
+      readonly owner?: string | undefined;
+      readonly movable?: boolean;
+    } = {},
   ): ReadableStream<Uint8Array> | undefined {
     const { feed, now, slots, appliedIndex } = this.#options;
     for (const stream of this.#streams)
@@ -139,6 +155,7 @@ export class EventStreams {
     // What was written before the headers of the answer is durable when the body begins.
     const stream = new EventStream({ feed, now, cursor, id, gone, safe_index: appliedIndex() });
     this.#streams.add(stream);
+    if (movable === true) this.#movable.add(stream);
     return stream.body;
   }
 
@@ -159,6 +176,11 @@ export class EventStreams {
 
   endStreams(): void {
     for (const stream of this.#streams) stream.end("replica-stopped");
+  }
+
+  /** This replica is cut off. Its streams would show nothing new, while the others may go on. */
+  endMovableStreams(): void {
+    for (const stream of this.#streams) if (this.#movable.has(stream)) stream.end("no-leader");
   }
 
   #report(name: string, body: object): void {

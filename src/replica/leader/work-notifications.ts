@@ -41,7 +41,7 @@ export const OVER = JSON.stringify({ type: "over" });
 const TRY_AGAIN = 1013;
 const REPLACED = 4000;
 const HEAD_START_MS = 500;
-/** A pool pings every ten seconds. */
+/** A pool pings every three seconds, an older one every ten. */
 const SILENT_MS = 60_000;
 const SILENCE_CHECK_MS = 10_000;
 

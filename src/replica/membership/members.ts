@@ -86,6 +86,12 @@ export class Members {
     return this.#heardSince(member, this.#options.now() - this.#options.adaptiveTimeout.ms);
   }
 
+  /** The other members that this replica has not heard since it started, woke or lost its leader. */
+  get unheard(): readonly string[] {
+    const { leaderlessSince } = this.#options.leadership;
+    return this.ids.filter((member) => !this.#heardSince(member, leaderlessSince + 1));
+  }
+
   /** Whether a majority has been heard within the leader stickiness period; this replica hears itself. */
   get reachesMajority(): boolean {
     return isQuorum(this.configuration, (member) => this.reaches(member));

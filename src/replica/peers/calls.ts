@@ -21,8 +21,11 @@ export interface PeerCalls {
   };
   /** Wakes an idle group, or probes a silent leader. The answer says whether this replica leads, or is about to campaign. */
   readonly "/peer/rouse": {
-    readonly request: PeerBody;
-    readonly response: { readonly v: number; readonly roused: boolean } | PeerRefusal;
+    /** With `sleeps_at` it wakes nobody, and `sleeps` says whether this replica is quiescent there. Older code wakes. */
+    readonly request: PeerBody & { readonly sleeps_at?: { readonly term: Term; readonly index: number } };
+    readonly response:
+      | { readonly v: number; readonly roused: boolean; readonly sleeps?: boolean }
+      | PeerRefusal;
   };
   /** Writes a checkpoint. */
   readonly "/peer/checkpoint": {

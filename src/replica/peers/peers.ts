@@ -118,6 +118,8 @@ interface PeerState {
 }
 
 export class Peers {
+  /** The peers that said in their last answer that their calls to this replica get no answer. */
+  readonly cannotCall = new Set<string>();
   readonly #options: PeersOptions;
   readonly #states = new Map<string, PeerState>();
   #capture: { readonly to: string; readonly messages: PeerMessage[] } | undefined;
@@ -254,6 +256,8 @@ export class Peers {
         if (messages.some(causesWrite)) adaptiveTimeout.answered(to, now() - startedAt);
         this.#postWaiting(to, state);
         state.listening = given.listening === true;
+        if (given.cannot_call === true) this.cannotCall.add(to);
+        else this.cannotCall.delete(to);
         this.#options.logClock.answered(to, given.time, startedAt, adaptiveTimeout.towards(to));
         if (given.outcomes !== undefined) this.#options.reported(to, given.outcomes);
         this.#expects(given.heartbeat_ms);
@@ -358,6 +362,17 @@ export class Peers {
     } catch (error) {
       return error instanceof NoConnection ? false : undefined;
     }
+  }
+
+  /** Whether a peer is quiescent in this term with this last entry; undefined if it does not answer. */
+  async sleepsAt(
+    peer: string,
+    sleeps_at: { readonly term: number; readonly index: number },
+    timeout_ms: number,
+  ): Promise<boolean | undefined> {
+    const body = encode({ v: VERSIONS.messages.newest, ...this.#header(peer), messages: [], sleeps_at });
+    const answer = await this.#ask(peer, "/peer/rouse", body, timeout_ms);
+    return answer && "sleeps" in answer && answer.sleeps;
   }
 
   /** Asks a peer to write a checkpoint. Resolves even if it did not. */

@@ -34,6 +34,8 @@ export class SnapshotReceiver {
   readonly #options: SnapshotReceiverOptions;
   #offer: SnapshotOffer | undefined;
   #closed = false;
+  /** Ends the wait for the sender's answer. A new leader may be unable to commit until this replica has its snapshot. */
+  #stopWaiting = (): void => {};
   /** Writes have set this download back. If it went on pausing for them, it might never end. */
   #overtaken = false;
   /** Snapshots downloaded since this instance started. */
@@ -62,6 +64,7 @@ export class SnapshotReceiver {
     const before = known;
     this.#offer = offer;
     if (before === undefined) this.#run().catch(this.#options.failed);
+    else this.#stopWaiting();
   }
 
   async #run(): Promise<void> {
@@ -113,7 +116,10 @@ export class SnapshotReceiver {
   /** Repeats the request until there is an answer. */
   async #ask(from: string, request: TransferRequest): Promise<TransferAnswer> {
     for (let attempt = 1; attempt <= ATTEMPTS_MAX; attempt++) {
-      const answer = await this.#options.ask(from, request);
+      const answer = await new Promise<TransferAnswer | undefined>((resolve, reject) => {
+        this.#stopWaiting = () => resolve(undefined);
+        this.#options.ask(from, request).then(resolve, reject);
+      });
       if (answer !== undefined && answer.type !== "rows") this.#overtaken = true;
       if (!this.#overtaken) await nextTurn();
       this.#throwIfSuperseded(from);

@@ -168,6 +168,12 @@ export function metricsOf(view: ReplicaView): string {
       "Members that have sent a message in the last detection period. While the group is idle: before it became idle.",
       engine?.members.reachable(engine.quiescence.idleSince),
     ),
+    family(
+      "troika_peer_silent",
+      "gauge",
+      "1 for each member that does not answer this replica. Only replicas on hosts ask.",
+      (engine?.linkCheck.silent ?? []).map((peer) => [1, { ...node, peer: nameOf(peer) }]),
+    ),
     shared("gauge", "cluster_total_nodes", "Members of the group.", members),
     own(
       "gauge",

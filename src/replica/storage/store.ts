@@ -96,6 +96,8 @@ interface StateValues {
   };
   requests: { readonly v: number; readonly series: readonly Series[] };
   idle: StoredIdlePosition & { readonly v: number };
+  /** Nothing reads this. An idle replica on a host writes it to find out whether its storage still works. */
+  checked: { readonly v: number; readonly at: number };
 }
 
 export class Store {

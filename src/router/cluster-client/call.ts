@@ -131,19 +131,19 @@ export function startStream<Path extends keyof ReplicaStreams>(
   };
 }
 
-/** Opens a WebSocket at `replica`. Never rejects. */
-export async function openSocket(
+/** Starts to open a WebSocket. The socket of an abandoned attempt is closed. */
+export function startSocket(
   transport: Transport,
   replica: ReplicaName,
   path: string,
-  deadline: number,
-): Promise<{ readonly type: "open"; readonly response: Response } | Refused | Declined | Broken> {
-  try {
-    const signal = AbortSignal.timeout(Math.max(1, deadline - Date.now()));
-    const response = await transport.open(replica, path, signal);
-    if (response.status === 101) return { type: "open", response };
-    return JSON.parse(await response.text());
-  } catch (error) {
-    return brokenBy(replica, error);
-  }
+): Attempt<Response | Refused> {
+  const controller = new AbortController();
+  const opened = async (): Promise<Response | Refused | Declined> => {
+    const response = await transport.open(replica, path, controller.signal);
+    return response.status === 101 ? response : JSON.parse(await response.text());
+  };
+  return {
+    ...attemptOf(replica, opened()),
+    abandon: () => controller.abort(new Error("another replica answered")),
+  };
 }

@@ -32,7 +32,6 @@ import type {
   WorkerHeartbeat,
 } from "../../protocol/rpc.ts";
 import { LIMITED_HEADER } from "../../protocol/rpc.ts";
-import { sleep } from "../../protocol/sleep.ts";
 import type { Command } from "../../state-machine/commands.ts";
 import type { Refused } from "../../state-machine/outcomes.ts";
 import type { Caller, WithCaller } from "../../state-machine/owners.ts";
@@ -42,15 +41,15 @@ import {
   type AttemptOptions,
   type AttemptResult,
   attemptOf,
-  openSocket,
   startAttempt,
+  startSocket,
   startStream,
 } from "./call.ts";
 import { ClusterCache } from "./cluster-cache.ts";
 import { type Group, knowLeader, probeLeader } from "./find-leader.ts";
 import { type ForwardCall, type Forwarded, Forwarding, type TimeLeft } from "./leader-request.ts";
 import type { ObservationCache } from "./observation-cache.ts";
-import { overloaded, problemOf } from "./problems.ts";
+import { problemOf } from "./problems.ts";
 import type { ProposalCaller } from "./proposal-coalescer.ts";
 import { observeOnce, resultOf, setFault } from "./replica-request.ts";
 import type { Transport } from "./transport.ts";
@@ -60,7 +59,10 @@ export const FORWARD_MS = 4_800;
 /** Part of the deadline that is kept for the answer, when a write is answered before it is applied. */
 const ANSWER_SLACK_MS = 300;
 const OBSERVE_MS = 2_000;
-const SOCKET_PAUSE_MS = 50;
+/** How long health and metrics wait for a silent replica when a majority has answered. Autoscalers wait three seconds in all. */
+const OBSERVE_GRACE_MS = 1_000;
+/** A replica that the leader does not hear is told so at most once in this time, which is shorter than a group stays awake. */
+const UNHEARD_MS = 3_000;
 /** Before a replica is removed, it finishes its requests, and the others catch up. */
 const CHANGE_MS = 35_000;
 
@@ -126,6 +128,7 @@ export class Cluster {
       },
       transport,
       leader_stickiness_ms: configuration.leader_stickiness_ms,
+      onHost: configuration.hosts?.own !== undefined,
       hint: cache.hint,
       observations: cache.observations,
       learn: (seen) => cache.learn(seen),
@@ -199,7 +202,7 @@ export class Cluster {
   ): Promise<Forwarded<Value>> {
     const { transport } = this.#group;
     const caller = { transport, options: { request_id: this.#request_id }, waitUntil: this.#waitUntil };
-    return this.#run<Value>({
+    const proposed = await this.#run<Value>({
       attempt: (replica, left) => {
         const proposal = { request: encode(request(left)), wait_ms, client: this.#client };
         const answer = this.#cache.proposals.propose(replica, proposal, caller);
@@ -208,6 +211,22 @@ export class Cluster {
       writes: true,
       wait_ms,
     });
+    if (proposed.type === "answer" && proposed.value.type === "applied") this.#tellUnheard(proposed.value);
+    return proposed;
+  }
+
+  /**
+   * A replica that slept through its partition would keep its sockets and streams, although the others go on. On Cloudflare only a
+   * router can still reach it. On a host it finds out by itself.
+   */
+  #tellUnheard({ unheard = [] }: Applied): void {
+    const { transport, observations, onHost } = this.#group;
+    if (onHost === true) return;
+    for (const name of unheard) {
+      const options = { request_id: this.#request_id, timeout_ms: OBSERVE_MS, doubt: true };
+      if (observations.isDue(`doubt of ${name}`, UNHEARD_MS))
+        this.#waitUntil(observeOnce(transport, name, "leadership", options));
+    }
   }
 
   async pull(pull: Pull): Promise<Result<Applied | Refused>> {
@@ -226,27 +245,11 @@ export class Cluster {
     const group = this.#group;
     const { by } = this.#caller;
     const path = `/hints?${new URLSearchParams({ ...listener, ...(by && { by: JSON.stringify(by) }) })}`;
-    let { leader } = group.hint;
-    while (Date.now() < deadline) {
-      if (leader === undefined) {
-        const found = await probeLeader(group, this.#request_id, OBSERVE_MS);
-        leader = found?.leads === true ? found.name : found?.leader;
-      }
-      if (leader === undefined) break;
-      const asked = await openSocket(group.transport, leader, path, deadline);
-      if (asked.type === "open") return { ok: true, value: asked.response };
-      if (asked.type === "refused") return { ok: true, value: asked };
-      if (asked.type === "broken" && asked.overloaded !== undefined)
-        return this.#resultOf(overloaded(leader));
-      if (asked.type === "not-leader" && asked.leader !== undefined && asked.leader !== leader) {
-        leader = asked.leader;
-        continue;
-      }
-      await sleep(SOCKET_PAUSE_MS);
-      // Another replica finds out whether there is a new leader. It wakes the group for that.
-      leader = group.names[(group.names.indexOf(leader) + 1) % group.names.length];
-    }
-    return { ok: false, problem: problem("no-leader", "no leader was found at which the worker could wait") };
+    // A follower would wake an idle group to name the leader.
+    if (group.hint.leader === undefined) await this.leadership();
+    const attempt = (replica: ReplicaName) => startSocket(group.transport, replica, path);
+    const call = { attempt, request_id: this.#request_id, deadline, writes: false };
+    return this.#resultOf(await new Forwarding(group, call).run());
   }
 
   async heartbeat(beat: WorkerHeartbeat): Promise<Result<Answer<HeartbeatResult> | Refused>> {
@@ -302,7 +305,9 @@ export class Cluster {
   events(query: ReadEvents): Promise<Result<Response | Compacted>> {
     const { wait_ms = 0 } = query;
     this.extend(wait_ms);
-    const request = (left: TimeLeft): ReadEvents => ({ ...query, ...this.#caller, wait_ms: left.wait_ms });
+    const movable = query.follow === true && this.#own === undefined && query.consistency !== "stale";
+    const asked = { ...query, ...this.#caller, ...(movable && { movable }) };
+    const request = (left: TimeLeft): ReadEvents => ({ ...asked, wait_ms: left.wait_ms });
     return this.#stream("/events", request, wait_ms);
   }
 
@@ -327,10 +332,10 @@ export class Cluster {
   observe<What extends keyof Observations>(
     replica: ReplicaName,
     what: What,
+    timeout_ms = OBSERVE_MS,
   ): Promise<Result<Observations[What]>> {
     if (replica === this.#own) this.#ownAsked = true;
-    const observe = async () =>
-      resultOf(replica, await this.#observeOnce(replica, what, { timeout_ms: OBSERVE_MS }));
+    const observe = async () => resultOf(replica, await this.#observeOnce(replica, what, { timeout_ms }));
     return this.#observations?.get(`${what} of ${replica}`, observe) ?? observe();
   }
 
@@ -393,7 +398,8 @@ export class Cluster {
   /** The leader of the highest term among the answers. */
   async leadership(): Promise<Leadership | undefined> {
     const observe = async (): Promise<Leadership | undefined> => {
-      const found = await probeLeader(this.#group, this.#request_id, OBSERVE_MS);
+      const options = { request_id: this.#request_id, timeout_ms: OBSERVE_MS, grace_ms: OBSERVE_GRACE_MS };
+      const found = await probeLeader(this.#group, options);
       if (found?.leads === true) knowLeader(this.#cache.hint, found.name, found.term);
       return found;
     };

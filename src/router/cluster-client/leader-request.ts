@@ -1,13 +1,14 @@
 /**
  * Brings one request to the replica that can answer it. A follower names the leader, which is called next. If a call fails or the
  * replica is stopped, the next replica is called. If an answer is overdue, all replicas are asked which of them leads, and a new
- * leader gets the same command as well. Repeated commands have the same id, so they are applied once. A replica that the
+ * leader gets the same command as well. If no leader answers that question, the next one makes the others check it, because in an idle
+ * group they would not notice its silence. Repeated commands have the same id, so they are applied once. A replica that the
  * platform reports as overloaded is not called again: the next one is asked, and if the way leads back, the client is told to wait.
  */
 import { NODE_ID } from "../../api/members.ts";
-import type { Declined, Leadership, ReplicaName } from "../../protocol/rpc.ts";
+import type { Declined, ReplicaName } from "../../protocol/rpc.ts";
 import type { Attempt, AttemptResult } from "./call.ts";
-import { type Group, knowLeader, probeLeader } from "./find-leader.ts";
+import { type Found, type Group, knowLeader, noteReach, probeLeader } from "./find-leader.ts";
 import type { Observed } from "./observation-cache.ts";
 import { overloaded, type Unanswered } from "./problems.ts";
 
@@ -23,6 +24,8 @@ const NO_LEADER_PAUSE_MS = 50;
  * busy isolate.
  */
 const WAITING_PAUSE_MS = 1_000;
+/** A host that has reached no majority for this time gives requests up after one probe, so that their clients go to another host. */
+const CUT_OFF_MS = 3_000;
 const BACKOFF_MS_MIN = 20;
 const BACKOFF_MS_MAX = 80;
 const BACKOFF_GROWTH = 1.4;
@@ -61,7 +64,7 @@ type Place = NonNullable<Extract<Declined, { readonly type: "outcome-unknown" }>
 
 type Wake<Value> =
   | { readonly type: "result"; readonly attempt: Attempt<Value>; readonly result: AttemptResult<Value> }
-  | { readonly type: "probed"; readonly probe: Observed<Leadership | undefined> }
+  | { readonly type: "probed"; readonly probe: Observed<Found | undefined> }
   | { readonly type: "timer" };
 
 function timer(ms: number): { readonly done: Promise<{ readonly type: "timer" }>; cancel(): void } {
@@ -98,6 +101,9 @@ export class Forwarding<Value> {
   #broken = "";
   /** What the last probe with an answer has shown, unless an attempt has failed since. */
   #hasLeader: boolean | undefined;
+  /** The last probe got no answer of a leader. */
+  #doubts = false;
+  #givesUp = false;
   readonly #overloaded: ReplicaName[] = [];
 
   constructor(group: Group, call: ForwardCall<Value>) {
@@ -123,7 +129,7 @@ export class Forwarding<Value> {
           this.#onProbed(wake.probe);
         }
         const now = this.#now();
-        if (now >= this.#deadline) return this.#exhausted();
+        if (now >= this.#deadline || this.#givesUp) return this.#exhausted();
         if (now >= this.#launchAt) {
           this.#hops = 0;
           this.#launch(this.#candidate());
@@ -273,7 +279,7 @@ export class Forwarding<Value> {
     const timeout_ms = Math.max(leader_stickiness_ms, PROBE_MS_MIN);
     // The leader may be silent, so the others wait only for a short time for its answer.
     const grace_ms = leader_stickiness_ms / 6;
-    const observe = () => probeLeader(this.#group, request_id, timeout_ms, grace_ms);
+    const observe = () => probeLeader(this.#group, { request_id, timeout_ms, grace_ms, doubt: this.#doubts });
     const seen = this.#probedAt;
     // The silence of a request that waits is no sign of a failure, so its probes are rare. They are billed.
     const asked =
@@ -283,13 +289,17 @@ export class Forwarding<Value> {
     this.#probing = asked.then((probe) => ({ type: "probed", probe }));
   }
 
-  #onProbed({ value: found, began }: Observed<Leadership | undefined>): void {
+  #onProbed({ value: found, began }: Observed<Found | undefined>): void {
     this.#probing = undefined;
     this.#probedAt = began;
+    const isCutOff = found === undefined || found.minority === true;
+    this.#givesUp = this.#group.onHost === true && noteReach(this.#group.hint, isCutOff) >= CUT_OFF_MS;
+    this.#doubts = isCutOff || !found.leads;
     const isReady = found?.ready === true;
     const leader = found?.leads === true ? found.name : found?.leader;
     const isAwaited = leader !== undefined && this.#inFlight.has(leader);
-    if (found !== undefined) this.#hasLeader = isReady || isAwaited;
+    if (found !== undefined) this.#hasLeader = isReady || (isAwaited && !isCutOff);
+    if (this.#givesUp) return;
     // The leader can commit, so the next probe may come later.
     if (isReady && isAwaited) this.#probePause_ms = Math.min(this.#probePause_ms * 2, PROBE_PAUSE_MS_MAX);
     this.#probeAt = this.#now() + (isReady ? this.#probePause_ms : 0);

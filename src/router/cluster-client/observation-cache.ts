@@ -6,6 +6,7 @@
  * that finds a question under way polls for the answer, and asks the replica after the period.
  */
 import { sleep } from "../../protocol/sleep.ts";
+import { isRecent } from "../recent.ts";
 
 const PERIOD_MS = 1_000;
 const PAUSE_MS = 20;
@@ -28,6 +29,13 @@ export class ObservationCache {
   /** @param question identifies what `observe` answers. There are few: one for each replica and kind of question */
   async get<Value>(question: string, observe: () => Promise<Value>, period_ms = PERIOD_MS): Promise<Value> {
     return (await this.newerThan(Number.NEGATIVE_INFINITY, question, observe, period_ms)).value;
+  }
+
+  /** For a question whose answer nobody needs: true once in each period. */
+  isDue(question: string, period_ms: number): boolean {
+    if (isRecent(this.#questions.get(question)?.began ?? 0, period_ms)) return false;
+    this.#questions.set(question, { began: Date.now() });
+    return true;
   }
 
   /**

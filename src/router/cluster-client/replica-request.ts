@@ -2,7 +2,7 @@
 
 import { problem, type Result } from "../../api/problem.ts";
 import { encode } from "../../protocol/json-text.ts";
-import type { Fault, Observations, ReplicaName } from "../../protocol/rpc.ts";
+import type { Fault, Observations, Observe, ReplicaName } from "../../protocol/rpc.ts";
 import { sleep } from "../../protocol/sleep.ts";
 import { type AttemptOptions, type AttemptResult, startAttempt } from "./call.ts";
 import { stoppedProblem, unreachableProblem } from "./problems.ts";
@@ -15,9 +15,10 @@ export async function observeOnce<What extends keyof Observations>(
   transport: Transport,
   replica: ReplicaName,
   what: What,
-  options: AttemptOptions,
+  { doubt, ...options }: AttemptOptions & Pick<Observe, "doubt">,
 ): Promise<AttemptResult<Observations[What]>> {
-  const answer = await startAttempt(transport, replica, "/observe", encode({ what }), options).result;
+  const request = encode({ what, ...(doubt && { doubt }) });
+  const answer = await startAttempt(transport, replica, "/observe", request, options).result;
   // The type of the result depends on `what`, which is all that the table of calls cannot say.
   return answer.type === "answer"
     ? { type: "answer", value: answer.value.result as Observations[What] }

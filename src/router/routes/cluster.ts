@@ -15,6 +15,9 @@ import { createRoute, READ_PROBLEMS, type RequestContext, type Route } from "../
 const CACHED_WITHOUT_TOKEN =
   "If tokens are configured, responses to requests without a token can be up to one second old.";
 
+/** An autoscaler waits three seconds for the metrics. If the leader needs longer than this, the others are asked before it is again. */
+const METRICS_FIRST_MS = 800;
+
 const ENDPOINTS = [
   "/health",
   "/readyz",
@@ -44,10 +47,16 @@ export async function observe<What extends keyof Observations>(
   const { cluster, replica } = context;
   if (replica !== undefined) return cluster.observe(replica, what);
   const found = await cluster.leadership();
-  const first =
-    found === undefined ? [] : [found.leads ? found.name : (found.leader ?? found.name), found.name];
+  // A leader that is only named by others has not answered, and would take the time again.
+  const first = found === undefined ? [] : [found.name];
+  const names = [...new Set([...first, ...cluster.names])];
+  if (what === "metrics" && found !== undefined) {
+    const view = await cluster.observe(found.name, what, METRICS_FIRST_MS);
+    if (view.ok) return view;
+    names.push(...names.splice(0, 1));
+  }
   let failure: Problem | undefined;
-  for (const name of new Set([...first, ...cluster.names])) {
+  for (const name of names) {
     const view = await cluster.observe(name, what);
     if (view.ok) return view;
     failure = view.problem;

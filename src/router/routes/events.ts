@@ -103,7 +103,7 @@ export const eventRoutes: readonly Route[] = [
     summary: "List events, oldest first",
     description: `Without parameters, the response has all stored Critical events. With \`wait\`, the response is sent when there is an event after \`after\`, or after that number of seconds.
 
-With \`Accept: text/event-stream\`, the response is an endless stream of server-sent events. Each has the event as data and its position as id. Comments in the stream are heartbeats. If the server must end the stream, it sends an event \`end\` first.
+With \`Accept: text/event-stream\`, the response is an endless stream of server-sent events. Each has the event as data and its position as id. Comments in the stream are heartbeats, every \`x-heartbeat-ms\`. If the server must end the stream, it sends an event \`end\` first.
 
 \`include=system\` adds events about the system, in log order: \`task.*\`, \`worker.*\`, \`operation.committed\`, \`leader.elected\`, \`member.joined\`, \`member.promoted\` and \`member.removed\`. The newest 10,000 are kept. Streams also have what their replica observes: \`raft.leader_elected\`, \`raft.leader_lost\`, \`partition.detected\`, \`partition.recovered\` and \`log.compacted\`. These are sent at once and have no id.`,
     query: eventListParameters,

@@ -217,7 +217,7 @@ export const workerRoutes: readonly Route[] = [
     tag: "Provers",
     summary: "Receive a notification when there are tasks to pull",
     description:
-      'A WebSocket. The server sends `{"type":"work"}` when a pull would return a lease, immediately if that is already the case, and then not again until the worker has pulled. The server answers `ping` with `pong`. It sends `{"type":"over"}` before it closes the socket, for example after a change of leader or the removal of the worker: then connect again and pull once. An open socket keeps a worker without leases alive without heartbeats, and lets the cluster become idle.',
+      'A WebSocket. The server sends `{"type":"work"}` when a pull would return a lease, immediately if that is already the case, and then not again until the worker has pulled. The server answers `ping` with `pong`: if that takes three seconds, connect to another address. It sends `{"type":"over"}` before it closes the socket, for example after a change of leader or the removal of the worker: then connect again and pull once. An open socket keeps a worker without leases alive without heartbeats, and lets the cluster become idle.',
     query: hintParameters,
     responses: { 101: { description: "Messages as JSON text." } },
     problems: ["worker-unknown", "not-owner", "boot-superseded", "upgrade-required", "no-leader"],

@@ -26,8 +26,8 @@ export const client: readonly Mutation[] = [
     id: "next-address-unused",
     fault: "a client fails although another address would answer",
     file: "src/client/channel.ts",
-    before: "const index = (preferred + i) % urls.length;",
-    after: "const index = preferred % urls.length;",
+    before: "const index = (first + i) % urls.length;",
+    after: "const index = first % urls.length;",
     killer: test(
       "test/client/client.test.ts",
       "switches to the next address when a connection is refused or a replica is stopped",

@@ -4,6 +4,7 @@ import { client } from "./client.ts";
 import { durability } from "./durability.ts";
 import { elections } from "./elections.ts";
 import { evidence } from "./evidence.ts";
+import { failover } from "./failover.ts";
 import { failures } from "./failures.ts";
 import { files } from "./files.ts";
 import { membership } from "./membership.ts";
@@ -31,6 +32,7 @@ export const mutations: readonly Mutation[] = [
   ...stateMachine,
   ...failures,
   ...evidence,
+  ...failover,
   ...replica,
   ...router,
   ...proofs,

@@ -1,0 +1,126 @@
+/**
+ * Finds the failures that Raft's heartbeats do not show. An idle group has no heartbeats, so a replica would notice neither that its
+ * leader is silent nor that the others go on without it. And a leader whose calls arrive stays the leader, also if no other host can
+ * call it. A check wakes nobody who answers, so it causes no election and keeps a healthy group idle.
+ */
+
+import { nameOf } from "../../protocol/replica-id.ts";
+import { isQuorum, type Raft, type Status } from "../../raft/index.ts";
+import type { Command } from "../../state-machine/commands.ts";
+import type { LeadershipState } from "../consensus/leadership.ts";
+import type { Quiescence } from "../consensus/quiescence.ts";
+import type { Peers } from "../peers/peers.ts";
+import type { Store } from "../storage/store.ts";
+import type { Members } from "./members.ts";
+
+/** A replica that answers within this time is only slow. The rest of the router's five seconds is for an election and the write. */
+const ANSWER_MS = 1_500;
+/** The pause between the checks of a replica on a host, where calls are not billed. */
+const PAUSE_MS = 2_000;
+/** An idle replica on a host writes at every so many checks. If its storage hangs, the process then falls silent, and the others notice. */
+const CHECKS_PER_WRITE = 4;
+
+export interface LinkCheckOptions {
+  readonly id: string;
+  readonly onHost: boolean;
+  readonly raft: Raft<Command>;
+  readonly store: Store;
+  readonly peers: Peers;
+  readonly members: Members;
+  readonly leadership: LeadershipState;
+  readonly quiescence: Quiescence;
+  readonly now: () => number;
+  readonly event: (input: () => void) => void;
+  readonly log: (text: string) => void;
+}
+
+export class LinkCheck {
+  readonly #options: LinkCheckOptions;
+  #timer: ReturnType<typeof setTimeout> | undefined;
+  #doubting = false;
+  #closed = false;
+  #checks = 0;
+  #silent: readonly string[] = [];
+  #missed: { readonly term: number; readonly at: number } | undefined;
+
+  constructor(options: LinkCheckOptions) {
+    this.#options = options;
+  }
+
+  /** The members that did not answer the last check. Only a replica on a host checks often enough to say so. */
+  get silent(): readonly string[] {
+    return this.#options.onHost ? this.#silent : [];
+  }
+
+  /** Whether this replica has just heard its leader while its own call got no answer. */
+  get missesLeader(): boolean {
+    const { now, raft } = this.#options;
+    const missed = this.#missed;
+    return missed !== undefined && now() - missed.at < ANSWER_MS && missed.term === raft.status.term;
+  }
+
+  /** There is a sign that the leader is silent, or that this replica is cut off. */
+  async doubt(): Promise<void> {
+    const { onHost, quiescence, raft } = this.#options;
+    if (this.#doubting || !(quiescence.quiesced || (onHost && raft.status.role === "follower"))) return;
+    this.#doubting = true;
+    await this.#check({ needsLeader: true });
+    this.#doubting = false;
+  }
+
+  /** Must be called after every event. */
+  update(status: Status): void {
+    const { onHost, peers, members, raft, log } = this.#options;
+    if (!onHost) return;
+    this.#checkLater();
+    if (status.role !== "leader" || status.successor !== undefined || peers.cannotCall.size === 0) return;
+    const misses = (member: string): boolean => peers.cannotCall.has(member) && members.reaches(member);
+    if (!isQuorum(members.configuration, misses)) return;
+    for (const successor of members.ids.filter(misses)) {
+      if (raft.transferLeadership(successor).type !== "started") continue;
+      log(`raft: a majority cannot call this leader, so it hands over to ${nameOf(successor)}`);
+      return;
+    }
+  }
+
+  close(): void {
+    this.#closed = true;
+    if (this.#timer !== undefined) clearTimeout(this.#timer);
+  }
+
+  #checkLater(): void {
+    const { quiescence, store, now, event } = this.#options;
+    // A replica that was interrupted may fail whenever it wakes, so it keeps its own pace.
+    if (this.#timer !== undefined || this.#closed || (quiescence.quiesced && !quiescence.idle)) return;
+    this.#timer = setTimeout(async () => {
+      if (quiescence.idle && ++this.#checks % CHECKS_PER_WRITE === 0)
+        event(() => store.setState("checked", { at: now() }));
+      await this.#check({ needsLeader: false });
+      this.#timer = undefined;
+      this.#checkLater();
+    }, PAUSE_MS);
+  }
+
+  /** A replica may sleep on while a majority sleeps at the same entry, because the others cannot commit anything then. */
+  async #check({ needsLeader }: { readonly needsLeader: boolean }): Promise<void> {
+    const { id, raft, peers, members, leadership, quiescence, now, log } = this.#options;
+    const { term, lastLog, quiesced } = raft.status;
+    const { leader } = leadership;
+    const position = { term, index: lastLog.index };
+    const asked = members.ids.filter((member) => member !== id);
+    const answers = await Promise.all(asked.map((member) => peers.sleepsAt(member, position, ANSWER_MS)));
+    if (this.#closed) return;
+    this.#silent = asked.filter((_, at) => answers[at] === undefined);
+    // A leader that was merely paused has sent nothing either.
+    const isMissed = this.#silent.some(
+      (member) => member === leader && now() - peers.heardAt(member) < ANSWER_MS / 2,
+    );
+    this.#missed = isMissed ? { term, at: now() } : undefined;
+    const sleeps = (member?: string): boolean =>
+      member === id || answers[asked.indexOf(member ?? "")] === true;
+    const isConfirmed = isQuorum(members.configuration, sleeps) && (!needsLeader || sleeps(leader));
+    if (isConfirmed || !quiesced || !quiescence.sleepsAt(position)) return;
+    log(`raft: the group is not idle as a whole, silent=${this.#silent.map(nameOf).join(",")}`);
+    void quiescence.wake();
+  }
+}

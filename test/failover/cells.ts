@@ -1,0 +1,70 @@
+/** The table of failovers: every combination of a state, a fault, its victim and the first request after it. */
+
+import { Random } from "../simulation/random.ts";
+
+export const DIMENSIONS = {
+  /** `balanced` runs on three hosts with a router each, and `cloudflare` on one platform with one address. */
+  profile: ["balanced", "cloudflare"],
+  state: ["busy", "idle", "sockets", "waits", "proof", "snapshot", "restarted"],
+  fault: [
+    "killed",
+    "frozen",
+    "cut from all",
+    "cut from replicas",
+    "cut outgoing",
+    "cut incoming",
+    "storage hangs",
+  ],
+  /**
+   * On hosts, `connected` means that the pool and the waiting clients use the victim's host. On Cloudflare it means that each request
+   * meets a new router, which asks the follower first.
+   */
+  victim: ["leader", "follower", "connected leader", "connected follower"],
+  /** With `due`, there is no request while a delay and a deadline come due. With `monitoring`, there is none for the whole bound. */
+  first: ["write", "read", "pull", "completion", "due", "monitoring"],
+} as const;
+
+type Dimensions = typeof DIMENSIONS;
+export type Cell = { readonly [Name in keyof Dimensions]: Dimensions[Name][number] };
+
+export const IDLE_STATES: readonly Cell["state"][] = ["idle", "sockets", "waits"];
+
+/** A completion needs a lease, and a group with a lease is not idle. */
+function isMeaningful({ state, first }: Cell): boolean {
+  return first !== "completion" || !IDLE_STATES.includes(state);
+}
+
+export function allCells(): readonly Cell[] {
+  let cells: readonly object[] = [{}];
+  for (const [name, values] of Object.entries(DIMENSIONS))
+    cells = cells.flatMap((cell) => values.map((value) => ({ ...cell, [name]: value })));
+  return (cells as readonly Cell[]).filter(isMeaningful);
+}
+
+export function titleOf(cell: Cell): string {
+  return Object.values(cell).join(", ");
+}
+
+export function pairsOf(cell: Cell): readonly string[] {
+  const values = Object.values(cell);
+  return values.flatMap((one, at) => values.slice(at + 1).map((other) => `${one} & ${other}`));
+}
+
+/** Few cells that have every pair of values between them. Each next one is the first that adds the most pairs. */
+export function pairwiseCells(): readonly Cell[] {
+  // In their own order, the first values would fill every place that adds no pair.
+  const random = new Random(1);
+  const cells = allCells()
+    .map((cell) => ({ cell, pairs: pairsOf(cell), order: random.next() }))
+    .sort((a, b) => a.order - b.order);
+  const missing = new Set(cells.flatMap(({ pairs }) => pairs));
+  const chosen: Cell[] = [];
+  while (missing.size > 0) {
+    const gains = cells.map(({ pairs }) => pairs.filter((pair) => missing.has(pair)).length);
+    const best = cells[gains.indexOf(Math.max(...gains))];
+    if (best === undefined) break;
+    chosen.push(best.cell);
+    for (const pair of best.pairs) missing.delete(pair);
+  }
+  return chosen;
+}

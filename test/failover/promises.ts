@@ -1,0 +1,356 @@
+/**
+ * What users are promised when one replica fails. The same checks run in virtual time and on real hosts: they use only the client, the
+ * pool and HTTP.
+ */
+import { pause } from "../../src/client/channel.ts";
+import { type Client, createClient } from "../../src/client/index.ts";
+import { noop } from "../../src/proofs/noop/circuit.ts";
+import { createPool } from "../../worker-sim/pool/pool.ts";
+import type { Prover } from "../../worker-sim/prover/index.ts";
+import { type Cell, IDLE_STATES } from "./cells.ts";
+
+/** In milliseconds from the fault. Cloudflare's election timeout is 3.3 times that of `balanced`, but a request has no more time there. */
+const BOUNDS = {
+  balanced: { request: 5_000, recovery: 15_000, metrics: 2_000 },
+  cloudflare: { request: 5_000, recovery: 50_000, metrics: 2_000 },
+};
+
+/** A lease ends after two such periods without a heartbeat, and the long proof lasts longer than that. */
+const LEASE_MS = 6_000;
+
+export function variablesOf({ state }: Cell): Readonly<Record<string, string>> {
+  return {
+    BENCH: "on",
+    FAULTS: "on",
+    ...(state === "proof" && { LEASE_MS: String(LEASE_MS) }),
+    ...(state === "snapshot" && { CHECKPOINT_ENTRIES: "10", LOG_TAIL_ENTRIES: "0" }),
+  };
+}
+
+/** Routers that know no leader ask the follower first. */
+export const [FOLLOWER, LEADER, THIRD] = ["coordinator-1", "coordinator-2", "coordinator-3"];
+const NAMES = [FOLLOWER, LEADER, THIRD];
+/** The group becomes idle before then. */
+const DUE_AFTER_MS = 9_000;
+
+export interface Stage {
+  readonly fetch: typeof fetch;
+  /** The address of the router beside a replica. */
+  urlOf(name: string): string;
+  fail(victim: string, fault: Cell["fault"]): void;
+  /** Kills all replicas and starts them again. */
+  restart(): Promise<void> | void;
+  /** How large a snapshot must be to last until the fault. */
+  readonly snapshotBytes: number;
+  /** Resolves when {@link FOLLOWER} downloads a snapshot. */
+  snapshotBegun(): Promise<void>;
+}
+
+export class Scenario {
+  /** The promises that were broken, each as `kind: detail`. */
+  readonly broken: string[] = [];
+  readonly #cell: Cell;
+  readonly #stage: Stage;
+  readonly #victim: string;
+  readonly #bounds: (typeof BOUNDS)[Cell["profile"]];
+  readonly #ended = new AbortController();
+  /** The hosts that do not fail. On Cloudflare both have the same address. */
+  readonly #others: readonly [string, string];
+  readonly #begun = new Set<string>();
+  readonly #mayFinish = Promise.withResolvers<void>();
+  #count = 0;
+  #since = 0;
+
+  constructor(cell: Cell, stage: Stage) {
+    this.#cell = cell;
+    this.#stage = stage;
+    this.#bounds = BOUNDS[cell.profile];
+    this.#victim = cell.victim.endsWith("leader") ? LEADER : FOLLOWER;
+    this.#others = [THIRD, this.#victim === LEADER ? FOLLOWER : LEADER];
+  }
+
+  async run(): Promise<void> {
+    try {
+      await this.#run();
+    } finally {
+      this.#ended.abort();
+    }
+  }
+
+  async #run(): Promise<void> {
+    const { state, fault, first } = this.#cell;
+    const [other, another] = this.#others;
+    const setUp = this.#client(THIRD);
+    if ((await setUp.cluster.get()).leader !== LEADER) await setUp.cluster.transferLeadership(LEADER);
+    // Each router learns who leads.
+    for (const name of NAMES) await this.#client(name).events.append(this.#event());
+    const firstRequest = await this.#prepareRequest(setUp);
+    const due_at = Date.now() + DUE_AFTER_MS;
+    const deadline = first === "due" ? { deadline: new Date(due_at).toISOString() } : {};
+    const awaited = await this.#submit(setUp, { requires: { nobody: "has this" }, ...deadline });
+    const delayed = first === "due" ? await this.#submit(setUp, { delay_ms: DUE_AFTER_MS }) : undefined;
+    const hasPool = ["busy", "sockets", "proof"].includes(state);
+    if (hasPool) await this.#startPool();
+    const long = state === "proof" ? await this.#startLongProof(setUp) : undefined;
+    const waits = state === "waits" ? this.#startWaits(awaited) : {};
+    if (state === "busy") this.#keepWriting();
+    if (first === "due") await this.#pause(due_at - Date.now() - 1_000);
+    await this.#enterState(setUp);
+
+    this.#stage.fail(this.#victim, fault);
+    const failed_at = Date.now();
+    this.#since = failed_at;
+    const { request, recovery, metrics } = this.#bounds;
+    const checks = [this.#within("metrics", metrics, this.#client(other, 0).metrics())];
+    if (first === "monitoring") {
+      await this.#checkMonitoring(failed_at);
+      this.#since = Date.now();
+    }
+    const goOn = () => Object.entries(waits).map(([kind, wait]) => this.#within(kind, recovery, wait));
+    if (delayed !== undefined) {
+      const noticed = hasPool ? this.#until(() => this.#begun.has(delayed)) : this.#untilExpired();
+      await Promise.all([this.#within("delay", recovery, noticed), ...goOn()]);
+      this.#since = Date.now();
+    }
+    await this.#within("first request", request, firstRequest(this.#client(other, 0)));
+    checks.push(this.#within("request at the third host", request, this.#write(another), Date.now()));
+    if (delayed === undefined) {
+      checks.push(...goOn());
+      this.#allHosts(other).tasks.cancel(awaited, this.#options).catch(ignore);
+    }
+    const submitted = this.#submitAsCommand();
+    checks.push(this.#within("submit", recovery, submitted));
+    const begun = async () => {
+      const task_id = await submitted;
+      await this.#until(() => this.#begun.has(task_id));
+    };
+    if (hasPool) checks.push(this.#within("pool begins", recovery, begun()));
+    if (long !== undefined) checks.push(this.#checkLongProof(long, failed_at));
+    await Promise.all(checks);
+    if (first !== "monitoring") await this.#checkMonitoring(failed_at);
+  }
+
+  get #options() {
+    return { signal: this.#ended.signal };
+  }
+
+  #pause(ms: number): Promise<void> {
+    return pause(ms, this.#ended.signal);
+  }
+
+  async #until(holds: () => boolean | Promise<boolean>, pause_ms = 250): Promise<void> {
+    while (!(await holds())) await this.#pause(pause_ms);
+  }
+
+  /** Notes a broken promise unless `promise` resolves in time. */
+  async #within(
+    kind: string,
+    bound_ms: number,
+    promise: Promise<unknown>,
+    since = this.#since,
+  ): Promise<void> {
+    const late = this.#pause(since + bound_ms - Date.now()).then(() => `not within ${bound_ms} ms`, ignore);
+    const failure = await Promise.race([promise.then(ignore, String), late]);
+    if (failure !== undefined) this.broken.push(`${kind}: ${failure}`);
+  }
+
+  #client(name: string, retry_for_ms = 15_000): Client {
+    return createClient({ url: this.#stage.urlOf(name), fetch: this.#stage.fetch, retry_for_ms });
+  }
+
+  /** A client that knows all addresses, and begins with that of this replica. */
+  #allHosts(name: string): Client {
+    const urls = [...new Set([name, this.#victim, ...NAMES].map((one) => this.#stage.urlOf(one)))];
+    return createClient({ urls, fetch: this.#stage.fetch });
+  }
+
+  get #connected(): Client {
+    return this.#allHosts(this.#cell.victim.startsWith("connected") ? this.#victim : THIRD);
+  }
+
+  #event() {
+    return { Critical: { Noted: { n: ++this.#count } } };
+  }
+
+  #write(name: string): Promise<unknown> {
+    return this.#client(name, 0).events.append(this.#event(), this.#options);
+  }
+
+  async #submit(client: Client, options: object = {}): Promise<string> {
+    const body = { data: String(++this.#count), ...options };
+    return (await client.tasks.submit(noop.name, body, this.#options)).task_id;
+  }
+
+  /** The requests of `troika submit`, with the failed host as its first address. */
+  async #submitAsCommand(): Promise<string> {
+    const client = this.#allHosts(this.#victim);
+    await client.circuits.get(noop.name, this.#options);
+    return this.#submit(client);
+  }
+
+  async #prepareRequest(setUp: Client): Promise<(client: Client) => Promise<unknown>> {
+    const { first } = this.#cell;
+    if (first === "read") return (client) => client.tasks.list();
+    if (first !== "pull" && first !== "completion") return (client) => client.events.append(this.#event());
+    const [worker_id, boot_id, labels] = ["by-hand", "boot", { by: "hand" }];
+    const circuits = [{ name: noop.name, vk_hash: noop.vk_hash }];
+    await setUp.workers.register({ worker_id, boot_id, labels, circuits, max_concurrent_tasks: 1 });
+    await this.#submit(setUp, { requires: labels });
+    const pull = async (client: Client) => {
+      const [lease] = await client.workers.pull(worker_id, { boot_id, max: 1, wait: 0 });
+      if (lease === undefined) throw new Error("no lease was granted");
+      return lease;
+    };
+    if (first === "pull") return pull;
+    const { lease_id, public_inputs } = await pull(setUp);
+    const completion = { worker_id, proof: {}, public_inputs: public_inputs.map(String) };
+    return (client) => client.workers.complete(lease_id, completion);
+  }
+
+  async #startPool(): Promise<void> {
+    const prover: Prover = {
+      circuits: [{ name: noop.name, vk_hash: noop.vk_hash }],
+      prove: async ({ task_id, public_inputs, input }) => {
+        this.#begun.add(task_id);
+        if (JSON.stringify(input).includes("long")) await this.#mayFinish.promise;
+        return { proof: {}, public_inputs: public_inputs.map(String), duration_ms: 1 };
+      },
+      close: async () => {},
+    };
+    const identity = { worker_id: "pool", boot_id: "boot", labels: {} };
+    const pool = createPool({ ...identity, client: this.#connected, prover, threads: 2, log: ignore });
+    pool.run().catch((error) => this.#ended.signal.aborted || this.broken.push(`pool: ${error}`));
+    this.#ended.signal.addEventListener("abort", () => pool.stop());
+    await this.#until(() => pool.pulled);
+  }
+
+  async #startLongProof(setUp: Client): Promise<string> {
+    const task_id = await this.#submit(setUp, { data: "long" });
+    await this.#until(() => this.#begun.has(task_id));
+    await this.#pause(LEASE_MS / 2);
+    return task_id;
+  }
+
+  async #checkLongProof(task_id: string, failed_at: number): Promise<void> {
+    await this.#pause(failed_at + 2.5 * LEASE_MS - Date.now());
+    const client = this.#allHosts(THIRD);
+    const delivered = async () => {
+      const held = await client.tasks.get(task_id, this.#options);
+      if (held.status !== "in_progress") throw new Error(`the task is ${held.status} during its proof`);
+      this.#mayFinish.resolve();
+      await client.tasks.wait(task_id, this.#options);
+      const { items } = await client.tasks.attempts(task_id, this.#options);
+      const outcomes = items.map(({ outcome }) => outcome).join();
+      if (outcomes !== "completed") throw new Error(`its attempts are: ${outcomes}`);
+    };
+    await this.#within("long proof", 60_000, delivered());
+  }
+
+  /** Each promise resolves when its client has learnt that the task has ended. */
+  #startWaits(task_id: string): Record<string, Promise<unknown>> {
+    const options = { ...this.#options, include: "system" } as const;
+    const isEnd = (event: unknown) => /task\.(cancelled|expired)/.test(JSON.stringify(event));
+    const stream = async (client: Client) => {
+      for await (const { event } of client.events.stream(options)) if (isEnd(event)) return;
+    };
+    const poll = async (client: Client) => {
+      let list = await client.events.list(options);
+      while (!isEnd(list.events))
+        list = await client.events.list({ ...options, after: list.last ?? 0, wait: 25 });
+    };
+    const waits = {
+      wait: this.#connected.tasks.wait(task_id, { ...this.#options, timeout_ms: 600_000 }),
+      "event stream": stream(this.#connected),
+      "long poll": poll(this.#connected),
+    };
+    for (const wait of Object.values(waits)) wait.catch(ignore);
+    return waits;
+  }
+
+  #keepWriting(): void {
+    const client = this.#allHosts(THIRD);
+    const write = () => client.events.append(this.#event(), this.#options).then(() => false);
+    this.#until(write, 500).catch(
+      (error) => this.#ended.signal.aborted || this.broken.push(`load: ${error}`),
+    );
+  }
+
+  async #enterState(setUp: Client): Promise<void> {
+    const { state, profile, first } = this.#cell;
+    if (state === "restarted") await this.#stage.restart();
+    if (state === "snapshot") {
+      await setUp.fault(FOLLOWER, "stop");
+      const event = { Critical: { Noted: { text: "x".repeat(this.#stage.snapshotBytes / 20) } } };
+      for (let count = 0; count < 20; count++) await setUp.events.append(event);
+      await setUp.cluster.checkpoint();
+      const begun = this.#stage.snapshotBegun();
+      await setUp.fault(FOLLOWER, "start");
+      await begun;
+    }
+    if (!IDLE_STATES.includes(state)) return;
+    await this.#until(async () => (await setUp.health()).raft.asleep === true, 1_000);
+    // Cloudflare takes idle objects out of memory after ten seconds.
+    if (profile === "cloudflare" && first !== "due") await this.#pause(11_000);
+  }
+
+  /** An autoscaler reads the metrics. The delay ends together with the deadline, which is easier to see there. */
+  #untilExpired(): Promise<void> {
+    const client = this.#client(THIRD, 0);
+    const isSeen = async () =>
+      /troika_tasks\{status="expired"\} 1/.test(await client.metrics().catch(String));
+    return this.#until(isSeen, 1_000);
+  }
+
+  async #get(name: string, path: string): Promise<Response | undefined> {
+    const signal = AbortSignal.timeout(3_000);
+    return this.#stage.fetch(this.#stage.urlOf(name) + path, { signal }).catch(ignore);
+  }
+
+  async #checkMonitoring(failed_at: number): Promise<void> {
+    const { profile, fault, first, state, victim } = this.#cell;
+    const bound = () => this.#pause(failed_at + BOUNDS.balanced.recovery - Date.now());
+    if (first === "monitoring") await bound();
+    const isCut = fault.startsWith("cut") && fault !== "cut from all";
+    // A replica that answers all calls and gets all entries is not silent. Cloudflare starts a killed one again.
+    const works = fault === "cut outgoing" || (profile === "cloudflare" && fault === "killed");
+    // On Cloudflare nothing calls a leader but routers, and an idle group makes no call and no write that could fail.
+    const isUnused =
+      (fault === "cut incoming" && victim.endsWith("leader")) ||
+      (first === "monitoring" && IDLE_STATES.includes(state) && (isCut || fault === "storage hangs"));
+    const isSilent = !works && !(profile === "cloudflare" && isUnused);
+    const unnamed = async () => (await Promise.all([this.#alertsMiss(), this.#commandMisses()])).flat();
+    if (isSilent && (await unnamed()).length > 0) this.broken.push(...(await bound().then(unnamed)));
+    const isReady = async () => (await this.#get(this.#victim, "/readyz"))?.status === 200;
+    if (profile === "balanced" && (await isReady()) && (await bound().then(isReady)))
+      await this.#within(
+        "write where /readyz is 200",
+        this.#bounds.request,
+        this.#write(this.#victim),
+        Date.now(),
+      );
+  }
+
+  /** The conditions of TroikaReplicaUnreachable, TroikaPartition and TroikaReplicaSilent. */
+  async #alertsMiss(): Promise<readonly string[]> {
+    const scrapes = NAMES.map(async (name) => {
+      const response = await this.#get(name, `/replicas/${name}/metrics`);
+      return response?.ok ? response.text() : undefined;
+    });
+    const texts = await Promise.all(scrapes);
+    const own = texts[NAMES.indexOf(this.#victim)];
+    const witnesses = texts.filter((text) => text?.match(`troika_peer_silent.*peer="${this.#victim}"`));
+    const fires =
+      own === undefined || /^consensus_partition_state\S* [12]/m.test(own) || witnesses.length > 1;
+    return fires ? [] : ["alerts: none names the replica"];
+  }
+
+  /** `troika cluster --check` names each replica whose own health is not `healthy`. */
+  async #commandMisses(): Promise<readonly string[]> {
+    const health = await this.#client(THIRD, 0).health(this.#victim).catch(ignore);
+    return health?.status === "healthy" ? ["cluster --check: the replica counts as healthy"] : [];
+  }
+}
+
+function ignore(): undefined {
+  return undefined;
+}

@@ -1,0 +1,107 @@
+/** WebSockets and the rest of what clients and pools need from their runtime, in virtual time. */
+import { vi } from "vitest";
+
+vi.mock("node:timers/promises", async () => {
+  const { pause } = await import("../../src/client/channel.ts");
+  return {
+    setTimeout: (ms: number, _: unknown, options?: { signal?: AbortSignal }) => pause(ms, options?.signal),
+  };
+});
+
+/** The end of a socket that a replica holds. */
+export class ServerSocket {
+  readyState = 1;
+  pinged_at: Date | undefined;
+  /** Passes a message to the client, or undefined for the end. */
+  toClient: (text: string | undefined) => void = (text) => void this.early.push(text);
+  readonly early: (string | undefined)[] = [];
+  #attachment: unknown;
+
+  send(text: string): void {
+    this.toClient(text);
+  }
+
+  close(): void {
+    this.readyState = 3;
+    this.toClient(undefined);
+  }
+
+  serializeAttachment(value: unknown): void {
+    this.#attachment = value;
+  }
+
+  deserializeAttachment(): unknown {
+    return this.#attachment;
+  }
+}
+
+/** The client takes `WebSocket` from the globals when it is loaded, so this class outlives each world. */
+export class ClientSocket extends EventTarget {
+  static readonly OPEN = 1;
+  static connect: (url: string, socket: ClientSocket) => void = () => {};
+  toServer: (text: string | undefined) => void = () => {};
+  closed = false;
+
+  constructor(url: string) {
+    super();
+    ClientSocket.connect(url, this);
+  }
+
+  send(text: string): void {
+    this.toServer(text);
+  }
+
+  close(): void {
+    this.closed = true;
+    this.toServer(undefined);
+  }
+
+  receive(data: string | undefined): void {
+    this.dispatchEvent(
+      data === undefined ? new Event("close") : Object.assign(new Event("message"), { data }),
+    );
+  }
+}
+
+Object.assign(globalThis, {
+  WebSocket: ClientSocket,
+  WebSocketRequestResponsePair: class {},
+  WebSocketPair: class {
+    readonly 0 = new ServerSocket();
+    readonly 1 = this[0];
+  },
+  // Node has no responses with the status 101.
+  Response: new Proxy(Response, {
+    construct: (Real, [body, init]) =>
+      init?.status === 101
+        ? Object.defineProperties(new Real(null), {
+            status: { value: 101 },
+            webSocket: { value: init.webSocket },
+          })
+        : new Real(body, init),
+  }),
+});
+
+/** Completes the timers of virtual time to those of Node, until the mocks are restored. */
+export function stubNodeTimers(): void {
+  const [set, clear] = [setTimeout, clearTimeout];
+  const unref = function (this: object) {
+    return this;
+  };
+  vi.stubGlobal("setTimeout", (run: (...given: unknown[]) => void, ms?: number, ...given: unknown[]) =>
+    Object.assign(
+      set(() => run(...given), Math.ceil(ms ?? 0)),
+      { unref },
+    ),
+  );
+  vi.stubGlobal("setInterval", (run: () => void, ms: number) => {
+    const again = () => {
+      interval.timer = set(again, ms);
+      run();
+    };
+    const interval = { timer: set(again, ms), unref };
+    return interval;
+  });
+  vi.stubGlobal("clearInterval", ({ timer }: { timer: NodeJS.Timeout }) => clear(timer));
+  vi.stubGlobal("performance", { now: () => Date.now() });
+}

@@ -1,0 +1,112 @@
+/**
+ * The table of failovers in virtual time. By default it runs cells that have every pair of values. `CELLS` is a regular expression for
+ * the titles of the cells to run instead: `npm run failover` runs all.
+ *
+ * It proves what the real replicas, routers, client and pool do about a failure. That workerd and a real network fail as world.ts
+ * says is shown by test/hosts/failover.test.ts.
+ */
+import { afterEach, describe, expect, test } from "vitest";
+import { NAMES } from "../replica/harness.ts";
+import { allCells, pairsOf, pairwiseCells, titleOf } from "./cells.ts";
+import { World } from "./world.ts";
+
+// The client is loaded after the sockets of the world.
+const { Scenario, variablesOf, FOLLOWER } = await import("./promises.ts");
+const { createClient } = await import("../../src/client/index.ts");
+
+const { CELLS } = process.env;
+const cells = CELLS ? allCells().filter((cell) => new RegExp(CELLS).test(titleOf(cell))) : pairwiseCells();
+const byTitle = new Map(allCells().map((cell) => [titleOf(cell), cell]));
+
+let world: World | undefined;
+afterEach(({ task }) => {
+  world?.group.release();
+  if (task.result?.state === "fail") console.log(world?.group.logs.join("\n"));
+});
+
+async function keeps(title: string): Promise<void> {
+  const cell = byTitle.get(title);
+  if (cell === undefined) throw new Error(`there is no cell "${title}"`);
+  const started = await World.start(cell.profile, variablesOf(cell));
+  world = started;
+  const { platform, time } = started.group;
+  started.newRouters = !started.onHosts && cell.victim.startsWith("connected");
+  // The pool of a busy cluster is behind a proxy that knows no sockets, so it waits in long polls.
+  started.upgrades = cell.state !== "busy";
+  const scenario = new Scenario(cell, {
+    fetch: started.fetch,
+    urlOf: (name) => started.urlOf(name),
+    fail: (victim, fault) => started.fail(victim, fault),
+    restart: () => started.restart(),
+    snapshotBytes: 0,
+    snapshotBegun: () =>
+      new Promise((resolve) => {
+        platform.watch = ({ from, path }) => from.name === FOLLOWER && path === "/peer/transfer" && resolve();
+      }),
+  });
+  await time.outcome(scenario.run(), 300_000);
+  expect(scenario.broken, scenario.broken.join("; ")).toEqual([]);
+}
+
+test("the default cells have every pair of values", () => {
+  expect(new Set(pairwiseCells().flatMap(pairsOf))).toEqual(new Set(allCells().flatMap(pairsOf)));
+});
+
+/** Pairs of values do not make sure of these cells. Each needs a part of the product that few others need. */
+describe.skipIf(CELLS)("in particular", () => {
+  test("an idle group replaces a frozen leader", () => keeps("balanced, idle, frozen, leader, write"));
+  test("clients leave a frozen host", () => keeps("balanced, waits, frozen, connected leader, write"));
+  test("a stream leaves a frozen replica", () => keeps("balanced, waits, frozen, leader, read"));
+  test("a pool leaves a frozen host", () => keeps("balanced, sockets, frozen, connected leader, write"));
+  test("clients leave an idle host that is cut off", () =>
+    keeps("balanced, waits, cut from replicas, connected leader, write"));
+  test("a leader that nobody can call hands over", () =>
+    keeps("balanced, busy, cut incoming, leader, write"));
+  test("a new leader's snapshot replaces the silent one's", () =>
+    keeps("balanced, snapshot, frozen, leader, write"));
+  test("an idle host finds that its storage hangs", () =>
+    keeps("balanced, idle, storage hangs, follower, monitoring"));
+  test("a pool leaves a leader that slept through its partition", () =>
+    keeps("cloudflare, sockets, cut from replicas, connected leader, write"));
+  test("reading the metrics makes up for a lost alarm", () => keeps("cloudflare, idle, frozen, leader, due"));
+});
+
+test.each(cells.map(titleOf))("keeps every promise: %s", keeps);
+
+describe.for(["balanced", "cloudflare"] as const)("without a failure, with the profile %s,", (profile) => {
+  async function idleWithClients(): Promise<World> {
+    const started = await World.start(profile, {});
+    world = started;
+    const { group, fetch } = started;
+    const client = createClient({ urls: [...new Set(NAMES.map((name) => started.urlOf(name)))], fetch });
+    const worker = { worker_id: "w", boot_id: "b", circuits: [], max_concurrent_tasks: 1 };
+    await group.time.outcome(client.workers.register(worker));
+    client.workers.hints("w", "b", new AbortController().signal);
+    void client.events.stream().next();
+    await group.time.pass(7_000);
+    expect(group.logs.at(-1)).toContain("raft: idle");
+    return started;
+  }
+
+  test("an idle group with a socket and a stream stays idle, and on Cloudflare gets no call", async () => {
+    const { logs, platform, time } = (await idleWithClients()).group;
+    // The router reports its counts once.
+    await time.pass(10_000);
+    const [lines, calls] = [logs.length, platform.invocations.length];
+    await time.pass(120_000);
+    expect(logs.slice(lines)).toEqual([]);
+    if (profile === "cloudflare") expect(platform.invocations.length).toBe(calls);
+  });
+
+  test("an idle leader that needs 1.8 s for a write stays the leader", async () => {
+    const started = await idleWithClients();
+    const { time, leader, seen } = started.group;
+    const client = createClient({ url: started.urlOf(NAMES[0]), fetch: started.fetch, retry_for_ms: 0 });
+    const { term } = seen;
+    expect(leader).not.toBe(NAMES[0]);
+    time.stall(1_800, leader);
+    await time.outcome(client.events.append({ Critical: { Noted: {} } }));
+    await time.pass(5_000);
+    expect(seen).toMatchObject({ term, leader });
+  });
+});
