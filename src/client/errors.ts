@@ -15,6 +15,8 @@ export class ClientError extends Error {
   readonly retry_after_ms: number | undefined;
   /** With `lease-unknown`, this is the `founding_id` of the cluster that does not know the lease. */
   readonly founding_id: string | undefined;
+  /** With `lease-unknown`, this says how long ago that cluster finished the import of a backup, if it has. */
+  readonly import_age_ms: number | undefined;
 
   constructor(fields: {
     readonly code: ClientError["code"];
@@ -25,6 +27,7 @@ export class ClientError extends Error {
     readonly errors?: readonly FieldError[] | undefined;
     readonly retry_after_ms?: number | undefined;
     readonly founding_id?: string | undefined;
+    readonly import_age_ms?: number | undefined;
     readonly cause?: unknown;
   }) {
     super(fields.message, { cause: fields.cause });
@@ -35,6 +38,7 @@ export class ClientError extends Error {
     this.errors = fields.errors ?? [];
     this.retry_after_ms = fields.retry_after_ms;
     this.founding_id = fields.founding_id;
+    this.import_age_ms = fields.import_age_ms;
   }
 }
 
@@ -113,6 +117,7 @@ export async function errorFrom(response: Response): Promise<ClientError> {
     retryable: body.retryable === true,
     request_id: typeof body.request_id === "string" ? body.request_id : undefined,
     founding_id: typeof body.founding_id === "string" ? body.founding_id : undefined,
+    import_age_ms: typeof body.import_age_ms === "number" ? body.import_age_ms : undefined,
     errors: Array.isArray(body.errors) ? (body.errors as readonly FieldError[]) : undefined,
     retry_after_ms,
   });

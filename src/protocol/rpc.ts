@@ -323,6 +323,8 @@ export interface Answer<Result = unknown> {
   readonly applied_index: number;
   /** Only answers about leases have this, so that a worker can tell a restored cluster from the one that granted its lease. */
   readonly founding_id?: string | undefined;
+  /** With a read of a lease: when this cluster finished an import. */
+  readonly imported_at?: number | undefined;
   /** The replica has applied `by.circuits` to this read. Older code ignores that field. */
   readonly limited?: true;
   readonly result: Result;

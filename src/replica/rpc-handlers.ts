@@ -83,7 +83,10 @@ const HANDLERS: Handlers = {
     let refusal = await refusalOf(consistency, context);
     if (refusal === undefined && wait_ms > 0)
       refusal = (await untilTaskEnded(engine, read)) ?? (await refusalOf(consistency, context));
-    const founding = query.type === "lease" && { founding_id: context.founding_id };
+    const founding = query.type === "lease" && {
+      founding_id: context.founding_id,
+      imported_at: engine.stateMachine.importedAt,
+    };
     const limited = query.by?.circuits && ({ limited: true } as const);
     return refusal ?? { ...answerOf(engine, engine.query(query)), ...founding, ...limited };
   },

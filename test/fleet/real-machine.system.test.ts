@@ -1,9 +1,13 @@
 /** GPUs, paths, downloads and provers files as they are on real machines, with real pools and a real cluster. */
 import { spawnSync } from "node:child_process";
 import { randomUUID } from "node:crypto";
-import { existsSync } from "node:fs";
-import { dirname } from "node:path";
+import { closeSync, existsSync, mkdtempSync, openSync, readdirSync, rmSync, writeSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { dirname, join } from "node:path";
 import { afterAll, beforeAll, describe, expect, type TestContext, test } from "vitest";
+import { createClient } from "../../src/client/index.ts";
+import { type ProofRequest, runPool } from "../../worker-sim/pool/library.ts";
+import { openSpool } from "../../worker-sim/pool/spool.ts";
 import { type Cluster, ready, startCluster } from "../cluster/harness.ts";
 import { until } from "./fleet.ts";
 import { openWorkshop, resident, script } from "./workshop.ts";
@@ -107,19 +111,23 @@ describe.runIf(process.platform === "linux").concurrent("on a real machine", () 
   test("a misspelt file in one provers file fails no task, and a task without its file fails at once", async (context) => {
     const shop = await open(context);
     const entry = (name: string) => ({ run: ["cp", `{file:${name}}`, "{output}"] });
-    const submit = (name: string) => shop.submit(shop.name, { files: { [name]: shop.file() } });
-    await shop.pool({ [shop.name]: entry("trace") });
-    await shop.ended(await submit("trace"));
-    const bad = await shop.ended(await submit("tarce"));
+    const submit = (name: string, more = {}) =>
+      shop.submit(shop.name, { files: { [name]: shop.file() }, ...more });
+    await shop.pool({ [shop.name]: entry("trace") }, { env: { LABELS: "file=right" } });
+    const wrong = await shop.pool({ [shop.name]: entry("traces") });
+    await until("both machines take tasks", async () => {
+      const { items } = await shop.client.workers.list();
+      return items.filter(({ circuits }) => JSON.stringify(circuits).includes(shop.name)).length === 2;
+    });
+    const tasks = await Promise.all(Array.from({ length: 20 }, () => submit("trace")));
+    for (const task_id of tasks) expect(await shop.ended(task_id)).toMatchObject({ status: "completed" });
+    expect(wrong.log.find((line) => line.startsWith("failed"))).toMatch(/file traces, .* It has trace\b/);
+
+    const bad = await shop.ended(await submit("tarce", { requires: { file: "right" } }));
     expect([bad.status, bad.error]).toEqual([
       "failed",
       expect.stringMatching(/^invalid-input: .* It has tarce/),
     ]);
-
-    const wrong = await shop.pool({ [shop.name]: entry("traces") });
-    const tasks = await Promise.all(Array.from({ length: 20 }, () => submit("trace")));
-    for (const task_id of tasks) expect(await shop.ended(task_id)).toMatchObject({ status: "completed" });
-    expect(wrong.log.find((line) => line.startsWith("failed"))).toMatch(/file traces, .* It has trace\b/);
   });
 
   test("a program that ends after every second job costs no attempt", async (context) => {
@@ -128,5 +136,74 @@ describe.runIf(process.platform === "linux").concurrent("on a real machine", () 
     await shop.pool({ [shop.name]: resident("n=0", prove) });
     for (let task = 0; task < 3; task++)
       expect(await shop.ended(await shop.submit(shop.name))).toMatchObject(UNHARMED);
+  });
+
+  test("a function that returns before its file is closed has the whole file delivered", async (context) => {
+    const shop = await open(context);
+    const [over, artifacts_dir] = [new AbortController(), mkdtempSync(join(tmpdir(), "troika-library-"))];
+    async function prove({ output = "" }: ProofRequest): Promise<void> {
+      const file = openSync(output, "w");
+      writeSync(file, "w");
+      setTimeout(() => {
+        writeSync(file, "hole");
+        closeSync(file);
+      }, 3_000);
+    }
+    const circuits = { [shop.name]: prove };
+    const running = runPool({ url: cluster.url, circuits, artifacts_dir, signal: over.signal, log() {} });
+    context.onTestFinished(async () => {
+      over.abort();
+      await running;
+      rmSync(artifacts_dir, { recursive: true });
+    });
+    const task_id = await shop.submit(shop.name);
+    await shop.ended(task_id);
+    expect((await shop.client.files.result(task_id)).file?.bytes).toBe("whole".length);
+  });
+
+  test("a result that a restore has lost keeps an idle pool until ten minutes after the import", async (context) => {
+    const [backed_up, restored] = [
+      await startCluster({ variables: { REPLICAS: "1" } }),
+      await startCluster({ variables: { REPLICAS: "1" } }),
+    ];
+    await Promise.all([ready(backed_up), ready(restored)]);
+    const SPOOL_DIR = mkdtempSync(join(tmpdir(), "troika-spool-"));
+    context.onTestFinished(async () => {
+      await Promise.all([backed_up.stop(), restored.stop()]);
+      rmSync(SPOOL_DIR, { recursive: true });
+    });
+    const shop = await open(context, restored.url);
+    const task_id = randomUUID();
+    const result = {
+      worker_id: "w",
+      task_id,
+      lease_id: `${task_id}.1.${"0".repeat(16)}`,
+      founding_id: "the old one",
+    };
+    await openSpool(SPOOL_DIR, [restored.url], () => {}).put({
+      ...result,
+      proof: {},
+      public_inputs: [],
+      duration_ms: 1,
+    });
+
+    /** Returns whether a pool stays, if it starts so much later. */
+    async function stays(later_ms: number): Promise<boolean> {
+      async function later(...request: Parameters<typeof fetch>): Promise<Response> {
+        const response = await fetch(...request);
+        if (response.status !== 404) return response;
+        const text = await response.text();
+        const aged = text.replace(/(?<="import_age_ms":)\d+/, (age) => String(Number(age) + later_ms));
+        return new Response(aged, { status: 404, headers: { "content-type": "application/problem+json" } });
+      }
+      const env = { SPOOL_DIR, IDLE_EXIT_MS: "1000" };
+      const { log } = await shop.pool({ [shop.name]: script(":") }, { env, fetch: later });
+      const decision = await until("the pool is idle", () => log.find((line) => line.startsWith("no work")));
+      return String(decision).includes("stays");
+    }
+    expect(await stays(3_600_000)).toBe(true);
+    await shop.client.cluster.import(createClient({ url: backed_up.url }).cluster.export());
+    expect([await stays(0), await stays(600_000)]).toEqual([true, false]);
+    expect(readdirSync(SPOOL_DIR)).toHaveLength(1);
   });
 });

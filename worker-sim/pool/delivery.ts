@@ -57,7 +57,7 @@ export async function untilDefinite<Answer>(
 export type Delivered =
   | { readonly type: "completed"; readonly answer: Completed }
   /** The cluster does not know the lease, but it is not the one that granted it. */
-  | { readonly type: "kept" }
+  | { readonly type: "kept"; readonly import_age_ms: number | undefined }
   | { readonly type: "refused"; readonly code: string; readonly message: string; readonly sent: boolean };
 
 export interface Delivery {
@@ -143,7 +143,8 @@ export async function deliverProof(
     if (cancelled.aborted)
       return { type: "refused", code: "lease-superseded", message: "the task has ended", sent: true };
     if (!(error instanceof ClientError)) throw error;
-    if (afterRefusal(error.code, error.founding_id === founding_id) === "keep") return { type: "kept" };
+    if (afterRefusal(error.code, error.founding_id === founding_id) === "keep")
+      return { type: "kept", import_age_ms: error.import_age_ms };
     return { type: "refused", code: error.code, message: error.message, sent: error.status !== 0 };
   }
 }
@@ -156,10 +157,10 @@ async function deliverLeft(sender: Sender, spool: Spool, result: Left): Promise<
   const { log, signal } = sender;
   const { task_id, lease_id } = result;
   try {
-    if (result.foreign && !(await knowsLease(sender, result))) return false;
+    if (result.foreign && !isKnown(await askForLease(sender, result))) return false;
     const delivered = await deliverProof(sender, result);
     if (delivered.type === "kept") {
-      keep(sender, spool, result);
+      keep(sender, spool, result, delivered);
       return false;
     }
     // The request never left this process, for example because no header can carry the token.
@@ -176,10 +177,10 @@ async function deliverLeft(sender: Sender, spool: Spool, result: Left): Promise<
 }
 
 /** Keeps a result until the cluster has imported its lease, or grants this pool its task again. */
-export function keep(sender: Sender, spool: Spool, result: Finished): void {
+export function keep(sender: Sender, spool: Spool, result: Finished, refusal: Delivered): void {
   const { log, signal } = sender;
   const { task_id, lease_id } = result;
-  const kept = { ...result, foreign: false };
+  const kept = { ...result, foreign: false, imported_at: importedAt(refusal) };
   log(
     "proof kept: the cluster was founded anew, and does not know its lease yet",
     { task_id, lease_id },
@@ -189,9 +190,10 @@ export function keep(sender: Sender, spool: Spool, result: Finished): void {
   async function ask(): Promise<void> {
     for (let tries = 0; tries * KEPT_PAUSES.max_ms < KEPT_MS; tries++) {
       await sleep(backoff(tries, KEPT_PAUSES), undefined, { signal, ref: false });
-      const known = await knowsLease(sender, kept);
+      const answer = await askForLease(sender, kept);
       if (spool.kept.get(task_id) !== kept) return;
-      if (!known) continue;
+      kept.imported_at = importedAt(answer);
+      if (!isKnown(answer)) continue;
       spool.kept.delete(task_id);
       // A registration can return the imported lease meanwhile, and must not start its proof again.
       const redelivery = { result: kept, completed: deliverLeft(sender, spool, kept) };
@@ -236,7 +238,7 @@ export async function deliverSpool(sender: Sender, spool: Spool): Promise<void> 
  * Asks without sending the result, which another cluster must not see. A completion under a wrong worker id changes nothing, and the
  * code of its refusal gives the answer.
  */
-async function knowsLease(sender: Sender, { lease_id, task_id }: Finished): Promise<boolean> {
+function askForLease(sender: Sender, { lease_id, task_id }: Finished): Promise<Delivered> {
   const nothing = {
     lease_id,
     task_id,
@@ -245,8 +247,16 @@ async function knowsLease(sender: Sender, { lease_id, task_id }: Finished): Prom
     public_inputs: [],
     duration_ms: 0,
   };
-  const delivered = await deliverProof(sender, nothing);
-  return delivered.type === "refused" && delivered.code === "lease-superseded";
+  return deliverProof(sender, nothing);
+}
+
+function isKnown(answer: Delivered): boolean {
+  return answer.type === "refused" && answer.code === "lease-superseded";
+}
+
+function importedAt(answer: Delivered): number | undefined {
+  const age_ms = answer.type === "kept" ? answer.import_age_ms : undefined;
+  return age_ms === undefined ? undefined : performance.now() - age_ms;
 }
 
 /** If the lease has ended meanwhile, the report is not needed: the refusal is only logged. */

@@ -7,6 +7,8 @@ import type { Spool } from "./spool.ts";
 const LOOK_EVERY_MS = 100;
 /** A pool has this long to ask for its first task. One that cannot, for example with a wrong address, must not run forever. */
 const START_MS = 60_000;
+/** A task that a restore has put back into the queue has come by then. A later one is not in the backup, or is proved elsewhere. */
+const AFTER_IMPORT_MS = 600_000;
 
 export interface IdleExitOptions {
   readonly idle_exit_ms: number;
@@ -35,7 +37,10 @@ export async function drainWhenIdle(options: IdleExitOptions, signal: AbortSigna
     if (isBusy() || (!hasPulled() && performance.now() < started_by)) continue;
     idle_ms += LOOK_EVERY_MS;
     if (idle_ms < idle_exit_ms) continue;
-    const results = spool.kept.size + spool.redeliveries.size;
+    const awaited = [...spool.kept.values()].filter(
+      ({ imported_at = Infinity }) => performance.now() - imported_at < AFTER_IMPORT_MS,
+    );
+    const results = awaited.length + spool.redeliveries.size;
     if (results === 0) {
       log("no work, so the pool ends", { idle_exit_ms });
       return drain();

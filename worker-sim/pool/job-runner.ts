@@ -347,7 +347,7 @@ export function createJobRunner(options: JobRunnerOptions): JobRunner {
     );
     if (delivered.type === "kept") {
       if (job.lease.lease_id !== lease_id) return deliver(job, finished);
-      if (spool !== undefined) keep(delivery, spool, finished);
+      if (spool !== undefined) keep(delivery, spool, finished, delivered);
       return jobs.suspend(job);
     }
     await spool?.remove(finished);

@@ -55,6 +55,11 @@ export interface Left extends Finished {
   readonly foreign: boolean;
 }
 
+export interface Kept extends Finished {
+  /** When the cluster finished an import that lacked the lease, by `performance.now()`. */
+  readonly imported_at?: number | undefined;
+}
+
 /** The delivery of a result that an earlier pool has left. */
 export interface Redelivery {
   readonly result: Left;
@@ -71,7 +76,7 @@ export interface Spool {
   /** Whether a result that was put is on the disk now. */
   isWritten(result: Finished): boolean;
   /** The results whose lease a restored cluster does not know, by task. A new lease of the task delivers its result. */
-  readonly kept: Map<string, Finished>;
+  readonly kept: Map<string, Kept>;
   /** The redeliveries that have not ended, by task. A new lease of the task waits for its redelivery. */
   readonly redeliveries: Map<string, Redelivery>;
   /** Cuts short the pauses between the tries of `put`, which can outlast a pool that is ending. */

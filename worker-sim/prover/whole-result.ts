@@ -82,7 +82,7 @@ async function writesTo(pid: number, { ids }: Files, paths: readonly string[]): 
 function unfinished(): ProverError {
   return new ProverError(
     "no-proof",
-    "The prover seemed done, but one of its processes was still writing the result, or had it open. Close the result, and wait for that process.",
+    'The prover seemed done, but one of its processes was still writing the result, or had it open. Close the result, and wait for that process. For a command, "grace_s" says how long the pool waits.',
   );
 }
 

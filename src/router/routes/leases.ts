@@ -77,7 +77,8 @@ function checkLeaseId(lease_id: string): Problem | undefined {
 async function leaseUnknown(cluster: Cluster, lease_id: string): Promise<Problem> {
   const read = await cluster.read({ type: "lease", lease_id }, "linearizable");
   if (!read.ok) return read.problem;
-  const extra = { founding_id: read.value.founding_id };
+  const { founding_id, imported_at } = read.value;
+  const extra = { founding_id, import_age_ms: imported_at && Math.max(0, Date.now() - imported_at) };
   return problem("lease-unknown", `there is no lease ${lease_id}`, { extra });
 }
 
@@ -167,7 +168,7 @@ export const leaseRoutes: readonly Route[] = [
     tag: "Provers",
     summary: "Complete a task with its proof",
     description:
-      "The proof is verified against the coordinator's own key and the statement that was computed when the task was submitted. Sending the same proof again returns 200 with `duplicate`. A proof for an expired lease is accepted while the task is open, or has failed and was not submitted anew, with `accepted_late`. The problem `lease-unknown` has a `founding_id`: keep the proof if heartbeats named another one for this lease, because a restored cluster may yet import it. An invalid `duration_ms`, `peak_memory_bytes` or `next` is ignored, and named in `warnings`.",
+      "The proof is verified against the coordinator's own key and the statement that was computed when the task was submitted. Sending the same proof again returns 200 with `duplicate`. A proof for an expired lease is accepted while the task is open, or has failed and was not submitted anew, with `accepted_late`. The problem `lease-unknown` has a `founding_id`: keep the proof if heartbeats named another one for this lease, because a restored cluster may yet import it. Once an import has finished, `import_age_ms` says how long ago. An invalid `duration_ms`, `peak_memory_bytes` or `next` is ignored, and named in `warnings`.",
     body: completion,
     repairs: reportRepairs,
     bodyBytesMax: BODY_BYTES_MAX,

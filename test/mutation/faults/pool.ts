@@ -25,7 +25,7 @@ export const pool: readonly Mutation[] = [
     id: "spool-to-other-cluster",
     fault: "a pool sends a spooled proof to another cluster, and drops it after the refusal",
     file: "worker-sim/pool/delivery.ts",
-    before: "if (result.foreign && !(await knowsLease(sender, result))) return false;",
+    before: "if (result.foreign && !isKnown(await askForLease(sender, result))) return false;",
     after: "",
     killer: test(
       "test/worker-sim/spool.test.ts",

@@ -1,7 +1,11 @@
-/** When the slot of a GPU rests, and when it gets another try. */
+/** When the slot of a GPU rests, and when it gets another try, and when it goes to another pool. */
 import { randomUUID } from "node:crypto";
-import { afterEach, beforeEach, expect, test, vi } from "vitest";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { afterEach, beforeEach, expect, onTestFinished, test, vi } from "vitest";
+import { lockGpu } from "../../../worker-sim/commands/machine-locks.ts";
 import { createSlots, type Slot, type Slots } from "../../../worker-sim/commands/slots.ts";
+import { until } from "./processes.ts";
 
 const { signal } = new AbortController();
 let slots: Slots;
@@ -32,3 +36,37 @@ test("a GPU that fails beside a long proof rests ever longer, until it proves ag
 test("no GPU rests if all of them fail", async () => {
   for (let task = 0; task < 10; task++) expect(await fail()).toBe(false);
 });
+
+test.runIf(process.platform === "linux").each([
+  [0, false],
+  [300_000, true],
+])(
+  "after a proof during which another pool has waited for %i ms, the program yields: %s",
+  async (waited_ms, yields) => {
+    vi.useRealTimers();
+    const over = new AbortController();
+    let now = 0;
+    // The clock gains a second whenever the slot hears that its GPU is wanted.
+    const clock = vi.spyOn(performance, "now").mockImplementation(() => (now += 1_000));
+    onTestFinished(() => clock.mockRestore());
+    const program = { runs: true, prove: vi.fn(), end: vi.fn() };
+    await slots.with({ circuit: "c", signal }, async (slot) => {
+      slot.resident = {
+        circuit: "c",
+        directory: join(tmpdir(), randomUUID()),
+        program,
+        failed_at: [],
+        used: true,
+      };
+      const waiters = Array.from({ length: waited_ms / 3_000 + 1 }, () =>
+        lockGpu(slot.device ?? "", over.signal),
+      );
+      const began = now;
+      await until("the other pool has waited", () => now > began + waited_ms + 1_000);
+      over.abort();
+      await Promise.allSettled(waiters);
+    });
+    expect(slots.loaded).toEqual(yields ? [] : ["c"]);
+    await slots.close();
+  },
+);

@@ -1,4 +1,5 @@
 /** Provers are stopped at random moments while they write, in each way in which a result is taken. `SEED` chooses other moments. */
+import { spawnSync } from "node:child_process";
 import { readFileSync, statSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, test } from "vitest";
@@ -79,3 +80,21 @@ describe.runIf(process.platform === "linux").concurrent(`with seed ${SEED}, no c
     120_000,
   );
 });
+
+const has_python = spawnSync("python3", ["--version"]).status === 0;
+test.runIf(has_python && process.platform === "linux")(
+  "a writer that has only mapped the result is awaited",
+  async () => {
+    const program = `
+import ctypes, mmap, os, sys, time
+libc = ctypes.CDLL(None)
+libc.mmap.restype = ctypes.c_void_p
+with open(sys.argv[1], "w+b") as file:
+    file.truncate(5)
+    at = libc.mmap(None, ctypes.c_size_t(5), mmap.PROT_WRITE, mmap.MAP_SHARED, file.fileno(), ctypes.c_long(0))
+if os.fork() == 0:
+    time.sleep(2)
+    ctypes.memmove(at, b"whole", 5)`;
+    expect(contentOf(await serve({ run: ["python3", "-c", program, "{output}"] }).prove(TASK))).toBe("whole");
+  },
+);

@@ -133,8 +133,8 @@ describe.runIf(process.platform === "linux").concurrent("a job's program", () =>
   });
 
   test("does not complete a job with the late answer to the one before", async () => {
-    const late = `printf whole > "$out"; echo '{"step":1}'; read -r out id; printf w > "$out"; echo {}`;
-    const prover = program(`${late}; sleep 0.1; printf hole >> "$out"; echo {}`);
+    const late = `printf whole > "$out"; echo '{"step":1}'; read -r out id; echo {}`;
+    const prover = program(`${late}; sleep 1; printf whole > "$out"; echo {}`);
     expect([await resultOf(prover), await resultOf(prover)]).toEqual(["whole", "whole"]);
   });
 
@@ -162,7 +162,7 @@ describe.runIf(process.platform === "linux").concurrent("a job's program", () =>
   });
 
   test.each([
-    ["after its second answer", `printf $id > "$out"; echo {}; if ((++n == 2)); then sleep 0.3; exit; fi`],
+    ["after its second answer", `printf $id > "$out"; echo {}; if ((++n == 2)); then sleep 1; exit; fi`],
     ["at once after each answer", `printf $id > "$out"; echo {}; exit`],
     [
       "in its third job",
