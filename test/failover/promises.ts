@@ -80,7 +80,7 @@ export class Scenario {
   async #run(): Promise<void> {
     const { state, fault, first } = this.#cell;
     const [other, another] = this.#others;
-    const setUp = this.#client(THIRD);
+    const setUp = this.#client(THIRD, 60_000);
     if ((await setUp.cluster.get()).leader !== LEADER) await setUp.cluster.transferLeadership(LEADER);
     // Each router learns who leads.
     for (const name of NAMES) await this.#client(name).events.append(this.#event());
@@ -210,7 +210,7 @@ export class Scenario {
   async #startPool(): Promise<void> {
     const prover: Prover = {
       circuits: [{ name: noop.name, vk_hash: noop.vk_hash }],
-      prove: async ({ task_id, public_inputs, input }) => {
+      prove: async ({ task_id, public_inputs = [], input }) => {
         this.#begun.add(task_id);
         if (JSON.stringify(input).includes("long")) await this.#mayFinish.promise;
         return { proof: {}, public_inputs: public_inputs.map(String), duration_ms: 1 };

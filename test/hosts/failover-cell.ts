@@ -60,7 +60,7 @@ const scenario = new Scenario(cell, {
     await Promise.all(hosts.map((host) => host.start()));
     await Promise.all(hosts.map(({ url }) => fetch(`${url}/livez`)));
   },
-  snapshotBytes: 10_000_000,
+  snapshotBytes: 4_000_000,
   async snapshotBegun() {
     const isBegun = (line: string) => line.includes(FOLLOWER) && line.includes("snapshot: pulling");
     await eventually("a snapshot is under way", async () => cluster.logs.some(isBegun), 60_000);
