@@ -118,7 +118,7 @@ export interface TaskCalls {
   retry(task_id: string, options?: CallOptions): Promise<TaskChanged>;
   /** Removes an ended task with its input and proof. If the answer is lost, the repeat throws `task-not-found`. */
   delete(task_id: string, options?: CallOptions): Promise<void>;
-  /** Submits up to 500 tasks for any circuits. Each item has its own result. */
+  /** Submits tasks for any circuits, in as many requests as they need. Each item has its own result. */
   batch(items: readonly BatchItem[], options?: WriteOptions): Promise<BatchSubmitted>;
   /** Cancels, retries or deletes all tasks that match a filter, up to 10,000. `remaining` is the number of further matches. */
   bulk(request: BulkRequest, options?: CallOptions): Promise<BulkDone>;

@@ -3,6 +3,7 @@
 import { KEY_CHECK_MS_MAX, MS_PER_SIGNAL } from "../api/constants.ts";
 import type { TaskAnswer } from "../api/tasks.ts";
 import { backupCalls } from "./backup.ts";
+import { inParts } from "./batch-parts.ts";
 import { type Call, createChannel } from "./channel.ts";
 import { clearCheck } from "./clear-checks.ts";
 import type { CallOptions, Client, ClientOptions, ReadOptions, WriteOptions } from "./client.ts";
@@ -100,7 +101,9 @@ export function createClient(options: ClientOptions): Client {
           submitting("/api/v1/tasks/batch", items, async (path) => {
             for (const item of Array.isArray(items) ? items : [])
               await checkClear(item?.circuit, item, options);
-            return create(path, { items }, options);
+            return inParts(items, options?.idempotency_key, (items, key) =>
+              create(path, { items }, { ...options, idempotency_key: key }),
+            );
           }),
         ),
       bulk: async (request, options) =>

@@ -1,0 +1,41 @@
+/** Splits a batch that is too large for one request. */
+import type { BatchSubmitted } from "../api/tasks.ts";
+import { encodeBody } from "./encode.ts";
+
+const ITEMS_MAX = 500;
+/** The limit of the body, less `{"items":[]}`. Each item counts with a comma, which the last one lacks. */
+const BYTES_MAX = 5 * 2 ** 20 - 11;
+
+function partsOf<Item>(items: readonly Item[]): readonly (readonly Item[])[] {
+  let part: Item[] = [];
+  const parts = [part];
+  let bytes = 0;
+  for (const item of items) {
+    const size = new TextEncoder().encode(encodeBody(item)).length + 1;
+    if (part.length === ITEMS_MAX || (part.length > 0 && bytes + size > BYTES_MAX)) {
+      [part, bytes] = [[], 0];
+      parts.push(part);
+    }
+    part.push(item);
+    bytes += size;
+  }
+  return parts;
+}
+
+/** If a request fails, the tasks of the earlier ones exist, and a repeat of the batch gets their ids. */
+export async function inParts<Item>(
+  items: readonly Item[],
+  key: string = crypto.randomUUID(),
+  send: (part: readonly Item[], key: string) => Promise<BatchSubmitted>,
+): Promise<BatchSubmitted> {
+  const [first = items, ...others] = Array.isArray(items) ? partsOf<Item>(items) : [];
+  let whole = await send(first, key);
+  for (const part of others) {
+    const offset = whole.items.length;
+    const answer = await send(part, `${key}/${offset}`);
+    const moved = answer.items.map((item) => ({ ...item, index: offset + item.index }));
+    const warnings = [...new Set([...(whole.warnings ?? []), ...(answer.warnings ?? [])])];
+    whole = { ...answer, items: [...whole.items, ...moved], ...(warnings.length > 0 && { warnings }) };
+  }
+  return whole;
+}
