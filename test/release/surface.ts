@@ -4,6 +4,7 @@ import { dirname, join } from "node:path";
 import { pathToFileURL } from "node:url";
 import type { Command } from "commander";
 import { build } from "esbuild";
+import { clientNamesOf } from "./client-names.ts";
 
 export interface Surface {
   readonly rules: number;
@@ -56,6 +57,7 @@ export async function surfaceOf(root: string): Promise<Surface> {
     "methods of the client": methodsOf(
       (await load("src/client/index.ts")).createClient({ url: "http://localhost" }),
     ),
+    ...clientNamesOf(root),
   };
   const sorted = Object.entries(names).map(([kind, list]) => [kind, [...new Set(list)].toSorted()]);
   return { rules: RULES_VERSION, since: Object.fromEntries(since), names: Object.fromEntries(sorted) };

@@ -102,7 +102,8 @@ impl<Input> Job<Input> {
 
     /// Shows clients how far the proof is, from 0 to 1.
     pub fn progress(&self, share: f64) {
-        let line = format!("progress {:.3}\n", share.clamp(0.0, 1.0));
+        // The first line break ends an unfinished line, such as that of a progress bar.
+        let line = format!("\nprogress {:.3}\n", share.clamp(0.0, 1.0));
         // A lost report must not fail the proof.
         let _ = io::stderr().write_all(line.as_bytes());
     }

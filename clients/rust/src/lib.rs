@@ -1,4 +1,10 @@
-//! Troika is a job queue for zero-knowledge proofs. [`job::serve`] makes a function a prover of its pool.
+//! Troika is a job queue for zero-knowledge proofs. `Client` submits tasks and fetches their results, on tokio.
+//! [`job::serve`] makes a function a prover of the pool, and also works without the feature `client`.
 
 #[cfg(unix)]
 pub mod job;
+
+#[cfg(feature = "client")]
+mod client;
+#[cfg(feature = "client")]
+pub use client::{Client, Completed, Config, Error, File, Problem, Request, Task};

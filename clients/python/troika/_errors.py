@@ -1,0 +1,69 @@
+"""The errors of the client."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from typing import TYPE_CHECKING, Any
+
+if TYPE_CHECKING:
+    from ._client import Task
+
+
+class Error(Exception):
+    """The base of the client's errors.
+
+    Attributes:
+        code: A code of the API, `unreachable` if no address has answered, or `unexpected-answer` for an answer that is
+            not Troika's.
+        status: The HTTP status, or 0.
+        retryable: Whether the same call may succeed later.
+        problem: All fields of the cluster's answer, such as `request_id` and `errors`.
+    """
+
+    def __init__(self, code: str, message: str, status: int = 0, retryable: bool = False) -> None:
+        super().__init__(code, message)
+        self.code, self.message, self.status, self.retryable = code, message, status, retryable
+        self.problem: Mapping[str, Any] = {}
+
+    def __str__(self) -> str:
+        return f"{self.code}: {self.message}"
+
+    def __reduce__(self) -> tuple[Any, ...]:
+        # Process pools pickle exceptions, and the subclasses take other arguments.
+        return Exception.__new__, (type(self), *self.args), self.__dict__
+
+
+class Refused(Error):
+    """Troika has said no, and would say so again."""
+
+
+class Unavailable(Error):
+    """There was no definite answer in time. The request may have had its effect, and it is safe to submit again."""
+
+
+class TaskFailed(Error):
+    """The task has ended without a result. `code` is `failed`, `cancelled` or `expired`, and `task` has its fields."""
+
+    def __init__(self, task: Mapping[str, Any]) -> None:
+        super().__init__(task["status"], f"task {task['task_id']}: {task.get('error', 'it has no result')}")
+        self.task = task
+
+
+class BatchError(Error):
+    """Some items of a batch were not accepted. `results` has the `Task` or the `Error` of each item, in their order."""
+
+    def __init__(self, results: Sequence[Task | Error]) -> None:
+        failed = [(index, result) for index, result in enumerate(results) if isinstance(result, Error)]
+        index, first = failed[0]
+        message = f"{len(failed)} of {len(results)} items were not accepted; item {index}: {first.message}"
+        super().__init__(first.code, message, first.status, first.retryable)
+        self.results = results
+
+
+def error_from(problem: Mapping[str, Any]) -> Error:
+    retryable = problem.get("retryable") is True
+    error = (Unavailable if retryable else Refused)(
+        problem["code"], problem["detail"], problem.get("status", 0), retryable
+    )
+    error.problem = problem
+    return error

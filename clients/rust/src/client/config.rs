@@ -1,0 +1,143 @@
+//! Where a cluster is, and how the client and it trust each other.
+
+use std::net::IpAddr;
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
+use std::{env, fs};
+
+use rustls::pki_types::{pem::PemObject, CertificateDer};
+
+use super::Error;
+
+/// Describes a cluster. It does not implement `Debug`, because it has the token.
+#[derive(Clone)]
+pub struct Config {
+    /// Its addresses. A request goes to the one that has answered last.
+    pub urls: Vec<String>,
+    /// The token, if the cluster needs one.
+    pub token: Option<String>,
+    /// Replaces `token`, and is read for each request.
+    pub token_file: Option<PathBuf>,
+    /// Certificate authorities in PEM format, which are trusted beside those of the system.
+    pub ca_file: Option<PathBuf>,
+    /// How long a request is repeated after its first failure.
+    pub retry_for: Duration,
+}
+
+impl Default for Config {
+    /// The local cluster of `troika start`, with repeats for a minute.
+    fn default() -> Self {
+        let urls = vec!["http://localhost:8080".into()];
+        Self { urls, token: None, token_file: None, ca_file: None, retry_for: Duration::from_secs(60) }
+    }
+}
+
+impl Config {
+    /// Reads `TROIKA_URL`, `TROIKA_TOKEN_FILE` or else `TROIKA_TOKEN`, and `NODE_EXTRA_CA_CERTS`.
+    pub fn from_env() -> Self {
+        let path = |name| env::var_os(name).filter(|value| !value.is_empty());
+        let text = |name| path(name).map(|value| value.to_string_lossy().into_owned());
+        let default = Self::default();
+        Self {
+            urls: text("TROIKA_URL").map_or(default.urls, |urls| urls.split(',').map(Into::into).collect()),
+            token: text("TROIKA_TOKEN"),
+            token_file: path("TROIKA_TOKEN_FILE").map(Into::into),
+            ca_file: path("NODE_EXTRA_CA_CERTS").map(Into::into),
+            retry_for: default.retry_for,
+        }
+    }
+
+    pub(super) fn checked_urls(&self) -> Result<Vec<String>, Error> {
+        let urls = self.urls.iter().map(|url| url.trim().trim_end_matches('/')).filter(|url| !url.is_empty());
+        let urls: Vec<String> = urls.map(Into::into).collect();
+        for url in &urls {
+            let parsed = reqwest::Url::parse(url).ok().filter(|parsed| matches!(parsed.scheme(), "http" | "https"));
+            let parsed = parsed
+                .ok_or_else(|| Error::Config(format!("the address {url} must begin with http:// or https://")))?;
+            let host = parsed.host_str().unwrap_or_default().trim_matches(['[', ']']);
+            let is_local = host.parse().map_or(host == "localhost", |address: IpAddr| address.is_loopback());
+            if parsed.scheme() == "http" && !is_local && (self.token.is_some() || self.token_file.is_some()) {
+                log::warn!("the token is sent to {url} without encryption; use an https address");
+            }
+        }
+        if urls.is_empty() {
+            return Err(Error::Config("there is no address".into()));
+        }
+        Ok(urls)
+    }
+
+    pub(super) fn http_client(&self) -> Result<reqwest::Client, Error> {
+        let mut roots = rustls::RootCertStore::empty();
+        roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
+        if let Some(path) = &self.ca_file {
+            let text = fs::read(path).unwrap_or_default();
+            if roots.add_parsable_certificates(CertificateDer::pem_slice_iter(&text).flatten()).0 == 0 {
+                return Err(Error::Config(format!(
+                    "{} must be a file with certificates in PEM format",
+                    path.display()
+                )));
+            }
+        }
+        #[allow(deprecated, reason = "ring lacks post-quantum key exchange, but builds in seconds")]
+        let ring = || Arc::new(rustls::crypto::ring::default_provider());
+        let provider = rustls::crypto::CryptoProvider::get_default().cloned().unwrap_or_else(ring);
+        let tls = rustls::ClientConfig::builder_with_provider(provider)
+            .with_safe_default_protocol_versions()
+            .map_err(|error| Error::Config(error.to_string()))?
+            .with_root_certificates(roots)
+            .with_no_client_auth();
+        reqwest::Client::builder()
+            .tls_backend_preconfigured(tls)
+            // A redirect could take the token to another host.
+            .redirect(reqwest::redirect::Policy::none())
+            .user_agent("troika-rust")
+            .build()
+            .map_err(|error| Error::Config(error.to_string()))
+    }
+}
+
+/// A token that can be replaced while the program runs.
+pub(super) struct Token {
+    file: Option<PathBuf>,
+    last: Mutex<Option<String>>,
+}
+
+impl Token {
+    pub fn new(config: &Config) -> Result<Self, Error> {
+        let unusable = |message: &str| Error::Config(message.into());
+        let token = match (&config.token_file, &config.token) {
+            // The path is not shown, because it may be the token itself.
+            (Some(path), _) => Some(read(path).ok_or_else(|| {
+                unusable("TROIKA_TOKEN_FILE must name a readable file with one token and nothing else")
+            })?),
+            (None, Some(token)) => Some(
+                checked(token.as_bytes())
+                    .ok_or_else(|| unusable("the token has a character that HTTP does not allow"))?,
+            ),
+            (None, None) => None,
+        };
+        Ok(Self { file: config.token_file.clone(), last: Mutex::new(token) })
+    }
+
+    /// Keeps the last token while the file is missing or empty, as during a replacement.
+    pub fn current(&self) -> Option<String> {
+        // A second read of a pipe would block.
+        let fresh = self.file.as_deref().filter(|path| path.is_file()).and_then(read);
+        let mut last = self.last.lock().unwrap_or_else(PoisonError::into_inner);
+        *last = fresh.or(last.take());
+        last.clone()
+    }
+}
+
+fn read(path: &Path) -> Option<String> {
+    let mut text = fs::read(path).ok()?;
+    // Editors on Windows add a byte order mark, and PowerShell writes UTF-16.
+    text.retain(|byte| !b"\x00\xef\xbb\xbf\xfe\xff".contains(byte));
+    checked(&text)
+}
+
+fn checked(text: &[u8]) -> Option<String> {
+    let token = text.trim_ascii();
+    (!token.is_empty() && token.iter().all(u8::is_ascii_graphic)).then(|| String::from_utf8_lossy(token).into())
+}

@@ -1,0 +1,163 @@
+//! Uploads the files of tasks, and submits them alone or in batches.
+
+use std::collections::hash_map::{Entry, HashMap};
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use serde::Deserialize;
+
+use super::channel::{segment, Backoff, Call, Channel};
+use super::files::describe;
+use super::{Error, File, Problem, Request, SLOW_ROUTE_TIME};
+
+const BATCH_ITEMS_MAX: usize = 500;
+const BATCH_BYTES_MAX: usize = 5_000_000;
+
+/// A request whose files are uploaded.
+#[derive(Default)]
+struct Prepared {
+    body: Vec<u8>,
+    held: Vec<String>,
+}
+
+#[derive(Deserialize)]
+struct Answer {
+    #[serde(default)]
+    task_id: String,
+    problem: Option<Problem>,
+}
+
+type Outcome = Result<String, Problem>;
+
+impl Channel {
+    pub(super) async fn submit(&self, circuit: &str, request: Request) -> Result<String, Error> {
+        let Prepared { body, held } = self.prepare(vec![request]).await?.remove(0);
+        let answer = self.json(&Call::post(format!("/api/v1/tasks/{}/strict", segment(circuit)), body)).await;
+        if let Err(error) = &answer {
+            self.release(&held, error).await;
+        }
+        answer.map(|Answer { task_id, .. }| task_id)
+    }
+
+    pub(super) async fn batch(&self, requests: Vec<Request>) -> Result<Vec<Result<String, Error>>, Error> {
+        let items = self.prepare(requests).await?;
+        let mut results = Vec::new();
+        let mut answers = true;
+        for (outcome, item) in self.submit_items(&items).await?.into_iter().zip(&items) {
+            let result = outcome.map_err(Error::from);
+            if let (Err(error), true) = (&result, answers) {
+                answers = self.release(&item.held, error).await;
+            }
+            results.push(result);
+        }
+        Ok(results)
+    }
+
+    async fn submit_items(&self, items: &[Prepared]) -> Result<Vec<Outcome>, Error> {
+        #[derive(Deserialize)]
+        struct Answers {
+            items: Vec<Answer>,
+        }
+        let mut outcomes = vec![Ok(String::new()); items.len()];
+        let mut left: Vec<usize> = (0..items.len()).collect();
+        let mut backoff = Backoff::new(self.retry_for);
+        while !left.is_empty() {
+            let (count, body) = first_chunk(&left, items);
+            let call = Call { wait: SLOW_ROUTE_TIME, ..Call::post("/api/v1/tasks/batch/strict".into(), body) };
+            let answers: Vec<Outcome> = match self.json::<Answers>(&call).await {
+                Ok(answers) => {
+                    answers.items.into_iter().map(|item| item.problem.map_or(Ok(item.task_id), Err)).collect()
+                }
+                Err(Error::Unavailable(problem)) if problem.retryable => return Ok(give_up(outcomes, &left, &problem)),
+                Err(Error::Refused(problem) | Error::Unavailable(problem)) => vec![Err(problem); count],
+                Err(error) => return Err(error),
+            };
+            let (mut again, mut cause) = (Vec::new(), None);
+            for (index, outcome) in left.drain(..count).zip(answers) {
+                if let Err(problem @ Problem { retryable: true, .. }) = &outcome {
+                    again.push(index);
+                    cause = Some(problem.clone());
+                }
+                outcomes[index] = outcome;
+            }
+            if again.len() < count {
+                backoff = Backoff::new(self.retry_for);
+            }
+            left.splice(..0, again);
+            if let Some(problem) = cause {
+                if !backoff.pause(&problem, Duration::ZERO).await {
+                    return Ok(give_up(outcomes, &left, &problem));
+                }
+            }
+        }
+        Ok(outcomes)
+    }
+
+    async fn prepare(&self, requests: Vec<Request>) -> Result<Vec<Prepared>, Error> {
+        let (mut items, mut described) = (Vec::new(), HashMap::new());
+        for request in requests {
+            let mut item = Prepared::default();
+            let outcome = self.prepare_one(request, &mut item, &mut described).await;
+            items.push(item);
+            if let Err(error) = outcome {
+                let held: Vec<String> = items.into_iter().flat_map(|item| item.held).collect();
+                self.release(&held, &error).await;
+                return Err(error);
+            }
+        }
+        Ok(items)
+    }
+
+    /// Each task needs a hold of its own on each of its files.
+    async fn prepare_one(
+        &self,
+        mut request: Request,
+        item: &mut Prepared,
+        described: &mut HashMap<PathBuf, File>,
+    ) -> Result<(), Error> {
+        request.error.take().map_or(Ok(()), Err)?;
+        let mut ids = HashMap::new();
+        for (name, path) in std::mem::take(&mut request.paths) {
+            if let Entry::Vacant(entry) = described.entry(path.clone()) {
+                entry.insert(describe(&path).await?);
+            }
+            let content = &described[&path];
+            if let Entry::Vacant(entry) = ids.entry(content.sha256.clone()) {
+                item.held.push(entry.insert(self.upload(&path, content).await?).clone());
+            }
+            // The extension of a sealed file is in the envelope.
+            let extension = extension_of(&path).filter(|_| !request.fields.contains_key("sealed"));
+            request.files.insert(name, File { id: ids.get(&content.sha256).cloned(), extension, ..content.clone() });
+        }
+        item.body = request.encode()?;
+        Ok(())
+    }
+}
+
+/// Some provers choose a file's format by its extension.
+fn extension_of(path: &Path) -> Option<String> {
+    let extension = path.extension()?.to_str()?;
+    let is_plain = extension.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_".contains(&byte));
+    (is_plain && (1..=16).contains(&extension.len())).then(|| format!(".{extension}"))
+}
+
+/// The body with as many items as one request can have, and their number. That is at least one.
+fn first_chunk(indexes: &[usize], items: &[Prepared]) -> (usize, Vec<u8>) {
+    let (mut bodies, mut size) = (Vec::new(), 0);
+    for &index in indexes.iter().take(BATCH_ITEMS_MAX) {
+        size += items[index].body.len();
+        if size > BATCH_BYTES_MAX && !bodies.is_empty() {
+            break;
+        }
+        bodies.push(items[index].body.as_slice());
+    }
+    (bodies.len(), [br#"{"items":["#, &*bodies.join(&b','), b"]}"].concat())
+}
+
+/// After an outage, each further request would wait as long again.
+fn give_up(mut outcomes: Vec<Outcome>, left: &[usize], problem: &Problem) -> Vec<Outcome> {
+    for &index in left {
+        outcomes[index] = Err(problem.clone());
+    }
+    outcomes
+}

@@ -1,0 +1,29 @@
+#!/usr/bin/env bash
+# Runs each language's formatter, linter and type checker on the clients, their drivers and the examples.
+set -euo pipefail
+cd "$(dirname "$0")/.."
+work=$(mktemp -d)
+trap 'rm -rf "$work"' EXIT
+drivers=$PWD/test/clients/drivers
+
+python3 -m venv "$work/python"
+"$work/python/bin/pip" install --quiet ruff==0.17.8 mypy==2.5.0
+ruff=(--no-cache --config clients/python/pyproject.toml clients/python/troika examples/python/*.py "$drivers/driver.py")
+"$work/python/bin/ruff" format --check "${ruff[@]}"
+"$work/python/bin/ruff" check "${ruff[@]}"
+export MYPYPATH=clients/python MYPY_CACHE_DIR=$work/mypy
+"$work/python/bin/mypy" --strict --python-version 3.10 clients/python/troika "$drivers/driver.py"
+"$work/python/bin/mypy" examples/python
+
+# examples/gnark needs its libraries for `go vet`, so its test runs that.
+gofmt -l clients/go examples/gnark "$drivers" | (! grep .)
+mkdir -p "$work/go/troika"
+cp clients/go/troika.go "$work/go/troika" && cp "$drivers/driver.go" "$work/go"
+(cd "$work/go" && go mod init program 2>/dev/null && go vet -trimpath ./...)
+
+cd clients/rust
+export CARGO_TARGET_DIR=${CARGO_TARGET_DIR:-${TMPDIR:-/tmp}/troika-cargo-$UID} CARGO_PROFILE_DEV_DEBUG=0
+rustfmt --check --edition 2021 --config-path . src/lib.rs "$drivers/driver.rs"
+cargo clippy --quiet --locked --all-targets -- -D warnings
+cargo clippy --quiet --locked --no-default-features -- -D warnings
+cargo test --quiet --locked --doc

@@ -1,0 +1,575 @@
+/** One suite for the four clients and the three `job` helpers. It judges by the cluster's state, and by the requests that relays saw. */
+import { createHash, randomBytes, randomUUID } from "node:crypto";
+import { mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { dirname, join } from "node:path";
+import { armor, Decrypter, Encrypter, generateX25519Identity, identityToRecipient } from "age-encryption";
+import { afterAll, beforeAll, describe, expect, type TestContext, test } from "vitest";
+import { createIdentity, type Identity } from "../../cli/x509.ts";
+import { OPTION_NAMES } from "../../src/api/task-options.ts";
+import { ExactNumber, type StoredFile } from "../../src/client/index.ts";
+import { startCluster, type TestCluster } from "../../testing/index.ts";
+import { eventually } from "../cluster/harness.ts";
+import { entryOf } from "../support/tokens.ts";
+import { type Answer, type Request, startDriver } from "./driver.ts";
+import { BUILD_MS, buildDrivers, hasToolchains } from "./programs.ts";
+import { inTurn, type Reply, startRelays } from "./relays.ts";
+
+const OTHERS = ["python", "go", "rust"] as const;
+const ALL = ["javascript", ...OTHERS] as const;
+type Language = (typeof ALL)[number];
+
+const PART_BYTES = 64 * 1_024;
+const SUBMISSION = /^POST \/api\/v1\/tasks\/(idle|echo|batch)/;
+const PART = /^PUT /;
+const DOWNLOAD = /^GET \/api\/v1\/files\//;
+const BAD_GATEWAY = { status: 502, headers: { "content-type": "text/html" }, body: "<h1>Bad Gateway</h1>" };
+
+let folder: string;
+let cluster: TestCluster;
+let commands: Record<Language, readonly string[]>;
+let host: Identity;
+let pool_key: string;
+
+const sha256 = (bytes: Uint8Array) => createHash("sha256").update(bytes).digest("hex");
+const unique = (more: object = {}) => JSON.stringify({ nonce: randomUUID(), ...more });
+
+function newPath(name = "result"): string {
+  return join(mkdtempSync(join(folder, "a folder ")), name);
+}
+
+function written(content: string | Uint8Array, name = "data"): string {
+  const path = newPath(name);
+  writeFileSync(path, content);
+  return path;
+}
+
+function problem(status: number, code: string, headers = {}): Reply {
+  const body = JSON.stringify({ status, code, detail: "not now", retryable: true });
+  return { status, headers: { "content-type": "application/problem+json", ...headers }, body };
+}
+
+async function storedFileWith(content: Uint8Array) {
+  return (await cluster.client.files.list()).items.find((file) => file.sha256 === sha256(content));
+}
+
+async function connect(language: Language, context: TestContext, variables = {}, retry_for_ms?: number) {
+  const relays = await startRelays(cluster.url, host);
+  const env = {
+    TROIKA_URL: `${relays.urls.join("/, ")},`,
+    TROIKA_TOKEN: "ann",
+    TROIKA_TOKEN_FILE: "",
+    NODE_EXTRA_CA_CERTS: join(folder, "ca.pem"),
+    ...variables,
+  };
+  const driver = startDriver(commands[language], env, retry_for_ms);
+  context.onTestFinished(() => {
+    driver.stop();
+    relays.closeAll();
+  });
+  const submit = (request: Request = { input: unique() }, circuit = "idle") =>
+    driver.run({ do: "submit", circuit, request });
+  async function result(id: string): Promise<Buffer> {
+    const path = newPath();
+    await driver.run({ do: "wait", id, timeout_ms: 100_000, path });
+    return readFileSync(path);
+  }
+  return { ...driver, relays, submit, result };
+}
+
+type Connected = Awaited<ReturnType<typeof connect>>;
+
+function each(languages: readonly Language[], name: string, body: (client: Connected) => Promise<void>) {
+  test.concurrent.for(languages)(`%s: ${name}`, async (language, context) =>
+    body(await connect(language, context)),
+  );
+}
+
+describe.skipIf(!hasToolchains)("the clients", () => {
+  beforeAll(async () => {
+    folder = mkdtempSync(join(tmpdir(), "troika clients-"));
+    commands = await buildDrivers(folder);
+    const authority = await createIdentity({ name: "authority", days: 1 });
+    host = await createIdentity({ name: "host", hostnames: ["127.0.0.1"], days: 1, issuer: authority });
+    writeFileSync(join(folder, "ca.pem"), authority.certificate);
+    pool_key = await generateX25519Identity();
+    const helpers = OTHERS.map((name) => [name, { run: [...commands[name], "serve"], job: "{job}" }]);
+    // The result of `echo` is its input, and then its files in the order of their names.
+    const echo = { run: ["sh", "-c", 'cd "$2" && cat "$1" $(ls) > "$0"', "{output}", "{input}", "{files}"] };
+    const tokens = [entryOf("admin", "operator"), entryOf("ann", "submitter"), entryOf("bob", "submitter")];
+    cluster = await startCluster({
+      token: "admin",
+      variables: {
+        TROIKA_TOKENS: JSON.stringify(tokens),
+        FILE_PART_KIB: String(PART_BYTES / 1_024),
+        MACHINE_FAULT_WAIT_MS: "3600000",
+      },
+      pool: {
+        PROVERS_FILE: written(JSON.stringify({ circuits: { echo, ...Object.fromEntries(helpers) } })),
+        TROIKA_IDENTITY_FILE: written(`${pool_key}\n`),
+      },
+    });
+    for (const name of ["idle", "echo", ...OTHERS]) {
+      const { file_id } = await cluster.client.files.upload(Buffer.from("the-key"));
+      await cluster.client.circuits.put(name, { system: "external", artifacts: { key: { file_id } } });
+    }
+  }, BUILD_MS);
+
+  afterAll(async () => {
+    await cluster?.close();
+    rmSync(folder, { recursive: true, force: true });
+  });
+
+  describe("requests", () => {
+    each(ALL, "a closed address is passed, and the one that answers is kept", async ({ relays, submit }) => {
+      relays.close(0);
+      relays.fail(inTurn(SUBMISSION, BAD_GATEWAY));
+      await submit();
+      await submit();
+      expect(relays.saw(SUBMISSION).map(({ relay }) => relay)).toEqual([1, 2, 2]);
+    });
+
+    each(
+      ALL,
+      "a submission whose answers are lost keeps its key, and makes one task",
+      async ({ relays, submit }) => {
+        relays.fail(
+          inTurn(SUBMISSION, "lose-answer", "cut-answer", BAD_GATEWAY, { status: 499 }, "lose-answer"),
+        );
+        const tag = randomUUID();
+        const id = await submit({ input: unique(), tags: [tag] });
+        const keys = new Set(relays.saw(SUBMISSION).map(({ headers }) => headers["idempotency-key"]));
+        expect([...keys]).toEqual([expect.any(String)]);
+        expect((await cluster.client.tasks.list({ tag })).items).toMatchObject([{ task_id: id }]);
+      },
+    );
+
+    each(ALL, "Retry-After is waited for, also before other addresses", async ({ relays, submit }) => {
+      relays.fail(inTurn(SUBMISSION, problem(429, "rate-limited", { "retry-after": "1" })));
+      await submit();
+      const [first = 0, second = 0] = relays.saw(SUBMISSION).map(({ at }) => at);
+      expect(second - first).toBeGreaterThanOrEqual(990);
+    });
+
+    each(
+      ALL,
+      "a refusal has the cluster's code and message, and is not repeated",
+      async ({ relays, ask }) => {
+        const { error } = await ask({ do: "submit", circuit: "no such/circuit?", request: {} });
+        expect(error).toMatchObject({ code: "circuit-unknown", retryable: false });
+        expect(error?.message).toContain("circuit");
+        expect(relays.saw(/^POST/)).toHaveLength(1);
+      },
+    );
+
+    each(
+      OTHERS,
+      "a host that falls silent holds up neither a wait nor an upload",
+      async ({ relays, submit, run, ask }) => {
+        const id = await submit();
+        let silent = 0;
+        relays.fail(({ relay }) => (relay === silent ? "silence" : undefined));
+        await cluster.client.tasks.cancel(id);
+        expect((await ask({ do: "wait", id, timeout_ms: 60_000, path: "" })).error?.code).toBe("cancelled");
+        // A client that only times out needs 35 seconds here, and many minutes for the upload.
+        const [first = 0, second = Infinity] = relays.saw(/\?wait=/).map(({ at }) => at);
+        expect(second - first).toBeLessThan(15_000);
+        silent = -1;
+        relays.fail(({ relay, line }) => {
+          if (silent < 0 && PART.test(line)) silent = relay;
+          return relay === silent ? "silence" : undefined;
+        });
+        const content = randomBytes(100);
+        await run({ do: "upload", path: written(content) });
+        expect(await storedFileWith(content)).toMatchObject({ complete: true });
+      },
+    );
+
+    test.concurrent.for(ALL)("%s: an outage ends a submission, but no wait", async (language, context) => {
+      const { relays, ask } = await connect(language, context, {}, 300);
+      const { task_id: id } = await cluster.client.tasks.submit("idle", { input: JSON.parse(unique()) });
+      await cluster.client.tasks.cancel(id);
+      relays.fail(() => problem(503, "no-leader"));
+      const { error } = await ask({ do: "submit", circuit: "idle", request: {} });
+      expect(error).toMatchObject({ code: "no-leader", retryable: true });
+      const until = performance.now() + 1_500;
+      relays.fail(({ at }) => (at < until ? BAD_GATEWAY : undefined));
+      expect((await ask({ do: "wait", id, timeout_ms: 60_000, path: "" })).error?.code).toBe("cancelled");
+    });
+
+    test.concurrent.for(ALL)(
+      "%s: a host of an unknown authority gets no request",
+      async (language, context) => {
+        const { relays, ask } = await connect(language, context, { NODE_EXTRA_CA_CERTS: "" }, 600_000);
+        const { error } = await ask({ do: "submit", circuit: "idle", request: {} });
+        expect(error?.message).toContain("NODE_EXTRA_CA_CERTS");
+        expect(relays.saw(/./)).toEqual([]);
+      },
+    );
+
+    test.concurrent.for(ALL)("%s: the token's file wins, and can be replaced", async (language, context) => {
+      const path = written("\ufeffbob\r\n");
+      const { submit } = await connect(language, context, { TROIKA_TOKEN_FILE: path });
+      const owners = [];
+      for (const next of ["", Buffer.from("\ufeffadmin\r\n", "utf16le"), ""]) {
+        owners.push((await cluster.client.tasks.get(await submit())).owner);
+        writeFileSync(path, next);
+      }
+      expect(owners).toEqual(["bob", "bob", "admin"]);
+    });
+
+    test.concurrent.for(OTHERS)(
+      "%s: a wrong variable is named, and no token is shown",
+      async (language, context) => {
+        const cases = [
+          [{ TROIKA_URL: "localhost:1" }, "http://"],
+          [{ TROIKA_TOKEN_FILE: "SECRET" }, "TROIKA_TOKEN_FILE"],
+          [{ TROIKA_TOKEN: "SECRET\nSECRET" }, "token"],
+          [{ NODE_EXTRA_CA_CERTS: written("no certificate") }, "PEM"],
+        ] as const;
+        for (const [variables, hint] of cases) {
+          const { ask } = await connect(language, context, variables);
+          const { error } = await ask({ do: "submit", circuit: "idle", request: {} });
+          expect(error).toMatchObject({ code: "local", message: expect.stringContaining(hint) });
+          expect(error?.message).not.toContain("SECRET");
+        }
+      },
+    );
+
+    each(OTHERS, "a redirect or a login page is not taken for an answer", async ({ relays, ask }) => {
+      for (const reply of [
+        { status: 307, headers: { location: `${relays.urls[0]}/login` } },
+        { ...BAD_GATEWAY, status: 200 },
+      ]) {
+        relays.fail(() => reply);
+        const { error } = await ask({ do: "submit", circuit: "idle", request: {} });
+        expect(error).toMatchObject({ code: "unexpected-answer", retryable: false });
+      }
+      expect(relays.saw(/login/)).toEqual([]);
+    });
+
+    each(OTHERS, "any other route can be called", async ({ submit, run }) => {
+      const tag = randomUUID();
+      const id = await submit({ input: unique(), tags: [tag] });
+      const body = { action: "cancel", filter: { tag } };
+      expect(await run({ do: "call", method: "POST", path: "/api/v1/tasks/bulk", body })).toMatchObject({
+        changed: 1,
+      });
+      expect(await run({ do: "call", method: "DELETE", path: `/api/v1/tasks/${id}` })).toBeNull();
+      expect(await run({ do: "call", method: "GET", path: `/api/v1/tasks?tag=${tag}` })).toMatchObject({
+        items: [],
+      });
+    });
+  });
+
+  describe("tasks", () => {
+    each(ALL, "each option reaches the cluster", async ({ relays, submit, ask }) => {
+      const parent = await submit();
+      const shown = {
+        name: "Block 7 <ü>",
+        priority: -7,
+        max_attempts: 9,
+        max_runtime_ms: 61_000,
+        tags: ["a", "b"],
+        requires: { size: "large" },
+        after: { left: parent },
+        deadline: "2099-01-02T03:04:05.678Z",
+      };
+      const request = {
+        ...shown,
+        input: unique(),
+        files: { trace: written(randomBytes(9), "t.bin") },
+        delay_ms: 5_000,
+      };
+      const task = await cluster.client.tasks.get(await submit(request));
+      expect(task).toMatchObject({ ...shown, files: { trace: { bytes: 9, extension: ".bin" } } });
+      const pinned = { expect: { root: "7" } };
+      expect((await ask({ do: "submit", circuit: "idle", request: pinned })).error?.message).toContain(
+        "expect",
+      );
+      const bodies = relays.saw(SUBMISSION).map(({ body }) => JSON.parse(String(body)));
+      expect(bodies.slice(1)).toMatchObject([{ delay_ms: 5_000 }, pinned]);
+      expect([...Object.keys({ ...request, ...pinned }), "sealed"].sort()).toEqual(OPTION_NAMES.toSorted());
+    });
+
+    each(ALL, "a task can be cancelled and retried, and outlasts a wait", async ({ submit, run, ask }) => {
+      const id = await submit();
+      await run({ do: "cancel", id });
+      expect((await ask({ do: "wait", id, timeout_ms: 60_000, path: "" })).error?.code).toBe("cancelled");
+      await run({ do: "retry", id });
+      expect((await ask({ do: "wait", id, timeout_ms: 200, path: "" })).error?.code).toBe("timeout");
+      expect((await cluster.client.tasks.get(id)).status).toBe("pending");
+      expect((await ask({ do: "wait", id: randomUUID(), timeout_ms: 60_000, path: "" })).error?.code).toBe(
+        "task-not-found",
+      );
+    });
+
+    each(
+      ALL,
+      "numbers of 64 and 256 bits reach the provers of a pipeline",
+      async ({ run, submit, result }) => {
+        const inputs = [2n ** 64n - 1n, 2n ** 256n - 1n].map((n) => `{"a":"${randomUUID()}","n":${n}}`);
+        const requests = inputs.map((input) => ({ input }));
+        const [left, right] = await run<Answer<string>[]>({ do: "batch", circuit: "echo", requests });
+        const whole = await submit(
+          { after: { a: left?.value, b: right?.value }, files: { c: written("end") } },
+          "echo",
+        );
+        expect(String(await result(whole))).toBe(`{}${inputs.join("")}end`);
+      },
+    );
+
+    each(ALL, "a verified proof is saved with its signals", async ({ submit, result }) => {
+      const id = await submit({ input: '{"preimage":["7","8"]}' }, "preimage");
+      const saved = JSON.parse(String(await result(id)));
+      const { proof, public_inputs } = await cluster.client.tasks.get(id);
+      expect(saved).toMatchObject({ task_id: id, circuit: "preimage", proof, public_inputs });
+    });
+
+    each(
+      ALL,
+      "the pool opens an envelope, and the result is sealed to its owner",
+      async ({ submit, result }) => {
+        const encrypted = async (identity: string, text: string) => {
+          const encrypter = new Encrypter();
+          encrypter.addRecipient(await identityToRecipient(identity));
+          return encrypter.encrypt(text);
+        };
+        const [own, key] = [await generateX25519Identity(), await generateX25519Identity()];
+        const file = await encrypted(key, "the trace");
+        const files = { data: { sha256: sha256(file), key } };
+        const plain = { circuit: "echo", input: { n: 7 }, files, result_to: await identityToRecipient(own) };
+        const envelope = armor.encode(await encrypted(pool_key, JSON.stringify(plain)));
+        const sealed = { recipient: await identityToRecipient(pool_key), envelope };
+        const decrypter = new Decrypter();
+        decrypter.addIdentity(own);
+        const id = await submit({ sealed, files: { data: written(file) } }, "echo");
+        expect(await decrypter.decrypt(await result(id), "text")).toBe('{"n":7}the trace');
+      },
+    );
+
+    test("all wait and submit through a change of the leader", async (context) => {
+      const clients = await Promise.all(ALL.map((language) => connect(language, context)));
+      const submitters = await Promise.all(ALL.map((language) => connect(language, context)));
+      await cluster.client.circuits.pause("echo");
+      const input = unique();
+      const results = Promise.all(
+        clients.map(async ({ submit, result }) => result(await submit({ input }, "echo"))),
+      );
+      await eventually("all wait", async () => clients.every(({ relays }) => relays.saw(/wait=/).length > 0));
+      const leader = await cluster.leader();
+      await cluster.stop(leader);
+      const ids = await Promise.all(submitters.map(({ submit }) => submit()));
+      await cluster.client.circuits.resume("echo");
+      expect((await results).map(String)).toEqual(ALL.map(() => input));
+      expect(new Set(ids).size).toBe(ALL.length);
+      await cluster.start(leader);
+    });
+  });
+
+  describe("batches", () => {
+    each(ALL, "each item has its own outcome, and only accepted ones keep their files", async ({ run }) => {
+      const [shared, refused] = [randomBytes(10), randomBytes(10)];
+      const trace = written(shared);
+      const requests = [
+        { input: unique(), files: { trace } },
+        { input: unique(), files: { trace, more: written(refused) }, max_attempts: 101 },
+        { input: unique(), files: { trace } },
+      ];
+      expect(await run({ do: "batch", circuit: "idle", requests })).toMatchObject([
+        { value: expect.any(String) },
+        { error: { code: "invalid-request", message: expect.stringContaining("max_attempts") } },
+        { value: expect.any(String) },
+      ]);
+      expect(await storedFileWith(shared)).toMatchObject({ holds: 0, task_count: 2 });
+      expect(await storedFileWith(refused)).toMatchObject({ holds: 0, task_count: 0 });
+    });
+
+    test.for(ALL)("%s: a batch can have more than 500 items and 5 MiB", async (language, context) => {
+      const { run, relays } = await connect(language, context);
+      relays.fail(inTurn(SUBMISSION, "lose-answer"));
+      const requests = Array.from({ length: 520 }, (_, index) => ({
+        input: unique({ pad: "x".repeat(index < 10 ? 600_000 : 0) }),
+        name: `item ${index}`,
+      }));
+      const answers = await run<Answer<string>[]>({ do: "batch", circuit: "idle", requests });
+      expect(answers.filter(({ error }) => error)).toEqual([]);
+      expect(new Set(answers.map(({ value }) => value)).size).toBe(520);
+      expect((await cluster.client.tasks.get(answers[9]?.value ?? "")).name).toBe("item 9");
+    });
+
+    each(OTHERS, "an item without a definite answer is submitted again", async ({ run, relays }) => {
+      const undecided = { index: 1, problem: JSON.parse(String(problem(503, "no-leader").body)) };
+      relays.fail(
+        inTurn(SUBMISSION, ({ body }) => ({
+          status: 200,
+          headers: { "content-type": "application/json" },
+          body: JSON.stringify({ items: JSON.parse(String(body)).items.with(1, undecided) }),
+        })),
+      );
+      const requests = ["a", "b", "c"].map((name) => ({ input: unique(), name }));
+      const answers = await run<Answer<string>[]>({ do: "batch", circuit: "idle", requests });
+      const tasks = await Promise.all(answers.map(({ value = "" }) => cluster.client.tasks.get(value)));
+      expect(tasks.map(({ name }) => name)).toEqual(["a", "b", "c"]);
+      expect(await run({ do: "batch", circuit: "idle", requests: [] })).toEqual([]);
+    });
+  });
+
+  describe("files", () => {
+    each(ALL, "cut uploads and downloads go on", async ({ run, relays }) => {
+      const content = randomBytes(5.5 * PART_BYTES);
+      relays.fail(inTurn(PART, "cut-request", "lose-answer", ...Array(14).fill(BAD_GATEWAY), "cut-request"));
+      const file = await run<StoredFile>({ do: "upload", path: written(content) });
+      expect(await storedFileWith(content)).toMatchObject({ complete: true, holds: 1 });
+      relays.fail(inTurn(DOWNLOAD, "cut-answer", BAD_GATEWAY, "cut-answer", "cut-answer"));
+      const path = newPath();
+      await run({ do: "download", file, path });
+      expect(sha256(readFileSync(path))).toBe(sha256(content));
+      expect(statSync(path).mode & 0o077).toBe(0);
+    });
+
+    test.concurrent.for(ALL)(
+      "%s: an upload that has failed sends only the rest next time",
+      async (language, context) => {
+        const { ask, run, relays } = await connect(language, context, {}, 300);
+        const content = randomBytes(6 * PART_BYTES);
+        const path = written(content);
+        relays.fail(({ line }) => (line.endsWith("/parts/5") ? problem(503, "store-failed") : undefined));
+        expect((await ask({ do: "upload", path })).error).toMatchObject({
+          code: "store-failed",
+          retryable: true,
+        });
+        relays.fail(() => undefined);
+        await run({ do: "upload", path });
+        expect(relays.saw(/parts\/0$/)).toHaveLength(1);
+        expect(await storedFileWith(content)).toMatchObject({ complete: true, holds: 1 });
+      },
+    );
+
+    each(ALL, "a damaged download leaves the old file as it was", async ({ run, ask, relays }) => {
+      const file = await run<StoredFile>({ do: "upload", path: written(randomBytes(100)) });
+      relays.fail(inTurn(DOWNLOAD, (reply) => ({ ...reply, body: reply.body.reverse() })));
+      const path = written("old", "result");
+      expect((await ask({ do: "download", file, path })).error?.code).toBe("hash-mismatch");
+      expect([readdirSync(dirname(path)), readFileSync(path, "utf8")]).toEqual([["result"], "old"]);
+    });
+
+    each(ALL, "an empty file goes up and down", async ({ run }) => {
+      const path = newPath();
+      await run({ do: "download", file: await run<StoredFile>({ do: "upload", path: written("") }), path });
+      expect(readFileSync(path, "utf8")).toBe("");
+    });
+
+    test.concurrent.for(ALL)(
+      "%s: an upload that another one overtakes succeeds",
+      async (language, context) => {
+        const [slow, fast] = [await connect(language, context), await connect(language, context)];
+        const upload = { do: "upload", path: written(randomBytes(2 * PART_BYTES)) } as const;
+        let overtaking: Promise<StoredFile> | undefined;
+        slow.relays.fail(async ({ line }) => {
+          if (PART.test(line)) overtaking ??= fast.run<StoredFile>(upload);
+          await overtaking;
+          return undefined;
+        });
+        expect(await slow.run(upload)).toEqual(await overtaking);
+        expect(slow.relays.saw(PART).map(({ status }) => status)).toContain(409);
+      },
+    );
+
+    each(ALL, "a refused submission leaves no hold", async ({ ask }) => {
+      const content = randomBytes(10);
+      const request = { files: { trace: written(content) } };
+      expect((await ask({ do: "submit", circuit: "unknown", request })).error?.code).toBe("circuit-unknown");
+      expect(await storedFileWith(content)).toMatchObject({ holds: 0 });
+    });
+
+    each(
+      OTHERS,
+      "neither does a missing file, or the same bytes under two names",
+      async ({ ask, submit }) => {
+        const [first, twice] = [randomBytes(10), randomBytes(10)];
+        const requests = [{ files: { a: written(first) } }, { files: { a: newPath("absent.bin") } }];
+        expect((await ask({ do: "batch", circuit: "idle", requests })).error?.message).toContain(
+          "absent.bin",
+        );
+        expect(await storedFileWith(first)).toMatchObject({ holds: 0, task_count: 0 });
+        await submit({ files: { a: written(twice), b: written(twice) } });
+        expect(await storedFileWith(twice)).toMatchObject({ holds: 0, task_count: 1 });
+      },
+    );
+  });
+
+  describe.for(OTHERS)("the job helper for %s", (circuit) => {
+    const n = new ExactNumber(String(2n ** 64n - 1n));
+
+    async function submitted(input: object, options = {}): Promise<string> {
+      const body = { input: { n, nonce: randomUUID(), ...input }, ...options };
+      return (await cluster.client.tasks.submit(circuit, body)).task_id;
+    }
+
+    async function outputOf(id: string): Promise<string> {
+      const { proof, status, error } = await cluster.client.tasks.wait(id, { timeout_ms: 100_000 });
+      if (status !== "completed") return `${status}: ${error}`;
+      const path = newPath();
+      await cluster.client.files.download((proof as StoredFile).file_id, path);
+      return readFileSync(path, "utf8");
+    }
+
+    const pid = async () => Number((await outputOf(await submitted({ do: "describe" }))).split(" ")[0]);
+    const firstFailure = (id: string) =>
+      eventually(
+        "an attempt has failed",
+        async () => (await cluster.client.tasks.attempts(id)).items.find(({ error }) => error),
+        100_000,
+      );
+
+    test("one process proves tasks with and without files, whatever it prints", async () => {
+      const first = await pid();
+      const { file_id } = await cluster.client.files.upload(Buffer.from("a trace"));
+      const files = { trace: { file_id, extension: ".bin" } };
+      expect(await outputOf(await submitted({ do: "copy" }, { files }))).toBe("a trace");
+      const id = await submitted({ do: "describe" });
+      expect(await outputOf(id)).toBe(`${first} ${id} 18446744073709551615 the-key 0`);
+    });
+
+    test("a bad input fails its task at once, and a panic or an error only its attempt", async () => {
+      const first = await pid();
+      for (const input of [{ do: "no-proof" }, { do: "copy" }, { do: "describe", n: "secret" }]) {
+        const output = await outputOf(await submitted(input));
+        expect(output).toMatch(/^failed: invalid-input/);
+        expect(output).not.toContain("secret");
+      }
+      for (const kind of ["panic", "error"]) {
+        expect(await outputOf(await submitted({ do: kind }, { max_attempts: 1 }))).toMatch(
+          /^failed: exit-.*it went wrong/,
+        );
+        expect(await pid()).toBe(first);
+      }
+    });
+
+    test("a fault of the machine, or one that passes, spends no attempt", async () => {
+      for (const cause of ["transient", "machine"]) {
+        const id = await submitted({ do: cause });
+        expect(await firstFailure(id)).toMatchObject({
+          cause,
+          error: expect.stringContaining("it went wrong"),
+        });
+        await cluster.client.tasks.cancel(id);
+        await pid();
+      }
+    });
+
+    test("progress reaches clients, and SIGTERM spends no attempt", async () => {
+      const [first, until] = [await pid(), newPath()];
+      const id = await submitted({ do: "hold", until });
+      await eventually(
+        "it shows progress",
+        async () => (await cluster.client.tasks.get(id)).progress === 0.25,
+      );
+      process.kill(first, "SIGTERM");
+      expect(await firstFailure(id)).toMatchObject({ cause: "transient" });
+      writeFileSync(until, "");
+      expect(await outputOf(id)).toContain(id);
+    });
+  });
+});

@@ -1,0 +1,144 @@
+/** The programs of docs/languages.md, of each client's README and of examples/gnark, installed as those pages say. */
+import { cpSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { pathToFileURL } from "node:url";
+import { afterAll, beforeAll, describe, expect, onTestFinished, test } from "vitest";
+import { startGuarded } from "../../process/guarded.ts";
+import { LAUNCHER } from "../../process/installation.ts";
+import { startCluster, type TestCluster } from "../../testing/index.ts";
+import { examplesOf, textOf } from "../docs/examples.ts";
+import { BUILD_MS, hasToolchains, inCheckout, shell, TOOL_ENV } from "./programs.ts";
+
+let root: string;
+let cluster: TestCluster;
+
+/** `build` turns the file `source` into the program `$1`. */
+const LANGUAGES = {
+  python: {
+    prepare: "python3 -m venv venv",
+    source: "main.py",
+    build: 'cp main.py "$1.py"',
+    run: "python3 program.py",
+  },
+  rust: {
+    // The versions of the lock file are compiled already.
+    prepare: "cargo init --quiet --vcs none --name program && cp ../repository/clients/rust/Cargo.lock .",
+    source: "src/main.rs",
+    build:
+      'cargo add --quiet serde -F derive && cargo build --quiet && cp "$CARGO_TARGET_DIR/debug/program" "$1"',
+    run: "./program",
+  },
+  go: {
+    prepare: "go mod init program && mkdir troika && cp ../repository/clients/go/troika.go troika/",
+    source: "main.go",
+    build: 'go vet -trimpath . && go build -trimpath -o "$1" .',
+    run: "./program",
+  },
+};
+
+const variablesIn = (folder: string) => ({
+  TROIKA_URL: cluster.url,
+  INIT_CWD: "",
+  PATH: `${join(folder, "venv/bin")}:${process.env.PATH}`,
+});
+
+function run(folder: string, script: string): Promise<string> {
+  const troika = [process.execPath, ...LAUNCHER].map((part) => `'${part}'`).join(" ");
+  return shell(folder, `troika() { ${troika} "$@"; }\n${script}`, variablesIn(folder));
+}
+
+function startPool(folder: string, circuit: string): void {
+  const own = { CIRCUITS: circuit, DRAIN_MS: "0", ARTIFACTS_DIR: join(folder, "artifacts") };
+  const pool = startGuarded({
+    command: process.execPath,
+    args: [...LAUNCHER, "pool", "--provers-file", "provers.json"],
+    cwd: folder,
+    env: { ...TOOL_ENV, ...variablesIn(folder), ...own },
+    grace_ms: 2_000,
+  });
+  for (const output of [pool.stdout, pool.stderr]) output.on("data", (text) => console.log(String(text)));
+  onTestFinished(pool.end);
+}
+
+function blocksOf(markdown: string, language: string): string[] {
+  return examplesOf("", markdown).flatMap((example) => (example.language === language ? example.text : []));
+}
+
+describe.skipIf(!hasToolchains)("the manual's programs in other languages", { timeout: BUILD_MS }, () => {
+  beforeAll(async () => {
+    root = mkdtempSync(join(tmpdir(), "troika-languages-"));
+    for (const part of ["clients", "examples/gnark"])
+      cpSync(inCheckout(part), join(root, "repository", part), { recursive: true });
+    const commit = "git -c user.name=test -c user.email=test@localhost commit -qm clients";
+    await shell(join(root, "repository"), `git init -q && git add . && ${commit}`);
+    cluster = await startCluster({ pool: { CIRCUITS: "preimage" }, variables: { REPLICAS: "1" } });
+  });
+
+  afterAll(async () => {
+    await cluster?.close();
+    rmSync(root, { recursive: true, force: true });
+  });
+
+  test.for(Object.entries(LANGUAGES))(
+    "%s gets a verified proof, and proves a pipeline",
+    async ([language, steps]) => {
+      const folder = join(root, language);
+      const read = (name: string) => readFileSync(join(folder, name), "utf8");
+      async function build(name: string, code = ""): Promise<void> {
+        writeFileSync(join(folder, steps.source), code);
+        await run(folder, `set -- ${name}; ${steps.build}`);
+      }
+      mkdirSync(folder);
+      const page = textOf("languages");
+      const [, install = ""] = new RegExp(`## ${language}\n\nInstall it with \`(.+)\``, "i").exec(page) ?? [];
+      await run(
+        folder,
+        `${steps.prepare}\n${install.replace("URL", pathToFileURL(join(root, "repository")).href)}`,
+      );
+      await build("program", blocksOf(page, language)[0]);
+      const printed = await run(folder, steps.run);
+      const { task_id, proof, public_inputs } = JSON.parse(read("proof.json"));
+      expect(await cluster.client.tasks.get(task_id)).toMatchObject({
+        status: "completed",
+        proof,
+        public_inputs,
+      });
+      expect(printed).toContain(public_inputs[0]);
+
+      const circuit = `join-${language}`;
+      const readme = readFileSync(inCheckout(`clients/${language}/README.md`), "utf8").replaceAll(
+        /(?<="|add )join(?="| )/g,
+        circuit,
+      );
+      const [prover, pipeline] = blocksOf(readme, language);
+      await build("prover", prover);
+      await build("program", pipeline);
+      writeFileSync(join(folder, "provers.json"), blocksOf(readme, "json").join(""));
+      await run(
+        folder,
+        `printf K > key.bin; printf C > chain.bin; ${/troika circuits add [^`]+/.exec(readme)}`,
+      );
+      startPool(folder, circuit);
+      await run(folder, steps.run);
+      expect(read("proof.bin")).toBe("KCKK");
+    },
+  );
+
+  test("the cluster verifies a proof of examples/gnark, and a wrong input fails at once", async () => {
+    const folder = join(root, "repository/examples/gnark");
+    const [build = "", register = "", trial = "", proving = ""] = blocksOf(
+      readFileSync(join(folder, "README.md"), "utf8"),
+      "sh",
+    );
+    await run(folder, `${build}\ngo vet .\n${register}`);
+    expect(await run(folder, `${trial.trim()} 2>&1`)).toContain("The proof is valid.");
+    startPool(folder, "factors-v1");
+    await run(folder, proving.replace(/^troika pool .*/, ""));
+    expect(JSON.parse(readFileSync(join(folder, "result/public.json"), "utf8"))).toEqual(["391", "40"]);
+    const { task_id } = await cluster.client.tasks.submit("factors-v1", {
+      input: { Product: 392, A: 17, B: 23 },
+    });
+    expect(await cluster.client.tasks.wait(task_id)).toMatchObject({ status: "failed", attempt: 1 });
+  });
+});

@@ -1,0 +1,88 @@
+/** Three addresses of one cluster, behind TLS with a private authority. They record the requests, and make the faults. */
+import { once } from "node:events";
+import { type IncomingHttpHeaders, type IncomingMessage, request, type ServerResponse } from "node:http";
+import { createServer } from "node:https";
+import type { AddressInfo } from "node:net";
+import { buffer } from "node:stream/consumers";
+import type { Identity } from "../../cli/x509.ts";
+
+export interface Seen {
+  readonly relay: number;
+  /** As `POST /api/v1/files`. */
+  readonly line: string;
+  readonly headers: IncomingHttpHeaders;
+  readonly at: number;
+  body?: Buffer;
+  /** The status with which the cluster has answered. */
+  status?: number;
+}
+
+export interface Reply {
+  readonly status: number;
+  readonly headers?: IncomingHttpHeaders;
+  readonly body?: string | Buffer;
+}
+
+export type Fault =
+  | "silence"
+  | "cut-request"
+  | "cut-answer"
+  | "lose-answer"
+  /** The relay answers by itself. */
+  | Reply
+  /** The relay changes the cluster's answer. */
+  | ((reply: Reply & { readonly body: Buffer }) => Reply);
+
+type Faults = (seen: Seen) => Fault | undefined | Promise<Fault | undefined>;
+
+/** Makes these faults in turn, with the requests that match. */
+export function inTurn(pattern: RegExp, ...faults: Fault[]): Faults {
+  return ({ line }) => (pattern.test(line) ? faults.shift() : undefined);
+}
+
+export async function startRelays(cluster_url: string, { key, certificate }: Identity) {
+  const seen: Seen[] = [];
+  const plan: { faults?: Faults } = {};
+
+  async function pass(relay: number, from: IncomingMessage, to: ServerResponse): Promise<unknown> {
+    const { method, url, headers } = from;
+    const one: Seen = { relay, line: `${method} ${url}`, headers, at: performance.now() };
+    seen.push(one);
+    const fault = await plan.faults?.(one);
+    if (fault === "silence") return;
+    if (fault === "cut-request") return from.once("data", () => to.destroy());
+    one.body = await buffer(from);
+    const send = ({ status, headers, body }: Reply) => to.writeHead(status, headers).end(body);
+    if (typeof fault === "object") return send(fault);
+    const onward = request(`${cluster_url}${url}`, { method, headers, agent: false });
+    to.once("close", () => onward.destroy());
+    const [answer] = (await once(onward.on("error", () => {}).end(one.body), "response")) as [
+      IncomingMessage,
+    ];
+    const { connection: _, ...kept } = answer.headers;
+    const reply = { status: answer.statusCode ?? 0, headers: kept, body: await buffer(answer) };
+    one.status = reply.status;
+    if (fault === "lose-answer") return to.destroy();
+    if (fault !== "cut-answer") return send(fault?.(reply) ?? reply);
+    const half = reply.body.subarray(0, reply.body.length / 2);
+    return to.writeHead(reply.status, reply.headers).write(half, () => to.destroy());
+  }
+
+  const servers = [0, 1, 2].map((relay) =>
+    createServer(
+      { key, cert: certificate },
+      (from, to) => void pass(relay, from, to).catch(() => to.destroy()),
+    ),
+  );
+  await Promise.all(servers.map((server) => once(server.listen(0, "127.0.0.1"), "listening")));
+  const close = (relay: number) => servers[relay]?.close().closeAllConnections();
+  return {
+    urls: servers.map((server) => `https://127.0.0.1:${(server.address() as AddressInfo).port}`),
+    saw: (pattern: RegExp) => seen.filter(({ line }) => pattern.test(line)),
+    fail(faults: Faults): void {
+      plan.faults = faults;
+    },
+    close,
+    closeAll: () => [0, 1, 2].forEach(close),
+  };
+}
