@@ -1,5 +1,9 @@
 // `node bench/circuits.ts [threads] [proofs]` measures proofs without a cluster, and their verification in Node and in
-// workerd.
+// workerd. These compare the built-in prover with snarkjs, and with rapidsnark if RAPIDSNARK has the path of its `prover`:
+//
+//     node bench/circuits.ts merkle          # through real pools
+//     node bench/circuits.ts sha256 2        # 31,000 constraints for each block; the first run makes the key
+//     node bench/circuits.ts memory 2        # only the built-in prover
 
 import { availableParallelism, cpus } from "node:os";
 import { basename } from "node:path";
@@ -10,6 +14,7 @@ import { taskContext } from "../src/proofs/context.ts";
 import { atOnce, circuits, newBlinding } from "../src/proofs/index.ts";
 import { sampleOf } from "../test/proofs/samples.ts";
 import { createProver, type Proved } from "../worker-sim/prover/index.ts";
+import { compareOnMerkle, compareOnSha256, measureMemory } from "./provers/compare.ts";
 
 const PROOFS_OF_EACH = 7;
 
@@ -177,8 +182,14 @@ async function inWorkerd(): Promise<{ readonly run: Run; readonly stop: () => Pr
 }
 
 console.log(`${cpus()[0]?.model}, ${availableParallelism()} cores, Node ${process.version}`);
-await measureCircuits();
-const proved = await measureProver();
-const { run, stop } = await inWorkerd();
-await measureCoordinator("workerd", run, proved);
-await stop();
+const [what, blocks = "2"] = process.argv.slice(2);
+if (what === "merkle") await compareOnMerkle();
+else if (what === "sha256") await compareOnSha256(Number(blocks));
+else if (what === "memory") await measureMemory(Number(blocks));
+else {
+  await measureCircuits();
+  const proved = await measureProver();
+  const { run, stop } = await inWorkerd();
+  await measureCoordinator("workerd", run, proved);
+  await stop();
+}

@@ -17,11 +17,12 @@ export function startPool(
   worker_id: string,
   threads = 1,
   checkout = new URL("..", import.meta.url),
+  variables: NodeJS.ProcessEnv = {},
 ): Pool {
   const program = fileURLToPath(new URL("cli/main.ts", checkout));
   const pool = endsWithUs(
     spawn(process.execPath, [program, "pool"], {
-      env: { ...process.env, TROIKA_URL: url, CONCURRENCY: String(threads), WORKER_ID: worker_id },
+      env: { ...process.env, TROIKA_URL: url, CONCURRENCY: String(threads), WORKER_ID: worker_id, ...variables },
       stdio: ["ignore", "ignore", "inherit"],
     }),
   );

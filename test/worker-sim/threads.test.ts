@@ -1,11 +1,12 @@
 /** The proving threads: the files of a task, their number, and rapidsnark in their place. */
 import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { availableParallelism, tmpdir } from "node:os";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { afterAll, describe, expect, test } from "vitest";
 import { atOnce, circuits } from "../../src/proofs/index.ts";
 import { readPoolConfiguration } from "../../worker-sim/pool/configuration.ts";
+import { openCoreSets } from "../../worker-sim/prover/core-sets.ts";
 import { createProver } from "../../worker-sim/prover/index.ts";
 import { proveNatively } from "../../worker-sim/prover/rapidsnark.ts";
 import { startThreads } from "../../worker-sim/prover/threads.ts";
@@ -153,6 +154,18 @@ describe("RAPIDSNARK", () => {
     const copying = program(`cp "${files[0]}" "$3"; cp "${files[1]}" "$4"`);
     await expect(proveNatively(copying, threads.run, job, signal)).rejects.toThrow("does not satisfy");
   });
+
+  test.runIf(availableParallelism() > 1 && openCoreSets(1))(
+    "keeps to its number of cores, and two proofs get different ones",
+    async () => {
+      const core_sets = openCoreSets(1);
+      const telling = { ...program("grep Cpus_allowed_list /proc/self/status >&2; exit 1"), core_sets };
+      const coresOf = () => proveNatively(telling, threads.run, job, signal).catch(({ message }) => message);
+      const lists = await core_sets?.within(async ([, , taken]) => [taken, await coresOf()]);
+      expect(lists?.[1]).toMatch(/list:\s+\d+$/);
+      expect(lists?.[1].split(/\s/).at(-1)).not.toBe(lists?.[0]);
+    },
+  );
 
   test("gets no circuit without public signals, which 0.0.8 cannot prove", async () => {
     const nopub = { ...job, files: circuitFiles("nopub"), input: CIRCUITS.nopub.input, expected: [] };

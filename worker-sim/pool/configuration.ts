@@ -21,8 +21,10 @@ export interface PoolConfiguration extends MachineLimits {
   readonly threads: number;
   /** The cores that one proof may use while they are idle; all if absent. */
   readonly proof_cores?: number | undefined;
-  /** Absolute path of the program that proves Groth16 on BN254 in place of snarkjs. */
+  /** Absolute path of the program that proves Groth16 on BN254 in place of the built-in prover. */
   readonly rapidsnark?: string;
+  /** Turns the built-in prover off. */
+  readonly groth16_prover?: "snarkjs";
   /** Number of leases that wait in the pool for a thread; 1 if absent. */
   readonly prefetch?: number | undefined;
   /** Names of the circuits to prove; if absent, all that the pool can prove. */
@@ -110,6 +112,12 @@ function isOn(name: string, text: string | undefined): boolean {
   return text === "on";
 }
 
+function choosesSnarkjs(text: string | undefined): boolean {
+  if (text && text !== "built-in" && text !== "snarkjs")
+    throw new UsageProblem(`GROTH16_PROVER is "${text}", but it must be built-in or snarkjs.`);
+  return text === "snarkjs";
+}
+
 function gigabytes(name: string, text: string): number {
   if (/^\d*\.?\d+$/.test(text) && Number(text) > 0) return Number(text);
   throw new UsageProblem(`${name} is "${text}", but it must be a number above 0, such as 7.5.`);
@@ -131,6 +139,7 @@ export function readPoolConfiguration(env: NodeJS.ProcessEnv): PoolConfiguration
     threads: wholeNumber("CONCURRENCY", env.CONCURRENCY, 1, THREADS_MAX) ?? availableParallelism(),
     proof_cores: wholeNumber("PROOF_CORES", env.PROOF_CORES, 1, THREADS_MAX),
     ...(env.RAPIDSNARK ? { rapidsnark: program("RAPIDSNARK", env.RAPIDSNARK) } : {}),
+    ...(choosesSnarkjs(env.GROTH16_PROVER) ? { groth16_prover: "snarkjs" } : {}),
     ...(token ? { token } : {}),
     ...(env.LABELS ? { labels: labelsIn(env.LABELS) } : {}),
     max_proofs: wholeNumber("MAX_PROOFS", env.MAX_PROOFS, 1, THREADS_MAX),

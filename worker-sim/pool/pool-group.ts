@@ -4,15 +4,17 @@
  */
 
 import { randomUUID } from "node:crypto";
-import { hostname } from "node:os";
+import { availableParallelism, hostname } from "node:os";
 import type { Client } from "../../src/client/index.ts";
 import { isProvedByPool, isVerified } from "../../src/proofs/systems/catalog.ts";
 import { createCommandProver } from "../commands/command-prover.ts";
 import { openFailedOutputs } from "../commands/failed-outputs.ts";
 import { killOrphansOfDeadPools } from "../commands/orphans.ts";
 import type { CommandGroup } from "../commands/provers-file.ts";
+import { openCoreSets } from "../prover/core-sets.ts";
 import { createProver, type OpenProver, type RegisteredCircuit, servedCircuits } from "../prover/index.ts";
 import { MEMORY_PER_ROW } from "../prover/noir/prover.ts";
+import { MEMORY_PER_KEY_BYTE_NATIVE, suitsRapidsnark } from "../prover/rapidsnark.ts";
 import { poolIdentities } from "../sealed/unsealing.ts";
 import type { PoolConfiguration } from "./configuration.ts";
 import { deliverSpool } from "./delivery.ts";
@@ -72,8 +74,12 @@ export async function createPoolGroup(options: PoolGroupOptions): Promise<PoolGr
 
   const built_in = servedCircuits.filter((name) => circuits === undefined || circuits.includes(name));
   const { rapidsnark: program, proof_cores: cores } = configuration;
+  const is_confined = program !== undefined && cores !== undefined && cores < availableParallelism();
+  const core_sets = is_confined ? openCoreSets(cores) : undefined;
+  if (is_confined && core_sets === undefined)
+    log("RAPIDSNARK uses all cores, because only the program taskset can keep it to PROOF_CORES", {}, "warn");
   const rapidsnark =
-    program === undefined ? undefined : { program, scratch: cache.scratch, env: withoutSecrets(env) };
+    program === undefined ? undefined : { program, scratch: cache.scratch, env: withoutSecrets(env), core_sets };
   const prover = createProver({
     threads,
     cores,
@@ -81,6 +87,7 @@ export async function createPoolGroup(options: PoolGroupOptions): Promise<PoolGr
     cache,
     rapidsnark,
     built_in: {
+      off: configuration.groth16_prover === "snarkjs",
       spareBytes: () => common.machine.spare_bytes,
       onUnusable: (reason) => log("snarkjs replaces the built-in prover", { reason }, "warn"),
       onFault(circuit) {
@@ -96,6 +103,10 @@ export async function createPoolGroup(options: PoolGroupOptions): Promise<PoolGr
   const memoryOf = (circuit: string) => memory_bytes.get(circuit) ?? 0;
   const first = {
     prover,
+    async onDownloaded({ name, artifacts }: RegisteredCircuit, { zkey }: Readonly<Record<string, string>>) {
+      if (rapidsnark !== undefined && zkey !== undefined && !(await suitsRapidsnark(zkey)))
+        memory_bytes.set(name, MEMORY_PER_KEY_BYTE * (artifacts.zkey?.bytes ?? 0));
+    },
     assertFits: (circuit: string) => common.machine.assertFits(memoryOf(circuit)),
     pool: createPool({
       ...common,
@@ -137,7 +148,9 @@ export async function createPoolGroup(options: PoolGroupOptions): Promise<PoolGr
 
   function subpoolOf({ name, system, artifacts, rows = 0, abi }: RegisteredCircuit): Subpool | undefined {
     if (circuits !== undefined && !circuits.includes(name)) return undefined;
-    memory_bytes.set(name, MEMORY_PER_KEY_BYTE * (artifacts.zkey?.bytes ?? 0) + MEMORY_PER_ROW * rows);
+    // Only the downloaded key tells whether rapidsnark can prove the circuit.
+    const per_key_byte = rapidsnark === undefined ? MEMORY_PER_KEY_BYTE : MEMORY_PER_KEY_BYTE_NATIVE;
+    memory_bytes.set(name, per_key_byte * (artifacts.zkey?.bytes ?? 0) + MEMORY_PER_ROW * rows);
     if (!isVerified(system)) external.add(name);
     abis.set(name, abi);
     const inThreads = isProvedByPool(system, artifacts);

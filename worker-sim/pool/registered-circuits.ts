@@ -35,6 +35,8 @@ export interface Subpool {
   readonly pool: Pick<Pool, "announce" | "setProblem" | "doneWith">;
   /** Throws if the machine has too little memory for the circuit. */
   readonly assertFits?: (circuit: string) => void;
+  /** Gets the paths of the circuit's files, from which it can correct its estimate of the memory. */
+  readonly onDownloaded?: (circuit: RegisteredCircuit, files: Readonly<Record<string, string>>) => Promise<void>;
 }
 
 export interface FollowOptions {
@@ -84,7 +86,9 @@ export async function followCircuits(options: FollowOptions): Promise<void> {
       }
       subpool.assertFits?.(name);
       downloading.add(circuit);
-      await filesOf(circuit, cache).finally(() => downloading.delete(circuit));
+      const files = await filesOf(circuit, cache).finally(() => downloading.delete(circuit));
+      await subpool.onDownloaded?.(circuit, files);
+      subpool.assertFits?.(name);
       if (known.get(name) !== entry) return;
       subpool.prover.add(circuit);
       entry.state = "served";

@@ -5,10 +5,15 @@ import { join, resolve } from "node:path";
 import { type Result, readResult } from "../commands/result.ts";
 import { readProvingKey } from "./binary-files.ts";
 import { zkeyOf } from "./built-in-files.ts";
+import type { CoreSets } from "./core-sets.ts";
+import { isOnBn254 } from "./groth16/key.ts";
 import { execute } from "./native-program.ts";
 import { ProverError } from "./prover-error.ts";
 import type { ThreadJob } from "./thread-job.ts";
 import type { Threads } from "./threads.ts";
+
+/** rapidsnark's process takes 1.2 to 1.6 times the size of the key, and the thread has the witness. */
+export const MEMORY_PER_KEY_BYTE_NATIVE = 2;
 
 export interface Rapidsnark {
   /** The path of the program is absolute. */
@@ -16,6 +21,15 @@ export interface Rapidsnark {
   /** A witness is in this directory while it is proved. */
   readonly scratch: string;
   readonly env: NodeJS.ProcessEnv;
+  /** rapidsnark has no setting for the number of its threads. */
+  readonly core_sets?: CoreSets | undefined;
+}
+
+export async function suitsRapidsnark(zkey: string): Promise<boolean> {
+  // The thread reports a key that cannot be read.
+  const header = await readProvingKey(zkey).catch(() => undefined);
+  // rapidsnark 0.0.8 makes the proof and then fails: its buffer is one byte too short for the `null` that stands for no signals.
+  return header !== undefined && isOnBn254(header) && header.verifying_key.nPublic > 0;
 }
 
 /** Returns undefined for a circuit that rapidsnark cannot prove. Rejects with `ProverError` or an `AbortError`. */
@@ -27,11 +41,7 @@ export async function proveNatively(
 ): Promise<(Result & { readonly duration_ms: number }) | undefined> {
   const began_ms = performance.now();
   const zkey = zkeyOf(job);
-  // The thread reports a key that cannot be read.
-  const key = (await readProvingKey(zkey).catch(() => undefined))?.verifying_key;
-  if (key?.protocol !== "groth16" || key.curve !== "bn128") return undefined;
-  // rapidsnark 0.0.8 makes the proof and then fails: its buffer is one byte too short for the `null` that stands for no signals.
-  if (key.nPublic === 0) return undefined;
+  if (!(await suitsRapidsnark(zkey))) return undefined;
   const scratch = resolve(rapidsnark.scratch);
   await mkdir(scratch, { recursive: true, mode: 0o700 });
   const directory = await mkdtemp(join(scratch, "proof-"));
@@ -39,12 +49,13 @@ export async function proveNatively(
     const witness_file = join(directory, "witness.wtns");
     const paths = { proof: join(directory, "proof.json"), public: join(directory, "public.json") };
     await run({ ...job, witness_file, for_zkey: true }, signal);
-    await execute(
-      { ...rapidsnark, title: "RAPIDSNARK" },
-      [resolve(zkey), witness_file, paths.proof, paths.public],
-      signal,
-    );
-    const result = await readResult(key.protocol, paths, "").catch((cause: Error) => {
+    const command = [rapidsnark.program, resolve(zkey), witness_file, paths.proof, paths.public];
+    const start = (prefix: readonly string[]) => {
+      const [program = "", ...args] = [...prefix, ...command];
+      return execute({ title: "RAPIDSNARK", program, env: rapidsnark.env }, args, signal);
+    };
+    await (rapidsnark.core_sets?.within(start) ?? start([]));
+    const result = await readResult("groth16", paths, "").catch((cause: Error) => {
       // rapidsnark does not check its writes.
       const message = `RAPIDSNARK left no proof; the disk may be full. ${cause.message}`;
       throw new ProverError("no-proof", message, { cause, fault: "machine" });

@@ -1,0 +1,118 @@
+// The processor time of a proof by the built-in prover, snarkjs and rapidsnark, with all slots busy. The provers take turns in each
+// round, so that a ratio compares neighbours in time. The time includes the witness, the check of the proof, and child processes.
+
+import { mkdtempSync, readFileSync, rmSync, statSync } from "node:fs";
+import { availableParallelism, tmpdir } from "node:os";
+import { join } from "node:path";
+import { createClient } from "../../src/client/index.ts";
+import { startWorkerd } from "../../test/support/workerd.ts";
+import { proveNatively } from "../../worker-sim/prover/rapidsnark.ts";
+import { startThreads } from "../../worker-sim/prover/threads.ts";
+import { lineOf } from "../figure.ts";
+import { startPool } from "../pool.ts";
+import { sha256Job } from "./sha256.ts";
+
+const CORES = availableParallelism();
+const ROUNDS = Number(process.env.ROUNDS ?? 5);
+const { RAPIDSNARK = "" } = process.env;
+const NAMES = ["built-in", "snarkjs", ...(RAPIDSNARK ? ["rapidsnark"] : [])];
+
+interface Contender {
+  readonly name: string;
+  readonly pid: number;
+  prove(): Promise<unknown>;
+}
+
+/** Includes the children that have ended. */
+function processorMs(pid: number): number {
+  const fields = readFileSync(`/proc/${pid}/stat`, "utf8").split(") ")[1]?.split(" ") ?? [];
+  return 10 * fields.slice(11, 15).reduce((sum, ticks) => sum + Number(ticks), 0);
+}
+
+const proveMany = ({ prove }: Contender, count: number) => Promise.all(Array.from({ length: count }, prove));
+
+async function compare(work: string, contenders: readonly Contender[], proofs: number): Promise<void> {
+  const times = contenders.map((): number[] => []);
+  for (let round = 0; round < ROUNDS; round++) {
+    for (const [i, contender] of contenders.entries()) {
+      const before = processorMs(contender.pid);
+      await proveMany(contender, proofs);
+      times[i]?.push((processorMs(contender.pid) - before) / proofs);
+    }
+  }
+  const [own = []] = times;
+  for (const [i, { name }] of contenders.entries()) {
+    const samples = times[i] ?? [];
+    console.log(lineOf({ name: `${work}: ${name}`, unit: "ms", better: "lower", samples }));
+    const ratios = samples.map((ms, round) => ms / (own[round] ?? Number.NaN));
+    const figure = { name: `${work}: built-in, in speeds of ${name}`, unit: "times", samples: ratios };
+    if (i > 0) console.log(lineOf({ ...figure, better: "higher" }));
+  }
+}
+
+/** Real pools for one real cluster. */
+export async function compareOnMerkle(): Promise<void> {
+  const cluster = await startWorkerd();
+  const client = createClient({ url: cluster.url });
+  const contenders = NAMES.map((name) => {
+    const pool = startPool(cluster.url, name, CORES, undefined, {
+      LABELS: `prover=${name}`,
+      GROTH16_PROVER: name === "snarkjs" ? name : "",
+      RAPIDSNARK: name === "rapidsnark" ? RAPIDSNARK : "",
+    });
+    async function prove(): Promise<void> {
+      const { task_id } = await client.tasks.submitMerkle({ leaves: ["01", "ab"], requires: { prover: name } });
+      const { status, error } = await client.tasks.wait(task_id, { timeout_ms: 600_000 });
+      if (status !== "completed") throw new Error(`task ${task_id} is ${status}: ${error}`);
+    }
+    return { name, prove, ...pool };
+  });
+  try {
+    // The built-in prover earns and builds its tables.
+    for (const contender of contenders) await proveMany(contender, contender.name === "built-in" ? 200 : 2 * CORES);
+    await compare("Merkle, full pool", contenders, 5 * CORES);
+  } finally {
+    for (const { close } of contenders) await close();
+    await cluster.close();
+  }
+}
+
+/** The threads of a pool, without a cluster. */
+export async function compareOnSha256(blocks: number): Promise<void> {
+  const job = sha256Job(blocks);
+  const scratch = mkdtempSync(join(tmpdir(), "troika-bench-"));
+  const contenders = NAMES.map((name) => {
+    const { run, close } = startThreads(CORES, 1, { off: name !== "built-in" });
+    const rapidsnark = { program: RAPIDSNARK, scratch, env: process.env };
+    const natively = () => proveNatively(rapidsnark, run, job, new AbortController().signal);
+    return { name, pid: process.pid, prove: name === "rapidsnark" ? natively : () => run(job), close };
+  });
+  try {
+    for (const contender of contenders) await proveMany(contender, CORES);
+    const megabytes = Math.round(statSync(job.files?.zkey ?? "").size / 1e6);
+    await compare(`SHA-256, ${blocks} blocks, key of ${megabytes} MB`, contenders, CORES);
+  } finally {
+    for (const { close } of contenders) await close();
+    rmSync(scratch, { recursive: true });
+  }
+}
+
+/** What one proving thread adds to the process at most, in six proofs with one key, and how long the last five take. */
+export async function measureMemory(blocks: number): Promise<void> {
+  const job = sha256Job(blocks);
+  const status = (name: string) =>
+    Number(new RegExp(`${name}:\\s+(\\d+)`).exec(readFileSync("/proc/self/status", "utf8"))?.[1]) / 1_000;
+  const before = status("VmRSS");
+  const { run, close } = startThreads(1, 1);
+  const samples: number[] = [];
+  await run(job);
+  while (samples.length < ROUNDS) {
+    const began_ms = processorMs(process.pid);
+    await run(job);
+    samples.push(processorMs(process.pid) - began_ms);
+  }
+  await close();
+  const name = `SHA-256, ${blocks} blocks, key of ${Math.round(statSync(job.files?.zkey ?? "").size / 1e6)} MB`;
+  console.log(lineOf({ name: `${name}: processor time`, unit: "ms", better: "lower", samples }));
+  console.log(lineOf({ name: `${name}: memory`, unit: "MB", better: "lower", samples: [status("VmHWM") - before] }));
+}

@@ -1,0 +1,118 @@
+// Makes the Groth16 key of an `.r1cs` file from secrets that are written here, in seconds. Anyone can forge proofs for such a key.
+// Its form is that of `snarkjs groth16 setup`: each point is a known scalar times the generator (Groth 2016, section 3.2).
+
+import { bn254 } from "@noble/curves/bn254.js";
+import { Buckets } from "../../worker-sim/prover/groth16/buckets.ts";
+import type { Degree } from "../../worker-sim/prover/groth16/curve.ts";
+import { R } from "../../worker-sim/prover/groth16/field.ts";
+import { LIMBS, limbsOf, range } from "../../worker-sim/prover/groth16/limbs.ts";
+
+const { Fp, Fr } = bn254.fields;
+const secret = (n: bigint) => Fr.inv(n);
+const [TAU, ALPHA, BETA, GAMMA, DELTA] = [secret(101n), secret(103n), secret(107n), secret(109n), secret(113n)];
+const [WIDTH, WINDOWS] = [11, 24];
+const POINTS_AT_ONCE = 2 ** 15;
+
+const numberAt = (bytes: Buffer, at: number) =>
+  [24, 16, 8, 0].reduce((value, offset) => (value << 64n) | bytes.readBigUInt64LE(at + offset), 0n);
+
+function bytesOf(value: bigint): Buffer {
+  return Buffer.from(value.toString(16).padStart(64, "0"), "hex").reverse();
+}
+
+const integers = (...values: number[]) => Buffer.from(Uint32Array.from(values).buffer);
+
+/** Returns the function that writes the generator times each scalar in the form of a key. */
+function multiplier(degree: Degree): (scalars: readonly bigint[]) => Buffer {
+  const size = 2 * degree * LIMBS;
+  let [p, q] = [bn254.G1.Point.BASE, bn254.G2.Point.BASE];
+  const multiples = new Buckets(degree, WINDOWS << WIDTH);
+  for (const bit of range(WINDOWS * WIDTH)) {
+    const [a, b] = [p.toAffine(), q.toAffine()];
+    const coordinates = degree === 1 ? [a.x, a.y] : [b.x.c0, b.x.c1, b.y.c0, b.y.c1];
+    const point = Float64Array.from(coordinates.flatMap((value) => limbsOf(Fp.mul(value, R))));
+    for (const digit of range(1 << WIDTH))
+      if ((digit >> (bit % WIDTH)) & 1) multiples.add((Math.floor(bit / WIDTH) << WIDTH) + digit, point, 0, 1);
+    [p, q] = [p.double(), q.double()];
+  }
+  const cells = multiples.sums();
+  const table = new Float64Array(cells.length * size);
+  for (const [i, cell] of cells.entries()) table.set(multiples.group.doubles.subarray(cell / 8, cell / 8 + size), i * size);
+
+  return (scalars) => {
+    const out = Buffer.alloc(64 * degree * scalars.length);
+    for (let first = 0; first < scalars.length; first += POINTS_AT_ONCE) {
+      const some = scalars.slice(first, first + POINTS_AT_ONCE);
+      const buckets = new Buckets(degree, some.length);
+      for (const [i, scalar] of some.entries()) {
+        for (let window = 0, rest = scalar; rest > 0n; window++, rest >>= BigInt(WIDTH)) {
+          const digit = Number(BigInt.asUintN(WIDTH, rest));
+          if (digit > 0) buckets.add(i, table, ((window << WIDTH) + digit) * size, 1);
+        }
+      }
+      const words = new Uint32Array(out.buffer, out.byteOffset, out.length / 4);
+      for (const [i, cell] of buckets.sums().entries())
+        if (cell !== 0) buckets.group.write(cell, words, 16 * degree * (first + i));
+    }
+    for (let at = 0; at < out.length; at += 32) out.set(bytesOf(Fp.create(numberAt(out, at) << 256n)), at);
+    return out;
+  };
+}
+
+/** The values at TAU of the Lagrange polynomials of a domain: of every `step`-th one, from the `first`. */
+function lagrange(domain: number, first: number, step: number): bigint[] {
+  const root = Fr.pow(5n, (Fr.ORDER - 1n) / BigInt(domain));
+  const [powers, stride] = [[Fr.pow(root, BigInt(first))], Fr.pow(root, BigInt(step))];
+  while (powers.length < domain / step) powers.push(Fr.mul(powers.at(-1) ?? 0n, stride));
+  const factor = Fr.div(Fr.pow(TAU, BigInt(domain)) - 1n, BigInt(domain));
+  const inverses = Fr.invertBatch(powers.map((power) => Fr.sub(TAU, power)));
+  return powers.map((power, i) => Fr.create(factor * power * (inverses[i] ?? 0n)));
+}
+
+export function trapdoorKey(r1cs: Buffer): Buffer {
+  const starts: number[] = [];
+  for (let at = 12; at < r1cs.length; at += 12 + Number(r1cs.readBigUInt64LE(at + 4))) starts[r1cs.readUInt32LE(at)] = at + 12;
+  const field = (offset: number) => r1cs.readUInt32LE((starts[1] ?? 0) + offset);
+  const [signals, publics, constraints] = [field(36), field(40) + field(44), field(60)];
+  const domain = 2 ** (32 - Math.clz32(constraints + publics));
+  const basis = lagrange(domain, 0, 1);
+
+  const sides = range(3).map(() => Array<bigint>(signals).fill(0n));
+  const terms: Buffer[] = [];
+  function addTerm(side: number, constraint: number, signal: number, coefficient: bigint): void {
+    const values = sides[side] ?? [];
+    values[signal] = Fr.create((values[signal] ?? 0n) + coefficient * (basis[constraint] ?? 0n));
+    if (side < 2) terms.push(Buffer.concat([integers(side, constraint, signal), bytesOf(Fr.create(coefficient << 512n))]));
+  }
+  for (let i = 0, at = starts[2] ?? 0; i < 3 * constraints; i++) {
+    const count = r1cs.readUInt32LE(at);
+    at += 4;
+    for (let left = count; left > 0; left--, at += 36) addTerm(i % 3, Math.floor(i / 3), r1cs.readUInt32LE(at), numberAt(r1cs, at + 4));
+  }
+  for (const signal of range(publics + 1)) addTerm(0, constraints + signal, signal, 1n);
+
+  const [A = [], B = [], C = []] = sides;
+  const combined = A.map((a, i) => BETA * a + ALPHA * (B[i] ?? 0n) + (C[i] ?? 0n));
+  const over = (values: readonly bigint[], divisor: bigint) => {
+    const inverse = Fr.inv(divisor);
+    return values.map((value) => Fr.mul(value, inverse));
+  };
+  const [g1, g2] = [multiplier(1), multiplier(2)];
+  const fields = [integers(32), bytesOf(Fp.ORDER), integers(32), bytesOf(Fr.ORDER)];
+  const points = [g1([ALPHA, BETA]), g2([BETA, GAMMA]), g1([DELTA]), g2([DELTA])];
+  const sections = [
+    integers(1),
+    Buffer.concat([...fields, integers(signals, publics, domain), ...points]),
+    g1(over(combined.slice(0, publics + 1), GAMMA)),
+    Buffer.concat([integers(terms.length), ...terms]),
+    g1(A),
+    g1(B),
+    g2(B),
+    g1(over(combined.slice(publics + 1), DELTA)),
+    g1(over(lagrange(2 * domain, 1, 2), DELTA)),
+    // The circuit's hash, and no contributions.
+    Buffer.alloc(68),
+  ];
+  const body = sections.flatMap((section, i) => [integers(i + 1, section.length, 0), section]);
+  return Buffer.concat([Buffer.from("zkey"), integers(1, sections.length), ...body]);
+}

@@ -1,0 +1,15 @@
+// Preloaded into a pool. In its threads, one subtraction in the generated code becomes an addition. The self-test does not see that.
+import { isMainThread } from "node:worker_threads";
+
+const SUBTRACT = Buffer.from([0xfd, 0xf1, 0x01]);
+const wasm = Reflect.get(globalThis, "WebAssembly");
+
+if (!isMainThread) {
+  wasm.Module = new Proxy(wasm.Module, {
+    construct(Module, [code]) {
+      const bytes = Buffer.from(code);
+      if (bytes.includes(process.env.FAULTY_ROUTINE ?? "")) bytes[bytes.indexOf(SUBTRACT) + 1] = 0xf0;
+      return new Module(bytes);
+    },
+  });
+}
