@@ -22,7 +22,13 @@ export function startPool(
   const program = fileURLToPath(new URL("cli/main.ts", checkout));
   const pool = endsWithUs(
     spawn(process.execPath, [program, "pool"], {
-      env: { ...process.env, TROIKA_URL: url, CONCURRENCY: String(threads), WORKER_ID: worker_id, ...variables },
+      env: {
+        ...process.env,
+        TROIKA_URL: url,
+        CONCURRENCY: String(threads),
+        WORKER_ID: worker_id,
+        ...variables,
+      },
       stdio: ["ignore", "ignore", "inherit"],
     }),
   );

@@ -61,7 +61,10 @@ export async function compareOnMerkle(): Promise<void> {
       RAPIDSNARK: name === "rapidsnark" ? RAPIDSNARK : "",
     });
     async function prove(): Promise<void> {
-      const { task_id } = await client.tasks.submitMerkle({ leaves: ["01", "ab"], requires: { prover: name } });
+      const { task_id } = await client.tasks.submitMerkle({
+        leaves: ["01", "ab"],
+        requires: { prover: name },
+      });
       const { status, error } = await client.tasks.wait(task_id, { timeout_ms: 600_000 });
       if (status !== "completed") throw new Error(`task ${task_id} is ${status}: ${error}`);
     }
@@ -69,7 +72,8 @@ export async function compareOnMerkle(): Promise<void> {
   });
   try {
     // The built-in prover earns and builds its tables.
-    for (const contender of contenders) await proveMany(contender, contender.name === "built-in" ? 200 : 2 * CORES);
+    for (const contender of contenders)
+      await proveMany(contender, contender.name === "built-in" ? 200 : 2 * CORES);
     await compare("Merkle, full pool", contenders, 5 * CORES);
   } finally {
     for (const { close } of contenders) await close();
@@ -114,5 +118,7 @@ export async function measureMemory(blocks: number): Promise<void> {
   await close();
   const name = `SHA-256, ${blocks} blocks, key of ${Math.round(statSync(job.files?.zkey ?? "").size / 1e6)} MB`;
   console.log(lineOf({ name: `${name}: processor time`, unit: "ms", better: "lower", samples }));
-  console.log(lineOf({ name: `${name}: memory`, unit: "MB", better: "lower", samples: [status("VmHWM") - before] }));
+  console.log(
+    lineOf({ name: `${name}: memory`, unit: "MB", better: "lower", samples: [status("VmHWM") - before] }),
+  );
 }

@@ -39,5 +39,10 @@ export function sha256Job(blocks: number): ThreadJob {
     renameSync(path(".part"), files.zkey);
   }
   const random = seeded(blocks);
-  return { circuit, task_id: "bench", files, input: { in: Array.from({ length: bits }, () => random.below(2)) } };
+  return {
+    circuit,
+    task_id: "bench",
+    files,
+    input: { in: Array.from({ length: bits }, () => random.below(2)) },
+  };
 }

@@ -9,7 +9,13 @@ import { LIMBS, limbsOf, range } from "../../worker-sim/prover/groth16/limbs.ts"
 
 const { Fp, Fr } = bn254.fields;
 const secret = (n: bigint) => Fr.inv(n);
-const [TAU, ALPHA, BETA, GAMMA, DELTA] = [secret(101n), secret(103n), secret(107n), secret(109n), secret(113n)];
+const [TAU, ALPHA, BETA, GAMMA, DELTA] = [
+  secret(101n),
+  secret(103n),
+  secret(107n),
+  secret(109n),
+  secret(113n),
+];
 const [WIDTH, WINDOWS] = [11, 24];
 const POINTS_AT_ONCE = 2 ** 15;
 
@@ -32,12 +38,14 @@ function multiplier(degree: Degree): (scalars: readonly bigint[]) => Buffer {
     const coordinates = degree === 1 ? [a.x, a.y] : [b.x.c0, b.x.c1, b.y.c0, b.y.c1];
     const point = Float64Array.from(coordinates.flatMap((value) => limbsOf(Fp.mul(value, R))));
     for (const digit of range(1 << WIDTH))
-      if ((digit >> (bit % WIDTH)) & 1) multiples.add((Math.floor(bit / WIDTH) << WIDTH) + digit, point, 0, 1);
+      if ((digit >> (bit % WIDTH)) & 1)
+        multiples.add((Math.floor(bit / WIDTH) << WIDTH) + digit, point, 0, 1);
     [p, q] = [p.double(), q.double()];
   }
   const cells = multiples.sums();
   const table = new Float64Array(cells.length * size);
-  for (const [i, cell] of cells.entries()) table.set(multiples.group.doubles.subarray(cell / 8, cell / 8 + size), i * size);
+  for (const [i, cell] of cells.entries())
+    table.set(multiples.group.doubles.subarray(cell / 8, cell / 8 + size), i * size);
 
   return (scalars) => {
     const out = Buffer.alloc(64 * degree * scalars.length);
@@ -71,7 +79,8 @@ function lagrange(domain: number, first: number, step: number): bigint[] {
 
 export function trapdoorKey(r1cs: Buffer): Buffer {
   const starts: number[] = [];
-  for (let at = 12; at < r1cs.length; at += 12 + Number(r1cs.readBigUInt64LE(at + 4))) starts[r1cs.readUInt32LE(at)] = at + 12;
+  for (let at = 12; at < r1cs.length; at += 12 + Number(r1cs.readBigUInt64LE(at + 4)))
+    starts[r1cs.readUInt32LE(at)] = at + 12;
   const field = (offset: number) => r1cs.readUInt32LE((starts[1] ?? 0) + offset);
   const [signals, publics, constraints] = [field(36), field(40) + field(44), field(60)];
   const domain = 2 ** (32 - Math.clz32(constraints + publics));
@@ -82,12 +91,16 @@ export function trapdoorKey(r1cs: Buffer): Buffer {
   function addTerm(side: number, constraint: number, signal: number, coefficient: bigint): void {
     const values = sides[side] ?? [];
     values[signal] = Fr.create((values[signal] ?? 0n) + coefficient * (basis[constraint] ?? 0n));
-    if (side < 2) terms.push(Buffer.concat([integers(side, constraint, signal), bytesOf(Fr.create(coefficient << 512n))]));
+    if (side < 2)
+      terms.push(
+        Buffer.concat([integers(side, constraint, signal), bytesOf(Fr.create(coefficient << 512n))]),
+      );
   }
   for (let i = 0, at = starts[2] ?? 0; i < 3 * constraints; i++) {
     const count = r1cs.readUInt32LE(at);
     at += 4;
-    for (let left = count; left > 0; left--, at += 36) addTerm(i % 3, Math.floor(i / 3), r1cs.readUInt32LE(at), numberAt(r1cs, at + 4));
+    for (let left = count; left > 0; left--, at += 36)
+      addTerm(i % 3, Math.floor(i / 3), r1cs.readUInt32LE(at), numberAt(r1cs, at + 4));
   }
   for (const signal of range(publics + 1)) addTerm(0, constraints + signal, signal, 1n);
 

@@ -79,7 +79,9 @@ export async function createPoolGroup(options: PoolGroupOptions): Promise<PoolGr
   if (is_confined && core_sets === undefined)
     log("RAPIDSNARK uses all cores, because only the program taskset can keep it to PROOF_CORES", {}, "warn");
   const rapidsnark =
-    program === undefined ? undefined : { program, scratch: cache.scratch, env: withoutSecrets(env), core_sets };
+    program === undefined
+      ? undefined
+      : { program, scratch: cache.scratch, env: withoutSecrets(env), core_sets };
   const prover = createProver({
     threads,
     cores,

@@ -36,7 +36,10 @@ export interface Subpool {
   /** Throws if the machine has too little memory for the circuit. */
   readonly assertFits?: (circuit: string) => void;
   /** Gets the paths of the circuit's files, from which it can correct its estimate of the memory. */
-  readonly onDownloaded?: (circuit: RegisteredCircuit, files: Readonly<Record<string, string>>) => Promise<void>;
+  readonly onDownloaded?: (
+    circuit: RegisteredCircuit,
+    files: Readonly<Record<string, string>>,
+  ) => Promise<void>;
 }
 
 export interface FollowOptions {

@@ -56,6 +56,10 @@ export interface ProvingKey extends WitnessShape {
   };
 }
 
+export function isOnBn254({ verifying_key }: ProvingKey): boolean {
+  return verifying_key.protocol === "groth16" && verifying_key.curve === "bn128";
+}
+
 /** Reads the beginning of a section from left to right. */
 class Section {
   #rest: Buffer;

@@ -3,10 +3,9 @@
 import { mkdir, mkdtemp, rm } from "node:fs/promises";
 import { join, resolve } from "node:path";
 import { type Result, readResult } from "../commands/result.ts";
-import { readProvingKey } from "./binary-files.ts";
+import { isOnBn254, readProvingKey } from "./binary-files.ts";
 import { zkeyOf } from "./built-in-files.ts";
 import type { CoreSets } from "./core-sets.ts";
-import { isOnBn254 } from "./groth16/key.ts";
 import { execute } from "./native-program.ts";
 import { ProverError } from "./prover-error.ts";
 import type { ThreadJob } from "./thread-job.ts";

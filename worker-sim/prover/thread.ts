@@ -3,11 +3,11 @@
 import { copyFile, readFile, writeFile } from "node:fs/promises";
 import { constants, getPriority, setPriority } from "node:os";
 import { compiled, installPoseidon } from "../../src/proofs/poseidon/poseidon.ts";
-import { BadFile, misfit, type ProvingKey, readProvingKey, type Witness } from "./binary-files.ts";
+import { BadFile, isOnBn254, misfit, type ProvingKey, readProvingKey, type Witness } from "./binary-files.ts";
 import { builtInContent, zkeyOf } from "./built-in-files.ts";
 import { assertValid, proveBuiltIn } from "./groth16/checked.ts";
 import { collectWhenAsked } from "./groth16/garbage.ts";
-import { fits, isOnBn254 } from "./groth16/key.ts";
+import { fits } from "./groth16/key.ts";
 import { witnessOf } from "./job-witness.ts";
 import { ProverError } from "./prover-error.ts";
 import type { ThreadAnswer, ThreadOrder, ThreadProof } from "./thread-job.ts";

@@ -3,11 +3,11 @@
 import { globSync } from "node:fs";
 import { fileURLToPath } from "node:url";
 import { beforeAll, test } from "vitest";
-import { expectAgreement, startSnarkjsWithoutBlinding } from "./agreement.ts";
+import { expectAgreement, startSnarkjsWithoutBlinding, WITNESSES } from "./agreement.ts";
 
 const cwd = fileURLToPath(new URL("../../..", import.meta.url));
 const keys = globSync(["worker-sim/circuits/*/*.zkey", "test/circuits/made/bn128/*.groth16.zkey"], { cwd });
 
 beforeAll(startSnarkjsWithoutBlinding);
 
-test.each(keys)("%s", (zkey) => expectAgreement(cwd + zkey), 600_000);
+test.each(keys)("%s", (zkey) => expectAgreement(cwd + zkey, [WITNESSES.random, WITNESSES.edges]), 600_000);

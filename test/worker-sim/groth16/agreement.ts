@@ -8,10 +8,11 @@ import { expect } from "vitest";
 import type { VerifyingKey } from "../../../src/proofs/systems/groth16/key.ts";
 import { emptyWitness, readProvingKey, WITNESS_HEAD_BYTES } from "../../../worker-sim/prover/binary-files.ts";
 import { proofOf, unblinded } from "../../../worker-sim/prover/groth16/blinding.ts";
+import { bestWidth, SUMS } from "../../../worker-sim/prover/groth16/costs.ts";
 import { help } from "../../../worker-sim/prover/groth16/helpers.ts";
-import { loadKey, loadWitness, publicSignalsOf, SUMS } from "../../../worker-sim/prover/groth16/key.ts";
+import { loadKey, loadWitness, publicSignalsOf } from "../../../worker-sim/prover/groth16/key.ts";
 import { computeSums } from "../../../worker-sim/prover/groth16/proof.ts";
-import { bestWidth, buildTable } from "../../../worker-sim/prover/groth16/sums.ts";
+import { buildTable } from "../../../worker-sim/prover/groth16/sums.ts";
 import { type Random, seeded } from "../../proofs/random.ts";
 import { startSnarkjs } from "../snarkjs.ts";
 

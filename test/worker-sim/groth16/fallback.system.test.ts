@@ -14,24 +14,53 @@ const preimage = circuits.get("preimage") ?? expect.unreachable();
 const REPLACED = "snarkjs replaces the built-in prover";
 const FAILED = "the built-in prover has failed";
 
-type Case = [name: string, flags: string[], env: NodeJS.ProcessEnv, warning: string | undefined, faults: number];
+type Case = [
+  name: string,
+  flags: string[],
+  env: NodeJS.ProcessEnv,
+  warning: string | undefined,
+  faults: number,
+];
 const ON_X64: Case[] = [["without a fused multiply-add", ["--no-enable-fma3"], {}, REPLACED, 0]];
 
 test.each<Case>([
   ["as it is", [], {}, undefined, 0],
   ...(process.arch === "x64" ? ON_X64 : []),
-  ["with a fault in the points, which must not pass for a damaged key", FAULTY, { FAULTY_ROUTINE: "chord" }, FAILED, 1],
+  [
+    "with a fault in the points, which must not pass for a damaged key",
+    FAULTY,
+    { FAULTY_ROUTINE: "chord" },
+    FAILED,
+    1,
+  ],
   ["with a fault in the FFT", FAULTY, { FAULTY_ROUTINE: "butterflies" }, FAILED, 1],
-  ["with the faulty prover turned off", FAULTY, { FAULTY_ROUTINE: "chord", GROTH16_PROVER: "snarkjs" }, undefined, 0],
+  [
+    "with the faulty prover turned off",
+    FAULTY,
+    { FAULTY_ROUTINE: "chord", GROTH16_PROVER: "snarkjs" },
+    undefined,
+    0,
+  ],
 ])("%s", async (_, flags, variables, warning, faults) => {
   const coordinator = await startCoordinator();
   const statements = ["a", "b", "c"].map((task_id) => {
     const input = preimage.input.parse({ preimage: ["1", "2"] });
     const { public_inputs } = atOnce(preimage.statement({ task_id, input, blinding: "1" }));
-    coordinator.queue.push({ circuit: "preimage", task_id, input: { ...input, blinding: "1", context: public_inputs.at(-1) } });
+    coordinator.queue.push({
+      circuit: "preimage",
+      task_id,
+      input: { ...input, blinding: "1", context: public_inputs.at(-1) },
+    });
     return { task_id, public_inputs };
   });
-  const env = { HOME: folder, TROIKA_URL: coordinator.url, CONCURRENCY: "1", METRICS_PORT: "0", METRICS_HOST: "127.0.0.1", ...variables };
+  const env = {
+    HOME: folder,
+    TROIKA_URL: coordinator.url,
+    CONCURRENCY: "1",
+    METRICS_PORT: "0",
+    METRICS_HOST: "127.0.0.1",
+    ...variables,
+  };
   const pool = spawn(process.execPath, [...flags, pathOf("../../../cli/main.ts"), "pool"], { env });
   const exited = once(pool, "exit");
   onTestFinished(async () => {

@@ -5,14 +5,7 @@ import { bytesToNumberLE, numberToBytesLE } from "@noble/curves/utils.js";
 import { describe, expect, test } from "vitest";
 import { DOMAIN_MAX } from "../../../worker-sim/prover/groth16/fft.ts";
 import { Field, type Product, R, WEIGHT_MAX } from "../../../worker-sim/prover/groth16/field.ts";
-import {
-  isZero,
-  laneAt,
-  pack,
-  range,
-  unpack,
-  writeVector,
-} from "../../../worker-sim/prover/groth16/limbs.ts";
+import { isZero, laneAt, pack, range, unpack } from "../../../worker-sim/prover/groth16/limbs.ts";
 import { selfTest } from "../../../worker-sim/prover/groth16/self-test.ts";
 import { seeded } from "../../proofs/random.ts";
 
@@ -112,18 +105,6 @@ describe.each([
         value % p === 0n,
       ]);
     }
-  });
-
-  test("a number times its inverse is 1", () => {
-    const field = new Field(p);
-    const [a, inverse] = [field.reserve(), field.reserve()];
-    field.generator.define("invert", () => field.invert(inverse, a));
-    const { doubles, routine } = field.instantiate(0);
-    const values = [1n, -1n, p - 2n, p / 3n];
-    writeVector(doubles, a, (lane) => values[lane] ?? 0n);
-    routine("invert")();
-    for (const [lane, value] of values.entries())
-      expect((value * valueOfLimbs(limbsIn(doubles, inverse, lane)) - R * R) % p).toBe(0n);
   });
 });
 

@@ -25,7 +25,14 @@ function open(spare_bytes: number) {
 
 test("keys stay loaded, and the least recently used goes when a proof needs its memory", () => {
   const { memory, prove } = open(4 * KEY_BYTES);
-  expect([..."abcabc"].map((path) => prove(path) !== undefined)).toEqual([false, false, false, true, true, true]);
+  expect([..."abcabc"].map((path) => prove(path) !== undefined)).toEqual([
+    false,
+    false,
+    false,
+    true,
+    true,
+    true,
+  ]);
   memory.spare_bytes = 2 * KEY_BYTES;
   expect([..."cba"].map((path) => prove(path) !== undefined)).toEqual([true, true, false]);
 });

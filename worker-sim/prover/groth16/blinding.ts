@@ -11,28 +11,24 @@
 // by which the equation fails is not blinded. So the caller verifies the result before anybody sees it.
 
 import { randomBytes } from "node:crypto";
-import mcl from "mcl-wasm";
+import type { Fp, Fr, G1, G2 } from "mcl-wasm";
 import type { VerifyingKey } from "../../../src/proofs/systems/groth16/key.ts";
-import type { SumName } from "./key.ts";
+import type { SumName } from "./costs.ts";
 import { WORDS } from "./limbs.ts";
+import mcl from "./mcl.ts";
 import type { PartialSum } from "./proof.ts";
 
 export interface ProofPoints {
-  readonly A: mcl.G1;
-  readonly B: mcl.G2;
-  readonly C: mcl.G1;
+  readonly A: G1;
+  readonly B: G2;
+  readonly C: G1;
 }
 
 /** Twice the size of a scalar, so that the remainder is uniform to within 2^−256. */
 const RANDOM_BYTES = 64;
 const NUMBER_BYTES = 4 * WORDS;
 
-await mcl.init(mcl.BN_SNARK1);
-// The verifier checks the subgroup of the result.
-mcl.verifyOrderG1(false);
-mcl.verifyOrderG2(false);
-
-function elementOf(value: Uint8Array | string): mcl.Fp {
+function elementOf(value: Uint8Array | string): Fp {
   const element = new mcl.Fp();
   if (typeof value === "string") element.setStr(value);
   else element.setLittleEndianMod(value);
@@ -41,7 +37,7 @@ function elementOf(value: Uint8Array | string): mcl.Fp {
 
 const ONE = elementOf("1");
 
-function g1([x = ONE, y = ONE]: readonly mcl.Fp[]): mcl.G1 {
+function g1([x = ONE, y = ONE]: readonly Fp[]): G1 {
   const point = new mcl.G1();
   point.setX(x);
   point.setY(y);
@@ -49,8 +45,8 @@ function g1([x = ONE, y = ONE]: readonly mcl.Fp[]): mcl.G1 {
   return point;
 }
 
-function g2([x0 = ONE, x1 = ONE, y0 = ONE, y1 = ONE]: readonly mcl.Fp[]): mcl.G2 {
-  const pair = (c0: mcl.Fp, c1: mcl.Fp) => {
+function g2([x0 = ONE, x1 = ONE, y0 = ONE, y1 = ONE]: readonly Fp[]): G2 {
+  const pair = (c0: Fp, c1: Fp) => {
     const element = new mcl.Fp2();
     element.set_a(c0);
     element.set_b(c1);
@@ -64,11 +60,11 @@ function g2([x0 = ONE, x1 = ONE, y0 = ONE, y1 = ONE]: readonly mcl.Fp[]): mcl.G2
 }
 
 /** Adds up the terms of these sums by Horner's rule. */
-function total<Point extends mcl.G1 | mcl.G2>(
+function total<Point extends G1 | G2>(
   sums: readonly PartialSum[],
   names: readonly SumName[],
   infinity: Point,
-  pointOf: (coordinates: readonly mcl.Fp[]) => Point,
+  pointOf: (coordinates: readonly Fp[]) => Point,
 ): Point {
   const by_exponent: Point[][] = [];
   for (const { sum, exponents, words } of sums.filter(({ sum }) => names.includes(sum))) {
@@ -93,7 +89,7 @@ export function unblinded(sums: readonly PartialSum[], key: VerifyingKey): Proof
   };
 }
 
-function randomScalar(): mcl.Fr {
+function randomScalar(): Fr {
   const scalar = new mcl.Fr();
   while (scalar.isZero()) scalar.setLittleEndianMod(randomBytes(RANDOM_BYTES));
   return scalar;
@@ -111,7 +107,7 @@ export function blinded({ A, B, C }: ProofPoints, key: VerifyingKey): ProofPoint
 
 /** The form of snarkjs. mcl writes a point as "1" and its affine coordinates, or as "0" for infinity. */
 export function proofOf({ A, B, C }: ProofPoints): Record<string, unknown> {
-  const inG1 = (point: mcl.G1) => {
+  const inG1 = (point: G1) => {
     const [z, x = "0", y = "1"] = point.getStr().split(" ");
     return [x, y, z];
   };

@@ -8,7 +8,7 @@ import { NUMBER_BYTES } from "./limbs.ts";
 
 export const BUCKETS_MAX = 2 ** 16 + 1;
 /** There is a cell for each bucket, two for each waiting pair, and enough for the buckets of the next step. */
-const CELLS = BUCKETS_MAX + 8 * BATCH;
+const CELLS = BUCKETS_MAX + 2 * BATCH + 4_096;
 
 let groups: ReturnType<typeof openCurve> | undefined;
 

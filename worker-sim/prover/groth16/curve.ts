@@ -20,15 +20,19 @@ import {
   VECTOR_BYTES,
   WORDS,
 } from "./limbs.ts";
+import mcl from "./mcl.ts";
 
 /** 1 for G1, and 2 for G2. */
 export type Degree = 1 | 2;
 
-/** So many additions share an inversion, which costs as much as 200 of them. A larger batch would not stay in the cache. */
-export const BATCH = 2_048;
+/** So many additions share an inversion, which costs as much as 20 of them. A larger batch would not stay in the cache. */
+export const BATCH = 1_024;
 
 const { Fp } = bn254.fields;
 const V = VECTOR_BYTES;
+const element = new mcl.Fp();
+const inverted = new Uint32Array(WORDS);
+const inverted_bytes = new Uint8Array(inverted.buffer);
 
 /** The places of the vectors that four additions keep between their two passes. */
 function slotOf(degree: Degree) {
@@ -164,7 +168,23 @@ export function openCurve(cell_bytes: number): Readonly<Record<Degree, Group>> {
   const places = { inverse: field.reserve(), point: field.reserve(4), spare: field.reserve(4) };
   const [one, plain] = [field.constant(R), field.constant(1n)];
   field.generator.define("multiply", (out, a, b) => field.multiply(out, [[a, b]]));
-  field.generator.define("invert", (a) => field.invert(places.inverse, a));
+  // The four lanes share one inversion too. `inverse` gets the product of the other lanes, and `spare` that of all.
+  field.generator.define("merge", (a) => {
+    const { inverse, spare } = places;
+    field.rotate(spare, a);
+    field.rotate(inverse, spare);
+    field.multiply(inverse, [[inverse, spare]]);
+    field.rotate(spare, spare);
+    field.rotate(spare, spare);
+    field.multiply(inverse, [[inverse, spare]]);
+    field.multiply(spare, [[inverse, a]]);
+  });
+  // The inverse of x·R needs the factor R² to have Montgomery's form again.
+  field.generator.define("split", () => {
+    const { inverse, spare } = places;
+    field.multiply(spare, [[spare, field.constant(R ** 3n)]]);
+    field.multiply(inverse, [[inverse, spare]]);
+  });
   for (const degree of [1, 2] as const) defineGroup(field, degree, places.inverse, places.point);
   const lists = field.reserve(Math.ceil((8 * BATCH) / V));
   const slots = field.reserve(((BATCH / LANES + 1) * slotOf(2).bytes) / V);
@@ -192,7 +212,10 @@ export class Group {
   readonly #layout: Layout;
   readonly #slot: ReturnType<typeof slotOf>;
   readonly #run: Readonly<
-    Record<"chord" | "tangent" | "accumulate" | "finish" | "convert" | "multiply" | "invert", Routine>
+    Record<
+      "chord" | "tangent" | "accumulate" | "finish" | "convert" | "multiply" | "merge" | "split",
+      Routine
+    >
   >;
 
   constructor(degree: Degree, { doubles, routine }: Instance, layout: Layout) {
@@ -212,14 +235,15 @@ export class Group {
       finish: own("finish"),
       convert: own("convert"),
       multiply: routine("multiply"),
-      invert: routine("invert"),
+      merge: routine("merge"),
+      split: routine("split"),
     };
   }
 
   /** Adds each of `count` second points to its first, in place. With `doubling`, each pair is one point twice. */
   addPairs(count: number, doubling = false): void {
     const { doubles, firsts, seconds } = this;
-    const { chord, tangent, accumulate, finish, invert } = this.#run;
+    const { chord, tangent, accumulate, finish } = this.#run;
     const { lists, slots, one } = this.#layout;
     const { bytes, before, rise } = this.#slot;
     // Unused lanes repeat the last pair, and write the same sum.
@@ -236,11 +260,22 @@ export class Group {
       for (let lane = 0; lane < LANES; lane++)
         if (isZero(doubles, laneAt(slot + bytes + before, lane))) this.#useTangent(slot, pair, lane);
     }
-    invert(slot + before);
+    this.#invert(slot + before);
     for (let pair = padded - LANES; pair >= 0; pair -= LANES) {
       slot -= bytes;
       finish(slot, lists + 4 * pair);
     }
+  }
+
+  /** mcl inverts ten times as fast as a power of ours would. */
+  #invert(vector: number): void {
+    const { spare, modulus } = this.#layout;
+    this.#run.merge(vector);
+    pack(inverted.fill(0), 0, this.doubles, laneAt(spare, 0), modulus);
+    element.setLittleEndianMod(inverted_bytes);
+    inverted_bytes.set(mcl.inv(element).serialize());
+    for (let lane = 0; lane < LANES; lane++) unpack(this.doubles, laneAt(spare, lane), inverted, 0);
+    this.#run.split();
   }
 
   /** Two points have the same x. If they are opposite, the tangent only keeps the shared product from becoming 0. */

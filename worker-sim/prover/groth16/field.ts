@@ -140,19 +140,6 @@ export class Field {
     });
   }
 
-  /** out = 1/a in Montgomery's form, as a^(p − 2) with one hexadecimal digit at a time. */
-  invert(out: Address, a: Address): void {
-    const powers = this.reserve(16);
-    const power = (exponent: number) => powers + exponent * VECTOR_BYTES;
-    this.add(power(0), this.constant(R), this.constant(0n));
-    for (const exponent of range(15)) this.multiply(power(exponent + 1), [[power(exponent), a]]);
-    this.add(out, power(0), this.constant(0n));
-    for (const digit of (this.order - 2n).toString(16)) {
-      for (const _ of range(4)) this.multiply(out, [[out, out]]);
-      if (digit !== "0") this.multiply(out, [[out, power(Number.parseInt(digit, 16))]]);
-    }
-  }
-
   /** Each lane of `out` gets the next lane of `a`, and the last gets the first. */
   rotate(out: Address, a: Address): void {
     const { generator } = this;

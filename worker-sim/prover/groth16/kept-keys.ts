@@ -6,11 +6,11 @@
 
 import { once } from "node:events";
 import type { Worker } from "node:worker_threads";
+import { additions, bestWidth, type Loads, SUMS, type SumName, tableAdditions, windowsOf } from "./costs.ts";
 import { collectEverywhere } from "./garbage.ts";
 import { type Request, startHelper } from "./helpers.ts";
-import { type LoadedKey, SUMS, type SumName } from "./key.ts";
-import type { Loads } from "./proof.ts";
-import { additions, bestWidth, type Table, tableAdditions, windowsOf } from "./sums.ts";
+import type { LoadedKey } from "./key.ts";
+import type { Table } from "./sums.ts";
 
 /** Larger tables save little, because their buckets no longer fit the processor's cache. */
 const TABLE_BYTES_MAX = 256e6;
@@ -121,7 +121,8 @@ export class KeptKeys {
       const savings = (entry.savings.get(sum) ?? 0) + saved;
       entry.savings.set(sum, savings);
       const bytes = windowsOf(width) * bases.points.byteLength;
-      const pays = bases.table === undefined && savings >= START_ADDITIONS + tableAdditions(bases);
+      const pays =
+        bases.table === undefined && savings >= START_ADDITIONS + tableAdditions(bases.indexes.length);
       if (pays && this.#building === undefined && bytes <= Math.min(TABLE_BYTES_MAX, this.#room()))
         void this.#build(entry, sum, width, bytes);
     }

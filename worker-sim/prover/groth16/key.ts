@@ -3,17 +3,21 @@
 
 import { bn254 } from "@noble/curves/bn254.js";
 import { bytesToNumberLE, numberToBytesLE } from "@noble/curves/utils.js";
-import { BadFile, GROTH16_SECTION, type ProvingKey, type Sections, withSections } from "../binary-files.ts";
+import {
+  BadFile,
+  GROTH16_SECTION,
+  isOnBn254,
+  type ProvingKey,
+  type Sections,
+  withSections,
+} from "../binary-files.ts";
 import { groupOf } from "./buckets.ts";
+import type { SumName } from "./costs.ts";
 import type { Degree } from "./curve.ts";
 import { DOMAIN_MAX } from "./fft.ts";
 import { isBlank, LIMBS, range, WORDS } from "./limbs.ts";
 import { TERM_WORDS } from "./quotient.ts";
 import { type Bases, sharedArray } from "./sums.ts";
-
-/** B comes first, because its parts take longest. H comes last, because it waits for the quotient. */
-export const SUMS = ["B", "A", "C", "H"] as const;
-export type SumName = (typeof SUMS)[number];
 
 export interface LoadedKey {
   readonly header: ProvingKey;
@@ -26,10 +30,6 @@ const POINTS_PER_READ = 16_384;
 const FILE_BYTES_MAX = 4e9;
 
 const { Fp, Fp2, Fr } = bn254.fields;
-
-export function isOnBn254({ verifying_key }: ProvingKey): boolean {
-  return verifying_key.protocol === "groth16" && verifying_key.curve === "bn128";
-}
 
 export function fits(header: ProvingKey): boolean {
   return isOnBn254(header) && header.domain <= DOMAIN_MAX && header.bytes <= FILE_BYTES_MAX;

@@ -3,22 +3,14 @@
 // The sums are cut into parts of a few windows, and each thread takes the next part that is left. So a helper that starts late, or
 // gets no core, delays nothing but its own part. The results give the witness away: only blinding.ts may read them.
 
-import { type LoadedKey, SUMS, type SumName } from "./key.ts";
+import { additions, bestWidth, type Loads, SUMS, type SumName, windowsOf } from "./costs.ts";
+import type { LoadedKey } from "./key.ts";
 import { range, WORDS } from "./limbs.ts";
 import { computeQuotient } from "./quotient.ts";
-import {
-  additions,
-  bestWidth,
-  loadOf,
-  sharedArray,
-  sumWindows,
-  type Terms,
-  type Windows,
-  windowsOf,
-} from "./sums.ts";
+import { loadOf, sharedArray, sumWindows, type Terms, type Windows } from "./sums.ts";
 
 /** An addition in G2 takes as long as so many in G1. */
-export const G2_COST = 2.5;
+const G2_COST = 2.5;
 /** With less work than so many additions for each thread, the messages take longer than the work. */
 const ADDITIONS_PER_THREAD_MIN = 15_000;
 /** More parts end more evenly, but each has some fixed work. */
@@ -45,9 +37,6 @@ export interface PartialSum extends Terms {
 
 /** Starts `count` helpers on the work. The function that it returns waits for so many results of theirs. */
 export type Help = (work: Work, count: number) => (results: number) => Promise<readonly PartialSum[]>;
-
-/** How much work each sum was, as `loadOf` counts it. */
-export type Loads = Readonly<Record<SumName, number>>;
 
 function plan(bases: LoadedKey["bases"], loads: Loads, cores: number): { parts: Part[]; threads: number } {
   const sums = SUMS.map((sum) => {

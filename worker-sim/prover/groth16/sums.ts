@@ -5,12 +5,10 @@
 // of buckets, and can be wider. The time depends on the scalars, as that of snarkjs and rapidsnark does.
 
 import { Buckets, groupOf } from "./buckets.ts";
+import { BITS, windowsOf } from "./costs.ts";
 import { BATCH, type Degree } from "./curve.ts";
 import { LIMBS, range, WORDS } from "./limbs.ts";
 
-/** Scalars are below 2^254, and the last digit needs a 0 above them. */
-const BITS = 255;
-const WIDTHS = range(14).map((i) => i + 4);
 /** Windows without a table are summed together up to so many buckets, because the last batches of each step are nearly empty. */
 const BUCKETS_TOGETHER = 2 ** 14;
 
@@ -42,8 +40,6 @@ export interface Terms {
   readonly words: Uint32Array;
 }
 
-export const windowsOf = (width: number): number => Math.ceil(BITS / width);
-
 export function sharedArray<View>(
   Type: { new (buffer: SharedArrayBuffer): View; readonly BYTES_PER_ELEMENT: number },
   length: number,
@@ -57,21 +53,10 @@ function bitLength(scalars: Uint32Array, index: number): number {
   return 32 * word + 32 - Math.clz32(scalars[WORDS * index + word] ?? 0);
 }
 
-/** The number of scalars of full length that would make as much work as these. Many circuits have mostly bits. */
 export function loadOf({ indexes }: Bases, scalars: Uint32Array): number {
   let bits = 0;
   for (let i = 0; i < indexes.length; i++) bits += bitLength(scalars, indexes[i] ?? 0);
   return bits / BITS;
-}
-
-/** Estimates the additions of a sum. The sums of the buckets take about two for each, less the one that the first point saved. */
-export function additions(load: number, width: number, has_table: boolean): number {
-  return windowsOf(width) * load + (has_table ? 1 : windowsOf(width)) * 0.75 * 2 ** width;
-}
-
-export function bestWidth(load: number, has_table: boolean): number {
-  const cost = (width: number) => additions(load, width, has_table);
-  return WIDTHS.reduce((best, width) => (cost(width) < cost(best) ? width : best));
 }
 
 /** A window's bits, plus the bit below them, less twice the highest: from −2^(width − 1) to 2^(width − 1). */
@@ -159,8 +144,6 @@ export function sumWindows(bases: Bases, scalars: Uint32Array, { width, first, e
   }
   return { exponents, words };
 }
-
-export const tableAdditions = ({ indexes }: Bases): number => BITS * indexes.length;
 
 export function buildTable({ degree, points }: Bases, width: number): Table {
   const group = groupOf(degree);
