@@ -141,16 +141,19 @@ describe.runIf(process.platform === "linux").concurrent("on a real machine", () 
   test("a function that returns before its file is closed has the whole file delivered", async (context) => {
     const shop = await open(context);
     const [over, artifacts_dir] = [new AbortController(), mkdtempSync(join(tmpdir(), "troika-library-"))];
+    const events: string[] = [];
+    const log = (message: string) => void events.push(message);
     async function prove({ output = "" }: ProofRequest): Promise<void> {
       const file = openSync(output, "w");
       writeSync(file, "w");
       setTimeout(() => {
         writeSync(file, "hole");
         closeSync(file);
+        events.push("closed");
       }, 3_000);
     }
     const circuits = { [shop.name]: prove };
-    const running = runPool({ url: cluster.url, circuits, artifacts_dir, signal: over.signal, log() {} });
+    const running = runPool({ url: cluster.url, circuits, artifacts_dir, signal: over.signal, log });
     context.onTestFinished(async () => {
       over.abort();
       await running;
@@ -159,6 +162,7 @@ describe.runIf(process.platform === "linux").concurrent("on a real machine", () 
     const task_id = await shop.submit(shop.name);
     await shop.ended(task_id);
     expect((await shop.client.files.result(task_id)).file?.bytes).toBe("whole".length);
+    expect(events.filter((event) => ["closed", "proved"].includes(event))).toEqual(["closed", "proved"]);
   });
 
   test("a result that a restore has lost keeps an idle pool until ten minutes after the import", async (context) => {
