@@ -71,6 +71,9 @@ const VARIABLES = {
   ARTIFACTS_DIR: join(scratch, "cache"),
   CONCURRENCY: "1",
   TMPDIR: scratch,
+  // In place of the README's `pip install`, which test/clients tries.
+  PYTHONPATH: join(ROOT, "clients/python"),
+  PYTHONDONTWRITEBYTECODE: "1",
 };
 
 const MUL = "test/circuits/made/bn128/mul";
@@ -204,6 +207,7 @@ class Reader {
   async begin(): Promise<void> {
     await this.#shell.run(`${checkoutCommands()}
 troika() { case $1 in token | key) ${TROIKA} "$@" ;; *) ${TROIKA} "$@" --state "${STATE}" ;; esac; }
+python3() { TROIKA_URL=${url} command python3 "$@"; }
 curl() { command curl --silent --show-error "$@"; }
 set -a`);
   }
