@@ -1,8 +1,7 @@
-// A gnark prover for Troika's pool. To prove your own circuit, replace Factors and assignmentOf.
+// A gnark prover for Troika's pool. To prove your own circuit, replace Factors, input and assignmentOf.
 //
-//	prover setup                             writes circuit.r1cs, circuit.pk and circuit.vk
-//	prover prove R1CS PK INPUT PROOF PUBLIC  makes one proof, as a command
-//	prover serve R1CS PK                     loads the key once, and makes a proof for each line of stdin, as a job
+//	prover setup          writes circuit.r1cs, circuit.pk and circuit.vk
+//	prover serve R1CS PK  loads the key once, and makes a proof for each task of the pool
 package main
 
 import (
@@ -13,7 +12,6 @@ import (
 	"io"
 	"math/big"
 	"os"
-	"strings"
 
 	"github.com/consensys/gnark-crypto/ecc"
 	"github.com/consensys/gnark/backend/groth16"
@@ -21,6 +19,8 @@ import (
 	bn254 "github.com/consensys/gnark/constraint/bn254"
 	"github.com/consensys/gnark/frontend"
 	"github.com/consensys/gnark/frontend/cs/r1cs"
+
+	"prover/troika"
 )
 
 const curve = ecc.BN254
@@ -38,28 +38,18 @@ func (c *Factors) Define(api frontend.API) error {
 	return nil
 }
 
-// assignmentOf reads a task's input. gnark computes no outputs, so this function computes Sum.
-func assignmentOf(text []byte) (*Factors, error) {
-	// A json.Number keeps all digits, with or without quotes.
-	var input struct{ Product, A, B json.Number }
-	err := json.Unmarshal(text, &input)
+// input is the input of a task. A json.Number keeps all digits, with or without quotes.
+type input struct{ Product, A, B json.Number }
+
+// assignmentOf computes Sum too, because gnark computes no outputs.
+func assignmentOf(input input) (*Factors, error) {
 	product, hasProduct := new(big.Int).SetString(input.Product.String(), 10)
 	a, hasA := new(big.Int).SetString(input.A.String(), 10)
 	b, hasB := new(big.Int).SetString(input.B.String(), 10)
-	if err != nil || !hasProduct || !hasA || !hasB {
-		return nil, fmt.Errorf("%w: it needs the whole numbers Product, A and B", errNoProof)
+	if !hasProduct || !hasA || !hasB {
+		return nil, fmt.Errorf("%w: it needs the whole numbers Product, A and B", troika.ErrNoProof)
 	}
 	return &Factors{Product: product, Sum: new(big.Int).Add(a, b), A: a, B: b}, nil
-}
-
-var errNoProof = errors.New("the input has no proof")
-
-// exitCode is 65 if no machine can prove the input. The task then fails at once.
-func exitCode(err error) int {
-	if errors.Is(err, errNoProof) {
-		return 65
-	}
-	return 1
 }
 
 type prover struct {
@@ -72,12 +62,8 @@ func load(systemPath, keyPath string) (prover, error) {
 	return p, errors.Join(read(systemPath, p.system), read(keyPath, p.key))
 }
 
-func (p prover) prove(inputPath, proofPath, publicPath string) error {
-	text, err := os.ReadFile(inputPath)
-	if err != nil {
-		return err
-	}
-	assignment, err := assignmentOf(text)
+func (p prover) prove(job troika.Job[input]) error {
+	assignment, err := assignmentOf(job.Input)
 	if err != nil {
 		return err
 	}
@@ -89,7 +75,7 @@ func (p prover) prove(inputPath, proofPath, publicPath string) error {
 	var unsatisfied *bn254.UnsatisfiedConstraintError
 	if errors.As(err, &unsatisfied) {
 		// gnark's own message quotes secret values, and clients can read this one.
-		return fmt.Errorf("%w: constraint %d is not satisfied", errNoProof, unsatisfied.CID)
+		return fmt.Errorf("%w: constraint %d is not satisfied", troika.ErrNoProof, unsatisfied.CID)
 	}
 	if err != nil {
 		return err
@@ -98,26 +84,7 @@ func (p prover) prove(inputPath, proofPath, publicPath string) error {
 	if err != nil {
 		return err
 	}
-	return errors.Join(write(proofPath, proof), write(publicPath, public))
-}
-
-// serve answers each line of stdin with one line of JSON.
-func (p prover) serve() error {
-	jobs := bufio.NewScanner(os.Stdin)
-	for jobs.Scan() {
-		paths := strings.Split(jobs.Text(), "\t")
-		if len(paths) != 3 {
-			return errors.New(`the job must be "{input}\t{proof}\t{public}"`)
-		}
-		answer := map[string]any{}
-		if err := p.prove(paths[0], paths[1], paths[2]); err != nil {
-			answer = map[string]any{"error": err.Error(), "exit": exitCode(err)}
-		}
-		if err := json.NewEncoder(os.Stdout).Encode(answer); err != nil {
-			return err
-		}
-	}
-	return jobs.Err()
+	return errors.Join(write(job.Proof, proof), write(job.Public, public))
 }
 
 // setup is for trying things out: a machine that has run it could forge proofs.
@@ -157,23 +124,19 @@ func run(args []string) error {
 	if len(args) == 1 && args[0] == "setup" {
 		return setup()
 	}
-	serves := len(args) == 3 && args[0] == "serve"
-	if !serves && (len(args) != 6 || args[0] != "prove") {
-		return errors.New("usage: prover setup | prove R1CS PK INPUT PROOF PUBLIC | serve R1CS PK")
+	if len(args) != 3 || args[0] != "serve" {
+		return errors.New("usage: prover setup | serve R1CS PK")
 	}
 	p, err := load(args[1], args[2])
 	if err != nil {
 		return err
 	}
-	if serves {
-		return p.serve()
-	}
-	return p.prove(args[3], args[4], args[5])
+	return troika.Serve(p.prove)
 }
 
 func main() {
 	if err := run(os.Args[1:]); err != nil {
 		fmt.Fprintln(os.Stderr, err)
-		os.Exit(exitCode(err))
+		os.Exit(1)
 	}
 }

@@ -1,7 +1,6 @@
 """A worker with one slot: python3 worker.py CIRCUIT. Replace `factorize` with your prover."""
 
 import errno
-import hashlib
 import json
 import signal
 import sys
@@ -11,11 +10,17 @@ import traceback
 import uuid
 from contextlib import suppress
 
-from troika_api import Refused, Unavailable, call, log
+from troika import Client, Refused, Unavailable
 
 WAIT_S = 25
-# The cluster may take this long for a part of a file, or to verify a proof.
+# The cluster may take this long to verify a proof.
 SLOW_S = 900
+
+client = Client.from_env()
+
+
+def log(text: str) -> None:
+    print(text, file=sys.stderr, flush=True)
 
 
 class InputError(Exception):
@@ -51,7 +56,7 @@ def factorize(attempt: Attempt):
             n //= divisor
         else:
             divisor += 1
-    return json.dumps({"factors": factors + [n]}).encode() + b"\n"
+    return json.dumps({"factors": [*factors, n]}).encode() + b"\n"
 
 
 def failure_of(error: Exception) -> dict:
@@ -69,15 +74,20 @@ def failure_of(error: Exception) -> dict:
     return {"error_code": "prover-failed", "message": message}
 
 
-def upload(content: bytes) -> dict:
-    announcement = {"sha256": hashlib.sha256(content).hexdigest(), "bytes": len(content)}
-    file = call("POST", "/api/v1/files", announcement, key=str(uuid.uuid4()))
-    path, size = f"/api/v1/files/{file['file_id']}", file["part_bytes"]
-    for part in file["missing"]:
-        call("PUT", f"{path}/parts/{part}", content[part * size : (part + 1) * size], wait_s=SLOW_S)
-    while not call("POST", f"{path}/complete", wait_s=SLOW_S)["complete"]:
-        pass
-    return {"file_id": file["file_id"]}
+def patiently(action, *args, **options):
+    """The client gives up in an outage, but a worker must keep its result until Troika itself answers."""
+    while True:
+        try:
+            return action(*args, **options)
+        except Unavailable as error:
+            log(f"no answer: {error}")
+            time.sleep(2)
+
+
+def call(method: str, path: str, body=None, *, wait=0.0, once=False) -> dict:
+    if once:
+        return client.call(method, path, body, wait=wait, retry_for=0) or {}
+    return patiently(client.call, method, path, body, wait=wait) or {}
 
 
 class Worker:
@@ -102,7 +112,7 @@ class Worker:
         }
         answer = call("POST", "/api/v1/workers", registration)
         if not answer["circuits"]:
-            raise Refused({"code": "circuit-unknown", "detail": f"this worker cannot prove {self.circuit}"})
+            raise Refused("circuit-unknown", f"this worker cannot prove {self.circuit}")
         self.heartbeat_s = answer["heartbeat_interval_ms"] / 1000
         log(f"registered {self.worker_id}")
 
@@ -118,7 +128,7 @@ class Worker:
                 time.sleep(self.heartbeat_s)
 
     def ask(self, what: str, body: dict, **options) -> dict:
-        """Sends a pull or a heartbeat. The cluster forgets a worker that was silent for long, and a restored one never knew it."""
+        """Sends a pull or a heartbeat. The cluster forgets a worker after a long silence, and in a restore."""
         while True:
             try:
                 return call("POST", f"{self.path}/{what}", {"boot_id": self.boot_id, **body}, **options)
@@ -131,7 +141,7 @@ class Worker:
         while not done.is_set():
             lease = {"lease_id": attempt.lease["lease_id"], "progress": attempt.progress}
             try:
-                answer = self.ask("heartbeat", {"leases": [lease]}, retry_for_s=0)
+                answer = self.ask("heartbeat", {"leases": [lease]}, once=True)
             except (Unavailable, Refused):
                 # The proof goes on. Its result counts unless another worker is faster.
                 done.wait(min(self.heartbeat_s, 1))
@@ -139,7 +149,7 @@ class Worker:
             directive, founding_id = answer["leases"][0]["directive"], answer.get("founding_id")
             if directive == "continue":
                 attempt.founding_id = founding_id
-            # A restored cluster says `lost` of a lease that it has not imported, and its task may still need the result.
+            # A restored cluster says `lost` of a lease that it has not imported, and its task may need the result.
             elif directive == "cancel" or founding_id == attempt.founding_id:
                 attempt.stop.set()
                 return
@@ -150,16 +160,16 @@ class Worker:
         self.kept.pop(task_id, None)
         try:
             if isinstance(result, bytes):
-                attempt.file = attempt.file or upload(result)
+                attempt.file = attempt.file or patiently(client.upload, result)
                 result = {"proof": attempt.file}
             completion = {"worker_id": self.worker_id, "duration_ms": attempt.duration_ms, **result}
-            call("POST", f"/api/v1/leases/{attempt.lease['lease_id']}/complete", completion, wait_s=SLOW_S)
+            call("POST", f"/api/v1/leases/{attempt.lease['lease_id']}/complete", completion, wait=SLOW_S)
             return "completed"
         except Refused as error:
             if error.code == "file-not-found":
                 # The upload went to the old cluster, or has expired.
                 attempt.file = None
-            elif error.code != "lease-unknown" or error.founding_id == attempt.founding_id:
+            elif error.code != "lease-unknown" or error.problem.get("founding_id") == attempt.founding_id:
                 return f"refused ({error})"
         self.kept[task_id] = attempt
         return "kept"
@@ -194,14 +204,14 @@ class Worker:
         try:
             self.register()
             while True:
-                for lease in self.ask("pull", {"max": 1, "wait": WAIT_S}, wait_s=WAIT_S).get("leases", []):
+                for lease in self.ask("pull", {"max": 1, "wait": WAIT_S}, wait=WAIT_S).get("leases", []):
                     self.work(lease)
                 for task_id, attempt in list(self.kept.items()):
                     log(f"{self.deliver(attempt)} {task_id}")
         finally:
             # The task goes to another worker at once, and spends no attempt.
             with suppress(Refused, Unavailable):
-                call("DELETE", self.path, retry_for_s=0)
+                call("DELETE", self.path, once=True)
 
 
 if __name__ == "__main__":

@@ -1,12 +1,14 @@
-/** The programs of `examples/python`, as they are, with a cluster whose leaders fail. */
+/** The worker of `examples/python`, as it is, with a cluster whose leaders fail. */
 import { spawn, spawnSync } from "node:child_process";
 import { once } from "node:events";
+import { fileURLToPath } from "node:url";
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from "vitest";
 import { type Client, createClient, ExactNumber } from "../../src/client/index.ts";
 import { freePort } from "../support/ports.ts";
 import { type Cluster, eventually, leaderOf, ownCluster, ready, startCluster } from "./harness.ts";
 
 const FOLDER = new URL("../../examples/python", import.meta.url);
+const PYTHONPATH = fileURLToPath(new URL("../../clients/python", import.meta.url));
 const hasPython = spawnSync("python3", ["--version"]).status === 0;
 /** A prime of 89 bits, which trial division never finishes. */
 const ENDLESS = new ExactNumber(String(2n ** 89n - 1n));
@@ -21,7 +23,7 @@ function python(...args: readonly string[]) {
 }
 
 function pythonAt(urls: string, args: readonly string[]) {
-  const env = { ...process.env, TROIKA_URL: urls, PYTHONDONTWRITEBYTECODE: "1" };
+  const env = { ...process.env, TROIKA_URL: urls, PYTHONPATH, PYTHONDONTWRITEBYTECODE: "1" };
   const child = spawn("python3", args, { cwd: FOLDER, env });
   const printed = { output: "", log: "" };
   child.stdout.on("data", (text) => (printed.output += text));
@@ -55,16 +57,23 @@ describe.skipIf(!hasPython)("the Python examples", { timeout: 120_000 }, () => {
   afterAll(() => cluster.stop());
 
   test("a task of 64 bits is submitted, proved and fetched through a leader's failure", async () => {
-    const submitter = python("submit.py", "factors", '{"n": 18446744073709551615}');
+    const program = [
+      "import json, sys, troika",
+      "client = troika.Client.from_env()",
+      "task = client.submit('factors', json.loads(sys.argv[1]))",
+      "print('submitted', file=sys.stderr)",
+      "sys.stdout.buffer.write(client.call('GET', '/api/v1/files/' + task.wait().proof['file_id']))",
+    ].join("\n");
+    const submitter = python("-c", program, '{"n": 18446744073709551615}');
     await submitter.logs("submitted");
     await failLeader(() => void python("worker.py", "factors"));
     expect(await submitter.ended).toMatchObject({
       code: 0,
       output: '{"factors": [3, 5, 17, 257, 641, 65537, 6700417]}\n',
     });
-    expect(await python("submit.py", "factors", '{"n": 1}').ended).toMatchObject({
+    expect(await python("-c", program, '{"n": 1}').ended).toMatchObject({
       code: 1,
-      log: expect.stringMatching(/failed: invalid-input: the task must have a whole number/),
+      log: expect.stringMatching(/failed: .* invalid-input: the task must have a whole number/),
     });
   });
 
