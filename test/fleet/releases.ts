@@ -1,6 +1,7 @@
 /**
  * `npm run released-pools`: the pool of each release proves for this cluster, and this pool for the cluster of the last release.
- * Each gets a task for its threads, and three for a command that fails once. It needs git history.
+ * Each gets a task for its threads, and three for a command that fails once. Then the last release's cluster is upgraded
+ * while all these pools fail their tasks. It needs git history.
  */
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
@@ -11,38 +12,47 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { createClient } from "../../src/client/index.ts";
-import { ready, startCluster } from "../cluster/harness.ts";
+import { RULES_VERSION } from "../../src/state-machine/index.ts";
+import { eventually, ready, startCluster } from "../cluster/harness.ts";
 import { sp1Fixture, ZKVM_WORKER } from "../proofs/registered/fixtures.ts";
 import { COMMITS } from "../release/releases.ts";
 import { checkOut } from "../support/checkout.ts";
 import { directoryEndsWithUs, endsWithUs } from "../support/children.ts";
+import { startWorkerd } from "../support/workerd.ts";
 
 const { program_vkey, proof, public_values } = sp1Fixture("6.1");
+
+const newFolder = () => directoryEndsWithUs(mkdtempSync(join(tmpdir(), "troika-releases-")));
+/** The first release has its command line elsewhere, and proves only with threads. */
+const hasCommands = (checkout: URL) => existsSync(new URL("cli", checkout));
+
+function startPool(checkout: URL, url: string, circuit: string, run: readonly string[]) {
+  const home = newFolder();
+  writeFileSync(join(home, "provers.json"), JSON.stringify({ circuits: { [circuit]: { run } } }));
+  const env = {
+    PATH: process.env.PATH,
+    HOME: home,
+    MASTER_URL: url,
+    WORKER_ID: `pool-of-${circuit}`,
+    CONCURRENCY: "1",
+    PROVERS_FILE: join(home, "provers.json"),
+    PROOF: JSON.stringify({ proof, public_values }),
+  };
+  const main = hasCommands(checkout) ? "cli/main.ts" : "worker-sim/main.ts";
+  const args = [fileURLToPath(new URL(main, checkout)), "pool"];
+  return endsWithUs(spawn(process.execPath, args, { env, stdio: ["ignore", "ignore", "inherit"] }));
+}
 
 /** @param checkout whose pool proves */
 async function proves(checkout: URL, worker: URL): Promise<void> {
   const cluster = await startCluster({}, worker);
-  const home = directoryEndsWithUs(mkdtempSync(join(tmpdir(), "troika-releases-")));
   try {
     await ready(cluster);
     const client = createClient({ url: cluster.url });
     await client.circuits.put("block", { system: "sp1", program_vkey, versions: ["6.1"] });
     const run = ["/bin/sh", "-c", 'mkdir ~/failed && exit 3; sleep 1.5; echo "$PROOF"'];
-    writeFileSync(join(home, "provers.json"), JSON.stringify({ circuits: { block: { run } } }));
-    const env = {
-      PATH: process.env.PATH,
-      HOME: home,
-      MASTER_URL: cluster.url,
-      CONCURRENCY: "1",
-      PROVERS_FILE: join(home, "provers.json"),
-      PROOF: JSON.stringify({ proof, public_values }),
-    };
-    // The first release has its command line elsewhere, and proves only with threads.
-    const has_commands = existsSync(new URL("cli", checkout));
-    const program = fileURLToPath(new URL(has_commands ? "cli/main.ts" : "worker-sim/main.ts", checkout));
-    const pool = endsWithUs(
-      spawn(process.execPath, [program, "pool"], { env, stdio: ["ignore", "ignore", "inherit"] }),
-    );
+    const has_commands = hasCommands(checkout);
+    const pool = startPool(checkout, cluster.url, "block", run);
     const exited = once(pool, "exit");
     const built_in = await cluster.post("/api/v1/tasks/preimage", { preimage: ["7", "8"] });
     const blocks = await Promise.all(
@@ -65,11 +75,73 @@ async function proves(checkout: URL, worker: URL): Promise<void> {
   }
 }
 
+/** Each pool has a circuit of its own, whose prover is broken until after the upgrade. */
+async function finishesAfterUpgrade(checkouts: readonly URL[], worker: URL): Promise<void> {
+  const cluster = await startWorkerd({}, [], worker);
+  const client = createClient({ url: cluster.url });
+  const repaired = join(newFolder(), "repaired");
+  const run = ["/bin/sh", "-c", `test -e '${repaired}' && echo "$PROOF"`];
+  const task_ids: string[] = [];
+  const pools = [];
+  try {
+    for (const [nth, checkout] of checkouts.entries()) {
+      const circuit = `block-${nth}`;
+      await client.circuits.put(circuit, { system: "sp1", program_vkey, versions: ["6.1"] });
+      for (const block of [1, 2, 3, 4])
+        task_ids.push((await client.tasks.submit(circuit, { input: { block } })).task_id);
+      pools.push(startPool(checkout, cluster.url, circuit, run));
+    }
+    const failAgain = async (times: number): Promise<void> => {
+      const failures = async (task_id: string) =>
+        (await client.tasks.attempts(task_id)).items.filter(({ outcome }) => outcome === "failed").length;
+      const before = await Promise.all(task_ids.map(failures));
+      for (const [nth, task_id] of task_ids.entries())
+        await eventually(
+          `${task_id} fails`,
+          async () => (await failures(task_id)) >= (before[nth] ?? 0) + times,
+          300_000,
+        );
+    };
+    await failAgain(2);
+    await cluster.install(ZKVM_WORKER);
+    await cluster.kill();
+    await cluster.start();
+    await eventually(
+      "the new rules apply",
+      async () => (await client.status()).versions.rules === RULES_VERSION,
+      300_000,
+    );
+    await failAgain(1);
+    writeFileSync(repaired, "");
+    for (const task_id of task_ids) {
+      const task = await client.tasks.wait(task_id, { timeout_ms: 300_000 });
+      assert.equal(task.status, "completed", task.error);
+    }
+    assert.deepEqual(
+      cluster.logs.filter((line) => /stopping this instance|state: .*differs/.test(line)),
+      [],
+    );
+  } finally {
+    for (const pool of pools) pool.kill("SIGKILL");
+    await cluster.close();
+  }
+}
+
+const checkouts: URL[] = [];
 for (const release of COMMITS) {
   const checkout = new URL("..", (await checkOut(release, console.log)).entry);
+  checkouts.push(checkout);
   await proves(checkout, ZKVM_WORKER);
   console.log(`ok: the pool of ${release} with this cluster`);
   if (release !== COMMITS.at(-1)) continue;
-  await proves(new URL("../..", import.meta.url), new URL("test/support/zkvm-worker.ts", checkout));
+  const [ours, worker] = [
+    new URL("../..", import.meta.url),
+    new URL("test/support/zkvm-worker.ts", checkout),
+  ];
+  await proves(ours, worker);
   console.log(`ok: this pool with the cluster of ${release}`);
+  await finishesAfterUpgrade([...checkouts.filter(hasCommands), ours], worker);
+  console.log(
+    `ok: the cluster of ${release} is upgraded while these pools fail their tasks, and finishes them`,
+  );
 }

@@ -25,6 +25,8 @@ export interface Workerd {
   /** `kill -9` of the process; resolves when it is gone. */
   kill(): Promise<void>;
   start(): Promise<void>;
+  /** The next start runs this Worker. */
+  install(entry?: URL): Promise<void>;
   /** Ends the process and removes its storage. */
   close(): Promise<void>;
 }
@@ -44,22 +46,25 @@ export async function startWorkerd(
   const storage = join(directory, "storage");
   await mkdir(storage);
   const port = await freePort();
-  const { code, wasm } = await bundleWorker(entry);
-  await writeFile(join(directory, "worker.js"), code);
-  for (const [name, contents] of Object.entries(wasm)) await writeFile(join(directory, name), contents);
-  // As wrangler.toml deploys it, but for the faults.
-  const settings = {
-    ...{ CLUSTER_ID: "bench", REPLICAS: "3", REQUEST_LOG: "failed", FAULTS: "on" },
-    ...variables,
+  const install = async (entry?: URL): Promise<void> => {
+    const { code, wasm } = await bundleWorker(entry);
+    await writeFile(join(directory, "worker.js"), code);
+    for (const [name, contents] of Object.entries(wasm)) await writeFile(join(directory, name), contents);
+    // As wrangler.toml deploys it, but for the faults.
+    const settings = {
+      ...{ CLUSTER_ID: "bench", REPLICAS: "3", REQUEST_LOG: "failed", FAULTS: "on" },
+      ...variables,
+    };
+    const text = workerdConfiguration({
+      sockets: [{ name: "http", address: `127.0.0.1:${port}` }],
+      storage,
+      variables: settings,
+      wasm: Object.keys(wasm),
+      v8Flags,
+    });
+    await writeFile(join(directory, "config.capnp"), text);
   };
-  const text = workerdConfiguration({
-    sockets: [{ name: "http", address: `127.0.0.1:${port}` }],
-    storage,
-    variables: settings,
-    wasm: Object.keys(wasm),
-    v8Flags,
-  });
-  await writeFile(join(directory, "config.capnp"), text);
+  await install(entry);
   const logs: string[] = [];
   let child: ChildProcess | undefined;
 
@@ -111,6 +116,7 @@ export async function startWorkerd(
     logs,
     kill,
     start,
+    install,
     close: async () => {
       await kill();
       await rm(directory, { recursive: true, force: true });
