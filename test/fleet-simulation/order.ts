@@ -1,6 +1,6 @@
 /**
  * The invariant `order`: no slot goes to a task while a more urgent one of its circuit has not begun, in the queue or in any pool.
- * Tasks that have failed follow the failure rules instead.
+ * An urgent task loses that right when it has failed twice, and on the machine that has failed it.
  */
 import type { TaskRecord } from "../../src/state-machine/index.ts";
 import type { Cluster } from "./cluster.ts";
@@ -25,14 +25,16 @@ export function passedOver(
   now: number,
 ): string | undefined {
   const own = state.task(job.lease.task_id);
-  if (own === undefined || own.failing !== undefined || job.founding !== founding) return undefined;
+  if (own === undefined || job.founding !== founding) return undefined;
   // A worker leaves the last tasks of a circuit to those that have its key.
   if ((pool.change_ms?.[own.circuit] ?? 0) > 0) return undefined;
   if (job.state === "proving" && !mayMove(own)) return undefined;
   for (const open of records.openTasks()) {
     if (open.circuit !== own.circuit || open.priority <= own.priority) continue;
     const other = state.task(open.task_id);
-    if (other === undefined || other.failing !== undefined || rank(other) >= rank(own)) continue;
+    if (other === undefined || rank(other) >= rank(own)) continue;
+    const { failures = 0, workers = [] } = other.failing ?? {};
+    if (failures >= 2 || workers.some(({ worker_id }) => worker_id === pool.worker_id)) continue;
     const { task_id, status, attempts, not_before = 0, deadline = Number.POSITIVE_INFINITY } = other;
     if (status === "pending" && not_before <= now && deadline > now) return task_id;
     const last = attempts.at(-1);
