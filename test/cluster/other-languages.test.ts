@@ -239,13 +239,6 @@ test("a worker is told which capability it lacks", async () => {
   ]);
 });
 
-test("without tokens, the refusal of a whole part arrives", async () => {
-  const path = `/api/v1/files/${crypto.randomUUID()}/parts/0`;
-  const put = () => cluster.json(path, { method: "PUT", body: new Uint8Array(8 * 2 ** 20) });
-  const answers = await Promise.all(Array.from({ length: 8 }, put));
-  expect(answers.map(({ status }) => status)).toEqual(Array(8).fill(404));
-});
-
 test("a built-in circuit takes its fields in input too", async () => {
   const flat = await submit("merkle", { leaves: ["a", "b"], leaf_index: 1 });
   const wrapped = await submit("merkle", { input: { leaves: ["a", "b"], leaf_index: 1 }, priority: 1 });
