@@ -46,12 +46,18 @@ const oneOf = (known: Readonly<Record<string, z.ZodType>>) =>
     }
   });
 
+const ONE_FIELD = { minProperties: 1, maxProperties: 1 };
+
 export const eventSubmission = z.object({
   event: z
-    .object({ Critical: oneOf(criticalKinds).optional(), Ephemeral: oneOf(ephemeralKinds).optional() })
+    .object({
+      Critical: oneOf(criticalKinds).meta(ONE_FIELD).optional(),
+      Ephemeral: oneOf(ephemeralKinds).meta(ONE_FIELD).optional(),
+    })
     .refine((event) => (event.Critical === undefined) !== (event.Ephemeral === undefined), {
       error: "must have exactly one of the fields Critical and Ephemeral",
-    }),
+    })
+    .meta(ONE_FIELD),
 });
 export type EventSubmission = z.output<typeof eventSubmission>;
 

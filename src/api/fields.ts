@@ -36,7 +36,7 @@ function wholeParameter(min: number, max: number) {
   const text = `must be a whole number from ${min} to ${max}`;
   return z
     .string({ error: text })
-    .regex(/^\d{1,15}$/, { error: text })
+    .regex(/^\d{1,16}$/, { error: text })
     .transform(Number)
     .refine((value) => value >= min && value <= max, { error: text })
     .meta({ type: "integer", minimum: min, maximum: max });

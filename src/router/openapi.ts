@@ -223,7 +223,7 @@ function operation(components: Components, route: Route): Json {
       ? {}
       : {
           requestBody: {
-            required: true,
+            required: route.bodyDefault === undefined,
             content: content(bodyType, components.body(body, "input", [`${name}Request`])),
           },
         }),

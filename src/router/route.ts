@@ -104,6 +104,8 @@ interface Declaration {
   /** Descriptions of the optional headers that the handler reads, by name. */
   readonly headers?: Readonly<Record<string, string>>;
   readonly body?: z.ZodType;
+  /** This value stands in for an empty body. Without it, an empty body is an error. */
+  readonly bodyDefault?: object;
   /** The schema for the documentation, if the handler reads or validates the body by itself. */
   readonly documentedBody?: z.ZodType;
   /** `application/json` by default. */
@@ -179,8 +181,6 @@ interface RouteOptions<Path extends string, Query extends z.ZodObject, Body exte
   readonly body?: Body;
   /** 256 KiB by default. */
   readonly bodyBytesMax?: number;
-  /** This value stands in for an empty body. Without it, an empty body is an error. */
-  readonly bodyDefault?: object;
   /** `null` in the body is an error. Elsewhere it means absent. */
   readonly refusesNull?: true;
   /** An invalid value in one of these fields of the body causes a warning and not a refusal. */

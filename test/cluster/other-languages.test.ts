@@ -239,6 +239,18 @@ test("a worker is told which capability it lacks", async () => {
   ]);
 });
 
+test("answers keep to the OpenAPI document", async () => {
+  const { paths } = JSON.parse((await cluster.json("/openapi.json")).text);
+  await client().circuits.put("brief", { system: "external" });
+  const { task_id } = await client().tasks.submit("brief", { input: {} });
+  await client().tasks.cancel(task_id);
+  await client().circuits.retire("brief");
+  const { status, body } = await cluster.post(`/api/v1/tasks/${task_id}/retry`, "");
+  expect(paths["/api/v1/tasks/{task_id}/retry"].post.responses[status].description).toContain(body.code);
+  expect((await cluster.json(`/api/v1/operations?after=${Number.MAX_SAFE_INTEGER}`)).status).toBe(200);
+  expect(paths["/api/v1/files/{file_id}/release"].post.requestBody.required).toBe(false);
+});
+
 test("a built-in circuit takes its fields in input too", async () => {
   const flat = await submit("merkle", { leaves: ["a", "b"], leaf_index: 1 });
   const wrapped = await submit("merkle", { input: { leaves: ["a", "b"], leaf_index: 1 }, priority: 1 });

@@ -240,7 +240,13 @@ export const circuitRoutes: readonly Route[] = [
     body: proofCheck,
     bodyBytesMax: BODY_BYTES_MAX,
     responses: { 200: { description: "Whether the proof is valid.", body: verdict } },
-    problems: ["circuit-unknown", "circuit-not-allowed", "circuit-retired", "overloaded"],
+    problems: [
+      "circuit-unknown",
+      "circuit-not-allowed",
+      "circuit-retired",
+      "not-available",
+      ...READ_PROBLEMS,
+    ],
     handle: async (context, { body: { circuit: name, proof, public_inputs } }) => {
       const excluded = circuitProblem(name, context.caller);
       if (excluded !== undefined) return excluded;

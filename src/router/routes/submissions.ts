@@ -317,6 +317,7 @@ const lenientRoutes: readonly Route[] = [
       "task-not-found",
       "task-conflict",
       "no-file-store",
+      "not-available",
       "idempotency-key-reused",
       ...WRITE_PROBLEMS,
     ],

@@ -220,7 +220,7 @@ export const taskRoutes: readonly Route[] = [
     description:
       "If the task has no attempts left, it gets one more. A scheduled task, or one that waits for its next attempt, becomes due at once. Its ancestors that ended without a result are retried too; 409 says that one of them was deleted or submitted anew. The tasks that failed because of them or of it are reopened. A completed task cannot be retried: to replace its result, delete it and submit it again. Repeating the request has no further effect.",
     responses: { 200: { description: "The task is in the queue again.", body: taskChanged } },
-    problems: ["task-not-found", "not-owner", "task-conflict", ...WRITE_PROBLEMS],
+    problems: ["task-not-found", "not-owner", "task-conflict", "circuit-retired", ...WRITE_PROBLEMS],
     handle: (context, { params }) => changeTask(context, "retry-task", params.task_id),
   }),
   createRoute({
