@@ -336,7 +336,7 @@ export const taskView = z.object({
     .optional()
     .describe("With the error `parent-failed`: the first ancestor that ended without a result."),
   verified: z
-    .boolean()
+    .literal([false, true])
     .optional()
     .describe(
       "Only where the proof is a file `{file_id, sha256, bytes}`: whether Troika verifies it. False for the system `external`.",
