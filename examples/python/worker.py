@@ -9,6 +9,7 @@ import time
 import traceback
 import uuid
 from contextlib import suppress
+from typing import Any
 
 from troika import Client, Refused, Unavailable
 
@@ -33,12 +34,14 @@ class Attempt:
     def __init__(self, lease: dict):
         self.lease = lease
         # From 0 to 1.
-        self.progress = None
+        self.progress: float | None = None
         # Set when the task was cancelled or has gone to another worker.
         self.stop = threading.Event()
         # Identifies the cluster that last confirmed the lease. A restored cluster has another id.
         self.founding_id = None
-        self.result = self.duration_ms = self.file = None
+        self.result: Any = None
+        self.duration_ms: int | None = None
+        self.file: dict | None = None
 
 
 def factorize(attempt: Attempt):
@@ -97,7 +100,7 @@ class Worker:
         self.boot_id = str(uuid.uuid4())
         self.path = f"/api/v1/workers/{self.worker_id}"
         # The attempts whose results wait for a restored cluster, by task.
-        self.kept = {}
+        self.kept: dict[str, Attempt] = {}
 
     def register(self) -> None:
         # A prover with a key of its own should announce a fixed hash, so that it gets no tasks for another key.
