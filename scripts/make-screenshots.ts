@@ -24,10 +24,13 @@ async function post(path: string, body: object): Promise<Response> {
   return response;
 }
 
+let members = 100;
+
 async function submit(count: number, options: object = {}): Promise<void> {
   for (let nth = 0; nth < count; nth++) {
     const leaf = Math.floor(Math.random() * 1e9).toString(16);
-    await post("/api/v1/tasks/merkle", { leaves: [leaf, "fedc"], leaf_index: 0, ...options });
+    const name = `member-${++members}`;
+    await post("/api/v1/tasks/merkle", { leaves: [leaf, "fedc"], leaf_index: 0, name, ...options });
   }
 }
 
@@ -55,7 +58,7 @@ async function pipeline(): Promise<string> {
   const client = createClient({ url });
   const step = async (circuit: string, task: object) => (await client.tasks.submit(circuit, task)).task_id;
   const join = (left: string, right: string) => step("aggregate", { after: { left, right } });
-  const block = (number: number) => step("block", { input: { number } });
+  const block = (number: number) => step("block", { input: { number }, name: `block-${number}.bin` });
   for (const name of ["block", "aggregate"]) await client.circuits.put(name, { system: "external" });
   const last = await join(
     await join(await block(1), await block(2)),

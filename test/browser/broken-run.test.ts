@@ -61,7 +61,7 @@ describe.skipIf(browserMissing() !== undefined)("the dashboard of a run with a b
     await page.goto("/dashboard");
     await page.getByRole("heading", { name: "7 tasks wait for a repair" }).waitFor();
     const items = page.locator(".attention li");
-    expect(await items.first().innerText()).toContain(`gpu.block: ${ERROR}`);
+    expect(await items.first().textContent()).toContain(`gpu.block: ${ERROR}`);
     await items.getByText(`10 block tasks failed: ${SHOWN}, block-12.bin, block-11.bin, …`).waitFor();
     await page.locator(".being-proved").getByText("block-14.bin").waitFor();
   });
@@ -69,7 +69,7 @@ describe.skipIf(browserMissing() !== undefined)("the dashboard of a run with a b
   test.for(["circuits", "tasks?tag=night"])("#/%s has the error, and no time left", async (view) => {
     await page.goto(`/dashboard#/${view}`);
     await page.getByText(`waits for a repair: ${ERROR}`).waitFor();
-    expect(await page.locator("main").innerText()).not.toMatch(/about .* left/);
+    expect(await page.locator("main").textContent()).not.toMatch(/about .* left/);
   });
 
   test("the pool and the worker of its command are failing", async () => {

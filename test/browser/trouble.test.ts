@@ -229,7 +229,7 @@ describe.skipIf(browserMissing() !== undefined)("the dashboard of a cluster in t
     expect(await shown.allInnerTexts()).toEqual([
       expect.stringContaining(leases[0]?.task_id.slice(-4) ?? ""),
     ]);
-    expect(await page.locator(".figure", { hasText: "Proving" }).locator("strong").innerText()).toBe("1");
+    expect(await page.locator(".figure", { hasText: "Proving" }).locator("strong").textContent()).toBe("1");
     await page.getByRole("link", { name: "All 7 assigned" }).waitFor();
   });
 

@@ -1,5 +1,5 @@
 /** Sealed tasks from the command line and the client to real provers. The last test looks for the secret of all that came before. */
-import { existsSync, globSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
+import { existsSync, globSync, mkdirSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { text } from "node:stream/consumers";
 import { poseidon2 } from "poseidon-lite";
 import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
@@ -264,6 +264,21 @@ test("submit --each continues from its journal, and proves nothing twice", async
     1,
     3,
   ]);
+});
+
+test("submit --each --as-file seals each file, gives no names, and continues from its journal", async () => {
+  const { troika, at, written, client } = setting;
+  mkdirSync(at("folder"));
+  for (const name of ["a", "b"]) written(`folder/${name}.bin`, name + SECRET);
+  const args = ["submit", "echo", "--each", at("folder"), "--as-file", "data", "--out", at("of-folder")];
+  args.push("--tag", "folder", "--seal", recipient, "--identity", at("my.key"));
+  expect(await troika(...args, "--no-wait")).toMatchObject({ code: 0 });
+  expect(await troika(...args)).toMatchObject({ code: 0, text: expect.stringContaining("2 of 2 results") });
+  expect(readFileSync(at("of-folder", "b.bin", "result.bin"), "utf8")).toBe(`{}b${SECRET}`);
+  const { items } = await client.tasks.list({ tag: "folder" });
+  expect(items.map(({ name, sealed_to }) => [name, sealed_to])).toEqual(
+    Array(2).fill([undefined, recipient]),
+  );
 });
 
 test("what cannot be sealed is refused with the reason, and a mistake sends no secret", async () => {
