@@ -1,5 +1,6 @@
 /** `submit`: submits a task and follows it, or hands many inputs to `submit/each.ts`. */
 
+import { resolve } from "node:path";
 import type { Command } from "commander";
 import { UsageProblem } from "../../process/problem.ts";
 import { stateRootOf } from "../directories.ts";
@@ -71,6 +72,8 @@ async function run(
   if (asFile !== undefined) required(each, "flag --each with the folder for --as-file");
   if (asFile !== undefined && Object.hasOwn(flags.file ?? {}, asFile))
     throw new UsageProblem(`--as-file and --file both have the name ${asFile}.`);
+  if (asFile !== undefined && flags.out !== undefined && resolve(flags.out) === resolve(each ?? ""))
+    throw new UsageProblem("A result has the name of its file, so --out must be another folder than --each.");
   if (each !== undefined) {
     if (input !== undefined && asFile === undefined)
       throw new UsageProblem("--each takes one file or folder, and no other input.");

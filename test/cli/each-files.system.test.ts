@@ -173,6 +173,7 @@ test("a file that changes or goes during the run fails alone, and a full store o
 });
 
 test.each([
+  [["block", "--as-file", "a", "--each", "in/", "--out", "in"], "--out must be another folder"],
   [["block", "--as-file", "a"], "flag --each"],
   [["block", "--as-file", "A.bin", "--each", "."], "--as-file must be a name"],
   [["merkle", "--as-file", "a", "--each", ".", "--no-wait"], "--as-file is only for registered circuits"],
