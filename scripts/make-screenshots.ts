@@ -34,12 +34,13 @@ async function submit(count: number, options: object = {}): Promise<void> {
   }
 }
 
-/** The worker pool is busy with other tasks meanwhile. */
+/** The label keeps these tasks from the worker pool. */
 async function failSome(): Promise<void> {
   const { name, vk_hash } = await createClient({ url }).circuits.get("merkle");
+  const labels = { size: "small" };
   const worker = { worker_id: "pool-small", boot_id: "1", max_concurrent_tasks: FAILED };
-  await post("/api/v1/workers", { ...worker, circuits: [{ name, vk_hash }] });
-  await submit(FAILED, { max_attempts: 1, priority: 100 });
+  await post("/api/v1/workers", { ...worker, labels, circuits: [{ name, vk_hash }] });
+  await submit(FAILED, { max_attempts: 1, priority: 100, requires: labels });
   const pull = { boot_id: "1", max: FAILED, wait: 10 };
   const pulled = await post("/api/v1/workers/pool-small/pull", pull);
   const { leases } = (await pulled.json()) as { readonly leases: readonly { readonly lease_id: string }[] };
@@ -87,14 +88,20 @@ async function pipeline(): Promise<string> {
   return last;
 }
 
-await submit(TASKS);
-await failSome();
-while (((await createClient({ url }).overview()).tasks?.completed ?? 0) < TASKS / 2) await setTimeout(500);
+/** Leaves the pool enough work for the time that a picture takes. */
+async function fillQueue(): Promise<void> {
+  const { tasks } = await createClient({ url }).overview();
+  await submit(TASKS - (tasks?.pending ?? 0));
+}
 
 const browser = await launchBrowser();
 try {
+  await failSome();
+  await fillQueue();
+  while (((await createClient({ url }).overview()).tasks?.completed ?? 0) < TASKS / 2) await setTimeout(500);
   for (const colorScheme of ["dark", "light"] as const) {
     const page = await browser.newPage({ viewport: { width: 1240, height: 900 }, colorScheme });
+    await fillQueue();
     await page.goto(`${url}/dashboard`);
     await page.locator(".being-proved li").first().waitFor();
     await page.locator(".plot svg").first().waitFor();

@@ -34,7 +34,8 @@ export const hasBegun = ({ waiting }: Leased): boolean => waiting?.for !== "slot
 
 /** A worker says only with its next heartbeat that a task waits, so the tasks with progress come first, and then the oldest. */
 export function inSlots<Task extends Leased>(leased: readonly Task[], slots: number): readonly Task[] {
-  const rank = (task: Leased): number => (task.progress !== undefined ? 0 : hasBegun(task) ? 1 : 2);
+  const rank = (task: Leased): number =>
+    !hasBegun(task) || task.waiting?.for === "delivery" ? 2 : Number(task.progress === undefined);
   const since = ({ started_at = "" }: Leased): number => Date.parse(started_at) || 0;
   return leased.toSorted((a, b) => rank(a) - rank(b) || since(a) - since(b)).slice(0, slots);
 }

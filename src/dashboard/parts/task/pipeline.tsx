@@ -38,7 +38,7 @@ function Step({ step, scene }: { readonly step: PipelineStep; readonly scene: Sc
     >
       <strong>{step.name ?? circuit}</strong>
       <small>
-        {step.name !== undefined && `${circuit} `}
+        {step.name !== undefined && `${circuit}, `}
         {name} <span>…{task_id.slice(-4)}</span>
       </small>
       <Status of={status} />
