@@ -1,7 +1,7 @@
 /** Clusters whose leader can be made to fail, in one process or in three. */
 import { eventually } from "../test/cluster/harness.ts";
 import { Group } from "../test/support/group.ts";
-import { startHosts } from "../test/support/hosts.ts";
+import { type Host, startHosts } from "../test/support/hosts.ts";
 import { linksMissing } from "../test/support/links.ts";
 import { startWorkerd } from "../test/support/workerd.ts";
 
@@ -65,8 +65,12 @@ export async function threeProcesses(): Promise<FailingCluster> {
     kinds: ["kill", "freeze", ...(links === undefined ? [] : ["cut"]), "lose"],
     routerOf: (replica) => hosts.get(replica)?.url ?? group.url,
     async fail(kind, before) {
-      const victim = await cluster.victim();
-      await before?.();
+      let victim: Host;
+      // On a loaded machine the leader may change meanwhile.
+      do {
+        victim = await cluster.victim();
+        await before?.();
+      } while (before !== undefined && (await group.leader()) !== victim.settings.replica);
       const { replica } = victim.settings;
       if (kind === "freeze") {
         victim.freeze();

@@ -18,7 +18,7 @@ const { values: flags } = parseArgs({
 
 const cluster = await threeProcesses();
 const { group } = cluster;
-const write = () => group.client.events.append({ Critical: { Measured: {} } }, { retry_for_ms: 0 });
+const write = (options = {}) => group.client.events.append({ Critical: { Measured: {} } }, options);
 
 async function becomeIdle(): Promise<void> {
   // The router then knows the leader, so it asks no follower.
@@ -31,7 +31,7 @@ try {
     const times: number[] = [];
     for (let round = 0; round < Number(flags.rounds); round++) {
       const { since, cure } = await cluster.fail(kind, becomeIdle);
-      await write();
+      await write({ retry_for_ms: 0 });
       times.push(Math.round(performance.now() - since));
       await cure();
       await write();

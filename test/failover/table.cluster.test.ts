@@ -60,12 +60,14 @@ describe.skipIf(CELLS)("in particular", () => {
   test("a pool leaves a frozen host", () => keeps("balanced, sockets, frozen, connected leader, write"));
   test("clients leave an idle host that is cut off", () =>
     keeps("balanced, waits, cut from replicas, connected leader, write"));
+  test("an alert names an idle host that is cut off", () =>
+    keeps("balanced, idle, cut from replicas, follower, monitoring"));
   test("a leader that nobody can call hands over", () =>
     keeps("balanced, busy, cut incoming, leader, write"));
   test("a new leader's snapshot replaces the silent one's", () =>
     keeps("balanced, snapshot, frozen, leader, write"));
   test("an idle host finds that its storage hangs", () =>
-    keeps("balanced, idle, storage hangs, follower, monitoring"));
+    keeps("balanced, idle, storage hangs, leader, monitoring"));
   test("a pool leaves a leader that slept through its partition", () =>
     keeps("cloudflare, sockets, cut from replicas, connected leader, write"));
   test("reading the metrics makes up for a lost alarm", () => keeps("cloudflare, idle, frozen, leader, due"));

@@ -189,7 +189,11 @@ export class Forwarding<Value> {
     switch (result.type) {
       case "answer":
         // Followers answer reads as well.
-        if (this.#call.writes) hint.leader = replica;
+        if (this.#call.writes) {
+          hint.leader = replica;
+          // Probes are impatient, so a host whose writes succeed may have seemed cut off.
+          hint.cutOff = undefined;
+        }
         return { type: "answer", value: result.value, replica };
       case "not-leader":
         this.#broken = "";

@@ -47,11 +47,11 @@ export const failover: readonly Mutation[] = [
   },
   {
     id: "idle-host-unchecked",
-    fault: "an idle host that is cut off keeps its event streams, and no alert names it",
+    fault: "no alert names an idle host that is cut off",
     file: LINK_CHECK,
     before: "await this.#check({ needsLeader: false });",
     after: "",
-    killer: table("clients leave an idle host that is cut off"),
+    killer: table("an alert names an idle host that is cut off"),
   },
   {
     id: "cut-off-router-waits",
