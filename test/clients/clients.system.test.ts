@@ -163,7 +163,7 @@ describe.skipIf(!hasToolchains)("the clients", () => {
     );
 
     each(
-      OTHERS,
+      ALL,
       "a host that falls silent holds up neither a wait nor an upload",
       async ({ relays, submit, run, ask }) => {
         const id = await submit();
