@@ -3,7 +3,7 @@
 import { copyFile, readFile, writeFile } from "node:fs/promises";
 import { constants, getPriority, setPriority } from "node:os";
 import { compiled, installPoseidon } from "../../src/proofs/poseidon/poseidon.ts";
-import { BadFile, isOnBn254, misfit, type ProvingKey, readProvingKey, type Witness } from "./binary-files.ts";
+import { BadFile, misfit, type ProvingKey, readProvingKey, type Witness } from "./binary-files.ts";
 import { builtInContent, zkeyOf } from "./built-in-files.ts";
 import { assertValid, proveBuiltIn } from "./groth16/checked.ts";
 import { collectWhenAsked } from "./groth16/garbage.ts";
@@ -86,7 +86,8 @@ async function proveWithSnarkjs(
   await useEngine(curve, witness.witness_size < SPREAD_SIGNALS_MIN ? 1 : cores);
   const zkey = files?.zkey ?? (await builtInContent(circuit, "zkey"));
   const { proof, publicSignals: public_inputs } = await snarkjs[protocol].prove(zkey, witness.file);
-  if (isOnBn254(header)) assertValid(circuit, header, { proof, public_inputs });
+  // PLONK and FFLONK throw for a witness that does not satisfy the key.
+  if (protocol === "groth16") assertValid(circuit, header, { proof, public_inputs });
   return { proof, public_inputs };
 }
 

@@ -1,4 +1,4 @@
-// Groth16 on BN254 in a proving thread. No proof leaves this file unless the router's verifier has accepted it: a mistake of our
+// Groth16 in a proving thread. No proof leaves this file unless the router's verifier has accepted it: a mistake of our
 // arithmetic then costs time, but no task, and no invalid proof lets others test guesses at the witness (blinding.ts).
 
 import { readFile } from "node:fs/promises";
@@ -8,10 +8,10 @@ import { MCL_LOADER, moduleIn } from "../../../src/proofs/curves/mcl-loader.ts";
 import { Malformed } from "../../../src/proofs/malformed.ts";
 import { compiled } from "../../../src/proofs/poseidon/poseidon.ts";
 import { atOnce } from "../../../src/proofs/steps.ts";
-import { type KeyVerifier, keyVerifier } from "../../../src/proofs/systems/circom/protocol.ts";
+import { curveOf, type KeyVerifier, keyVerifier } from "../../../src/proofs/systems/circom/protocol.ts";
 import { parseKey, type VerifyingKey } from "../../../src/proofs/systems/groth16/key.ts";
 import { groth16 } from "../../../src/proofs/systems/groth16/protocol.ts";
-import { BadFile, type ProvingKey, type Witness } from "../binary-files.ts";
+import { BadFile, isOnBn254, type ProvingKey, type Witness } from "../binary-files.ts";
 import { ProverError } from "../prover-error.ts";
 import type { ThreadProof } from "../thread-job.ts";
 import { blinded, proofOf, unblinded } from "./blinding.ts";
@@ -24,11 +24,13 @@ import { computeSums } from "./proof.ts";
 const VERIFIERS_MAX = 16;
 
 const loader = await readFile(createRequire(import.meta.url).resolve(MCL_LOADER), "utf8");
-const curve = bn254OnMcl(compiled(Buffer.from(moduleIn(loader), "base64")));
+const bn254 = bn254OnMcl(compiled(Buffer.from(moduleIn(loader), "base64")));
 const verifiers = new Map<string, KeyVerifier>();
 
 /** @throws {BadFile} */
-function verifierOf({ verifying_key }: ProvingKey): KeyVerifier {
+function verifierOf(header: ProvingKey): KeyVerifier {
+  const { verifying_key } = header;
+  const curve = isOnBn254(header) ? bn254 : curveOf(groth16, verifying_key);
   const text = JSON.stringify(verifying_key);
   const known = verifiers.get(text);
   if (known !== undefined) return known;

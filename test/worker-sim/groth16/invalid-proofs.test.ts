@@ -1,0 +1,31 @@
+// An invalid proof lets others test guesses at the witness, so no thread may answer with one.
+
+import { writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { afterAll, expect, test } from "vitest";
+import {
+  ELEMENT_BYTES,
+  emptyWitness,
+  readProvingKey,
+  WITNESS_HEAD_BYTES,
+} from "../../../worker-sim/prover/binary-files.ts";
+import { startThreads } from "../../../worker-sim/prover/threads.ts";
+import { CIRCUITS, circuitFiles, SCHEMES } from "../../circuits/index.ts";
+import { folder } from "./changed-keys.ts";
+
+const threads = startThreads(1, 1);
+afterAll(() => threads.close());
+
+test.each(SCHEMES)("$protocol on $curve proves 6 = 2·3, and gives no proof of 7 = 2·3", async (scheme) => {
+  const files = circuitFiles("mul", scheme);
+  const job = { circuit: "mul", task_id: "task", input: CIRCUITS.mul.input, files };
+  expect(await threads.run(job)).toMatchObject({ type: "proved", public_inputs: ["6", "2"] });
+
+  const content = emptyWitness(await readProvingKey(files.zkey));
+  for (const [i, value] of [1, 7, 2, 3].entries()) content[WITNESS_HEAD_BYTES + i * ELEMENT_BYTES] = value;
+  const witness = join(folder, "witness.wtns");
+  writeFileSync(witness, content);
+  // The other provers of snarkjs notice such a witness themselves.
+  const code = scheme.protocol === "groth16" ? "no-proof" : "prover-crashed";
+  await expect(threads.run({ ...job, task_files: { witness } })).rejects.toMatchObject({ code });
+});
