@@ -10,8 +10,13 @@ export type Request =
   | { readonly type: "sums"; readonly proof: number; readonly work: Work }
   | { readonly type: "table"; readonly bases: Bases; readonly width: number };
 
-export function startHelper(): Worker {
-  return new Worker(new URL(import.meta.url.replace(/helpers(?=\.[jt]s$)/, "helper")));
+/** Returns undefined if the system refuses another thread. No proof needs a helper. */
+export function startHelper(): Worker | undefined {
+  try {
+    return new Worker(new URL(import.meta.url.replace(/helpers(?=\.[jt]s$)/, "helper")));
+  } catch {
+    return undefined;
+  }
 }
 
 const helpers = new Set<Worker>();
@@ -21,6 +26,7 @@ let current = { proof: 0, results: [] as PartialSum[], has_failed: false };
 
 function addHelper(): void {
   const helper = startHelper();
+  if (helper === undefined) return;
   helpers.add(helper);
   helper.on("message", ({ proof, result }: { proof: number; result: PartialSum }) => {
     if (proof === current.proof) current.results.push(result);
@@ -38,7 +44,7 @@ function addHelper(): void {
 
 export const help: Help = (work, count) => {
   current = { proof: current.proof + 1, results: [], has_failed: false };
-  while (helpers.size < count) addHelper();
+  for (let missing = count - helpers.size; missing > 0; missing--) addHelper();
   const chosen = [...helpers].slice(0, count);
   for (const helper of chosen)
     helper.postMessage({ type: "sums", proof: current.proof, work } satisfies Request);

@@ -131,7 +131,8 @@ export class KeptKeys {
   /** A table that could not be built has to earn another try. */
   async #build(entry: Entry, sum: SumName, width: number, bytes: number): Promise<void> {
     entry.savings.delete(sum);
-    const helper = startHelper().on("error", () => {});
+    const helper = startHelper()?.on("error", () => {});
+    if (helper === undefined) return;
     this.#building = { helper, bytes };
     helper.once("message", (table: Table) => {
       entry.key = withTables(entry.key, (name) => (name === sum ? table : entry.key.bases[name].table));

@@ -1,0 +1,47 @@
+// Node throws at once when the system refuses another thread, as under systemd's TasksMax or a container's limit on processes.
+
+import { Worker } from "node:worker_threads";
+import { expect, onTestFinished, test, vi } from "vitest";
+import { readProvingKey } from "../../../worker-sim/prover/binary-files.ts";
+import { help } from "../../../worker-sim/prover/groth16/helpers.ts";
+import { KeptKeys } from "../../../worker-sim/prover/groth16/kept-keys.ts";
+import { loadKey } from "../../../worker-sim/prover/groth16/key.ts";
+import { WORDS } from "../../../worker-sim/prover/groth16/limbs.ts";
+import { computeSums } from "../../../worker-sim/prover/groth16/proof.ts";
+import { circuitFiles } from "../../circuits/index.ts";
+
+vi.mock("node:worker_threads", async (original) => ({
+  ...(await original<object>()),
+  Worker: vi.fn(
+    class {
+      constructor() {
+        throw Object.assign(new Error("EAGAIN"), { code: "ERR_WORKER_INIT_FAILED" });
+      }
+    },
+  ),
+}));
+
+const { zkey } = circuitFiles("bits");
+const loaded = await loadKey(zkey, await readProvingKey(zkey));
+
+test("a table whose thread cannot start does not end the pool, and is tried again later", async () => {
+  const unhandled = vi.fn();
+  process.on("unhandledRejection", unhandled);
+  onTestFinished(() => void process.off("unhandledRejection", unhandled));
+  const keys = new KeptKeys(() => Infinity);
+  for (let proof = 0; proof < 500; proof++) {
+    const { key } = keys.begin(zkey) ?? {};
+    keys.end(zkey, { type: "used", loaded: key ? undefined : loaded, loads: { A: 1, B: 1, C: 1, H: 1_024 } });
+  }
+  await new Promise(setImmediate);
+  expect(vi.mocked(Worker).mock.calls.length).toBeGreaterThan(1);
+  expect(unhandled).not.toHaveBeenCalled();
+});
+
+test("a proof whose helpers cannot start sums all parts itself", async () => {
+  vi.mocked(Worker).mockClear();
+  const witness = new Uint32Array(loaded.header.witness_size * WORDS).fill(1);
+  const { sums } = await computeSums(loaded, witness, 2, help);
+  expect(Worker).toHaveBeenCalled();
+  expect(new Set(sums.map(({ sum }) => sum))).toEqual(new Set("ABCH"));
+});
