@@ -202,6 +202,7 @@ const file = z.strictObject({
     .max(NAMED_TASKS_MAX)
     .optional(),
   task_circuits: z.array(z.tuple([word, position])).optional(),
+  counted_from: position.optional(),
   unfinished: z.literal(true).optional(),
   undeleted: z.literal(true).optional(),
 } satisfies FieldsOf<FileRecord>);

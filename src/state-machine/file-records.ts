@@ -59,6 +59,8 @@ export interface FileRecord extends StoredReference, Owned {
   readonly tasks?: readonly (readonly [task_id: string, referrer: string])[];
   /** The tasks that refer to it, counted by circuit. Of those from before rules 11, only the ones in `tasks` are counted. */
   readonly task_circuits?: readonly (readonly [circuit: string, count: number])[];
+  /** No task with a lower `sequence` is in `task_circuits`; absent: all tasks are. */
+  readonly counted_from?: number;
   /** The file is being uploaded, and counts only against the quota of its owner. */
   readonly unfinished?: true;
   /** The file is deleted, but the store has failed to remove its objects. */

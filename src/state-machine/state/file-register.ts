@@ -38,6 +38,7 @@ function contentKey({ sha256, bytes, owner = NOBODY }: Content): string {
 }
 
 type Counts = readonly (readonly [name: string, count: number])[];
+type CircuitCounts = Pick<FileRecord, "task_circuits" | "counted_from">;
 
 function counted(before: Counts, name: string, more: number): Counts {
   const counts = new Map(before);
@@ -170,17 +171,38 @@ export class FileRegister {
       this.put({
         ...rest,
         references: counted(file.references, referrer, more),
-        ...(counts_circuit && { task_circuits: counted(this.#taskCircuits(file), task.circuit, more) }),
+        ...(counts_circuit && this.#countedWith(file, task, more)),
         ...(tasks.length > 0 && { tasks: tasks.slice(-NAMED_TASKS_MAX) }),
       });
       this.#released.add(file_id);
     }
   }
 
-  #taskCircuits({ task_circuits, tasks = [] }: FileRecord): Counts {
-    if (task_circuits !== undefined) return task_circuits;
-    const circuits = tasks.flatMap(([task_id]) => this.#tables.get("tasks", task_id)?.circuit ?? []);
-    return circuits.reduce<Counts>((counts, circuit) => counted(counts, circuit, 1), []);
+  /** The deletion of a task that was never counted must not take away the count of a later one. */
+  #countedWith(file: FileRecord, { circuit, sequence }: TaskRecord, more: number): CircuitCounts {
+    const { task_circuits = [], counted_from } = this.#circuitCounts(file);
+    const is_counted = more > 0 || sequence >= (counted_from ?? 0);
+    return {
+      task_circuits: is_counted ? counted(task_circuits, circuit, more) : task_circuits,
+      ...(counted_from !== undefined && {
+        counted_from: is_counted ? Math.min(counted_from, sequence) : counted_from,
+      }),
+    };
+  }
+
+  /** A file from before rules 11 begins with the tasks that it names. */
+  #circuitCounts(file: FileRecord): CircuitCounts {
+    if (file.task_circuits !== undefined) return file;
+    const named = (file.tasks ?? []).flatMap(([task_id]) => this.#tables.get("tasks", task_id) ?? []);
+    const all = file.references.reduce(
+      (sum, [referrer, count]) => sum + (referrer === CIRCUITS ? 0 : count),
+      0,
+    );
+    const counted_from = Math.min(Number.MAX_SAFE_INTEGER, ...named.map(({ sequence }) => sequence));
+    return {
+      task_circuits: named.reduce<Counts>((counts, { circuit }) => counted(counts, circuit, 1), []),
+      ...(all > named.length && { counted_from }),
+    };
   }
 
   /**

@@ -138,7 +138,7 @@ export const evidence: readonly Mutation[] = [
     id: "file-forgets-circuits",
     fault: "a limited token gets 404 for its own result",
     file: "src/state-machine/state/file-register.ts",
-    before: "if (task_circuits !== undefined) return task_circuits;",
+    before: "if (file.task_circuits !== undefined) return file;",
     after: "",
     killer: test(
       "test/state-machine/files.test.ts",
