@@ -29,7 +29,14 @@ function processorMs(pid: number): number {
   return 10 * fields.slice(11, 15).reduce((sum, ticks) => sum + Number(ticks), 0);
 }
 
-const proveMany = ({ prove }: Contender, count: number) => Promise.all(Array.from({ length: count }, prove));
+/** Two tasks for each slot keep a pool full. */
+async function proveMany({ prove }: Contender, count: number): Promise<void> {
+  let left = count;
+  const submit = async () => {
+    while (left-- > 0) await prove();
+  };
+  await Promise.all(Array.from({ length: 2 * CORES }, submit));
+}
 
 async function compare(work: string, contenders: readonly Contender[], proofs: number): Promise<void> {
   const times = contenders.map((): number[] => []);
@@ -53,7 +60,9 @@ async function compare(work: string, contenders: readonly Contender[], proofs: n
 /** Real pools for one real cluster. */
 export async function compareOnMerkle(): Promise<void> {
   const cluster = await startWorkerd();
-  const client = createClient({ url: cluster.url });
+  const client = createClient({ url: cluster.url, retry_for_ms: 600_000 });
+  // A repeated task would get the result of the first.
+  let submitted = 0;
   const contenders = NAMES.map((name) => {
     const pool = startPool(cluster.url, name, CORES, undefined, {
       LABELS: `prover=${name}`,
@@ -62,7 +71,7 @@ export async function compareOnMerkle(): Promise<void> {
     });
     async function prove(): Promise<void> {
       const { task_id } = await client.tasks.submitMerkle({
-        leaves: ["01", "ab"],
+        leaves: [String(++submitted), "ab"],
         requires: { prover: name },
       });
       const { status, error } = await client.tasks.wait(task_id, { timeout_ms: 600_000 });
@@ -73,8 +82,8 @@ export async function compareOnMerkle(): Promise<void> {
   try {
     // The built-in prover earns and builds its tables.
     for (const contender of contenders)
-      await proveMany(contender, contender.name === "built-in" ? 200 : 2 * CORES);
-    await compare("Merkle, full pool", contenders, 5 * CORES);
+      await proveMany(contender, contender.name === "built-in" ? 120 : 2 * CORES);
+    await compare("Merkle, full pool", contenders, 3 * CORES);
   } finally {
     for (const { close } of contenders) await close();
     await cluster.close();
