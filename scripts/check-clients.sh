@@ -21,6 +21,9 @@ mkdir -p "$work/go/troika"
 cp clients/go/troika.go "$work/go/troika" && cp "$drivers/driver.go" "$work/go"
 (cd "$work/go" && go mod init program 2>/dev/null && go vet -trimpath ./...)
 
+# SP1 takes too long to build for more than this.
+rustfmt --check --edition 2024 examples/sp1/{guest,prover}/src/main.rs
+
 cd clients/rust
 export CARGO_TARGET_DIR=${CARGO_TARGET_DIR:-${TMPDIR:-/tmp}/troika-cargo-$UID} CARGO_PROFILE_DEV_DEBUG=0
 rustfmt --check --edition 2021 --config-path . src/lib.rs "$drivers/driver.rs"

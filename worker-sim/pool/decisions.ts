@@ -40,11 +40,11 @@ const OF_THE_MACHINE: readonly string[] = [
   "exit-127",
 ];
 /**
- * Matches how C, C++, Rust, Go, Node, Python and CUDA report a lack of memory. A failed assertion inside `malloc` is a defect of the
+ * Matches how C, C++, Rust, Go, Node, Python, CUDA and SP1 report a lack of memory. A failed assertion inside `malloc` is a defect of the
  * program.
  */
 const NO_MEMORY =
-  /out.?of.?memory|(?:cannot|can't|could not|unable to|failed to) (?:alloc|malloc)|failed calling malloc|bad_alloc|AllocError|memory allocation of|allocation failed|Memory(?:Error|Allocation)|[mc]alloc\b(?!\.c|.*assert).{0,40}\bfail/i;
+  /out.?of.?memory|(?:cannot|can't|could not|unable to|failed to) (?:alloc|malloc)|failed calling malloc|bad_alloc|AllocError|memory allocation of|allocation failed|executor process was killed externally|Memory(?:Error|Allocation)|[mc]alloc\b(?!\.c|.*assert).{0,40}\bfail/i;
 const NO_DISK_OR_GPU =
   /no space left|disk quota exceeded|no CUDA.{0,10}(?:device|GPU)|CUDA_?Error_?No_?Device|no NVIDIA driver|CUDA driver version is insufficient/i;
 

@@ -5,6 +5,8 @@ import { shortened } from "../../src/state-machine/shortened.ts";
 /** How Go, Rust, C++ and Node begin the message with which they end a program. */
 const FATAL =
   /^(?:panic: |fatal error: |runtime: out of memory|SIG[A-Z]+: |thread '.* panicked at |The application panicked|memory allocation of |terminate called )/i;
+/** On x86 Linux, SP1 shows the lines of its guest only in its debug log, after these words. */
+const SP1_LOG = /^.* CHILD sp1_\S+: /;
 /** SP1 marks each line that its guest prints. RISC Zero marks only the guest's panic, which also follows a lack of its memory. */
 const GUEST_FAILED = /^stderr: (?:thread '.* panicked at |memory allocation of )|Guest panicked: /;
 const NO_REASON = /^std(?:out|err): |warn|fall(?:ing|s)? ?back/i;
@@ -26,7 +28,7 @@ export class FailureReason {
 
   /** Takes the next line, and says what it belongs to. */
   add(printed: string): "fatal" | "trace" | "other" {
-    const line = stripVTControlCharacters(printed).trimEnd();
+    const line = stripVTControlCharacters(printed).replace(SP1_LOG, "").trimEnd();
     this.#in_trace = TRACE_BEGINS.test(line) || (this.#in_trace && TRACE_GOES_ON.test(line));
     this.#fatal_goes_on &&= !this.#in_trace && this.#fatal.length < FATAL_LINES;
     if (this.#in_trace) return "trace";

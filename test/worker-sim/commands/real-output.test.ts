@@ -87,6 +87,21 @@ describe("the reason of a failure", () => {
     ["a failed malloc", "machine", "", "failed calling malloc", ""],
     ["a warning about the GPU", "task", "WARN no CUDA device, so the CPU proves\n", "Error: bad leaf", ""],
     ["words of blame in an earlier log", "task", `no CUDA device\n${LOG.slice(0, 400)}`, "bad leaf", ""],
+    [
+      "SP1's limit of memory",
+      "task",
+      "Error: ",
+      "executor child killed by memory monitor (measured 289 MB)",
+      "",
+    ],
+    ["SP1 after the kernel's kill", "machine", "Error: ", "child executor process was killed externally", ""],
+    [
+      "an SP1 guest in the debug log",
+      "task",
+      "2026-01-01T00:00:00.000000Z DEBUG CHILD sp1_ta6xr2PZRhWugQPVC_wJCw==: stderr: ",
+      "memory allocation of 80 bytes failed",
+      "\nError: exit code 1",
+    ],
     ["an SP1 guest", "task", "stderr: ", "memory allocation of 80 bytes failed", "\nError: exit code 1"],
     [
       "a RISC Zero guest",
