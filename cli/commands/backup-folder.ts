@@ -64,15 +64,16 @@ async function requireSuccessor(
   if (!existsSync(last)) return undefined;
   const before = await headOf(last);
   const known = await foundingIn(folder, before.export_id);
-  const is_other = known !== undefined && known !== founding_id;
-  if (is_other || before.cluster_id !== now.cluster_id || before.applied_index > now.applied_index)
+  const is_kept = known === undefined && founding_id !== undefined;
+  const is_successor = known === founding_id && before.applied_index <= now.applied_index;
+  if (before.cluster_id !== now.cluster_id || !(is_kept || is_successor))
     throw new Problem(
       `The last backup stays, because it is of another cluster, or of this one before it lost its data. When you have checked this cluster, rename ${last}, and delete it only after the next backup has succeeded.`,
     );
   // With a cluster of an earlier release, every backup would be kept, until the disk is full.
   if (founding_id === undefined)
     warn("upgrade the cluster: until then, one that is founded anew can replace this backup");
-  if (known === founding_id) return undefined;
+  if (!is_kept) return undefined;
   return `earlier-${new Date(before.applied_time).toISOString().slice(0, 10)}-${before.export_id.slice(0, 8)}`;
 }
 

@@ -3,7 +3,16 @@
  * settings from its file. systemd and Kubernetes themselves do not run here.
  */
 import { execFile, spawnSync } from "node:child_process";
-import { copyFileSync, existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync } from "node:fs";
+import {
+  copyFileSync,
+  existsSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  statSync,
+  writeFileSync,
+} from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { parseEnv, promisify } from "node:util";
@@ -159,6 +168,20 @@ describe.runIf(hasS3() && hasRclone)("the backup job", () => {
       copyFileSync(join(kept, "backup.jsonl"), exported);
       expect((await job({ TROIKA_URL: empty.url })).stderr).toContain(kept);
       expect(partsIn(kept)).toEqual(last.files);
+    });
+
+    test("a last backup without a founding is kept also if its log is longer, but not if it has another CLUSTER_ID", async () => {
+      const [head = "", ...lines] = backup().text.split("\n");
+      const withHead = (fields: object): string =>
+        [JSON.stringify({ ...JSON.parse(head), export_id: "unknown", ...fields }), ...lines].join("\n");
+      writeFileSync(exported, withHead({ cluster_id: "another" }));
+      await expect(job({ TROIKA_URL: empty.url })).rejects.toThrow("The last backup stays");
+
+      const longer = withHead({ applied_index: 1e9 });
+      writeFileSync(exported, longer);
+      const { stderr } = await job({ TROIKA_URL: empty.url });
+      const [, kept = ""] = /the last backup is kept in (.*?), because/.exec(stderr) ?? [];
+      expect(readFileSync(join(kept, "backup.jsonl"), "utf8")).toBe(longer);
     });
   });
 });
