@@ -130,7 +130,7 @@ export class Engine {
     const raft = startCore({ id, store, founded, configuration, now: now(), heartbeatInterval });
     this.raft = raft;
 
-    // Each part is given only parts that stand above it here. It reaches the others through callbacks.
+    // The order matters: a part can take as an argument only parts that already exist. To use a later one, it gets a callback.
     this.checkpoints = new Checkpoints({
       store,
       raft,
