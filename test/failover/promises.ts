@@ -113,7 +113,7 @@ export class Scenario {
       this.#since = Date.now();
     }
     await this.#within("first request", request, firstRequest(this.#client(other, 0)));
-    checks.push(this.#within("request at the third host", request, this.#write(another), Date.now()));
+    checks.push(this.#within("request at the third host", request, this.#write(another)));
     if (delayed === undefined) {
       checks.push(...goOn());
       this.#allHosts(other).tasks.cancel(awaited, this.#options).catch(ignore);
