@@ -112,3 +112,21 @@ describe.for(["balanced", "cloudflare"] as const)("without a failure, with the p
     expect(seen).toMatchObject({ term, leader });
   });
 });
+
+test.for(["stopped", "silent"])("a host whose peers are %s goes on answering stale reads", async (peers) => {
+  const started = await World.start("balanced", { FAULTS: "on" });
+  world = started;
+  const { time, leader } = started.group;
+  const last = NAMES.findLast((name) => name !== leader) ?? "";
+  const client = createClient({ url: started.urlOf(last), fetch: started.fetch, retry_for_ms: 0 });
+  await time.outcome(client.events.append({ Critical: { Noted: {} } }));
+  if (peers === "silent") started.fail(last, "cut from replicas");
+  else for (const name of NAMES) if (name !== last) await time.outcome(client.fault(name, "stop"));
+  const stale = { consistency: "stale" } as const;
+  for (let round = 0; round < 3; round++) {
+    await expect(time.outcome(client.tasks.list())).rejects.toMatchObject({ code: "no-leader" });
+    expect(await time.outcome(client.tasks.list(stale))).toMatchObject({ items: [] });
+    const poll = client.events.list({ ...stale, after: 1_000, wait: 2 });
+    expect(await time.outcome(poll)).toMatchObject({ events: [] });
+  }
+});

@@ -80,7 +80,7 @@ export interface Reported {
   readonly seen: Result<ReplicaReport>;
 }
 
-type CallOptions = Pick<ForwardCall<unknown>, "writes" | "wait_ms" | "only">;
+type CallOptions = Pick<ForwardCall<unknown>, "writes" | "wait_ms" | "only" | "stale">;
 
 export class Cluster {
   readonly #group: Group;
@@ -289,7 +289,7 @@ export class Cluster {
     const read = await this.#forward<"/read", Answer<QueryAnswers[Type]>>(
       "/read",
       (left) => ({ query: asked, consistency, wait_ms: left.wait_ms }),
-      { writes: false, only, wait_ms },
+      { writes: false, only, wait_ms, stale: consistency === "stale" },
     );
     if (this.#isLimited && read.type === "answer" && !read.value.limited) return LIMIT_IGNORED;
     return this.#resultOf(read);
@@ -308,13 +308,13 @@ export class Cluster {
     const movable = query.follow === true && this.#own === undefined && query.consistency !== "stale";
     const asked = { ...query, ...this.#caller, ...(movable && { movable }) };
     const request = (left: TimeLeft): ReadEvents => ({ ...asked, wait_ms: left.wait_ms });
-    return this.#stream("/events", request, wait_ms);
+    return this.#stream("/events", query.consistency, request, wait_ms);
   }
 
   /** An export of the group as JSON lines, streamed. */
   export(consistency: Consistency): Promise<Result<Response>> {
     const request = { consistency, export_id: crypto.randomUUID() };
-    return this.#stream("/export", () => request);
+    return this.#stream("/export", consistency, () => request);
   }
 
   /** Imports part of an export. Each part has its own deadline. */
@@ -325,7 +325,7 @@ export class Cluster {
 
   /** Every operation as JSON lines, streamed. */
   operations(query: ExportOperations): Promise<Result<Response>> {
-    return this.#stream("/operations", () => ({ ...query, ...this.#caller }));
+    return this.#stream("/operations", query.consistency, () => ({ ...query, ...this.#caller }));
   }
 
   /** What one replica says of itself, without waiting for others. */
@@ -430,6 +430,7 @@ export class Cluster {
 
   async #stream<Path extends keyof ReplicaStreams>(
     path: Path,
+    consistency: Consistency,
     request: (left: TimeLeft) => ReplicaStreams[Path]["request"],
     wait_ms = 0,
   ): Promise<Result<Response | ReplicaStreams[Path]["response"]>> {
@@ -438,6 +439,7 @@ export class Cluster {
       attempt: (replica, left) => startStream(transport, replica, path, encode(request(left))),
       writes: false,
       only: this.#own !== undefined,
+      stale: consistency === "stale",
       wait_ms,
     });
     const stream = forwarded.type === "answer" ? forwarded.value : undefined;

@@ -54,6 +54,8 @@ export interface ForwardCall<Value> {
   readonly first?: ReplicaName;
   /** Only `first` is called. */
   readonly only?: boolean;
+  /** Any replica can answer, also without a majority. */
+  readonly stale?: boolean;
 }
 
 export type Forwarded<Value> =
@@ -297,7 +299,9 @@ export class Forwarding<Value> {
     this.#probing = undefined;
     this.#probedAt = began;
     const isCutOff = found === undefined || found.minority === true;
-    this.#givesUp = this.#group.onHost === true && noteReach(this.#group.hint, isCutOff) >= CUT_OFF_MS;
+    const cutOff_ms = this.#group.onHost === true ? noteReach(this.#group.hint, isCutOff) : 0;
+    const { stale = false } = this.#call;
+    this.#givesUp = !stale && cutOff_ms >= CUT_OFF_MS;
     this.#doubts = isCutOff || !found.leads;
     const isReady = found?.ready === true;
     const leader = found?.leads === true ? found.name : found?.leader;
@@ -307,6 +311,10 @@ export class Forwarding<Value> {
     // The leader can commit, so the next probe may come later.
     if (isReady && isAwaited) this.#probePause_ms = Math.min(this.#probePause_ms * 2, PROBE_PAUSE_MS_MAX);
     this.#probeAt = this.#now() + (isReady ? this.#probePause_ms : 0);
+    if (stale && found?.minority === true) {
+      this.#launch(found.name);
+      return;
+    }
     // Without an answer of the leader itself, the others may not know yet that it is gone.
     if (leader === undefined || (this.#inFlight.size === 0 && !isReady)) return;
     knowLeader(this.#group.hint, leader, found?.term ?? 0);
