@@ -16,6 +16,8 @@ const VERSION = "v6.1.0";
 const KINDS = ["core", "compressed", "PLONK", "Groth16"];
 /** SP1's recursion programs are the leaves of a tree. The verifier ignores the bits of an index above its height. */
 const RECURSION_KEYS = { count: 185_862, height: 18 };
+/** The tables of SP1's recursion have a few hundred columns together. */
+const COLUMNS_MAX = 10_000;
 /** Where the fields of `RecursionPublicValues` begin. */
 const STATED = { values_digest: 32, program: 136, is_complete: 168, exit_code: 170, end: 187 };
 
@@ -165,12 +167,19 @@ const basefoldProof = struct({
   batch_grinding_witness: element,
 });
 
+/** The verifier allocates for each column before it checks their number, and a trap leaves that memory to the garbage collector. */
+const tableSizes: Type = (reader) => {
+  let columns = 0;
+  list(list(struct({ rows: usize, columns: () => (columns += reader.usize()) })))(reader);
+  reader.require(columns <= COLUMNS_MAX, "the tables have too many columns");
+};
+
 const jaggedPcsProof = struct({
   basefold_proof: basefoldProof,
   batch_evaluations: list(mleEval),
   sumcheck_proof: sumcheckProof,
   jagged_eval_proof: sumcheckProof,
-  row_counts_and_column_counts: list(list(array(usize, 2))),
+  row_counts_and_column_counts: tableSizes,
   merkle_tree_commitments: list(digest),
   expected_eval: extension,
   max_log_row_count: usize,
