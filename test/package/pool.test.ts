@@ -82,6 +82,21 @@ test("it proves a built-in circuit, a circom circuit and a command's task", asyn
   expect(pool.output()).not.toMatch(/level=error|Cannot find/);
 });
 
+test("the unit that it brings starts it", async () => {
+  const unit = readFileSync(
+    join(machine.path, "node_modules/troika-pool/deploy/troika-pool.service"),
+    "utf8",
+  );
+  const [, command] = /^ExecStart=(.*)/m.exec(unit) ?? [];
+  const path = `${machine.path}/node_modules/.bin:$HOME/old node/node_modules/.bin:/usr/bin:/bin`;
+  const pool = machine.start(
+    `export PATH="${path}" TROIKA_URL=${cluster.url} CONCURRENCY=1; exec ${command}`,
+  );
+  await pool.prints(/ registered /);
+  pool.child.kill("SIGTERM");
+  expect(await pool.ended).toMatch(/ ended\n$/);
+});
+
 test("--try runs an entry", async () => {
   const line = `${POOL} --url ${cluster.url} --provers-file provers.json --try copy '{"block":8}'`;
   const [, result = ""] =
