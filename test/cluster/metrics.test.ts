@@ -4,6 +4,7 @@
  */
 import { readFile } from "node:fs/promises";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
+import { metricsPage } from "../../scripts/make-metrics.ts";
 import { taskStatuses } from "../../src/api/constants.ts";
 import { allHealthy, type Cluster, leaderOf, ready, settled, startCluster } from "./harness.ts";
 import { prove, submitTask, TestProver } from "./provers.ts";
@@ -113,6 +114,11 @@ describe("the metrics after some tasks", () => {
       expect([name, type]).toEqual([name, expect.stringMatching(/^(counter|gauge|histogram)$/)]);
       expect([name, help]).toEqual([name, expect.stringMatching(/^[A-Z0-9].{5,}\.$/)]);
     }
+  });
+
+  it("are those of docs/metrics.md, which `npm run docs` writes", async () => {
+    const page = await readFile(new URL("../../docs/metrics.md", import.meta.url), "utf8");
+    expect(page).toBe(await metricsPage(await (await cluster.fetch("/metrics")).text()));
   });
 
   it("count each task's submission, attempts and result once, the same at every replica", async () => {

@@ -14,8 +14,8 @@ export interface Example {
 
 const ROOT = new URL("../../", import.meta.url);
 
-/** The first two are generated, and the others give the commands of long measurements. */
-const NO_GUIDES = ["api", "cli", "benchmarks", "cost"];
+/** The first three are generated, and the others give the commands of long measurements. */
+const NO_GUIDES = ["api", "cli", "metrics", "benchmarks", "cost"];
 
 export const PAGES = [
   "README",
