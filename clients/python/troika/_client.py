@@ -43,7 +43,7 @@ class Options(TypedDict, total=False):
     """
 
     files: Mapping[str, Source | Mapping[str, Any]]
-    after: Mapping[str, Task | str] | Sequence[Task | str]
+    after: Mapping[str, Task | Result | str] | Sequence[Task | Result | str]
     expect: Mapping[str, Any]
     sealed: Mapping[str, str]
     name: str
@@ -311,12 +311,21 @@ def _fields_of(input: Mapping[str, Any] | None, options: Mapping[str, Any]) -> d
     fields["input"] = {} if input is None else input
     if isinstance(deadline := fields.get("deadline"), datetime):
         fields["deadline"] = deadline.astimezone(timezone.utc).isoformat(timespec="milliseconds")
-    if isinstance(after := fields.get("after"), (Task, str)):
+    if isinstance(after := fields.get("after"), (Task, Result, str)):
         raise TypeError("after must be a list of tasks, or a dict of them by name")
     if after is not None:
         named = after if isinstance(after, Mapping) else {f"part-{index:03}": task for index, task in enumerate(after)}
-        fields["after"] = {name: task.id if isinstance(task, Task) else task for name, task in named.items()}
+        fields["after"] = {name: _id_of(task) for name, task in named.items()}
+    for name, source in fields.get("files", {}).items():
+        if not isinstance(source, (str, os.PathLike, bytes, Mapping)):
+            raise TypeError(f"the file {name} must be a path, bytes or a reference, not {type(source).__name__}")
     return fields
+
+
+def _id_of(task: Task | Result | str) -> str:
+    if isinstance(task, Result):
+        return str(task.task["task_id"])
+    return task.id if isinstance(task, Task) else task
 
 
 def _first_chunk(indexes: list[int], items: list[_Prepared]) -> Iterator[int]:

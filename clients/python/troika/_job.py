@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import errno
 import json
 import os
@@ -68,8 +69,8 @@ class Job:
 def serve(prove: Callable[[Job], object]) -> None:
     """Calls `prove` for each task, until the pool closes stdin. Its entry in the provers file has `"job": "{job}"`.
 
-    The function writes its result to the paths of the `Job`. An exception fails only its attempt. Clients can read its
-    message, so keep secrets out of it.
+    The function may be `async`, and writes its result to the paths of the `Job`. An exception fails only its attempt.
+    Clients can read its message, so keep secrets out of it.
 
     From this call on, all that the process prints to stdout goes to stderr, and its stdin is empty. Before the call,
     print no JSON object to stdout: the pool would take it for an answer.
@@ -99,7 +100,8 @@ def _job_of(line: bytes) -> Job:
 
 def _answer(prove: Callable[[Job], object], job: Job) -> dict[str, object]:
     try:
-        prove(job)
+        if asyncio.iscoroutine(outcome := prove(job)):
+            asyncio.run(outcome)
     except (KeyboardInterrupt, SystemExit):
         raise
     except NoProof as error:
