@@ -97,6 +97,11 @@ function printCluster(
   }
   if (group.voters !== undefined) console.log(toleranceLine(group));
   for (const warning of group.warnings) print(`warning: ${warning}`);
+  for (const view of replicas) {
+    const reason = "health" in view ? view.health.reason : undefined;
+    // The first line has the reason of the whole cluster.
+    if (typeof reason === "string" && reason !== health.reason) print(`warning: ${view.name}: ${reason}`);
+  }
   console.log();
   console.log(
     table([["REPLICA", "ROLE", "TERM", "HEALTH", "REGION", "MATCH"], ...groupRows(group, replicas)]),

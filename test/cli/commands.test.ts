@@ -183,6 +183,17 @@ test("cluster does not begin with `healthy` while a replica is down: the next on
   expect(output).toMatch(new RegExp(`^${stopped} +stopped `, "m"));
 });
 
+test("cluster says why a replica that answers is not healthy", async () => {
+  const [cut = ""] = await followersOf(cluster);
+  await cluster.fault(cut, "isolate");
+  onTestFinished(async () => void (await cluster.fault(cut, "heal")));
+  const output = await eventually("the replica is not healthy", async () => {
+    const { output: shown } = await troika(["cluster"]);
+    return new RegExp(`^${cut} .* (degraded|unhealthy)`, "m").test(shown) && shown;
+  });
+  expect(output).toContain(`warning: ${cut}: isolated by a fault`);
+});
+
 test("cluster does not begin with `healthy` before a replaced replica has a vote again, and says what to do", async () => {
   const [replaced = ""] = await followersOf(cluster);
   const members = "/api/v1/cluster/members";
