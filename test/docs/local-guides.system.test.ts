@@ -140,7 +140,7 @@ const STAGES: Readonly<Record<string, Stage>> = {
       },
     },
   },
-  "many-inputs": {},
+  "many-inputs": { copies: { "blocks/7.bin": `${MUL}.wasm` } },
   usage: {},
 };
 
