@@ -23,9 +23,10 @@ async function showWorkers(worker_id: string | undefined, { json, ...target }: T
     const items = await allWorkers(client);
     return json ? printJson({ items }) : console.log(workerTable(items));
   }
-  const worker = await orProblem(`Worker ${worker_id} cannot be shown`, client.workers.get(worker_id));
-  if (json) return printJson(worker);
-  console.log(workerTable(byPool(await allWorkers(client)).get(worker_id) ?? [worker]));
+  const worker = () => orProblem(`Worker ${worker_id} cannot be shown`, client.workers.get(worker_id));
+  if (json) return printJson(await worker());
+  // A pool that proves only with commands has no worker of its own id.
+  console.log(workerTable(byPool(await allWorkers(client)).get(worker_id) ?? [await worker()]));
 }
 
 export function workersCommand(command: Command): void {

@@ -149,3 +149,17 @@ test("long work shows its progress on a terminal, and clears the line", async ()
   );
   expect([written[0], written.at(-1)]).toEqual([expect.stringContaining("Importing: line 7"), "\r\x1b[K"]);
 });
+
+test("workers finds a pool by its id, also if only its commands prove", async () => {
+  const { vk_hash } = await client.circuits.get("noop");
+  await client.workers.register({
+    ...WORKER,
+    worker_id: "box.noop",
+    labels: { pool_id: "box" },
+    max_concurrent_tasks: 1,
+    circuits: [{ name: "noop", vk_hash }],
+  });
+  expect(await output("workers", "box")).toMatch(/^box\.noop +active/m);
+  expect(await output("workers", "box.noop")).toMatch(/^box\.noop +active/m);
+  await expect(output("workers", "bo")).rejects.toThrow("worker bo is not registered");
+});
