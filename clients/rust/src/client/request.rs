@@ -11,7 +11,13 @@ use super::File;
 
 /// A task to submit. An option that is not set has the cluster's default.
 ///
-/// It does not implement `Debug`, because its input may be a secret.
+/// It does not implement `Debug`, because its input may be a secret. Clone it to submit it again.
+///
+/// ```
+/// let request = troika::Request::default().file("trace", "trace.bin");
+/// let urgent = request.clone().priority(50);
+/// ```
+#[derive(Clone)]
 #[must_use]
 pub struct Request {
     pub(super) fields: BTreeMap<&'static str, Box<RawValue>>,
@@ -20,8 +26,8 @@ pub struct Request {
     after: BTreeMap<String, String>,
     requires: BTreeMap<String, String>,
     tags: Vec<String>,
-    /// The first value that could not be written as JSON. The submission returns it.
-    pub(super) error: Option<serde_json::Error>,
+    /// Why a value could not be written as JSON. The submission returns this.
+    pub(super) error: Option<String>,
 }
 
 impl Default for Request {
@@ -112,7 +118,7 @@ impl Request {
     pub(super) fn set(mut self, field: &'static str, value: &(impl Serialize + ?Sized)) -> Self {
         match to_raw_value(value) {
             Ok(raw) => drop(self.fields.insert(field, raw)),
-            Err(error) => self.error = self.error.or(Some(error)),
+            Err(error) => self.error = self.error.or(Some(error.to_string())),
         }
         self
     }

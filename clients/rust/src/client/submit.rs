@@ -115,7 +115,9 @@ impl Channel {
         item: &mut Prepared,
         described: &mut HashMap<PathBuf, File>,
     ) -> Result<(), Error> {
-        request.error.take().map_or(Ok(()), Err)?;
+        if let Some(reason) = &request.error {
+            return Err(Error::Json(serde::ser::Error::custom(reason)));
+        }
         let mut ids = HashMap::new();
         for (name, path) in std::mem::take(&mut request.paths) {
             if let Entry::Vacant(entry) = described.entry(path.clone()) {
