@@ -179,7 +179,7 @@ groups:
           runbook: "docs/operations.md, One replica down"
       - alert: TroikaReplicaSilent
         # Prometheus may reach a host that the other hosts cannot reach.
-        expr: count by (peer) (max by (node, peer) (troika_peer_silent)) > scalar(max(cluster_total_nodes)) / 2
+        expr: sum by (peer) (max by (node, peer) (troika_peer_silent)) > scalar(max(cluster_total_nodes)) / 2
         for: 1m
         labels: { severity: warning }
         annotations:

@@ -338,7 +338,7 @@ export class Scenario {
     });
     const texts = await Promise.all(scrapes);
     const own = texts[NAMES.indexOf(this.#victim)];
-    const witnesses = texts.filter((text) => text?.match(`troika_peer_silent.*peer="${this.#victim}"`));
+    const witnesses = texts.filter((text) => text?.match(`troika_peer_silent.*peer="${this.#victim}"} 1`));
     const fires =
       own === undefined || /^consensus_partition_state\S* [12]/m.test(own) || witnesses.length > 1;
     return fires ? [] : ["alerts: none names the replica"];

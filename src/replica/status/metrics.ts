@@ -28,6 +28,9 @@ export function metricsOf(view: ReplicaView): string {
   const configuration = status?.configuration;
   const voters = configuration ? votersOf(configuration) : [];
   const members = engine?.members.ids.length ?? 0;
+  // A replica and its replacement have the same name.
+  const peers = [...new Set(engine?.members.ids.map(nameOf))].filter((peer) => peer !== name);
+  const silent = engine?.linkCheck.silent.map(nameOf) ?? [];
   const totals = engine?.metrics.save() ?? new Totals(store.state("metrics")?.series);
   const before = counts?.tasks_assigned_before ?? 0;
   const assigned = [
@@ -172,7 +175,7 @@ export function metricsOf(view: ReplicaView): string {
       "troika_peer_silent",
       "gauge",
       "1 for each member that does not answer this replica. Only replicas on hosts ask.",
-      (engine?.linkCheck.silent ?? []).map((peer) => [1, { ...node, peer: nameOf(peer) }]),
+      peers.map((peer) => [silent.includes(peer) ? 1 : 0, { ...node, peer }]),
     ),
     shared("gauge", "cluster_total_nodes", "Members of the group.", members),
     own(
