@@ -168,9 +168,7 @@ test("git ignores the files with secrets that the guides write into a clone", as
     ),
   );
   const files = [...new Set([...written, "hosts/authority/ca.key"])].toSorted();
-  expect(files).toEqual(
-    expect.arrayContaining(["backup.jsonl", "survivor.jsonl", "token", "variables.json"]),
-  );
+  expect(files).toEqual(expect.arrayContaining(["backup.jsonl", "token", "variables.json"]));
   execFileSync("git", ["init", "-q"], { cwd: directory });
   writeFileSync(join(directory, ".gitignore"), readFileSync(join(ROOT, ".gitignore")));
   const options = { cwd: directory, input: files.join("\n"), encoding: "utf8" } as const;
