@@ -1,12 +1,18 @@
 /** SP1's compressed proofs through the HTTP API, on workerd with a file store. */
-import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
+import { mkdtempSync, readFileSync, rmSync } from "node:fs";
+import { writeFile } from "node:fs/promises";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { afterAll, beforeAll, expect, onTestFinished, test, vi } from "vitest";
 import { type Client, createClient } from "../../../src/client/index.ts";
 import { newIdentity, seal } from "../../../src/client/sealed.ts";
+import { runPool } from "../../../worker-sim/pool/library.ts";
+import { troika } from "../../cli/in-process.ts";
 import { type Cluster, ready, startCluster } from "../../cluster/harness.ts";
-import { bytesOf, leaseOf, type Token, TROIKA_TOKENS } from "../../files/support.ts";
+import { bytesOf, hashOfStored, leaseOf, sha256Of, type Token, TROIKA_TOKENS } from "../../files/support.ts";
 import { bundleWorker } from "../../support/bundle.ts";
+import { definition, PUBLIC_VALUES, recorded, TEXT_HASH } from "./recorded.ts";
 
-const definition = { system: "sp1-compressed", program_vkey: `0x${"00".repeat(32)}` } as const;
 const CAPABILITIES = ["files", "sp1-compressed"];
 
 let cluster: Cluster;
@@ -68,6 +74,7 @@ test.each([
   ["no file", async () => ({ proof: "0x00" }), "must be {file_id}"],
   ["an empty file", () => as("gpu").files.upload(new Uint8Array()), "ends too early"],
   ["other bytes", () => as("gpu").files.upload(bytesOf("other", 100)), "begins wrongly"],
+  ["a panic", () => as("gpu").files.upload(recorded("panic")), "exit code is 1"],
   ["a large file", () => as("gpu").files.upload(new Uint8Array(4_000_001)), "at most 4000000"],
 ])("%s is refused as a proof", async (name, proof, reason) => {
   const { complete, task } = await leased(name.replaceAll(" ", "-"));
@@ -81,4 +88,83 @@ test("a file of another token is not read, and spends no attempt", async () => {
     code: "file-not-found",
   });
   expect(await task()).toMatchObject({ status: "assigned", attempts_spent: 0 });
+});
+
+test("a verified file belongs to the task's owner, is served as it came, and is a child's input", async () => {
+  const { task_id, complete, task } = await leased("lines", { expect: { prefix: TEXT_HASH } });
+  const file = await as("gpu").files.upload(recorded("valid"));
+  await complete(file);
+  expect(await complete(file)).toMatchObject({ duplicate: true });
+  expect(await task()).toMatchObject({
+    status: "completed",
+    verified: true,
+    public_values: PUBLIC_VALUES,
+    proof: file,
+  });
+  expect(await hashOfStored(as("ann"), file.file_id)).toBe(sha256Of(recorded("valid")));
+  await expect(hashOfStored(as("bob"), file.file_id)).rejects.toMatchObject({ code: "file-not-found" });
+
+  await as("root").circuits.put("join", { system: "external" });
+  await as("ann").tasks.submit("join", { input: {}, after: { range: task_id } });
+  await leaseOf(as("cpu"), "join", ["files", "after"]);
+  expect(await as("cpu").files.result(task_id)).toMatchObject({ file });
+  expect(await hashOfStored(as("cpu"), file.file_id)).toBe(file.sha256);
+});
+
+test("a proof of another input than the task expects is refused", async () => {
+  const { complete } = await leased("other", { expect: { prefix: "0x00" } });
+  await expect(complete(await as("gpu").files.upload(recorded("valid")))).rejects.toThrow("not the task's");
+});
+
+test("a store that has lost or changed the file spends no attempt, and completes nothing", async () => {
+  const { complete, task } = await leased("store");
+  const bytes = bytesOf("store", recorded("valid").length);
+  const file = await as("gpu").files.upload(bytes);
+  const bucket = await cluster.bucket();
+  const [{ key } = expect.unreachable()] = (await bucket.list({ prefix: `files/${file.file_id}/` })).objects;
+  // A valid proof in the store must not count for a file with another hash.
+  await bucket.put(key, Uint8Array.from(recorded("valid")) as never);
+  await expect(complete(file)).rejects.toMatchObject({ code: "store-failed", retryable: true });
+  await bucket.delete([key]);
+  await expect(complete(file)).rejects.toMatchObject({ code: "file-lost" });
+  expect(await task()).toMatchObject({ status: "assigned", attempts_spent: 0 });
+});
+
+test("completions beyond the router's room get a retryable answer, and spend no attempt", async () => {
+  const tasks = [];
+  for (let i = 0; i < 8; i++) tasks.push(await leased(`many-${i}`));
+  const file = await as("gpu").files.upload(recorded("valid"));
+  const answers = await Promise.all(tasks.map(({ complete }) => complete(file).catch((error) => error)));
+  const waiting = tasks.filter((_, i) => answers[i].status !== "completed");
+  expect(waiting.length).toBeGreaterThan(0);
+  for (const answer of answers.filter(({ status }) => status !== "completed"))
+    expect(answer).toMatchObject({ status: 503, code: "overloaded", retryable: true });
+  for (const { complete, task } of waiting) {
+    expect(await task()).toMatchObject({ status: "assigned", attempts_spent: 0 });
+    expect(await complete(file)).toMatchObject({ status: "completed" });
+  }
+});
+
+test("a pool delivers what its prover saves as the output, and the command line saves the same bytes", async () => {
+  const folder = mkdtempSync(join(tmpdir(), "troika-sp1-"));
+  await as("root").circuits.put("pooled", definition);
+  const over = new AbortController();
+  const running = runPool({
+    url: cluster.url,
+    token: "cpu",
+    circuits: { pooled: ({ output = "" }) => writeFile(output, recorded("valid")) },
+    artifacts_dir: folder,
+    log: () => undefined,
+    signal: over.signal,
+  });
+  vi.stubEnv("TROIKA_URL", cluster.url).stubEnv("TROIKA_TOKEN", "ann");
+  onTestFinished(async () => {
+    vi.unstubAllEnvs();
+    over.abort();
+    await running;
+    rmSync(folder, { recursive: true });
+  });
+  const { output } = await troika("submit", "pooled", '{"input":{}}', "--out", join(folder, "result"));
+  expect(output).toContain("proof verified");
+  expect(sha256Of(readFileSync(join(folder, "result", "result.bin")))).toBe(sha256Of(recorded("valid")));
 });
