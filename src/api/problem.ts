@@ -4,6 +4,9 @@
  */
 import type { z } from "zod";
 import type { problemSchema } from "./fields.ts";
+import type { ProblemCode } from "./problem-codes.ts";
+
+export { isProblemCode, type ProblemCode, problemCodes } from "./problem-codes.ts";
 
 interface ProblemKind {
   readonly status: number;
@@ -83,15 +86,7 @@ const kinds = {
   "store-failed": { status: 503, title: "File store failed", retryable: true },
   "not-available": { status: 503, title: "Not available in this version", retryable: false },
   "commit-outcome-unknown": { status: 504, title: "Commit outcome unknown", retryable: true },
-} as const satisfies Record<string, ProblemKind>;
-
-export type ProblemCode = keyof typeof kinds;
-
-export const problemCodes = Object.keys(kinds) as readonly ProblemCode[];
-
-export function isProblemCode(text: unknown): text is ProblemCode {
-  return typeof text === "string" && Object.hasOwn(kinds, text);
-}
+} as const satisfies Record<ProblemCode, ProblemKind>;
 
 /** One invalid field. `pointer` is a JSON pointer into the body. `detail` names the field. */
 export interface FieldError {

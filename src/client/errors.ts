@@ -1,5 +1,6 @@
 /** The errors of the client. */
-import { type FieldError, isProblemCode, type ProblemCode } from "../api/problem.ts";
+import type { FieldError } from "../api/problem.ts";
+import { isProblemCode, type ProblemCode } from "../api/problem-codes.ts";
 import { isTransientStatus, retryAfterMs } from "./backoff.ts";
 
 export class ClientError extends Error {
