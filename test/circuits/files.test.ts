@@ -29,7 +29,9 @@ test.each(SCHEMES)("key and witness of $protocol on $curve are those of snarkjs"
   const { zkey, wasm } = circuitFiles("shapes", scheme);
   const { vk_alphabeta_12: _, ...verifying_key } = recorded("shapes", scheme).verifying_key;
   const { order, witness_size, calculate } = await calculatorOf(wasm);
-  expect(await readProvingKey(zkey)).toEqual({ verifying_key, order, witness_size });
+  const { bytes, domain, ...header } = await readProvingKey(zkey);
+  expect(header).toEqual({ verifying_key, order, witness_size });
+  expect([bytes, Number.isInteger(Math.log2(domain))]).toEqual([readFileSync(zkey).length, true]);
   const file = { type: "mem" as const, data: new Uint8Array() };
   await wtns.calculate(CIRCUITS.shapes.input, wasm, file);
   expect(calculate(readSignals(CIRCUITS.shapes.input, "input"))).toEqual(file.data);

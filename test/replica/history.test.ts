@@ -75,12 +75,14 @@ test("the history is the same everywhere", async () => {
   for (const name of NAMES) views.push(await historyAt(name, to));
   const [first, ...others] = views;
   if (first === undefined) throw new Error("a group has replicas");
-  const bins = (at: number) => Array.from({ length: 14 }, (_, bin) => (bin === at ? 2 * TASKS : 0));
+  const bounds = [...first.bounds_ms, Number.POSITIVE_INFINITY];
+  const upTo = (ms: number) => bounds.map((bound) => (bound === ms ? 2 * TASKS : 0));
   expect(totals(first)).toEqual({
     submitted: 2 * TASKS,
     completed: 2 * TASKS,
-    waiting: bins(0),
-    proving: bins(3),
+    waiting: upTo(100),
+    // The commit of the completion adds a moment to the 700 ms.
+    proving: upTo(800),
   });
   expect(first.circuits[0]?.submitted.filter((count) => count > 0).length).toBeGreaterThan(1);
   for (const other of others) expect(other).toEqual(first);
