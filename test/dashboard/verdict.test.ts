@@ -179,8 +179,10 @@ test("the trouble that holds up the most tasks comes first", () => {
     headline: "181 tasks wait for a repair",
     detail: "Every worker of block fails. The last error on gpu.block: exit-1: no CUDA device",
   });
-  for (const more of [{ asleep: true }, { degraded: "coordinator-3 is a learner: promote it" }])
-    expect(headlineWith(alone, more)).toBe("181 tasks wait for a repair");
+  expect(headlineWith(alone, { asleep: true })).toBe("181 tasks wait for a repair");
+  expect(headlineWith(alone, { degraded: "coordinator-3 is down" })).toBe(
+    "181 tasks wait for a repair, and no further replica may fail",
+  );
   expect(headlineWith({ ...alone, waiting: 182 })).toBe("No worker for other");
   expect(headlineWith({ ...alone, waiting: 500, unmatched: 182, slots: 1 })).toBe(
     "No worker matches 182 tasks",

@@ -191,7 +191,7 @@ function heldUp(overview: Overview): Verdict | undefined {
   const { degraded } = overview;
   return {
     mood: "warning",
-    headline,
+    headline: degraded === undefined ? headline : `${headline}, and no further replica may fail`,
     detail: degraded === undefined ? detail : `${detail} Also, ${degraded}.`,
   };
 }
