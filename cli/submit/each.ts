@@ -133,7 +133,9 @@ class Run {
   readonly #files: RunFiles;
   #sent_bytes = 0;
   #repair: string | undefined;
-  #last_end_at = 0;
+  #last_progress_at = 0;
+  /** Uploads and submissions that are under way. */
+  #calls = 0;
   #names_tasks: boolean;
 
   constructor(parts: RunParts) {
@@ -223,7 +225,7 @@ class Run {
         if (error === undefined) this.succeeded++;
         else this.failures.push({ input: input.place, task_id, error });
       }
-      this.#last_end_at = Date.now();
+      this.#last_progress_at = Date.now();
       if (Date.parse(at ?? "") >= this.#began)
         this.#pace = { tasks: this.#pace.tasks + inputs.length, ms: Date.now() - this.#began };
       this.#show();
@@ -324,14 +326,18 @@ class Run {
     });
   }
 
-  /** Waits out a full backlog or an outage, and a full store while the tasks of this run may free it. */
+  /** Waits out a full backlog or an outage, and a full store while the tasks of this run, also those still uploading, may free it. */
   async #persist<Result>(call: () => Promise<Result>): Promise<Result> {
     for (let failures = 0; ; failures++) {
       try {
-        return await call();
+        this.#calls++;
+        const result = await call().finally(() => this.#calls--);
+        this.#last_progress_at = Date.now();
+        return result;
       } catch (error) {
         if (!(error instanceof ClientError)) throw error;
-        const may_free = this.#awaited.size > 0 || Date.now() - this.#last_end_at < ERASURE_MS;
+        const may_free =
+          this.#awaited.size + this.#calls > 0 || Date.now() - this.#last_progress_at < ERASURE_MS;
         if (!error.retryable && !(error.code === "file-limit" && may_free)) throw error;
         this.#noteOnce(error.code, `Waiting, because ${error.message}.`);
         const { retry_after_ms } = error;
