@@ -1,6 +1,7 @@
 import { expect, test } from "vitest";
 import { curl } from "../../src/dashboard/model/curl.ts";
 import { type Drill, drillSteps, provingSentence } from "../../src/dashboard/model/drill.ts";
+import { memberCommands } from "../../src/dashboard/model/member-commands.ts";
 import { faultSentence, lagOf, logParts, replicaState } from "../../src/dashboard/model/replica.ts";
 import { leaderOf } from "../../src/dashboard/model/verdict.ts";
 import { absent, overviewOf, replica } from "./overviews.ts";
@@ -89,5 +90,17 @@ test("a curl command quotes for the shell and never has the token", () => {
   expect(curl({ url: "http://x/readyz", token: false })).toBe("curl 'http://x/readyz'");
   expect(curl({ method: "POST", url: "http://x/a", body: { name: "it's" }, token: true })).toBe(
     `curl -X POST 'http://x/a' -H "Authorization: Bearer $TROIKA_TOKEN" -H 'Content-Type: application/json' -d '{"name":"it'\\''s"}'`,
+  );
+});
+
+test("the commands for members name the next replica, and on hosts ask for its address", () => {
+  expect(memberCommands("https://x", [replica(1), replica(4)])).toEqual({
+    add: "troika cluster add coordinator-5 --url 'https://x'",
+    promote: "troika cluster promote coordinator-5 --url 'https://x'",
+    remove: "troika cluster remove coordinator-4 --url 'https://x'",
+  });
+  expect(memberCommands("https://x", [replica(1, { address: "REPLICA_2" })]).add).not.toContain("--address");
+  expect(memberCommands("https://x", [replica(1, { address: "https://10.0.0.1:9443" })]).add).toBe(
+    "troika cluster add coordinator-2 --address URL_OF_ITS_HOST --url 'https://x'",
   );
 });

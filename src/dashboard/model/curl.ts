@@ -2,14 +2,14 @@
 import { writeExactJson } from "../../proofs/exact-numbers.ts";
 
 export interface ShownRequest {
-  readonly method?: "GET" | "POST" | "PUT" | "DELETE";
+  readonly method?: "GET" | "POST" | "PUT";
   readonly url: string;
   readonly body?: unknown;
   /** The server needs a token. */
   readonly token: boolean;
 }
 
-function quoted(text: string): string {
+export function quoted(text: string): string {
   return `'${text.replaceAll("'", "'\\''")}'`;
 }
 

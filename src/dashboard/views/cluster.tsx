@@ -3,9 +3,9 @@ import type { Overview } from "../../api/overview.ts";
 import { act } from "../live/actions.ts";
 import { overview } from "../live/overview.ts";
 import { mayAct, session } from "../live/permission.ts";
-import { API, clientOf, token } from "../live/session.ts";
-import { curl } from "../model/curl.ts";
+import { CLUSTER, clientOf, token } from "../live/session.ts";
 import { count, plural } from "../model/format.ts";
+import { memberCommands } from "../model/member-commands.ts";
 import { Actions } from "../parts/actions.tsx";
 import { Button, Empty, Panel } from "../parts/basics.tsx";
 import { DrillButton, DrillResult } from "../parts/cluster/drill.tsx";
@@ -32,35 +32,25 @@ function Drill() {
 
 /** Adding and removing members needs care, so the page shows the commands and does not run them. */
 function Members({ replicas }: Overview) {
-  const numbers = replicas.map(({ node_id }) => Number(node_id.split("-").at(-1)));
-  const added = `coordinator-${Math.max(0, ...numbers) + 1}`;
-  const last = replicas.at(-1)?.node_id ?? added;
-  const members = `${API}/api/v1/cluster/members`;
-  const withToken = token.value !== undefined;
+  const { add, promote, remove } = memberCommands(CLUSTER, replicas);
   return (
     <details class="panel members">
       <summary>Add or remove a replica</summary>
+      {token.value !== undefined && (
+        <p class="muted">These commands need an operator's token in TROIKA_TOKEN.</p>
+      )}
       <ol>
         <li>
           Add a replica. It receives the log and has no vote yet.
-          <Command
-            text={curl({ method: "POST", url: members, body: { node_id: added }, token: withToken })}
-            what="the command that adds a replica"
-          />
+          <Command text={add} what="the command that adds a replica" />
         </li>
         <li>
-          Give it a vote when its lag is 0.
-          <Command
-            text={curl({ method: "POST", url: `${members}/${added}/promote`, token: withToken })}
-            what="the command that promotes a replica"
-          />
+          Give it a vote. The command waits until it has caught up.
+          <Command text={promote} what="the command that promotes a replica" />
         </li>
         <li>
           Remove a replica. Its storage is deleted.
-          <Command
-            text={curl({ method: "DELETE", url: `${members}/${last}`, token: withToken })}
-            what="the command that removes a replica"
-          />
+          <Command text={remove} what="the command that removes a replica" />
         </li>
       </ol>
     </details>
