@@ -10,21 +10,21 @@ import { sleep } from "../../protocol/sleep.ts";
 import { FORWARD_MS } from "../cluster-client/cluster-client.ts";
 import type { ProofVerdict, TaskCircuit, TaskStatement } from "../compute/circuits.ts";
 import { tooBusy } from "../compute/concurrency-limiter.ts";
+import { Places } from "../compute/places.ts";
 import { countVerification } from "../http-metrics.ts";
 import type { RequestContext } from "../route.ts";
 import { type Found, findFile, stored } from "./files.ts";
+import { propose } from "./requests.ts";
 
 const PROOF_BYTES_MAX = 4_000_000;
 const PROOFS_IN_MEMORY_MAX = 4;
 const PAUSE_HEARTBEATS = 2;
-/** The runtime drops a request whose client disconnects, and runs no `finally` for it. */
-const ABANDONED_MS = 30_000;
 
-const admitted = new Set<{ readonly since: number }>();
+const places = new Places(PROOFS_IN_MEMORY_MAX);
 let last_ended_at = 0;
 
 /** Compares the hash again, because downloads are checked against it: the verified bytes must be those that clients get. */
-async function bytesOf({ store, file }: Found): Promise<Uint8Array> {
+async function bytesOf(context: RequestContext, { store, file }: Found): Promise<Uint8Array> {
   const bytes = new Uint8Array(file.bytes);
   let at = 0;
   for await (const chunk of chunksOf(store, file, { offset: 0, length: file.bytes })) {
@@ -32,7 +32,9 @@ async function bytesOf({ store, file }: Found): Promise<Uint8Array> {
     at += chunk.length;
   }
   if (bytesToHex(new Uint8Array(await crypto.subtle.digest("SHA-256", bytes))) === file.sha256) return bytes;
-  throw new Error(`it has other bytes for file ${file.file_id} than were uploaded`);
+  // Otherwise the prover's next upload would get this file again. A file that a task uses is not deleted.
+  await propose(context, { type: "delete-file", file_id: file.file_id }, "done");
+  throw new Error(`it has other bytes for file ${file.file_id} than were uploaded: upload the file again`);
 }
 
 /** Only a verdict counts against the attempt. After a problem, the prover sends its completion again. */
@@ -54,12 +56,8 @@ export async function verifyProofFile(
   if (bytes > PROOF_BYTES_MAX)
     return refused(`the file has ${bytes} bytes, and a proof at most ${PROOF_BYTES_MAX}`);
 
-  for (const other of admitted) if (Math.abs(Date.now() - other.since) > ABANDONED_MS) admitted.delete(other);
-  if (admitted.size >= PROOFS_IN_MEMORY_MAX) return { ok: false, problem: tooBusy("proof verifications") };
-  const place = { since: Date.now() };
-  admitted.add(place);
-  try {
-    const read = await stored(context, bytesOf(found.value));
+  const verifying = places.run<Result<ProofVerdict>>(async () => {
+    const read = await stored(context, bytesOf(context, found.value));
     if (!read.ok) return read;
     const pause_ms = PAUSE_HEARTBEATS * context.configuration.heartbeat_ms;
     const paused_ms = () => Math.abs(Date.now() - last_ended_at);
@@ -73,7 +71,6 @@ export async function verifyProofFile(
       last_ended_at = Date.now();
       context.cluster.extend(last_ended_at + FORWARD_MS - context.cluster.deadline);
     }
-  } finally {
-    admitted.delete(place);
-  }
+  });
+  return verifying ?? { ok: false, problem: tooBusy("proof verifications") };
 }

@@ -116,18 +116,31 @@ test("a proof of another input than the task expects is refused", async () => {
   await expect(complete(await as("gpu").files.upload(recorded("valid")))).rejects.toThrow("not the task's");
 });
 
-test("a store that has lost or changed the file spends no attempt, and completes nothing", async () => {
-  const { complete, task } = await leased("store");
-  const bytes = bytesOf("store", recorded("valid").length);
+/** Uploads the bytes, and returns the file with the key of its one object in the store. */
+async function inStore(bytes: Uint8Array) {
   const file = await as("gpu").files.upload(bytes);
   const bucket = await cluster.bucket();
   const [{ key } = expect.unreachable()] = (await bucket.list({ prefix: `files/${file.file_id}/` })).objects;
-  // A valid proof in the store must not count for a file with another hash.
-  await bucket.put(key, Uint8Array.from(recorded("valid")) as never);
-  await expect(complete(file)).rejects.toMatchObject({ code: "store-failed", retryable: true });
+  return { file, bucket, key };
+}
+
+test("a store that has lost the file spends no attempt, and completes nothing", async () => {
+  const { complete, task } = await leased("lost");
+  const { file, bucket, key } = await inStore(bytesOf("lost", 100));
   await bucket.delete([key]);
   await expect(complete(file)).rejects.toMatchObject({ code: "file-lost" });
   expect(await task()).toMatchObject({ status: "assigned", attempts_spent: 0 });
+});
+
+test("a file that the store has changed spends no attempt, and its next upload is judged by its own bytes", async () => {
+  const { complete, task } = await leased("changed");
+  const bytes = bytesOf("changed", recorded("valid").length);
+  const { file, bucket, key } = await inStore(bytes);
+  // A valid proof in the store must not count for a file with another hash.
+  await bucket.put(key, Uint8Array.from(recorded("valid")) as never);
+  await expect(complete(file)).rejects.toMatchObject({ code: "store-failed", retryable: true });
+  expect(await task()).toMatchObject({ status: "assigned", attempts_spent: 0 });
+  await expect(complete(await as("gpu").files.upload(bytes))).rejects.toThrow("begins wrongly");
 });
 
 test("completions beyond the router's room get a retryable answer, and spend no attempt", async () => {
