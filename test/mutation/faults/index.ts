@@ -11,6 +11,7 @@ import { membership } from "./membership.ts";
 import { order } from "./order.ts";
 import { pool } from "./pool.ts";
 import { proofs } from "./proofs.ts";
+import { prover } from "./prover.ts";
 import { quiescence } from "./quiescence.ts";
 import { reads } from "./reads.ts";
 import { replica } from "./replica.ts";
@@ -36,6 +37,7 @@ export const mutations: readonly Mutation[] = [
   ...replica,
   ...router,
   ...proofs,
+  ...prover,
   ...client,
   ...order,
   ...pool,

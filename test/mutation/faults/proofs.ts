@@ -2,6 +2,8 @@
 import { type Mutation, test } from "../mutation.ts";
 
 const BATCH = "test/proofs/batch.test.ts";
+const SP1 = "src/proofs/systems/sp1-compressed/system.ts";
+const SP1_TESTS = "test/proofs/sp1-compressed/verifier.test.ts";
 
 export const proofs: readonly Mutation[] = [
   {
@@ -30,5 +32,29 @@ export const proofs: readonly Mutation[] = [
     before: "isSameOrNegated(key.X_2, generators.g2)",
     after: "isSameOrNegated(key.X_2, generators.g1)",
     killer: test("test/proofs/systems.test.ts", "degenerate keys are refused"),
+  },
+  {
+    id: "sp1-any-exit-code",
+    fault: "the proof of a panic completes its task",
+    file: SP1,
+    before: "if (exit_code !== 0)",
+    after: "if (exit_code < 0)",
+    killer: test(SP1_TESTS, "the proof of a panic is refused, although SP1's verifier accepts it"),
+  },
+  {
+    id: "sp1-any-public-values",
+    fault: "a prover chooses the public values of a compressed proof",
+    file: SP1,
+    before: "if (values_digest.join() !== digest.join() &&",
+    after: "if (false &&",
+    killer: test(SP1_TESTS, "other public values are refused, also if the file states their hash"),
+  },
+  {
+    id: "sp1-unverified",
+    fault: "a file that only looks like a compressed proof completes its task",
+    file: SP1,
+    before: "if (!sp1Verifies(proof, expected))",
+    after: "if (false)",
+    killer: test(SP1_TESTS, "a changed bit is refused in every part of the file"),
   },
 ];

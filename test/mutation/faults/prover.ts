@@ -1,0 +1,59 @@
+/** Faults in the built-in Groth16 prover. */
+import { type Mutation, test } from "../mutation.ts";
+
+const FOLDER = "worker-sim/prover/groth16";
+const AGREEMENT = "test/worker-sim/groth16/agreement.unit.test.ts";
+const KEPT_KEYS = "test/worker-sim/groth16/kept-keys.unit.test.ts";
+const BLINDING = test(
+  "test/worker-sim/groth16/blinding.unit.test.ts",
+  "a blinded proof does not let anybody test a guess at the unblinded one",
+);
+
+export const prover: readonly Mutation[] = [
+  {
+    id: "blinding-without-u",
+    fault: "a proof shows its unblinded point A",
+    file: `${FOLDER}/blinding.ts`,
+    before: "[randomScalar(), randomScalar()]",
+    after: "[mcl.deserializeHexStrToFr('01'.padEnd(64, '0')), randomScalar()]",
+    killer: BLINDING,
+  },
+  {
+    id: "blinding-without-v",
+    fault: "a proof shows its unblinded point C",
+    file: `${FOLDER}/blinding.ts`,
+    before: "[randomScalar(), randomScalar()]",
+    after: "[randomScalar(), new mcl.Fr()]",
+    killer: BLINDING,
+  },
+  {
+    id: "opposite-points-stay",
+    fault: "the sum of opposite points in one bucket is not infinity",
+    file: `${FOLDER}/buckets.ts`,
+    before: "if (vanished[pair] === 1)",
+    after: "if (vanished[pair] === 2)",
+    killer: test(AGREEMENT, "a key whose points are %s"),
+  },
+  {
+    id: "idle-keys-stay",
+    fault: "loaded keys exceed MEMORY_GB",
+    file: `${FOLDER}/kept-keys.ts`,
+    before: "if (!this.#in_use.includes(other)) this.forget(other);",
+    after: "if (!this.#in_use.includes(other)) continue;",
+    killer: test(
+      KEPT_KEYS,
+      "keys stay loaded, and the least recently used goes when a proof needs its memory",
+    ),
+  },
+  {
+    id: "faulty-key-is-used-again",
+    fault: "every proof with a key at which the built-in prover fails is made twice",
+    file: `${FOLDER}/kept-keys.ts`,
+    before: "this.#faulty.add(path);",
+    after: "",
+    killer: test(
+      KEPT_KEYS,
+      "a cancelled proof leaves its key loaded, and a faulty one takes the key from the built-in prover",
+    ),
+  },
+];

@@ -1,0 +1,16 @@
+import { expect, test } from "vitest";
+import type { VerifyingKey } from "../../../src/proofs/systems/groth16/key.ts";
+import { blinded, unblinded } from "../../../worker-sim/prover/groth16/blinding.ts";
+import mcl from "../../../worker-sim/prover/groth16/mcl.ts";
+import { recorded } from "../../circuits/index.ts";
+
+const key = recorded("mul").verifying_key as unknown as VerifyingKey;
+
+test("a blinded proof does not let anybody test a guess at the unblinded one", () => {
+  const guess = unblinded([], key);
+  const [first, second] = [blinded(guess, key), blinded(guess, key)];
+  for (const point of ["A", "B", "C"] as const)
+    expect(new Set([guess, first, second].map((proof) => proof[point].getStr())).size, point).toBe(3);
+  // A factor that only moved from A to B would leave their pairing as it was.
+  expect(mcl.pairing(first.A, first.B).isEqual(mcl.pairing(guess.A, guess.B))).toBe(false);
+});
