@@ -1,0 +1,78 @@
+/**
+ * Twenty completions with SP1's compressed proofs at once, all at the router of the leader's host, which shares its thread with the
+ * replica. It reports their time, the elections, and how much the memory of that process grows. It needs SeaweedFS.
+ *
+ *     WEED=$(command -v weed) PROFILE=balanced npx node bench/sp1.ts
+ */
+import { mkdtempSync, readFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { writeWorker } from "../cli/project/worker.ts";
+import { createClient } from "../src/client/index.ts";
+import { definition, recorded } from "../test/proofs/sp1-compressed/recorded.ts";
+import { directoryEndsWithUs } from "../test/support/children.ts";
+import { startHosts } from "../test/support/hosts.ts";
+import { startS3 } from "../test/support/s3.ts";
+import { lineOf } from "./figure.ts";
+
+const AT_ONCE = 20;
+const ROUNDS = 5;
+const { PROFILE = "balanced" } = process.env;
+
+/** Leaves out the pages of workerd's own program. */
+function megabytesOf(pid: number): number {
+  return Number(/RssAnon:\s*(\d+)/.exec(readFileSync(`/proc/${pid}/status`, "utf8"))?.[1]) / 1_000;
+}
+
+const directory = directoryEndsWithUs(mkdtempSync(join(tmpdir(), "troika-bench-")));
+const worker = { directory, wasm: await writeWorker(directory) };
+const store = await startS3();
+
+/** Each round has new hosts, so it includes the first proof, which is the slowest. */
+async function round(): Promise<{ seconds: number; elections: number; megabytes: number }> {
+  const cluster = await startHosts({ worker, variables: { ...store.variables, PROFILE } });
+  try {
+    const host = cluster.hosts.get(await cluster.group.leader());
+    if (host === undefined) throw new Error("no host leads");
+    const { circuits, files, tasks, workers, status } = createClient({
+      url: host.url,
+      retry_for_ms: 120_000,
+    });
+    const { vk_hash } = await circuits.put("lines", definition);
+    const proof = await files.upload(recorded("valid"));
+    await tasks.batch(Array.from({ length: AT_ONCE }, (_, n) => ({ circuit: "lines", input: { n } })));
+    const [worker_id, boot_id] = ["bench", "boot"];
+    await workers.register({
+      worker_id,
+      boot_id,
+      max_concurrent_tasks: AT_ONCE,
+      capabilities: ["files", "sp1-compressed"],
+      circuits: [{ name: "lines", vk_hash }],
+    });
+    const leases = [];
+    while (leases.length < AT_ONCE)
+      leases.push(...(await workers.pull(worker_id, { boot_id, max: AT_ONCE, wait: 2 })));
+
+    const [{ current_term }, before, began] = [await status(), megabytesOf(host.pid), performance.now()];
+    let peak = before;
+    const watching = setInterval(() => (peak = Math.max(peak, megabytesOf(host.pid))), 20);
+    await Promise.all(leases.map(({ lease_id }) => workers.complete(lease_id, { worker_id, proof }))).finally(
+      () => clearInterval(watching),
+    );
+    const seconds = (performance.now() - began) / 1_000;
+    return { seconds, elections: (await status()).current_term - current_term, megabytes: peak - before };
+  } finally {
+    await cluster.close();
+  }
+}
+
+try {
+  const rounds = [];
+  while (rounds.length < ROUNDS) rounds.push(await round());
+  for (const unit of ["seconds", "elections", "megabytes"] as const) {
+    const samples = rounds.map((each) => each[unit]);
+    console.log(lineOf({ name: `${AT_ONCE} completions, ${PROFILE}`, unit, better: "lower", samples }));
+  }
+} finally {
+  await store.stop();
+}
