@@ -19,14 +19,14 @@ async function allWorkers(client: Client): Promise<readonly WorkerView[]> {
 
 async function showWorkers(worker_id: string | undefined, { json, ...target }: TargetFlags): Promise<void> {
   const client = clientFor(target);
-  if (worker_id === undefined) {
-    const items = await allWorkers(client);
-    return json ? printJson({ items }) : console.log(workerTable(items));
-  }
-  const worker = () => orProblem(`Worker ${worker_id} cannot be shown`, client.workers.get(worker_id));
-  if (json) return printJson(await worker());
+  const items = await allWorkers(client);
+  if (worker_id === undefined) return json ? printJson({ items }) : console.log(workerTable(items));
   // A pool that proves only with commands has no worker of its own id.
-  console.log(workerTable(byPool(await allWorkers(client)).get(worker_id) ?? [await worker()]));
+  const pool = byPool(items).get(worker_id);
+  if (json && pool?.every((worker) => worker.worker_id !== worker_id)) return printJson({ items: pool });
+  const worker = () => orProblem(`Worker ${worker_id} cannot be shown`, client.workers.get(worker_id));
+  if (json) printJson(await worker());
+  else console.log(workerTable(pool ?? [await worker()]));
 }
 
 export function workersCommand(command: Command): void {
