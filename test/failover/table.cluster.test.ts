@@ -130,3 +130,18 @@ test.for(["stopped", "silent"])("a host whose peers are %s goes on answering sta
     expect(await time.outcome(poll)).toMatchObject({ events: [] });
   }
 });
+
+test("two voters go on serving a long poll while the third and a learner are down", async () => {
+  const learner = "coordinator-4";
+  const PEERS = [...NAMES, learner].map((name) => `${name}=REPLICA`).join(",");
+  const started = await World.start("balanced", { FAULTS: "on", PEERS });
+  world = started;
+  const { time, leader } = started.group;
+  const [lost = "", last = ""] = NAMES.filter((name) => name !== leader);
+  const client = createClient({ url: started.urlOf(last), fetch: started.fetch, retry_for_ms: 0 });
+  await time.outcome(client.cluster.add({ node_id: learner }));
+  await time.outcome(client.fault(lost, "stop"));
+  started.fail(learner, "killed");
+  const poll = client.events.list({ after: 1_000, wait: 10 });
+  expect(await time.outcome(poll, 15_000)).toMatchObject({ events: [] });
+});

@@ -48,7 +48,7 @@ export interface Group {
 }
 
 export interface Found extends Leadership {
-  /** Only a minority of the replicas has answered. */
+  /** Only a minority of the replicas has answered, and no leader that can commit. */
   readonly minority?: true;
 }
 
@@ -85,7 +85,8 @@ export function probeLeader(
       // A single replica that is idle has just been restarted. Only a majority can say that the group is idle.
       const alone = best?.asleep === true && asleep < majority;
       const found = best && alone ? { ...best, asleep: false, ready: false } : best;
-      resolve(found && answered < majority ? { ...found, minority: true } : found);
+      // The names include learners, so a leader that can commit knows better.
+      resolve(found && answered < majority && !found.ready ? { ...found, minority: true } : found);
     };
     for (const name of group.names) {
       void observeOnce(group.transport, name, "leadership", options).then((answer) => {
