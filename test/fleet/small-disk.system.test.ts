@@ -83,6 +83,24 @@ describe.concurrent("transfers leave the provers their room and their places", (
     );
   });
 
+  test("all slots prove again when another program has filled the disk and freed it", async (context) => {
+    const ARTIFACTS_DIR = smallDisk(context);
+    const shop = await open(context);
+    const prove =
+      'echo $TROIKA_TASK_ID >> ~/starts; until [ -e ~/$TROIKA_TASK_ID ]; do sleep 0.05; done; head -c 100000 /dev/urandom > "$0"';
+    const pool = await shop.pool({ [shop.name]: script(prove, { slots: 2 }) }, { env: { ARTIFACTS_DIR } });
+    const [long, short] = [await shop.submit(shop.name), await shop.submit(shop.name)];
+    await eventually("both have begun", async () => pool.lines("starts").length === 2);
+    const foreign = join(ARTIFACTS_DIR, "foreign");
+    expect(() => writeFileSync(foreign, Buffer.alloc(21e6))).toThrow("ENOSPC");
+    pool.touch(short);
+    await eventually("one has failed", async () => pool.log.some((line) => line.startsWith("failed")));
+    rmSync(foreign);
+    expect((await shop.client.tasks.wait(short, { timeout_ms: 60_000 })).status).toBe("completed");
+    pool.touch(long);
+    expect((await shop.ended(long)).status).toBe("completed");
+  });
+
   test("an urgent input takes the room of prefetched ones", async (context) => {
     const ARTIFACTS_DIR = smallDisk(context);
     const shop = await open(context);

@@ -37,8 +37,7 @@ export interface Workspace {
   /** What the directory holds beyond the inputs, and the most that it has held. */
   written: number;
   peak: number;
-  /** The room that the proof would have had without the pool's other tasks. Absent until it begins. */
-  room?: number;
+  has_begun?: true;
   occupant?: Occupant;
 }
 
@@ -61,12 +60,10 @@ export class Workspaces {
     try {
       const result = await attempt();
       own.state = "leaving";
-      if (own.room !== undefined) await measure(own).then(() => this.#record(own, own.peak));
+      if (own.has_begun) await measure(own).then(() => this.#record(own, own.peak));
       return result;
     } catch (error) {
-      // A proof that has filled the disk needs an unknown amount, so the next ones get all that there is.
-      const is_full = FULL_DISK.test(String(error)) || (await freeBytes(this.#directory)) < FULL_BYTES;
-      if (is_full && own.room !== undefined && own.room < Infinity) this.#record(own, own.room);
+      if (own.has_begun) await this.#recordFailure(own, error);
       throw error;
     } finally {
       own.state = "leaving";
@@ -130,16 +127,11 @@ export class Workspaces {
     const others = (state: Workspace["state"]) =>
       [...this.#all].filter((other) => other !== own && other.state === state);
     const needed = () => this.reserved([own, ...others("proving")]);
-    let room = 0;
     for (;;) {
       const [bytes, free] = [needed(), await freeBytes(this.#directory)];
       const fits = await this.#makeRoom(bytes, free, others("fetching"));
       signal.throwIfAborted();
       if (needed() > bytes) continue;
-      room = [...this.#all].reduce(
-        (sum, one) => sum + (one === own ? 0 : one.input_bytes + one.written),
-        free,
-      );
       // What a failure means for the next proof is known in a moment.
       if (others("ended").length === 0) {
         if (fits) break;
@@ -149,7 +141,7 @@ export class Workspaces {
       await sleep(WAIT_MS, undefined, { signal });
     }
     own.state = "proving";
-    own.room = room;
+    own.has_begun = true;
     void watch(own);
   }
 
@@ -163,6 +155,19 @@ export class Workspaces {
 
   #expected({ occupant }: Workspace): number {
     return Math.max(0, ...(this.#recent.get(occupant?.circuit ?? "") ?? []));
+  }
+
+  /**
+   * A proof that has filled the disk needs an unknown amount, so the next ones get all that it could have had. That is measured after the
+   * failure, so that what another program has written meanwhile does not count as the proof's need.
+   */
+  async #recordFailure(own: Workspace, error: unknown): Promise<void> {
+    const free = await freeBytes(this.#directory);
+    const is_full = FULL_DISK.test(String(error)) || free < FULL_BYTES;
+    if (!is_full || free === Infinity) return;
+    await measure(own);
+    const held = [...this.#all].reduce((sum, one) => sum + one.input_bytes + one.written, 0);
+    this.#record(own, free + held - own.input_bytes);
   }
 
   #record({ occupant }: Workspace, bytes: number): void {
