@@ -6,7 +6,10 @@ import { createClient } from "../../src/client/index.ts";
 import { createSession } from "../../worker-sim/pool/session.ts";
 
 /** Seconds at which heartbeats are sent. Only the first is answered, so the lease expires at 60. */
-async function heartbeats(headers: Record<string, string>): Promise<readonly number[]> {
+async function heartbeats(
+  headers: Record<string, string>,
+  logged: number[] = [],
+): Promise<readonly number[]> {
   const times: number[] = [];
   const over = new AbortController();
   let now = 0;
@@ -19,7 +22,9 @@ async function heartbeats(headers: Record<string, string>): Promise<readonly num
         return times.push(now / 1_000) === 1 ? Response.json({}) : new Response("", { status: 429, headers });
       },
     }),
-    log() {},
+    log(message) {
+      if (message === "heartbeat failed") logged.push(now / 1_000);
+    },
     registration: { worker_id: "w", boot_id: "b" },
     offer: () => ({ circuits: [], max_concurrent_tasks: 1 }),
     signal: over.signal,
@@ -49,6 +54,12 @@ async function heartbeats(headers: Record<string, string>): Promise<readonly num
 
 test("a failed heartbeat is repeated soon", async () => {
   expect((await heartbeats({})).slice(0, 4)).toEqual([0, 10, 10.5, 11]);
+});
+
+test("an outage is logged once in each interval, not at each repeat", async () => {
+  const logged: number[] = [];
+  await heartbeats({}, logged);
+  expect(logged).toEqual([10, 20, 30, 40, 50, 60, 70, 80, 90]);
 });
 
 test("heartbeats wait for Retry-After", async () => {

@@ -74,6 +74,8 @@ export function createSession(options: SessionOptions): Session {
   let confirmed_at = 0;
   /** The end of the pause that a server has asked for. */
   let quiet_until = 0;
+  /** A failed heartbeat is repeated twice a second, which would flood the log during an outage. */
+  let failure_logged_at = -Infinity;
   /** The circuits that the cluster has accepted in any registration. */
   const accepted = new Set<string>();
   /**
@@ -165,7 +167,10 @@ export function createSession(options: SessionOptions): Session {
       if (error.code === "boot-superseded") throw superseded(worker_id);
       quiet_until = Date.now() + Math.min(askedPause(error) ?? 0, longestPause());
       if (error.code === "worker-unknown" && options.mayRegister()) await register();
-      else log("heartbeat failed", { code: error.code, error: error.message }, "warn");
+      else if (Date.now() - failure_logged_at >= heartbeat_interval_ms) {
+        failure_logged_at = Date.now();
+        log("heartbeat failed", { code: error.code, error: error.message }, "warn");
+      }
       return false;
     }
   }
