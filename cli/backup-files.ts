@@ -1,11 +1,13 @@
 /** The copy of the file store in a backup. It has the layout of the bucket, so a restore copies it back as it is. */
+
 import { spawn } from "node:child_process";
 import { once } from "node:events";
-import { copyFile, link, mkdir, open, readdir, rm, stat } from "node:fs/promises";
+import { copyFile, link, mkdir, readdir, rm, stat } from "node:fs/promises";
 import { join } from "node:path";
 import { Problem } from "../process/problem.ts";
 import { type Client, ClientError } from "../src/client/index.ts";
 import { type FileRecord, partLength } from "../src/state-machine/file-records.ts";
+import { flush } from "../worker-sim/artifacts/room.ts";
 import { reportingTo, withProgress } from "./progress.ts";
 
 const FILE_ID = /^[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}$/;
@@ -20,11 +22,6 @@ export async function copyFiles(from: string, folder: string): Promise<void> {
   await once(rclone, "exit").catch((error: Error) => {
     throw new Problem(`--files-from needs the program rclone: ${error.message}.`);
   });
-}
-
-export async function flush(path: string): Promise<void> {
-  const file = await open(path);
-  await file.sync().finally(() => file.close());
 }
 
 /** Returns the offset of the first part that the copy lacks. The parts before it are on the disk afterwards. */

@@ -15,14 +15,18 @@ const FIRST = "TROIKA_TOKENS";
 const SECRET_BYTES_MAX = 5_120;
 const TOKEN_SECRETS_MAX = 64;
 
-/** @throws {Problem} that names the file and the wrong variable */
-export function configurationIn(file: string, variables: Secrets): Configuration {
+/** @param problem makes the error from the sentence that names the wrong variable */
+export function configurationOr(variables: Secrets, problem: (sentence: string) => Problem): Configuration {
   try {
     return parseConfiguration(variables);
   } catch (error) {
-    if (error instanceof ConfigurationError) throw new Problem(`In ${file}: ${error.message}`);
-    throw error;
+    throw error instanceof ConfigurationError ? problem(error.message) : error;
   }
+}
+
+/** @throws {Problem} that names the file and the wrong variable */
+export function configurationIn(file: string, variables: Secrets): Configuration {
+  return configurationOr(variables, (sentence) => new Problem(`In ${file}: ${sentence}`));
 }
 
 function secretsIn(file: string): Secrets {

@@ -6,7 +6,6 @@ import { availableParallelism, tmpdir } from "node:os";
 import { join } from "node:path";
 import { pipeline } from "node:stream/promises";
 import { Problem } from "../../process/problem.ts";
-import type { CircuitDefinition } from "../../src/api/circuits.ts";
 import { statementOf, vkHash } from "../../src/proofs/registered/index.ts";
 import { elementNames } from "../../src/proofs/signal-input.ts";
 import { signalsOf } from "../../src/proofs/systems/noir/abi.ts";
@@ -28,7 +27,7 @@ import { startThreads } from "../../worker-sim/prover/threads.ts";
 import type { Target } from "../commands/target.ts";
 import { withProgress } from "../progress.ts";
 import { readInput } from "../submit/input.ts";
-import { checked } from "./define.ts";
+import { checked, type Defined } from "./define.ts";
 import { openNoirSource } from "./noir-source.ts";
 import { publish } from "./publish.ts";
 import { openSource, reading, type Source } from "./source.ts";
@@ -103,10 +102,7 @@ async function tryProgram(
   }
 }
 
-export async function defineNoir(
-  options: NoirAddition,
-  stateRoot: string,
-): Promise<{ readonly definition: CircuitDefinition; readonly warnings: readonly string[] }> {
+export async function defineNoir(options: NoirAddition): Promise<Defined> {
   const { name, target = "evm", setup } = options;
   const scratch = await mkdtemp(join(tmpdir(), "troika-circuit-"));
   const folder = (): Promise<string> => mkdtemp(join(scratch, "bb-"));
@@ -151,8 +147,8 @@ export async function defineNoir(
     }
     process.off("SIGINT", interrupt);
     const artifacts = {
-      program: await publish(source, options, stateRoot),
-      ...(needed && { crs: await publish(needed, options, stateRoot) }),
+      program: await publish(source, options),
+      ...(needed && { crs: await publish(needed, options) }),
     };
     const untested = program.noir_version !== NOIR_VERSION && tried === undefined;
     const warnings = [

@@ -30,10 +30,12 @@ export interface Addition extends Target {
   readonly try?: string | undefined;
 }
 
-export async function define(
-  options: Addition,
-  stateRoot: string,
-): Promise<{ readonly definition: CircuitDefinition; readonly warnings: readonly string[] }> {
+export interface Defined {
+  readonly definition: CircuitDefinition;
+  readonly warnings: readonly string[];
+}
+
+export async function define(options: Addition): Promise<Defined> {
   const { name, setup } = options;
   const scratch = await mkdtemp(join(tmpdir(), "troika-circuit-"));
   try {
@@ -45,7 +47,7 @@ export async function define(
     if (reason !== undefined) throw new Problem(`${wasm.given} does not belong to ${zkey.given}: ${reason}.`);
     const { protocol: system, nPublic } = key.verifying_key;
     const found = withContext(await publicSignals(options, nPublic, calculator), options);
-    const { signals, warnings } = await asRegistered(found, options, stateRoot);
+    const { signals, warnings } = await asRegistered(found, options);
     const body = {
       system,
       verifying_key: verifyingKey(options, key),
@@ -63,8 +65,8 @@ export async function define(
       );
     }
     const artifacts = {
-      wasm: await publish(wasm, options, stateRoot),
-      zkey: await publish(zkey, options, stateRoot),
+      wasm: await publish(wasm, options),
+      zkey: await publish(zkey, options),
     };
     return { definition: { ...body, artifacts }, warnings };
   } finally {
@@ -76,11 +78,10 @@ export async function define(
 async function asRegistered(
   found: Signal[],
   options: Addition,
-  stateRoot: string,
 ): Promise<{ signals: Signal[]; warnings: string[] }> {
   const whole = withWholeLists(found);
   if (isDeepStrictEqual(whole, found)) return { signals: found, warnings: [] };
-  const lookup = clientFor(options, stateRoot).circuits.get(options.name).catch(ignoring("circuit-unknown"));
+  const lookup = clientFor(options).circuits.get(options.name).catch(ignoring("circuit-unknown"));
   const circuit = await orProblem(`Circuit ${options.name} cannot be registered`, lookup);
   const stored = (circuit?.source === "registered" && circuit.signals) || [];
   if (!whole.every(({ name }, i) => name === stored[i]?.name)) return { signals: found, warnings: [] };

@@ -1,7 +1,6 @@
 /** The definition of a circuit from gnark's verifying key: its binary file or its JSON, of Groth16 or PLONK. */
 import { readFileSync } from "node:fs";
 import { Problem, UsageProblem } from "../../process/problem.ts";
-import type { CircuitDefinition } from "../../src/api/circuits.ts";
 import { parseJson } from "../../src/api/json-file.ts";
 import { Malformed } from "../../src/proofs/malformed.ts";
 import { type Fields, isObject } from "../../src/proofs/systems/circom/protocol.ts";
@@ -9,7 +8,7 @@ import { Decoder } from "../../src/proofs/systems/gnark/decoder.ts";
 import { groth16Key, isPlonkKey, plonkKey } from "../../src/proofs/systems/gnark/files.ts";
 import type { COMMITMENT_HASHES } from "../../src/proofs/systems/gnark/hashes.ts";
 import { protocols } from "../../src/proofs/systems/protocols.ts";
-import { checked, withContext } from "./define.ts";
+import { checked, type Defined, withContext } from "./define.ts";
 import { listedSignals, type Signal, sizeOf, unnamedSignals } from "./signals.ts";
 import { reading } from "./source.ts";
 
@@ -29,9 +28,7 @@ const DEFAULT_HASH =
   "The key has commitments, and only proofs with gnark's default hash for them will verify. A prover for Solidity " +
   "(WithProverTargetSolidityVerifier) uses another: add its circuit with --commitment-hash keccak256.";
 
-export async function defineGnark(
-  options: GnarkAddition,
-): Promise<{ readonly definition: CircuitDefinition; readonly warnings: readonly string[] }> {
+export async function defineGnark(options: GnarkAddition): Promise<Defined> {
   const { name, gnark: file, commitmentHash: commitment_hash, setup } = options;
   const bytes = await reading(file, async () => readFileSync(file));
   let verifying_key: Fields;

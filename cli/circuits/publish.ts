@@ -7,6 +7,7 @@ import { Problem } from "../../process/problem.ts";
 import { type Client, ClientError } from "../../src/client/index.ts";
 import { requireRunning, runningAt } from "../commands/running.ts";
 import { clientFor, currentToken, explained, type Target, urlOf } from "../commands/target.ts";
+import { stateRootOf } from "../directories.ts";
 import { extensionField } from "../extensions.ts";
 import { localFilesDirectory, localFileUrl } from "../local-cluster/local-files.ts";
 import { transfer } from "../transfers.ts";
@@ -39,27 +40,26 @@ interface Published {
 export async function publish(
   source: Source,
   target: Target & { readonly dryRun?: boolean },
-  stateRoot: string,
 ): Promise<Published> {
-  const file = await place(source, target, stateRoot);
+  const file = await place(source, target);
   const name = isUrl(source.given) ? new URL(source.given).pathname : source.given;
-  return { ...file, ...(await extensionField(clientFor(target, stateRoot), name)) };
+  return { ...file, ...(await extensionField(clientFor(target), name)) };
 }
 
 async function place(
   { given, path, sha256, bytes }: Source,
   target: Target & { readonly dryRun?: boolean },
-  stateRoot: string,
 ): Promise<Published> {
   if (isUrl(given)) return { url: given, sha256, bytes };
   const address = urlOf(target);
+  const stateRoot = stateRootOf(target);
   const local =
     address === undefined
       ? requireRunning(stateRoot, target.replicas)
       : runningAt(stateRoot, addresses("The address", address));
   // Older pools download without their token, so a local cluster with tokens serves a copy to everyone on this machine.
   if (local === undefined || currentToken() === undefined) {
-    const client = clientFor(target, stateRoot);
+    const client = clientFor(target);
     try {
       if (target.dryRun) return await requireStore(client).then(() => unpublished({ sha256, bytes }));
       const file = await transfer(given, (options) => client.files.upload(path, { ...options, sha256 }));

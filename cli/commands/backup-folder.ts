@@ -1,5 +1,6 @@
 /** `backup`: an export and the files that it names, in a folder whose content is replaced only by a complete backup. */
-import { createHash } from "node:crypto";
+
+import { hash } from "node:crypto";
 import { once } from "node:events";
 import { existsSync } from "node:fs";
 import { mkdir, readFile, realpath, rename, rm, writeFile } from "node:fs/promises";
@@ -9,7 +10,8 @@ import type { Command } from "commander";
 import { Problem } from "../../process/problem.ts";
 import type { ExportLine } from "../../src/state-machine/export-format.ts";
 import type { FileRecord } from "../../src/state-machine/file-records.ts";
-import { copyFiles, duplicate, duplicateFiles, flush, goneFiles, removeOtherFiles } from "../backup-files.ts";
+import { flush } from "../../worker-sim/artifacts/room.ts";
+import { copyFiles, duplicate, duplicateFiles, goneFiles, removeOtherFiles } from "../backup-files.ts";
 import { type TargetFlags, withTarget } from "../flags.ts";
 import { megabytes } from "../progress.ts";
 import { linesIn, saveExport } from "./backup.ts";
@@ -25,9 +27,7 @@ const FOUNDING = "founding.json";
 /** Two runs would remove each other's files. Linux frees an abstract socket however its process ends. */
 async function lock(folder: string): Promise<Server | undefined> {
   if (process.platform !== "linux") return undefined;
-  const name = createHash("sha256")
-    .update(await realpath(folder))
-    .digest("hex");
+  const name = hash("sha256", await realpath(folder));
   const server = createServer().listen(`\0troika-backup-${name}`);
   await once(server, "listening").catch(() => {
     throw new Problem(`Another backup into ${folder} is running.`);

@@ -16,10 +16,9 @@ import { pagesOf } from "../../src/client/pages.ts";
 import { isVerified } from "../../src/proofs/systems/catalog.ts";
 import { COMMITMENT_HASHES } from "../../src/proofs/systems/gnark/hashes.ts";
 import { TARGET_NAMES } from "../../src/proofs/systems/noir/format.ts";
-import type { Addition } from "../circuits/define.ts";
+import type { Addition, Defined } from "../circuits/define.ts";
 import type { NoirAddition } from "../circuits/define-noir.ts";
 import type { GnarkAddition } from "../circuits/gnark.ts";
-import { stateRootOf } from "../directories.ts";
 import { withExtensions } from "../extensions.ts";
 import { required, type TargetFlags, withTarget } from "../flags.ts";
 import { fileSize } from "../progress.ts";
@@ -137,17 +136,14 @@ async function confirmed(question: string): Promise<boolean> {
   }
 }
 
-async function definitionOf(
-  stateRoot: string,
-  options: RegisterOptions,
-): Promise<{ readonly definition: CircuitDefinition; readonly warnings: readonly string[] }> {
+async function definitionOf(options: RegisterOptions): Promise<Defined> {
   switch (options.action) {
     case "add":
-      return (await import("../circuits/define.ts")).define(options, stateRoot);
+      return (await import("../circuits/define.ts")).define(options);
     case "gnark":
       return (await import("../circuits/gnark.ts")).defineGnark(options);
     case "noir":
-      return (await import("../circuits/define-noir.ts")).defineNoir(options, stateRoot);
+      return (await import("../circuits/define-noir.ts")).defineNoir(options);
     case "define":
       return { definition: readJson(options.file), warnings: [] };
     case "external":
@@ -185,11 +181,11 @@ async function remove(name: string, flags: TargetFlags): Promise<void> {
   console.log(`${name} takes no new tasks. Its open tasks are finished, and its name cannot be used again.`);
 }
 
-export async function register(stateRoot: string, options: RegisterOptions): Promise<void> {
-  const client = clientFor(options, stateRoot);
+export async function register(options: RegisterOptions): Promise<void> {
+  const client = clientFor(options);
   const { name } = options;
   const { describeAll, dryRun } = await import("../circuits/dry-run.ts");
-  const { definition, warnings } = await definitionOf(stateRoot, options);
+  const { definition, warnings } = await definitionOf(options);
   const artifacts = options.artifact && {
     ...(definition as CircuitDefinition | null)?.artifacts,
     ...(await (options.dryRun
@@ -216,27 +212,27 @@ type AddFlags = TargetFlags &
 function add(name: string, definition: string | undefined, flags: AddFlags): Promise<void> {
   if (flags.gnark !== undefined) {
     if (definition !== undefined) throw new UsageProblem(`Give either --gnark or "${definition}".`);
-    return register(stateRootOf(flags), { ...flags, action: "gnark", name, gnark: flags.gnark });
+    return register({ ...flags, action: "gnark", name, gnark: flags.gnark });
   }
   if ((flags.commitmentHash ?? flags.outputs) !== undefined)
     throw new UsageProblem("--commitment-hash and --outputs go with --gnark.");
   const { noir } = flags;
   if (noir !== undefined) {
     if (definition !== undefined) throw new UsageProblem(`Give either --noir or "${definition}".`);
-    return register(stateRootOf(flags), { ...flags, action: "noir", name, noir });
+    return register({ ...flags, action: "noir", name, noir });
   }
   if ((flags.target ?? flags.crs) !== undefined) throw new UsageProblem("--target and --crs go with --noir.");
   if (flags.external) {
     if (definition !== undefined) throw new UsageProblem(`Give either --external or "${definition}".`);
-    return register(stateRootOf(flags), { ...flags, action: "external", name });
+    return register({ ...flags, action: "external", name });
   }
   if (definition !== undefined && (flags.try ?? flags.public) !== undefined) {
     throw new UsageProblem(`--try and --public go with --wasm and --zkey, not with "${definition}".`);
   }
   if (definition?.startsWith("@"))
-    return register(stateRootOf(flags), { ...flags, action: "define", name, file: definition.slice(1) });
+    return register({ ...flags, action: "define", name, file: definition.slice(1) });
   if (definition !== undefined) throw new UsageProblem(`There is an unexpected argument "${definition}".`);
-  return register(stateRootOf(flags), {
+  return register({
     ...flags,
     action: "add",
     name,

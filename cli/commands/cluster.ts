@@ -5,7 +5,6 @@ import type { Health } from "../../src/api/cluster.ts";
 import type { ClusterView } from "../../src/api/members.ts";
 import type { Overview } from "../../src/api/overview.ts";
 import { type Client, ClientError } from "../../src/client/index.ts";
-import { stateRootOf } from "../directories.ts";
 import { type TargetFlags, withTarget } from "../flags.ts";
 import { addMemberVerbs } from "./members.ts";
 import { print, printJson, table } from "./output.ts";
@@ -67,7 +66,7 @@ async function showCluster({
   check,
   ...target
 }: TargetFlags & { readonly check: boolean }): Promise<void> {
-  const client = clientFor(target, stateRootOf(target), 0);
+  const client = clientFor(target, 0);
   const what = "The cluster cannot be shown";
   const [health, group] = await orProblem(what, Promise.all([client.health(), client.cluster.get()]));
   const replicas = await orProblem(

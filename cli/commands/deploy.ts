@@ -14,11 +14,7 @@ import { worded } from "../../process/installation.ts";
 import { Problem, UsageProblem } from "../../process/problem.ts";
 import { ignoring } from "../../src/client/errors.ts";
 import { type Client, createClient } from "../../src/client/index.ts";
-import {
-  type Configuration,
-  ConfigurationError,
-  parseConfiguration,
-} from "../../src/config/configuration.ts";
+import type { Configuration } from "../../src/config/configuration.ts";
 import { S3_KEYS } from "../../src/config/file-store.ts";
 import { overlappingHints } from "../../src/config/regions.ts";
 import { ROOT } from "../directories.ts";
@@ -28,7 +24,7 @@ import { type ReadDeployed, readDeployed } from "../rolling/deployed.ts";
 import { isBootstrapped, readLayout, requireSameJurisdiction } from "../rolling/layout.ts";
 import { RunningGroup } from "../rolling/running-group.ts";
 import { scriptsOf } from "../rolling/scripts.ts";
-import { requireDeployable } from "../secrets-file.ts";
+import { configurationOr, requireDeployable } from "../secrets-file.ts";
 import { addressOf, checkRunning, checkScripts, SKIP_FLAG } from "./running-versions.ts";
 import { currentToken, orProblem } from "./target.ts";
 
@@ -87,13 +83,7 @@ export function checked(
 ): Configuration {
   // The script may have these secrets from an earlier deployment.
   const earlier = Object.fromEntries(S3_KEYS.map((name) => [name, "secret"]));
-  let configuration: Configuration;
-  try {
-    configuration = parseConfiguration({ ...earlier, ...vars, ...secrets });
-  } catch (error) {
-    if (error instanceof ConfigurationError) throw new Problem(error.message);
-    throw error;
-  }
+  const configuration = configurationOr({ ...earlier, ...vars, ...secrets }, (text) => new Problem(text));
   const { faults, bench } = configuration;
   if (faults)
     throw new Problem(

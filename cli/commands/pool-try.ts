@@ -32,7 +32,7 @@ import { OUTPUT_FILE } from "../../worker-sim/prover/task-files.ts";
 import { registeredSubmission } from "../circuits/submission.ts";
 import { withExtensions } from "../extensions.ts";
 import { fileSize, withProgress } from "../progress.ts";
-import { checkInput } from "../submit/bare-input.ts";
+import { checkArgument } from "../submit/bare-input.ts";
 import { readInput } from "../submit/input.ts";
 import type { NamedPaths } from "../transfers.ts";
 import { shellWord, warn } from "./output.ts";
@@ -73,11 +73,7 @@ async function taskFor(client: Client, view: Extract<CircuitAnswer, { source: "r
   if (!parsed.success) throw new Problem(`This version cannot read the definition of ${name}.`);
   const definition = parsed.data;
   const given = readInput(trial.input);
-  try {
-    for (const text of checkInput(given, view)) warn(text);
-  } catch (error) {
-    throw error instanceof SyntaxError ? new UsageProblem(`The input ${error.message}.`) : error;
-  }
+  checkArgument(given, view);
   const submission = registeredSubmission(given);
   if (["files", "after", "sealed"].some((field) => field in submission))
     throw new UsageProblem(

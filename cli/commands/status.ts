@@ -59,11 +59,10 @@ async function membersOf(
 }
 
 async function showStatus(target: TargetFlags): Promise<void> {
-  const stateRoot = stateRootOf(target);
-  const client = clientFor(target, stateRoot, 0);
+  const client = clientFor(target, 0);
   const members =
     urlOf(target) === undefined
-      ? requireRunning(stateRoot, target.replicas).members
+      ? requireRunning(stateRootOf(target), target.replicas).members
       : await membersOf(client);
   const [reports, workers] = await Promise.all([
     Promise.all(members.map(({ name, url }) => askReplica(client, name, url))),

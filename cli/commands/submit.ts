@@ -3,7 +3,6 @@
 import { resolve } from "node:path";
 import type { Command } from "commander";
 import { UsageProblem } from "../../process/problem.ts";
-import { stateRootOf } from "../directories.ts";
 import { required, type TargetFlags, withTarget, withTimeout } from "../flags.ts";
 import { checkArgument } from "../submit/bare-input.ts";
 import { readInput } from "../submit/input.ts";
@@ -25,10 +24,10 @@ export interface SubmitOptions extends Target, TaskFlags, SealFlags {
   readonly timeout_ms: number;
 }
 
-export async function submit(stateRoot: string, options: SubmitOptions): Promise<void> {
+export async function submit(options: SubmitOptions): Promise<void> {
   const { json, wait } = options;
   const given = readInput(options.input);
-  const client = waitingClient(options, stateRoot);
+  const client = waitingClient(options);
   const circuit = await orProblem("The circuit cannot be read", client.circuits.get(options.circuit));
   checkArgument(given, circuit);
   const sealing = await sealingOf(options, circuit);
@@ -38,8 +37,8 @@ export async function submit(stateRoot: string, options: SubmitOptions): Promise
     sealing,
     place: options.input,
     returned: await examineInputFile(options.file?.input, circuit),
-    client: clientFor(options, stateRoot),
-    upload: (paths) => (sealing ? uploadSealed : uploadAll)(clientFor(options, stateRoot), paths),
+    client: clientFor(options),
+    upload: (paths) => (sealing ? uploadSealed : uploadAll)(clientFor(options), paths),
   });
   const body = await orProblem("The task was not accepted", request);
   const submission = await orProblem("The task was not accepted", client.tasks.submit(circuit.name, body));
@@ -82,11 +81,11 @@ async function run(
     const isLimited = command.getOptionValueSource("timeout") !== "default";
     const timeout_ms = isLimited ? flags.timeout * 1_000 : undefined;
     const { submitEach } = await import("../submit/each.ts");
-    return submitEach(stateRootOf(flags), { ...flags, circuit, each, input, timeout_ms });
+    return submitEach({ ...flags, circuit, each, input, timeout_ms });
   }
   if (flags.out !== undefined && !flags.wait)
     throw new UsageProblem("--out needs the result, so it does not go with --no-wait.");
-  return submit(stateRootOf(flags), {
+  return submit({
     ...flags,
     circuit,
     input: required(input ?? ((flags.file ?? flags.after) && "{}"), "input"),

@@ -67,12 +67,8 @@ export function currentToken(): string | undefined {
   return read();
 }
 
-export function clientFor(
-  target: Target,
-  stateRoot: string = stateRootOf(target),
-  retry_for_ms?: number,
-): Client {
-  const url = urlOf(target) ?? requireRunning(stateRoot, target.replicas).router_url;
+export function clientFor(target: Target, retry_for_ms?: number): Client {
+  const url = urlOf(target) ?? requireRunning(stateRootOf(target), target.replicas).router_url;
   const token = currentToken();
   return createClient({
     url,

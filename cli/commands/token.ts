@@ -1,5 +1,5 @@
 /** `token`: creates, rotates and revokes bearer tokens. A token is printed once, and the secrets file gets only its hash. */
-import { createHash, randomBytes } from "node:crypto";
+import { hash, randomBytes } from "node:crypto";
 import { existsSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { Argument, type Command, Option } from "commander";
@@ -114,9 +114,7 @@ export async function makeToken({
     .filter((entry) => outlasts(entry, now));
   const token = randomBytes(TOKEN_BYTES).toString("base64url");
   const rights = { ...storedRole(role), ...(circuits && { circuits }) };
-  const sha256 = createHash("sha256")
-    .update(hashedText(token, hasNewerRights(rights)))
-    .digest("hex");
+  const sha256 = hash("sha256", hashedText(token, hasNewerRights(rights)));
   await writeTokens(file, [...kept, { name, ...rights, sha256 }]);
   protectOutput();
   if (json) {

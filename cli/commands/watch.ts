@@ -9,7 +9,6 @@ import type { TaskAnswer } from "../../src/api/tasks.ts";
 import { pause, RETRY_FOR_MS } from "../../src/client/channel.ts";
 import { ClientError, isUntrusted } from "../../src/client/errors.ts";
 import type { Client, StoredFile } from "../../src/client/index.ts";
-import { stateRootOf } from "../directories.ts";
 import { type TargetFlags, withTarget, withTimeout } from "../flags.ts";
 import { fileSize } from "../progress.ts";
 import { commandFor, type ResultFlags, saveOrExplain } from "../submit/result.ts";
@@ -178,8 +177,8 @@ function summary(task: TaskAnswer, saved: readonly string[] | undefined): readon
 }
 
 /** Without a majority, a call is repeated only as long as its last answer arrives within the time that the user wants to wait. */
-export function waitingClient(options: Target & { readonly timeout_ms: number }, stateRoot: string): Client {
-  return clientFor(options, stateRoot, Math.min(RETRY_FOR_MS, Math.max(0, options.timeout_ms - ANSWER_MS)));
+export function waitingClient(options: Target & { readonly timeout_ms: number }): Client {
+  return clientFor(options, Math.min(RETRY_FOR_MS, Math.max(0, options.timeout_ms - ANSWER_MS)));
 }
 
 export function watchCommand(command: Command): void {
@@ -188,7 +187,7 @@ export function watchCommand(command: Command): void {
     .option("--out <dir>", "save the result there, as `proof --out` does")
     .action(async (id: string, flags: TargetFlags & { readonly timeout: number }) => {
       const options = { ...flags, timeout_ms: flags.timeout * 1_000 };
-      const client = waitingClient(options, stateRootOf(flags));
+      const client = waitingClient(options);
       await follow(client, { ...options, task_id: await wholeId(client, id) });
     });
 }

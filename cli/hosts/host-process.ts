@@ -1,4 +1,5 @@
 /** The workerd process of one host. It is started again when it ends by itself, or the clock is set back. */
+
 import { existsSync, mkdirSync, writeFileSync } from "node:fs";
 import { createRequire } from "node:module";
 import { isIP } from "node:net";
@@ -8,6 +9,7 @@ import { Problem } from "../../process/problem.ts";
 import { isLoopback } from "../../src/api/loopback.ts";
 import { restartedByClock } from "../local-cluster/clock-watch.ts";
 import { type KeptRunning, keepRunning } from "../local-cluster/kept-running.ts";
+import { peersOf } from "../rolling/scripts.ts";
 import { expiryOf } from "./expiry.ts";
 import { HOST_CERTIFICATE, type HostSettings, PUBLIC_CERTIFICATE } from "./settings.ts";
 import { type TlsFiles, type WorkerdSocket, workerdConfiguration } from "./workerd-configuration.ts";
@@ -88,12 +90,6 @@ function certificateExpires(options: HostOptions): string {
   return ends.length === 0 ? "" : String(Math.max(0, Math.floor(Math.min(...ends) / 1_000)));
 }
 
-function perReplica(values: Readonly<Record<string, string>>): string {
-  return Object.entries(values)
-    .map(([name, value]) => `${name}=${value}`)
-    .join(",");
-}
-
 /** The number of replicas that bootstrap the group. It is odd: with an even number of hosts, one was added later through the API. */
 function initialVoters(members: number): number {
   return members % 2 === 0 ? members - 1 : members;
@@ -103,7 +99,7 @@ function initialVoters(members: number): number {
 export function writeConfiguration(options: HostOptions): string {
   const { directory, settings, worker, wasm, variables } = options;
   const { replica, cluster_id, peers, keys, from } = settings;
-  const places = Object.entries(peers).map(([name, url]) => [name, from ?? url]);
+  const places = Object.entries(peers).map(([name, url]) => [name, from ?? url] as const);
   const storage = join(directory, "storage");
   mkdirSync(storage, { recursive: true });
   const path = join(worker, `${replica}.capnp`);
@@ -119,8 +115,8 @@ export function writeConfiguration(options: HostOptions): string {
       REPLICAS: String(initialVoters(Object.keys(peers).length)),
       HOST_REPLICA: replica,
       HOST_URL: settings.public,
-      PEERS: perReplica(Object.fromEntries(places)),
-      PEER_KEYS: perReplica(keys),
+      PEERS: peersOf(new Map(places)),
+      PEER_KEYS: peersOf(new Map(Object.entries(keys))),
       CERTIFICATE_EXPIRES: certificateExpires(options),
     },
     hostNetwork: { tls: peerTls(options) },

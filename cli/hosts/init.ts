@@ -1,12 +1,14 @@
 /** `hosts init`: writes a directory for each host, and one for the certificate authority that stays with the operator. */
+
 import { randomBytes } from "node:crypto";
 import { copyFileSync, existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { Problem, UsageProblem } from "../../process/problem.ts";
 import { isLoopback } from "../../src/api/loopback.ts";
-import { ConfigurationError, parseConfiguration } from "../../src/config/configuration.ts";
+import { parseConfiguration } from "../../src/config/configuration.ts";
 import { sharedKey } from "../../src/config/shared-key.ts";
-import { configurationIn } from "../secrets-file.ts";
+import { bareHost } from "../../worker-sim/artifacts/proxy.ts";
+import { configurationIn, configurationOr } from "../secrets-file.ts";
 import { ensureAuthority, issueCertificate } from "./certificates.ts";
 import { listeningAt } from "./host-process.ts";
 import { type HostSettings, noTokensWarning, readSettings, readVariables, requireSafe } from "./settings.ts";
@@ -33,10 +35,6 @@ const CLUSTER_ID = "troika";
 const PUBLIC_PORT = 8443;
 const PRIVATE = { mode: 0o600 };
 
-export function hostnameOf(url: string): string {
-  return new URL(url).hostname.replace(/^\[(.*)\]$/, "$1");
-}
-
 /** The first replica bootstraps the group when it knows all others, so a new cluster needs their usual names. */
 function requireInitialMembers(names: readonly string[]): void {
   const usual = names.map((_, index) => `coordinator-${index + 1}`);
@@ -50,15 +48,6 @@ function clusterSecret(authority: string): string {
   const path = join(authority, "cluster.key");
   if (!existsSync(path)) writeFileSync(path, randomBytes(SECRET_BYTES).toString("hex"), PRIVATE);
   return readFileSync(path, "utf8").trim();
-}
-
-function requireClusterId(cluster_id: string): void {
-  try {
-    parseConfiguration({ CLUSTER_ID: cluster_id });
-  } catch (error) {
-    if (error instanceof ConfigurationError) throw new UsageProblem(error.message);
-    throw error;
-  }
 }
 
 function checkedVariables(path: string | undefined, loopback: boolean): Readonly<Record<string, string>> {
@@ -96,7 +85,7 @@ export async function initHosts(options: InitOptions): Promise<readonly string[]
   const { directory, variables, from } = options;
   const earlier = earlierSettings(directory);
   const cluster_id = clusterIdOf(options.cluster_id, earlier[0]);
-  requireClusterId(cluster_id);
+  configurationOr({ CLUSTER_ID: cluster_id }, (sentence) => new UsageProblem(sentence));
   const publicPort = options.publicPort ?? (earlier[0] ? listeningAt(earlier[0].public).port : PUBLIC_PORT);
   const known = earlier.map(({ replica, peers }): [string, string] => [replica, peers[replica] ?? ""]);
   const peers = { ...Object.fromEntries(known), ...options.peers };
@@ -150,7 +139,7 @@ export async function initHosts(options: InitOptions): Promise<readonly string[]
     );
     writeFileSync(join(own, "troika.service"), systemdUnit(replica));
     if (!secure) continue;
-    await issueCertificate(authority, tls, { replica, hostname: hostnameOf(url) });
+    await issueCertificate(authority, tls, { replica, hostname: bareHost(new URL(url)) });
     copyFileSync(join(authority, "ca.pem"), join(tls, "ca.pem"));
   }
   return parseConfiguration(given).tokens === undefined ? [noTokensWarning(addresses)] : [];

@@ -391,9 +391,9 @@ function cancelAdvice({ circuit, tag: [tag] = [] }: EachOptions): string {
   return `To cancel all tasks of the circuit${which}: npm run troika -- cancel --circuit ${shellWord(circuit)}${flag}`;
 }
 
-export async function submitEach(stateRoot: string, options: EachOptions): Promise<void> {
+export async function submitEach(options: EachOptions): Promise<void> {
   const { each, file, asFile, out, wait, timeout_ms } = options;
-  const client = clientFor(options, stateRoot);
+  const client = clientFor(options);
   const circuit = await orProblem("The circuit cannot be read", client.circuits.get(options.circuit));
   requireFits(options, circuit);
   const results = out === undefined ? undefined : new ResultFolder(out);

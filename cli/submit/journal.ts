@@ -11,6 +11,7 @@ import { encodeBody } from "../../src/client/encode.ts";
 import { ClientError } from "../../src/client/index.ts";
 import type { Sealing } from "../../src/client/sealed.ts";
 import { canonicalJson, sha256Hex } from "../../src/router/compute/digest.ts";
+import { unlessMissing } from "./result-folder.ts";
 
 /** These refusals concern one input. Any other refusal would also meet all inputs that follow. */
 export const INPUT_REFUSALS: readonly string[] = ["invalid-request", "too-large", "file-not-found"];
@@ -59,7 +60,7 @@ export class Journal {
       await write(path, { task_id });
       return task_id;
     };
-    const entry = await read(path);
+    const entry: Entry | undefined = await readFile(path).then(parseExactJson, unlessMissing);
     const earlier =
       entry && ("task_id" in entry ? entry.task_id : await sendAndNote(entry).catch(unlessRefused));
     if (earlier !== undefined && (await isAlive(earlier))) return earlier;
@@ -72,15 +73,6 @@ export class Journal {
 /** Ignores the refusal of an earlier body, whose files may be gone or whose options may have been wrong. */
 function unlessRefused(error: unknown): undefined {
   if (!(error instanceof ClientError && INPUT_REFUSALS.includes(error.code))) throw error;
-}
-
-async function read(path: string): Promise<Entry | undefined> {
-  try {
-    return parseExactJson(await readFile(path));
-  } catch (error) {
-    if ((error as NodeJS.ErrnoException).code === "ENOENT") return undefined;
-    throw error;
-  }
 }
 
 async function write(path: string, entry: Entry): Promise<void> {

@@ -10,7 +10,7 @@ import { join } from "node:path";
 const RECORDS = ".troika-each";
 const FILE_NAME_BYTES_MAX = 255;
 
-function unlessMissing(error: NodeJS.ErrnoException): undefined {
+export function unlessMissing(error: NodeJS.ErrnoException): undefined {
   if (error.code !== "ENOENT") throw error;
 }
 

@@ -41,9 +41,9 @@ async function add(
   const print = vi.spyOn(console, "log").mockImplementation(() => {});
   const files = { wasm: `${server.url}/preimage.wasm`, zkey: `${server.url}/preimage.zkey` };
   const flags = { key: path("key.json"), ...files, setup: undefined, context: undefined, sym: undefined };
-  const target = { url: cluster.url, state: undefined, replicas: 3 as const, json: false };
+  const target = { url: cluster.url, state: folder, replicas: 3 as const, json: false };
   try {
-    await register(folder, { action: "add", name, ...target, ...flags, ...more, unchecked });
+    await register({ action: "add", name, ...target, ...flags, ...more, unchecked });
     return print.mock.calls.join("\n");
   } finally {
     print.mockRestore();
@@ -116,19 +116,19 @@ test("submit says that no worker proves the circuit", async () => {
   await add("unproved");
   const print = vi.spyOn(console, "log").mockImplementation(() => {});
   const task = { circuit: "unproved", input: '{"preimage":["1","2"]}', wait: true, timeout_ms: 100 };
-  const target = { url: cluster.url, state: undefined, replicas: undefined, json: false };
-  await expect(submit(folder, { ...task, ...target })).rejects.toThrow("is still pending after 0.1 s");
+  const target = { url: cluster.url, state: folder, replicas: undefined, json: false };
+  await expect(submit({ ...task, ...target })).rejects.toThrow("is still pending after 0.1 s");
   expect(print.mock.calls.join("\n")).toContain("no active worker proves unproved: the log of your");
 });
 
 test("submit says of a circuit without files that a pool needs a command for it: its log says nothing", async () => {
   const print = vi.spyOn(console, "log").mockImplementation(() => {});
-  const target = { url: cluster.url, state: undefined, replicas: undefined, json: false };
+  const target = { url: cluster.url, state: folder, replicas: undefined, json: false };
   const definition = { system: "groth16", verifying_key, signals: [{ name: "digest" }, { name: "context" }] };
   writeFileSync(path("definition.json"), JSON.stringify(definition));
-  await register(folder, { action: "define", name: "commands", file: path("definition.json"), ...target });
+  await register({ action: "define", name: "commands", file: path("definition.json"), ...target });
   const task = { circuit: "commands", input: '{"preimage":["1","2"]}', wait: true, timeout_ms: 100 };
-  await expect(submit(folder, { ...task, ...target })).rejects.toThrow("is still pending after 0.1 s");
+  await expect(submit({ ...task, ...target })).rejects.toThrow("is still pending after 0.1 s");
   expect(print.mock.calls.join("\n")).toContain("says why, unless its PROVERS_FILE has no command");
 });
 

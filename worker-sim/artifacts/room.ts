@@ -3,7 +3,7 @@
  * does.
  */
 import type { Stats } from "node:fs";
-import { chmod, lstat, mkdir, readdir, rm, stat, statfs } from "node:fs/promises";
+import { chmod, lstat, mkdir, open, readdir, rm, stat, statfs } from "node:fs/promises";
 import { join } from "node:path";
 import { hasExited } from "../../process/proc.ts";
 import { ArtifactProblem } from "./problem.ts";
@@ -39,6 +39,11 @@ export async function privateDirectory(path: string): Promise<void> {
     // A mounted volume can belong to another user, or have no modes.
     if (error.code !== "EPERM" && error.code !== "ENOTSUP") throw error;
   });
+}
+
+export async function flush(path: string): Promise<void> {
+  const file = await open(path);
+  await file.sync().finally(() => file.close());
 }
 
 export async function entries(directory: string, names?: RegExp): Promise<Entry[]> {
@@ -88,11 +93,11 @@ export function isFull(error: unknown): boolean {
 /** The room that the files in a directory take, while a program may change them. A file with several names counts once. */
 export async function bytesIn(directory: string): Promise<number> {
   const sizes = new Map<bigint, number>();
-  const open = [directory];
-  for (let next = open.pop(); next !== undefined; next = open.pop()) {
+  const left = [directory];
+  for (let next = left.pop(); next !== undefined; next = left.pop()) {
     for (const name of await readdir(next).catch(() => [])) {
       const found = await lstat(join(next, name), { bigint: true }).catch(() => undefined);
-      if (found?.isDirectory()) open.push(join(next, name));
+      if (found?.isDirectory()) left.push(join(next, name));
       else if (found !== undefined) sizes.set(found.ino, 512 * Number(found.blocks));
     }
   }

@@ -11,7 +11,6 @@ import {
   copyFile,
   link,
   mkdir,
-  open,
   readFile,
   rename,
   rm,
@@ -24,7 +23,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { z } from "zod";
 import { backoff } from "../../src/client/backoff.ts";
 import { encodeBody } from "../../src/client/encode.ts";
-import { type Entry, entries } from "../artifacts/room.ts";
+import { type Entry, entries, flush } from "../artifacts/room.ts";
 import { namesIn } from "../prover/tar.ts";
 import type { PoolLog } from "./log.ts";
 
@@ -241,9 +240,4 @@ async function preserve(from: string, to: string): Promise<void> {
     await flush(target);
   }
   for (const folder of folders) await flush(folder).catch(() => {});
-}
-
-async function flush(path: string): Promise<void> {
-  const file = await open(path);
-  await file.sync().finally(() => file.close());
 }
