@@ -31,7 +31,7 @@ test("a late pull response does not restore a lease that has ended", () => {
   if (job === undefined) throw new Error("no room");
   jobs.remove(job);
   expect(jobs.free).toBe(1);
-  expect([jobs.has("a"), jobs.knows("a"), jobs.knows("b")]).toEqual([false, true, false]);
+  expect([jobs.get("a"), jobs.knows("a"), jobs.knows("b")]).toEqual([undefined, true, false]);
 });
 
 test("the memory of ended leases is bounded and forgets the oldest first", () => {

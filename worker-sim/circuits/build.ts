@@ -9,8 +9,9 @@
 // files come from a published package, with keys from a ceremony of many people.
 
 import { execFile } from "node:child_process";
-import { createHash, randomBytes } from "node:crypto";
-import { access, mkdir, readdir, readFile, rm, writeFile } from "node:fs/promises";
+import { hash, randomBytes } from "node:crypto";
+import { existsSync } from "node:fs";
+import { mkdir, readdir, readFile, rm, writeFile } from "node:fs/promises";
 import { dirname, join, relative } from "node:path";
 import { fileURLToPath } from "node:url";
 import { promisify } from "node:util";
@@ -83,7 +84,7 @@ async function compile(circuit: string): Promise<Compiled> {
 async function powersOfTau(): Promise<string> {
   const { curves, powersOfTau } = await import("snarkjs");
   const prepared = join(cache, `pot${POWER}.ptau`);
-  if (await exists(prepared)) {
+  if (existsSync(prepared)) {
     console.log(`powers of tau: ${relative(project, prepared)} is reused`);
     return prepared;
   }
@@ -153,7 +154,7 @@ async function makeFromSource(circuit: string): Promise<Made> {
 
 async function ceremonyOf(circuit: string): Promise<Ceremony | undefined> {
   const file = join(here, circuit, "ceremony.json");
-  return (await exists(file)) ? (JSON.parse(await readFile(file, "utf8")) as Ceremony) : undefined;
+  return existsSync(file) ? (JSON.parse(await readFile(file, "utf8")) as Ceremony) : undefined;
 }
 
 /** The package is not a dependency, because it has 109 MB: keys for trees of all depths. */
@@ -167,9 +168,7 @@ async function takeFromCeremony(circuit: string, ceremony: Ceremony): Promise<Ma
   const [packed] = JSON.parse(stdout) as readonly { readonly filename: string }[];
   if (packed === undefined) throw new Error(`npm packed nothing for ${name}`);
   const archive = join(out, packed.filename);
-  const found = `sha512-${createHash("sha512")
-    .update(await readFile(archive))
-    .digest("base64")}`;
+  const found = `sha512-${hash("sha512", await readFile(archive), "base64")}`;
   if (found !== integrity) throw new Error(`${name} is ${found}, not ${integrity}`);
   await run("tar", ["-xzf", archive, "-C", out, ...Object.values(files)]);
   await rm(archive);
@@ -207,7 +206,7 @@ async function build(asked: readonly string[]): Promise<void> {
   const unknown = asked.filter((circuit) => !all.includes(circuit));
   if (unknown.length > 0) throw new Error(`there is no folder for ${unknown.join(", ")}: ${all.join(", ")}`);
   const made: Record<string, Made> = {};
-  const before = (await exists(manifestFile)) ? (await readManifest()).circuits : {};
+  const before = existsSync(manifestFile) ? (await readManifest()).circuits : {};
   for (const circuit of all) {
     const known = before[circuit];
     if (asked.length > 0 && !asked.includes(circuit)) {
@@ -252,16 +251,7 @@ function entropy(): string {
 }
 
 async function sha256(file: string): Promise<string> {
-  return createHash("sha256")
-    .update(await readFile(file))
-    .digest("hex");
-}
-
-async function exists(file: string): Promise<boolean> {
-  return access(file).then(
-    () => true,
-    () => false,
-  );
+  return hash("sha256", await readFile(file));
 }
 
 async function version(name: string): Promise<string> {

@@ -106,16 +106,9 @@ function labelsIn(text: string): Readonly<Record<string, string>> {
   return Object.fromEntries(labels);
 }
 
-function isOn(name: string, text: string | undefined): boolean {
-  if (text && text !== "on" && text !== "off")
-    throw new UsageProblem(`${name} is "${text}", but it must be on or off.`);
-  return text === "on";
-}
-
-function choosesSnarkjs(text: string | undefined): boolean {
-  if (text && text !== "built-in" && text !== "snarkjs")
-    throw new UsageProblem(`GROTH16_PROVER is "${text}", but it must be built-in or snarkjs.`);
-  return text === "snarkjs";
+function oneOf(name: string, text: string | undefined, words: readonly string[]): string | undefined {
+  if (!text || words.includes(text)) return text;
+  throw new UsageProblem(`${name} is "${text}", but it must be ${words.join(" or ")}.`);
 }
 
 function gigabytes(name: string, text: string): number {
@@ -133,20 +126,22 @@ export function readPoolConfiguration(env: NodeJS.ProcessEnv): PoolConfiguration
     throw new UsageProblem(`WORKER_ID is "${worker_id}", but it ${checked.error.issues[0]?.message}.`);
   }
   const token = env.TROIKA_TOKEN_FILE ? tokenFile(env.TROIKA_TOKEN_FILE) : env.TROIKA_TOKEN;
+  const groth16_prover = oneOf("GROTH16_PROVER", env.GROTH16_PROVER, ["built-in", "snarkjs"]);
+  const logs_sealed = oneOf("LOG_SEALED_ERRORS", env.LOG_SEALED_ERRORS, ["on", "off"]) === "on";
   return {
     urls,
     worker_id,
     threads: wholeNumber("CONCURRENCY", env.CONCURRENCY, 1, THREADS_MAX) ?? availableParallelism(),
     proof_cores: wholeNumber("PROOF_CORES", env.PROOF_CORES, 1, THREADS_MAX),
     ...(env.RAPIDSNARK ? { rapidsnark: program("RAPIDSNARK", env.RAPIDSNARK) } : {}),
-    ...(choosesSnarkjs(env.GROTH16_PROVER) ? { groth16_prover: "snarkjs" } : {}),
+    ...(groth16_prover === "snarkjs" ? { groth16_prover } : {}),
     ...(token ? { token } : {}),
     ...(env.LABELS ? { labels: labelsIn(env.LABELS) } : {}),
     max_proofs: wholeNumber("MAX_PROOFS", env.MAX_PROOFS, 1, THREADS_MAX),
     ...(env.MEMORY_GB ? { memory_gb: gigabytes("MEMORY_GB", env.MEMORY_GB) } : {}),
     ...(env.SPOOL_DIR ? { spool_dir: env.SPOOL_DIR } : {}),
     ...(env.TROIKA_IDENTITY_FILE ? { identity_file: env.TROIKA_IDENTITY_FILE } : {}),
-    ...(isOn("LOG_SEALED_ERRORS", env.LOG_SEALED_ERRORS) ? { log_sealed_errors: true } : {}),
+    ...(logs_sealed ? { log_sealed_errors: true } : {}),
     prefetch: wholeNumber("PREFETCH", env.PREFETCH, 0, THREADS_MAX),
     drain_ms: wholeNumber("DRAIN_MS", env.DRAIN_MS, 0, DRAIN_MS_MAX),
     idle_exit_ms: wholeNumber("IDLE_EXIT_MS", env.IDLE_EXIT_MS, IDLE_EXIT_MS_MIN, DRAIN_MS_MAX),

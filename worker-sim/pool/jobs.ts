@@ -73,10 +73,6 @@ export class Jobs {
     return [...this.#jobs.values()];
   }
 
-  has(lease_id: string): boolean {
-    return this.#jobs.has(lease_id);
-  }
-
   get(lease_id: string): Job | undefined {
     return this.#jobs.get(lease_id);
   }

@@ -83,20 +83,15 @@ export class PoolMetrics {
   }
 }
 
-export interface MetricsServer {
-  readonly port: number;
-  close(): void;
-}
-
 /**
- * Serves `GET /metrics` and `GET /readyz`. Port 0 chooses a free port; without `host` it listens on all interfaces. Rejects if the
- * port is in use.
+ * Serves `GET /metrics` and `GET /readyz`. Port 0 chooses a free port; without `host` it listens on all interfaces. Returns the port,
+ * and rejects if it is in use.
  */
 export async function serveMetrics(
   { port, host }: { readonly port: number; readonly host: string | undefined },
   render: () => Promise<string>,
   isReady: () => boolean,
-): Promise<MetricsServer> {
+): Promise<number> {
   const server: Server = createServer((request, response) => {
     const path = request.method === "GET" ? request.url?.split("?")[0] : undefined;
     if (path === "/metrics")
@@ -115,11 +110,5 @@ export async function serveMetrics(
   });
   // The server does not keep the process alive.
   server.unref();
-  return {
-    port: (server.address() as AddressInfo).port,
-    close() {
-      server.close();
-      server.closeAllConnections();
-    },
-  };
+  return (server.address() as AddressInfo).port;
 }

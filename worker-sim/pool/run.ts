@@ -42,7 +42,7 @@ export async function runPool(env: NodeJS.ProcessEnv): Promise<void> {
   log("started", { urls: urls.join(","), threads, pid: process.pid });
   if (metrics_port !== undefined) {
     try {
-      const { port } = await serveMetrics(
+      const port = await serveMetrics(
         { port: metrics_port, host: metrics_host },
         () => metrics.render(pool),
         () => pool.ready,

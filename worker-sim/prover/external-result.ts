@@ -1,14 +1,12 @@
 /** What a prover has written to `{output}`: a file, or a folder, which travels as one tar file. All functions throw `ProverError`. */
+
 import { access, constants, lstat } from "node:fs/promises";
 import { join } from "node:path";
+import type { Proved } from "./prover.ts";
 import { ProverError } from "./prover-error.ts";
 import { namesIn } from "./tar.ts";
 
-interface ExternalResult {
-  readonly proof: Record<string, never>;
-  readonly public_inputs: readonly [];
-  readonly output: string;
-}
+type ExternalResult = Pick<Proved, "proof" | "public_inputs" | "output">;
 
 function noResult(wrote: string): ProverError {
   return new ProverError("no-proof", `The prover ended without an error, but ${wrote}.`);
