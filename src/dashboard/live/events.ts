@@ -10,8 +10,6 @@ import { client, noteError } from "./session.ts";
 const PER_SECOND_MAX = 200;
 
 export interface SystemEvent {
-  /** The event's place in the log. It is undefined for an event that was not stored. */
-  readonly id: string | undefined;
   readonly name: string;
   readonly body: Readonly<Record<string, unknown>>;
 }
@@ -32,10 +30,10 @@ export function follow(listener: Listener): () => void {
 }
 
 /** Returns undefined for an event that a client has appended. */
-export function systemEvent({ id, event }: StreamedEvent): SystemEvent | undefined {
+export function systemEvent({ event }: StreamedEvent): SystemEvent | undefined {
   if (!("System" in event)) return undefined;
   const [entry] = Object.entries(event.System as Readonly<Record<string, SystemEvent["body"]>>);
-  return entry === undefined ? undefined : { id, name: entry[0], body: entry[1] };
+  return entry === undefined ? undefined : { name: entry[0], body: entry[1] };
 }
 
 async function listen(signal: AbortSignal): Promise<void> {

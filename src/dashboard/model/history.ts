@@ -1,6 +1,6 @@
 /** The history of the cluster's work, as the plots and their tables need it. */
 import type { CircuitHistory, History } from "../../api/history.ts";
-import { roundDuration } from "./plot.ts";
+import { DAY, HOUR, MINUTE, roundDuration } from "./plot.ts";
 
 interface Range {
   readonly title: string;
@@ -11,10 +11,6 @@ interface Range {
   /** Length of a row of the table. */
   readonly row: number;
 }
-
-const MINUTE = 60;
-const HOUR = 60 * MINUTE;
-const DAY = 24 * HOUR;
 
 export const ranges = {
   hour: { title: "1 h", step: "minute", seconds: HOUR, bar: MINUTE, row: 5 * MINUTE },

@@ -22,12 +22,7 @@ export type InputField = Common &
         /** A large random number is a good value. */
         readonly isRandom?: boolean;
       }
-    | {
-        readonly kind: "number";
-        readonly integer: boolean;
-        readonly min?: number | undefined;
-        readonly max?: number | undefined;
-      }
+    | { readonly kind: "number" }
     | { readonly kind: "boolean" }
     | { readonly kind: "choice"; readonly options: readonly Json[] }
     /** A period is entered like `10 min`, and its value is in milliseconds. */
@@ -114,13 +109,7 @@ function shapeOf(schema: JsonObject, secret: boolean): Field {
       return stringField(schema);
     case "integer":
     case "number":
-      if (schema.format === "milliseconds") return { kind: "period" };
-      return {
-        kind: "number",
-        integer: schema.type === "integer",
-        min: number(schema.minimum),
-        max: number(schema.maximum),
-      };
+      return { kind: schema.format === "milliseconds" ? "period" : "number" };
     case "boolean":
       return { kind: "boolean" };
     case "array":

@@ -10,14 +10,12 @@ const options = fieldOf({
   properties: {
     priority: {
       type: "integer",
-      minimum: -100,
-      maximum: 100,
+
       description: "From -100 to 100. Tasks with a higher priority are assigned first. 0 by default.",
     },
     max_attempts: {
       type: "integer",
-      minimum: 1,
-      maximum: 100,
+
       title: "Attempts",
       description: "After this number of failed attempts, the task fails.",
     },
@@ -41,7 +39,7 @@ const options = fieldOf({
     name: {
       type: "string",
       minLength: 1,
-      maxLength: 100,
+
       description: "Lists show it before the id. Up to 100 characters.",
     },
     tags: {
