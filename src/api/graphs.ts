@@ -1,21 +1,12 @@
 /** Schemas for tasks that wait for others. */
 import { z } from "zod";
-import { countedFirst, FILE_NAME } from "../proofs/systems/fields.ts";
+import { byFileName } from "../proofs/systems/fields.ts";
 import { PARENTS_MAX, type Parents, PIPELINE_TASKS_MAX } from "../state-machine/graph-records.ts";
 import { taskStatuses } from "./constants.ts";
 import { consistencyParameter, limitParameter, taskId } from "./fields.ts";
 import { storedFile } from "./files.ts";
 
-export const parents = countedFirst(
-  PARENTS_MAX,
-  "parents",
-  z.record(z.string().regex(FILE_NAME), taskId, {
-    error: ({ code }) =>
-      code === "invalid_key"
-        ? "must be a name of up to 32 lower-case letters, digits, - or _, beginning with a letter"
-        : undefined,
-  }),
-);
+export const parents = byFileName(PARENTS_MAX, "parents", taskId);
 
 export const submittedParents = parents
   .transform((given): Parents | undefined => (Object.keys(given).length === 0 ? undefined : given))

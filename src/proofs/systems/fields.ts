@@ -81,16 +81,16 @@ export function countedFirst<Schema extends z.ZodRecord>(max: number, what: stri
   }, record);
 }
 
-export const namedFiles = countedFirst(
-  ARTIFACTS_MAX,
-  "files",
-  z.record(z.string().regex(FILE_NAME), namedFile, {
-    error: ({ code }) =>
-      code === "invalid_key"
-        ? "must be a name of up to 32 lower-case letters, digits, - or _, beginning with a letter"
-        : undefined,
-  }),
-);
+/** A record whose keys are names of files. */
+export function byFileName<Value extends z.ZodType>(max: number, what: string, value: Value) {
+  const rule = "must be a name of up to 32 lower-case letters, digits, - or _, beginning with a letter";
+  const record = z.record(z.string().regex(FILE_NAME), value, {
+    error: ({ code }) => (code === "invalid_key" ? rule : undefined),
+  });
+  return countedFirst(max, what, record);
+}
+
+export const namedFiles = byFileName(ARTIFACTS_MAX, "files", namedFile);
 
 export const commonFields = {
   artifacts: namedFiles

@@ -112,21 +112,15 @@ export function startStream<Path extends keyof ReplicaStreams>(
   request: JsonText<ReplicaStreams[Path]["request"]>,
 ): Attempt<Response | ReplicaStreams[Path]["response"]> {
   const controller = new AbortController();
-  const run = async (): Promise<AttemptResult<Response | ReplicaStreams[Path]["response"]>> => {
-    try {
-      const response = await transport.stream(replica, path, request, controller.signal);
-      if (response.ok) return { type: "answer", value: response };
-      if (response.status === 409)
-        return resultOf<ReplicaStreams[Path]["response"]>(JSON.parse(await response.text()));
-      await response.body?.cancel();
-      return brokenBy(replica, `it answered ${response.status}`);
-    } catch (error) {
-      return brokenBy(replica, error);
-    }
+  const opened = async (): Promise<Response | ReplicaStreams[Path]["response"] | Declined> => {
+    const response = await transport.stream(replica, path, request, controller.signal);
+    if (response.ok) return response;
+    if (response.status === 409) return JSON.parse(await response.text());
+    await response.body?.cancel();
+    throw new Error(`it answered ${response.status}`);
   };
   return {
-    replica,
-    result: run(),
+    ...attemptOf(replica, opened()),
     abandon: () => controller.abort(new Error("another replica answered")),
   };
 }

@@ -1,5 +1,7 @@
 /** Events and operations are returned with their numbers spelt as they were sent: `1.50` stays `1.50`. */
-import { ExactNumber, withExactNumbers, writeExactJson } from "../../proofs/exact-numbers.ts";
+
+import { withExactNumbers, writeExactJson } from "../../proofs/exact-numbers.ts";
+import { isNestedUpTo } from "../../proofs/systems/fields.ts";
 
 /** Maximum depth of objects and lists. Many parsers fail at a few thousand levels. */
 export const NESTING_MAX = 1_000;
@@ -13,11 +15,6 @@ interface ExactJson {
 export function exactJson(body: { readonly value: unknown; readonly text: string }): ExactJson {
   return {
     value: withExactNumbers(body, (number) => String(Number(number)) !== number),
-    text: (part, write = writeExactJson) => (isDeeperThan(NESTING_MAX, part) ? undefined : write(part)),
+    text: (part, write = writeExactJson) => (isNestedUpTo(NESTING_MAX, part) ? write(part) : undefined),
   };
-}
-
-function isDeeperThan(levels: number, value: unknown): boolean {
-  if (typeof value !== "object" || value === null || value instanceof ExactNumber) return false;
-  return levels === 0 || Object.values(value).some((part) => isDeeperThan(levels - 1, part));
 }
