@@ -94,7 +94,7 @@ function printCluster(
     const { pools, busy, slots } = fleet;
     console.log(`${pools} ${pools === 1 ? "pool" : "pools"} active, ${busy} of ${slots} slots busy`);
   }
-  if (group.voters !== undefined) console.log(toleranceLine(group));
+  if (group.voters !== undefined && health.status !== "unhealthy") console.log(toleranceLine(group));
   for (const warning of group.warnings) print(`warning: ${warning}`);
   for (const view of replicas) {
     const reason = "health" in view ? view.health.reason : undefined;

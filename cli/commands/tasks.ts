@@ -61,8 +61,10 @@ async function showTask(id: string, flags: TargetFlags): Promise<void> {
   const family = parents.length + children.length === 0 ? {} : { parents, children };
   if (flags.json) return printJson({ ...task, attempts: attempts.items, ...family });
   const error = await errorWithCause(client, task);
+  // Until a task is completed, `verified` only says what would happen to its proof.
+  const hidden = ["success", "request_id", "after", ...(task.status === "completed" ? [] : ["verified"])];
   const fields = Object.entries({ ...(task.name && { name: task.name }), ...task }).filter(
-    ([name]) => !["success", "request_id", "after"].includes(name),
+    ([name]) => !hidden.includes(name),
   );
   console.log(
     table(

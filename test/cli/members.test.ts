@@ -1,5 +1,5 @@
 /** The verbs of `troika cluster` change a real cluster's members and leader. */
-import { afterAll, beforeAll, expect, test } from "vitest";
+import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
 import { createClient } from "../../src/client/index.ts";
 import { type Cluster, ready, startCluster } from "../cluster/harness.ts";
 import { troika } from "./in-process.ts";
@@ -37,4 +37,16 @@ test.each([
   [["promot", "coordinator-1"], /Did you mean promote\?/],
 ])("cluster %j says what is wrong", async (args, message) => {
   await expect(output(...args)).rejects.toThrow(message);
+});
+
+test("cluster promises no spare replica once the majority is lost", async () => {
+  const client = createClient({ url: cluster.url });
+  const { current_leader } = await client.status();
+  const stopped = [String(current_leader), cluster.names.find((name) => name !== current_leader) ?? ""];
+  for (const name of stopped) await client.fault(name, "stop");
+  onTestFinished(async () => {
+    for (const name of stopped) await client.fault(name, "start");
+  });
+  await expect.poll(() => output()).toMatch(/^unhealthy/);
+  expect(await output()).not.toContain("tolerates 1");
 });

@@ -158,6 +158,15 @@ test("completions beyond the router's room get a retryable answer, and spend no 
   }
 });
 
+test("the command line does not call a task verified that has no proof", async () => {
+  const { task_id } = await leased("unproved");
+  vi.stubEnv("TROIKA_URL", cluster.url).stubEnv("TROIKA_TOKEN", "ann");
+  onTestFinished(() => void vi.unstubAllEnvs());
+  const { output } = await troika("tasks", task_id);
+  expect(output).toMatch(/^status +assigned/m);
+  expect(output).not.toMatch(/^verified/m);
+});
+
 test("a pool delivers what its prover saves as the output, and the command line saves the same bytes", async () => {
   const folder = mkdtempSync(join(tmpdir(), "troika-sp1-"));
   await as("root").circuits.put("pooled", definition);
