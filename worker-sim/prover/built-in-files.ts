@@ -1,11 +1,9 @@
 /** The files of built-in circuits, checked against their manifest. A thread keeps those that it has used. */
-
 import { createHash } from "node:crypto";
 import { readFile } from "node:fs/promises";
 import { join } from "node:path";
 import { INSTALLATION } from "../../process/installation.ts";
 import { ProverError } from "./prover-error.ts";
-import type { ThreadJob } from "./thread-job.ts";
 
 interface Manifest {
   readonly circuits: Readonly<Record<string, { readonly files: Readonly<Record<string, string>> }>>;
@@ -23,7 +21,13 @@ export function builtInFiles(circuit: string): CircuitFiles {
   return { wasm: pathOf(`${circuit}/${circuit}.wasm`), zkey: pathOf(`${circuit}/${circuit}.zkey`) };
 }
 
-export function zkeyOf({ circuit, files }: Pick<ThreadJob, "circuit" | "files">): string {
+export function zkeyOf({
+  circuit,
+  files,
+}: {
+  readonly circuit: string;
+  readonly files?: CircuitFiles;
+}): string {
   return (files ?? builtInFiles(circuit)).zkey;
 }
 

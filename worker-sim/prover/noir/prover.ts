@@ -1,5 +1,4 @@
 /** Proves Noir programs: a thread calculates the witness with noir_js, and the native bb makes the proof. */
-
 import { availableParallelism } from "node:os";
 import { join } from "node:path";
 import {
@@ -10,7 +9,6 @@ import {
   VERSIONS,
 } from "../../../src/proofs/systems/noir/format.ts";
 import { verifyingKeyHash } from "../../../src/proofs/verifying-key.ts";
-import type { Proved } from "../prover.ts";
 import { ProverError } from "../prover-error.ts";
 import { type RegisteredCircuit, threadJobOf } from "../registered-circuit.ts";
 import type { TaskFiles, ThreadJob } from "../thread-job.ts";
@@ -33,8 +31,14 @@ export interface NoirJob
   readonly verify?: boolean;
 }
 
+export interface NoirProved {
+  readonly proof: { readonly proof: string };
+  readonly public_inputs: readonly string[];
+  readonly duration_ms: number;
+}
+
 /** The witness is in `directory` until the caller removes that. Rejects with `ProverError` or an `AbortError`. */
-export type ProveNoir = (job: NoirJob, directory: string, signal: AbortSignal) => Promise<Proved>;
+export type ProveNoir = (job: NoirJob, directory: string, signal: AbortSignal) => Promise<NoirProved>;
 
 /** @throws {ProverError} if this pool cannot prove the circuit */
 export function requireNoir({ name, target }: RegisteredCircuit): Target {
