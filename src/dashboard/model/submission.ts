@@ -10,12 +10,10 @@ const options = fieldOf({
   properties: {
     priority: {
       type: "integer",
-
       description: "From -100 to 100. Tasks with a higher priority are assigned first. 0 by default.",
     },
     max_attempts: {
       type: "integer",
-
       title: "Attempts",
       description: "After this number of failed attempts, the task fails.",
     },
@@ -39,7 +37,6 @@ const options = fieldOf({
     name: {
       type: "string",
       minLength: 1,
-
       description: "Lists show it before the id. Up to 100 characters.",
     },
     tags: {
