@@ -31,7 +31,6 @@ import { Leader } from "./leader/leader.ts";
 import { nextJobAt } from "./leader/timed-jobs.ts";
 import type { WorkNotifier } from "./leader/work-notifications.ts";
 import { recordLimits } from "./limits.ts";
-import type { Observation } from "./local-events.ts";
 import { LinkCheck } from "./membership/link-check.ts";
 import { Members } from "./membership/members.ts";
 import { Membership } from "./membership/membership-changes.ts";
@@ -62,8 +61,6 @@ export interface EngineOptions
   readonly sync: () => Promise<void>;
   /** This instance must end: it can no longer promise anything. */
   readonly failed: (error: string) => void;
-  readonly log: (text: string) => void;
-  readonly observe: (observation: Observation) => void;
   readonly notifier: WorkNotifier;
   /** Calls of this instance that the platform refused as nested too deeply. */
   readonly depthErrors: () => number;
@@ -105,7 +102,7 @@ export class Engine {
   #closed = false;
 
   constructor(options: EngineOptions) {
-    const { id, configuration, founding, store, now, sync, log, observe, setAlarm } = options;
+    const { id, configuration, founding, store, now, sync, log, setAlarm } = options;
     const { heartbeat_ms, leader_stickiness_ms, lease_ms, log_tail_ms } = configuration;
     this.id = id;
     this.#options = options;
@@ -137,7 +134,7 @@ export class Engine {
       applier,
       configuration,
       now,
-      observe,
+      observe: (observation) => this.eventStreams.observed(observation),
       log,
       sent: raft.reportSnapshot.bind(raft),
       downloading: () => this.snapshotReceiver.active,
@@ -398,19 +395,8 @@ export class Engine {
   }
 
   #createPeers(): Peers {
-    const { id, configuration, founding, transport, link, now, addressOf, blank, removed, report } =
-      this.#options;
     return new Peers({
-      id,
-      configuration,
-      founding,
-      transport,
-      link,
-      now,
-      addressOf,
-      blank,
-      removed,
-      report,
+      ...this.#options,
       invocationTimer: this.invocationTimer,
       adaptiveTimeout: this.adaptiveTimeout,
       logClock: this.logClock,
@@ -440,14 +426,14 @@ export class Engine {
   }
 
   #createLeadership(): LeadershipState {
-    const { store, now, log, observe, notifier } = this.#options;
+    const { store, now, log, notifier } = this.#options;
     return new LeadershipState({
       store,
       now,
       log,
       raft: this.raft,
       observe: (observation) => {
-        observe(observation);
+        this.eventStreams.observed(observation);
         if (observation.type === "raft.leader_lost") this.taskWaits.wakeAll();
       },
       onLost: (term) => {
@@ -515,10 +501,10 @@ export class Engine {
   }
 
   #createMembers(): Members {
-    const { id, observe, log, configuration } = this.#options;
+    const { id, log, configuration } = this.#options;
     return new Members({
       id,
-      observe,
+      observe: (observation) => this.eventStreams.observed(observation),
       log,
       heartbeat_ms: configuration.heartbeat_ms,
       adaptiveTimeout: this.adaptiveTimeout,

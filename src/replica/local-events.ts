@@ -26,26 +26,3 @@ export type Observation =
     }
   /** This replica has deleted log entries that are in a checkpoint. */
   | { readonly type: "log.compacted"; readonly entries_removed: number };
-
-type Listener = (observation: Observation) => void;
-
-export class Observations {
-  readonly #listeners = new Set<Listener>();
-
-  /** Returns a function that ends the subscription. A listener that throws is removed. */
-  listen(listener: Listener): () => void {
-    this.#listeners.add(listener);
-    return () => void this.#listeners.delete(listener);
-  }
-
-  note(observation: Observation): void {
-    for (const listener of [...this.#listeners]) {
-      try {
-        listener(observation);
-      } catch {
-        // A stream that has ended without saying so must not end the replica.
-        this.#listeners.delete(listener);
-      }
-    }
-  }
-}

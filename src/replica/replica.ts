@@ -17,7 +17,6 @@ import { registerObject } from "./consensus/shared-thread.ts";
 import { SteadyClock } from "./consensus/steady-clock.ts";
 import { Engine, type EngineOptions } from "./engine.ts";
 import { type Listener, WorkNotifier } from "./leader/work-notifications.ts";
-import { Observations } from "./local-events.ts";
 import { Identity } from "./membership/identity.ts";
 import { MemberCommands } from "./membership/member-commands.ts";
 import { claimJurisdiction, describeRetired, type Home, retirementOf } from "./membership/retirement.ts";
@@ -70,8 +69,6 @@ export class Replica extends DurableObject<Env> {
   #isErased = false;
   #store: Store;
   #failures: FailureRecord;
-  /** The observations outlive the engine, because event streams go on while the replica is stopped and started. */
-  readonly #observations = new Observations();
   readonly #notifier = new WorkNotifier((socket) =>
     this.ctx.getWebSocketAutoResponseTimestamp(socket as WebSocket)?.getTime(),
   );
@@ -81,7 +78,6 @@ export class Replica extends DurableObject<Env> {
   #engine: Engine | undefined;
   #fault: FaultState;
   #identity: Identity | undefined;
-  #unsubscribe: () => void = () => {};
   readonly #clock = new SteadyClock({
     gap_ms: () => {
       const engine = this.#engine;
@@ -366,8 +362,6 @@ export class Replica extends DurableObject<Env> {
       throw error;
     }
     this.#engine = engine;
-    this.#unsubscribe();
-    this.#unsubscribe = this.#observations.listen((observation) => engine.eventStreams.observed(observation));
     engine.event(() => {});
     return engine;
   }
@@ -385,7 +379,6 @@ export class Replica extends DurableObject<Env> {
       sync: () => this.ctx.storage.sync(),
       failed: (error) => this.#failed(error),
       blank: (id, incarnation) => void identity.inform(id, incarnation),
-      report: (text) => this.#log(`peers: ${text}`),
       log: (text) => this.#log(text),
       drain: (until) => this.#memberCommands.drain(until),
       removed: () => this.#leave(),
@@ -395,7 +388,6 @@ export class Replica extends DurableObject<Env> {
         void (at === undefined
           ? this.ctx.storage.deleteAlarm()
           : this.ctx.storage.setAlarm(Math.max(at, Date.now() + 1))),
-      observe: (observation) => this.#observations.note(observation),
     };
   }
 

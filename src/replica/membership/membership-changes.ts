@@ -376,7 +376,7 @@ export class Membership {
     node_id: ReplicaName,
     address: string | undefined,
   ): Promise<Introduction | undefined> {
-    return this.#options.peers.askAny(node_id, "/peer/hello", {}, ASK_MS, address);
+    return this.#options.peers.ask(node_id, "/peer/hello", {}, ASK_MS, address);
   }
 
   async #command(
@@ -391,7 +391,7 @@ export class Membership {
       incarnation: incarnationOf(id),
       action,
     };
-    const answer = await peers.askAny(id, "/peer/member", command, ASK_MS, address);
+    const answer = await peers.ask(id, "/peer/member", command, ASK_MS, address);
     return answer?.type === "done" ? answer : undefined;
   }
 }

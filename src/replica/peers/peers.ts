@@ -13,7 +13,7 @@ import {
   type PeerHeader,
   type PeerMessage,
 } from "../../protocol/codec.ts";
-import { decode, encode, type JsonText } from "../../protocol/json-text.ts";
+import { decode, encode } from "../../protocol/json-text.ts";
 import { incarnationOf } from "../../protocol/replica-id.ts";
 import { checkVersion, isReadable, VERSIONS } from "../../protocol/versions.ts";
 import type { Status } from "../../raft/index.ts";
@@ -73,7 +73,7 @@ export interface PeersOptions {
   readonly blank: (id: string, incarnation: string) => void;
   /** A peer says that this replica was removed from the group. */
   readonly removed: () => void;
-  readonly report: (text: string) => void;
+  readonly log: (text: string) => void;
 }
 
 const CAMPAIGNING: ReadonlySet<PeerMessage["type"]> = new Set(["pre-vote-request", "vote-request"]);
@@ -169,22 +169,17 @@ export class Peers {
 
   send(messages: readonly PeerMessage[]): void {
     if (this.#closed) return;
-    const groups = new Map<string, PeerMessage[]>();
+    const addressees = new Set<string>();
     for (const message of messages) {
       if (CAMPAIGNING.has(message.type) && !this.#options.mayCampaign()) continue;
       if (this.#capture?.to === message.to && isAnswer(message)) {
         this.#capture.messages.push(message);
         continue;
       }
-      const group = groups.get(message.to);
-      if (group) group.push(message);
-      else groups.set(message.to, [message]);
+      this.#state(message.to).waiting.push(message);
+      addressees.add(message.to);
     }
-    for (const [to, group] of groups) {
-      const state = this.#state(to);
-      state.waiting.push(...group);
-      this.#postWaiting(to, state);
-    }
+    for (const to of addressees) this.#postWaiting(to, this.#state(to));
   }
 
   #postWaiting(to: string, state: PeerState): void {
@@ -289,8 +284,8 @@ export class Peers {
       else if (state.failures >= FAILURES_BEFORE_PAUSE) state.retryAt = now() + this.#pause;
       if (again && state.failures === FAILURES_BEFORE_PAUSE) {
         adaptiveTimeout.lost(to);
-        this.#options.report(
-          `peer ${to} unreachable: ${error instanceof Error ? error.message : String(error)}`,
+        this.#options.log(
+          `peers: peer ${to} unreachable: ${error instanceof Error ? error.message : String(error)}`,
         );
       }
       if (!this.#closed) unreachable(to);
@@ -342,8 +337,8 @@ export class Peers {
   }: Pick<Status, "leader" | "term" | "commit">): Promise<Grant | undefined> {
     if (leader === undefined) return undefined;
     const timeout_ms = 2 * this.#options.adaptiveTimeout.ms;
-    const body = encode({ v: VERSIONS.messages.newest, ...this.#header(leader), messages: [], term, commit });
-    const answer = await this.#ask(leader, "/peer/read-index", body, timeout_ms);
+    const body = { ...this.#empty(leader), term, commit };
+    const answer = await this.ask(leader, "/peer/read-index", body, timeout_ms);
     switch (answer?.type) {
       case "granted":
       case "not-leader":
@@ -370,45 +365,37 @@ export class Peers {
     sleeps_at: { readonly term: number; readonly index: number },
     timeout_ms: number,
   ): Promise<boolean | undefined> {
-    const body = encode({ v: VERSIONS.messages.newest, ...this.#header(peer), messages: [], sleeps_at });
-    const answer = await this.#ask(peer, "/peer/rouse", body, timeout_ms);
+    const answer = await this.ask(peer, "/peer/rouse", { ...this.#empty(peer), sleeps_at }, timeout_ms);
     return answer && "sleeps" in answer && answer.sleeps;
   }
 
   /** Asks a peer to write a checkpoint. Resolves even if it did not. */
   async checkpoint(peer: string): Promise<void> {
-    await this.#ask(peer, "/peer/checkpoint", this.#empty(peer), TRANSFER_TIMEOUT_MS);
+    await this.ask(peer, "/peer/checkpoint", this.#empty(peer), TRANSFER_TIMEOUT_MS);
   }
 
   /** Asks a peer for part of its tables; `undefined` if it does not answer. */
   async transfer(peer: string, request: TransferRequest): Promise<TransferAnswer | undefined> {
-    const header = this.#header(peer);
-    const body = encode({ v: VERSIONS.messages.newest, ...header, messages: [], request });
-    const answer = await this.#ask(peer, "/peer/transfer", body, TRANSFER_TIMEOUT_MS);
+    const answer = await this.ask(
+      peer,
+      "/peer/transfer",
+      { ...this.#empty(peer), request },
+      TRANSFER_TIMEOUT_MS,
+    );
     if (answer === undefined || !isReadable("messages", answer)) return undefined;
     return "answer" in answer ? answer.answer : undefined;
   }
 
   /**
-   * Asks a replica that need not be a member; `undefined` without an answer in time.
+   * Asks a replica that need not be a member; `undefined` without an answer in time. The caller decides whether to ask again,
+   * and whom.
    *
    * @param to its Raft identity, or its name if only that is known
    */
-  askAny<Path extends keyof PeerCalls>(
+  ask<Path extends keyof PeerCalls>(
     to: string,
     path: Path,
     request: PeerCalls[Path]["request"],
-    timeout_ms: number,
-    address: string | undefined,
-  ): Promise<PeerCalls[Path]["response"] | undefined> {
-    return this.#ask(to, path, encode(request), timeout_ms, address);
-  }
-
-  /** Resolves with undefined if there is no answer. The caller decides whether to ask again, and whom. */
-  #ask<Path extends keyof PeerCalls>(
-    to: string,
-    path: Path,
-    request: JsonText<PeerCalls[Path]["request"]>,
     timeout_ms: number,
     address?: string,
   ): Promise<PeerCalls[Path]["response"] | undefined> {
@@ -418,20 +405,20 @@ export class Peers {
   async #exchange<Path extends keyof PeerCalls>(
     to: string,
     path: Path,
-    request: JsonText<PeerCalls[Path]["request"]>,
+    request: PeerCalls[Path]["request"],
     timeout_ms: number,
     address?: string,
   ): Promise<PeerCalls[Path]["response"] | undefined> {
     const { transport, invocationTimer, link } = this.#options;
     if (link.isolated || this.#closed || (link.degraded && !(await link.passes()))) return undefined;
     invocationTimer.countSubrequest();
-    const answer = decode(await transport.ask(to, path, request, timeout_ms, address));
+    const answer = decode(await transport.ask(to, path, encode(request), timeout_ms, address));
     return link.isolated || (link.degraded && !(await link.passes())) ? undefined : answer;
   }
 
   /** A request that needs only the names of sender and addressee. */
-  #empty(to: string): JsonText<PeerBody> {
-    return encodePeerBody(this.#header(to), []);
+  #empty(to: string): PeerBody {
+    return { v: VERSIONS.messages.newest, ...this.#header(to), messages: [] };
   }
 
   #header(to: string): PeerHeader {
