@@ -1,5 +1,6 @@
 /** Ids of tasks in their order of arrival, 512 to a row. An SQL index would cost a row for each task. */
 import { checkVersion, PLAIN_PAGES } from "../../protocol/versions.ts";
+import { firstMatch } from "../../state-machine/state/binary-search.ts";
 import type { TableSet } from "./table-set.ts";
 
 const BUCKET_TASKS = 512;
@@ -62,13 +63,8 @@ export class ArrivalIndex {
   removed(sequence: number): void {
     this.#removed = sequence;
     this.#hasRemoved = true;
-    let [low, high] = [0, this.#full.length];
-    while (low < high) {
-      const middle = (low + high) >>> 1;
-      if ((this.#full[middle]?.last ?? 0) < sequence) low = middle + 1;
-      else high = middle;
-    }
-    const bucket = this.#full[low];
+    const full = this.#full;
+    const bucket = full[firstMatch(0, full.length, (at) => (full[at]?.last ?? 0) >= sequence)];
     if (bucket !== undefined) this.#doubtful.add(bucket);
   }
 

@@ -8,6 +8,7 @@
 import { decodeBatch, encodeBatch, entryBytes, type LogEntry } from "../../protocol/codec.ts";
 import type { LogIndex, LogPosition, LogReader, Term } from "../../raft/index.ts";
 import type { Command } from "../../state-machine/commands.ts";
+import { firstMatch } from "../../state-machine/state/binary-search.ts";
 import { BATCH_BYTES_MAX, LOG_CACHE_BYTES_MAX } from "../limits.ts";
 
 /** Larger free rows are deleted at once. */
@@ -328,15 +329,7 @@ export class LogStore implements LogReader<Command> {
 
   /** Finds the position of the first row that `matches`. All later rows must match too. */
   #firstRow(matches: (row: CountedRow) => boolean): number {
-    let low = 0;
-    let high = this.#rows.length;
-    while (low < high) {
-      const middle = (low + high) >>> 1;
-      const row = this.#rows[middle];
-      if (row === undefined || matches(row)) high = middle;
-      else low = middle + 1;
-    }
-    return low;
+    return firstMatch(0, this.#rows.length, (at) => matches(this.#rows[at] as CountedRow));
   }
 }
 

@@ -8,6 +8,7 @@ import type { Operations } from "../apply/operations.ts";
 import { type Caller, maySee } from "../owners.ts";
 import type { EventRecord, FeedPosition, Instant, MetaRecord, SystemEventEntry } from "../records.ts";
 import { RULE } from "../rules.ts";
+import { firstMatch } from "../state/binary-search.ts";
 import { bucketsOf, Ring } from "../state/ring-log.ts";
 import type { State } from "../state/state.ts";
 
@@ -230,14 +231,8 @@ export class Feed {
 
   /** `seq` of the last Critical event up to a log index. */
   #seqUpTo(index: number): number {
-    let low = this.#state.events_forgotten.seq;
-    let high = this.#state.event_count;
-    while (low < high) {
-      const middle = (low + high + 1) >>> 1;
-      if (this.#event(middle).log_index <= index) low = middle;
-      else high = middle - 1;
-    }
-    return low;
+    const { events_forgotten, event_count } = this.#state;
+    return firstMatch(events_forgotten.seq, event_count, (seq) => this.#event(seq + 1).log_index > index);
   }
 
   #text(entry: SystemEventEntry): string {

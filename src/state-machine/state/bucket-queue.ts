@@ -1,5 +1,6 @@
 /** A queue in records of 64 entries. Removing an entry does not write its record again. */
 import type { BucketRecord, Instant, RingPosition } from "../records.ts";
+import { firstMatch } from "./binary-search.ts";
 import { BUCKET_ENTRIES, type BucketStore } from "./ring-log.ts";
 
 export class BucketQueue<Entry> {
@@ -52,14 +53,9 @@ export class BucketQueue<Entry> {
 
   /** The entries from the first one that `matches`, read lazily. All later entries must match too. */
   *from(matches: (entry: Entry) => boolean): Iterable<Entry> {
-    let [low, high] = [this.#oldest, this.#next];
-    while (low < high) {
-      const middle = (low + high) >>> 1;
-      if (matches(this.#entry(this.#bucket(middle), middle))) high = middle;
-      else low = middle + 1;
-    }
+    const first = firstMatch(this.#oldest, this.#next, (at) => matches(this.#entry(this.#bucket(at), at)));
     let bucket: BucketRecord<Entry> | undefined;
-    for (let ordinal = low; ordinal < this.#next; ordinal++) {
+    for (let ordinal = first; ordinal < this.#next; ordinal++) {
       if (bucket === undefined || ordinal % BUCKET_ENTRIES === 0) bucket = this.#bucket(ordinal);
       yield this.#entry(bucket, ordinal);
     }

@@ -5,6 +5,7 @@
 
 import type { Records, RecordTypes } from "../record-store.ts";
 import type { BucketRecord, Instant, RingPosition } from "../records.ts";
+import { firstMatch } from "./binary-search.ts";
 
 export const BUCKET_ENTRIES = 64;
 
@@ -95,13 +96,7 @@ export class Ring<Entry> {
 
   /** The first ordinal whose entry `matches`, or the next ordinal if none does. All later entries must match too. */
   search(matches: (entry: Entry) => boolean): number {
-    let [low, high] = this.kept;
-    while (low < high) {
-      const middle = (low + high) >>> 1;
-      if (matches(this.entry(middle))) high = middle;
-      else low = middle + 1;
-    }
-    return low;
+    return firstMatch(...this.kept, (ordinal) => matches(this.entry(ordinal)));
   }
 
   /**
