@@ -34,10 +34,10 @@ const WORKER = `
       const rows = [[1, "a"], [1, "b"], [2, "c"], [0, "d"], [2, null], [0, null], [3, null], [1, null]].map(
         ([nth, text]) => tables.put(["records", "tasks", id(nth), text]),
       );
-      const many = tables.putRecords("tasks", Array.from({ length: 33 }, (_, nth) => [id(nth % 3), "e" + nth]));
+      const many = tables.of("tasks").putAll(Array.from({ length: 33 }, (_, nth) => [id(nth % 3), "e" + nth]));
       const read = [0, 1, 2, 3].map((nth) => tables.record("tasks", id(nth)) ?? null);
-      const together = tables.recordsOf("tasks", [id(0), id(2)]).map(({ body }) => body).sort();
-      const last = tables.lastRowKey("tasks");
+      const together = tables.of("tasks").recordsOf([id(0), id(2)]).map(({ body }) => body).sort();
+      const last = tables.of("tasks").lastRowKey;
       tables.drop();
       return { rows, many, read, together, last, chunks, tables: [...sql.exec("SELECT name FROM sqlite_master WHERE name LIKE '%_0'")].length };
     }

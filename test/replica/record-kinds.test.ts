@@ -24,7 +24,7 @@ function upgraded(): ReplicaStorage {
   side.checkpoint([EVENT]);
   addKind();
   const generation = new Store(storageOn(side.disk)).openRecords().tableSet;
-  generation.putRecords(QUOTAS, [["range", '{"v":1,"name":"range"}']]);
+  generation.of(QUOTAS).putAll([["range", '{"v":1,"name":"range"}']]);
   return side;
 }
 

@@ -57,10 +57,7 @@ describe("records of a generation", () => {
           } else if (many) {
             // As many as go into one statement, of which some may be refused.
             const all = Array.from({ length: 33 }, (_, at) => KEYS[table]?.[at % KEYS[table].length] ?? key);
-            generation.putRecords(
-              table,
-              all.map((one, at) => [one, `${body} ${at}`]),
-            );
+            generation.of(table).putAll(all.map((one, at) => [one, `${body} ${at}`]));
             for (const [at, one] of all.entries()) expected.set(nameOf(table, one), `${body} ${at}`);
           } else {
             expect(generation.put(["records", table, key, body])).toBeGreaterThan(0);
@@ -69,7 +66,12 @@ describe("records of a generation", () => {
         }
         for (const table of Object.keys(KEYS) as StoredTable[]) {
           const keys = KEYS[table] ?? [];
-          const several = new Map(generation.recordsOf(table, keys).map(({ key, body }) => [key, body]));
+          const several = new Map(
+            generation
+              .of(table)
+              .recordsOf(keys)
+              .map(({ key, body }) => [key, body]),
+          );
           for (const key of keys) {
             expect(generation.record(table, key)).toBe(expected.get(nameOf(table, key)));
             expect(several.get(key)).toBe(expected.get(nameOf(table, key)));
@@ -119,12 +121,12 @@ describe("records of a generation", () => {
 
   test("of tasks are ordered by the time in their ids, and the last one is known", () => {
     const generation = generationOn(new Disk());
-    expect(generation.lastRowKey("tasks")).toBe("");
+    expect(generation.of("tasks").lastRowKey).toBe("");
     const inTime = ["019a20c7-e9b0-7fff-8fff-000000000000", "019a20c7-e9b1-7000-8000-000000000000"];
     const [first = "", second = ""] = inTime.map((one) => rowKey("tasks", one));
     expect(BigInt(first)).toBeLessThan(BigInt(second));
     for (const one of inTime) generation.put(["records", "tasks", one, "{}"]);
-    expect(generation.lastRowKey("tasks")).toBe(second);
+    expect(generation.of("tasks").lastRowKey).toBe(second);
   });
 
   test("of a task with any id can be compared with a position", () => {

@@ -3,10 +3,7 @@
  * erased by now, so they are deleted when the export ends, and when the next instance starts.
  */
 import type { Overflow } from "../../state-machine/state/read-snapshot.ts";
-import { ROW_BYTES_MAX } from "../limits.ts";
-
-/** A UTF-16 unit takes at most 3 bytes. */
-const PART_CHARACTERS = Math.floor(ROW_BYTES_MAX / 3);
+import { partsOf } from "./long-bodies.ts";
 
 export function dropOverflows(sql: SqlStorage): void {
   sql.exec("DROP TABLE IF EXISTS export_overflow");
@@ -41,18 +38,9 @@ export class ExportOverflow implements Overflow {
           "CREATE TABLE IF NOT EXISTS export_overflow (export_id TEXT, number INTEGER, part INTEGER, body TEXT NOT NULL, PRIMARY KEY (export_id, number, part))",
         );
       const number = this.#count++;
-      for (let at = 0, end = 0; at < text.length; at = end) {
-        end = at + PART_CHARACTERS;
-        // Half of a surrogate pair is not stored as it is.
-        if (!text.slice(at, end).isWellFormed()) end--;
-        sql.exec(
-          "INSERT INTO export_overflow VALUES (?, ?, ?, ?)",
-          this.#export_id,
-          number,
-          at,
-          text.slice(at, end),
-        );
-      }
+      const insert = "INSERT INTO export_overflow VALUES (?, ?, ?, ?)";
+      let parts = 0;
+      for (const part of partsOf(text)) sql.exec(insert, this.#export_id, number, parts++, part);
       const bytes = sql.databaseSize - before;
       this.#bytes += bytes;
       this.#grew(bytes);

@@ -45,12 +45,8 @@ export class LongBodies {
     const deleted = this.delete(owner);
     if (fitsRow(body)) return { text: body, rows: deleted };
     let parts = 0;
-    for (let at = 0; at < body.length; parts++) {
-      const end = endOfPart(body, at);
-      const query = `INSERT INTO ${this.#name} (owner, part, body) VALUES (?, ?, ?)`;
-      this.#sql.exec(query, owner, parts, body.slice(at, end));
-      at = end;
-    }
+    const query = `INSERT INTO ${this.#name} (owner, part, body) VALUES (?, ?, ?)`;
+    for (const part of partsOf(body)) this.#sql.exec(query, owner, parts++, part);
     this.#owners.add(owner);
     return { text: LONG, rows: deleted + parts };
   }
@@ -82,9 +78,11 @@ function fitsRow(body: string): boolean {
   return body.length <= PART_CHARACTERS || utf8Length(body) <= ROW_BYTES_MAX;
 }
 
-/** A part must not end between the two units of a surrogate pair, because SQLite cannot store one of them alone. */
-function endOfPart(body: string, at: number): number {
-  const end = Math.min(at + PART_CHARACTERS, body.length);
-  const last = body.charCodeAt(end - 1);
-  return end < body.length && last >= 0xd800 && last < 0xdc00 ? end - 1 : end;
+/** Parts that fit into a row. None ends between the two units of a surrogate pair, because SQLite cannot store one of them alone. */
+export function* partsOf(text: string): Iterable<string> {
+  for (let at = 0, end = 0; at < text.length; at = end) {
+    end = at + PART_CHARACTERS;
+    if ((text.codePointAt(end - 1) ?? 0) > 0xffff) end--;
+    yield text.slice(at, end);
+  }
 }

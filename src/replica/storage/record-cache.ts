@@ -102,12 +102,8 @@ export class RecordCache {
     const { record, segment } = held;
     if (record !== undefined) return record;
     if (this.#lastRead?.held !== held || this.#lastRead.segment !== segment)
-      this.#lastRead = { held, segment, record: JSON.parse(this.#textOf(held)) };
+      this.#lastRead = { held, segment, record: JSON.parse(textIn(this.#body(segment), held)) };
     return this.#lastRead.record;
-  }
-
-  #textOf(held: CachedRecord): string {
-    return textIn(this.#body(held.segment), held);
   }
 
   has(table: Table, key: string): boolean {

@@ -55,7 +55,7 @@ export class RecordStore implements Records {
     this.tableSet = new TableSet(sql, generation);
     this.#live = new RecordCache(this.tableSet);
     this.#arrivals = new ArrivalIndex(sql, this.tableSet);
-    this.#lastTask = this.tableSet.lastRowKey("tasks");
+    this.#lastTask = this.tableSet.of("tasks").lastRowKey;
   }
 
   get segments(): Pick<RecordCache, "unpurged" | "purge"> {
@@ -80,7 +80,7 @@ export class RecordStore implements Records {
     if (keys.length < PREFETCH_MIN || !isStored(table)) return;
     if (table === "tasks" && keys.every((key) => this.#isNewest(key))) return;
     const bodies = new Map<string, string | undefined>(keys.map((key) => [key, undefined]));
-    for (const { key, body } of this.tableSet.recordsOf(table, keys)) bodies.set(key, body);
+    for (const { key, body } of this.tableSet.of(table).recordsOf(keys)) bodies.set(key, body);
     this.#prefetched.set(table, bodies);
   }
 
@@ -133,7 +133,7 @@ export class RecordStore implements Records {
       last !== undefined && keys.length < limit;
       wanted *= 2
     ) {
-      const rows = this.tableSet.keysAfter(table, last, wanted);
+      const rows = this.tableSet.of(table).keysAfter(last, wanted);
       for (const key of rows) if (!unwritten.has(key)) keys.push(key);
       last = rows[wanted - 1];
     }
@@ -184,7 +184,7 @@ export class RecordStore implements Records {
         : (this.#live.openTask(place.task_id) ?? unwritten?.get(place.task_id)),
     );
     const keys = places.filter((_, at) => known[at] === undefined).map(({ task_id }) => task_id);
-    const bodies = this.tableSet.shortBodies("tasks", keys, SEARCHED_BYTES_MAX);
+    const bodies = this.tableSet.of("tasks").shortBodies(keys, SEARCHED_BYTES_MAX);
     for (const [at, place] of places.entries()) {
       const { task_id } = place;
       const body = known[at] === undefined ? bodies.get(task_id) : undefined;
@@ -210,12 +210,12 @@ export class RecordStore implements Records {
         else bodies.push([key, body]);
         if (table === "tasks") this.#written(key);
       }
-      rows += this.tableSet.putRecords(table, bodies);
+      rows += this.tableSet.of(table).putAll(bodies);
     }
     this.#unwritten.clear();
     this.#prefetched.clear();
     rows += this.#arrivals.write((task_ids) => {
-      const stored = this.tableSet.shortBodies("tasks", task_ids, 0);
+      const stored = this.tableSet.of("tasks").shortBodies(task_ids, 0);
       return (task_id) => stored.has(task_id) || this.#live.has("tasks", task_id);
     });
     return rows;

@@ -86,6 +86,7 @@ export class RecordTable {
 
   /** Reads the bodies of these records in bounded memory: null stands for one of more than `bytesMax`, which {@link record} reads. */
   shortBodies(keys: readonly string[], bytesMax: number): ReadonlyMap<string, string | null> {
+    if (keys.length === 0) return new Map();
     const body = `CASE WHEN key = '${SHARED}' OR octet_length(body) <= ${bytesMax} THEN body ELSE '${LONG}' END`;
     const records = this.#recordsIn(this.#rowsOf(keys, `${KEY}, ${body} AS body`));
     return new Map(records.map(({ key, body }) => [key, body === LONG ? null : body]));

@@ -6,7 +6,7 @@ import { readChunk } from "./chunks.ts";
 import { tableCreator, tableNames } from "./create-table.ts";
 import { LongBodies } from "./long-bodies.ts";
 import { isKnown, type StoredTable, storedTables, UnknownKind } from "./record-kinds.ts";
-import { createSharing, RecordTable, type StoredRecord } from "./record-table.ts";
+import { createSharing, RecordTable } from "./record-table.ts";
 import { isRowKeyAfter, rowKey } from "./row-keys.ts";
 
 export type RecordRow = readonly ["records", table: StoredTable, key: string, body: string | null];
@@ -89,7 +89,7 @@ export class TableSet {
     switch (row[0]) {
       case "records": {
         const [, table, key, body] = row;
-        return body === null ? this.#of(table).delete(key) : this.#of(table).put(key, body);
+        return body === null ? this.of(table).delete(key) : this.of(table).put(key, body);
       }
       case "live":
         return this.putLive(row[1], row[2]);
@@ -159,35 +159,7 @@ export class TableSet {
   }
 
   record(table: StoredTable, key: string): string | undefined {
-    return this.#of(table).record(key);
-  }
-
-  keysAfter(table: StoredTable, after: string, limit: number): readonly string[] {
-    return this.#of(table).keysAfter(after, limit);
-  }
-
-  /** Returns the highest row key of a table; "" if it is empty. */
-  lastRowKey(table: StoredTable): string {
-    return this.#of(table).lastRowKey;
-  }
-
-  /** Those of these records that exist, and perhaps others. */
-  recordsOf(table: StoredTable, keys: readonly string[]): readonly StoredRecord[] {
-    return this.#of(table).recordsOf(keys);
-  }
-
-  /** Reads the bodies of these records by key; null stands for a body of more than `bytesMax`. */
-  shortBodies(
-    table: StoredTable,
-    keys: readonly string[],
-    bytesMax: number,
-  ): ReadonlyMap<string, string | null> {
-    return keys.length === 0 ? new Map() : this.#of(table).shortBodies(keys, bytesMax);
-  }
-
-  /** Returns the number of rows written. */
-  putRecords(table: StoredTable, records: readonly (readonly [key: string, body: string])[]): number {
-    return this.#of(table).putAll(records);
+    return this.of(table).record(key);
   }
 
   liveAfter(number: number, charactersMax: number): readonly TableRow[] {
@@ -210,7 +182,7 @@ export class TableSet {
     return rows.map((row) => ["arrivals", row.number, row.first, row.last, row.body]);
   }
 
-  #of(table: StoredTable): RecordTable {
+  of(table: StoredTable): RecordTable {
     const records = this.#tables.get(table);
     if (records === undefined) throw new UnknownKind(table);
     return records;

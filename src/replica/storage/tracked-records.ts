@@ -10,47 +10,31 @@ export class TrackedRecords extends RecordStore {
   }
 
   override get<T extends Table>(table: T, key: string): RecordTypes[T] | undefined {
-    try {
-      return super.get(table, key);
-    } catch (error) {
-      throw this.#remember(error);
-    }
+    return this.#tracked(() => super.get(table, key));
   }
 
   override prefetch(table: Table, keys: readonly string[]): void {
-    try {
-      super.prefetch(table, keys);
-    } catch (error) {
-      throw this.#remember(error);
-    }
+    this.#tracked(() => super.prefetch(table, keys));
   }
 
   override put<T extends Table>(table: T, key: string, record: RecordTypes[T]): void {
-    try {
-      super.put(table, key, record);
-    } catch (error) {
-      throw this.#remember(error);
-    }
+    this.#tracked(() => super.put(table, key, record));
   }
 
   override add<T extends Table>(table: T, key: string, record: RecordTypes[T]): void {
-    try {
-      super.add(table, key, record);
-    } catch (error) {
-      throw this.#remember(error);
-    }
+    this.#tracked(() => super.add(table, key, record));
   }
 
   override delete(table: Table, key: string): void {
-    try {
-      super.delete(table, key);
-    } catch (error) {
-      throw this.#remember(error);
-    }
+    this.#tracked(() => super.delete(table, key));
   }
 
-  #remember(error: unknown): unknown {
-    if (error instanceof Error) this.#errors.add(error);
-    return error;
+  #tracked<Result>(access: () => Result): Result {
+    try {
+      return access();
+    } catch (error) {
+      if (error instanceof Error) this.#errors.add(error);
+      throw error;
+    }
   }
 }
