@@ -43,25 +43,18 @@ export function pagesFor(rules: number): number {
 
 export type Versioned = keyof typeof VERSIONS;
 
-/** What an operator can do about data that this code does not read. */
-const REMEDIES: { readonly [Kind in Versioned]: { readonly older: string; readonly newer: string } } = {
-  messages: {
+/** What an operator can do about a message, and about stored data, that this code does not read. */
+const REMEDIES = {
+  sent: {
     older: "upgrade the replica that sent it",
     newer: "upgrade this replica, which runs older code",
   },
-  log: stored(),
-  tables: stored(),
-  pages: stored(),
-  records: stored(),
-};
-
-function stored(): { readonly older: string; readonly newer: string } {
-  return {
+  stored: {
     older:
       "run the code that wrote it, export the group there, and import the export into a new group that runs this code",
     newer: "upgrade this replica, which runs older code; nothing was changed",
-  };
-}
+  },
+};
 
 /** Data in a format that this code does not know. */
 export class Unreadable extends Error {}
@@ -69,7 +62,7 @@ export class Unreadable extends Error {}
 export class UnknownVersion extends Unreadable {
   constructor(kind: Versioned, what: string, version: unknown) {
     const { oldest, newest } = VERSIONS[kind];
-    const { older, newer } = REMEDIES[kind];
+    const { older, newer } = kind === "messages" ? REMEDIES.sent : REMEDIES.stored;
     const range = oldest === newest ? `version ${newest}` : `versions ${oldest} to ${newest}`;
     const remedy = typeof version === "number" && version > newest ? newer : older;
     super(`${what} has version ${JSON.stringify(version)}, and this code reads ${range}: ${remedy}`);

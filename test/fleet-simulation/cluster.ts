@@ -1,5 +1,6 @@
 /** The real state machine and the leader's real watch over workers, without Raft: a command is applied at once. */
-import { type Heartbeat, WorkerLiveness } from "../../src/replica/leader/worker-liveness.ts";
+import type { WorkerHeartbeat } from "../../src/protocol/rpc.ts";
+import { WorkerLiveness } from "../../src/replica/leader/worker-liveness.ts";
 import {
   type ChangeCosts,
   type Command,
@@ -65,7 +66,7 @@ export class Cluster {
     this.#liveness.pulled(worker_id, boot_id, this.#agenda.now, change_ms);
   }
 
-  heartbeat(heartbeat: Heartbeat): HeartbeatResult | Refused {
+  heartbeat(heartbeat: WorkerHeartbeat): HeartbeatResult | Refused {
     const starts = this.#liveness.starts(heartbeat);
     if (starts !== undefined) this.apply(starts);
     const answer = this.#liveness.heartbeat(heartbeat, this.#agenda.now);

@@ -1,7 +1,7 @@
 /** Which commands are refused before they are appended: they have no effect. */
 
 import type { Configuration } from "../../config/configuration.ts";
-import type { Declined } from "../../protocol/rpc.ts";
+import type { Unavailable } from "../../protocol/rpc.ts";
 import type { Command, CommandBody } from "../../state-machine/commands.ts";
 import { isKnownCommand, type StateMachine } from "../../state-machine/index.ts";
 import type { Applier } from "../consensus/apply.ts";
@@ -9,8 +9,6 @@ import { type RecordLimits, recordLimits } from "../limits.ts";
 import type { Checkpoints } from "../snapshot/checkpoints.ts";
 import { BYTES_PER_CHARACTER } from "../storage/record-cache.ts";
 import type { Store } from "../storage/store.ts";
-
-type Unavailable = Extract<Declined, { readonly type: "unavailable" }>;
 
 /** Any replica may make this check, not only the leader. */
 export function unknownVersion(command: Command): Unavailable | undefined {

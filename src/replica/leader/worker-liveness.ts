@@ -4,6 +4,7 @@
  * of a period if the proposal was not applied.
  */
 
+import type { WorkerHeartbeat } from "../../protocol/rpc.ts";
 import type { ChangeCosts, CommandBody, LeaseReport } from "../../state-machine/commands.ts";
 import type { Refused } from "../../state-machine/outcomes.ts";
 import { bootSuperseded, workerUnknown } from "../../state-machine/outcomes.ts";
@@ -43,15 +44,6 @@ interface Check {
   readonly watched: WatchedWorker;
 }
 
-export interface Heartbeat {
-  readonly worker_id: string;
-  readonly boot_id: string;
-  readonly leases: readonly (Partial<LeaseReport> & {
-    readonly lease_id: string;
-    readonly progress?: number;
-  })[];
-}
-
 interface StateOfSilence {
   readonly state: WorkerState;
   readonly until: Instant;
@@ -86,7 +78,7 @@ export class WorkerLiveness {
    * has to register (again).
    */
   heartbeat(
-    { worker_id, boot_id, leases }: Heartbeat,
+    { worker_id, boot_id, leases }: WorkerHeartbeat,
     now: Instant,
   ): { readonly result: HeartbeatResult; readonly propose: readonly CommandBody[] } | Refused {
     const stateMachine = this.#stateMachine;
@@ -148,7 +140,7 @@ export class WorkerLiveness {
    * The command that lets prefetched tasks of this heartbeat start; undefined if it starts none. The heartbeat is answered after
    * it was applied, because such a task can still go to an idle worker, or be refused for a more urgent one.
    */
-  starts({ worker_id, boot_id, leases }: Heartbeat): CommandBody | undefined {
+  starts({ worker_id, boot_id, leases }: WorkerHeartbeat): CommandBody | undefined {
     const reports = leases.flatMap((one) => {
       const lease = one.phase === "proving" ? this.#stateMachine.lease(one.lease_id) : undefined;
       const is_own =
@@ -396,7 +388,7 @@ function lastHeartbeatFor({ heartbeat_at }: WatchedWorker, { attempt }: LeaseVie
  */
 function reportOf(
   { attempt }: LeaseView,
-  { lease_id, phase = "proving", note, load_allowance_ms }: Heartbeat["leases"][number],
+  { lease_id, phase = "proving", note, load_allowance_ms }: WorkerHeartbeat["leases"][number],
   rules: number,
 ): LeaseReport | undefined {
   const loads = rules >= RULE.attemptMeasures && load_allowance_ms && !attempt.load_allowance_ms;

@@ -32,7 +32,6 @@ export class StateComparison {
   readonly #own: string;
   readonly #digests: RecentDigests;
   readonly #reports = new Map<string, Report>();
-  readonly #differing = new Set<string>();
 
   /** @param own identity of this replica, whose digests these are */
   constructor(own: string, digests: RecentDigests) {
@@ -45,28 +44,22 @@ export class StateComparison {
     const [index, digest] = point;
     const known = this.#digests.at(index);
     if (known === undefined) return;
-    if (known === digest) {
-      this.#differing.delete(member);
-      this.#reports.set(member, { point, differsSince: undefined });
-    } else {
-      this.#differing.add(member);
-      this.#reports.set(member, { point, differsSince: this.#reports.get(member)?.differsSince ?? index });
-    }
+    const differsSince = known === digest ? undefined : (this.#reports.get(member)?.differsSince ?? index);
+    this.#reports.set(member, { point, differsSince });
   }
 
   /** Forgets all reports, after a change of the leader or of this replica's tables. */
   clear(): void {
     this.#reports.clear();
-    this.#differing.clear();
   }
 
   /** No member is known to differ. */
   get areEqual(): boolean {
-    return this.#differing.size === 0;
+    return [...this.#reports.values()].every(({ differsSince }) => differsSince === undefined);
   }
 
   differs(member: string): boolean {
-    return this.#differing.has(member);
+    return this.#reports.get(member)?.differsSince !== undefined;
   }
 
   /** The digest that a member which differs should have, at the entry of its last report. */

@@ -36,9 +36,6 @@ export interface CheckpointsOptions {
 }
 
 export class Checkpoints {
-  /** The number of checkpoints written since this instance started. */
-  count = 0;
-
   readonly sender: SnapshotSender;
   readonly #options: CheckpointsOptions;
   readonly #purge: Purge;
@@ -147,7 +144,6 @@ export class Checkpoints {
       throw error;
     }
     raft.snapshotTaken(snapshot);
-    this.count++;
   }
 
   #compactLog(): boolean {

@@ -38,8 +38,6 @@ export class SnapshotReceiver {
   #stopWaiting = (): void => {};
   /** Writes have set this download back. If it went on pausing for them, it might never end. */
   #overtaken = false;
-  /** Snapshots downloaded since this instance started. */
-  count = 0;
 
   constructor(options: SnapshotReceiverOptions) {
     this.#options = options;
@@ -61,9 +59,8 @@ export class SnapshotReceiver {
       if (known.from === from) this.#offer = { ...offer, term: Math.max(term, known.term) };
       return;
     }
-    const before = known;
     this.#offer = offer;
-    if (before === undefined) this.#run().catch(this.#options.failed);
+    if (known === undefined) this.#run().catch(this.#options.failed);
     else this.#stopWaiting();
   }
 
@@ -94,7 +91,6 @@ export class SnapshotReceiver {
       this.#throwIfSuperseded(from);
       this.#options.install({ ...(this.#offer ?? offer), snapshot });
       store.dropStaged();
-      this.count++;
       log(`snapshot: taken in index=${snapshot.last.index} ${pull.summary}`);
       pull.end("delivered");
       return true;

@@ -9,21 +9,7 @@ import type { Engine } from "../engine.ts";
 import { fileWarnings } from "./files.ts";
 import { partitionState, type ReplicaView } from "./health.ts";
 
-type MemberView = {
-  readonly node_id: string;
-  readonly incarnation: string;
-  readonly role: "leader" | "follower" | "learner";
-  /** The location hint given to the platform; null without one. */
-  readonly region: string | null;
-  /** The address of the member; null if it is where the configuration says. */
-  readonly address: string | null;
-  /** Up to where its log is known to match the leader's; null where this replica cannot know. */
-  readonly match_index: number | null;
-  /** Null for the replica that answers, and for one that was never heard. */
-  readonly last_contact_ms_ago: number | null;
-  /** Heard within the detection period; null where this replica cannot know: followers hear only the leader. */
-  readonly reachable: boolean | null;
-};
+type MemberView = ClusterView["members"][number];
 
 /** A log whose time is ahead by less than this needs no warning, because the clocks catch up within seconds. */
 const LOG_AHEAD_MS_MIN = 5_000;
@@ -138,8 +124,10 @@ function memberView(view: ReplicaView, engine: Engine, id: string): MemberView {
           : "learner",
     region: engine.stateMachine.members.location(node_id) ?? named ?? null,
     address: engine.stateMachine.members.address(id) ?? configuration.addresses.get(node_id) ?? null,
+    // Up to where its log is known to match the leader's; null where this replica cannot know.
     match_index: own ? view.store.log.lastIndex : (progress?.matched ?? null),
     last_contact_ms_ago: own || heardAt === 0 ? null : now - heardAt,
+    // Null where this replica cannot know: followers hear only the leader.
     reachable: known ? own || since - heardAt <= configuration.partition_detection_ms : null,
   };
 }

@@ -15,14 +15,6 @@ import { partitionState, type ReplicaView, reasonOf } from "./health.ts";
 const CIRCUITS_MAX = 200;
 const FAILING_WORKERS_MAX = 10;
 
-const ROLES = {
-  leader: "leader",
-  follower: "follower",
-  learner: "learner",
-  candidate: "candidate",
-  "pre-candidate": "candidate",
-} as const;
-
 /** @param engine the engine of `view`. Only a replica that takes part in the cluster can report */
 export async function reportOf(view: ReplicaView, engine: Engine): Promise<ReplicaReport> {
   const { voters, quorum, failures_tolerated_now, warnings, members } = clusterOf(view);
@@ -60,7 +52,7 @@ function replicaOf(view: ReplicaView, engine: Engine): ReplicaReport["replica"] 
     address: engine.stateMachine.members.address(engine.id) ?? configuration.addresses.get(name),
     certificate_expires:
       certificate_expires === undefined ? undefined : new Date(certificate_expires * 1_000).toISOString(),
-    role: ROLES[role],
+    role: role === "pre-candidate" ? "candidate" : role,
     term: raft.status.term,
     follows: follows === undefined ? undefined : nameOf(follows),
     heard_ms_ago: heardAt === 0 ? undefined : now - heardAt,
