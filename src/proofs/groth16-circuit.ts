@@ -1,6 +1,5 @@
 // The common part of all built-in circuits with Groth16 proofs over BN254.
 
-import type { z } from "zod";
 import type {
   CanonicalInput,
   Circuit,
@@ -26,21 +25,16 @@ interface CircuitTask<Input> {
   readonly context: bigint;
 }
 
-interface Groth16Circuit<Input extends CanonicalInput> {
-  readonly name: string;
-  readonly circuit_type: string;
-  readonly description: string;
-  readonly setup: string;
+interface Groth16Circuit<Input extends CanonicalInput>
+  extends Pick<Circuit<Input>, "name" | "circuit_type" | "description" | "setup" | "signals" | "input"> {
   readonly verifying_key: VerifyingKey;
-  readonly signals: readonly Signal[];
-  readonly input: z.ZodType<Input>;
   contradiction?(input: Input): Steps<Contradiction | undefined>;
   statement(task: CircuitTask<Input>): Steps<Statement>;
   witness(task: CircuitTask<Input>): WitnessInput;
 }
 
 export function groth16Circuit<Input extends CanonicalInput>(own: Groth16Circuit<Input>): Circuit<Input> {
-  const { name, circuit_type, description, setup, verifying_key, signals, input } = own;
+  const { name, verifying_key, signals, input } = own;
   const vk_hash = verifyingKeyHash(verifying_key);
   const verifyProof = keyVerifier(groth16, verifying_key);
   function* verifyInSteps(
@@ -55,14 +49,8 @@ export function groth16Circuit<Input extends CanonicalInput>(own: Groth16Circuit
     throw new Error(`${name} describes ${signals.length} signals, its key has ${verifying_key.nPublic}`);
   }
   return {
-    name,
-    circuit_type,
-    description,
+    ...own,
     vk_hash,
-    verifying_key,
-    setup,
-    signals,
-    input,
     *contradiction(given) {
       return own.contradiction === undefined ? undefined : yield* own.contradiction(given);
     },

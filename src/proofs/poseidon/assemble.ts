@@ -42,7 +42,7 @@ function inverse(m: Matrix): Matrix {
   return rows.map((row) => row.slice(size));
 }
 
-/** Returns the constants of one width, in the order of `sizes`. */
+/** Returns the constants of one width, in the order of their addresses. */
 function constantsOf({ width, partial }: Width): readonly bigint[] {
   const options = { Fp: Fr, t: width, roundsFull: FULL_ROUNDS, roundsPartial: partial };
   const { roundConstants, mds } = grainGenConstants(options);

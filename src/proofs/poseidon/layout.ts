@@ -39,50 +39,31 @@ export interface Width {
   };
 }
 
-/** Elements in the order of the addresses above. */
-export function sizes(width: number, partial: number): readonly number[] {
-  const others = width - 1;
-  return [
-    FULL_ROUNDS * width,
-    width * width,
-    partial,
-    partial * others,
-    partial * others,
-    1,
-    others * others,
-  ];
+let end = FIXED_ELEMENTS * ELEMENT;
+
+/** Returns the address of so many further elements. */
+function reserve(elements: number): number {
+  const address = end;
+  end += elements * ELEMENT;
+  return address;
 }
 
-function widths(list: readonly (readonly [width: number, partial: number])[]): readonly Width[] {
-  let address = FIXED_ELEMENTS * ELEMENT;
-  return list.map(([width, partial]) => {
-    const [
-      fullConstants = 0,
-      matrix = 0,
-      partialConstants = 0,
-      rows = 0,
-      columns = 0,
-      scale = 0,
-      others = 0,
-    ] = sizes(width, partial).map((elements) => {
-      const here = address;
-      address += elements * ELEMENT;
-      return here;
-    });
-    const at = { fullConstants, matrix, partialConstants, rows, columns, scale, others };
-    return { width, partial, at };
-  });
+function placed(width: number, partial: number): Width {
+  const others = width - 1;
+  const at = {
+    fullConstants: reserve(FULL_ROUNDS * width),
+    matrix: reserve(width * width),
+    partialConstants: reserve(partial),
+    rows: reserve(partial * others),
+    columns: reserve(partial * others),
+    scale: reserve(1),
+    others: reserve(others * others),
+  };
+  return { width, partial, at };
 }
 
 /** The widths for one, two and five inputs. */
-export const WIDTHS = widths([
-  [2, 56],
-  [3, 57],
-  [6, 60],
-]);
+export const WIDTHS: readonly Width[] = [placed(2, 56), placed(3, 57), placed(6, 60)];
 
 /** The scratch space begins after the constants. */
-export const SCRATCH =
-  ELEMENT *
-  (FIXED_ELEMENTS +
-    WIDTHS.reduce((sum, { width, partial }) => sum + sizes(width, partial).reduce((a, b) => a + b, 0), 0));
+export const SCRATCH = end;
