@@ -1,13 +1,15 @@
 // The processor time of a proof by the built-in prover, snarkjs and rapidsnark, with all slots busy. The provers take turns in each
 // round, so that a ratio compares neighbours in time. The time includes the witness, the check of the proof, and child processes.
 
-import { mkdtempSync, readFileSync, rmSync, statSync } from "node:fs";
+import { rejects } from "node:assert/strict";
+import { mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { availableParallelism, tmpdir } from "node:os";
 import { join } from "node:path";
 import { createClient } from "../../src/client/index.ts";
 import { startWorkerd } from "../../test/support/workerd.ts";
 import { proveNatively } from "../../worker-sim/prover/rapidsnark.ts";
-import { startThreads } from "../../worker-sim/prover/threads.ts";
+import type { ThreadJob } from "../../worker-sim/prover/thread-job.ts";
+import { startThreads, type Threads } from "../../worker-sim/prover/threads.ts";
 import { lineOf } from "../figure.ts";
 import { startPool } from "../pool.ts";
 import { sha256Job } from "./sha256.ts";
@@ -110,13 +112,16 @@ export async function compareOnSha256(blocks: number): Promise<void> {
   }
 }
 
-/** What one proving thread adds to the process at most, in six proofs with one key, and how long the last five take. */
+/**
+ * What one proving thread adds to the process at most, in six proofs with one key, and how long the last five take. A wrong witness
+ * then makes snarkjs try too. No memory is spare, as in a pool whose proofs have reserved all.
+ */
 export async function measureMemory(blocks: number): Promise<void> {
   const job = sha256Job(blocks);
   const status = (name: string) =>
     Number(new RegExp(`${name}:\\s+(\\d+)`).exec(readFileSync("/proc/self/status", "utf8"))?.[1]) / 1_000;
   const before = status("VmRSS");
-  const { run, close } = startThreads(1, 1);
+  const { run, close } = startThreads(1, 1, { spareBytes: () => 0 });
   const samples: number[] = [];
   await run(job);
   while (samples.length < ROUNDS) {
@@ -124,10 +129,21 @@ export async function measureMemory(blocks: number): Promise<void> {
     await run(job);
     samples.push(processorMs(process.pid) - began_ms);
   }
+  const memory = status("VmHWM") - before;
+  await proveWrongWitness(run, job);
+  const peaks = { memory, "memory with a wrong witness": status("VmHWM") - before };
   await close();
   const name = `SHA-256, ${blocks} blocks, key of ${Math.round(statSync(job.files?.zkey ?? "").size / 1e6)} MB`;
   console.log(lineOf({ name: `${name}: processor time`, unit: "ms", better: "lower", samples }));
-  console.log(
-    lineOf({ name: `${name}: memory`, unit: "MB", better: "lower", samples: [status("VmHWM") - before] }),
-  );
+  for (const [what, mb] of Object.entries(peaks))
+    console.log(lineOf({ name: `${name}: ${what}`, unit: "MB", better: "lower", samples: [mb] }));
+}
+
+async function proveWrongWitness(run: Threads["run"], job: ThreadJob): Promise<void> {
+  const witness = `${job.files?.zkey}.wtns`;
+  await run({ ...job, witness_file: witness });
+  const content = readFileSync(witness);
+  writeFileSync(witness, content.fill(1, content.length - 32, content.length - 16));
+  await rejects(run({ ...job, input: undefined, task_files: { witness } }), { code: "no-proof" });
+  rmSync(witness);
 }

@@ -4,7 +4,7 @@ import { totalmem } from "node:os";
 import { lockOneOf } from "../commands/machine-locks.ts";
 import { ProverError } from "../prover/prover-error.ts";
 
-/** A proof with snarkjs takes 2.6 to 3.8 times the size of its proving key. */
+/** A proof with snarkjs takes 2.6 to 4 times the size of its proving key. It can follow any proof of the built-in prover, which takes half as much. */
 export const MEMORY_PER_KEY_BYTE = 4;
 /** The rest is for the system and the pool itself. */
 const USABLE_SHARE = 0.8;

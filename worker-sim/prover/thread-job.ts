@@ -48,4 +48,6 @@ export type ThreadResult =
 /** Errors are values, because they lose their class on the way to the main thread. */
 export type ThreadAnswer =
   | (ThreadResult & { readonly report?: KeyReport | undefined })
+  /** The built-in prover has found no valid proof. */
+  | { readonly type: "unproved" }
   | { readonly type: "failed"; readonly code: ProverErrorCode; readonly message: string };

@@ -6,7 +6,7 @@ import { compiled, installPoseidon } from "../../src/proofs/poseidon/poseidon.ts
 import { BadFile, misfit, type ProvingKey, readProvingKey, type Witness } from "./binary-files.ts";
 import { builtInContent, zkeyOf } from "./built-in-files.ts";
 import { assertValid, proveBuiltIn } from "./groth16/checked.ts";
-import { collectWhenAsked } from "./groth16/garbage.ts";
+import { collectAfter, collectWhenAsked } from "./groth16/garbage.ts";
 import { fits } from "./groth16/key.ts";
 import { witnessOf } from "./job-witness.ts";
 import { ProverError } from "./prover-error.ts";
@@ -61,17 +61,13 @@ async function carryOut(order: ThreadOrder): Promise<ThreadAnswer> {
     return { type: "written" };
   }
   const header = await headerFor(order, witness);
-  const first =
+  const proving =
     built_in && fits(header)
-      ? await proveBuiltIn(zkeyOf(order), header, built_in.key, witness, built_in.cores)
-      : undefined;
-  const made = first?.made ?? (await proveWithSnarkjs(order, header, witness));
-  return {
-    type: "proved",
-    ...made,
-    duration_ms: Math.round(performance.now() - began_ms),
-    report: first?.report,
-  };
+      ? proveBuiltIn(zkeyOf(order), header, built_in.key, witness, built_in.cores)
+      : proveWithSnarkjs(order, header, witness);
+  const made = await proving.finally(() => collectAfter(header.domain + witness.witness_size));
+  if (made === undefined) return { type: "unproved" };
+  return { type: "proved", ...made, duration_ms: Math.round(performance.now() - began_ms) };
 }
 
 async function proveWithSnarkjs(

@@ -53,54 +53,60 @@ export function startThreads(
   const unusable = options.off ? undefined : selfTest();
   if (unusable !== undefined) options.onUnusable?.(unusable);
   const keys = options.off || unusable ? undefined : new KeptKeys(options.spareBytes ?? (() => Infinity));
+  /** The paths of the keys at which the built-in prover has failed. */
+  const faulty = new Set<string>();
   const events = new EventEmitter().setMaxListeners(0);
   let running = 0;
   let closed = false;
   const wasClosed = () => new DOMException("the prover was closed", "AbortError");
 
-  async function takeThread(signal: AbortSignal | undefined): Promise<ReturnType<typeof startGroup>> {
-    for (;;) {
-      const group = groups.find(({ free }) => free > 0);
-      if (group !== undefined) {
-        group.free--;
-        running++;
-        return group;
-      }
-      await once(events, "free", { signal });
+  /** Waits for a thread, and gives it one job. */
+  async function order(job: ThreadJob, is_built_in: boolean, signal?: AbortSignal): Promise<ThreadAnswer> {
+    const freeGroup = () => (keys?.is_overdrawn ? undefined : groups.find(({ free }) => free > 0));
+    let group = freeGroup();
+    for (; group === undefined; group = freeGroup()) await once(events, "free", { signal });
+    group.free--;
+    running++;
+    const use = keys?.begin(is_built_in ? zkeyOf(job) : undefined);
+    let report: KeyReport | undefined;
+    try {
+      if (closed) throw wasClosed();
+      const spread = group === groups[0] && running < cores;
+      const built_in =
+        use && is_built_in ? { key: use.key, cores: spread ? cores - running + 1 : 1 } : undefined;
+      let answer = await group.pool.run(
+        { ...job, cores: spread ? cores : 1, built_in },
+        { signal: signal ?? null },
+      );
+      if (answer.type === "proved") ({ report, ...answer } = answer);
+      return answer;
+    } catch (cause) {
+      if (cause instanceof Error && cause.name === "AbortError") throw cause;
+      if (closed) throw wasClosed();
+      const message = `proving ${job.circuit} for task ${job.task_id} failed: ${String(cause)}`;
+      throw new ProverError("prover-crashed", message, { cause });
+    } finally {
+      if (use !== undefined) keys?.end(use, report);
+      group.free++;
+      running--;
+      events.emit("free");
     }
   }
 
+  async function prove(job: ThreadJob, is_built_in: boolean, signal?: AbortSignal): Promise<ThreadResult> {
+    const answer = await order(job, is_built_in, signal);
+    if (answer.type === "failed") throw new ProverError(answer.code, answer.message);
+    if (answer.type !== "unproved") return answer;
+    // snarkjs needs all of the proof's memory. In a job of its own, the loaded key counts as idle, and goes if there is no room.
+    const made = await prove(job, false, signal);
+    faulty.add(zkeyOf(job));
+    keys?.forget(zkeyOf(job));
+    options.onFault?.(job.circuit);
+    return made;
+  }
+
   return {
-    async run(job, signal) {
-      const group = await takeThread(signal);
-      const zkey = zkeyOf(job);
-      const kept = keys?.begin(zkey);
-      let answer: ThreadAnswer;
-      let report: KeyReport | undefined;
-      try {
-        if (closed) throw wasClosed();
-        const spread = group === groups[0] && running < cores;
-        const built_in = kept && { ...kept, cores: spread ? cores - running + 1 : 1 };
-        answer = await group.pool.run(
-          { ...job, cores: spread ? cores : 1, built_in },
-          { signal: signal ?? null },
-        );
-        if (answer.type !== "failed") ({ report, ...answer } = answer);
-      } catch (cause) {
-        if (cause instanceof Error && cause.name === "AbortError") throw cause;
-        if (closed) throw wasClosed();
-        const message = `proving ${job.circuit} for task ${job.task_id} failed: ${String(cause)}`;
-        throw new ProverError("prover-crashed", message, { cause });
-      } finally {
-        keys?.end(zkey, report);
-        group.free++;
-        running--;
-        events.emit("free");
-      }
-      if (answer.type === "failed") throw new ProverError(answer.code, answer.message);
-      if (report?.type === "faulty") options.onFault?.(job.circuit);
-      return answer;
-    },
+    run: (job, signal) => prove(job, !faulty.has(zkeyOf(job)), signal),
     forget: (zkey) => keys?.forget(zkey),
     async close() {
       closed = true;

@@ -2,7 +2,9 @@
 import { type Mutation, test } from "../mutation.ts";
 
 const FOLDER = "worker-sim/prover/groth16";
+const THREADS = "worker-sim/prover/threads.ts";
 const AGREEMENT = "test/worker-sim/groth16/agreement.unit.test.ts";
+const CHECKS = "test/worker-sim/groth16/checks.test.ts";
 const KEPT_KEYS = "test/worker-sim/groth16/kept-keys.unit.test.ts";
 const BLINDING = test(
   "test/worker-sim/groth16/blinding.unit.test.ts",
@@ -38,8 +40,8 @@ export const prover: readonly Mutation[] = [
     id: "idle-keys-stay",
     fault: "loaded keys exceed MEMORY_GB",
     file: `${FOLDER}/kept-keys.ts`,
-    before: "if (!this.#in_use.includes(other)) this.forget(other);",
-    after: "if (!this.#in_use.includes(other)) continue;",
+    before: "if (!this.#isInUse(other)) this.forget(other);",
+    after: "if (!this.#isInUse(other)) continue;",
     killer: test(
       KEPT_KEYS,
       "keys stay loaded, and the least recently used goes when a proof needs its memory",
@@ -48,12 +50,17 @@ export const prover: readonly Mutation[] = [
   {
     id: "faulty-key-is-used-again",
     fault: "every proof with a key at which the built-in prover fails is made twice",
-    file: `${FOLDER}/kept-keys.ts`,
-    before: "this.#faulty.add(path);",
+    file: THREADS,
+    before: "faulty.add(zkeyOf(job));",
     after: "",
-    killer: test(
-      KEPT_KEYS,
-      "a cancelled proof leaves its key loaded, and a faulty one takes the key from the built-in prover",
-    ),
+    killer: test(CHECKS, "after one fault of the built-in prover, snarkjs keeps the key"),
+  },
+  {
+    id: "snarkjs-beside-the-key",
+    fault: "a wrong witness makes the pool exceed MEMORY_GB",
+    file: THREADS,
+    before: "is_built_in ? zkeyOf(job) : undefined",
+    after: "zkeyOf(job)",
+    killer: test(CHECKS, "snarkjs does not prove beside a loaded key for which there is no spare memory"),
   },
 ];

@@ -1,6 +1,7 @@
 // What the threads do with the built-in prover's results: blinding, the check, and damaged keys.
 
-import { afterAll, expect, test } from "vitest";
+import { copyFileSync } from "node:fs";
+import { afterAll, expect, onTestFinished, test } from "vitest";
 import { atOnce } from "../../../src/proofs/steps.ts";
 import { keyVerifier } from "../../../src/proofs/systems/circom/protocol.ts";
 import { groth16 } from "../../../src/proofs/systems/groth16/protocol.ts";
@@ -9,7 +10,7 @@ import { CIRCUITS, circuitFiles, recorded } from "../../circuits/index.ts";
 import { changedKey, type SectionOf } from "./changed-keys.ts";
 
 const faults: string[] = [];
-const threads = startThreads(1, 1, { onFault: (circuit) => faults.push(circuit) });
+const threads = startThreads(1, 1, { spareBytes: () => 0, onFault: (circuit) => faults.push(circuit) });
 afterAll(() => threads.close());
 
 const files = circuitFiles("mul");
@@ -37,6 +38,34 @@ test("a witness that does not satisfy the key gives no proof and no number, and 
 });
 
 const flip = (bytes: Buffer, at: number) => bytes.writeUInt8(bytes.readUInt8(at) ^ 1, at);
+
+/** Only a load by the built-in prover notices this. */
+function damage(zkey: string): void {
+  const damaged = changedKey(zkey, (section) => flip(section("H"), 200));
+  copyFileSync(damaged, zkey);
+}
+
+test("snarkjs does not prove beside a loaded key for which there is no spare memory", async () => {
+  const zkey = changedKey(files.zkey, () => {});
+  const run = (wasm: string) => threads.run({ ...job, files: { zkey, wasm } });
+  await run(files.wasm);
+  damage(zkey);
+  expect(await run(files.wasm)).toMatchObject({ type: "proved" });
+  await expect(run(circuitFiles("mul2").wasm)).rejects.toMatchObject({ code: "no-proof" });
+  await expect(run(files.wasm)).rejects.toMatchObject({ code: "key-mismatch" });
+});
+
+test("after one fault of the built-in prover, snarkjs keeps the key", async () => {
+  onTestFinished(() => void faults.splice(0));
+  // The loaded key lacks the point of the private signal, which does not matter while that is 0.
+  const zkey = changedKey(files.zkey, (section) => section("C").fill(0));
+  const run = (s: number) => threads.run({ ...job, input: { p: 2, s }, files: { ...files, zkey } });
+  await run(0);
+  copyFileSync(files.zkey, zkey);
+  expect([await run(3), faults]).toMatchObject([{ type: "proved" }, ["mul"]]);
+  damage(zkey);
+  await expect(run(3)).rejects.toMatchObject({ code: "no-proof" });
+});
 
 test.each<[string, (section: SectionOf) => unknown, string]>([
   ["more public signals than signals", (s) => s("header").writeUInt32LE(2 ** 31, 76), "impossible sizes"],

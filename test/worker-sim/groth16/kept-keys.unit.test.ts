@@ -16,9 +16,9 @@ function open(spare_bytes: number) {
   onTestFinished(() => keys.close());
   /** Returns the key that the proof found loaded. */
   function prove(path: string) {
-    const { key } = keys.begin(path) ?? {};
-    keys.end(path, { type: "used", loaded: key ? undefined : loaded, loads });
-    return key;
+    const use = keys.begin(path);
+    keys.end(use, { loaded: use.key ? undefined : loaded, loads });
+    return use.key;
   }
   return { keys, memory, prove };
 }
@@ -37,22 +37,26 @@ test("keys stay loaded, and the least recently used goes when a proof needs its 
   expect([..."cba"].map((path) => prove(path) !== undefined)).toEqual([true, true, false]);
 });
 
-test("a cancelled proof leaves its key loaded, and a faulty one takes the key from the built-in prover", () => {
+test("a cancelled proof leaves its key loaded, and so does one of snarkjs while there is room", () => {
   const { keys, prove } = open(Infinity);
   prove("a");
-  keys.begin("a");
-  keys.end("a", undefined);
-  expect(keys.begin("a")).toEqual({ key: loaded });
-  keys.end("a", { type: "faulty" });
-  expect([keys.begin("a"), keys.begin("b")]).toEqual([undefined, { key: undefined }]);
+  keys.end(keys.begin("a"), undefined);
+  keys.end(keys.begin(undefined), undefined);
+  expect(prove("a")).toBe(loaded);
 });
 
 test("only the sum that earns a table gets one, no proof waits for it, and it goes when memory is short", async () => {
-  const { memory, prove } = open(Infinity);
+  const { keys, memory, prove } = open(Infinity);
   for (let proof = 0; proof < 200; proof++) expect(prove("a")?.bases.H.table).toBeUndefined();
   await expect.poll(() => prove("a")?.bases.H.table !== undefined, { timeout: 110_000 }).toBe(true);
   expect(prove("a")?.bases.A.table).toBeUndefined();
+  const running = keys.begin("a");
+  expect(keys.is_overdrawn).toBe(false);
   memory.spare_bytes = 2 * KEY_BYTES;
   const key = prove("a");
+  // The table's memory is free only once no proof reads it.
+  expect(keys.is_overdrawn).toBe(true);
+  keys.end(running, undefined);
+  expect(keys.is_overdrawn).toBe(false);
   expect([key?.terms === loaded.terms, key?.bases.H.table]).toEqual([true, undefined]);
 });

@@ -30,8 +30,8 @@ test("a table whose thread cannot start does not end the pool, and is tried agai
   onTestFinished(() => void process.off("unhandledRejection", unhandled));
   const keys = new KeptKeys(() => Infinity);
   for (let proof = 0; proof < 500; proof++) {
-    const { key } = keys.begin(zkey) ?? {};
-    keys.end(zkey, { type: "used", loaded: key ? undefined : loaded, loads: { A: 1, B: 1, C: 1, H: 1_024 } });
+    const use = keys.begin(zkey);
+    keys.end(use, { loaded: use.key ? undefined : loaded, loads: { A: 1, B: 1, C: 1, H: 1_024 } });
   }
   await new Promise(setImmediate);
   expect(vi.mocked(Worker).mock.calls.length).toBeGreaterThan(1);

@@ -15,7 +15,6 @@ import { BadFile, isOnBn254, type ProvingKey, type Witness } from "../binary-fil
 import { ProverError } from "../prover-error.ts";
 import type { ThreadProof } from "../thread-job.ts";
 import { blinded, proofOf, unblinded } from "./blinding.ts";
-import { collectAfter } from "./garbage.ts";
 import { help } from "./helpers.ts";
 import type { KeyReport } from "./kept-keys.ts";
 import { type LoadedKey, loadKey, loadWitness, publicSignalsOf } from "./key.ts";
@@ -58,14 +57,14 @@ export function assertValid(circuit: string, header: ProvingKey, made: ThreadPro
   );
 }
 
-/** Reports "faulty" without a proof if it has no valid one. That is true only if snarkjs then finds one. @throws {BadFile} */
+/** Returns undefined if it has no valid proof. That is its own fault only if snarkjs finds one. @throws {BadFile} */
 export async function proveBuiltIn(
   path: string,
   header: ProvingKey,
   kept: LoadedKey | undefined,
   { file, witness_size }: Witness,
   cores: number,
-): Promise<{ readonly made?: ThreadProof; readonly report: KeyReport }> {
+): Promise<(ThreadProof & { readonly report: KeyReport }) | undefined> {
   verifierOf(header);
   const verifying_key = header.verifying_key as unknown as VerifyingKey;
   try {
@@ -74,13 +73,10 @@ export async function proveBuiltIn(
     const { sums, loads } = await computeSums(key, witness, cores, help);
     const proof = proofOf(blinded(unblinded(sums, verifying_key), verifying_key));
     const made = { proof, public_inputs: publicSignalsOf(witness, verifying_key.nPublic) };
-    if (isValid(header, made))
-      return { made, report: { type: "used", loaded: kept ? undefined : key, loads } };
+    if (isValid(header, made)) return { ...made, report: { loaded: kept ? undefined : key, loads } };
   } catch (error) {
     // Any other error is dropped unread, because it could quote a value from before the blinding.
     if (error instanceof BadFile) throw error;
-  } finally {
-    collectAfter(header.domain + witness_size);
   }
-  return { report: { type: "faulty" } };
+  return undefined;
 }

@@ -18,11 +18,19 @@ const TABLE_BYTES_MAX = 256e6;
 const START_ADDITIONS = 500_000;
 
 /** What a thread has learnt about a key in one proof. */
-export type KeyReport =
-  /** `loaded` is set if the thread had to load the key. */
-  | { readonly type: "used"; readonly loaded: LoadedKey | undefined; readonly loads: Loads }
-  /** snarkjs has made a valid proof after the built-in prover had failed. */
-  | { readonly type: "faulty" };
+export interface KeyReport {
+  /** Set if the thread had to load the key. */
+  readonly loaded: LoadedKey | undefined;
+  readonly loads: Loads;
+}
+
+/** One running job of a thread. */
+export interface KeyUse {
+  /** Undefined if the job must not use the built-in prover. */
+  readonly path: string | undefined;
+  /** Set if the key was loaded. */
+  key?: LoadedKey | undefined;
+}
 
 interface Entry {
   key: LoadedKey;
@@ -30,11 +38,15 @@ interface Entry {
   readonly savings: Map<SumName, number>;
 }
 
-const total = (numbers: readonly number[]): number => numbers.reduce((sum, number) => sum + number, 0);
+const bytesOf = (arrays: Iterable<ArrayBufferView>): number =>
+  [...arrays].reduce((sum, { byteLength }) => sum + byteLength, 0);
 
-function withTables(key: LoadedKey, tableOf: (sum: SumName) => Table | undefined): LoadedKey {
+const tablesOf = (key: LoadedKey | undefined): Float64Array[] =>
+  SUMS.flatMap((sum) => key?.bases[sum].table?.points ?? []);
+
+function withTables(key: LoadedKey, tableOf?: (sum: SumName) => Table | undefined): LoadedKey {
   const bases = { ...key.bases };
-  for (const sum of SUMS) bases[sum] = { ...bases[sum], table: tableOf(sum) };
+  for (const sum of SUMS) bases[sum] = { ...bases[sum], table: tableOf?.(sum) };
   return { ...key, bases };
 }
 
@@ -42,9 +54,7 @@ function withTables(key: LoadedKey, tableOf: (sum: SumName) => Table | undefined
 export class KeptKeys {
   /** The least recently used key comes first. */
   readonly #entries = new Map<string, Entry>();
-  /** Has a path once for each running proof. */
-  readonly #in_use: string[] = [];
-  readonly #faulty = new Set<string>();
+  readonly #uses = new Set<KeyUse>();
   readonly #spareBytes: () => number;
   #building: { readonly helper: Worker; readonly bytes: number } | undefined;
 
@@ -53,31 +63,33 @@ export class KeptKeys {
     this.#spareBytes = spareBytes;
   }
 
-  /** Call it before each job of a thread, whose memory may have to come from idle keys, and `end` after it. */
-  begin(path: string): { readonly key: LoadedKey | undefined } | undefined {
-    this.#in_use.push(path);
-    for (const [other, entry] of this.#entries) {
-      if (this.#room() >= 0) break;
-      if (!this.#in_use.includes(other)) this.forget(other);
-      else if (this.#bytesOf(other, entry) > 0)
-        this.#keep(
-          other,
-          withTables(entry.key, () => undefined),
-        );
-    }
-    if (this.#room() < 0) void this.#building?.helper.terminate();
-    return this.#faulty.has(path) ? undefined : { key: this.#entries.get(path)?.key };
+  /** Whether running proofs read tables whose memory another proof has reserved since. No job may begin until they have ended. */
+  get is_overdrawn(): boolean {
+    const tables = new Set([...this.#uses].flatMap(({ key }) => tablesOf(key)));
+    return bytesOf(tables) > Math.max(0, this.#spareBytes());
   }
 
-  end(path: string, report: KeyReport | undefined): void {
-    if (report?.type === "faulty") {
-      this.#faulty.add(path);
-      this.forget(path);
-    } else if (report !== undefined && !this.#faulty.has(path)) {
-      if (report.loaded !== undefined) this.#keep(path, this.#entries.get(path)?.key ?? report.loaded);
-      this.#count(path, report.loads);
+  /** Call it before each job of a thread, whose memory may have to come from idle keys, and `end` after it. */
+  begin(path: string | undefined): KeyUse {
+    const use: KeyUse = { path };
+    this.#uses.add(use);
+    for (const [other, { key }] of this.#entries) {
+      if (this.#room() >= 0) break;
+      if (!this.#isInUse(other)) this.forget(other);
+      else if (tablesOf(key).length > 0) this.#keep(other, withTables(key));
     }
-    this.#in_use.splice(this.#in_use.indexOf(path), 1);
+    if (this.#room() < 0) void this.#building?.helper.terminate();
+    if (path !== undefined) use.key = this.#entries.get(path)?.key;
+    return use;
+  }
+
+  end(use: KeyUse, report: KeyReport | undefined): void {
+    const { path = "", key } = use;
+    if (report?.loaded !== undefined) this.#keep(path, this.#entries.get(path)?.key ?? report.loaded);
+    if (report !== undefined) this.#count(path, report.loads);
+    this.#uses.delete(use);
+    // The key was dropped or changed during the proof.
+    if (key !== undefined && key !== this.#entries.get(path)?.key) collectEverywhere();
   }
 
   forget(path: string): void {
@@ -94,19 +106,17 @@ export class KeptKeys {
     this.#entries.set(path, { key, savings: new Map() });
   }
 
-  /** The memory of a key that no reservation covers. */
-  #bytesOf(path: string, { key }: Entry): number {
-    const bases = Object.values(key.bases);
-    const tables = bases.flatMap(({ table }) => table?.points ?? []);
-    const own = this.#in_use.includes(path)
-      ? []
-      : [key.terms, ...bases.flatMap((b) => [b.points, b.indexes])];
-    return total([...tables, ...own].map(({ byteLength }) => byteLength));
+  #isInUse(path: string): boolean {
+    return [...this.#uses].some((use) => use.path === path);
   }
 
+  /** A reservation covers the key of its proof, but not its tables. */
   #room(): number {
-    const kept = total([...this.#entries].map(([path, entry]) => this.#bytesOf(path, entry)));
-    return Math.max(0, this.#spareBytes()) / 2 - kept - (this.#building?.bytes ?? 0);
+    const kept = [...this.#entries].flatMap(([path, { key }]) => {
+      const own = [key.terms, ...SUMS.flatMap((sum) => [key.bases[sum].points, key.bases[sum].indexes])];
+      return [...tablesOf(key), ...(this.#isInUse(path) ? [] : own)];
+    });
+    return Math.max(0, this.#spareBytes()) / 2 - bytesOf(kept) - (this.#building?.bytes ?? 0);
   }
 
   #count(path: string, loads: Loads): void {
