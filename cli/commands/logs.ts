@@ -1,5 +1,5 @@
 /** `logs`: shows the last lines of a log of a local cluster, and follows it on request. The cluster need not be running. */
-import { closeSync, existsSync, fstatSync, openSync, readdirSync, readSync, statSync } from "node:fs";
+import { createReadStream, existsSync, readdirSync, readFileSync, statSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import type { Command } from "commander";
@@ -20,31 +20,15 @@ interface LogsFlags extends ClusterChoice {
 
 const LINES = 50;
 const LINES_MAX = 100_000;
-const BLOCK_BYTES = 64 * 1024;
 const FOLLOW_POLL_MS = 200;
 
-/** The last `lines` lines of a file, read from its end. */
+/** The last `lines` lines of a log. It is read whole, because rotation bounds its size. */
 export function tail(path: string, lines: number): { readonly text: string; readonly end: number } {
-  const descriptor = openSync(path, "r");
-  try {
-    const end = fstatSync(descriptor).size;
-    let start = end;
-    let bytes = Buffer.alloc(0);
-    const breaks = () => bytes.reduce((count, byte) => count + (byte === 10 ? 1 : 0), 0);
-    while (lines > 0 && start > 0 && breaks() <= lines) {
-      const length = Math.min(BLOCK_BYTES, start);
-      start -= length;
-      const block = Buffer.alloc(length);
-      readSync(descriptor, block, 0, length, start);
-      bytes = Buffer.concat([block, bytes]);
-    }
-    const all = bytes.toString("utf8").split("\n");
-    const complete = all.at(-1) === "" ? all.slice(0, -1) : all;
-    const kept = lines === 0 ? [] : complete.slice(-lines);
-    return { text: kept.map((line) => `${line}\n`).join(""), end };
-  } finally {
-    closeSync(descriptor);
-  }
+  const bytes = readFileSync(path);
+  const all = bytes.toString("utf8").split("\n");
+  const complete = all.at(-1) === "" ? all.slice(0, -1) : all;
+  const kept = lines === 0 ? [] : complete.slice(-lines);
+  return { text: kept.map((line) => `${line}\n`).join(""), end: bytes.length };
 }
 
 /** The log directory of the running cluster, or else of the cluster that wrote last. */
@@ -96,19 +80,14 @@ async function showLogs(name: string, flags: LogsFlags): Promise<void> {
 async function followFile(path: string, from: number): Promise<void> {
   let position = from;
   const decoder = new TextDecoder();
-  const block = Buffer.alloc(BLOCK_BYTES);
   for (;;) {
     await sleep(FOLLOW_POLL_MS);
-    if (!existsSync(path)) continue;
-    const descriptor = openSync(path, "r");
-    try {
-      if (fstatSync(descriptor).size < position) position = 0;
-      for (let read = 1; read > 0; position += read) {
-        read = readSync(descriptor, block, 0, block.length, position);
-        show(decoder.decode(block.subarray(0, read), { stream: true }));
-      }
-    } finally {
-      closeSync(descriptor);
+    const size = statSync(path, { throwIfNoEntry: false })?.size ?? 0;
+    if (size < position) position = 0;
+    if (size === position) continue;
+    for await (const chunk of createReadStream(path, { start: position })) {
+      position += chunk.length;
+      show(decoder.decode(chunk, { stream: true }));
     }
   }
 }

@@ -1,7 +1,6 @@
 /** The worker pool beside a local cluster: a process of its own, below the cluster's priority. */
 
 import { resolve } from "node:path";
-import { createInterface } from "node:readline";
 import { LAUNCHER } from "../../process/installation.ts";
 import { type KeptRunning, keepRunning } from "./kept-running.ts";
 import { HOST, type Layout, routerUrl } from "./layout.ts";
@@ -13,11 +12,6 @@ const METRICS_PORT_OFFSET = 9;
 /** When the pool stops, proofs that take longer than this are cancelled and their leases are released. */
 const DRAIN_MS = 8_000;
 const GRACE_MS = DRAIN_MS + 4_000;
-
-export interface LocalPool extends KeptRunning {
-  /** Calls `listener` with each log line of the pool, until the returned function is called. */
-  onLine(listener: (line: string) => void): () => void;
-}
 
 export interface LocalPoolOptions {
   readonly root: string;
@@ -36,9 +30,8 @@ export function startPool({
   threads,
   certificateFile,
   say,
-}: LocalPoolOptions): LocalPool {
-  const listeners = new Set<(line: string) => void>();
-  const kept = keepRunning({
+}: LocalPoolOptions): KeptRunning {
+  return keepRunning({
     title: "The worker pool",
     program: {
       command: process.execPath,
@@ -64,17 +57,7 @@ export function startPool({
     attach({ stdout, stderr }) {
       logs.attach(stdout, () => "pool");
       logs.attach(stderr, () => "pool");
-      createInterface({ input: stdout }).on("line", (line) => {
-        for (const listener of listeners) listener(line);
-      });
     },
     say,
   });
-  return {
-    ...kept,
-    onLine(listener) {
-      listeners.add(listener);
-      return () => listeners.delete(listener);
-    },
-  };
 }

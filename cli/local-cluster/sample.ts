@@ -11,7 +11,7 @@ import { type Client, ClientError, createClient } from "../../src/client/index.t
 import { hasEnded } from "../../src/state-machine/task-status.ts";
 import { short } from "../commands/output.ts";
 import { type Layout, routerUrl } from "./layout.ts";
-import type { LocalPool } from "./local-pool.ts";
+import type { Logs } from "./logs.ts";
 import type { Terminal } from "./terminal.ts";
 
 export const SAMPLE_LEAVES: readonly string[] = [
@@ -26,12 +26,14 @@ const REPLICAS_MS = 5_000;
 export interface SampleOptions {
   readonly layout: Layout;
   readonly terminal: Terminal;
-  readonly pool: LocalPool;
+  readonly logs: Logs;
   readonly stopped: AbortSignal;
 }
 
-function field(line: string, name: string): string | undefined {
-  return new RegExp(`(?:^|\\s)${name}=(\\S+)`).exec(line)?.[1];
+/** Returns the milliseconds that the proof took, once the pool has logged it. */
+function provingTime(logs: Logs, task_id: string): string | undefined {
+  const line = logs.recent("pool").find((one) => one.includes(` proved task_id=${task_id} `));
+  return / duration_ms=(\S+)/.exec(line ?? "")?.[1];
 }
 
 /** @throws {Problem} when the task fails or takes too long. */
@@ -52,24 +54,9 @@ export async function showSample(options: SampleOptions): Promise<void> {
 async function runTask(
   client: Client,
   leaves: readonly string[],
-  { layout, terminal, pool, stopped }: SampleOptions,
+  { layout, terminal, logs, stopped }: SampleOptions,
 ): Promise<{ readonly task: TaskAnswer; readonly cached: boolean }> {
   const asked = Date.now();
-  // The pool can finish a task before its id is known here, so its log lines are stored.
-  const proved = new Map<string, string>();
-  let awaited: string | undefined;
-  const sayProved = () => {
-    const duration_ms = awaited === undefined ? undefined : proved.get(awaited);
-    if (duration_ms === undefined) return;
-    awaited = undefined;
-    terminal.step("proved", `in ${duration_ms} ms`);
-  };
-  const unlisten = pool.onLine((line) => {
-    const task_id = field(line, "task_id");
-    if (task_id === undefined || !/\sproved\s/.test(line)) return;
-    proved.set(task_id, field(line, "duration_ms") ?? "?");
-    sayProved();
-  });
   try {
     const { task_id, status } = await client.tasks.submitMerkle(
       { leaves, leaf_index: 0 },
@@ -84,13 +71,16 @@ async function runTask(
       `task ${task_id}, a Merkle proof over ${leaves.length} leaves (${Date.now() - asked} ms)`,
     );
     let assigned = false;
+    let proving_ms: string | undefined;
     for (;;) {
       const task = await client.tasks.get(task_id, { signal: stopped });
       if (!assigned && task.worker_id !== undefined) {
         assigned = true;
         terminal.step("assigned", `to ${task.worker_id}, attempt ${task.attempt ?? 1}`);
-        awaited = task_id;
-        sayProved();
+      }
+      if (assigned && proving_ms === undefined) {
+        proving_ms = provingTime(logs, task_id);
+        if (proving_ms !== undefined) terminal.step("proved", `in ${proving_ms} ms`);
       }
       if (task.status === "completed") {
         terminal.step("verified", "by the router, with its own verifying key");
@@ -113,8 +103,6 @@ async function runTask(
   } catch (error) {
     if (error instanceof ClientError) throw new Problem(`The sample task failed: ${error.message}`);
     throw error;
-  } finally {
-    unlisten();
   }
 }
 

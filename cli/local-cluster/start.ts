@@ -15,7 +15,7 @@ import { type CertificateFiles, ensureCertificate } from "./certificate.ts";
 import type { KeptRunning } from "./kept-running.ts";
 import { type Layout, type LayoutOptions, layoutOf, memberUrl, routerUrl } from "./layout.ts";
 import { localFilesDirectory } from "./local-files.ts";
-import { type LocalPool, startPool } from "./local-pool.ts";
+import { startPool } from "./local-pool.ts";
 import { type LocalProxy, openLocalProxy } from "./local-proxy.ts";
 import { type Logs, openLogs } from "./logs.ts";
 import { freePort, requireFreePorts } from "./ports.ts";
@@ -78,7 +78,7 @@ interface Parts {
   logs?: Logs;
   runtime?: Pick<KeptRunning, "end" | "kill">;
   readonly ports: LocalProxy[];
-  pool?: LocalPool;
+  pool?: KeptRunning;
 }
 
 async function endParts(parts: Parts, terminal: Terminal): Promise<void> {
@@ -88,7 +88,7 @@ async function endParts(parts: Parts, terminal: Terminal): Promise<void> {
   }
   await Promise.all(parts.ports.map((port) => port.close()));
   await parts.runtime?.end();
-  parts.logs?.close();
+  parts.logs?.flush();
   parts.lock?.release();
 }
 
@@ -182,7 +182,7 @@ async function run(
     );
     if (options.demo) throw new Problem("The demo needs a pool: run it without --no-pool.");
   } else {
-    await Promise.race([showSample({ layout, terminal, pool: parts.pool, stopped }), failed]);
+    await Promise.race([showSample({ layout, terminal, logs, stopped }), failed]);
   }
   if (options.demo) return;
   stopped.throwIfAborted();

@@ -39,7 +39,7 @@ test("lines that arrive in several chunks are joined, and colour codes are remov
   for (const byte of bytes) output.write(Buffer.from([byte]));
   output.end();
   await finished(output);
-  logs.close();
+  logs.flush();
   expect(contents("coordinator-1")).toBe("level=info replica=coordinator-1 größer\n");
   expect(contents("wrangler")).toBe("warning\n");
   expect(contents("router")).toBe("level=info replica=router last\n");
@@ -51,7 +51,7 @@ test("a log that reaches its size limit is rotated, and only one older file is k
   for (let round = 0; round < 20; round++) {
     const logs = openLogs(directory, limit);
     for (let i = 0; i < 50; i++) logs.write("router", `round ${round} ${"x".repeat(100)}`);
-    logs.close();
+    logs.flush();
   }
   expect(readdirSync(directory).sort()).toEqual(["router.log", "router.log.1"]);
   for (const file of readdirSync(directory))
@@ -59,7 +59,17 @@ test("a log that reaches its size limit is rotated, and only one older file is k
   expect(contents("router")).toContain("round 19");
 });
 
-test("the last lines of a file are read, also if they are longer than one block", () => {
+test("logs that were deleted while the cluster runs begin anew", () => {
+  const logs = openLogs(directory);
+  logs.write("router", "first");
+  logs.flush();
+  rmSync(directory, { recursive: true });
+  logs.write("router", "second");
+  logs.flush();
+  expect(contents("router")).toBe("second\n");
+});
+
+test("the last lines of a file are read, however many are asked for", () => {
   const path = join(directory, "long.log");
   writeFileSync(path, Array.from({ length: 20_000 }, (_, line) => `line ${line}\n`).join(""));
   expect(tail(path, 2)).toEqual({ text: "line 19998\nline 19999\n", end: statSync(path).size });
