@@ -26,24 +26,20 @@ import { readJson } from "../read-json.ts";
 import { roughly } from "../submit/progress-bar.ts";
 import { type NamedPaths, namedPath, uploadAll } from "../transfers.ts";
 import { print, printJson, table } from "./output.ts";
-import { clientFor, orProblem, type Target } from "./target.ts";
+import { clientFor, orProblem } from "./target.ts";
 
-interface Common extends Target {
-  readonly json: boolean;
+interface AddFlags
+  extends TargetFlags,
+    Partial<Pick<Addition, "setup" | "context" | "sym" | "public" | "try" | "key" | "wasm" | "zkey">>,
+    Partial<Pick<NoirAddition, "noir" | "target" | "crs">>,
+    Partial<Pick<GnarkAddition, "gnark" | "commitmentHash" | "outputs">> {
+  readonly unchecked: boolean;
+  readonly external?: boolean;
   /** More files for a circuit that is registered. */
   readonly artifact?: NamedPaths;
   readonly sealedOnly?: boolean;
   readonly dryRun?: boolean;
 }
-export type RegisterOptions = Common &
-  (
-    | { readonly action: "external"; readonly name: string; readonly setup?: string | undefined }
-    /** `file` has the body of `PUT /api/v1/circuits/{name}`. */
-    | { readonly action: "define"; readonly name: string; readonly file: string }
-    | ({ readonly action: "gnark" } & GnarkAddition)
-    | ({ readonly action: "add" } & Addition)
-    | ({ readonly action: "noir" } & NoirAddition)
-  );
 
 /** A long list is cut to its last signals, because the inputs come last. */
 const SIGNALS_SHOWN_MAX = 20;
@@ -95,17 +91,16 @@ async function show(name: string, flags: TargetFlags): Promise<void> {
 
 function describe(
   { name, system, vk_hash, artifacts = {}, signals = [], warnings = [] }: RegisteredCircuit,
-  options: RegisterOptions,
+  options: AddFlags,
 ): readonly string[] {
   const origins = signals.slice(-SIGNALS_SHOWN_MAX).map(origin);
   if (origins.length < signals.length) origins.unshift("…");
   const free = signals.filter(({ from }) => from === undefined).length;
   const remains = free === 1 ? "1 public signal remains" : `${free} public signals remain`;
-  const listed = options.action === "add" ? options.public : undefined;
-  const tried = "try" in options ? options.try : undefined;
-  const example = options.action === "noir" ? "Prover.toml" : "input.json";
+  const listed = options.gnark === undefined ? options.public : undefined;
+  const example = options.noir === undefined ? "input.json" : "Prover.toml";
   return [
-    ...(tried === undefined ? [] : [`${tried} was proved and verified on this machine.`]),
+    ...(options.try === undefined ? [] : [`${options.try} was proved and verified on this machine.`]),
     `${name} ${options.dryRun ? "would be" : "is"} registered, ${isVerified(system) ? `with the key ${vk_hash.slice(0, 16)}` : "as an external circuit"}.`,
     ...(isVerified(system)
       ? []
@@ -133,21 +128,6 @@ async function confirmed(question: string): Promise<boolean> {
     return /^y(es)?$/i.test((await terminal.question(`${question} [y/N] `)).trim());
   } finally {
     terminal.close();
-  }
-}
-
-async function definitionOf(options: RegisterOptions): Promise<Defined> {
-  switch (options.action) {
-    case "add":
-      return (await import("../circuits/define.ts")).define(options);
-    case "gnark":
-      return (await import("../circuits/gnark.ts")).defineGnark(options);
-    case "noir":
-      return (await import("../circuits/define-noir.ts")).defineNoir(options);
-    case "define":
-      return { definition: readJson(options.file), warnings: [] };
-    case "external":
-      return { definition: { system: "external", setup: options.setup }, warnings: [] };
   }
 }
 
@@ -181,11 +161,43 @@ async function remove(name: string, flags: TargetFlags): Promise<void> {
   console.log(`${name} takes no new tasks. Its open tasks are finished, and its name cannot be used again.`);
 }
 
-export async function register(options: RegisterOptions): Promise<void> {
+/**
+ * Refuses flags that do not go together, and returns the function that makes the definition.
+ * @param argument `@file`, which has the body of `PUT /api/v1/circuits/{name}`
+ */
+function definerOf(name: string, argument: string | undefined, flags: AddFlags): () => Promise<Defined> {
+  const { gnark, noir } = flags;
+  if (gnark !== undefined) {
+    if (argument !== undefined) throw new UsageProblem(`Give either --gnark or "${argument}".`);
+    return async () => (await import("../circuits/gnark.ts")).defineGnark({ ...flags, name, gnark });
+  }
+  if ((flags.commitmentHash ?? flags.outputs) !== undefined)
+    throw new UsageProblem("--commitment-hash and --outputs go with --gnark.");
+  if (noir !== undefined) {
+    if (argument !== undefined) throw new UsageProblem(`Give either --noir or "${argument}".`);
+    return async () => (await import("../circuits/define-noir.ts")).defineNoir({ ...flags, name, noir });
+  }
+  if ((flags.target ?? flags.crs) !== undefined) throw new UsageProblem("--target and --crs go with --noir.");
+  if (flags.external) {
+    if (argument !== undefined) throw new UsageProblem(`Give either --external or "${argument}".`);
+    return async () => ({ definition: { system: "external", setup: flags.setup }, warnings: [] });
+  }
+  if (argument !== undefined && (flags.try ?? flags.public) !== undefined) {
+    throw new UsageProblem(`--try and --public go with --wasm and --zkey, not with "${argument}".`);
+  }
+  if (argument?.startsWith("@"))
+    return async () => ({ definition: readJson(argument.slice(1)), warnings: [] });
+  if (argument !== undefined) throw new UsageProblem(`There is an unexpected argument "${argument}".`);
+  const wasm = required(flags.wasm, "flag --wasm with the URL or file of the witness calculator");
+  const zkey = required(flags.zkey, "flag --zkey with the URL or file of the proving key");
+  return async () => (await import("../circuits/define.ts")).define({ ...flags, name, wasm, zkey });
+}
+
+export async function register(name: string, argument: string | undefined, options: AddFlags): Promise<void> {
+  const define = definerOf(name, argument, options);
   const client = clientFor(options);
-  const { name } = options;
   const { describeAll, dryRun } = await import("../circuits/dry-run.ts");
-  const { definition, warnings } = await definitionOf(options);
+  const { definition, warnings } = await define();
   const artifacts = options.artifact && {
     ...(definition as CircuitDefinition | null)?.artifacts,
     ...(await (options.dryRun
@@ -201,44 +213,6 @@ export async function register(options: RegisterOptions): Promise<void> {
   const registered = { ...circuit, warnings: [...(circuit.warnings ?? []), ...warnings] };
   if (options.json) return printJson(registered);
   for (const line of describe(registered, options)) print(line);
-}
-
-type AddFlags = TargetFlags &
-  Pick<Addition, "setup" | "context" | "sym" | "unchecked" | "public" | "try"> &
-  Partial<Pick<NoirAddition, "noir" | "target" | "crs">> &
-  Partial<Pick<GnarkAddition, "gnark" | "commitmentHash" | "outputs">> &
-  Partial<Pick<Addition, "key" | "wasm" | "zkey">> & { readonly external: boolean };
-
-function add(name: string, definition: string | undefined, flags: AddFlags): Promise<void> {
-  if (flags.gnark !== undefined) {
-    if (definition !== undefined) throw new UsageProblem(`Give either --gnark or "${definition}".`);
-    return register({ ...flags, action: "gnark", name, gnark: flags.gnark });
-  }
-  if ((flags.commitmentHash ?? flags.outputs) !== undefined)
-    throw new UsageProblem("--commitment-hash and --outputs go with --gnark.");
-  const { noir } = flags;
-  if (noir !== undefined) {
-    if (definition !== undefined) throw new UsageProblem(`Give either --noir or "${definition}".`);
-    return register({ ...flags, action: "noir", name, noir });
-  }
-  if ((flags.target ?? flags.crs) !== undefined) throw new UsageProblem("--target and --crs go with --noir.");
-  if (flags.external) {
-    if (definition !== undefined) throw new UsageProblem(`Give either --external or "${definition}".`);
-    return register({ ...flags, action: "external", name });
-  }
-  if (definition !== undefined && (flags.try ?? flags.public) !== undefined) {
-    throw new UsageProblem(`--try and --public go with --wasm and --zkey, not with "${definition}".`);
-  }
-  if (definition?.startsWith("@"))
-    return register({ ...flags, action: "define", name, file: definition.slice(1) });
-  if (definition !== undefined) throw new UsageProblem(`There is an unexpected argument "${definition}".`);
-  return register({
-    ...flags,
-    action: "add",
-    name,
-    wasm: required(flags.wasm, "flag --wasm with the URL or file of the witness calculator"),
-    zkey: required(flags.zkey, "flag --zkey with the URL or file of the proving key"),
-  });
 }
 
 const CIRCOM_FLAGS = ["wasm", "zkey", "key", "sym", "public", "unchecked", "context"];
@@ -321,7 +295,7 @@ export function circuitsCommand(command: Command): void {
     .option("--setup <text>", "who generated the keys, and how")
     .option("--try <file>", "first prove this input on this machine")
     .option("--dry-run", "check all and show the result, but do not take the name, which is for good")
-    .action(add);
+    .action(register);
   pauseCommand(command, "pause", "hand out no tasks of a circuit; new ones are still accepted");
   pauseCommand(command, "resume", "hand out the tasks of a paused circuit again");
   withTarget(command.command("remove"))

@@ -43,7 +43,7 @@ async function add(
   const flags = { key: path("key.json"), ...files, setup: undefined, context: undefined, sym: undefined };
   const target = { url: cluster.url, state: folder, replicas: 3 as const, json: false };
   try {
-    await register({ action: "add", name, ...target, ...flags, ...more, unchecked });
+    await register(name, undefined, { ...target, ...flags, ...more, unchecked });
     return print.mock.calls.join("\n");
   } finally {
     print.mockRestore();
@@ -126,7 +126,7 @@ test("submit says of a circuit without files that a pool needs a command for it:
   const target = { url: cluster.url, state: folder, replicas: undefined, json: false };
   const definition = { system: "groth16", verifying_key, signals: [{ name: "digest" }, { name: "context" }] };
   writeFileSync(path("definition.json"), JSON.stringify(definition));
-  await register({ action: "define", name: "commands", file: path("definition.json"), ...target });
+  await register("commands", `@${path("definition.json")}`, { ...target, unchecked: false });
   const task = { circuit: "commands", input: '{"preimage":["1","2"]}', wait: true, timeout_ms: 100 };
   await expect(submit({ ...task, ...target })).rejects.toThrow("is still pending after 0.1 s");
   expect(print.mock.calls.join("\n")).toContain("says why, unless its PROVERS_FILE has no command");
