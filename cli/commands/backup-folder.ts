@@ -1,16 +1,15 @@
 /** `backup`: an export and the files that it names, in a folder whose content is replaced only by a complete backup. */
 
 import { hash } from "node:crypto";
-import { once } from "node:events";
 import { existsSync } from "node:fs";
 import { mkdir, readFile, realpath, rename, rm, writeFile } from "node:fs/promises";
-import { createServer, type Server } from "node:net";
 import { join } from "node:path";
 import type { Command } from "commander";
 import { Problem } from "../../process/problem.ts";
 import type { ExportLine } from "../../src/state-machine/export-format.ts";
 import type { FileRecord } from "../../src/state-machine/file-records.ts";
 import { flush } from "../../worker-sim/artifacts/room.ts";
+import { lockOneOf } from "../../worker-sim/commands/machine-locks.ts";
 import { copyFiles, duplicate, duplicateFiles, goneFiles, removeOtherFiles } from "../backup-files.ts";
 import { type TargetFlags, withTarget } from "../flags.ts";
 import { megabytes } from "../progress.ts";
@@ -24,15 +23,14 @@ type Head = Extract<ExportLine, { readonly type: "export" }>;
 const EXPORT = "backup.jsonl";
 const FOUNDING = "founding.json";
 
-/** Two runs would remove each other's files. Linux frees an abstract socket however its process ends. */
-async function lock(folder: string): Promise<Server | undefined> {
-  if (process.platform !== "linux") return undefined;
-  const name = hash("sha256", await realpath(folder));
-  const server = createServer().listen(`\0troika-backup-${name}`);
-  await once(server, "listening").catch(() => {
-    throw new Problem(`Another backup into ${folder} is running.`);
+/** Two runs would remove each other's files. Returns the function that releases the lock. */
+async function lock(folder: string): Promise<() => void> {
+  const name = `backup-${hash("sha256", await realpath(folder))}`;
+  return lockOneOf([name], new AbortController().signal, {
+    onWait() {
+      throw new Problem(`Another backup into ${folder} is running.`);
+    },
   });
-  return server;
 }
 
 async function headOf(file: string): Promise<Head> {
@@ -107,7 +105,7 @@ async function backUp(folder: string, flags: Flags): Promise<void> {
   const [file, copy, scratch] = [join(folder, EXPORT), join(folder, "files"), join(folder, ".incomplete")];
   const next = join(scratch, EXPORT);
   await mkdir(copy, { recursive: true, mode: 0o700 });
-  const held = await lock(folder);
+  const unlock = await lock(folder);
   try {
     await rm(scratch, { recursive: true, force: true });
     await mkdir(scratch);
@@ -134,7 +132,7 @@ async function backUp(folder: string, flags: Flags): Promise<void> {
         `${folder} has an export of ${megabytes(bytes)}, and ${count} ${count === 1 ? "file" : "files"}.`,
       );
   } finally {
-    held?.close();
+    unlock();
     await rm(scratch, { recursive: true, force: true });
   }
 }

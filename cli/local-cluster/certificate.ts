@@ -1,6 +1,6 @@
 /** A self-signed certificate for localhost, for `--https`. Clients trust it with `curl --cacert`. */
 import { X509Certificate } from "node:crypto";
-import { existsSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
+import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import type { Identity } from "../x509.ts";
 
@@ -17,32 +17,25 @@ export async function makeCertificate(now: number): Promise<Identity> {
   });
 }
 
-export interface CertificateFiles {
+export interface CertificateFiles extends Identity {
   readonly certificateFile: string;
-  readonly key: string;
-  readonly certificate: string;
 }
 
 /** The certificate in `directory`. It is created if there is none, or if it expires within a week. */
 export async function ensureCertificate(directory: string, now: number): Promise<CertificateFiles> {
   const keyFile = join(directory, "key.pem");
   const certificateFile = join(directory, "certificate.pem");
-  if (existsSync(keyFile) && existsSync(certificateFile)) {
+  try {
     const key = readFileSync(keyFile, "utf8");
     const certificate = readFileSync(certificateFile, "utf8");
-    if (stillGood(certificate, now)) return { certificateFile, key, certificate };
+    const { validToDate } = new X509Certificate(certificate);
+    if (validToDate.getTime() > now + 7 * DAY_MS) return { certificateFile, key, certificate };
+  } catch {
+    // A file is missing or damaged.
   }
   mkdirSync(directory, { recursive: true });
   const made = await makeCertificate(now);
   writeFileSync(keyFile, made.key, { mode: 0o600 });
   writeFileSync(certificateFile, made.certificate);
   return { certificateFile, ...made };
-}
-
-function stillGood(certificate: string, now: number): boolean {
-  try {
-    return new X509Certificate(certificate).validToDate.getTime() > now + 7 * DAY_MS;
-  } catch {
-    return false;
-  }
 }

@@ -41,11 +41,8 @@ export function requireDirectory(layout: Layout): void {
   const { directory } = layout;
   try {
     mkdirSync(directory, { recursive: true });
-    if (!statSync(directory).isDirectory())
-      throw new Problem(`${directory} is not a directory: move it away.`);
     accessSync(directory, constants.R_OK | constants.W_OK | constants.X_OK);
   } catch (error) {
-    if (error instanceof Problem) throw error;
     const code = (error as NodeJS.ErrnoException).code;
     if (code === "EEXIST" || code === "ENOTDIR") {
       throw new Problem(

@@ -5,14 +5,11 @@
 import { hash } from "node:crypto";
 import { mkdir, open, readdir, readFile, rename, stat, writeFile } from "node:fs/promises";
 import { join } from "node:path";
+import { unlessMissing } from "../../worker-sim/artifacts/room.ts";
 
 /** Only the user may read this folder, because the hash of a secret input confirms a guess. */
 const RECORDS = ".troika-each";
 const FILE_NAME_BYTES_MAX = 255;
-
-export function unlessMissing(error: NodeJS.ErrnoException): undefined {
-  if (error.code !== "ENOENT") throw error;
-}
 
 export class ResultFolder {
   readonly #path: string;

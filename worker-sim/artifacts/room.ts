@@ -13,23 +13,17 @@ export const TOUCH_MS = 10_000;
 /** The limit is long enough for a process that was stopped for a moment. */
 const STALE_MS = 90_000;
 
-export interface Entry {
+export interface Entry extends Stats {
   readonly name: string;
   readonly path: string;
-  readonly size: number;
-  readonly mtimeMs: number;
-  readonly atimeMs: number;
-  /** A file with more than one link is in use by a pool. */
-  readonly nlink: number;
 }
 
-export async function statOf(path: string): Promise<Stats | undefined> {
-  try {
-    return await stat(path);
-  } catch (error) {
-    if ((error as NodeJS.ErrnoException).code === "ENOENT") return undefined;
-    throw error;
-  }
+export function unlessMissing(error: NodeJS.ErrnoException): undefined {
+  if (error.code !== "ENOENT") throw error;
+}
+
+export function statOf(path: string): Promise<Stats | undefined> {
+  return stat(path).catch(unlessMissing);
 }
 
 /** Makes a directory that only this user can look into, also if it was there before. */
@@ -53,9 +47,7 @@ export async function entries(directory: string, names?: RegExp): Promise<Entry[
     const path = join(directory, name);
     // Another pool may remove it at any time.
     const stats = await statOf(path);
-    if (stats === undefined) continue;
-    const { size, mtimeMs, atimeMs, nlink } = stats;
-    found.push({ name, path, size, mtimeMs, atimeMs, nlink });
+    if (stats !== undefined) found.push(Object.assign(stats, { name, path }));
   }
   return found;
 }
@@ -124,6 +116,7 @@ export async function makeRoom(
   await removeStale(directory);
   const files = await entries(join(directory, "files"));
   const parts = await entries(join(directory, "parts"));
+  // A file with more than one link is in use by a pool.
   const unused = [...files.filter(({ nlink }) => nlink === 1), ...parts.filter(isStale)];
   const sum = (all: readonly Entry[]) => all.reduce((total, entry) => total + entry.size, 0);
   const [stored, spare] = [sum([...files, ...parts]), sum(unused)];

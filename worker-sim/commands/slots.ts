@@ -34,9 +34,6 @@ export interface Slot {
     /** Whether it has seen a sealed input, which it may quote in the error of a later task. */
     knows_secrets?: true;
   };
-}
-
-interface LockableSlot extends Slot {
   /** Releases the GPU. Absent while this pool does not have it. */
   unlock?: () => void;
   /** When its last few failures since an accepted proof were. */
@@ -88,7 +85,7 @@ export function createSlots(
   devices: readonly (string | undefined)[],
   isServed: (circuit: string) => boolean,
 ): Slots {
-  const all: readonly LockableSlot[] = devices.map((device) => ({
+  const all: readonly Slot[] = devices.map((device) => ({
     device,
     failed_at: [],
     rests: 0,
@@ -98,14 +95,14 @@ export function createSlots(
   const waiting: (() => void)[] = [];
   const releasing = new Set<Promise<void>>();
 
-  async function vacate(slot: LockableSlot): Promise<void> {
+  async function vacate(slot: Slot): Promise<void> {
     await endResident(slot);
     slot.unlock?.();
     delete slot.unlock;
     delete slot.wanted;
   }
 
-  async function release(slot: LockableSlot, yields = false): Promise<void> {
+  async function release(slot: Slot, yields = false): Promise<void> {
     const { resident, wanted } = slot;
     const is_overdue = wanted !== undefined && wanted.at - wanted.since >= TURN_MS;
     if (yields || is_overdue || !resident?.program.runs || resident.broken || !isServed(resident.circuit))
@@ -116,20 +113,20 @@ export function createSlots(
   }
 
   /** Looks again at a free slot, which gets no proof meanwhile. */
-  function review(slot: LockableSlot, yields: boolean): void {
+  function review(slot: Slot, yields: boolean): void {
     free.splice(free.indexOf(slot), 1);
     const released = release(slot, yields).finally(() => releasing.delete(released));
     releasing.add(released);
   }
 
-  function onWanted(slot: LockableSlot): void {
+  function onWanted(slot: Slot): void {
     const at = performance.now();
     const { wanted } = slot;
     slot.wanted = { since: wanted && at - wanted.at < ASKS_EVERY_MS_MAX ? wanted.since : at, at };
     if (free.includes(slot) && at - slot.idle_since >= IDLE_MS) review(slot, true);
   }
 
-  function lock(slot: LockableSlot, device: string, { signal, onWait }: Waiter): Promise<() => void> {
+  function lock(slot: Slot, device: string, { signal, onWait }: Waiter): Promise<() => void> {
     return lockGpu(device, signal, {
       share: all.filter((other) => other.device === device).indexOf(slot),
       onWait: () =>
@@ -138,7 +135,7 @@ export function createSlots(
     });
   }
 
-  function rest(slot: LockableSlot): void {
+  function rest(slot: Slot): void {
     const wake = () => {
       delete slot.resting;
       waiting.shift()?.();
@@ -148,7 +145,7 @@ export function createSlots(
 
   /** Of the slots that fail least, an empty one is preferred to one that has another circuit's key loaded. */
   function bestFor(circuit: string): number {
-    const rank = ({ failed_at, resident }: LockableSlot): number =>
+    const rank = ({ failed_at, resident }: Slot): number =>
       3 * failed_at.length + (resident === undefined ? 1 : resident.circuit === circuit ? 0 : 2);
     const [best] = free.filter(({ resting }) => resting === undefined).sort((a, b) => rank(a) - rank(b));
     return best === undefined ? -1 : free.indexOf(best);
@@ -159,21 +156,18 @@ export function createSlots(
     get resting() {
       return all.flatMap(({ device = "", resting }) => (resting === undefined ? [] : device));
     },
-    failed(given) {
-      const slot = all.find((one) => one === given);
+    failed(slot) {
       // Slots without a GPU are all alike.
-      if (slot?.device === undefined) return false;
+      if (slot.device === undefined) return false;
       slot.failed_at = [...slot.failed_at, performance.now()].slice(-FAILURES_UNTIL_REST);
       const [since = 0] = slot.failed_at;
-      const proves = ({ resting, failed_at, busy_since = Infinity }: LockableSlot): boolean =>
+      const proves = ({ resting, failed_at, busy_since = Infinity }: Slot): boolean =>
         resting === undefined && (failed_at.length === 0 || busy_since < since);
       const is_alone = all.some((other) => other.device !== slot.device && proves(other));
       if (slot.failed_at.length === FAILURES_UNTIL_REST && is_alone && slot.resting === undefined) rest(slot);
       return slot.resting !== undefined;
     },
-    accepted(given, proved_at) {
-      const slot = all.find((one) => one === given);
-      if (slot === undefined) return;
+    accepted(slot, proved_at) {
       slot.rests = 0;
       for (const failing of [slot, slot.resident])
         if (failing) failing.failed_at = failing.failed_at.filter((at) => at > proved_at);
