@@ -13,7 +13,7 @@ import { Log, LogLevel, Miniflare } from "miniflare";
 import { taskContext } from "../src/proofs/context.ts";
 import { atOnce, circuits, newBlinding } from "../src/proofs/index.ts";
 import { sampleOf } from "../test/proofs/samples.ts";
-import { createProver, type Proved } from "../worker-sim/prover/index.ts";
+import { createProver, type Proved } from "../worker-sim/prover/prover.ts";
 import { compareOnMerkle, compareOnSha256, measureMemory } from "./provers/compare.ts";
 
 const PROOFS_OF_EACH = 7;

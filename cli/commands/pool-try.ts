@@ -19,16 +19,12 @@ import { createCommandProver } from "../../worker-sim/commands/command-prover.ts
 import { readPoolConfiguration } from "../../worker-sim/pool/configuration.ts";
 import { withoutSecrets } from "../../worker-sim/pool/pool-group.ts";
 import { openStorage } from "../../worker-sim/pool/storage.ts";
-import {
-  createProver,
-  filesOf,
-  type ProofJob,
-  type Proved,
-  ProverError,
-  registeredCircuit,
-} from "../../worker-sim/prover/index.ts";
+import { createProver, type Proved } from "../../worker-sim/prover/prover.ts";
 import type { Measured } from "../../worker-sim/prover/prover-error.ts";
+import { ProverError } from "../../worker-sim/prover/prover-error.ts";
+import { filesOf, registeredCircuit } from "../../worker-sim/prover/registered-circuit.ts";
 import { OUTPUT_FILE } from "../../worker-sim/prover/task-files.ts";
+import type { ProofJob } from "../../worker-sim/prover/witness.ts";
 import { registeredSubmission } from "../circuits/submission.ts";
 import { withExtensions } from "../extensions.ts";
 import { fileSize, withProgress } from "../progress.ts";

@@ -2,7 +2,7 @@
 import { OpenAPIClientAxios } from "openapi-client-axios";
 import { groth16 } from "snarkjs";
 import { afterAll, beforeAll, expect, it } from "vitest";
-import { createProver, type Prover } from "../../worker-sim/prover/index.ts";
+import { createProver, type Prover } from "../../worker-sim/prover/prover.ts";
 import { type Cluster, ready, startCluster } from "./harness.ts";
 import { prove, TestProver } from "./provers.ts";
 

@@ -6,7 +6,7 @@ import { pause } from "../../src/client/channel.ts";
 import { type Client, createClient } from "../../src/client/index.ts";
 import { noop } from "../../src/proofs/noop/circuit.ts";
 import { createPool } from "../../worker-sim/pool/pool.ts";
-import type { Prover } from "../../worker-sim/prover/index.ts";
+import type { Prover } from "../../worker-sim/prover/prover.ts";
 import { type Cell, IDLE_STATES } from "./cells.ts";
 
 /** In milliseconds from the fault. Cloudflare's election timeout is 3.3 times that of `balanced`, but a request has no more time there. */

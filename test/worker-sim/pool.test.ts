@@ -14,7 +14,8 @@ import { createClient } from "../../src/client/index.ts";
 import type { PoolLog } from "../../worker-sim/pool/log.ts";
 import { createPool, type Pool } from "../../worker-sim/pool/pool.ts";
 import { openSpool, type Spool } from "../../worker-sim/pool/spool.ts";
-import { createProver, type Prover, ProverError } from "../../worker-sim/prover/index.ts";
+import { createProver, type Prover } from "../../worker-sim/prover/prover.ts";
+import { ProverError } from "../../worker-sim/prover/prover-error.ts";
 import {
   allHealthy,
   type Cluster,

@@ -3,7 +3,8 @@ import { createHash } from "node:crypto";
 import { readFileSync } from "node:fs";
 import { poseidon2 } from "poseidon-lite";
 import { circuits } from "../../src/proofs/index.ts";
-import type { ProofJob, RegisteredCircuit } from "../../worker-sim/prover/index.ts";
+import type { RegisteredCircuit } from "../../worker-sim/prover/registered-circuit.ts";
+import type { ProofJob } from "../../worker-sim/prover/witness.ts";
 import type { FileServer } from "./artifacts/file-server.ts";
 
 const preimage = circuits.get("preimage");

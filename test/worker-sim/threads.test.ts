@@ -7,7 +7,7 @@ import { afterAll, describe, expect, test } from "vitest";
 import { atOnce, circuits } from "../../src/proofs/index.ts";
 import { readPoolConfiguration } from "../../worker-sim/pool/configuration.ts";
 import { openCoreSets } from "../../worker-sim/prover/core-sets.ts";
-import { createProver } from "../../worker-sim/prover/index.ts";
+import { createProver } from "../../worker-sim/prover/prover.ts";
 import { proveNatively } from "../../worker-sim/prover/rapidsnark.ts";
 import { startThreads } from "../../worker-sim/prover/threads.ts";
 import { CIRCUITS, circuitFiles, recorded, SCHEMES } from "../circuits/index.ts";

@@ -17,24 +17,21 @@ import { changeCosts, needsRestart, type Timings } from "../pool/decisions.ts";
 import type { PoolLog } from "../pool/log.ts";
 import type { WorkerProblem } from "../pool/problems.ts";
 import { externalResult } from "../prover/external-result.ts";
+import { withInputFile } from "../prover/input-file.ts";
+import type { OpenProver, Proved, ProveOptions, ThreadProver } from "../prover/prover.ts";
+import type { Measured } from "../prover/prover-error.ts";
+import { ProverError } from "../prover/prover-error.ts";
 import {
   fetchInput,
   filesOf,
   inputFileOf,
   inputOf,
-  type OpenProver,
-  type ProofJob,
-  type Proved,
-  type ProveOptions,
-  ProverError,
   type RegisteredCircuit,
-  type ThreadProver,
   threadJobOf,
-} from "../prover/index.ts";
-import { withInputFile } from "../prover/input-file.ts";
-import type { Measured } from "../prover/prover-error.ts";
+} from "../prover/registered-circuit.ts";
 import { fetchTaskFiles, INPUTS_FOLDER, OUTPUT_FILE } from "../prover/task-files.ts";
 import type { Turn } from "../prover/turn.ts";
+import type { ProofJob } from "../prover/witness.ts";
 import type { FailedOutputs } from "./failed-outputs.ts";
 import { checkTaskFiles, filled, missingFiles, placeholdersOf, taskFileValues } from "./placeholders.ts";
 import { type Command, type CommandGroup, foreignGpus } from "./provers-file.ts";

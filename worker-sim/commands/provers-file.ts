@@ -10,7 +10,7 @@ import { UsageProblem } from "../../process/problem.ts";
 import { identifier } from "../../src/api/fields.ts";
 import { parseJson } from "../../src/api/json-file.ts";
 import type { AllowedHosts } from "../artifacts/hosts.ts";
-import { servedCircuits } from "../prover/index.ts";
+import { servedCircuits } from "../prover/prover.ts";
 import { gpusIn } from "./machine-locks.ts";
 
 const OF_ONE_PROOF = /\{(?:input|witness|proof|public|directory|file:[a-z0-9_-]+)\}/;

@@ -1,6 +1,6 @@
 /** The input as a function of `troika/pool` receives it. */
 import { losesDigits, replaceExactNumbers, withExactNumbers } from "../../src/proofs/exact-numbers.ts";
-import type { ProofJob } from "../prover/index.ts";
+import type { ProofJob } from "../prover/witness.ts";
 import type { PoolLog } from "./log.ts";
 
 /** Logs a warning if a number of the result has lost digits. */

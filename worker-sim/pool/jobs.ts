@@ -6,7 +6,7 @@ import type { LeaseOffer } from "../../src/api/workers.ts";
 import { deferred } from "../../src/client/deferred.ts";
 import type { Lease } from "../../src/client/index.ts";
 import type { LeasePhase } from "../../src/state-machine/records.ts";
-import type { Proved } from "../prover/index.ts";
+import type { Proved } from "../prover/prover.ts";
 import { FRESH_MS } from "./decisions.ts";
 
 export interface Job {

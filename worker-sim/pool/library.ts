@@ -13,10 +13,11 @@ import { type Client, ClientError, type ClientOptions, createClient } from "../.
 import { hasResultFile } from "../../src/proofs/systems/catalog.ts";
 import type { Abi } from "../../src/proofs/systems/noir/abi.ts";
 import { externalResult } from "../prover/external-result.ts";
-import type { ProofJob, Proved } from "../prover/index.ts";
+import type { Proved } from "../prover/prover.ts";
 import { ProverError } from "../prover/prover-error.ts";
 import { fetchTaskFiles, OUTPUT_FILE } from "../prover/task-files.ts";
 import { evidenceOf } from "../prover/whole-result.ts";
+import type { ProofJob } from "../prover/witness.ts";
 import { poolIdentities } from "../sealed/unsealing.ts";
 import { deliverSpool } from "./delivery.ts";
 import { functionInput } from "./function-input.ts";

@@ -11,7 +11,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { deferred } from "../../src/client/deferred.ts";
 import { isRefusal } from "../../src/client/errors.ts";
 import { type Client, ClientError, type WorkHints } from "../../src/client/index.ts";
-import type { Prover } from "../prover/index.ts";
+import type { Prover } from "../prover/prover.ts";
 import type { Unsealing } from "../sealed/unsealing.ts";
 import { LEASES_MAX } from "./decisions.ts";
 import type { Delivery } from "./delivery.ts";

@@ -11,13 +11,9 @@ import { pagesOf } from "../../src/client/pages.ts";
 import { mayUseCircuit } from "../../src/state-machine/owners.ts";
 import type { ArtifactCache } from "../artifacts/cache.ts";
 import { ArtifactProblem } from "../artifacts/problem.ts";
-import {
-  filesOf,
-  type OpenProver,
-  ProverError,
-  type RegisteredCircuit,
-  registeredCircuit,
-} from "../prover/index.ts";
+import type { OpenProver } from "../prover/prover.ts";
+import { ProverError } from "../prover/prover-error.ts";
+import { filesOf, type RegisteredCircuit, registeredCircuit } from "../prover/registered-circuit.ts";
 import type { PoolLog } from "./log.ts";
 import type { Pool } from "./pool.ts";
 

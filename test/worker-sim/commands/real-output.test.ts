@@ -8,7 +8,8 @@ import { type ArtifactCache, openArtifactCache } from "../../../worker-sim/artif
 import { createCommandProver } from "../../../worker-sim/commands/command-prover.ts";
 import { readProversFile } from "../../../worker-sim/commands/provers-file.ts";
 import { failureMessage } from "../../../worker-sim/pool/failure-message.ts";
-import type { ProofJob, ProverError } from "../../../worker-sim/prover/index.ts";
+import type { ProverError } from "../../../worker-sim/prover/prover-error.ts";
+import type { ProofJob } from "../../../worker-sim/prover/witness.ts";
 
 const root = mkdtempSync(join(tmpdir(), "troika-output-test-"));
 let cache: ArtifactCache;

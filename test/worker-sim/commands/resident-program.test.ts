@@ -8,7 +8,7 @@ import { afterAll, afterEach, beforeAll, expect, test } from "vitest";
 import { type ArtifactCache, openArtifactCache } from "../../../worker-sim/artifacts/cache.ts";
 import { type CommandProver, createCommandProver } from "../../../worker-sim/commands/command-prover.ts";
 import type { Command } from "../../../worker-sim/commands/provers-file.ts";
-import { createProver } from "../../../worker-sim/prover/index.ts";
+import { createProver } from "../../../worker-sim/prover/prover.ts";
 import { type FileServer, startFileServer } from "../artifacts/file-server.ts";
 import { preimageJob, registerPreimage, verifying_key } from "../registered.ts";
 import { startSnarkjs } from "../snarkjs.ts";

@@ -6,7 +6,7 @@ import { afterAll, beforeAll } from "vitest";
 import { type ArtifactCache, openArtifactCache } from "../../../worker-sim/artifacts/cache.ts";
 import { type CommandProver, createCommandProver } from "../../../worker-sim/commands/command-prover.ts";
 import type { Command } from "../../../worker-sim/commands/provers-file.ts";
-import type { RegisteredCircuit } from "../../../worker-sim/prover/index.ts";
+import type { RegisteredCircuit } from "../../../worker-sim/prover/registered-circuit.ts";
 
 export const TASK = { circuit: "block", task_id: "task-1", input: { n: 1 } } as const;
 

@@ -3,7 +3,8 @@ import { spawnSync } from "node:child_process";
 import { readFileSync, statSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, test } from "vitest";
-import { type Proved, ProverError } from "../../../worker-sim/prover/index.ts";
+import type { Proved } from "../../../worker-sim/prover/prover.ts";
+import { ProverError } from "../../../worker-sim/prover/prover-error.ts";
 import { Random } from "../../simulation/random.ts";
 import { scriptedProvers, TASK } from "./scripted.ts";
 
