@@ -82,7 +82,7 @@ groups:
         expr: max by (node) (max_over_time(troika_replica_failed[2m])) > 0
         labels: { severity: critical }
         annotations:
-          summary: "{{ $labels.node }} has failed three times at the same log entry and takes no part"
+          summary: "{{ $labels.node }} takes no part: its disk is full, or it keeps failing at one log entry"
           runbook: "docs/troubleshooting.md, A replica fails again and again"
       - alert: TroikaServerErrors
         expr: >-

@@ -8,6 +8,7 @@ import { parseConfiguration } from "./config/configuration.ts";
 import { ADDRESSEE_HEADER, ASK_PREFIX, KEY_HEADER, SENDER_HEADER } from "./protocol/remote-replica.ts";
 import { stubsOf } from "./protocol/stubs.ts";
 import type { Env } from "./replica/replica.ts";
+import { noteFullDisk } from "./replica/storage/full-disk.ts";
 import { equalDigests } from "./router/compute/digest.ts";
 
 /** Passes calls of the routers and replicas on other hosts to a replica here. */
@@ -25,11 +26,16 @@ export class PeerEntrance extends WorkerEntrypoint<Env> {
       return new Response("the key is not that of the sender", { status: 403 });
     const replica = stubsOf(env.REPLICA, configuration)(own);
     const { pathname } = new URL(request.url);
-    if (!pathname.startsWith(`${ASK_PREFIX}/`)) return replica.fetch(request);
+    const failed = (error: unknown): Response => {
+      if (hosts?.own === undefined || !String(error).includes("SQLITE_FULL")) throw error;
+      noteFullDisk(own, Date.now());
+      return new Response(null, { status: 503 });
+    };
+    if (!pathname.startsWith(`${ASK_PREFIX}/`)) return replica.fetch(request).catch(failed);
     const path = pathname.slice(ASK_PREFIX.length);
     // Messages between replicas come by fetch, which tells the replica their sender.
     if (path.startsWith("/peer")) return new Response(null, { status: 404 });
     const request_id = request.headers.get("x-request-id") ?? undefined;
-    return new Response(await replica.ask(path, await request.text(), request_id));
+    return replica.ask(path, await request.text(), request_id).then((text) => new Response(text), failed);
   }
 }

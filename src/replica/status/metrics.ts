@@ -122,7 +122,7 @@ export function metricsOf(view: ReplicaView): string {
     own(
       "gauge",
       "troika_replica_failed",
-      "1 while this replica is stopped because it failed several times in a row at the same log entry.",
+      "1 while this replica is stopped because it failed several times in a row at the same log entry, or its disk is full.",
       view.failed ? 1 : 0,
     ),
     own(

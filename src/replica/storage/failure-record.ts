@@ -7,6 +7,7 @@ import { VERSION } from "../../config/version.ts";
 import type { Unavailable } from "../../protocol/rpc.ts";
 import type { LogIndex } from "../../raft/index.ts";
 import { RULES_VERSION } from "../../state-machine/rules.ts";
+import { fullDiskReason } from "./full-disk.ts";
 import type { Failure, Store } from "./store.ts";
 
 const FAILURES_MAX = 3;
@@ -41,7 +42,8 @@ export class FailureRecord {
   /** Why this replica must not be started now. */
   get reason(): string | undefined {
     const last = this.#last;
-    if (last === undefined || last.count < FAILURES_MAX || this.#age(last) >= PAUSE_MS) return undefined;
+    if (last === undefined || last.count < FAILURES_MAX || this.#age(last) >= PAUSE_MS)
+      return fullDiskReason(this.#now());
     const { count, index, error, at } = last;
     const next = new Date(at + PAUSE_MS).toISOString();
     return `this replica has failed ${count} times in a row after log entry ${index}: ${error}. It takes part in nothing, and tries again at ${next}`;

@@ -1,0 +1,77 @@
+/** `troika serve` on three hosts, one of which has a real disk that becomes full. Mounting the disk needs root. */
+import { execFileSync, spawn, spawnSync } from "node:child_process";
+import { once } from "node:events";
+import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { createInterface } from "node:readline";
+import { setTimeout as sleep } from "node:timers/promises";
+import { fileURLToPath } from "node:url";
+import { expect, test } from "vitest";
+import { troika } from "../cli/in-process.ts";
+import { event, eventually } from "../cluster/harness.ts";
+import { GuideHosts } from "../docs/guide-hosts.ts";
+
+const TROIKA = fileURLToPath(new URL("../../cli/troika.js", import.meta.url));
+const ADDRESSES = `127.${(process.pid >> 8) % 256}.${process.pid % 256}`;
+const DISK_BYTES = 20_000_000;
+
+const ask = (host: number, path: string, init?: RequestInit) =>
+  fetch(`http://${ADDRESSES}.${host}:23443${path}`, init);
+
+async function write(host: number): Promise<boolean> {
+  const body = JSON.stringify(event("Noted", { text: "x".repeat(20_000) }));
+  const response = await ask(host, "/events", { method: "POST", body });
+  await response.arrayBuffer();
+  return response.ok;
+}
+
+test("a replica on a full disk says so once, seldom tries, and comes back when there is room", async (context) => {
+  const directory = mkdtempSync(join(tmpdir(), "troika-full-"));
+  context.onTestFinished(() => rmSync(directory, { recursive: true }));
+  const names = [1, 2, 3].flatMap((n) => ["--name", `coordinator-${n}=http://${ADDRESSES}.${n}:23943`]);
+  await troika("hosts", "init", join(directory, "hosts"), "--public-port", "23443", ...names);
+  const third = join(directory, "hosts", "coordinator-3");
+  const disk = join(third, "storage");
+  mkdirSync(disk);
+  const { status } = spawnSync("mount", ["-t", "tmpfs", "-o", `size=${DISK_BYTES}`, "none", disk]);
+  context.skip(status !== 0, "this user may not mount a disk");
+  context.onTestFinished(() => void execFileSync("umount", ["--lazy", disk]));
+
+  const host = spawn(process.execPath, ["--no-warnings", TROIKA, "serve", third]);
+  const ended = once(host, "exit");
+  const log: string[] = [];
+  for (const stream of [host.stdout, host.stderr])
+    createInterface(stream).on("line", (line) => log.push(line));
+  const others = new GuideHosts(TROIKA, directory, ADDRESSES);
+  context.onTestFinished(async () => {
+    host.kill();
+    await Promise.all([ended, others.end()]);
+  });
+  await others.act("serve", ["coordinator-1", "coordinator-2"]);
+  await eventually("the group is founded", () => write(1));
+  const events = async (at: number) =>
+    (await ask(at, `/replicas/coordinator-${at}/events?consistency=stale`)).text();
+  await eventually("the third has the event", async () => (await events(3)).includes("Noted"));
+
+  expect(() => writeFileSync(join(disk, "other"), Buffer.alloc(DISK_BYTES))).toThrow("ENOSPC");
+  log.length = 0;
+  // The host's router goes on serving, and its requests must not start the replica either.
+  for (let n = 0; n < 40; n++) {
+    await eventually("the write is accepted", () => write(n % 2 === 0 ? 1 : 3));
+    await sleep(100);
+  }
+  const count = (text: string) => log.filter((line) => line.includes(text)).length;
+  expect(count("replica: started"), log.join("\n")).toBeLessThan(10);
+  expect(count("disk is full"), log.join("\n")).toBe(1);
+  await expect
+    .poll(async () => (await ask(1, "/replicas/coordinator-3/health")).text())
+    .toContain("disk is full");
+
+  rmSync(join(disk, "other"));
+  await eventually(
+    "the third has all events",
+    async () => (await write(1)) && (await events(3)) === (await events(1)),
+    60_000,
+  );
+});
