@@ -1,5 +1,5 @@
 /** A token in a file, as editors and secret stores leave it. */
-import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { chmodSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect, test } from "vitest";
@@ -20,4 +20,20 @@ test("the file must have a token at the start; later the last good one stays", (
   expect(token()).toBe("one");
   writeFileSync(path, "two");
   expect(token()).toBe("two");
+});
+
+test("a file that this user may not read is refused with the remedy", ({ onTestFinished }) => {
+  const directory = mkdtempSync(join(tmpdir(), "troika-token-"));
+  onTestFinished(() => rmSync(directory, { recursive: true }));
+  const path = join(directory, "token");
+  writeFileSync(path, "one");
+  chmodSync(path, 0);
+  // Root reads every file.
+  const isRoot = process.geteuid?.() === 0;
+  if (isRoot) process.seteuid?.(65_534);
+  try {
+    expect(() => tokenFile(path)).toThrow("(EACCES). Give it to the user of this process with chown.");
+  } finally {
+    if (isRoot) process.seteuid?.(0);
+  }
 });

@@ -19,9 +19,10 @@ export function tokenFile(path: string): () => string {
     token = read(path);
   } catch (error) {
     const { code, message } = error as NodeJS.ErrnoException;
+    const remedy = code === "EACCES" ? " Give it to the user of this process with chown." : "";
     // The value is not shown: it may be the token itself.
     throw new UsageProblem(
-      `TROIKA_TOKEN_FILE names a file, but ${code ? `it cannot be read (${code})` : message}.`,
+      `TROIKA_TOKEN_FILE names a file, but ${code ? `it cannot be read (${code})` : message}.${remedy}`,
     );
   }
   return () => {
