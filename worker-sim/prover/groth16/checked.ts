@@ -53,7 +53,7 @@ export function assertValid(circuit: string, header: ProvingKey, made: ThreadPro
   if (isValid(header, made)) return;
   throw new ProverError(
     "no-proof",
-    `the witness does not satisfy the proving key of ${circuit}. The zkey and the wasm or witness file are of different circuits, or one is damaged`,
+    `the witness does not satisfy the proving key of ${circuit}. A witness file has a wrong value, or the files are of different circuits, or one is damaged`,
   );
 }
 
