@@ -61,19 +61,20 @@ export function startThreads(
   const wasClosed = () => new DOMException("the prover was closed", "AbortError");
 
   /** Waits for a thread, and gives it one job. */
-  async function order(job: ThreadJob, is_built_in: boolean, signal?: AbortSignal): Promise<ThreadAnswer> {
+  async function order(job: ThreadJob, is_first: boolean, signal?: AbortSignal): Promise<ThreadAnswer> {
     const freeGroup = () => (keys?.is_overdrawn ? undefined : groups.find(({ free }) => free > 0));
     let group = freeGroup();
     for (; group === undefined; group = freeGroup()) await once(events, "free", { signal });
     group.free--;
     running++;
-    const use = keys?.begin(is_built_in ? zkeyOf(job) : undefined);
+    const isBuiltIn = () => is_first && !faulty.has(zkeyOf(job));
+    const use = keys?.begin(isBuiltIn() ? zkeyOf(job) : undefined);
     let report: KeyReport | undefined;
     try {
       if (closed) throw wasClosed();
       const spread = group === groups[0] && running < cores;
       const built_in =
-        use && is_built_in ? { key: use.key, cores: spread ? cores - running + 1 : 1 } : undefined;
+        use && isBuiltIn() ? { key: use.key, cores: spread ? cores - running + 1 : 1 } : undefined;
       let answer = await group.pool.run(
         { ...job, cores: spread ? cores : 1, built_in },
         { signal: signal ?? null },
@@ -86,15 +87,15 @@ export function startThreads(
       const message = `proving ${job.circuit} for task ${job.task_id} failed: ${String(cause)}`;
       throw new ProverError("prover-crashed", message, { cause });
     } finally {
-      if (use !== undefined) keys?.end(use, report);
+      if (use !== undefined) keys?.end(use, isBuiltIn() ? report : undefined);
       group.free++;
       running--;
       events.emit("free");
     }
   }
 
-  async function prove(job: ThreadJob, is_built_in: boolean, signal?: AbortSignal): Promise<ThreadResult> {
-    const answer = await order(job, is_built_in, signal);
+  async function prove(job: ThreadJob, is_first: boolean, signal?: AbortSignal): Promise<ThreadResult> {
+    const answer = await order(job, is_first, signal);
     if (answer.type === "failed") throw new ProverError(answer.code, answer.message);
     if (answer.type !== "unproved") return answer;
     // snarkjs needs all of the proof's memory. In a job of its own, the loaded key counts as idle, and goes if there is no room.
@@ -106,7 +107,7 @@ export function startThreads(
   }
 
   return {
-    run: (job, signal) => prove(job, !faulty.has(zkeyOf(job)), signal),
+    run: (job, signal) => prove(job, true, signal),
     forget: (zkey) => keys?.forget(zkey),
     async close() {
       closed = true;

@@ -59,7 +59,7 @@ export const prover: readonly Mutation[] = [
     id: "snarkjs-beside-the-key",
     fault: "a wrong witness makes the pool exceed MEMORY_GB",
     file: THREADS,
-    before: "is_built_in ? zkeyOf(job) : undefined",
+    before: "isBuiltIn() ? zkeyOf(job) : undefined",
     after: "zkeyOf(job)",
     killer: test(CHECKS, "snarkjs does not prove beside a loaded key for which there is no spare memory"),
   },

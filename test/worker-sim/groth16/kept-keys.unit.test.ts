@@ -52,11 +52,12 @@ test("only the sum that earns a table gets one, no proof waits for it, and it go
   expect(prove("a")?.bases.A.table).toBeUndefined();
   const running = keys.begin("a");
   expect(keys.is_overdrawn).toBe(false);
+  prove("idle");
   memory.spare_bytes = 2 * KEY_BYTES;
   const key = prove("a");
   // The table's memory is free only once no proof reads it.
   expect(keys.is_overdrawn).toBe(true);
   keys.end(running, undefined);
-  expect(keys.is_overdrawn).toBe(false);
+  expect([keys.is_overdrawn, prove("idle")]).toEqual([false, undefined]);
   expect([key?.terms === loaded.terms, key?.bases.H.table]).toEqual([true, undefined]);
 });

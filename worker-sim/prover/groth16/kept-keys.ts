@@ -41,6 +41,11 @@ interface Entry {
 const bytesOf = (arrays: Iterable<ArrayBufferView>): number =>
   [...arrays].reduce((sum, { byteLength }) => sum + byteLength, 0);
 
+const arraysOf = ({ terms, bases }: LoadedKey): ArrayBufferView[] => [
+  terms,
+  ...SUMS.flatMap((sum) => [bases[sum].points, bases[sum].indexes]),
+];
+
 const tablesOf = (key: LoadedKey | undefined): Float64Array[] =>
   SUMS.flatMap((sum) => key?.bases[sum].table?.points ?? []);
 
@@ -65,8 +70,7 @@ export class KeptKeys {
 
   /** Whether running proofs read tables whose memory another proof has reserved since. No job may begin until they have ended. */
   get is_overdrawn(): boolean {
-    const tables = new Set([...this.#uses].flatMap(({ key }) => tablesOf(key)));
-    return bytesOf(tables) > Math.max(0, this.#spareBytes());
+    return this.#tableBytes() > Math.max(0, this.#spareBytes());
   }
 
   /** Call it before each job of a thread, whose memory may have to come from idle keys, and `end` after it. */
@@ -110,13 +114,16 @@ export class KeptKeys {
     return [...this.#uses].some((use) => use.path === path);
   }
 
+  /** The tables that running proofs read, and those of `keys`. A dropped table stays in memory while it is read. */
+  #tableBytes(keys: readonly LoadedKey[] = []): number {
+    return bytesOf(new Set([...keys, ...Array.from(this.#uses, ({ key }) => key)].flatMap(tablesOf)));
+  }
+
   /** A reservation covers the key of its proof, but not its tables. */
   #room(): number {
-    const kept = [...this.#entries].flatMap(([path, { key }]) => {
-      const own = [key.terms, ...SUMS.flatMap((sum) => [key.bases[sum].points, key.bases[sum].indexes])];
-      return [...tablesOf(key), ...(this.#isInUse(path) ? [] : own)];
-    });
-    return Math.max(0, this.#spareBytes()) / 2 - bytesOf(kept) - (this.#building?.bytes ?? 0);
+    const idle = [...this.#entries].flatMap(([path, { key }]) => (this.#isInUse(path) ? [] : arraysOf(key)));
+    const tables = this.#tableBytes(Array.from(this.#entries.values(), ({ key }) => key));
+    return Math.max(0, this.#spareBytes()) / 2 - bytesOf(idle) - tables - (this.#building?.bytes ?? 0);
   }
 
   #count(path: string, loads: Loads): void {
