@@ -140,15 +140,18 @@ export const fleet: Section = {
     const isChosen = (name: string): boolean => only?.split(",").includes(name) ?? true;
     for (const work of CASES.filter(({ name }) => isChosen(name))) {
       const bound = lowerBound(work);
-      for (const { label, url, checkout } of versions) {
-        const samples: number[] = [];
-        while (samples.length < Number(runs)) {
+      const turns = versions.map((version) => ({ ...version, samples: [] as number[] }));
+      // The versions take turns, because the machine's speed drifts.
+      for (let run = 0; run < Number(runs); run++) {
+        for (const { label, url, checkout, samples } of turns) {
           const { ms, loads } = await measure(work, url, checkout);
           bench.note(
             `${work.name}${label}: ${ms} ms, at least ${bound} ms${work.load_ms ? `; ${loads} loads` : ""}`,
           );
           samples.push(ms / bound);
         }
+      }
+      for (const { label, checkout, samples } of turns) {
         figures.push({
           name: `backlog of ${titleOf(work)}${label}`,
           unit: "× bound",
