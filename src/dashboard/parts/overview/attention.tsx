@@ -254,7 +254,7 @@ export function Attention({ seen }: { readonly seen: Overview }) {
         {source !== undefined && seen.backlog?.tasks !== 0 && <FailedAttempts />}
         {(workers?.suspect ?? 0) > 0 && <SilentProvers />}
       </ul>
-      <p class="nothing">Nothing. No task has failed in the last 24 hours.</p>
+      <p class="nothing muted">Nothing. No task has failed in the last 24 hours.</p>
     </Panel>
   );
 }

@@ -91,8 +91,7 @@ export function Plot(props: PlotProps) {
       </figcaption>
       <ul class="legend">
         {series.map((one) => (
-          <li key={one.label}>
-            <i style={{ background: `var(--${one.colour})` }} />
+          <li key={one.label} style={{ "--tone": `var(--${one.colour})` }}>
             {one.label} <strong>{shown(one)}</strong>
           </li>
         ))}
