@@ -68,7 +68,6 @@ export function TaskLink({
 export interface ButtonProps {
   readonly icon?: IconName;
   readonly tone?: "primary" | "danger" | "quiet" | undefined;
-  readonly busy?: boolean;
   readonly disabled?: boolean;
   readonly title?: string;
   readonly onClick?: () => unknown;
@@ -76,24 +75,9 @@ export interface ButtonProps {
   readonly children: ComponentChildren;
 }
 
-export function Button({
-  icon,
-  tone,
-  busy,
-  disabled,
-  title,
-  onClick,
-  type = "button",
-  children,
-}: ButtonProps) {
+export function Button({ icon, tone, disabled, title, onClick, type = "button", children }: ButtonProps) {
   return (
-    <button
-      type={type}
-      class={tone}
-      disabled={disabled === true || busy === true}
-      title={title}
-      onClick={onClick}
-    >
+    <button type={type} class={tone} disabled={disabled} title={title} onClick={onClick}>
       {icon !== undefined && <Icon name={icon} />}
       {children}
     </button>

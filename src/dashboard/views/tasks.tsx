@@ -118,7 +118,7 @@ function TaskList({ filter }: { readonly filter: Filter }) {
       {more !== undefined && (
         <p class="more">
           {more.title.startsWith("Search") && <span class="muted">Older tasks may match, too.</span>}
-          <Button busy={busy.value} onClick={() => load(more.run)}>
+          <Button disabled={busy.value} onClick={() => load(more.run)}>
             {more.title}
           </Button>
         </p>

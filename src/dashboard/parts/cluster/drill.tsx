@@ -45,7 +45,7 @@ export function DrillButton() {
       : undefined);
   return (
     <>
-      <Button busy={running.value} disabled={leader === undefined || refused !== undefined} onClick={begin}>
+      <Button disabled={running.value || leader === undefined || refused !== undefined} onClick={begin}>
         {kind === "stop" ? "Stop the leader" : "Hand leadership over"}
       </Button>
       {refused !== undefined && <small class="refused">{refused}.</small>}

@@ -23,7 +23,7 @@ export function TryIt({ provers }: { readonly provers: number }) {
           )}
         </p>
         <Actions needs="submitter">
-          <Button tone="primary" icon="run" busy={busy.value} onClick={() => send(EXAMPLE)}>
+          <Button tone="primary" icon="run" disabled={busy.value} onClick={() => send(EXAMPLE)}>
             Prove it
           </Button>
         </Actions>

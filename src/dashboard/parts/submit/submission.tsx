@@ -110,7 +110,7 @@ export function Submission({ circuit }: { readonly circuit: CircuitView }) {
       <Errors of={errorsAt(errors.value, "", pointers)} />
       {failure.value !== undefined && failure.value.errors.length === 0 && <Failure error={failure.value} />}
       <Actions needs="submitter">
-        <Button type="submit" tone="primary" busy={busy.value} title="Ctrl or ⌘ and Enter">
+        <Button type="submit" tone="primary" disabled={busy.value} title="Ctrl or ⌘ and Enter">
           {busy.value ? "Submitting" : "Prove"}
         </Button>
       </Actions>

@@ -154,7 +154,7 @@ function Check({ task, circuit }: Props) {
   return (
     <>
       <div class="actions">
-        <Button tone="primary" icon="check" busy={busy.value} onClick={verify}>
+        <Button tone="primary" icon="check" disabled={busy.value} onClick={verify}>
           Verify
         </Button>
         {forgery !== undefined && (

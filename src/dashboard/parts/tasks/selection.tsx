@@ -54,7 +54,7 @@ export function Selection({
       </span>
       <Actions needs="submitter">
         {(Object.keys(actions) as TaskAction[]).map((action) => (
-          <Button key={action} busy={busy.value} disabled={!possible(action)} onClick={() => run(action)}>
+          <Button key={action} disabled={busy.value || !possible(action)} onClick={() => run(action)}>
             {actions[action].verb}
           </Button>
         ))}
