@@ -4,6 +4,7 @@ import { type Instant, isFailing, LEASES_MAX, type WorkerRecord, type WorkerStat
 import type { Rivals } from "../scheduling/avoidance.ts";
 import { meets } from "../scheduling/needs.ts";
 import { Tally } from "../scheduling/tally.ts";
+import type { Counts } from "../views.ts";
 
 interface WorkerUsage {
   worker: WorkerRecord | undefined;
@@ -136,17 +137,12 @@ export class WorkerCapacity {
     return false;
   }
 
-  get workers(): {
-    readonly total: number;
-    readonly active: number;
-    readonly suspect: number;
-    readonly dead: number;
-  } {
+  get workers(): Counts["workers"] {
     const { active, suspect, dead } = this.#by_state;
     return { total: active + suspect + dead, active, suspect, dead };
   }
 
-  get slots(): { readonly total: number; readonly used: number; readonly available: number } {
+  get slots(): Counts["capacity"] {
     return { total: this.#places, used: this.#leases, available: this.#places - this.#leases };
   }
 
