@@ -14,21 +14,20 @@ export interface LogEvent {
   readonly [field: string]: string | number | boolean | undefined;
 }
 
-function pair(name: string, value: string | number | boolean): string {
-  const text = String(value);
-  return `${name}=${/^[^\s"=]+$/.test(text) ? text : JSON.stringify(text)}`;
+/** Returns `name=value` for each field that is defined. */
+export function pairsOf(fields: Readonly<Record<string, LogEvent[string]>>): readonly string[] {
+  return Object.entries(fields).flatMap(([name, value]) => {
+    if (value === undefined) return [];
+    const text = String(value);
+    return `${name}=${/^[^\s"=]+$/.test(text) ? text : JSON.stringify(text)}`;
+  });
 }
 
 /** The line for an event: time, level, replica and request id first, without undefined fields. */
 export function logLine(event: LogEvent, now: number): string {
   const { level = "info", replica, request_id, message, ...fields } = event;
-  const parts = [pair("time", new Date(now).toISOString()), pair("level", level), pair("replica", replica)];
-  if (request_id !== undefined) parts.push(pair("request_id", request_id));
-  if (message !== undefined) parts.push(message);
-  for (const [name, value] of Object.entries(fields)) {
-    if (value !== undefined) parts.push(pair(name, value));
-  }
-  return printable(parts.join(" "));
+  const head = pairsOf({ time: new Date(now).toISOString(), level, replica, request_id });
+  return printable(head.concat(message ?? [], pairsOf(fields)).join(" "));
 }
 
 export type LogFormat = "text" | "json";

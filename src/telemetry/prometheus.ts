@@ -1,5 +1,5 @@
 /** Prometheus text, format 0.0.4. */
-import { Histogram } from "./histogram.ts";
+import type { Histogram } from "./histogram.ts";
 
 export type Labels = Readonly<Record<string, string>>;
 type Sample = readonly [value: number, labels?: Labels];
@@ -22,6 +22,10 @@ export function family(name: string, type: Plain, help: string, samples: readonl
   return head(name, type, help) + samples.map(([value, labels = {}]) => line(name, labels, value)).join("");
 }
 
+export function gauge(name: string, help: string, value = 0): string {
+  return family(name, "gauge", help, [[value]]);
+}
+
 /** One histogram for each set of labels, in seconds. */
 export function histograms(
   name: string,
@@ -36,8 +40,4 @@ export function histograms(
     ].join(""),
   );
   return head(name, "histogram", help) + lines.join("");
-}
-
-export function histogram(name: string, help: string, labels: Labels, latency = new Histogram()): string {
-  return histograms(name, help, [[labels, latency]]);
 }

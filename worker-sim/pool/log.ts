@@ -1,4 +1,5 @@
 /** Writes one line for each event of a pool, in the format of the cluster's logs. Inputs, proofs, tokens and complete lease ids are never logged. */
+import { pairsOf } from "../../src/telemetry/log.ts";
 import { printable } from "../../src/telemetry/printable.ts";
 
 export type PoolLog = (
@@ -12,12 +13,7 @@ const LEASE_SECRET = /([0-9a-f-]{36}\.\d+)\.[0-9a-f]{16}/g;
 
 export function createPoolLog(worker_id: string, write: (line: string) => void = console.log): PoolLog {
   return (message, fields = {}, level = "info") => {
-    const pairs = Object.entries(fields).flatMap(([name, value]) =>
-      value === undefined
-        ? []
-        : [`${name}=${/^[^\s"=]+$/.test(String(value)) ? value : JSON.stringify(String(value))}`],
-    );
     const head = [`time=${new Date().toISOString()}`, `level=${level}`, `worker=${worker_id}`, message];
-    write(printable([...head, ...pairs].join(" ")).replaceAll(LEASE_SECRET, "$1"));
+    write(printable([...head, ...pairsOf(fields)].join(" ")).replaceAll(LEASE_SECRET, "$1"));
   };
 }

@@ -31,11 +31,8 @@ export class PoolMetrics {
   }
 
   proved(circuit: string, duration_ms: number): void {
-    let histogram = this.#proving.get(circuit);
-    if (histogram === undefined) {
-      histogram = new Histogram(PROVING_BOUNDS_MS);
-      this.#proving.set(circuit, histogram);
-    }
+    const histogram = this.#proving.get(circuit) ?? new Histogram(PROVING_BOUNDS_MS);
+    this.#proving.set(circuit, histogram);
     histogram.observe(duration_ms);
   }
 

@@ -2,7 +2,7 @@
 import type { Configuration } from "../../config/configuration.ts";
 import { circuitsOf } from "../../proofs/index.ts";
 import type { CircuitCounts, StateMachine } from "../../state-machine/index.ts";
-import { family } from "../../telemetry/prometheus.ts";
+import { family, gauge } from "../../telemetry/prometheus.ts";
 
 /** A circuit without tasks has zeros, because an autoscaler takes a missing series for an error. */
 export function backlogMetrics(
@@ -20,7 +20,6 @@ export function backlogMetrics(
     ...stateMachine.servedCircuits(),
     ...counts.keys(),
   ]);
-  const gauge = (name: string, help: string, value: number): string => family(name, "gauge", help, [[value]]);
   const byCircuit = (name: string, help: string, value: (circuit: string) => number): string =>
     family(
       name,

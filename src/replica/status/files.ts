@@ -2,13 +2,12 @@
 import type { Configuration } from "../../config/configuration.ts";
 import type { FileUsage } from "../../state-machine/file-records.ts";
 import { unfinishedOf } from "../../state-machine/state/file-usage.ts";
-import { family } from "../../telemetry/prometheus.ts";
+import { gauge } from "../../telemetry/prometheus.ts";
 
 export function fileMetrics(
   usage: FileUsage | undefined,
   { max_files, file_storage_mb }: Configuration,
 ): string {
-  const gauge = (name: string, help: string, value = 0) => family(name, "gauge", help, [[value]]);
   const unfinished = unfinishedOf(usage);
   return [
     gauge("troika_files", "Complete files.", (usage?.files ?? 0) - unfinished.files),

@@ -5,7 +5,7 @@ import { type Status, votersOf } from "../../raft/index.ts";
 import type { StateMachine } from "../../state-machine/index.ts";
 import { LEASE_PERIODS_UNTIL_DEAD } from "../../state-machine/records.ts";
 import { DURATION_BOUNDS_MS } from "../../state-machine/state/work-history.ts";
-import { family, histogram, histograms, type Plain } from "../../telemetry/prometheus.ts";
+import { family, gauge, histograms, type Plain } from "../../telemetry/prometheus.ts";
 import { Totals } from "../../telemetry/totals.ts";
 import { usageOf } from "../leader/admission.ts";
 import { recordLimits } from "../limits.ts";
@@ -205,17 +205,13 @@ export function metricsOf(view: ReplicaView): string {
     own("gauge", "raft_voters", "Members that vote.", voters.length),
     own("gauge", "raft_learners", "Members that receive the log and do not vote.", members - voters.length),
     own("gauge", "raft_term", "Current term.", status?.term),
-    histogram(
-      "raft_append_latency_seconds",
-      "Time to write a batch of commands durably to the log.",
-      node,
-      totals.histogram("append"),
-    ),
-    histogram(
+    histograms("raft_append_latency_seconds", "Time to write a batch of commands durably to the log.", [
+      [node, totals.histogram("append")],
+    ]),
+    histograms(
       "raft_commit_latency_seconds",
       "Time from appending a command to applying it, on the leader.",
-      node,
-      totals.histogram("commit"),
+      [[node, totals.histogram("commit")]],
     ),
     own(
       "gauge",
@@ -258,11 +254,10 @@ export function metricsOf(view: ReplicaView): string {
       "Tasks by status.",
       Object.entries(counts?.tasks ?? {}).map(([state, count]) => [count, { status: state }] as const),
     ),
-    histogram(
+    histograms(
       "troika_queue_wait_seconds",
       "Time from when a task could be assigned until its first assignment.",
-      {},
-      totals.histogram("queue-wait", DURATION_BOUNDS_MS),
+      [[{}, totals.histogram("queue-wait", DURATION_BOUNDS_MS)]],
     ),
     histograms(
       "troika_proving_seconds",
@@ -310,7 +305,6 @@ export function metricsOf(view: ReplicaView): string {
 
 /** Records with a limited lifetime: their number and their limits. */
 function retentionMetrics(stateMachine: StateMachine | undefined): string {
-  const gauge = (name: string, help: string, value = 0) => family(name, "gauge", help, [[value]]);
   const operations = stateMachine?.operationSpace;
   return [
     gauge("troika_operations", "Stored operations.", operations?.count),
