@@ -19,6 +19,7 @@ export interface LeaderCheckOptions {
   readonly now: () => number;
   readonly heartbeat_ms: number;
   readonly adaptiveTimeout: AdaptiveTimeout;
+  /** Runs `input` as an event of the replica. */
   readonly event: (input: () => void) => void;
   readonly log: (text: string) => void;
 }

@@ -4,37 +4,25 @@ import { nameOf } from "../../protocol/replica-id.ts";
 import {
   isQuorum,
   type Progress,
-  type Raft,
   type Configuration as RaftConfiguration,
   replicasOf,
 } from "../../raft/index.ts";
-import type { Command } from "../../state-machine/commands.ts";
 import { RULES_VERSION } from "../../state-machine/index.ts";
-import type { AdaptiveTimeout } from "../consensus/adaptive-timeout.ts";
 import type { LeadershipState } from "../consensus/leadership.ts";
 import type { LogClock } from "../consensus/log-clock.ts";
 import type { RecentDigests } from "../consensus/recent-digests.ts";
 import type { Observation } from "../local-events.ts";
-import type { Peers } from "../peers/peers.ts";
 import { FailureDetector } from "./failure-detector.ts";
-import { LeaderCheck } from "./leader-check.ts";
+import { LeaderCheck, type LeaderCheckOptions } from "./leader-check.ts";
 import { StalledMembers } from "./stalled-members.ts";
 import { StateComparison } from "./state-comparison.ts";
 
-export interface MembersOptions {
+export interface MembersOptions extends LeaderCheckOptions {
   readonly id: string;
-  readonly raft: Raft<Command>;
-  readonly peers: Peers;
   readonly leadership: LeadershipState;
-  readonly now: () => number;
-  readonly heartbeat_ms: number;
-  readonly adaptiveTimeout: AdaptiveTimeout;
   readonly logClock: LogClock;
   readonly partition_detection_ms: number;
   readonly observe: (observation: Observation) => void;
-  readonly log: (text: string) => void;
-  /** Runs `input` as an event of the replica. */
-  readonly event: (input: () => void) => void;
   /** The recent digests of this replica's state. */
   readonly digests: RecentDigests;
   /** This replica has known no leader for the detection period. */

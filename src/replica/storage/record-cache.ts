@@ -18,6 +18,7 @@ import {
   type SegmentEntry,
   SegmentWriter,
   textIn,
+  type WrittenSegment,
   withoutTasks,
 } from "./record-pages.ts";
 import type { TableSet } from "./table-set.ts";
@@ -32,11 +33,7 @@ interface CachedRecord {
   characters: number;
 }
 
-interface Segment {
-  readonly number: number;
-  readonly entries: number;
-  readonly characters: number;
-}
+type Segment = Omit<WrittenSegment, "body">;
 
 /** The disk may have this many outdated copies, in addition to as many as there are live records. */
 const OUTDATED_MAX = 2_000;

@@ -4,7 +4,7 @@ import { decode, type JsonText } from "../../protocol/json-text.ts";
 import type { Declined, ReplicaCalls, ReplicaName, ReplicaStreams } from "../../protocol/rpc.ts";
 import { isOverloaded } from "../../protocol/stubs.ts";
 import type { Refused } from "../../state-machine/outcomes.ts";
-import type { Transport } from "./transport.ts";
+import type { CallOptions, Transport } from "./transport.ts";
 
 export type AttemptResult<Value> =
   | { readonly type: "answer"; readonly value: Value }
@@ -37,11 +37,8 @@ export interface Attempt<Value> {
   abandon(): void;
 }
 
-export interface AttemptOptions {
-  readonly request_id: string;
+export interface AttemptOptions extends CallOptions {
   readonly timeout_ms?: number;
-  readonly location_hint?: string | undefined;
-  readonly address?: string | undefined;
 }
 
 function isDeclined(value: unknown): value is Declined {
