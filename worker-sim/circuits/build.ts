@@ -12,8 +12,7 @@ import { execFile } from "node:child_process";
 import { hash, randomBytes } from "node:crypto";
 import { existsSync } from "node:fs";
 import { mkdir, readdir, readFile, rm, writeFile } from "node:fs/promises";
-import { dirname, join, relative } from "node:path";
-import { fileURLToPath } from "node:url";
+import { join, relative } from "node:path";
 import { promisify } from "node:util";
 import { verifyingKeyHash } from "../../src/proofs/verifying-key.ts";
 
@@ -21,7 +20,7 @@ const SINGLE_PARTY = "dev-single-party";
 /** Circuits can have 2^13 constraints. A higher limit takes minutes more. */
 const POWER = 13;
 
-const here = dirname(fileURLToPath(import.meta.url));
+const here = import.meta.dirname;
 const project = join(here, "../..");
 /** Not committed: the powers of tau (9 MB), which the next run uses again, and intermediate files. */
 const cache = join(here, ".cache");
@@ -125,10 +124,6 @@ async function verifyingKeyHashOf(circuit: string): Promise<string> {
   return verifyingKeyHash(JSON.parse(await readFile(vk, "utf8")));
 }
 
-function sourceOf(circuit: string): string {
-  return join(here, circuit, `${circuit}.circom`);
-}
-
 async function hashes(files: readonly string[]): Promise<Record<string, string>> {
   const entries = files.map(async (file) => [relative(project, file), await sha256(file)] as const);
   return Object.fromEntries(await Promise.all(entries));
@@ -148,7 +143,7 @@ async function makeFromSource(circuit: string): Promise<Made> {
     made_with,
     vk_hash: await verifyingKeyHashOf(circuit),
     r1cs: await sha256(compiled.r1cs),
-    files: await hashes([sourceOf(circuit), ...committed(circuit)]),
+    files: await hashes([join(here, circuit, `${circuit}.circom`), ...committed(circuit)]),
   };
 }
 
