@@ -11,11 +11,6 @@ import { semaphore } from "./semaphore/circuit.ts";
 export type {
   CanonicalInput,
   Circuit,
-  Contradiction,
-  Json,
-  Signal,
-  Statement,
-  Verdict,
   WitnessInput,
 } from "./circuit.ts";
 export { newBlinding } from "./field.ts";

@@ -127,8 +127,6 @@ export type { ExportLine } from "../state-machine/export-format.ts";
 export type {
   HeartbeatResult,
   LeaseStanding,
-  OperationView,
-  Page,
   Query,
   QueryAnswers,
   TaskFilter,
