@@ -71,6 +71,8 @@ export function startThreads(
     const use = keys?.begin(isBuiltIn() ? zkeyOf(job) : undefined);
     let report: KeyReport | undefined;
     try {
+      // Jobs that arrive together must all count as running before the first one chooses its cores.
+      await Promise.resolve();
       if (closed) throw wasClosed();
       const spread = group === groups[0] && running < cores;
       const built_in =
