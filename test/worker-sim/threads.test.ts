@@ -1,4 +1,5 @@
 /** The proving threads: the files of a task, their number, and rapidsnark in their place. */
+import { execFileSync } from "node:child_process";
 import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { availableParallelism, tmpdir } from "node:os";
 import { join } from "node:path";
@@ -80,10 +81,19 @@ test("the file `witness` replaces the calculation, if it fits task and key", asy
   );
 });
 
+/** A process has other threads too, of which some come and go. */
+function isWorkerThread(task: string): boolean {
+  try {
+    return readFileSync(`/proc/self/task/${task}/comm`, "utf8") === "WorkerThread\n";
+  } catch {
+    return false;
+  }
+}
+
 test.runIf(process.platform === "linux")(
   "a proof starts one helper for each idle core, which a cancellation ends",
   async () => {
-    const count = () => readdirSync("/proc/self/task").length;
+    const count = () => readdirSync("/proc/self/task").filter(isWorkerThread).length;
     const { job, verify } = builtIn("merkle", { leaves: ["01"] });
     const before = count();
     for (const result of await Promise.all([threads.run(job), threads.run(job)])) {
@@ -98,6 +108,19 @@ test.runIf(process.platform === "linux")(
     await until("the helpers have ended", () => count() === before);
   },
 );
+
+// The crash is a race that takes thousands of threads to provoke, so the test looks for the step that causes it.
+test("V8 frees no code of WebAssembly while threads prove, which can crash the whole pool on Node 24", () => {
+  const script = `(async () => {
+    const threads = (await import(process.argv[1])).startThreads(1, 1);
+    v8.setFlagsFromString("--stress-wasm-code-gc --trace-wasm-code-gc");
+    console.log((await threads.run(JSON.parse(process.argv[2]))).type);
+    await threads.close();
+  })()`;
+  const module = new URL("../../worker-sim/prover/threads.ts", import.meta.url).href;
+  const { job } = builtIn("preimage", { preimage: ["1", "2"] });
+  expect(`${execFileSync(process.execPath, ["-e", script, module, JSON.stringify(job)])}`).toBe("proved\n");
+});
 
 describe("RAPIDSNARK", () => {
   const scratch = join(folder, "scratch");

@@ -7,6 +7,7 @@
 import { EventEmitter, once } from "node:events";
 import { availableParallelism } from "node:os";
 import { fileURLToPath } from "node:url";
+import { setFlagsFromString } from "node:v8";
 import { Piscina } from "piscina";
 import { zkeyOf } from "./built-in-files.ts";
 import { KeptKeys, type KeyReport } from "./groth16/kept-keys.ts";
@@ -49,6 +50,8 @@ export function startThreads(
   cores: number = availableParallelism(),
   options: BuiltInOptions = {},
 ): Threads {
+  // When threads end, Node 24 can free code of WebAssembly twice, and crash (nodejs/node#66366). Code still goes with its module.
+  setFlagsFromString("--no-wasm-code-gc");
   const groups = [1, count - 1].filter((size) => size > 0).map(startGroup);
   const unusable = options.off ? undefined : selfTest();
   if (unusable !== undefined) options.onUnusable?.(unusable);

@@ -63,4 +63,15 @@ export const prover: readonly Mutation[] = [
     after: "zkeyOf(job)",
     killer: test(CHECKS, "snarkjs does not prove beside a loaded key for which there is no spare memory"),
   },
+  {
+    id: "code-freed-twice",
+    fault: "a thread that ends can crash the pool",
+    file: THREADS,
+    before: 'setFlagsFromString("--no-wasm-code-gc");',
+    after: "",
+    killer: test(
+      "test/worker-sim/threads.test.ts",
+      "V8 frees no code of WebAssembly while threads prove, which can crash the whole pool on Node 24",
+    ),
+  },
 ];
