@@ -9,6 +9,7 @@ import { createRequire } from "node:module";
 import { createServer } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { setImmediate } from "node:timers/promises";
 import { buildWorker, HOST_WORKER } from "../../cli/hosts/build-worker.ts";
 import { handOver } from "../../cli/hosts/hand-over.ts";
 import { writeConfiguration } from "../../cli/hosts/host-process.ts";
@@ -209,6 +210,9 @@ class HostProcess implements Host {
     const gone = once(child, "exit");
     child.kill(signal);
     await gone;
+    // Node can report the exit before it has polled the sockets. Until it has, `fetch` would reuse a connection to this process.
+    await setImmediate();
+    await setImmediate();
   }
 
   freeze(): void {
