@@ -1,4 +1,4 @@
-/** Incidents in small fleets. `incidents.system.test.ts` has the large ones. */
+/** Incidents in small fleets. `incidents.long.test.ts` has the large ones. */
 import { incident, later } from "./incident.ts";
 import { fault, HOUR, LARGE, MINUTE, many, NEVER, SECOND } from "./stories.ts";
 

@@ -1,11 +1,10 @@
 /**
- * The package as a user gets it: installed with its dependencies from the registry, from the packed file and from a git URL.
+ * The package as a user gets it: installed from the packed file, with its dependencies from the registry.
  * `released` has programs and configurations that were written for earlier releases.
  */
 import { execFileSync, spawnSync } from "node:child_process";
 import { existsSync, readFileSync } from "node:fs";
 import { join, matchesGlob } from "node:path";
-import { pathToFileURL } from "node:url";
 import { afterAll, afterEach, beforeAll, describe, expect, onTestFinished, test, vi } from "vitest";
 import manifest from "../../package.json" with { type: "json" };
 import { INSTALLATION as ROOT } from "../../process/installation.ts";
@@ -21,7 +20,8 @@ import {
   startService,
   VALIDATORS,
 } from "./containers.ts";
-import { type Folder, User } from "./user.ts";
+import { expectDemo } from "./demo.ts";
+import { User } from "./user.ts";
 
 vi.setConfig({ testTimeout: 400_000, hookTimeout: 400_000 });
 
@@ -41,12 +41,6 @@ const blocksOf = (page: string, language: string): readonly string[] =>
 const user = new User();
 afterEach(() => user.endPrograms());
 afterAll(() => user.remove());
-
-async function expectDemo(folder: Folder): Promise<void> {
-  expect(await folder.run(`npx troika demo --port ${await freeClusterPort()}`)).toMatch(
-    /verified +by the router.*\n.* committed /,
-  );
-}
 
 async function clusterVariables() {
   const cluster = await startCluster();
@@ -246,29 +240,4 @@ describe("installed from the packed file", () => {
       }
     });
   });
-});
-
-test("installed from a git URL, the demo shows a verified proof", async () => {
-  // A repository of these files, which need not be in one.
-  const gitDirectory = join(user.home, "sources.git");
-  const git = (...args: readonly string[]) =>
-    execFileSync("git", ["--git-dir", gitDirectory, "--work-tree", ROOT, ...args], { cwd: ROOT });
-  git("init", "--quiet");
-  git("add", "--all");
-  git(
-    "-c",
-    "user.name=test",
-    "-c",
-    "user.email=",
-    "commit",
-    "--quiet",
-    "--no-gpg-sign",
-    "--message",
-    "Sources",
-  );
-  git("bundle", "create", "--quiet", join(user.home, "sources.bundle"), "--all");
-  const project = user.folder("from git");
-  await project.run("git clone --quiet --bare ../sources.bundle ../troika.git");
-  await project.run(`npm install 'git+${pathToFileURL(join(user.home, "troika.git"))}'`);
-  await expectDemo(project);
 });

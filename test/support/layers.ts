@@ -1,5 +1,5 @@
 /** A test is in the layer that its name states, as in `guides.system.test.ts`, and otherwise in that of its folder. */
-const LAYERS = ["unit", "cluster", "browser", "system"] as const;
+const LAYERS = ["unit", "cluster", "browser", "system", "long"] as const;
 export type Layer = (typeof LAYERS)[number];
 
 /** All other folders are of the layer `unit`. */
@@ -14,7 +14,7 @@ const FOLDERS: Readonly<Record<string, Layer>> = {
   "test/browser": "browser",
   "test/hosts": "system",
   "test/package": "system",
-  "test/scripts": "system",
+  "test/scripts": "long",
   "bench/test": "system",
 };
 

@@ -1,0 +1,39 @@
+/** The package, installed from a git URL. npm builds it then, with all packages of a clone. */
+import { execFileSync } from "node:child_process";
+import { join } from "node:path";
+import { pathToFileURL } from "node:url";
+import { afterAll, afterEach, test, vi } from "vitest";
+import { INSTALLATION as ROOT } from "../../process/installation.ts";
+import { expectDemo } from "./demo.ts";
+import { User } from "./user.ts";
+
+vi.setConfig({ testTimeout: 400_000, hookTimeout: 400_000 });
+
+const user = new User();
+afterEach(() => user.endPrograms());
+afterAll(() => user.remove());
+
+test("installed from a git URL, the demo shows a verified proof", async () => {
+  // A repository of these files, which need not be in one.
+  const gitDirectory = join(user.home, "sources.git");
+  const git = (...args: readonly string[]) =>
+    execFileSync("git", ["--git-dir", gitDirectory, "--work-tree", ROOT, ...args], { cwd: ROOT });
+  git("init", "--quiet");
+  git("add", "--all");
+  git(
+    "-c",
+    "user.name=test",
+    "-c",
+    "user.email=",
+    "commit",
+    "--quiet",
+    "--no-gpg-sign",
+    "--message",
+    "Sources",
+  );
+  git("bundle", "create", "--quiet", join(user.home, "sources.bundle"), "--all");
+  const project = user.folder("from git");
+  await project.run("git clone --quiet --bare ../sources.bundle ../troika.git");
+  await project.run(`npm install 'git+${pathToFileURL(join(user.home, "troika.git"))}'`);
+  await expectDemo(project);
+});
