@@ -6,6 +6,9 @@ import { Buckets } from "../../worker-sim/prover/groth16/buckets.ts";
 import type { Degree } from "../../worker-sim/prover/groth16/curve.ts";
 import { R } from "../../worker-sim/prover/groth16/field.ts";
 import { LIMBS, limbsOf, range } from "../../worker-sim/prover/groth16/limbs.ts";
+import { mclReady } from "../../worker-sim/prover/groth16/mcl.ts";
+
+await mclReady;
 
 const { Fp, Fr } = bn254.fields;
 const secret = (n: bigint) => Fr.inv(n);

@@ -4,6 +4,7 @@ import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSy
 import { availableParallelism, tmpdir } from "node:os";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
+import { build } from "esbuild";
 import { afterAll, describe, expect, test } from "vitest";
 import { atOnce, circuits } from "../../src/proofs/index.ts";
 import { readPoolConfiguration } from "../../worker-sim/pool/configuration.ts";
@@ -109,7 +110,22 @@ test.runIf(process.platform === "linux")(
   },
 );
 
-// The crash is a race that takes thousands of threads to provoke, so the test looks for the step that causes it.
+// Both crashes are rare races, so the tests look for their causes. This one is nodejs/node#53238.
+test("no module of a thread has a top-level await, during which its end can crash the whole pool", async () => {
+  const folder = fileURLToPath(new URL("../../worker-sim/prover", import.meta.url));
+  const { errors } = await build({
+    entryPoints: [join(folder, "thread.ts"), join(folder, "groth16/helper.ts")],
+    bundle: true,
+    platform: "node",
+    format: "esm",
+    supported: { "top-level-await": false },
+    outdir: "unused",
+    write: false,
+    logLevel: "silent",
+  }).catch((failure) => failure);
+  expect(errors).toEqual([]);
+});
+
 test("V8 frees no code of WebAssembly while threads prove, which can crash the whole pool on Node 24", () => {
   const script = `(async () => {
     const threads = (await import(process.argv[1])).startThreads(1, 1);

@@ -4,7 +4,7 @@
 import os from "node:os";
 import type { Curve } from "snarkjs";
 import type { CurveName } from "./binary-files.ts";
-import { curves } from "./snarkjs.ts";
+import { loadSnarkjs } from "./snarkjs.ts";
 
 const engines = new Map<string, Curve>();
 
@@ -19,6 +19,7 @@ export async function useEngine(curve: CurveName, cores: number): Promise<void> 
 }
 
 async function build(curve: CurveName, cores: number): Promise<Curve> {
+  const { curves } = await loadSnarkjs();
   // snarkjs starts a thread for each entry of this list, which has all cores of the host even in a small container.
   const { cpus } = os;
   os.cpus = () => Array.from({ length: cores });

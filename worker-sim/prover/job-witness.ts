@@ -6,6 +6,7 @@ import { builtInContent, builtInFiles } from "./built-in-files.ts";
 import { type Calculator, loadCalculator, NoWitness } from "./calculator.ts";
 import { joinedSignals, readInputFile } from "./input-file.ts";
 import { ProverError } from "./prover-error.ts";
+import { loadSnarkjs } from "./snarkjs.ts";
 import type { ThreadJob } from "./thread-job.ts";
 import { witnessInput } from "./witness.ts";
 
@@ -76,7 +77,7 @@ async function calculate(job: ThreadJob): Promise<Uint8Array> {
 async function calculateForCircom1(wasm: string, signals: SignalValues): Promise<Uint8Array> {
   const input = Object.fromEntries(Array.from(signals, ([name, values]) => [name, values.map(BigInt)]));
   const file = { type: "mem" as const, data: new Uint8Array() };
-  const { wtns } = await import("./snarkjs.ts");
+  const { wtns } = await loadSnarkjs();
   await wtns.calculate(input, wasm, file, { sanityCheck: true }).catch((error: Error) => {
     if (error instanceof RangeError) throw error;
     // The numbers are removed, because the message has both sides of the constraint.

@@ -3,7 +3,13 @@
 
 import threads from "node:worker_threads";
 
-const { isMainThread } = threads;
-Object.assign(threads, { isMainThread: true });
-export const { curves, fflonk, groth16, plonk, wtns } = await import("snarkjs");
-Object.assign(threads, { isMainThread });
+let loading: Promise<typeof import("snarkjs")> | undefined;
+
+/** Most pools never need snarkjs, which takes long to load. */
+export function loadSnarkjs(): Promise<typeof import("snarkjs")> {
+  if (loading !== undefined) return loading;
+  const { isMainThread } = threads;
+  Object.assign(threads, { isMainThread: true });
+  loading = import("snarkjs").finally(() => Object.assign(threads, { isMainThread }));
+  return loading;
+}

@@ -1,15 +1,19 @@
 // A worker thread that proves in the protocol and on the curve of the proving key: with the built-in prover, or else with snarkjs.
+// No module of a thread may have a top-level await: if the thread is ended during one, V8 can crash the whole pool.
 
 import { copyFile, readFile, writeFile } from "node:fs/promises";
 import { constants, getPriority, setPriority } from "node:os";
 import { compiled, installPoseidon } from "../../src/proofs/poseidon/poseidon.ts";
 import { BadFile, misfit, type ProvingKey, readProvingKey, type Witness } from "./binary-files.ts";
 import { builtInContent, zkeyOf } from "./built-in-files.ts";
+import { useEngine } from "./engines.ts";
 import { assertValid, proveBuiltIn } from "./groth16/checked.ts";
 import { collectAfter, collectWhenAsked } from "./groth16/garbage.ts";
 import { fits } from "./groth16/key.ts";
+import { mclReady } from "./groth16/mcl.ts";
 import { witnessOf } from "./job-witness.ts";
 import { ProverError } from "./prover-error.ts";
+import { loadSnarkjs } from "./snarkjs.ts";
 import type { ThreadAnswer, ThreadOrder, ThreadProof } from "./thread-job.ts";
 
 /** Proofs must not delay the heartbeats of a cluster on the same machine. */
@@ -20,13 +24,14 @@ const POSEIDON = new URL("../../src/proofs/poseidon/poseidon.wasm", import.meta.
 
 // snarkjs prints the signals of circom 1, but the log must not contain inputs.
 Object.assign(console, { log() {}, error() {} });
-installPoseidon(compiled(await readFile(POSEIDON)));
+const ready = Promise.all([mclReady, readFile(POSEIDON).then(compiled).then(installPoseidon)]);
 // On Linux this sets the priority of this thread only, and of threads that it starts later. The threads of libuv, which read
-// files, are running already. On other systems it sets the priority of the whole process.
+// files, were started by the line above. On other systems it sets the priority of the whole process.
 if (getPriority() < PRIORITY) setPriority(PRIORITY);
 collectWhenAsked();
 
 export default async function answer(order: ThreadOrder): Promise<ThreadAnswer> {
+  await ready;
   try {
     return await carryOut(order);
   } catch (error) {
@@ -77,8 +82,7 @@ async function proveWithSnarkjs(
 ): Promise<ThreadProof> {
   const { circuit, files, cores } = order;
   const { protocol, curve } = header.verifying_key;
-  // Most pools never need snarkjs, which takes long to load.
-  const [snarkjs, { useEngine }] = [await import("./snarkjs.ts"), await import("./engines.ts")];
+  const snarkjs = await loadSnarkjs();
   await useEngine(curve, witness.witness_size < SPREAD_SIGNALS_MIN ? 1 : cores);
   const zkey = files?.zkey ?? (await builtInContent(circuit, "zkey"));
   const { proof, publicSignals: public_inputs } = await snarkjs[protocol].prove(zkey, witness.file);

@@ -11,10 +11,13 @@ import { proofOf, unblinded } from "../../../worker-sim/prover/groth16/blinding.
 import { bestWidth, SUMS } from "../../../worker-sim/prover/groth16/costs.ts";
 import { help } from "../../../worker-sim/prover/groth16/helpers.ts";
 import { loadKey, loadWitness, publicSignalsOf } from "../../../worker-sim/prover/groth16/key.ts";
+import { mclReady } from "../../../worker-sim/prover/groth16/mcl.ts";
 import { computeSums } from "../../../worker-sim/prover/groth16/proof.ts";
 import { buildTable } from "../../../worker-sim/prover/groth16/sums.ts";
 import { type Random, seeded } from "../../proofs/random.ts";
 import { startSnarkjs } from "../snarkjs.ts";
+
+await mclReady;
 
 const r = bn254.fields.Fr.ORDER;
 const power = (random: Random) => 1n << BigInt(random.below(254));

@@ -1,8 +1,10 @@
 import { expect, test } from "vitest";
 import type { VerifyingKey } from "../../../src/proofs/systems/groth16/key.ts";
 import { blinded, unblinded } from "../../../worker-sim/prover/groth16/blinding.ts";
-import mcl from "../../../worker-sim/prover/groth16/mcl.ts";
+import mcl, { mclReady } from "../../../worker-sim/prover/groth16/mcl.ts";
 import { recorded } from "../../circuits/index.ts";
+
+await mclReady;
 
 const key = recorded("mul").verifying_key as unknown as VerifyingKey;
 

@@ -7,8 +7,11 @@ import { help } from "../../../worker-sim/prover/groth16/helpers.ts";
 import { KeptKeys } from "../../../worker-sim/prover/groth16/kept-keys.ts";
 import { loadKey } from "../../../worker-sim/prover/groth16/key.ts";
 import { WORDS } from "../../../worker-sim/prover/groth16/limbs.ts";
+import { mclReady } from "../../../worker-sim/prover/groth16/mcl.ts";
 import { computeSums } from "../../../worker-sim/prover/groth16/proof.ts";
 import { circuitFiles } from "../../circuits/index.ts";
+
+await mclReady;
 
 vi.mock("node:worker_threads", async (original) => ({
   ...(await original<object>()),

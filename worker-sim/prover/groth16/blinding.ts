@@ -35,17 +35,17 @@ function elementOf(value: Uint8Array | string): Fp {
   return element;
 }
 
-const ONE = elementOf("1");
+const one = (): Fp => elementOf("1");
 
-function g1([x = ONE, y = ONE]: readonly Fp[]): G1 {
+function g1([x = one(), y = one()]: readonly Fp[]): G1 {
   const point = new mcl.G1();
   point.setX(x);
   point.setY(y);
-  point.setZ(ONE);
+  point.setZ(one());
   return point;
 }
 
-function g2([x0 = ONE, x1 = ONE, y0 = ONE, y1 = ONE]: readonly Fp[]): G2 {
+function g2([x0 = one(), x1 = one(), y0 = one(), y1 = one()]: readonly Fp[]): G2 {
   const pair = (c0: Fp, c1: Fp) => {
     const element = new mcl.Fp2();
     element.set_a(c0);
@@ -55,7 +55,7 @@ function g2([x0 = ONE, x1 = ONE, y0 = ONE, y1 = ONE]: readonly Fp[]): G2 {
   const point = new mcl.G2();
   point.setX(pair(x0, x1));
   point.setY(pair(y0, y1));
-  point.setZ(pair(ONE, new mcl.Fp()));
+  point.setZ(pair(one(), new mcl.Fp()));
   return point;
 }
 

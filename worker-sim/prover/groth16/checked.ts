@@ -1,7 +1,7 @@
 // Groth16 in a proving thread. No proof leaves this file unless the router's verifier has accepted it: a mistake of our
 // arithmetic then costs time, but no task, and no invalid proof lets others test guesses at the witness (blinding.ts).
 
-import { readFile } from "node:fs/promises";
+import { readFileSync } from "node:fs";
 import { createRequire } from "node:module";
 import { bn254OnMcl } from "../../../src/proofs/curves/bn254-mcl.ts";
 import { MCL_LOADER, moduleIn } from "../../../src/proofs/curves/mcl-loader.ts";
@@ -22,7 +22,7 @@ import { computeSums } from "./proof.ts";
 
 const VERIFIERS_MAX = 16;
 
-const loader = await readFile(createRequire(import.meta.url).resolve(MCL_LOADER), "utf8");
+const loader = readFileSync(createRequire(import.meta.url).resolve(MCL_LOADER), "utf8");
 const bn254 = bn254OnMcl(compiled(Buffer.from(moduleIn(loader), "base64")));
 const verifiers = new Map<string, KeyVerifier>();
 

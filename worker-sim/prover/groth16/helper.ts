@@ -5,11 +5,13 @@ import { parentPort } from "node:worker_threads";
 import { collectAfter, collectWhenAsked } from "./garbage.ts";
 import type { Request } from "./helpers.ts";
 import { WORDS } from "./limbs.ts";
+import { mclReady } from "./mcl.ts";
 import { takeParts } from "./proof.ts";
 import { buildTable } from "./sums.ts";
 
 collectWhenAsked();
-parentPort?.on("message", (request: Request) => {
+parentPort?.on("message", async (request: Request) => {
+  await mclReady;
   if (request.type === "table") {
     // Only on Linux is the priority that of the thread.
     if (process.platform === "linux") setPriority(constants.priority.PRIORITY_LOW);

@@ -2,7 +2,7 @@
 
 import mcl from "mcl-wasm";
 
-// What mcl calls BN254 is another curve.
-await mcl.init(mcl.BN_SNARK1);
+/** mcl computes only after this has resolved. What mcl calls BN254 is another curve. */
+export const mclReady: Promise<unknown> = mcl.init(mcl.BN_SNARK1);
 
 export default mcl;
