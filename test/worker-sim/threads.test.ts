@@ -127,7 +127,9 @@ test("no module of a thread has a top-level await, during which its end can cras
 });
 
 test("V8 frees no code of WebAssembly while threads prove, which can crash the whole pool on Node 24", () => {
+  const install = JSON.stringify(new URL("../mutation/install.ts", import.meta.url));
   const script = `(async () => {
+    if (process.env.MUTATION) (await import(${install})).install(process.env.MUTATION);
     const threads = (await import(process.argv[1])).startThreads(1, 1);
     v8.setFlagsFromString("--stress-wasm-code-gc --trace-wasm-code-gc");
     console.log((await threads.run(JSON.parse(process.argv[2]))).type);
