@@ -9,7 +9,7 @@
  */
 
 /** The newest rules that this code knows. */
-export const RULES_VERSION = 11;
+export const RULES_VERSION = 12;
 
 /**
  * The version from which each rule holds. Code compares with these names, as in `rules >= RULE.resumesLeases`. What only older
@@ -104,4 +104,8 @@ export const RULE = {
   skipsOutdatedCauses: 11,
   /** A task with `verified: true` has a file as its proof, like one with `verified: false`. */
   verifiedFiles: 11,
+
+  // Rules 12, in alphabetical order.
+  /** A circuit can have a proving key without a witness calculator. Each of its tasks then brings a witness. */
+  witnessOnly: 12,
 } as const;
