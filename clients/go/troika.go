@@ -26,6 +26,7 @@ import (
 	"net/http"
 	"net/url"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"regexp"
 	"runtime/debug"
@@ -852,6 +853,17 @@ var (
 	ErrTransient = errors.New("the failure will pass")
 )
 
+// OtherProgramError says that the prover has another program than the job's ProgramVkey names. The task spends no
+// attempt, and the pool pauses the circuit.
+type OtherProgramError struct{ OwnKey, CircuitKey string }
+
+func (e *OtherProgramError) Error() string {
+	return "this prover's program has the key " + e.OwnKey + ", but the circuit's program_vkey is " + e.CircuitKey
+}
+
+// Unwrap returns [ErrTransient].
+func (e *OtherProgramError) Unwrap() error { return ErrTransient }
+
 // Job is one attempt at a task. The pool deletes the task's files when the attempt has ended.
 type Job[Input any] struct {
 	// Input is the task's input. One that does not fit the type has no proof. A number in an interface is a json.Number.
@@ -869,6 +881,40 @@ type Job[Input any] struct {
 	Proof string `json:"proof"`
 	// Public is where to write the public signals of that proof.
 	Public string `json:"public"`
+	// ProgramVkey is the key of the zkVM program that the circuit is registered with, as "0x…". It is empty for other
+	// circuits, and under a pool before 0.6.0.
+	ProgramVkey string `json:"program_vkey"`
+	// Expect is the task's condition on the public values of a zkVM, or nil if the pool names none.
+	Expect *Expect `json:"expect"`
+}
+
+// Expect is a condition on the public values of a zkVM. One field is set, as "0x…". The cluster refuses a proof that
+// misses the condition, so a prover can check it first and save the proof.
+type Expect struct {
+	// SHA256 is the hash of the public values.
+	SHA256 string `json:"sha256"`
+	// Prefix is what the public values begin with.
+	Prefix string `json:"prefix"`
+}
+
+// JobForTest makes a job for a unit test of a prover, with all its paths in directory. Write the task's files into
+// Files, and add the circuit's files to Artifacts.
+func JobForTest[Input any](directory string, input Input) (Job[Input], error) {
+	job := Job[Input]{
+		Input:     input,
+		TaskID:    "test",
+		InputPath: filepath.Join(directory, "input.json"),
+		Files:     filepath.Join(directory, "files"),
+		Artifacts: map[string]string{},
+		Output:    filepath.Join(directory, "output"),
+		Proof:     filepath.Join(directory, "proof.json"),
+		Public:    filepath.Join(directory, "public.json"),
+	}
+	text, err := json.Marshal(&input)
+	if err != nil {
+		return job, err
+	}
+	return job, cmp.Or(os.MkdirAll(job.Files, 0o700), os.WriteFile(job.InputPath, text, 0o600))
 }
 
 // File returns the path of a file of the task, or of the result of its parent with this name. If the task lacks it, the
@@ -891,7 +937,10 @@ func (job Job[Input]) Progress(share float64) {
 // Serve calls prove for each task, until the pool closes stdin. The entry in the provers file must have "job": "{job}".
 //
 // The function writes its result to the paths of the [Job]. An error or a panic fails only its attempt. Clients can read
-// the message, so keep secrets out of it.
+// the message, so keep secrets out of it. The working directory is restored after each job.
+//
+// If the function runs a program, set the command's Stderr to os.Stderr, and return or wrap its [exec.ExitError]. The
+// pool then judges the failure as if it had run that program itself, except that only [ErrNoProof] fails a task at once.
 //
 // From this call on, all that the process prints to stdout goes to stderr, and its stdin is empty. Before the call,
 // print no JSON object to stdout: the pool would take it for an answer.
@@ -906,6 +955,7 @@ func Serve[Input any](prove func(Job[Input]) error) error {
 	if err := cmp.Or(inError, outError); err != nil {
 		return fmt.Errorf("troika: taking over stdin and stdout: %w", err)
 	}
+	home, _ := os.Getwd()
 	for lines := json.NewDecoder(jobs); ; {
 		var job Job[Input]
 		if err := lines.Decode(&job); err == io.EOF {
@@ -913,10 +963,15 @@ func Serve[Input any](prove func(Job[Input]) error) error {
 		} else if err != nil || job.InputPath == "" {
 			return errors.New(`troika: the entry in the provers file must have "job": "{job}"`)
 		}
+		if job.Expect != nil && *job.Expect == (Expect{}) {
+			job.Expect = nil // A later pool may know further conditions.
+		}
 		answer := []byte("{}")
 		if failure := runJob(prove, job); failure != nil {
-			answer, _ = json.Marshal(map[string]any{"error": failure.Error(), "exit": exitCode(failure)})
+			answer = failedAnswer(failure)
 		}
+		// The pool deletes the task's folder. If the first directory is gone too, the answer still holds.
+		_ = os.Chdir(home)
 		// The first line break ends what the program may have printed before this call.
 		if _, err := fmt.Fprintf(answers, "\n%s\n", answer); err != nil {
 			return err
@@ -948,7 +1003,27 @@ func runJob[Input any](prove func(Job[Input]) error, job Job[Input]) (err error)
 	return prove(job)
 }
 
+func failedAnswer(failure error) []byte {
+	if child := new(exec.ExitError); errors.As(failure, &child) && len(child.Stderr) > 0 {
+		// Cmd.Output keeps the child's stderr, in which the pool looks for a fault of the machine.
+		fmt.Fprintf(os.Stderr, "\n%s\n", child.Stderr)
+	}
+	const endBytes = 4_000 // The pool limits the length of an answer.
+	message := failure.Error()
+	if len(message) > 2*endBytes {
+		message = strings.ToValidUTF8(message[:endBytes]+" … "+message[len(message)-endBytes:], "")
+	}
+	fields := map[string]any{"error": message, "exit": exitCode(failure)}
+	if other := new(OtherProgramError); errors.As(failure, &other) {
+		fields["program_vkey"] = other.OwnKey
+	}
+	answer, _ := json.Marshal(fields)
+	return answer
+}
+
+// exitCode is negative for a signal.
 func exitCode(err error) int {
+	var child *exec.ExitError
 	switch {
 	case errors.Is(err, ErrNoProof):
 		return 65
@@ -956,6 +1031,14 @@ func exitCode(err error) int {
 		return 71
 	case errors.Is(err, ErrTransient):
 		return 75
+	case errors.As(err, &child) && child.ProcessState != nil:
+		if status, ok := child.Sys().(syscall.WaitStatus); ok && status.Signaled() {
+			return -int(status.Signal())
+		}
+		// Another program may mean something else by 65, which would fail the task for good.
+		if child.ExitCode() != 65 {
+			return child.ExitCode()
+		}
 	}
 	return 1
 }

@@ -5,16 +5,18 @@
 
 from ._client import Client, Options, Request, Result, Task
 from ._errors import BatchError, Error, Refused, TaskFailed, Unavailable
-from ._job import Job, MachineError, NoProof, TransientError, serve
+from ._job import Expect, Job, MachineError, NoProof, OtherProgram, TransientError, serve
 
 __all__ = [
     "BatchError",
     "Client",
     "Error",
+    "Expect",
     "Job",
     "MachineError",
     "NoProof",
     "Options",
+    "OtherProgram",
     "Refused",
     "Request",
     "Result",
