@@ -1,0 +1,34 @@
+/** Lets `python3` import the client of this checkout without installing it. */
+import { execFileSync } from "node:child_process";
+import { existsSync, mkdtempSync, renameSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { delimiter, join } from "node:path";
+import { fileURLToPath } from "node:url";
+
+const CLIENT = fileURLToPath(new URL("../../clients/python", import.meta.url));
+/** The oldest version that pyproject.toml allows. manual.system.test.ts installs the newest. */
+const LIBRARY = "httpx2==2.14.0";
+
+const run = (program: string, ...args: string[]) => execFileSync(program, args, { encoding: "utf8" }).trim();
+
+/** Returns a value for `PYTHONPATH`. The first call on a machine installs the client's library, and later calls find it. */
+export function pythonPath(): string {
+  const version = run("python3", "-c", "import sys; print(sys.implementation.cache_tag)");
+  const libraries = join(tmpdir(), `troika-python-${process.getuid?.()}-${version}-${LIBRARY}`);
+  if (!existsSync(libraries)) {
+    const work = mkdtempSync(`${libraries}-`);
+    try {
+      // Debian's Python has pip only in a virtual environment.
+      run("python3", "-m", "venv", join(work, "venv"));
+      const options = ["--quiet", "--disable-pip-version-check", "--target", join(work, "libraries")];
+      run(join(work, "venv/bin/pip"), "install", ...options, LIBRARY);
+      renameSync(join(work, "libraries"), libraries);
+    } catch (error) {
+      // Another test file may have installed it meanwhile.
+      if (!existsSync(libraries)) throw error;
+    } finally {
+      rmSync(work, { recursive: true, force: true });
+    }
+  }
+  return [CLIENT, libraries].join(delimiter);
+}
