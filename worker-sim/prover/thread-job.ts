@@ -1,6 +1,6 @@
 /** The messages between the main thread and a proving thread. */
 import type { CircuitFiles } from "./built-in-files.ts";
-import type { KeyReport } from "./groth16/kept-keys.ts";
+import type { Loads } from "./groth16/costs.ts";
 import type { LoadedKey } from "./groth16/key.ts";
 import type { ProverErrorCode } from "./prover-error.ts";
 import type { ProofJob } from "./witness.ts";
@@ -32,13 +32,15 @@ export interface ThreadJob extends Pick<ProofJob, "circuit" | "task_id" | "input
   readonly for_zkey?: true;
   /** If set, the thread only verifies this Groth16 proof on BN254, which rapidsnark has made. */
   readonly to_verify?: ThreadProof;
+  /** If set, the thread only loads the key for the built-in prover. */
+  readonly load_key?: true;
 }
 
 export interface ThreadOrder extends ThreadJob {
   /** How many cores the proof may use. */
   readonly cores: number;
   /** Absent if the built-in prover must not be used. It may use the cores that are idle now. */
-  readonly built_in?: { readonly key: LoadedKey | undefined; readonly cores: number } | undefined;
+  readonly built_in?: { readonly key: LoadedKey; readonly cores: number } | undefined;
 }
 
 export type ThreadResult =
@@ -47,7 +49,10 @@ export type ThreadResult =
 
 /** Errors are values, because they lose their class on the way to the main thread. */
 export type ThreadAnswer =
-  | (ThreadResult & { readonly report?: KeyReport | undefined })
+  | (ThreadResult & { readonly loads?: Loads })
+  | { readonly type: "loaded"; readonly key: LoadedKey }
+  /** The built-in prover does not accept this key. */
+  | { readonly type: "unsuited" }
   /** The built-in prover has found no valid proof. */
   | { readonly type: "unproved" }
   | { readonly type: "failed"; readonly code: ProverErrorCode; readonly message: string };

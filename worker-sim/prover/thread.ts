@@ -7,9 +7,9 @@ import { compiled, installPoseidon } from "../../src/proofs/poseidon/poseidon.ts
 import { BadFile, misfit, type ProvingKey, readProvingKey, type Witness } from "./binary-files.ts";
 import { builtInContent, zkeyOf } from "./built-in-files.ts";
 import { useEngine } from "./engines.ts";
-import { assertValid, proveBuiltIn } from "./groth16/checked.ts";
+import { assertValid, loadChecked, proveBuiltIn } from "./groth16/checked.ts";
 import { collectAfter, collectWhenAsked } from "./groth16/garbage.ts";
-import { fits } from "./groth16/key.ts";
+import { fits } from "./groth16/limits.ts";
 import { mclReady } from "./groth16/mcl.ts";
 import { witnessOf } from "./job-witness.ts";
 import { ProverError } from "./prover-error.ts";
@@ -57,6 +57,7 @@ async function carryOut(order: ThreadOrder): Promise<ThreadAnswer> {
     assertValid(circuit, await readProvingKey(zkeyOf(order)), to_verify);
     return { type: "verified" };
   }
+  if (order.load_key) return load(order);
   const began_ms = performance.now();
   const witness = await witnessOf(order);
   const { file } = witness;
@@ -66,13 +67,19 @@ async function carryOut(order: ThreadOrder): Promise<ThreadAnswer> {
     return { type: "written" };
   }
   const header = await headerFor(order, witness);
-  const proving =
-    built_in && fits(header)
-      ? proveBuiltIn(zkeyOf(order), header, built_in.key, witness, built_in.cores)
-      : proveWithSnarkjs(order, header, witness);
+  const proving = built_in
+    ? proveBuiltIn(built_in.key, witness, built_in.cores)
+    : proveWithSnarkjs(order, header, witness);
   const made = await proving.finally(() => collectAfter(header.domain + witness.witness_size));
   if (made === undefined) return { type: "unproved" };
   return { type: "proved", ...made, duration_ms: Math.round(performance.now() - began_ms) };
+}
+
+async function load(order: ThreadOrder): Promise<ThreadAnswer> {
+  const header = await readHeader(order);
+  if (!fits(header)) return { type: "unsuited" };
+  const key = await loadChecked(zkeyOf(order), header).finally(() => collectAfter(header.domain));
+  return key === undefined ? { type: "unproved" } : { type: "loaded", key };
 }
 
 async function proveWithSnarkjs(
@@ -91,11 +98,15 @@ async function proveWithSnarkjs(
   return { proof, public_inputs };
 }
 
-async function headerFor(order: ThreadOrder, witness: Witness): Promise<ProvingKey> {
-  const { circuit, files, task_files, built_in } = order;
+async function readHeader(order: ThreadOrder): Promise<ProvingKey> {
   // This compares a built-in key with the manifest.
-  if (files === undefined && built_in?.key === undefined) await builtInContent(circuit, "zkey");
-  const header = built_in?.key?.header ?? (await readProvingKey(zkeyOf(order)));
+  if (order.files === undefined) await builtInContent(order.circuit, "zkey");
+  return readProvingKey(zkeyOf(order));
+}
+
+async function headerFor(order: ThreadOrder, witness: Witness): Promise<ProvingKey> {
+  const { circuit, task_files, built_in } = order;
+  const header = built_in?.key.header ?? (await readHeader(order));
   const reason = misfit(witness, header);
   if (reason === undefined) return header;
   const code = task_files?.witness === undefined ? "key-mismatch" : "invalid-input";

@@ -3,6 +3,7 @@ import { type Mutation, test } from "../mutation.ts";
 
 const FOLDER = "worker-sim/prover/groth16";
 const THREADS = "worker-sim/prover/threads.ts";
+const DISPATCH = "worker-sim/prover/dispatch.ts";
 const AGREEMENT = "test/worker-sim/groth16/agreement.unit.test.ts";
 const CHECKS = "test/worker-sim/groth16/checks.test.ts";
 const KEPT_KEYS = "test/worker-sim/groth16/kept-keys.unit.test.ts";
@@ -50,17 +51,17 @@ export const prover: readonly Mutation[] = [
   {
     id: "faulty-key-is-used-again",
     fault: "every proof with a key at which the built-in prover fails is made twice",
-    file: THREADS,
-    before: "faulty.add(zkeyOf(job));",
-    after: "",
+    file: DISPATCH,
+    before: "for_snarkjs.add(zkey);\n        keys.forget(zkey);",
+    after: "keys.forget(zkey);",
     killer: test(CHECKS, "after one fault of the built-in prover, snarkjs keeps the key"),
   },
   {
     id: "snarkjs-beside-the-key",
     fault: "a wrong witness makes the pool exceed MEMORY_GB",
-    file: THREADS,
-    before: "isBuiltIn() ? zkeyOf(job) : undefined",
-    after: "zkeyOf(job)",
+    file: DISPATCH,
+    before: "keys.begin(undefined, signal)",
+    after: "keys.begin(zkeyOf(job), signal)",
     killer: test(CHECKS, "snarkjs does not prove beside a loaded key for which there is no spare memory"),
   },
   {

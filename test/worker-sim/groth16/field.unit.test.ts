@@ -3,9 +3,9 @@
 import { bn254 } from "@noble/curves/bn254.js";
 import { bytesToNumberLE, numberToBytesLE } from "@noble/curves/utils.js";
 import { describe, expect, test } from "vitest";
-import { DOMAIN_MAX } from "../../../worker-sim/prover/groth16/fft.ts";
 import { Field, type Product, R, WEIGHT_MAX } from "../../../worker-sim/prover/groth16/field.ts";
 import { isZero, laneAt, pack, range, unpack } from "../../../worker-sim/prover/groth16/limbs.ts";
+import { DOMAIN_MAX } from "../../../worker-sim/prover/groth16/limits.ts";
 import { selfTest } from "../../../worker-sim/prover/groth16/self-test.ts";
 import { seeded } from "../../proofs/random.ts";
 

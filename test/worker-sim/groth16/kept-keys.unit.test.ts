@@ -1,3 +1,4 @@
+import { setImmediate } from "node:timers/promises";
 import { expect, onTestFinished, test } from "vitest";
 import { readProvingKey } from "../../../worker-sim/prover/binary-files.ts";
 import { KeptKeys } from "../../../worker-sim/prover/groth16/kept-keys.ts";
@@ -15,49 +16,85 @@ function open(spare_bytes: number) {
   const keys = new KeptKeys(() => memory.spare_bytes);
   onTestFinished(() => keys.close());
   /** Returns the key that the proof found loaded. */
-  function prove(path: string) {
-    const use = keys.begin(path);
-    keys.end(use, { loaded: use.key ? undefined : loaded, loads });
-    return use.key;
+  async function prove(path: string) {
+    const use = await keys.begin(path);
+    let was_read = false;
+    const key = await keys.load(use, async () => {
+      was_read = true;
+      return loaded;
+    });
+    keys.count(path, loads);
+    keys.end(use);
+    return was_read ? undefined : key;
   }
-  return { keys, memory, prove };
+  /** Proves with each key in turn, and returns those that were loaded already. */
+  async function hits(paths: string): Promise<string> {
+    let found = "";
+    for (const path of paths) if (await prove(path)) found += path;
+    return found;
+  }
+  return { keys, memory, prove, hits };
 }
 
-test("keys stay loaded, and the least recently used goes when a proof needs its memory", () => {
-  const { memory, prove } = open(4 * KEY_BYTES);
-  expect([..."abcabc"].map((path) => prove(path) !== undefined)).toEqual([
-    false,
-    false,
+test("keys stay loaded, and the least recently used goes when a proof needs its memory", async () => {
+  const { memory, hits } = open(4 * KEY_BYTES);
+  expect([await hits("abc"), await hits("abc")]).toEqual(["", "abc"]);
+  memory.spare_bytes = 2 * KEY_BYTES;
+  expect(await hits("cba")).toBe("cb");
+});
+
+test("a cancelled proof leaves its key loaded, and so does one of snarkjs while there is room", async () => {
+  const { keys, prove } = open(Infinity);
+  await prove("a");
+  keys.end(await keys.begin("a"));
+  keys.end(await keys.begin(undefined));
+  expect(await prove("a")).toBe(loaded);
+});
+
+test("proofs that start together share one load, which another takes over if the first is cancelled", async () => {
+  const { keys } = open(0);
+  const reads: PromiseWithResolvers<typeof loaded>[] = [];
+  function read() {
+    reads.push(Promise.withResolvers());
+    return reads.at(-1)?.promise ?? expect.unreachable();
+  }
+  const proofs = Promise.allSettled([1, 2, 3, 4].map(async () => keys.load(await keys.begin("a"), read)));
+  await setImmediate();
+  expect(reads).toHaveLength(1);
+  reads[0]?.reject("cancelled");
+  await setImmediate();
+  reads[1]?.resolve(loaded);
+  expect(reads).toHaveLength(2);
+  expect((await proofs).map((proof) => "value" in proof && proof.value === loaded)).toEqual([
     false,
     true,
     true,
     true,
   ]);
-  memory.spare_bytes = 2 * KEY_BYTES;
-  expect([..."cba"].map((path) => prove(path) !== undefined)).toEqual([true, true, false]);
 });
 
-test("a cancelled proof leaves its key loaded, and so does one of snarkjs while there is room", () => {
+test("a key that a proof uses is not loaded a second time after its circuit was retired", async () => {
   const { keys, prove } = open(Infinity);
-  prove("a");
-  keys.end(keys.begin("a"), undefined);
-  keys.end(keys.begin(undefined), undefined);
-  expect(prove("a")).toBe(loaded);
+  await keys.load(await keys.begin("a"), async () => loaded);
+  keys.forget("a");
+  expect(await prove("a")).toBe(loaded);
 });
 
 test("only the sum that earns a table gets one, no proof waits for it, and it goes when memory is short", async () => {
   const { keys, memory, prove } = open(Infinity);
-  for (let proof = 0; proof < 200; proof++) expect(prove("a")?.bases.H.table).toBeUndefined();
-  await expect.poll(() => prove("a")?.bases.H.table !== undefined, { timeout: 110_000 }).toBe(true);
-  expect(prove("a")?.bases.A.table).toBeUndefined();
-  const running = keys.begin("a");
-  expect(keys.is_overdrawn).toBe(false);
-  prove("idle");
+  for (let proof = 0; proof < 200; proof++) expect((await prove("a"))?.bases.H.table).toBeUndefined();
+  const hasTable = async () => (await prove("a"))?.bases.H.table !== undefined;
+  await expect.poll(hasTable, { timeout: 110_000 }).toBe(true);
+  expect((await prove("a"))?.bases.A.table).toBeUndefined();
+  const running = await keys.begin("a");
+  await keys.load(running, expect.unreachable);
+  await prove("idle");
   memory.spare_bytes = 2 * KEY_BYTES;
-  const key = prove("a");
   // The table's memory is free only once no proof reads it.
-  expect(keys.is_overdrawn).toBe(true);
-  keys.end(running, undefined);
-  expect([keys.is_overdrawn, prove("idle")]).toEqual([false, undefined]);
+  const next = prove("a");
+  expect(await Promise.race([next, setImmediate("waits")])).toBe("waits");
+  keys.end(running);
+  const key = await next;
   expect([key?.terms === loaded.terms, key?.bases.H.table]).toEqual([true, undefined]);
+  expect(await prove("idle")).toBeUndefined();
 });

@@ -33,8 +33,10 @@ test("a table whose thread cannot start does not end the pool, and is tried agai
   onTestFinished(() => void process.off("unhandledRejection", unhandled));
   const keys = new KeptKeys(() => Infinity);
   for (let proof = 0; proof < 500; proof++) {
-    const use = keys.begin(zkey);
-    keys.end(use, { loaded: use.key ? undefined : loaded, loads: { A: 1, B: 1, C: 1, H: 1_024 } });
+    const use = await keys.begin(zkey);
+    await keys.load(use, async () => loaded);
+    keys.count(zkey, { A: 1, B: 1, C: 1, H: 1_024 });
+    keys.end(use);
   }
   await new Promise(setImmediate);
   expect(vi.mocked(Worker).mock.calls.length).toBeGreaterThan(1);

@@ -15,8 +15,8 @@ import { BadFile, isOnBn254, type ProvingKey, type Witness } from "../binary-fil
 import { ProverError } from "../prover-error.ts";
 import type { ThreadProof } from "../thread-job.ts";
 import { blinded, proofOf, unblinded } from "./blinding.ts";
+import type { Loads } from "./costs.ts";
 import { help } from "./helpers.ts";
-import type { KeyReport } from "./kept-keys.ts";
 import { type LoadedKey, loadKey, loadWitness, publicSignalsOf } from "./key.ts";
 import { computeSums } from "./proof.ts";
 
@@ -57,23 +57,29 @@ export function assertValid(circuit: string, header: ProvingKey, made: ThreadPro
   );
 }
 
+/** Returns undefined after a fault of the arithmetic. @throws {BadFile} */
+export async function loadChecked(path: string, header: ProvingKey): Promise<LoadedKey | undefined> {
+  verifierOf(header);
+  return loadKey(path, header).catch((error: unknown) => {
+    if (error instanceof BadFile) throw error;
+    return undefined;
+  });
+}
+
 /** Returns undefined if it has no valid proof. That is its own fault only if snarkjs finds one. @throws {BadFile} */
 export async function proveBuiltIn(
-  path: string,
-  header: ProvingKey,
-  kept: LoadedKey | undefined,
+  key: LoadedKey,
   { file, witness_size }: Witness,
   cores: number,
-): Promise<(ThreadProof & { readonly report: KeyReport }) | undefined> {
-  verifierOf(header);
+): Promise<(ThreadProof & { readonly loads: Loads }) | undefined> {
+  const { header } = key;
   const verifying_key = header.verifying_key as unknown as VerifyingKey;
   try {
-    const key = kept ?? (await loadKey(path, header));
     const witness = await loadWitness(file, witness_size);
     const { sums, loads } = await computeSums(key, witness, cores, help);
     const proof = proofOf(blinded(unblinded(sums, verifying_key), verifying_key));
     const made = { proof, public_inputs: publicSignalsOf(witness, verifying_key.nPublic) };
-    if (isValid(header, made)) return { ...made, report: { loaded: kept ? undefined : key, loads } };
+    if (isValid(header, made)) return { ...made, loads };
   } catch (error) {
     // Any other error is dropped unread, because it could quote a value from before the blinding.
     if (error instanceof BadFile) throw error;

@@ -16,7 +16,6 @@ import { type Field, R } from "./field.ts";
 import { type Instance, plus } from "./generator.ts";
 import { LANES, range, VECTOR_BYTES, writeVector } from "./limbs.ts";
 
-export const DOMAIN_MAX = 2 ** 22;
 /** A row has one vector of each polynomial. */
 export const ROW_BYTES = 3 * VECTOR_BYTES;
 /** The roots of unity of snarkjs's keys are powers of this number. */

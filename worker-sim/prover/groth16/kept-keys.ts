@@ -1,10 +1,11 @@
-// The loaded keys of a pool, in its main thread. All threads share them, so a cancelled proof loses none.
+// The cache of loaded proving keys, in the pool's main thread. All threads share one copy of a key, and concurrent proofs share one
+// load. A cancelled proof leaves its key loaded.
 //
-// The memory of a running proof, with its key, was reserved before it began. Idle keys and tables get half of what such reservations
-// leave. A table is built once it would have saved as much work as it costs, so it never more than doubles the work that it saves
-// or wastes. A thread of the lowest priority builds it, and no proof waits for that.
+// A key that is in use is covered by the reservations of its proofs (pool/machine.ts). Idle keys and precomputed MSM tables may take
+// half of the unreserved memory, and are evicted in LRU order. A table is built once it would have saved as much work as it costs
+// (the ski-rental rule). A thread of the lowest priority builds it, and no proof waits for that.
 
-import { once } from "node:events";
+import { EventEmitter, once } from "node:events";
 import type { Worker } from "node:worker_threads";
 import { additions, bestWidth, type Loads, SUMS, type SumName, tableAdditions, windowsOf } from "./costs.ts";
 import { collectEverywhere } from "./garbage.ts";
@@ -14,21 +15,14 @@ import type { Table } from "./sums.ts";
 
 /** Larger tables save little, because their buckets no longer fit the processor's cache. */
 const TABLE_BYTES_MAX = 256e6;
-/** The start of a thread takes as long as so many additions. */
+/** The start of a thread takes as long as this many additions. */
 const START_ADDITIONS = 500_000;
-
-/** What a thread has learnt about a key in one proof. */
-export interface KeyReport {
-  /** Set if the thread had to load the key. */
-  readonly loaded: LoadedKey | undefined;
-  readonly loads: Loads;
-}
 
 /** One running job of a thread. */
 export interface KeyUse {
   /** Undefined if the job must not use the built-in prover. */
   readonly path: string | undefined;
-  /** Set if the key was loaded. */
+  /** Set by `load`. */
   key?: LoadedKey | undefined;
 }
 
@@ -60,6 +54,9 @@ export class KeptKeys {
   /** The least recently used key comes first. */
   readonly #entries = new Map<string, Entry>();
   readonly #uses = new Set<KeyUse>();
+  /** The paths of the keys that are being loaded. */
+  readonly #loading = new Set<string>();
+  readonly #events = new EventEmitter().setMaxListeners(0);
   readonly #spareBytes: () => number;
   #building: { readonly helper: Worker; readonly bytes: number } | undefined;
 
@@ -68,13 +65,11 @@ export class KeptKeys {
     this.#spareBytes = spareBytes;
   }
 
-  /** Whether running proofs read tables whose memory another proof has reserved since. No job may begin until they have ended. */
-  get is_overdrawn(): boolean {
-    return this.#tableBytes() > Math.max(0, this.#spareBytes());
-  }
-
-  /** Call it before each job of a thread, whose memory may have to come from idle keys, and `end` after it. */
-  begin(path: string | undefined): KeyUse {
+  /** Call it before each job of a thread, and `end` after it. It evicts idle keys and tables whose memory the job has reserved. */
+  async begin(path: string | undefined, signal?: AbortSignal): Promise<KeyUse> {
+    // A table cannot be freed while a running proof reads it.
+    while (this.#tableBytes() > Math.max(0, this.#spareBytes()))
+      await once(this.#events, "change", { signal });
     const use: KeyUse = { path };
     this.#uses.add(use);
     for (const [other, { key }] of this.#entries) {
@@ -83,21 +78,61 @@ export class KeptKeys {
       else if (tablesOf(key).length > 0) this.#keep(other, withTables(key));
     }
     if (this.#room() < 0) void this.#building?.helper.terminate();
-    if (path !== undefined) use.key = this.#entries.get(path)?.key;
     return use;
   }
 
-  end(use: KeyUse, report: KeyReport | undefined): void {
-    const { path = "", key } = use;
-    if (report?.loaded !== undefined) this.#keep(path, this.#entries.get(path)?.key ?? report.loaded);
-    if (report !== undefined) this.#count(path, report.loads);
-    this.#uses.delete(use);
-    // The key was dropped or changed during the proof.
-    if (key !== undefined && key !== this.#entries.get(path)?.key) collectEverywhere();
+  /** Returns the key of this use. One caller at a time reads a missing key. If it fails or is cancelled, the next one tries. */
+  async load(
+    use: KeyUse,
+    read: () => Promise<LoadedKey | undefined>,
+    signal?: AbortSignal,
+  ): Promise<LoadedKey | undefined> {
+    const { path = "" } = use;
+    while (this.#loading.has(path)) await once(this.#events, "change", { signal });
+    use.key = this.#entries.get(path)?.key;
+    if (use.key !== undefined) return use.key;
+    this.#loading.add(path);
+    try {
+      use.key = await read();
+      if (use.key !== undefined) this.#keep(path, use.key);
+      return use.key;
+    } finally {
+      this.#loading.delete(path);
+      this.#events.emit("change");
+    }
   }
 
+  /** Records the MSM sizes of a finished proof, and starts to build a table that they justify. */
+  count(path: string, loads: Loads): void {
+    const entry = this.#entries.get(path);
+    if (entry === undefined) return;
+    this.#entries.delete(path);
+    this.#entries.set(path, entry);
+    for (const sum of SUMS) {
+      const [bases, load] = [entry.key.bases[sum], loads[sum]];
+      const width = bestWidth(load, true);
+      const saved = additions(load, bestWidth(load, false), false) - additions(load, width, true);
+      const savings = (entry.savings.get(sum) ?? 0) + saved;
+      entry.savings.set(sum, savings);
+      const bytes = windowsOf(width) * bases.points.byteLength;
+      const pays =
+        bases.table === undefined && savings >= START_ADDITIONS + tableAdditions(bases.indexes.length);
+      if (pays && this.#building === undefined && bytes <= Math.min(TABLE_BYTES_MAX, this.#room()))
+        void this.#build(entry, sum, width, bytes);
+    }
+  }
+
+  end(use: KeyUse): void {
+    const { path = "", key } = use;
+    this.#uses.delete(use);
+    // The key's tables were dropped or changed during the proof.
+    if (key !== undefined && key !== this.#entries.get(path)?.key) collectEverywhere();
+    this.#events.emit("change");
+  }
+
+  /** A key that is in use stays, because a further proof would otherwise load a second copy. */
   forget(path: string): void {
-    if (this.#entries.delete(path)) collectEverywhere();
+    if (!this.#isInUse(path) && this.#entries.delete(path)) collectEverywhere();
   }
 
   async close(): Promise<void> {
@@ -126,26 +161,7 @@ export class KeptKeys {
     return Math.max(0, this.#spareBytes()) / 2 - bytesOf(idle) - tables - (this.#building?.bytes ?? 0);
   }
 
-  #count(path: string, loads: Loads): void {
-    const entry = this.#entries.get(path);
-    if (entry === undefined) return;
-    this.#entries.delete(path);
-    this.#entries.set(path, entry);
-    for (const sum of SUMS) {
-      const [bases, load] = [entry.key.bases[sum], loads[sum]];
-      const width = bestWidth(load, true);
-      const saved = additions(load, bestWidth(load, false), false) - additions(load, width, true);
-      const savings = (entry.savings.get(sum) ?? 0) + saved;
-      entry.savings.set(sum, savings);
-      const bytes = windowsOf(width) * bases.points.byteLength;
-      const pays =
-        bases.table === undefined && savings >= START_ADDITIONS + tableAdditions(bases.indexes.length);
-      if (pays && this.#building === undefined && bytes <= Math.min(TABLE_BYTES_MAX, this.#room()))
-        void this.#build(entry, sum, width, bytes);
-    }
-  }
-
-  /** A table that could not be built has to earn another try. */
+  /** After a failed build, the savings are counted from zero again. */
   async #build(entry: Entry, sum: SumName, width: number, bytes: number): Promise<void> {
     entry.savings.delete(sum);
     const helper = startHelper()?.on("error", () => {});

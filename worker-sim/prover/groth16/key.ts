@@ -3,18 +3,10 @@
 
 import { bn254 } from "@noble/curves/bn254.js";
 import { bytesToNumberLE, numberToBytesLE } from "@noble/curves/utils.js";
-import {
-  BadFile,
-  GROTH16_SECTION,
-  isOnBn254,
-  type ProvingKey,
-  type Sections,
-  withSections,
-} from "../binary-files.ts";
+import { BadFile, GROTH16_SECTION, type ProvingKey, type Sections, withSections } from "../binary-files.ts";
 import { groupOf } from "./buckets.ts";
 import type { SumName } from "./costs.ts";
 import type { Degree } from "./curve.ts";
-import { DOMAIN_MAX } from "./fft.ts";
 import { isBlank, LIMBS, range, WORDS } from "./limbs.ts";
 import { TERM_WORDS } from "./quotient.ts";
 import { type Bases, sharedArray } from "./sums.ts";
@@ -26,14 +18,8 @@ export interface LoadedKey {
 }
 
 const POINTS_PER_READ = 16_384;
-/** The words of the terms then still have indexes of 31 bits. */
-const FILE_BYTES_MAX = 4e9;
 
 const { Fp, Fp2, Fr } = bn254.fields;
-
-export function fits(header: ProvingKey): boolean {
-  return isOnBn254(header) && header.domain <= DOMAIN_MAX && header.bytes <= FILE_BYTES_MAX;
-}
 
 const bytesOf = (words: Uint32Array, at = 0, count = words.length) =>
   new Uint8Array(words.buffer, words.byteOffset + 4 * at, 4 * count);

@@ -1,0 +1,102 @@
+// Chooses the prover for each job of the threads: the built-in prover with a shared key, or else snarkjs.
+//
+// An invalid proof of the built-in prover means a wrong witness or a fault of its arithmetic. Only a second proof, by snarkjs, can
+// tell which. If snarkjs succeeds, it makes all later proofs with that key.
+
+import { zkeyOf } from "./built-in-files.ts";
+import { KeptKeys } from "./groth16/kept-keys.ts";
+import type { LoadedKey } from "./groth16/key.ts";
+import { ProverError } from "./prover-error.ts";
+import type { ThreadAnswer, ThreadJob, ThreadResult } from "./thread-job.ts";
+
+/** Runs one job on a free thread. With a key, the built-in prover makes the proof. */
+export type RunOnThread = (
+  job: ThreadJob,
+  key: LoadedKey | undefined,
+  signal: AbortSignal | undefined,
+) => Promise<ThreadAnswer>;
+
+export interface DispatchOptions {
+  /** snarkjs makes all proofs. */
+  readonly off?: boolean;
+  /** Returns the memory that running proofs have not reserved. Without it, keys stay loaded in any number. */
+  readonly spareBytes?: () => number;
+  /** snarkjs has made a proof at which the built-in prover had failed, and now makes all proofs with this key. */
+  readonly onFault?: (circuit: string) => void;
+}
+
+export interface Dispatcher {
+  /**
+   * Waits for a free thread. Rejects with `ProverError` or an `AbortError`.
+   * @param beforeSnarkjs is awaited before snarkjs proves, so that the caller can reserve its memory
+   */
+  run(job: ThreadJob, signal?: AbortSignal, beforeSnarkjs?: () => Promise<void>): Promise<ThreadResult>;
+  /** Whether the built-in prover will be tried with this key. */
+  triesBuiltIn(zkey: string): boolean;
+  /** Frees the memory of a key that is no longer needed. */
+  forget(zkey: string): void;
+  close(): Promise<void>;
+}
+
+export function createDispatcher(runOnThread: RunOnThread, options: DispatchOptions): Dispatcher {
+  const keys = new KeptKeys(options.spareBytes ?? (() => Infinity));
+  /** The paths of the keys that the built-in prover does not accept, or at which it has failed. */
+  const for_snarkjs = new Set<string>();
+  const triesBuiltIn = (zkey: string) => !options.off && !for_snarkjs.has(zkey);
+
+  async function ask(...order: Parameters<RunOnThread>): Promise<Exclude<ThreadAnswer, { type: "failed" }>> {
+    const answer = await runOnThread(...order);
+    if (answer.type === "failed") throw new ProverError(answer.code, answer.message);
+    return answer;
+  }
+
+  /** Returns undefined if the built-in prover has no valid proof. */
+  async function proveBuiltIn(job: ThreadJob, signal?: AbortSignal): Promise<ThreadResult | undefined> {
+    const zkey = zkeyOf(job);
+    async function load(): Promise<LoadedKey | undefined> {
+      if (!triesBuiltIn(zkey)) return undefined;
+      const answer = await ask({ ...job, input: undefined, load_key: true }, undefined, signal);
+      if (answer.type === "unsuited") for_snarkjs.add(zkey);
+      return answer.type === "loaded" ? answer.key : undefined;
+    }
+    const use = await keys.begin(zkey, signal);
+    try {
+      const key = await keys.load(use, load, signal);
+      const answer = key && (await ask(job, key, signal));
+      if (answer?.type !== "proved") return undefined;
+      const { loads, ...proved } = answer;
+      if (loads !== undefined) keys.count(zkey, loads);
+      return proved;
+    } finally {
+      keys.end(use);
+    }
+  }
+
+  async function runWithoutKey(job: ThreadJob, signal?: AbortSignal): Promise<ThreadResult> {
+    const use = await keys.begin(undefined, signal);
+    const answer = await ask(job, undefined, signal).finally(() => keys.end(use));
+    if (answer.type === "proved" || answer.type === "written" || answer.type === "verified") return answer;
+    throw new Error(`a thread answered ${answer.type}`);
+  }
+
+  return {
+    async run(job, signal, beforeSnarkjs) {
+      if (job.witness_file !== undefined || job.to_verify !== undefined) return runWithoutKey(job, signal);
+      const zkey = zkeyOf(job);
+      const is_tried = triesBuiltIn(zkey);
+      const proved = is_tried ? await proveBuiltIn(job, signal) : undefined;
+      if (proved !== undefined) return proved;
+      await beforeSnarkjs?.();
+      const made = await runWithoutKey(job, signal);
+      if (is_tried && triesBuiltIn(zkey)) {
+        for_snarkjs.add(zkey);
+        keys.forget(zkey);
+        options.onFault?.(job.circuit);
+      }
+      return made;
+    },
+    triesBuiltIn,
+    forget: (zkey) => keys.forget(zkey),
+    close: () => keys.close(),
+  };
+}

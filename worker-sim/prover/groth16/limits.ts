@@ -1,0 +1,22 @@
+// Which proving keys the built-in prover accepts. This file loads no arithmetic, so the main thread and the command line can use it.
+
+import { isOnBn254, type ProvingKey } from "../binary-files.ts";
+
+/** fft.ts explains this bound. */
+export const DOMAIN_MAX = 2 ** 22;
+/** The words of the terms then still have indexes of 31 bits. */
+const FILE_BYTES_MAX = 4e9;
+
+export function fits(header: ProvingKey): boolean {
+  return isOnBn254(header) && header.domain <= DOMAIN_MAX && header.bytes <= FILE_BYTES_MAX;
+}
+
+/** Returns a warning for a Groth16 key on BN254 that is too large for the built-in prover. */
+export function sizeWarning(header: ProvingKey): string | undefined {
+  if (!isOnBn254(header) || fits(header)) return undefined;
+  const excess =
+    header.domain > DOMAIN_MAX
+      ? `more than 2^${Math.log2(DOMAIN_MAX)} constraints`
+      : `more than ${FILE_BYTES_MAX / 1e9} GB`;
+  return `The key has ${excess}, which is beyond the built-in prover. Pools use snarkjs instead, which is several times slower and needs four times the key's size in memory. Install rapidsnark, and give pools its path in RAPIDSNARK.`;
+}
