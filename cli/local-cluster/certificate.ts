@@ -1,4 +1,7 @@
-/** A self-signed certificate for localhost, for `--https`. Clients trust it with `curl --cacert`. */
+/**
+ * The certificates for `--https`. Clients trust `certificate.pem`, for example with `curl --cacert`. That file is an authority, and
+ * the server presents another certificate signed by it, because rustls refuses a server's certificate that is an authority itself.
+ */
 import { X509Certificate } from "node:crypto";
 import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -7,35 +10,57 @@ import type { Identity } from "../x509.ts";
 const DAY_MS = 86_400_000;
 const VALID_DAYS = 365;
 
-export async function makeCertificate(now: number): Promise<Identity> {
+/** Without an issuer, this makes the authority. */
+export async function makeCertificate(now: number, issuer?: Identity): Promise<Identity> {
   const { createIdentity } = await import("../x509.ts");
   return createIdentity({
-    name: "localhost",
+    // OpenSSL takes a certificate with its issuer's name for a self-signed one.
+    name: issuer === undefined ? "localhost" : "troika start",
     hostnames: ["localhost", "127.0.0.1", "::1"],
     days: VALID_DAYS,
     now,
+    ...(issuer && { issuer }),
   });
 }
 
+/** The server's key and certificate. */
 export interface CertificateFiles extends Identity {
+  /** The certificate that clients must trust, and its path. */
+  readonly authority: string;
   readonly certificateFile: string;
 }
 
-/** The certificate in `directory`. It is created if there is none, or if it expires within a week. */
-export async function ensureCertificate(directory: string, now: number): Promise<CertificateFiles> {
-  const keyFile = join(directory, "key.pem");
-  const certificateFile = join(directory, "certificate.pem");
+/** Reads an identity from two files. It makes a new one if they are unusable, or if the certificate expires within a week. */
+async function ensureIdentity(
+  keyFile: string,
+  certificateFile: string,
+  now: number,
+  issuer?: Identity,
+): Promise<Identity> {
   try {
     const key = readFileSync(keyFile, "utf8");
     const certificate = readFileSync(certificateFile, "utf8");
-    const { validToDate } = new X509Certificate(certificate);
-    if (validToDate.getTime() > now + 7 * DAY_MS) return { certificateFile, key, certificate };
+    const parsed = new X509Certificate(certificate);
+    const isSigned = issuer === undefined || parsed.verify(new X509Certificate(issuer.certificate).publicKey);
+    if (isSigned && parsed.validToDate.getTime() > now + 7 * DAY_MS) return { key, certificate };
   } catch {
     // A file is missing or damaged.
   }
-  mkdirSync(directory, { recursive: true });
-  const made = await makeCertificate(now);
+  const made = await makeCertificate(now, issuer);
   writeFileSync(keyFile, made.key, { mode: 0o600 });
   writeFileSync(certificateFile, made.certificate);
-  return { certificateFile, ...made };
+  return made;
+}
+
+/** The state of an earlier release has only the authority. It is kept, so that whoever trusts it needs no change. */
+export async function ensureCertificate(directory: string, now: number): Promise<CertificateFiles> {
+  mkdirSync(directory, { recursive: true });
+  const file = (name: string): string => join(directory, name);
+  const certificateFile = file("certificate.pem");
+  const authority = await ensureIdentity(file("key.pem"), certificateFile, now);
+  // A user may have put a server's certificate there, for example from mkcert.
+  const server = new X509Certificate(authority.certificate).ca
+    ? await ensureIdentity(file("server-key.pem"), file("server.pem"), now, authority)
+    : authority;
+  return { ...server, authority: authority.certificate, certificateFile };
 }

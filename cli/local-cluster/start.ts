@@ -117,7 +117,7 @@ async function run(
   const { created, createdAt } = openState(layout);
   if (options.https) {
     tls = await ensureCertificate(layout.tlsDirectory, Date.now());
-    trust(tls.certificate);
+    trust(tls.authority);
   }
   const logs = openLogs(layout.logDirectory);
   parts.logs = logs;
