@@ -447,6 +447,11 @@ export const taskListParameters = z.object({
   circuit: identifier.optional(),
   worker_id: workerFilter,
   tag: tag.optional(),
+  name: taskName
+    .optional()
+    .describe(
+      "The task's exact name. A sealed task has none, and a duplicate keeps the first. Releases before 0.6.0 ignore this parameter, so check the `name` of each item before you act on it.",
+    ),
   created_before: instant.optional(),
   created_after: instant.optional(),
   id: z

@@ -69,6 +69,8 @@ type Question =
       readonly cursor?: string;
       /** A part of the task's id: see `idMatcher`. */
       readonly id?: string;
+      /** The task's exact name. */
+      readonly name?: string;
       readonly unmatched?: boolean;
     })
   /** Ids of the tasks that the caller can cancel or retry. A task that changes between two pages may be in both. */

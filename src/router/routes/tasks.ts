@@ -184,10 +184,13 @@ export const taskRoutes: readonly Route[] = [
       const read = await context.cluster.read(page, consistency);
       if (!read.ok) return read.problem;
       const { items, next_cursor } = read.value.result;
-      // A replica with older code disregards these two conditions.
+      // A replica with older code disregards these three conditions.
       const hasId = idMatcher(filter.id);
       const found = items.filter(
-        ({ task_id, unmatched }) => hasId(task_id) && (unmatched || !filter.unmatched),
+        ({ task_id, name, unmatched }) =>
+          hasId(task_id) &&
+          (filter.name === undefined || name === filter.name) &&
+          (unmatched || !filter.unmatched),
       );
       const list = withoutUndefined({ items: found.map(renderTask), next_cursor });
       return json(context, 200, list, readHeaders(read.value));

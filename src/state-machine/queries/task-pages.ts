@@ -40,7 +40,7 @@ export function idMatcher(id = ""): (task_id: string) => boolean {
 
 /** Lists tasks, the newest first. The cursor is the sequence of the last task that was read. */
 export function tasksPage(state: State, query: TasksQuery): Page<TaskSummary> {
-  const { limit, cursor, statuses, id, unmatched } = query;
+  const { limit, cursor, statuses, id, name, unmatched } = query;
   const before = cursor === undefined ? undefined : Number(cursor);
   const waitDetails = waitDetailsIn(state);
   const shown = (task: TaskRecord): TaskSummary => ({
@@ -52,20 +52,23 @@ export function tasksPage(state: State, query: TasksQuery): Page<TaskSummary> {
     hasId(task.task_id) &&
     matches(state, task, query) &&
     (!unmatched || waitDetails(task).unmatched === true);
+  // The index of waiting tasks has no names. A search reads their records instead, until the page has used its bytes.
+  const candidates = name === undefined ? limit : READ_BYTES_MAX / RECORD_BYTES;
   const arrivals: Iterable<Arrival> =
     unmatched || statuses?.every((status) => OPEN.has(status)) === true
-      ? newestOpen(state, before, limit, wanted).map((task) => ({ sequence: task.sequence, task }))
+      ? newestOpen(state, before, candidates, wanted).map((task) => ({ sequence: task.sequence, task }))
       : state.newestTasks(before, { wanted: ({ task_id }) => hasId(task_id), mayMatch: textMatcher(query) });
   const page = new PageBuilder<TaskSummary>(limit);
   let last = 0;
   let read = 0;
   for (const { sequence, task } of arrivals) {
-    if (task !== undefined && wanted(task)) {
-      if (page.full || !page.add(shown(wholeOf(state, task))))
-        return { items: page.items, next_cursor: String(last) };
+    const whole = task !== undefined && wanted(task) ? wholeOf(state, task) : undefined;
+    if (whole !== undefined && (name === undefined || whole.name === name)) {
+      if (page.full || !page.add(shown(whole))) return { items: page.items, next_cursor: String(last) };
       last = sequence;
     }
-    read += task === undefined && id !== undefined ? ENTRY_BYTES : costOf(task);
+    if (whole !== undefined && name !== undefined) read += recordBytes(whole);
+    else read += task === undefined && id !== undefined ? ENTRY_BYTES : costOf(task);
     if (read >= READ_BYTES_MAX) return { items: page.items, next_cursor: String(sequence) };
   }
   return { items: page.items };
@@ -155,8 +158,10 @@ function newestOpen(
 function costOf(task: OpenTask | undefined): number {
   if (task === undefined) return MISS_BYTES;
   if (!hasEnded(task.status)) return LOOK_BYTES;
-  if (!isWhole(task)) return RECORD_BYTES;
-  const { input, input_bytes = 0, public_inputs, public_values = "" } = task;
+  return isWhole(task) ? recordBytes(task) : RECORD_BYTES;
+}
+
+function recordBytes({ input, input_bytes = 0, public_inputs, public_values = "" }: TaskRecord): number {
   // A large input has a record of its own, which is not read.
   return RECORD_BYTES + (input ? input_bytes : 0) + public_inputs.join("").length + public_values.length;
 }
@@ -185,12 +190,14 @@ function isAttemptOf(state: State, { circuit }: OpenTask, id: string) {
 }
 
 /** Tells from the JSON text of a record whether it can match, which is several times faster than parsing it. */
-function textMatcher({ statuses, circuit, worker_id, tag }: TaskFilter): (json: string) => boolean {
-  const field = (name: string, value: string): string => `"${name}":${JSON.stringify(value)}`;
+function textMatcher(filter: TaskFilter & Pick<TasksQuery, "name">): (json: string) => boolean {
+  const { statuses, circuit, worker_id, tag, name } = filter;
+  const field = (key: string, value: string): string => `"${key}":${JSON.stringify(value)}`;
   const all = [
     ...(circuit === undefined ? [] : [field("circuit", circuit)]),
     ...(worker_id === undefined ? [] : [field("worker_id", worker_id).slice(0, -1)]),
     ...(tag === undefined ? [] : [JSON.stringify(tag)]),
+    ...(name === undefined ? [] : [field("name", name)]),
   ];
   const any = statuses?.map((status) => field("status", status)) ?? [""];
   return (json) => all.every((text) => json.includes(text)) && any.some((text) => json.includes(text));
