@@ -1,124 +1,37 @@
-/** One suite for the four clients and the three `job` helpers. It judges by the cluster's state, and by the requests that relays saw. */
-import { createHash, randomBytes, randomUUID } from "node:crypto";
-import { mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
-import { dirname, join } from "node:path";
+/** Requests, tasks, batches and files of the four clients, and the three `job` helpers. */
+import { randomBytes, randomUUID } from "node:crypto";
+import { readdirSync, readFileSync, statSync, writeFileSync } from "node:fs";
+import { dirname } from "node:path";
 import { armor, Decrypter, Encrypter, generateX25519Identity, identityToRecipient } from "age-encryption";
-import { afterAll, beforeAll, describe, expect, type TestContext, test } from "vitest";
-import { createIdentity, type Identity } from "../../cli/x509.ts";
+import { describe, expect, test } from "vitest";
 import { OPTION_NAMES } from "../../src/api/task-options.ts";
 import { ExactNumber, type StoredFile } from "../../src/client/index.ts";
-import { startCluster, type TestCluster } from "../../testing/index.ts";
 import { eventually } from "../cluster/harness.ts";
-import { entryOf } from "../support/tokens.ts";
-import { type Answer, type Request, startDriver } from "./driver.ts";
-import { BUILD_MS, buildDrivers, hasToolchains } from "./programs.ts";
-import { inTurn, type Reply, startRelays } from "./relays.ts";
+import type { Answer } from "./driver.ts";
+import { ALL, hasToolchains, OTHERS } from "./programs.ts";
+import { inTurn } from "./relays.ts";
+import {
+  cluster,
+  connect,
+  DOWNLOAD,
+  each,
+  newPath,
+  PART,
+  PART_BYTES,
+  pool_key,
+  problem,
+  SUBMISSION,
+  sha256,
+  storedFileWith,
+  unique,
+  useCluster,
+  written,
+} from "./suite.ts";
 
-const OTHERS = ["python", "go", "rust"] as const;
-const ALL = ["javascript", ...OTHERS] as const;
-type Language = (typeof ALL)[number];
-
-const PART_BYTES = 64 * 1_024;
-const SUBMISSION = /^POST \/api\/v1\/tasks\/(idle|echo|batch)/;
-const PART = /^PUT /;
-const DOWNLOAD = /^GET \/api\/v1\/files\//;
 const BAD_GATEWAY = { status: 502, headers: { "content-type": "text/html" }, body: "<h1>Bad Gateway</h1>" };
 
-let folder: string;
-let cluster: TestCluster;
-let commands: Record<Language, readonly string[]>;
-let host: Identity;
-let pool_key: string;
-
-const sha256 = (bytes: Uint8Array) => createHash("sha256").update(bytes).digest("hex");
-const unique = (more: object = {}) => JSON.stringify({ nonce: randomUUID(), ...more });
-
-function newPath(name = "result"): string {
-  return join(mkdtempSync(join(folder, "a folder ")), name);
-}
-
-function written(content: string | Uint8Array, name = "data"): string {
-  const path = newPath(name);
-  writeFileSync(path, content);
-  return path;
-}
-
-function problem(status: number, code: string, headers = {}): Reply {
-  const body = JSON.stringify({ status, code, detail: "not now", retryable: true });
-  return { status, headers: { "content-type": "application/problem+json", ...headers }, body };
-}
-
-async function storedFileWith(content: Uint8Array) {
-  return (await cluster.client.files.list()).items.find((file) => file.sha256 === sha256(content));
-}
-
-async function connect(language: Language, context: TestContext, variables = {}, retry_for_ms?: number) {
-  const relays = await startRelays(cluster.url, host);
-  const env = {
-    TROIKA_URL: `${relays.urls.join("/, ")},`,
-    TROIKA_TOKEN: "ann",
-    TROIKA_TOKEN_FILE: "",
-    NODE_EXTRA_CA_CERTS: join(folder, "ca.pem"),
-    ...variables,
-  };
-  const driver = startDriver(commands[language], env, retry_for_ms);
-  context.onTestFinished(() => {
-    driver.stop();
-    relays.closeAll();
-  });
-  const submit = (request: Request = { input: unique() }, circuit = "idle") =>
-    driver.run({ do: "submit", circuit, request });
-  async function result(id: string): Promise<Buffer> {
-    const path = newPath();
-    await driver.run({ do: "wait", id, timeout_ms: 100_000, path });
-    return readFileSync(path);
-  }
-  return { ...driver, relays, submit, result };
-}
-
-type Connected = Awaited<ReturnType<typeof connect>>;
-
-function each(languages: readonly Language[], name: string, body: (client: Connected) => Promise<void>) {
-  test.concurrent.for(languages)(`%s: ${name}`, async (language, context) =>
-    body(await connect(language, context)),
-  );
-}
-
 describe.skipIf(!hasToolchains)("the clients", () => {
-  beforeAll(async () => {
-    folder = mkdtempSync(join(tmpdir(), "troika clients-"));
-    commands = await buildDrivers(folder);
-    const authority = await createIdentity({ name: "authority", days: 1 });
-    host = await createIdentity({ name: "host", hostnames: ["127.0.0.1"], days: 1, issuer: authority });
-    writeFileSync(join(folder, "ca.pem"), authority.certificate);
-    pool_key = await generateX25519Identity();
-    const helpers = OTHERS.map((name) => [name, { run: [...commands[name], "serve"], job: "{job}" }]);
-    // The result of `echo` is its input, and then its files in the order of their names.
-    const echo = { run: ["sh", "-c", 'cd "$2" && cat "$1" $(ls) > "$0"', "{output}", "{input}", "{files}"] };
-    const tokens = [entryOf("admin", "operator"), entryOf("ann", "submitter"), entryOf("bob", "submitter")];
-    cluster = await startCluster({
-      token: "admin",
-      variables: {
-        TROIKA_TOKENS: JSON.stringify(tokens),
-        FILE_PART_KIB: String(PART_BYTES / 1_024),
-        MACHINE_FAULT_WAIT_MS: "3600000",
-      },
-      pool: {
-        PROVERS_FILE: written(JSON.stringify({ circuits: { echo, ...Object.fromEntries(helpers) } })),
-        TROIKA_IDENTITY_FILE: written(`${pool_key}\n`),
-      },
-    });
-    for (const name of ["idle", "echo", ...OTHERS]) {
-      const { file_id } = await cluster.client.files.upload(Buffer.from("the-key"));
-      await cluster.client.circuits.put(name, { system: "external", artifacts: { key: { file_id } } });
-    }
-  }, BUILD_MS);
-
-  afterAll(async () => {
-    await cluster?.close();
-    rmSync(folder, { recursive: true, force: true });
-  });
+  useCluster({ replicas: 3, pool: true });
 
   describe("requests", () => {
     each(ALL, "a closed address is passed, and the one that answers is kept", async ({ relays, submit }) => {

@@ -1,6 +1,7 @@
 /** Each client has a driver: a program that reads operations as lines of JSON, and answers each with one line. */
 import { spawn } from "node:child_process";
 import { createInterface } from "node:readline";
+import type { FieldError } from "../../src/api/problem.ts";
 import type { StoredFile } from "../../src/client/index.ts";
 
 /** Has the options of the API, except that the input is a text of JSON, and that files are paths. */
@@ -11,10 +12,21 @@ export interface Request {
 }
 
 export type Operation =
-  | { do: "submit"; circuit: string; request: Request }
+  /** `submit_new` answers `{id, existed}`. */
+  | { do: "submit" | "submit_new"; circuit: string; request: Request }
   | { do: "batch"; circuit: string; requests: readonly Request[] }
   | { do: "wait"; id: string; timeout_ms: number; path: string }
-  | { do: "cancel" | "retry"; id: string }
+  /** Adds `later` to the running wait when the first task has ended. Answers `{id, status}` for each task, in order. */
+  | { do: "wait_many"; ids: readonly string[]; later: readonly string[] }
+  /** Answers the ids of all pages. */
+  | { do: "list"; filter: { status?: string; circuit?: string; tag?: string; name?: string; limit?: number } }
+  | { do: "cancel" | "retry" | "delete"; id: string }
+  /** These three keep files in memory. Bytes are hexadecimal, and `read` answers those of a task's result. */
+  | { do: "upload_bytes"; hex: string }
+  | { do: "submit_bytes"; circuit: string; files: Readonly<Record<string, string>> }
+  | { do: "read"; id: string }
+  /** Shortens the minute after which a transfer without progress is retried. */
+  | { do: "stall_after"; ms: number }
   | { do: "upload"; path: string }
   | { do: "download"; file: StoredFile; path: string }
   | { do: "call"; method: string; path: string; body?: unknown };
@@ -22,7 +34,12 @@ export type Operation =
 /** Beside the codes of the API, an error can have `timeout`, `local`, or the status of a task that has ended without a result. */
 export interface Answer<Value = unknown> {
   readonly value?: Value;
-  readonly error?: { readonly code: string; readonly message: string; readonly retryable: boolean };
+  readonly error?: {
+    readonly code: string;
+    readonly message: string;
+    readonly retryable: boolean;
+    readonly fields?: readonly FieldError[];
+  };
 }
 
 export function startDriver(

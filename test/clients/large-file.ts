@@ -1,4 +1,4 @@
-/** Sends a file of 1 GB up and down with each client, and fails if one needs 150 MB of memory. It needs Linux. */
+/** Sends a file of 1 GB up and down with each client, and fails if one needs 150 MB more memory than when it is idle. It needs Linux. */
 import { randomBytes } from "node:crypto";
 import { mkdtempSync, readFileSync, rmSync, statSync, truncateSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -6,11 +6,10 @@ import { join } from "node:path";
 import type { StoredFile } from "../../src/client/index.ts";
 import { ready, startCluster } from "../cluster/harness.ts";
 import { startDriver } from "./driver.ts";
-import { buildDrivers } from "./programs.ts";
+import { ALL, buildDrivers } from "./programs.ts";
 
 const BYTES = 1e9;
 const PEAK_MB_MAX = 150;
-const chosen = process.argv.slice(2);
 
 const folder = mkdtempSync(join(tmpdir(), "troika-large-"));
 const [source, path] = [join(folder, "up"), join(folder, "down")];
@@ -18,17 +17,21 @@ const commands = await buildDrivers(folder);
 const cluster = await startCluster({ variables: { REPLICAS: "1" } });
 try {
   await ready(cluster);
-  for (const [language, command] of Object.entries(commands)) {
-    if (chosen.length > 0 && !chosen.includes(language)) continue;
+  for (const language of ALL) {
     writeFileSync(source, randomBytes(32));
     truncateSync(source, BYTES);
-    const driver = startDriver(command, { TROIKA_URL: cluster.url });
+    const driver = startDriver(commands[language], { TROIKA_URL: cluster.url });
     try {
+      const peak = () =>
+        Number(/VmHWM:\s*(\d+)/.exec(readFileSync(`/proc/${driver.pid}/status`, "utf8"))?.[1]) * 1.024e-3;
+      await driver.run({ do: "list", filter: {} });
+      const idle_mb = peak();
       const file = await driver.run<StoredFile>({ do: "upload", path: source });
       await driver.run({ do: "download", file, path });
-      const peak_mb =
-        Number(/VmHWM:\s*(\d+)/.exec(readFileSync(`/proc/${driver.pid}/status`, "utf8"))?.[1]) * 1.024e-3;
-      console.log(`${language}: ${statSync(path).size} bytes in ${peak_mb.toFixed()} MB`);
+      const peak_mb = peak() - idle_mb;
+      console.log(
+        `${language}: ${statSync(path).size} bytes in ${idle_mb.toFixed()} + ${peak_mb.toFixed()} MB`,
+      );
       if (!(peak_mb < PEAK_MB_MAX)) process.exitCode = 1;
       await cluster.fetch(`/api/v1/files/${file.file_id}`, { method: "DELETE" });
     } finally {

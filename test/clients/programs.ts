@@ -1,6 +1,6 @@
 /** Builds programs with the clients, outside the checkout. */
 import { execFile, spawnSync } from "node:child_process";
-import { cpSync, mkdirSync, writeFileSync } from "node:fs";
+import { cpSync, existsSync, mkdirSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
@@ -30,21 +30,66 @@ export async function shell(cwd: string, script: string, variables: object = {})
   return (await promisify(execFile)("bash", ["-euo", "pipefail", "-c", script], { cwd, env })).stdout;
 }
 
-/** Returns the command that runs the driver of each client. */
-export async function buildDrivers(folder: string) {
+export const LANGUAGES = ["javascript", "python", "go", "rust"] as const;
+export type Language = (typeof LANGUAGES)[number];
+export type Commands = Record<Language, readonly string[]>;
+
+/** `CLIENTS=python,go` builds and tests only these clients. */
+export const ALL = LANGUAGES.filter((language) =>
+  (process.env.CLIENTS || language).split(",").includes(language),
+);
+export const OTHERS = ALL.filter((language) => language !== "javascript");
+
+/** Builds a program of the package `main` beside a copy of troika.go, as a user who copies that file would. */
+async function buildGo(folder: string, main: string, seam?: string): Promise<readonly string[]> {
   const module = join(folder, "go");
-  mkdirSync(module);
-  writeFileSync(join(module, "go.mod"), "module program\n\ngo 1.22\n");
-  cpSync(inCheckout("clients/go/troika.go"), join(module, "troika/troika.go"));
-  cpSync(inCheckout("test/clients/drivers/driver.go"), join(module, "driver.go"));
-  // With -trimpath, Go's cache serves builds in any folder.
-  await shell(module, "go build -trimpath -o driver .");
-  await shell(inCheckout("clients/rust"), "cargo build --quiet --locked --example driver");
-  const python = [`PYTHONPATH=${inCheckout("clients/python")}`, "python3", "-B"];
+  if (ALL.includes("go")) {
+    mkdirSync(module);
+    writeFileSync(join(module, "go.mod"), "module program\n\ngo 1.22\n");
+    cpSync(inCheckout("clients/go/troika.go"), join(module, "troika/troika.go"));
+    if (seam !== undefined && existsSync(seam)) cpSync(seam, join(module, "troika/seam.go"));
+    cpSync(main, join(module, "driver.go"));
+    // With -trimpath, Go's cache serves builds in any folder.
+    await shell(module, "go build -trimpath -o driver .");
+  }
+  return [join(module, "driver")];
+}
+
+const python = (path: string) => ["env", `PYTHONPATH=${inCheckout("clients/python")}`, "python3", "-B", path];
+
+/** Returns the command that runs the driver of each client. */
+export async function buildDrivers(folder: string): Promise<Commands> {
+  const source = (name: string) => inCheckout(`test/clients/drivers/${name}`);
+  if (ALL.includes("rust"))
+    await shell(inCheckout("clients/rust"), "cargo build --quiet --locked --example driver");
   return {
-    javascript: [process.execPath, inCheckout("test/clients/drivers/driver.ts")],
-    python: ["env", ...python, inCheckout("test/clients/drivers/driver.py")],
-    go: [join(module, "driver")],
+    javascript: [process.execPath, source("driver.ts")],
+    python: python(source("driver.py")),
+    go: await buildGo(folder, source("driver.go"), source("seam.go")),
     rust: [join(CARGO_TARGET_DIR, "debug/examples/driver")],
+  };
+}
+
+/** Builds the drivers of release 0.5.0, unchanged, with today's clients. The Rust driver is a crate of its own. */
+export async function buildReleasedDrivers(folder: string): Promise<Commands> {
+  const source = (name: string) => inCheckout(`test/clients/released/${name}`);
+  if (ALL.includes("rust")) {
+    const manifest = [
+      '[package]\nname = "released-driver"\nversion = "0.5.0"\nedition = "2021"',
+      `[[bin]]\nname = "released-driver"\npath = ${JSON.stringify(source("driver.rs"))}`,
+      `[dependencies]\ntroika-client = { path = ${JSON.stringify(inCheckout("clients/rust"))} }`,
+      'serde = { version = "1", features = ["derive"] }\nserde_json = "1"',
+      'tokio = { version = "1", features = ["rt-multi-thread", "macros"] }',
+    ];
+    writeFileSync(join(folder, "Cargo.toml"), manifest.join("\n"));
+    // With the client's lock file, the compiled dependencies are used again.
+    cpSync(inCheckout("clients/rust/Cargo.lock"), join(folder, "Cargo.lock"));
+    await shell(folder, "cargo build --quiet");
+  }
+  return {
+    javascript: [],
+    python: python(source("driver.py")),
+    go: await buildGo(folder, source("driver.go")),
+    rust: [join(CARGO_TARGET_DIR, "debug/released-driver")],
   };
 }

@@ -4,12 +4,13 @@ import { type IncomingHttpHeaders, type IncomingMessage, request, type ServerRes
 import { createServer } from "node:https";
 import type { AddressInfo } from "node:net";
 import { buffer } from "node:stream/consumers";
+import { setTimeout as sleep } from "node:timers/promises";
 import type { Identity } from "../../cli/x509.ts";
 
 export interface Seen {
   readonly relay: number;
-  /** As `POST /api/v1/files`. */
-  readonly line: string;
+  /** As `POST /api/v1/files`. The cluster gets the path that a fault leaves here. */
+  line: string;
   readonly headers: IncomingHttpHeaders;
   readonly at: number;
   body?: Buffer;
@@ -28,6 +29,10 @@ export type Fault =
   | "cut-request"
   | "cut-answer"
   | "lose-answer"
+  /** The relay sends half of the answer's body, and then nothing. */
+  | "stall-answer"
+  /** The relay sends the answer's body in 40 pieces, 100 ms apart. */
+  | "trickle-answer"
   /** The relay answers by itself. */
   | Reply
   /** The relay changes the cluster's answer. */
@@ -38,6 +43,15 @@ type Faults = (seen: Seen) => Fault | undefined | Promise<Fault | undefined>;
 /** Makes these faults in turn, with the requests that match. */
 export function inTurn(pattern: RegExp, ...faults: Fault[]): Faults {
   return ({ line }) => (pattern.test(line) ? faults.shift() : undefined);
+}
+
+async function trickle(body: Buffer, to: ServerResponse): Promise<void> {
+  const piece = Math.ceil(body.length / 40);
+  for (let at = 0; at < body.length; at += piece) {
+    to.write(body.subarray(at, at + piece));
+    await sleep(100);
+  }
+  to.end();
 }
 
 export async function startRelays(cluster_url: string, { key, certificate }: Identity) {
@@ -54,7 +68,7 @@ export async function startRelays(cluster_url: string, { key, certificate }: Ide
     one.body = await buffer(from);
     const send = ({ status, headers, body }: Reply) => to.writeHead(status, headers).end(body);
     if (typeof fault === "object") return send(fault);
-    const onward = request(`${cluster_url}${url}`, { method, headers, agent: false });
+    const onward = request(`${cluster_url}${one.line.split(" ")[1]}`, { method, headers, agent: false });
     to.once("close", () => onward.destroy());
     const [answer] = (await once(onward.on("error", () => {}).end(one.body), "response")) as [
       IncomingMessage,
@@ -63,9 +77,11 @@ export async function startRelays(cluster_url: string, { key, certificate }: Ide
     const reply = { status: answer.statusCode ?? 0, headers: kept, body: await buffer(answer) };
     one.status = reply.status;
     if (fault === "lose-answer") return to.destroy();
-    if (fault !== "cut-answer") return send(fault?.(reply) ?? reply);
+    if (typeof fault !== "string") return send(fault?.(reply) ?? reply);
+    to.writeHead(reply.status, reply.headers);
+    if (fault === "trickle-answer") return trickle(reply.body, to);
     const half = reply.body.subarray(0, reply.body.length / 2);
-    return to.writeHead(reply.status, reply.headers).write(half, () => to.destroy());
+    return to.write(half, () => fault === "cut-answer" && to.destroy());
   }
 
   const servers = [0, 1, 2].map((relay) =>

@@ -1,0 +1,200 @@
+/** What the four clients do when another server answers in Troika's place, and which requests go through a proxy. */
+import { once } from "node:events";
+import { existsSync } from "node:fs";
+import { createServer } from "node:http";
+import type { AddressInfo } from "node:net";
+import { describe, expect, type TestContext, test } from "vitest";
+import type { StoredFile } from "../../src/client/index.ts";
+import type { Operation } from "./driver.ts";
+import { accessRedirect, edgeError, FINAL, GATEWAY_BUSY, LOGIN_PAGE } from "./foreign.ts";
+import { ALL, hasToolchains, OTHERS } from "./programs.ts";
+import { inTurn, startRelays } from "./relays.ts";
+import {
+  cluster,
+  connect,
+  each,
+  idleTask,
+  newPath,
+  PART,
+  SUBMISSION,
+  tls,
+  unique,
+  useCluster,
+  written,
+} from "./suite.ts";
+
+/** A proxy that records each request, and refuses it. */
+async function startProxy(context: TestContext) {
+  const seen: string[] = [];
+  const server = createServer((request, response) => {
+    seen.push(`${request.method} ${request.url}`);
+    response.writeHead(403).end();
+  }).on("connect", (request, socket) => {
+    seen.push(`CONNECT ${request.url}`);
+    socket.on("error", () => {}).end("HTTP/1.1 403 Forbidden\r\n\r\n");
+  });
+  await once(server.listen(0, "127.0.0.1"), "listening");
+  context.onTestFinished(() => server.close().closeAllConnections());
+  const host = `127.0.0.1:${(server.address() as AddressInfo).port}`;
+  const url = `http://user:PASSWORD@${host}`;
+  const proxies = { HTTP_PROXY: url, http_proxy: url, HTTPS_PROXY: url, https_proxy: url };
+  return { seen, host, variables: { ...proxies, NO_PROXY: "", no_proxy: "", NODE_USE_ENV_PROXY: "1" } };
+}
+
+describe.skipIf(!hasToolchains)("the clients", () => {
+  useCluster();
+
+  describe("another server's answer", () => {
+    test.concurrent.for(ALL)(
+      "%s: it is no success of any method, and ends a wait",
+      async (language, context) => {
+        const { relays, run, ask } = await connect(language, context);
+        const [id, path] = [await idleTask(), newPath()];
+        const file = await run<StoredFile>({ do: "upload", path: written("a file") });
+        const operations: Operation[] = [
+          { do: "submit", circuit: "idle", request: { input: unique() } },
+          { do: "batch", circuit: "idle", requests: [{ input: unique() }] },
+          { do: "cancel", id },
+          { do: "retry", id },
+          { do: "delete", id },
+          { do: "list", filter: {} },
+          { do: "wait", id, timeout_ms: 600_000, path },
+          { do: "wait_many", ids: [id], later: [] },
+          { do: "upload", path: written("another file") },
+          { do: "download", file, path },
+        ];
+        if (language !== "javascript")
+          operations.push({ do: "call", method: "POST", path: `/api/v1/tasks/${id}/cancel` });
+        for (const [reply, shown] of FINAL) {
+          relays.fail(() => reply);
+          for (const operation of operations) {
+            const { value, error = (value as { error?: never }[] | null)?.[0]?.error } = await ask(operation);
+            const what = `${operation.do} with ${reply.status} ${shown}`;
+            expect(error, what).toMatchObject({ code: "unexpected-answer", retryable: false });
+            for (const part of ["https://127.0.0.1:", String(reply.status), shown])
+              expect(error?.message, what).toContain(part);
+            expect(error?.message, what).not.toContain("\u001b");
+          }
+        }
+        expect(existsSync(path)).toBe(false);
+      },
+    );
+
+    each(ALL, "the other addresses are tried, and the one that is Troika's is kept", async (client) => {
+      client.relays.fail(({ relay }) => [FINAL[0]?.[0], LOGIN_PAGE][relay]);
+      const id = await client.submit();
+      await client.run({ do: "cancel", id });
+      expect((await cluster.client.tasks.get(id)).status).toBe("cancelled");
+      expect(client.relays.saw(/^POST/).map(({ relay }) => relay)).toEqual([0, 1, 2, 2]);
+    });
+
+    each(ALL, "an empty 200 does not count as a stored part", async ({ relays, ask }) => {
+      relays.fail(({ line }) => (PART.test(line) ? { status: 200 } : undefined));
+      expect((await ask({ do: "upload", path: written(unique()) })).error?.code).toBe("unexpected-answer");
+    });
+
+    test.concurrent.for(ALL)("%s: no redirect to another origin is followed", async (language, context) => {
+      const { relays, ask } = await connect(language, context);
+      const login = await startRelays(cluster.url, tls);
+      context.onTestFinished(login.closeAll);
+      login.fail(() => LOGIN_PAGE);
+      const [origin = ""] = login.urls;
+      for (const status of [302, 307]) {
+        relays.fail(() => ({ ...accessRedirect(origin), status }));
+        const { error } = await ask({ do: "wait", id: await idleTask(), timeout_ms: 600_000, path: "" });
+        expect(error).toMatchObject({
+          code: "unexpected-answer",
+          retryable: false,
+          message: expect.stringContaining(origin),
+        });
+        expect(error?.message).not.toContain("SIGNED-TOKEN");
+      }
+      expect(login.saw(/./)).toEqual([]);
+    });
+
+    each(
+      ALL,
+      "a page that repeats the request's headers does not put the token into the error",
+      async ({ relays, ask }) => {
+        relays.fail(({ headers }) => ({ status: 400, body: `bad header: ${headers.authorization}` }));
+        const { error } = await ask({ do: "list", filter: {} });
+        expect(error?.message).toContain("bad header");
+        expect(error?.message).not.toContain("Bearer ann");
+      },
+    );
+
+    each(OTHERS, "`call` accepts Troika's answers that have no request_id", async ({ run }) => {
+      expect(await run({ do: "call", method: "GET", path: "/status" })).toMatchObject({ is_leader: true });
+    });
+  });
+
+  describe("an outage of a proxy", () => {
+    each(ALL, "a gateway's 503 with a code and a detail is retried", async ({ relays, submit }) => {
+      relays.fail(inTurn(SUBMISSION, ...Array(4).fill(GATEWAY_BUSY)));
+      await submit();
+      expect(relays.saw(SUBMISSION)).toHaveLength(5);
+    });
+
+    test.concurrent.for(ALL)(
+      "%s: the Retry-After of Cloudflare's error pages does not count",
+      async (language, context) => {
+        const { relays, submit } = await connect(language, context, {}, 15_000);
+        const statuses = [502, 502, 502, 504, 504, 504, 500, 520, 522] as const;
+        relays.fail((seen) => {
+          const status = statuses[relays.saw(SUBMISSION).length - 1];
+          return status && SUBMISSION.test(seen.line) ? edgeError(status, seen) : undefined;
+        });
+        await submit();
+        expect(relays.saw(SUBMISSION)).toHaveLength(statuses.length + 1);
+      },
+    );
+
+    each(ALL, "a proxy's Retry-After counts with 429 and 503", async ({ relays, submit }) => {
+      for (const status of [429, 503]) {
+        relays.fail(inTurn(SUBMISSION, ...Array(3).fill({ status, headers: { "retry-after": "1" } })));
+        await submit();
+        const [last = 0, next = 0] = relays
+          .saw(SUBMISSION)
+          .slice(-2)
+          .map(({ at }) => at);
+        expect(next - last).toBeGreaterThanOrEqual(990);
+      }
+    });
+  });
+
+  describe("HTTP_PROXY", () => {
+    test.concurrent.for(ALL)(
+      "%s: a cluster on this machine is reached directly",
+      async (language, context) => {
+        const proxy = await startProxy(context);
+        for (const url of [
+          {},
+          { TROIKA_URL: cluster.url },
+          { TROIKA_URL: cluster.url.replace("127.0.0.1", "LocalHost") },
+        ])
+          await (await connect(language, context, { ...proxy.variables, ...url }, 0)).submit();
+        expect(proxy.seen).toEqual([]);
+      },
+    );
+
+    test.concurrent.for(ALL)(
+      "%s: an error names the proxy, without its password",
+      async (language, context) => {
+        const proxy = await startProxy(context);
+        for (const TROIKA_URL of ["http://troika.invalid", "https://troika.invalid"]) {
+          const { ask } = await connect(language, context, { ...proxy.variables, TROIKA_URL }, 0);
+          const { error } = await ask({ do: "submit", circuit: "idle", request: {} });
+          expect(error?.message).toContain(proxy.host);
+          expect(error?.message).not.toContain("PASSWORD");
+          expect(proxy.seen.splice(0)).toContainEqual(expect.stringContaining("troika.invalid"));
+        }
+      },
+    );
+  });
+
+  test.concurrent.for(OTHERS)("%s: SSL_CERT_FILE can name the authority", async (language, context) => {
+    const variables = { NODE_EXTRA_CA_CERTS: "", SSL_CERT_FILE: tls.certificateFile };
+    const id = await (await connect(language, context, variables)).submit();
+    expect((await cluster.client.tasks.get(id)).owner).toBe("ann");
+  });
+});

@@ -1,0 +1,67 @@
+/**
+ * Answers of servers that stand in front of a cluster, for the relays. Those of Cloudflare follow its documentation: "Error responses"
+ * for the edge, and the pages on Access and on challenges.
+ */
+import type { Reply, Seen } from "./relays.ts";
+
+const page = (title: string) =>
+  `<!DOCTYPE html>\n<html><head><style>${"body { margin: 0 } ".repeat(20)}</style><title>${title}</title></head></html>`;
+const HTML = { "content-type": "text/html; charset=utf-8" };
+const JSON_TYPE = { "content-type": "application/json" };
+const CLOUDFLARE = { server: "cloudflare", "cf-ray": "8f1c2d3e4a5b6c7d-FRA" };
+
+const RETRY_AFTER_S = { 500: 30, 502: 60, 504: 120, 520: 60, 522: 120, 524: 120 } as const;
+
+/** An error of Cloudflare's edge. It is a page, or a problem (RFC 9457) if the request accepts JSON. */
+export function edgeError(status: keyof typeof RETRY_AFTER_S, { headers: { accept = "" } }: Seen): Reply {
+  const retry_after = RETRY_AFTER_S[status];
+  const headers = { ...CLOUDFLARE, "retry-after": String(retry_after) };
+  const title = `Error ${status}`;
+  if (!accept.includes("json")) return { status, headers: { ...headers, ...HTML }, body: page(title) };
+  const type = `https://docs.example/error-${status}/`;
+  const detail = "The origin has given no valid response.";
+  const body = { type, title, status, detail, error_code: status, retryable: true, retry_after };
+  return { status, headers: { ...headers, ...JSON_TYPE }, body: JSON.stringify(body) };
+}
+
+/** Access sends a request without its cookie to a login page on another origin, with a signed token in the query. */
+export function accessRedirect(login_origin: string): Reply {
+  const location = `${login_origin}/cdn-cgi/access/login/troika.example?meta=SIGNED-TOKEN&redirect_url=%2F`;
+  return { status: 302, headers: { ...CLOUDFLARE, ...HTML, location }, body: page("302 Found") };
+}
+
+export const LOGIN_PAGE: Reply = { status: 200, headers: HTML, body: page("Sign in to Access") };
+
+/** Each answer that no repeat can change, with the words by which an error must show it. */
+export const FINAL: readonly (readonly [Reply, string])[] = [
+  // Caddy answers like this for a host name that it has no site for.
+  [{ status: 200, headers: { server: "Caddy", "content-length": "0" } }, "empty"],
+  [
+    {
+      status: 200,
+      headers: { ...JSON_TYPE, "x-request-id": "of-the-gateway" },
+      body: '{"message":"Healthy Connection"}',
+    },
+    "Healthy Connection",
+  ],
+  [{ status: 200, headers: { "content-type": "text/plain" }, body: "default\u001b[2J backend" }, "backend"],
+  [{ status: 204 }, "empty"],
+  [LOGIN_PAGE, "Sign in to Access"],
+  // Bot Fight Mode answers with a challenge that only a browser can solve.
+  [
+    {
+      status: 403,
+      headers: { ...CLOUDFLARE, ...HTML, "cf-mitigated": "challenge" },
+      body: page("Just a moment..."),
+    },
+    "Just a moment",
+  ],
+  [{ status: 401, headers: JSON_TYPE, body: '{"code":"unauthorized","detail":"no API key"}' }, "no API key"],
+];
+
+/** It has two fields of Troika's problems. */
+export const GATEWAY_BUSY: Reply = {
+  status: 503,
+  headers: JSON_TYPE,
+  body: '{"code":"overloaded","detail":"no healthy upstream"}',
+};

@@ -1,0 +1,53 @@
+/** The drivers of release 0.5.0 are programs written for that release. They must build and work unchanged with today's clients. */
+import { randomUUID } from "node:crypto";
+import { readFileSync } from "node:fs";
+import { describe, expect, test } from "vitest";
+import type { StoredFile } from "../../src/client/index.ts";
+import type { Answer } from "./driver.ts";
+import { buildReleasedDrivers, hasToolchains, OTHERS } from "./programs.ts";
+import { inTurn } from "./relays.ts";
+import { cluster, connect, each, newPath, SUBMISSION, unique, useCluster, written } from "./suite.ts";
+
+describe.skipIf(!hasToolchains)("a program written for 0.5.0", () => {
+  useCluster({ pool: true, build: buildReleasedDrivers });
+
+  each(OTHERS, "submits, waits, cancels, retries and calls", async ({ relays, submit, run, ask }) => {
+    relays.fail(inTurn(SUBMISSION, "lose-answer", { status: 502 }));
+    const shown = { name: "Block 7", priority: -7, tags: ["a"], deadline: "2099-01-02T03:04:05.678Z" };
+    const id = await submit({ input: unique(), ...shown });
+    expect(await cluster.client.tasks.get(id)).toMatchObject(shown);
+    const wait = async (timeout_ms: number) =>
+      (await ask({ do: "wait", id, timeout_ms, path: "" })).error?.code;
+    await run({ do: "cancel", id });
+    expect(await wait(60_000)).toBe("cancelled");
+    await run({ do: "retry", id });
+    expect(await wait(200)).toBe("timeout");
+    expect(await run({ do: "call", method: "POST", path: `/api/v1/tasks/${id}/cancel` })).toMatchObject({
+      status: "cancelled",
+    });
+    expect(await run({ do: "call", method: "DELETE", path: `/api/v1/tasks/${id}` })).toBeNull();
+    expect(await wait(60_000)).toBe("task-not-found");
+  });
+
+  each(OTHERS, "sends a batch and files, and saves results", async ({ run, result }) => {
+    const input = unique();
+    const requests = [
+      { input, files: { trace: written("a trace") } },
+      { input, max_attempts: 101 },
+    ];
+    const [accepted, refused] = await run<Answer<string>[]>({ do: "batch", circuit: "echo", requests });
+    expect(refused?.error?.code).toBe("invalid-request");
+    expect(String(await result(accepted?.value ?? ""))).toBe(`${input}a trace`);
+    const path = newPath();
+    await run({ do: "download", file: await run<StoredFile>({ do: "upload", path: written(input) }), path });
+    expect(readFileSync(path, "utf8")).toBe(input);
+  });
+
+  test.concurrent.for(OTHERS)("%s: proves with the job helper", async (language, context) => {
+    const { submit, result } = await connect(language, context);
+    const job = (action: string) => ({ input: JSON.stringify({ n: 7, do: action, nonce: randomUUID() }) });
+    const id = await submit(job("describe"), language);
+    expect(String(await result(id))).toContain(`${id} 7 the-key 0`);
+    await expect(result(await submit(job("no-proof"), language))).rejects.toThrow("invalid-input");
+  });
+});

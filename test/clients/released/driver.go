@@ -1,0 +1,176 @@
+// Runs the operations of ../driver.ts with the Go client. With the argument serve, it is a prover.
+package main
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"log"
+	"os"
+	"os/exec"
+	"time"
+
+	"program/troika"
+)
+
+// request hides the fields of troika.Request that have another form in an operation.
+type request struct {
+	troika.Request
+	Input        string            `json:"input"`
+	Files        map[string]string `json:"files"`
+	MaxRuntimeMs int64             `json:"max_runtime_ms"`
+	DelayMs      int64             `json:"delay_ms"`
+	Deadline     time.Time         `json:"deadline"`
+}
+
+func (given request) native() troika.Request {
+	native := given.Request
+	if given.Input != "" {
+		native.Input = json.RawMessage(given.Input)
+	}
+	native.Files = map[string]troika.File{}
+	for name, path := range given.Files {
+		native.Files[name] = troika.File{Path: path}
+	}
+	native.MaxRuntime = time.Duration(given.MaxRuntimeMs) * time.Millisecond
+	native.Delay, native.Deadline = time.Duration(given.DelayMs)*time.Millisecond, given.Deadline
+	return native
+}
+
+type operation struct {
+	Do, Circuit, ID, Method, Path string
+	Request                       request
+	Requests                      []request
+	TimeoutMs                     int64 `json:"timeout_ms"`
+	File                          troika.File
+	Body                          any
+}
+
+func answer(value any, err error) map[string]any {
+	var refusal *troika.Error
+	var failed *troika.TaskError
+	code, retryable := "local", false
+	switch {
+	case err == nil:
+		return map[string]any{"value": value}
+	case errors.As(err, &refusal):
+		code, retryable = refusal.Code, refusal.Retryable
+	case errors.As(err, &failed):
+		code = failed.Task.Status
+	case errors.Is(err, context.DeadlineExceeded):
+		code = "timeout"
+	}
+	return map[string]any{"error": map[string]any{"code": code, "message": err.Error(), "retryable": retryable}}
+}
+
+func run(ctx context.Context, client *troika.Client, op operation) (value any, err error) {
+	switch op.Do {
+	case "submit":
+		return client.Submit(ctx, op.Circuit, op.Request.native())
+	case "batch":
+		var requests []troika.Request
+		for _, given := range op.Requests {
+			requests = append(requests, given.native())
+		}
+		ids, err := client.Batch(ctx, op.Circuit, requests)
+		failures := &troika.BatchError{Items: make([]error, len(ids))}
+		if err != nil && !errors.As(err, &failures) {
+			return nil, err
+		}
+		answers := []any{}
+		for index, id := range ids {
+			answers = append(answers, answer(id, failures.Items[index]))
+		}
+		return answers, nil
+	case "wait":
+		waiting, cancel := context.WithTimeout(ctx, time.Duration(op.TimeoutMs)*time.Millisecond)
+		defer cancel()
+		task, err := client.Wait(waiting, op.ID)
+		if err != nil {
+			return nil, err
+		}
+		return task.PublicInputs, client.Save(ctx, task, op.Path)
+	case "cancel":
+		return nil, client.Cancel(ctx, op.ID)
+	case "retry":
+		return nil, client.Retry(ctx, op.ID)
+	case "upload":
+		return client.Upload(ctx, op.Path)
+	case "download":
+		return nil, client.Download(ctx, op.File, op.Path)
+	}
+	err = client.Call(ctx, op.Method, op.Path, op.Body, &value)
+	return value, err
+}
+
+type input struct {
+	Do, Until string
+	N         uint64
+}
+
+// stdout is kept before Serve, as a logger would keep it.
+var stdout = os.Stdout
+
+func prove(job troika.Job[input]) error {
+	fmt.Fprintln(stdout, `{"error":"only a print"}`)
+	child := exec.Command("sh", "-c", `cat; printf '{"exit":1}\nhalf a line'`)
+	child.Stdin, child.Stdout = os.Stdin, os.Stdout
+	if err := child.Run(); err != nil {
+		return err
+	}
+	switch job.Input.Do {
+	case "panic":
+		panic("it went wrong")
+	case "error":
+		return errors.New("it went wrong")
+	case "no-proof":
+		return fmt.Errorf("%w: it went wrong", troika.ErrNoProof)
+	case "machine":
+		return fmt.Errorf("%w: it went wrong", troika.ErrMachine)
+	case "transient":
+		return fmt.Errorf("%w: it went wrong", troika.ErrTransient)
+	case "copy":
+		path, err := job.File("trace")
+		if err != nil {
+			return err
+		}
+		return exec.Command("cp", path, job.Output).Run()
+	case "hold":
+		job.Progress(0.25)
+		for _, err := os.Stat(job.Input.Until); err != nil; _, err = os.Stat(job.Input.Until) {
+			time.Sleep(20 * time.Millisecond)
+		}
+	}
+	key, keyError := os.ReadFile(job.Artifacts["key"])
+	files, filesError := os.ReadDir(job.Files)
+	text := fmt.Appendf(nil, "%d %s %d %s %d", os.Getpid(), job.TaskID, job.Input.N, key, len(files))
+	return errors.Join(keyError, filesError, os.WriteFile(job.Output, text, 0o600))
+}
+
+func main() {
+	if os.Args[1] == "serve" {
+		fmt.Print("loading")
+		if err := troika.Serve(prove); err != nil {
+			log.Fatal(err)
+		}
+		return
+	}
+	client, unusable := troika.FromEnv()
+	if unusable == nil {
+		client.RetryFor, unusable = time.ParseDuration(os.Args[1] + "ms")
+	}
+	for lines := json.NewDecoder(os.Stdin); lines.More(); {
+		var op operation
+		if err := lines.Decode(&op); err != nil {
+			log.Fatal(err)
+		}
+		result := answer(nil, unusable)
+		if unusable == nil {
+			result = answer(run(context.Background(), client, op))
+		}
+		if err := json.NewEncoder(os.Stdout).Encode(result); err != nil {
+			log.Fatal(err)
+		}
+	}
+}

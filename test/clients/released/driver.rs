@@ -1,0 +1,128 @@
+//! Runs the operations of ../driver.ts with the Rust client. With the argument `serve`, it is a prover.
+
+use std::io::Write;
+use std::path::PathBuf;
+use std::process::{self, Command};
+use std::time::Duration;
+use std::{env, fs, io, thread};
+
+use serde_json::value::RawValue;
+use serde_json::{json, Value};
+use troika::job::{self, Failure, Job};
+use troika::{Client, Config, Error, Request};
+
+fn text(value: &Value) -> &str {
+    value.as_str().unwrap()
+}
+
+fn milliseconds(value: &Value) -> Duration {
+    Duration::from_millis(value.as_u64().unwrap())
+}
+
+fn request_of(given: &Value) -> Request {
+    let input = given["input"].as_str().map(|input| RawValue::from_string(input.into()).unwrap());
+    let request = input.map_or_else(Request::default, |input| Request::new(&input));
+    given.as_object().unwrap().iter().fold(request, |request, (option, value)| {
+        let named = value.as_object().into_iter().flatten();
+        match option.as_str() {
+            "input" => request,
+            "files" => named.fold(request, |request, (name, path)| request.file(name, text(path))),
+            "after" => named.fold(request, |request, (name, id)| request.after(name, text(id))),
+            "requires" => named.fold(request, |request, (name, label)| request.requires(name, text(label))),
+            "tags" => value.as_array().unwrap().iter().fold(request, |request, tag| request.tag(text(tag))),
+            "expect" => request.expect(value),
+            "sealed" => request.sealed(text(&value["recipient"]), text(&value["envelope"])),
+            "name" => request.name(text(value)),
+            "priority" => request.priority(value.as_i64().unwrap() as i8),
+            "max_attempts" => request.max_attempts(value.as_u64().unwrap() as u8),
+            "max_runtime_ms" => request.max_runtime(milliseconds(value)),
+            "delay_ms" => request.delay(milliseconds(value)),
+            "deadline" => request.deadline(text(value)),
+            other => panic!("the client lacks the option {other}"),
+        }
+    })
+}
+
+fn failure(error: &Error) -> Value {
+    let timed_out = matches!(error, Error::Io(cause) if cause.kind() == io::ErrorKind::TimedOut);
+    let code = error.code().unwrap_or(if timed_out { "timeout" } else { "local" });
+    let retryable = matches!(error, Error::Unavailable(problem) if problem.retryable);
+    json!({ "error": { "code": code, "message": error.to_string(), "retryable": retryable } })
+}
+
+fn answer(result: Result<impl serde::Serialize, Error>) -> Value {
+    result.map_or_else(|error| failure(&error), |value| json!({ "value": value }))
+}
+
+async fn run(client: Client, op: Value) -> Result<Value, Error> {
+    Ok(match text(&op["do"]) {
+        "submit" => json!(client.submit(text(&op["circuit"]), request_of(&op["request"])).await?),
+        "batch" => {
+            let requests: Vec<_> = op["requests"].as_array().unwrap().iter().map(request_of).collect();
+            client.batch(text(&op["circuit"]), requests).await?.into_iter().map(answer).collect()
+        }
+        "wait" => {
+            let waiting = tokio::time::timeout(milliseconds(&op["timeout_ms"]), client.wait(text(&op["id"])));
+            let task = waiting.await.map_err(io::Error::from)??;
+            task.save(text(&op["path"])).await?;
+            json!(task.public_inputs)
+        }
+        "cancel" => json!(client.cancel(text(&op["id"])).await?),
+        "retry" => json!(client.retry(text(&op["id"])).await?),
+        "upload" => json!(client.upload(text(&op["path"])).await?),
+        "download" => json!(client.download(&serde_json::from_value(op["file"].clone())?, text(&op["path"])).await?),
+        _ => client.call(text(&op["method"]), text(&op["path"]), &op["body"]).await?,
+    })
+}
+
+#[derive(serde::Deserialize)]
+struct Input {
+    r#do: String,
+    n: u64,
+    #[serde(default)]
+    until: PathBuf,
+}
+
+fn prove(job: Job<Input>) -> Result<(), Failure> {
+    println!("{}", json!({ "error": "only a print" }));
+    Command::new("sh").args(["-c", r#"cat; printf '{"exit":1}\nhalf a line'"#]).status()?;
+    match job.input.r#do.as_str() {
+        "panic" => panic!("it went wrong"),
+        "error" => Err(io::Error::other("it went wrong"))?,
+        "no-proof" => Err(Failure::no_proof("it went wrong"))?,
+        "machine" => Err(Failure::machine("it went wrong"))?,
+        "transient" => Err(Failure::transient("it went wrong"))?,
+        "copy" => return Ok(fs::copy(job.file("trace")?, job.output()).map(drop)?),
+        "hold" => {
+            job.progress(0.25);
+            while !job.input.until.exists() {
+                thread::sleep(Duration::from_millis(20));
+            }
+        }
+        _ => {}
+    }
+    let (key, files) = (fs::read_to_string(job.artifact("key")?)?, fs::read_dir(job.files())?.count());
+    Ok(fs::write(job.output(), format!("{} {} {} {key} {files}", process::id(), job.task_id(), job.input.n))?)
+}
+
+fn main() -> io::Result<()> {
+    let argument = env::args().nth(1).unwrap();
+    if argument == "serve" {
+        print!("loading");
+        io::stdout().flush()?;
+        return job::serve(prove);
+    }
+    let runtime = tokio::runtime::Runtime::new()?;
+    let client =
+        Client::new(Config { retry_for: Duration::from_millis(argument.parse().unwrap()), ..Config::from_env() });
+    for line in io::stdin().lines() {
+        let op = serde_json::from_str(&line?)?;
+        // Only a future that is `Send` can be spawned.
+        let result = match &client {
+            Ok(client) => answer(runtime.block_on(runtime.spawn(run(client.clone(), op)))?),
+            Err(error) => failure(error),
+        };
+        println!("{result}");
+    }
+    Ok(())
+}

@@ -1,0 +1,198 @@
+/** What a service needs of the four clients: many waits, lists, names, deletion, and files that stay in memory. */
+import { randomBytes, randomUUID } from "node:crypto";
+import { describe, expect, test } from "vitest";
+import { eventually } from "../cluster/harness.ts";
+import type { Answer } from "./driver.ts";
+import { edgeError } from "./foreign.ts";
+import { ALL, hasToolchains } from "./programs.ts";
+import { inTurn, type Reply } from "./relays.ts";
+import {
+  cluster,
+  connect,
+  DOWNLOAD,
+  each,
+  idleTask,
+  PART_BYTES,
+  problem,
+  sha256,
+  unique,
+  useCluster,
+} from "./suite.ts";
+
+const WAIT = /^POST \/api\/v1\/tasks\/batch\/wait/;
+const LIST = /^GET \/api\/v1\/tasks\?/;
+
+type Ended = readonly { readonly id: string; readonly status: string }[];
+
+describe.skipIf(!hasToolchains)("the clients", () => {
+  useCluster({ pool: true });
+
+  describe("a wait for many tasks", () => {
+    test.concurrent.for(ALL)(
+      "%s: yields each as it ends, takes new ids, and outlasts an outage",
+      async (language, context) => {
+        const { relays, run } = await connect(language, context, {}, 0);
+        const [last, first, added] = [await idleTask(), await idleTask(), await idleTask()];
+        await cluster.client.tasks.cancel(added);
+        relays.fail((seen) => (relays.saw(WAIT).length <= 7 ? edgeError(502, seen) : undefined));
+        const ended = run<Ended>({ do: "wait_many", ids: [last, first.toUpperCase(), last], later: [added] });
+        await eventually("the outage is over", async () => relays.saw(WAIT).length > 7);
+        await cluster.client.tasks.cancel(first);
+        // The client must ask about the added task while the last one is still open.
+        await eventually("the added task was reported", async () =>
+          relays.saw(WAIT).some(({ body, status }) => status === 200 && String(body).includes(added)),
+        );
+        await cluster.client.tasks.cancel(last);
+        const [head, ...rest] = await ended;
+        expect(head).toEqual({ id: first, status: "cancelled" });
+        expect(rest.map(({ id }) => id).sort()).toEqual([added, last].sort());
+      },
+    );
+
+    each(ALL, "reports missing tasks, and asks about thousands in few requests", async ({ relays, run }) => {
+      const ids = Array.from({ length: 6_000 }, () => randomUUID());
+      // The cluster names only 500 missing tasks at a time, so the relay adds the others.
+      relays.fail((seen) => (reply) => {
+        const { task_ids } = JSON.parse(String(seen.body));
+        const body = JSON.stringify({ ...JSON.parse(String(reply.body)), not_found: task_ids, more: false });
+        return { status: reply.status, headers: { "content-type": "application/json" }, body };
+      });
+      const ended = await run<Ended>({ do: "wait_many", ids, later: [] });
+      expect(ended.map(({ id }) => id).sort()).toEqual(ids.toSorted());
+      expect(new Set(ended.map(({ status }) => status))).toEqual(new Set(["not-found"]));
+      expect(relays.saw(WAIT).length).toBeLessThan(60);
+    });
+
+    each(ALL, "works with a release that lacks the route", async ({ relays, run }) => {
+      const [id, missing] = [await idleTask(), randomUUID()];
+      await cluster.client.tasks.cancel(id);
+      relays.fail((seen) => {
+        if (WAIT.test(seen.line)) seen.line = "POST /api/v1/no-such-route";
+        return undefined;
+      });
+      expect(await run({ do: "wait_many", ids: [id], later: [missing] })).toEqual([
+        { id, status: "cancelled" },
+        { id: missing, status: "not-found" },
+      ]);
+      expect(await run({ do: "wait_many", ids: [], later: [] })).toEqual([]);
+    });
+  });
+
+  describe("a list", () => {
+    each(ALL, "follows all pages, also an empty one", async ({ relays, run }) => {
+      const tags = [`a&b+c ${randomUUID()}`];
+      const ids = [await idleTask({ tags }), await idleTask({ tags }), await idleTask({ tags })];
+      const filter = { tag: tags[0] ?? "", circuit: "idle", limit: 1 };
+      const body = JSON.stringify({ items: [], next_cursor: "999999999", request_id: "r" });
+      const empty: Reply = { status: 200, headers: { "content-type": "application/json" }, body };
+      relays.fail(inTurn(LIST, empty));
+      expect(await run({ do: "list", filter })).toEqual(ids.toReversed());
+      await cluster.client.tasks.cancel(ids[1] ?? "");
+      expect(await run({ do: "list", filter: { ...filter, status: "cancelled,failed" } })).toEqual([ids[1]]);
+    });
+
+    each(ALL, "finds tasks by their exact name", async ({ run }) => {
+      const name = `Kunde "Müller" & Söhne +1 #7 100% ${randomUUID()}`;
+      const [ended, open] = [await idleTask({ name }), await idleTask({ name })];
+      await cluster.client.tasks.cancel(ended);
+      for (const other of [`${name}.`, name.toUpperCase()]) await idleTask({ name: other });
+      expect(await run({ do: "list", filter: { name } })).toEqual([open, ended]);
+      expect(await run({ do: "list", filter: { name, status: "pending" } })).toEqual([open]);
+      expect(await run({ do: "list", filter: { name: name.slice(1) } })).toEqual([]);
+    });
+
+    each(ALL, "fails if an older router ignores the name", async ({ relays, ask }) => {
+      const name = randomUUID();
+      await idleTask();
+      await idleTask({ name });
+      relays.fail((seen) => {
+        seen.line = seen.line.replace(/\bname=/, "unknown=");
+        return undefined;
+      });
+      expect((await ask({ do: "list", filter: { name } })).error).toMatchObject({
+        code: "version-unknown",
+        retryable: false,
+      });
+    });
+  });
+
+  describe("a task", () => {
+    each(ALL, "is deleted, also if the answer is lost", async ({ relays, submit, run, ask }) => {
+      const id = await submit();
+      expect((await ask({ do: "delete", id })).error?.code).toBe("task-conflict");
+      await run({ do: "cancel", id });
+      relays.fail(inTurn(/^DELETE/, "lose-answer"));
+      await run({ do: "delete", id });
+      await expect(cluster.client.tasks.get(id)).rejects.toMatchObject({ code: "task-not-found" });
+      // A 503 promises that nothing has happened, so it is no reason to take a missing task for a deleted one.
+      relays.fail(inTurn(/^DELETE/, problem(503, "no-leader")));
+      expect((await ask({ do: "delete", id })).error?.code).toBe("task-not-found");
+    });
+
+    each(
+      ALL,
+      "with an empty id is an error at once, and never the list of all tasks",
+      async ({ relays, ask }) => {
+        for (const id of ["", ".", ".."]) {
+          for (const operation of [
+            { do: "wait", id, timeout_ms: 600_000, path: "" },
+            { do: "delete", id },
+          ] as const)
+            expect((await ask(operation)).error).toMatchObject({ retryable: false });
+        }
+        expect(relays.saw(/./).filter(({ status = 0 }) => status < 300)).toEqual([]);
+      },
+    );
+
+    each(ALL, "that has ended is found by a wait of no time, and by one of ten years", async ({ ask }) => {
+      const id = await idleTask();
+      await cluster.client.tasks.cancel(id);
+      for (const timeout_ms of [0, 3_650 * 86_400_000])
+        expect((await ask({ do: "wait", id, timeout_ms, path: "" })).error?.code).toBe("cancelled");
+    });
+
+    each(ALL, "tells whether it existed before", async ({ relays, run }) => {
+      const submission = { do: "submit_new", circuit: "idle", request: { input: unique() } } as const;
+      relays.fail(inTurn(/^POST/, "lose-answer"));
+      const first = await run<{ id: string }>(submission);
+      expect([first, await run(submission)]).toEqual([
+        { id: expect.any(String), existed: false },
+        { id: first.id, existed: true },
+      ]);
+    });
+
+    each(ALL, "that is refused names all its invalid fields", async ({ ask }) => {
+      const request = { input: unique(), priority: 101, max_attempts: 101 };
+      const alone = await ask({ do: "submit", circuit: "idle", request });
+      const { value: [item] = [] } = await ask<Answer[]>({
+        do: "batch",
+        circuit: "idle",
+        requests: [request],
+      });
+      for (const error of [alone.error, item?.error]) {
+        const names = error?.fields?.map(({ pointer }) => pointer.split("/").at(-1));
+        expect(names?.sort()).toEqual(["max_attempts", "priority"]);
+      }
+    });
+  });
+
+  each(
+    ALL,
+    "files come from memory and results go there, with a check of the hash",
+    async ({ run, ask, relays }) => {
+      const content = randomBytes(2.5 * PART_BYTES);
+      const hex = content.toString("hex");
+      expect(await run({ do: "upload_bytes", hex })).toMatchObject({
+        sha256: sha256(content),
+        bytes: content.length,
+      });
+      const id = await run({ do: "submit_bytes", circuit: "echo", files: { trace: hex } });
+      expect((await cluster.client.tasks.wait(id, { timeout_ms: 100_000 })).status).toBe("completed");
+      relays.fail(inTurn(DOWNLOAD, "cut-answer"));
+      const result = Buffer.from(await run({ do: "read", id }), "hex");
+      expect(sha256(result)).toBe(sha256(Buffer.concat([Buffer.from("{}"), content])));
+      relays.fail(inTurn(DOWNLOAD, (reply) => ({ ...reply, body: reply.body.reverse() })));
+      expect((await ask({ do: "read", id })).error?.code).toBe("hash-mismatch");
+    },
+  );
+});

@@ -1,0 +1,134 @@
+/** What the files of the clients' suite share. The suite judges by the cluster's state, and by the requests that relays saw. */
+import { createHash, randomUUID } from "node:crypto";
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { generateX25519Identity } from "age-encryption";
+import { afterAll, beforeAll, type TestContext, test } from "vitest";
+import { type CertificateFiles, ensureCertificate } from "../../cli/local-cluster/certificate.ts";
+import { startCluster, type TestCluster } from "../../testing/index.ts";
+import { entryOf } from "../support/tokens.ts";
+import { type Request, startDriver } from "./driver.ts";
+import { BUILD_MS, buildDrivers, type Commands, type Language, OTHERS } from "./programs.ts";
+import { type Reply, startRelays } from "./relays.ts";
+
+export const PART_BYTES = 64 * 1_024;
+export const SUBMISSION = /^POST \/api\/v1\/tasks\/(idle|echo|batch)/;
+export const PART = /^PUT /;
+export const DOWNLOAD = /^GET \/api\/v1\/files\//;
+
+export let cluster: TestCluster;
+export let pool_key: string;
+/** The relays present the certificate of `troika start --https`. */
+export let tls: CertificateFiles;
+let folder: string;
+let commands: Commands;
+
+export const sha256 = (bytes: Uint8Array) => createHash("sha256").update(bytes).digest("hex");
+export const unique = (more: object = {}) => JSON.stringify({ nonce: randomUUID(), ...more });
+
+export function newPath(name = "result"): string {
+  return join(mkdtempSync(join(folder, "a folder ")), name);
+}
+
+export function written(content: string | Uint8Array, name = "data"): string {
+  const path = newPath(name);
+  writeFileSync(path, content);
+  return path;
+}
+
+/** A retryable problem, as the cluster sends it. */
+export function problem(status: number, code: string, headers = {}): Reply {
+  const type = `urn:troika:problem:${code}`;
+  const body = JSON.stringify({ type, status, code, detail: "not now", retryable: true });
+  return { status, headers: { "content-type": "application/problem+json", ...headers }, body };
+}
+
+export async function storedFileWith(content: Uint8Array) {
+  return (await cluster.client.files.list()).items.find((file) => file.sha256 === sha256(content));
+}
+
+/** Submits a task that no worker proves, without a driver. */
+export async function idleTask(options: object = {}): Promise<string> {
+  return (await cluster.client.tasks.submit("idle", { input: { nonce: randomUUID() }, ...options })).task_id;
+}
+
+export async function connect(
+  language: Language,
+  context: TestContext,
+  variables = {},
+  retry_for_ms?: number,
+) {
+  const relays = await startRelays(cluster.url, tls);
+  const env = {
+    TROIKA_URL: `${relays.urls.join("/, ")},`,
+    TROIKA_TOKEN: "ann",
+    TROIKA_TOKEN_FILE: "",
+    NODE_EXTRA_CA_CERTS: tls.certificateFile,
+    ...variables,
+  };
+  const driver = startDriver(commands[language], env, retry_for_ms);
+  context.onTestFinished(() => {
+    driver.stop();
+    relays.closeAll();
+  });
+  const submit = (request: Request = { input: unique() }, circuit = "idle") =>
+    driver.run({ do: "submit", circuit, request });
+  async function result(id: string): Promise<Buffer> {
+    const path = newPath();
+    await driver.run({ do: "wait", id, timeout_ms: 100_000, path });
+    return readFileSync(path);
+  }
+  return { ...driver, relays, submit, result };
+}
+
+type Connected = Awaited<ReturnType<typeof connect>>;
+
+export function each(
+  languages: readonly Language[],
+  name: string,
+  body: (client: Connected) => Promise<void>,
+) {
+  test.concurrent.for(languages)(`%s: ${name}`, async (language, context) =>
+    body(await connect(language, context)),
+  );
+}
+
+/**
+ * Builds the drivers and starts a cluster for the tests of a file. No worker proves the circuit `idle`. The pool proves `echo`, and
+ * one circuit for each language with that language's `job` helper.
+ */
+export function useCluster({ replicas = 1, pool = false, build = buildDrivers } = {}): void {
+  beforeAll(async () => {
+    folder = mkdtempSync(join(tmpdir(), "troika clients-"));
+    commands = await build(folder);
+    tls = await ensureCertificate(join(folder, "tls"), Date.now());
+    pool_key = await generateX25519Identity();
+    const helpers = OTHERS.map((name) => [name, { run: [...commands[name], "serve"], job: "{job}" }]);
+    // The result of `echo` is its input, and then its files in the order of their names.
+    const echo = { run: ["sh", "-c", 'cd "$2" && cat "$1" $(ls) > "$0"', "{output}", "{input}", "{files}"] };
+    const tokens = [entryOf("admin", "operator"), entryOf("ann", "submitter"), entryOf("bob", "submitter")];
+    cluster = await startCluster({
+      token: "admin",
+      variables: {
+        REPLICAS: String(replicas),
+        TROIKA_TOKENS: JSON.stringify(tokens),
+        FILE_PART_KIB: String(PART_BYTES / 1_024),
+        MACHINE_FAULT_WAIT_MS: "3600000",
+      },
+      pool: pool && {
+        PROVERS_FILE: written(JSON.stringify({ circuits: { echo, ...Object.fromEntries(helpers) } })),
+        TROIKA_IDENTITY_FILE: written(`${pool_key}\n`),
+      },
+    });
+    for (const name of ["idle", "echo", ...OTHERS]) {
+      const { file_id } = await cluster.client.files.upload(Buffer.from("the-key"));
+      await cluster.client.circuits.put(name, { system: "external", artifacts: { key: { file_id } } });
+    }
+  }, BUILD_MS);
+
+  afterAll(async () => {
+    await cluster?.close();
+    rmSync(folder, { recursive: true, force: true });
+  });
+}

@@ -1,0 +1,109 @@
+/** Transfers of the four clients that stall, and the places where they can save a result. */
+import { execFileSync } from "node:child_process";
+import { randomBytes } from "node:crypto";
+import { chmodSync, lstatSync, readdirSync, readFileSync, statSync, symlinkSync } from "node:fs";
+import { readFile } from "node:fs/promises";
+import { dirname } from "node:path";
+import { gzipSync } from "node:zlib";
+import { describe, expect } from "vitest";
+import type { StoredFile } from "../../src/client/index.ts";
+import { ALL, hasToolchains } from "./programs.ts";
+import { inTurn } from "./relays.ts";
+import {
+  DOWNLOAD,
+  each,
+  newPath,
+  PART,
+  PART_BYTES,
+  sha256,
+  storedFileWith,
+  useCluster,
+  written,
+} from "./suite.ts";
+
+const STALL_MS = 1_500;
+
+describe.skipIf(!hasToolchains)("the clients", () => {
+  useCluster();
+
+  describe("a transfer", () => {
+    each(
+      ALL,
+      "is retried if it stalls, although its host answers other requests",
+      async ({ run, relays }) => {
+        await run({ do: "stall_after", ms: STALL_MS });
+        const [content, path] = [randomBytes(PART_BYTES), newPath()];
+        relays.fail(inTurn(PART, "silence"));
+        const file = await run<StoredFile>({ do: "upload", path: written(content) });
+        expect(await storedFileWith(content)).toMatchObject({ complete: true });
+        relays.fail(inTurn(DOWNLOAD, "stall-answer"));
+        await run({ do: "download", file, path });
+        expect(sha256(readFileSync(path))).toBe(sha256(content));
+        for (const pattern of [PART, DOWNLOAD]) {
+          const [first = 0, second = Infinity] = relays.saw(pattern).map(({ at }) => at);
+          expect(second - first).toBeLessThan(20_000);
+        }
+      },
+    );
+
+    each(ALL, "continues while it is only slow", async ({ run, relays }) => {
+      await run({ do: "stall_after", ms: STALL_MS });
+      const [content, path] = [randomBytes(PART_BYTES), newPath()];
+      const file = await run<StoredFile>({ do: "upload", path: written(content) });
+      relays.fail(({ line }) => (DOWNLOAD.test(line) ? "trickle-answer" : undefined));
+      await run({ do: "download", file, path });
+      expect(sha256(readFileSync(path))).toBe(sha256(content));
+      expect(relays.saw(DOWNLOAD)).toHaveLength(1);
+    });
+  });
+
+  describe("a download", () => {
+    each(
+      ALL,
+      "works through a proxy that compresses it, if the client allows that",
+      async ({ run, relays }) => {
+        const [content, path] = [`${"a proof ".repeat((2 * PART_BYTES) / 8)}end`, newPath()];
+        const file = await run<StoredFile>({ do: "upload", path: written(content) });
+        relays.fail((seen) => (reply) => {
+          if (!seen.headers["accept-encoding"]?.includes("gzip")) return reply;
+          const body = gzipSync(reply.body);
+          const changed = {
+            "content-encoding": "gzip",
+            "content-length": String(body.length),
+            etag: `W/${reply.headers?.etag}`,
+          };
+          return { ...reply, headers: { ...reply.headers, ...changed }, body };
+        });
+        await run({ do: "download", file, path });
+        expect(readFileSync(path, "utf8")).toBe(content);
+      },
+    );
+
+    each(ALL, "to a symbolic link replaces its target, which keeps its mode", async ({ run }) => {
+      const file = await run<StoredFile>({ do: "upload", path: written("new") });
+      const [old, absent] = [written("old", "result"), newPath()];
+      chmodSync(old, 0o640);
+      for (const target of [old, absent]) {
+        const path = newPath("latest");
+        symlinkSync(target, path);
+        await run({ do: "download", file, path });
+        expect([lstatSync(path).isSymbolicLink(), readFileSync(target, "utf8")]).toEqual([true, "new"]);
+        expect([path, target].flatMap((each) => readdirSync(dirname(each)))).toEqual(["latest", "result"]);
+      }
+      expect(statSync(old).mode & 0o777).toBe(0o640);
+    });
+
+    each(ALL, "to a pipe goes into it, unless it is damaged", async ({ run, ask, relays }) => {
+      const content = randomBytes(3 * PART_BYTES);
+      const file = await run<StoredFile>({ do: "upload", path: written(content) });
+      const path = newPath("pipe");
+      execFileSync("mkfifo", [path]);
+      // The pipe has no reader yet, so a client that opens it before it has checked the hash would hang.
+      relays.fail(inTurn(DOWNLOAD, (reply) => ({ ...reply, body: reply.body.reverse() })));
+      expect((await ask({ do: "download", file, path })).error?.code).toBe("hash-mismatch");
+      const [received] = await Promise.all([readFile(path), run({ do: "download", file, path })]);
+      expect(sha256(received)).toBe(sha256(content));
+      expect([lstatSync(path).isFIFO(), readdirSync(dirname(path))]).toEqual([true, ["pipe"]]);
+    });
+  });
+});
