@@ -50,6 +50,8 @@ const WARNINGS = {
     "a line of the program that begins with { is no documented answer, so the pool waits to see that the result is whole. If it is a log line, write logs to stderr",
   left_open:
     "the program answered without closing its result, so the pool had to wait and to end it. Close the result before the answer",
+  one_shot:
+    'the program exited with 0 without an answer, so the pool cannot tell a whole result from an interrupted one. Answer each job, or remove "job" from the entry',
 } as const;
 const MAY_QUOTE_SECRETS = "The reason is withheld, because the same program has proved sealed tasks.";
 
@@ -112,6 +114,8 @@ export function createCommandProver(options: CommandProverOptions): CommandProve
   const not_started = new Map<string, { readonly reason: string; readonly until: number }>();
   /** Each warning is logged once for a circuit. */
   const warned = new Set<string>();
+  /** The circuits whose resident programs have answered a job. */
+  const answering = new Set<string>();
   const missing_scripts = new Map<string, string>();
   /** The names of the files that tasks of each circuit have had, among those that its command needs. */
   const seen_files = new Map<string, Set<string>>();
@@ -134,7 +138,7 @@ export function createCommandProver(options: CommandProverOptions): CommandProve
     slot: Slot,
     { circuit, sealed }: ProofJob,
     launch: Omit<Launch, "directory">,
-    asked: ResidentJob,
+    asked: Omit<ResidentJob, "must_answer">,
   ) {
     if (slot.resident === undefined) {
       const directory = await mkdtemp(join(cache.scratch, "program-"));
@@ -144,8 +148,14 @@ export function createCommandProver(options: CommandProverOptions): CommandProve
     const { resident } = slot;
     if (sealed !== undefined) resident.knows_secrets = true;
     const asked_ms = performance.now();
-    const answered = await resident.program.prove(asked);
-    for (const conduct of ["undocumented", "left_open"] as const) {
+    const is_helper =
+      group.commands[circuit]?.job?.trim() === "{job}" && !circuits.get(circuit)?.artifacts.job;
+    const answered = await resident.program.prove({
+      ...asked,
+      must_answer: is_helper || answering.has(circuit),
+    });
+    if (resident.program.answers_jobs) answering.add(circuit);
+    for (const conduct of ["undocumented", "left_open", "one_shot"] as const) {
       if (!answered[conduct] || warned.has(`${circuit} ${conduct}`)) continue;
       warned.add(`${circuit} ${conduct}`);
       log?.(WARNINGS[conduct], { circuit }, "warn");
@@ -447,7 +457,19 @@ export function createCommandProver(options: CommandProverOptions): CommandProve
   };
 }
 
-function failureOf(ended: CommandEnded, { run, disk_gb }: Command, field = "run"): ProverError | undefined {
+/** A resident program's stderr can blame the machine for a failure of unknown cause. The message stays that of the answer. */
+function failureOf(ended: CommandEnded, command: Command, field = "run"): ProverError | undefined {
+  const failure = statedFailureOf(ended, command, field);
+  if (failure?.fault !== "task") return failure;
+  const judged = (ended.private_words ?? []).map((words) => new ProverError(failure.code, words));
+  return judged.find(({ fault }) => fault === "machine")?.withMessage(failure.message) ?? failure;
+}
+
+function statedFailureOf(
+  ended: CommandEnded,
+  { run, disk_gb }: Command,
+  field: string,
+): ProverError | undefined {
   const { code, signal, reason, stopped, stderr } = ended;
   if (reason !== undefined) return new ProverError("not-started", notStarted(run[0] ?? "", reason, field));
   if (stopped === "timed-out") return new ProverError("timed-out", `The time limit was reached. ${stderr}`);

@@ -24,7 +24,7 @@ const LIKE_ERROR = ["err", "errors", "exception"];
 const EMPTY_ERRORS = ["null", "false", "0", '""', "[]"];
 /** Python prints its own notation, and a shell script may not escape the quotes in a message. */
 const ERROR_IN_TEXT =
-  /["'](?:err|errors?|exception)["']\s*:\s*\[?["'][^"']|["'](?:ok|success)["']\s*:\s*false|["']status["']\s*:\s*["'](?:error|failed)["']/i;
+  /["'](?:err|errors?|exception)["']\s*:\s*\[?["'][^"']|["'](?:ok|success)["']\s*:\s*false|["']status["']\s*:\s*["'](?:error|fail|failed|failure)["']/i;
 
 /** Returns undefined for a log line. */
 export function answerIn(line: string): JobAnswer | undefined {
@@ -53,8 +53,8 @@ export function answerIn(line: string): JobAnswer | undefined {
 function fails(key: string, value: unknown): boolean {
   const [name, json] = [key.toLowerCase(), JSON.stringify(value)];
   if (name === "exit") return String(value) !== "0";
-  if (name === "ok" || name === "success") return value === false;
-  if (name === "status") return /^"(?:error|failed)"$/i.test(json);
+  if (name === "ok" || name === "success") return /^(?:false|0|"false")$/i.test(json);
+  if (name === "status") return /^"(?:error|fail|failed|failure)"$/i.test(json);
   if (name !== "error" && !LIKE_ERROR.includes(name)) return false;
   // Go writes a value of its type `error` as {}. Under the documented name, that has always been an empty error.
   return json === "{}" ? key !== "error" && name !== "errors" : !EMPTY_ERRORS.includes(json);

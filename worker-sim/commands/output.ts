@@ -13,6 +13,8 @@ interface Tail {
   take(chunk: string): void;
   /** Returns a short text whole. Of a longer one, it returns the fatal error and the end, without stack traces. */
   text(): string;
+  /** Returns the texts that can blame the machine for a job that was answered with this error. */
+  blamingWith(error: string): readonly string[];
 }
 
 /** Reads stderr. Lines like `progress 0.4` are for the coordinator, and are left out. */
@@ -35,6 +37,10 @@ export function createTail(onProgress: OnProgress): Tail {
         line = shortened(line + part, 2 * MESSAGE_BYTES_MAX);
         if (part.endsWith("\n")) endLine();
       }
+    },
+    blamingWith(error) {
+      if (line !== "") endLine();
+      return reason.blamingWith(error);
     },
     text() {
       if (line !== "") endLine();

@@ -3,9 +3,10 @@
  * and writes one to stdout when it is done.
  */
 
-import { setTimeout as sleep } from "node:timers/promises";
+import { setImmediate as nextTurn, setTimeout as sleep } from "node:timers/promises";
+import { ProverError } from "../prover/prover-error.ts";
 import { type ExpectedResult, evidenceOf, MOMENT_MS } from "../prover/whole-result.ts";
-import { answerIn, type JobAnswer } from "./job-answer.ts";
+import { type Answered, AnswerReader } from "./answer-reader.ts";
 import { createTail, type OnProgress, Transcript } from "./output.ts";
 import {
   type CommandEnded,
@@ -15,7 +16,6 @@ import {
   type Launch,
   type Limits,
   launch,
-  RESULT_BYTES_MAX,
   withinLimits,
 } from "./run-command.ts";
 
@@ -25,6 +25,8 @@ export interface ResidentJob extends Limits {
   readonly line: string;
   readonly onProgress: OnProgress;
   readonly expected: ExpectedResult;
+  /** The program is known to answer its jobs, so an exit without an answer is no success. */
+  readonly must_answer: boolean;
 }
 
 /** What the pool has noticed about a program during a job. */
@@ -35,11 +37,15 @@ interface Conduct {
   left_open?: boolean;
   /** It has answered earlier jobs, and has ended with 0 instead of answering this one. */
   retired?: boolean;
+  /** It has never answered, and its exit with 0 was taken for the answer. */
+  one_shot?: boolean;
 }
 
 export interface ResidentProgram {
   /** Whether the program still runs. If not, the next job needs a new one. */
   readonly runs: boolean;
+  /** Whether it has given an answer that cannot have been the log line of a program that exits after one job. */
+  readonly answers_jobs: boolean;
   /** Proves one job at a time, and resolves as for a command that ran for this job alone. */
   prove(job: ResidentJob): Promise<CommandEnded & Conduct>;
   /** Resolves when no process is left. */
@@ -48,12 +54,22 @@ export interface ResidentProgram {
 
 const STOPS = ["SIGTERM", "SIGINT", "SIGHUP", "SIGKILL"];
 
-type Answered = JobAnswer & { readonly line: string };
+function unanswered(stderr: string): ProverError {
+  const reason = "The program ended with exit code 0 without answering its job, so its result may be cut.";
+  return new ProverError("no-proof", `${reason} ${stderr}`.trim());
+}
+
+/** Resolves when Node has read what a program's pipes hold now. It polls them between any two turns of its event loop. */
+async function pipesRead(): Promise<void> {
+  await nextTurn();
+  await nextTurn();
+}
 
 /** @param done ends the line after a proof. Without it, this line is a JSON object. */
 export function startResident(options: Launch, done: string | undefined): ResidentProgram {
   const program = launch(options, { stdin: true });
   const { stdin, stdout, stderr } = program;
+  const reader = new AnswerReader(done);
   let runs = true;
   let tail = createTail(undefined);
   let transcript = new Transcript();
@@ -61,14 +77,19 @@ export function startResident(options: Launch, done: string | undefined): Reside
   let answers: Answered[] = [];
   let wake = () => {};
   let has_answered = false;
+  let answers_jobs = false;
   /** An undocumented answer has completed a job. If it was a log line, the real answer can come during a later job. */
   let may_lag = false;
   let current: Promise<unknown> | undefined;
   let is_silent = false;
   void program.lingering.then(async (lingers) => {
     runs = false;
-    // The last answer may still be in the pipe.
-    if (lingers) await sleep(MOMENT_MS, undefined, { ref: false });
+    if (lingers) {
+      // The last answer may still be in the pipe, and may lack its line break.
+      await sleep(MOMENT_MS, undefined, { ref: false });
+      await pipesRead();
+      reader.take("\n").forEach(answer);
+    }
     is_silent = true;
     wake();
     await current;
@@ -80,24 +101,14 @@ export function startResident(options: Launch, done: string | undefined): Reside
     tail.take(chunk);
     transcript.stderr.take(chunk);
   });
-  let rest = "";
   stdout.setEncoding("utf8").on("data", (chunk: string) => {
     transcript.stdout.take(chunk);
-    const lines = (rest + chunk.replaceAll("\0", "")).split("\n");
-    rest = lines.pop() ?? "";
-    for (const line of lines) {
-      const found = done === undefined ? answerIn(line) : undefined;
-      if (found !== undefined) answer({ ...found, line });
-      if (done !== undefined && line.trimEnd().endsWith(done)) answer({ line: "" });
-    }
-    if (rest.length <= RESULT_BYTES_MAX) return;
-    rest = "";
-    tail.take(`\nstdout has a line of more than ${RESULT_BYTES_MAX} bytes\n`);
-    void program.end();
+    reader.take(chunk).forEach(answer);
   });
 
   function answer(found: Answered): void {
     if (current !== undefined) answers.push(found);
+    if (found.oversized) void end();
     wake();
   }
 
@@ -122,10 +133,10 @@ export function startResident(options: Launch, done: string | undefined): Reside
     return outcome;
   }
 
-  /** Returns undefined if another answer comes before the evidence, because this one was then a log line. */
+  /** Returns undefined if another answer comes before the evidence, or if the line turns out to be a log line in another way. */
   async function judge(
     { line, undocumented }: Answered,
-    expected: ExpectedResult,
+    { expected, must_answer }: ResidentJob,
     conduct: Conduct,
   ): Promise<Concluded | undefined> {
     const { processes, grace_ms } = program;
@@ -143,6 +154,8 @@ export function startResident(options: Launch, done: string | undefined): Reside
     if (waited && isMoot()) return undefined;
     const first = program.group();
     if (first !== undefined && !processes().includes(first)) {
+      // The program went on writing after this line, and has then ended without its answer.
+      if (must_answer && !is_announced && evidence.changed) return undefined;
       // An end closes the result too. A program may crash once it is done, but a stop may have hit its writer.
       const outcome = await afterExit(expected, line);
       if (waited || outcome.code === 0 || STOPS.includes(outcome.signal ?? "")) return outcome;
@@ -153,33 +166,47 @@ export function startResident(options: Launch, done: string | undefined): Reside
     return { code: 0, signal: null, flaw };
   }
 
-  async function outcomeOf(expected: ExpectedResult): Promise<Concluded & Conduct & Partial<CommandEnded>> {
+  async function outcomeOf(job: ResidentJob): Promise<Concluded & Conduct & Partial<CommandEnded>> {
+    const had_answered = has_answered;
     const conduct: Conduct = {};
     for (let found = await nextAnswer(); found !== undefined; found = await nextAnswer()) {
       has_answered = true;
+      answers_jobs ||= had_answered || !(found.undocumented || found.oversized || found.may_be_log);
       if (found.undocumented) conduct.undocumented = true;
-      if (found.may_be_log) await end();
-      const outcome = found.failure ?? (await judge(found, expected, conduct));
+      if (found.failure !== undefined) {
+        await pipesRead();
+        const private_words = tail.blamingWith(found.failure.stderr);
+        if (found.may_be_log || found.oversized) await end();
+        return { ...conduct, ...found.failure, private_words, stdout: found.line };
+      }
+      const outcome = await judge(found, job, conduct);
       if (outcome !== undefined) return { ...conduct, ...outcome, stdout: found.line };
     }
-    const outcome = await afterExit(has_answered ? undefined : expected, "");
-    return { ...outcome, retired: has_answered && outcome.code === 0 };
+    const is_one_shot = !has_answered && !job.must_answer;
+    const outcome = await afterExit(is_one_shot ? job.expected : undefined, "");
+    if (outcome.code !== 0) return outcome;
+    if (is_one_shot) return { ...outcome, one_shot: true };
+    return { ...outcome, flaw: unanswered(tail.text()), retired: had_answered };
   }
 
   return {
     get runs() {
       return runs;
     },
-    async prove({ directory, line, onProgress, expected, ...limits }) {
+    get answers_jobs() {
+      return answers_jobs;
+    },
+    async prove(job) {
+      const { directory, line, onProgress } = job;
       tail = createTail(onProgress);
       transcript = new Transcript();
       await program.memory.reset();
       answers = [];
       options.spectator?.asked(line);
       stdin?.write(`${line}\n`);
-      const work = outcomeOf(expected);
+      const work = outcomeOf(job);
       current = work;
-      const { result, watched } = await withinLimits(program, [options.directory, directory], limits, work);
+      const { result, watched } = await withinLimits(program, [options.directory, directory], job, work);
       current = undefined;
       if (watched.stopped !== undefined) await end();
       return { stdout: "", stderr: tail.text(), ...result, ...watched, transcript };

@@ -75,6 +75,8 @@ export interface CommandEnded extends Concluded {
   readonly stdout: string;
   /** The part of stderr that says why it failed. */
   readonly stderr: string;
+  /** If `stderr` is a resident program's answer: the parts of its real stderr that can blame the machine. Clients must not see them. */
+  readonly private_words?: readonly string[];
   readonly transcript: Transcript;
   readonly peak_memory_bytes: number | undefined;
 }

@@ -18,13 +18,29 @@ const TRACE_GOES_ON = /^(?:$|\s|created by |note: |\.\.\.|\d+: |\S+\(.*\)$|\w+ +
 const FATAL_LINES = 4;
 const FATAL_LENGTH_MAX = 600;
 const LAST_LINES = 5;
+/** A child's unfinished line can come first. The tracebacks inside a group of exceptions are part of the group's. */
+const PYTHON_TRACEBACK = /(?: {2}\+ Exception Group |(?<!\| ))Traceback \(most recent call last\):$/;
+const PYTHON_CHAIN = /^(?:During handling of the above exception|The above exception was the direct cause)/;
+const RUST_PANIC = /^thread '.* panicked at /;
+/** After more lines than this, the program has survived the exception or panic. */
+const REPORT_LINES_MAX = 20;
+
+/** A traceback or a panic, which may be a wrapper's report that its child has failed. */
+interface Report {
+  readonly is_panic: boolean;
+  /** The text that could blame the machine when the report began. */
+  readonly before: string;
+  lines: number;
+}
 
 export class FailureReason {
   #fatal: string[] = [];
   #fatal_goes_on = false;
   #of_guest = false;
   #in_trace = false;
+  #in_python_frames = false;
   #last: string[] = [];
+  #report: Report | undefined;
 
   /** Takes the next line, and says what it belongs to. */
   add(printed: string): "fatal" | "trace" | "other" {
@@ -32,6 +48,7 @@ export class FailureReason {
     this.#in_trace = TRACE_BEGINS.test(line) || (this.#in_trace && TRACE_GOES_ON.test(line));
     this.#fatal_goes_on &&= !this.#in_trace && this.#fatal.length < FATAL_LINES;
     if (this.#in_trace) return "trace";
+    const is_frame = this.#followReport(line);
     // Later panics usually follow from the first one.
     const of_guest = !this.#of_guest && GUEST_FAILED.test(line);
     if (of_guest || (this.#fatal.length === 0 && FATAL.test(line))) {
@@ -40,8 +57,23 @@ export class FailureReason {
       this.#fatal_goes_on = true;
     }
     if (line !== "" && this.#fatal_goes_on) this.#fatal.push(line);
-    if (line !== "" && !NO_REASON.test(line)) this.#last = [...this.#last, line].slice(-LAST_LINES);
+    if (!is_frame) this.#remember(line);
     return this.#fatal_goes_on ? "fatal" : "other";
+  }
+
+  #remember(line: string): void {
+    if (line !== "" && !NO_REASON.test(line)) this.#last = [...this.#last, line].slice(-LAST_LINES);
+  }
+
+  /** Returns whether the line only quotes Python code, or begins such lines. */
+  #followReport(line: string): boolean {
+    const traceback = PYTHON_TRACEBACK.exec(line);
+    if (traceback !== null) this.#remember(line.slice(0, traceback.index));
+    const begins = traceback === null ? RUST_PANIC.test(line) : !PYTHON_CHAIN.test(this.#last.at(-1) ?? "");
+    if (begins) this.#report = { is_panic: traceback === null, before: this.blaming, lines: 0 };
+    else if (this.#report !== undefined && /^\S/.test(line)) this.#report.lines++;
+    this.#in_python_frames = traceback !== null || (this.#in_python_frames && /^ +[^ |]/.test(line));
+    return this.#in_python_frames;
   }
 
   /** The panic or fatal error; empty if there was none. */
@@ -52,6 +84,17 @@ export class FailureReason {
   /** The text in which words can blame the machine. A guest's memory is the same on every machine. */
   get blaming(): string {
     return this.#of_guest ? "" : this.fatal || this.#last.join("\n");
+  }
+
+  /**
+   * The texts that can blame the machine, for a program that has answered a job with this error. The program may wrap the real prover, whose last words then come
+   * before the wrapper's own traceback or panic.
+   */
+  blamingWith(error: string): readonly string[] {
+    if (this.#of_guest || GUEST_FAILED.test(error)) return [];
+    const { is_panic = false, before = "", lines = 0 } = this.#report ?? {};
+    const is_wrappers = lines <= REPORT_LINES_MAX && (!is_panic || error.startsWith("panic: "));
+    return is_wrappers ? [before, this.blaming] : [this.blaming];
   }
 }
 

@@ -40,6 +40,8 @@ export interface Evidence {
   readonly writer?: "open" | "changing";
   /** Whether the first look was not enough. */
   readonly waited: boolean;
+  /** Whether the result has changed since the first look. */
+  readonly changed: boolean;
   /** Pass it to {@link changeSince}. */
   readonly state: string;
 }
@@ -66,17 +68,33 @@ async function filesAt(paths: readonly string[]): Promise<Files> {
   return { ids, state };
 }
 
-/** Files are compared by inode, because a sandbox can know them under other paths. See proc_pid_fdinfo(5) and proc_pid_maps(5). */
-async function writesTo(pid: number, { ids }: Files, paths: readonly string[]): Promise<boolean> {
+/** A line of proc_pid_maps(5) for a shared mapping that can be written, with its device, inode and path. */
+const WRITABLE_MAPPING = /^\S+ .w.s \S+ (\w+):(\w+) (\d+) +(.*)/gm;
+
+/** Returns the number that `stat` has for a device, as makedev(3) does. */
+function deviceNumber(major: bigint, minor: bigint): bigint {
+  return (major << 8n) | (minor & 0xffn) | ((minor >> 8n) << 20n);
+}
+
+/** Files are compared by inode, because links and sandboxes give them other paths. See proc_pid_fdinfo(5). */
+async function writesTo(pid: number, { ids }: Files): Promise<boolean> {
   const read = (name: string) => readFile(`/proc/${pid}/${name}`, "utf8").catch(() => "");
+  async function isResult(path: string): Promise<boolean> {
+    const found = await stat(path, { bigint: true }).catch(() => undefined);
+    return found !== undefined && ids.has(idOf(found));
+  }
   for (const fd of await readdir(`/proc/${pid}/fd`).catch(() => [])) {
-    const found = await stat(`/proc/${pid}/fd/${fd}`, { bigint: true }).catch(() => undefined);
-    if (found === undefined || !ids.has(idOf(found))) continue;
+    if (!(await isResult(`/proc/${pid}/fd/${fd}`))) continue;
     const [, flags = "0"] = /^flags:\s*(\d+)/m.exec(await read(`fdinfo/${fd}`)) ?? [];
     if (Number.parseInt(flags, 8) & (constants.O_WRONLY | constants.O_RDWR)) return true;
   }
-  const mapped = (await read("maps")).match(/^\S+ .w.s .*/gm) ?? [];
-  return mapped.some((line) => paths.some((path) => line.endsWith(path) || line.includes(`${path}/`)));
+  const mapped = new Set<string>();
+  for (const [, major, minor, inode, path = ""] of (await read("maps")).matchAll(WRITABLE_MAPPING)) {
+    if (ids.has(`${deviceNumber(BigInt(`0x${major}`), BigInt(`0x${minor}`))}:${inode}`)) return true;
+    mapped.add(path).add(`/proc/${pid}/root${path}`);
+  }
+  // On btrfs and overlayfs, a mapping can name another device than `stat` does.
+  return (await Promise.all(Array.from(mapped, isResult))).includes(true);
 }
 
 function unfinished(): ProverError {
@@ -102,19 +120,19 @@ export async function evidenceOf(watch: Watch): Promise<Evidence> {
       (error: unknown) => (error instanceof ProverError ? error : unfinished()),
     );
     const pids = processes();
-    const open = await Promise.all(pids.map((pid) => writesTo(pid, before, paths)));
+    const open = await Promise.all(pids.map((pid) => writesTo(pid, before)));
     const after = await filesAt(paths);
     const { state } = after;
+    const seen = { waited, changed: state !== first.state, state };
     if (open.includes(true) || state !== before.state) {
-      const writer = state === first.state ? "open" : "changing";
-      if (is_late) return { flaw: unfinished(), writer, waited, state };
+      if (is_late) return { ...seen, flaw: unfinished(), writer: seen.changed ? "changing" : "open" };
       quiet_since = performance.now();
     } else if (pids.length === 0 && processes().length === 0) {
-      return { flaw, waited, state };
+      return { ...seen, flaw };
     } else if (now - quiet_since >= MOMENT_MS && (flaw === undefined || is_announced || is_late)) {
-      return { flaw, waited, state };
+      return { ...seen, flaw };
     }
-    if (isMoot?.()) return { flaw: unfinished(), waited: true, state };
+    if (isMoot?.()) return { ...seen, flaw: unfinished(), waited: true };
     before = after;
     await sleep(POLL_MS);
   }

@@ -1,27 +1,32 @@
 /** Provers for one circuit whose command is a script, with a cache of their own. */
-import { mkdtempSync, rmSync } from "node:fs";
+import { mkdtempSync, rmSync, symlinkSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, beforeAll } from "vitest";
 import { type ArtifactCache, openArtifactCache } from "../../../worker-sim/artifacts/cache.ts";
 import { type CommandProver, createCommandProver } from "../../../worker-sim/commands/command-prover.ts";
+import { openFailedOutputs } from "../../../worker-sim/commands/failed-outputs.ts";
 import type { Command } from "../../../worker-sim/commands/provers-file.ts";
 import type { RegisteredCircuit } from "../../../worker-sim/prover/registered-circuit.ts";
 
 export const TASK = { circuit: "block", task_id: "task-1", input: { n: 1 } } as const;
 
 /** Call it once in a file. The circuit is external, unless `circuit` names a system. */
-export function scriptedProvers() {
+export function scriptedProvers({ behind_link = false } = {}) {
   const root = mkdtempSync(join(tmpdir(), "troika-scripted-"));
   const provers: CommandProver[] = [];
+  const failed_outputs = openFailedOutputs(false, root);
   let cache: ArtifactCache;
   beforeAll(async () => {
     const rules = { hosts: {}, loopback: true };
-    cache = await openArtifactCache({ directory: join(root, "cache"), bytes_max: 1e9, rules });
+    if (behind_link) symlinkSync(root, join(root, "link"));
+    const directory = join(root, behind_link ? "link/cache" : "cache");
+    cache = await openArtifactCache({ directory, bytes_max: 1e9, rules });
   });
   afterAll(async () => {
     await Promise.all(provers.map((prover) => prover.close()));
     await cache.close();
+    failed_outputs.close();
     rmSync(root, { recursive: true, force: true });
   });
 
@@ -32,6 +37,7 @@ export function scriptedProvers() {
       cache,
       threads: { writeWitness: () => Promise.reject(new Error("no witness was asked for")) },
       env: process.env,
+      failed_outputs,
       log: (message) => void logged.push(message),
     });
     provers.push(prover);

@@ -83,19 +83,22 @@ describe.runIf(process.platform === "linux").concurrent(`with seed ${SEED}, no c
 });
 
 const has_python = spawnSync("python3", ["--version"]).status === 0;
-test.runIf(has_python && process.platform === "linux")(
-  "a writer that has only mapped the result is awaited",
-  async () => {
-    const program = `
+const linked = scriptedProvers({ behind_link: true });
+test.runIf(has_python && process.platform === "linux").concurrent.for([
+  ["by its path", serve, "path = sys.argv[1]"],
+  ["behind a symbolic link", linked.serve, "path = sys.argv[1]"],
+  ["by another name", serve, 'path = "other"; open(path, "w").close(); os.link(path, sys.argv[1])'],
+] as const)("a writer that has only mapped the result is awaited: %s", async ([, serve, path]) => {
+  const program = `
 import ctypes, mmap, os, sys, time
 libc = ctypes.CDLL(None)
 libc.mmap.restype = ctypes.c_void_p
-with open(sys.argv[1], "w+b") as file:
+${path}
+with open(path, "w+b") as file:
     file.truncate(5)
     at = libc.mmap(None, ctypes.c_size_t(5), mmap.PROT_WRITE, mmap.MAP_SHARED, file.fileno(), ctypes.c_long(0))
 if os.fork() == 0:
     time.sleep(2)
     ctypes.memmove(at, b"whole", 5)`;
-    expect(contentOf(await serve({ run: ["python3", "-c", program, "{output}"] }).prove(TASK))).toBe("whole");
-  },
-);
+  expect(contentOf(await serve({ run: ["python3", "-c", program, "{output}"] }).prove(TASK))).toBe("whole");
+});

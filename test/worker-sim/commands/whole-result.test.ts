@@ -1,6 +1,6 @@
 /** Provers that are not done when they seem to be. A result is either whole, or the attempt fails. */
 import { randomUUID } from "node:crypto";
-import { readFileSync } from "node:fs";
+import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { gunzipSync } from "node:zlib";
 import { describe, expect, test } from "vitest";
@@ -96,6 +96,9 @@ describe.runIf(process.platform === "linux").concurrent("a job's program", () =>
       ['{"status":"error","msg":"no leaf"}', "exit-1", "no leaf"],
       ['{"Status":"FAILED"}', "exit-1", "FAILED"],
       ['{"OK":false}', "exit-1", "false"],
+      ['{"ok":0}', "exit-1", "0"],
+      ['{"success":"False"}', "exit-1", "False"],
+      ['{"status":"failure"}', "exit-1", "failure"],
       ["{'status': 'failed'}", "exit-1", "failed"],
     ] as const) {
       const failure = { code, message: expect.stringContaining(message) };
@@ -181,6 +184,72 @@ describe.runIf(process.platform === "linux").concurrent("a job's program", () =>
     await resultOf(prover);
     await expect(resultOf(prover, "bad")).rejects.toMatchObject({ code: "no-proof" });
     expect(readFileSync(starts, "utf8")).toBe("\n\n");
+  });
+
+  test.each([
+    ["on several lines", `printf '{\\n  "error": "no leaf",\\n  "exit": 65\\n}\\n'`],
+    ["without a line break before its exit", `printf '{"error":"no leaf","exit":65}'; exit`],
+  ])("fails with an error that it prints %s", async (_, answer) => {
+    const failure = { code: "invalid-input", message: "no leaf" };
+    await expect(resultOf(program(`printf half > "$out"; ${answer}`))).rejects.toMatchObject(failure);
+  });
+
+  test("may answer after a log line with a lone brace", async () => {
+    expect(await resultOf(program(`echo {; printf whole > "$out"; echo {}`))).toBe("whole");
+  });
+
+  test("that prints a line of megabytes fails in the ordinary way, and is started anew", async () => {
+    const long = `printf '{"error":"'; head -c 5000000 /dev/zero | tr '\\0' x; echo '"}'`;
+    const prover = program(`printf whole > "$out"; if [ $id = long ]; then ${long}; else echo {}; fi`);
+    const failure = { code: "exit-1", fault: "task", message: expect.stringContaining("a line of more") };
+    await expect(resultOf(prover, "long")).rejects.toMatchObject(failure);
+    expect(await resultOf(prover)).toBe("whole");
+  });
+
+  test("that never answers may exit after each result, with a warning", async () => {
+    const prover = program(`printf $id > "$out"; exit`);
+    expect([await resultOf(prover, "a"), await resultOf(prover, "b")]).toEqual(["a", "b"]);
+    expect(prover.logged).toEqual([expect.stringContaining("without an answer")]);
+  });
+
+  test("that never answers may also log lines of JSON", async () => {
+    const prover = program(`exec 3> "$out"; echo '{"step":1}'; sleep 0.2; printf $id >&3; exit`);
+    expect([await resultOf(prover, "a"), await resultOf(prover, "b")]).toEqual(["a", "b"]);
+  });
+
+  test.each([
+    ["in silence", ""],
+    ["after a log line", `echo '{"step":1}'; sleep 1;`],
+  ])("completes no task by an exit %s, once a program of its entry has answered", async (_, log) => {
+    const cut = `exec 3> "$out"; ${log} printf half >&3; exit`;
+    const prover = program(`if [ $id = cut ]; then ${cut}; fi; printf whole > "$out"; echo {}`);
+    await resultOf(prover);
+    // The first job is repeated by a new program, and the second is the first of yet another one.
+    for (let job = 0; job < 2; job++)
+      await expect(resultOf(prover, "cut")).rejects.toMatchObject({ code: "no-proof" });
+  });
+
+  const TRACEBACK =
+    'Traceback (most recent call last):\n  File "a.py", line 1\n    run()\n  File "b.py", line 2\n    check()\n';
+  const CHAINED = `${TRACEBACK}CalledProcessError: 1\n\nDuring handling of the above exception, another exception occurred:\n\n`;
+  const NO_MEMORY = "CUDA error: out of memory\nThe error may be reported late.\nSet a flag to debug it.\n";
+  const PANIC = "thread 'main' panicked at src/main.rs:3:5:\nit failed\n";
+  test.each([
+    ["a child's last words", "machine", NO_MEMORY, "it failed"],
+    ["words before tracebacks", "machine", `${NO_MEMORY}${CHAINED}${CHAINED}${TRACEBACK}Error: a\nb\n`, "a"],
+    ["an unfinished line before a traceback", "machine", `out of memory${TRACEBACK}Error: a\n`, "a"],
+    ["words before the panic that is the answer", "machine", NO_MEMORY + PANIC, "panic: it failed"],
+    ["words before a child's panic", "task", NO_MEMORY + PANIC, "exit status 101"],
+    ["words long before the end", "task", `${NO_MEMORY}${TRACEBACK}Error: a\n${"step\n".repeat(30)}`, "a"],
+    ["the code in a traceback", "task", `${TRACEBACK}    unless_out_of_memory()\nError: a\n`, "a"],
+    ["words beside a guest's panic", "task", NO_MEMORY, "Guest panicked: no leaf"],
+    ["words after a long log", "machine", "step\n".repeat(100_000) + NO_MEMORY, "it failed"],
+  ])("that answers with an error is judged by %s: the %s's fault", async (_, fault, stderr, error) => {
+    const file = join(root, randomUUID());
+    writeFileSync(file, stderr);
+    const prover = program(`cat ${file} >&2; printf '%s\\n' "$id"`);
+    const answer = JSON.stringify({ error, exit: 1 });
+    await expect(resultOf(prover, answer)).rejects.toMatchObject({ fault, message: error });
   });
 
   test("leaves no process when it ends between two jobs", async () => {

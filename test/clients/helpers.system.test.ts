@@ -1,0 +1,153 @@
+/**
+ * One suite for the three `job` helpers, under the pool's code for commands. A prover under a helper must be as safe as a plain
+ * command. clients.system.test.ts runs the helpers with a cluster.
+ */
+import { execFileSync } from "node:child_process";
+import { existsSync, mkdtempSync, readFileSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { beforeAll, describe, expect, test } from "vitest";
+import { ProverError } from "../../worker-sim/prover/prover-error.ts";
+import { scriptedProvers, TASK } from "../worker-sim/commands/scripted.ts";
+import { BUILD_MS, hasToolchains, inCheckout } from "./programs.ts";
+import { buildProvers, LANGUAGES, type Language } from "./provers/build.ts";
+
+const NO_MEMORY = "echo 'CUDA error: out of memory in private-kernel' >&2; exit 1";
+
+describe.skipIf(!hasToolchains)("the job helpers", () => {
+  const { root, serve } = scriptedProvers();
+  let commands: Awaited<ReturnType<typeof buildProvers>>;
+  beforeAll(async () => {
+    commands = await buildProvers(root, inCheckout("clients"), inCheckout("test/clients/provers/prover"));
+  }, BUILD_MS);
+
+  function start(language: Language) {
+    const prover = serve({ run: [...commands[language], "serve"], job: "{job}" });
+    async function result(input: Record<string, string> = { do: "describe" }): Promise<string> {
+      const { output = "" } = await prover.prove({ ...TASK, input });
+      return readFileSync(output, "utf8");
+    }
+    async function failure(input: Record<string, string>): Promise<ProverError> {
+      const outcome = await result(input).catch((error: unknown) => error);
+      if (outcome instanceof ProverError) return outcome;
+      throw new Error(`the job has not failed: ${outcome}`);
+    }
+    return { result, failure };
+  }
+
+  /** Gives the program one line without a pool, as another version of the pool would write it. */
+  function ask(language: Language, input: object, fields: object) {
+    const files = mkdtempSync(join(root, "job-"));
+    const [path, output] = [join(files, "input.json"), join(files, "output")];
+    writeFileSync(path, JSON.stringify(input));
+    const paths = { input: path, files, artifacts: {}, output, proof: output, public: output };
+    const [program, ...args] = commands[language];
+    const line = `${JSON.stringify({ task_id: "task-1", ...paths, ...fields })}\n`;
+    const answer: unknown = JSON.parse(execFileSync(program, [...args, "serve"], { input: line }).toString());
+    return { answer, result: existsSync(output) ? readFileSync(output, "utf8") : undefined };
+  }
+
+  describe.for(LANGUAGES)("%s", (language) => {
+    test("an exit with 0 during the first job completes no task", async () => {
+      expect(await start(language).failure({ do: "quit" })).toMatchObject({ code: "no-proof" });
+    });
+
+    test("an exit with 0 during a job, and again during its repetition, completes no task", async () => {
+      const { result, failure } = start(language);
+      await result();
+      expect(await failure({ do: "quit" })).toMatchObject({ code: "no-proof" });
+    });
+
+    test("a child's lack of memory is the machine's fault, and its words stay on the machine", async () => {
+      const { failure } = start(language);
+      // Rust's `ExitStatus` has no output.
+      for (const how of language === "rust" ? ["inherited"] : ["inherited", "captured"]) {
+        const error = await failure({ do: "child", script: NO_MEMORY, how });
+        expect(error).toMatchObject({ fault: "machine", lacks: "memory" });
+        expect(error.message).not.toContain("private-kernel");
+        expect(readFileSync(error.measured.output_file ?? "", "utf8")).toContain("private-kernel");
+      }
+    });
+
+    test("a child's end is judged as that of a plain command, but never fails the task at once", async () => {
+      const { failure } = start(language);
+      for (const [script, judged] of [
+        ["kill -KILL $$", { code: "killed-SIGKILL", fault: "machine", lacks: "memory" }],
+        ["exit 137", { fault: "machine", lacks: "memory" }],
+        ["kill -TERM $$", { code: "killed-SIGTERM", fault: "transient" }],
+        ["echo 'constraint 7 is not satisfied' >&2; exit 3", { code: "exit-3", fault: "task" }],
+        ["exit 65", { code: "exit-1", fault: "task", retryable: true }],
+      ] as const)
+        expect(await failure({ do: "child", script }), script).toMatchObject(judged);
+    });
+
+    test("the prover's own verdict counts, and the words of an earlier job do not", async () => {
+      const { result, failure } = start(language);
+      for (const script of [NO_MEMORY, "kill -KILL $$"]) {
+        const error = await failure({ do: "child", script, how: "no-proof" });
+        expect(error).toMatchObject({ code: "invalid-input", fault: "task", retryable: false });
+      }
+      await result({ do: "child", script: "echo 'out of memory, so trying a smaller batch' >&2" });
+      expect(await failure({ do: "child", script: "exit 1" })).toMatchObject({ fault: "task" });
+    });
+
+    test("each job starts in the program's own directory, also after a change into a task's folder", async () => {
+      const { result } = start(language);
+      expect(await result()).toBe(await result());
+    });
+
+    test("a message of megabytes fails the task with its beginning and end, and the program stays", async () => {
+      const { result, failure } = start(language);
+      const first = await result();
+      const error = await failure({ do: "long" });
+      expect(error).toMatchObject({ code: "invalid-input", retryable: false });
+      expect(error.message).toMatch(/first words €.*€ last words$/);
+      expect(await result()).toBe(first);
+    });
+
+    test.for([
+      [{}, "none none"],
+      [{ program_vkey: "0x02", expect: { sha256: "0x03" } }, "0x02 sha256=0x03"],
+      [{ expect: { prefix: "0x" } }, "none prefix=0x"],
+      [{ expect: { suffix: "0x04" }, unknown: 1 }, "none none"],
+    ] as const)("the program's key and the task's condition are optional: %j", ([fields, result]) => {
+      expect(ask(language, { do: "condition" }, fields)).toEqual({ answer: {}, result });
+    });
+
+    test("a prover of another program answers with both keys, and spends no attempt", () => {
+      expect(ask(language, { do: "other-program" }, { program_vkey: "0x02" }).answer).toEqual({
+        error: "this prover's program has the key 0x01, but the circuit's program_vkey is 0x02",
+        exit: 75,
+        program_vkey: "0x01",
+      });
+    });
+
+    test("a unit test can make a job", () => {
+      const [directory, key] = [join(root, `${language} test`), join(root, "key")];
+      writeFileSync(key, "a key, ");
+      const [program, ...args] = commands[language];
+      execFileSync(program, [...args, "test", directory, key]);
+      expect(readFileSync(join(directory, "output"), "utf8")).toBe("a key, a trace");
+    });
+  });
+
+  test("python: an async prover keeps its subprocess between tasks", async () => {
+    const { result } = start("python");
+    const pid = await result({ do: "shell" });
+    expect(pid).toMatch(/^\d+\n$/);
+    expect(await result({ do: "shell" })).toBe(pid);
+  });
+
+  test("python: the event loop runs while no job comes", async () => {
+    const path = join(root, "touched");
+    await start("python").result({ do: "later", path });
+    await expect.poll(() => existsSync(path), { timeout: 20_000 }).toBe(true);
+  });
+
+  test.for([
+    ["anyhow", "the task has no file trace"],
+    ["context", "reading the trace: the task has no file trace"],
+    ["box", "the task has no file trace"],
+  ])("rust: a failure keeps its verdict on the way through another error (%s)", ([how, error]) => {
+    expect(ask("rust", { do: "copy", how }, {}).answer).toEqual({ error, exit: 65 });
+  });
+});

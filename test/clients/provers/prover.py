@@ -1,0 +1,71 @@
+"""The prover of helpers.system.test.ts. The input's `do` says what it does."""
+
+import asyncio
+import os
+import signal
+import subprocess
+import sys
+from pathlib import Path
+
+import troika
+
+shell: asyncio.subprocess.Process | None = None
+
+
+def run_child(script: str, how: str | None) -> None:
+    try:
+        subprocess.run(["sh", "-c", script], check=True, capture_output=how == "captured")
+    except subprocess.CalledProcessError as error:
+        if how == "no-proof":
+            raise troika.NoProof("the child has refused the input") from error
+        raise RuntimeError("the child has failed") from error
+
+
+async def ask_shell(job: troika.Job) -> None:
+    """Keeps a subprocess between tasks."""
+    global shell
+    shell = shell or await asyncio.create_subprocess_exec("sh", stdin=subprocess.PIPE, stdout=subprocess.PIPE)
+    assert shell.stdin and shell.stdout
+    shell.stdin.write(b"echo $$\n")
+    job.output.write_bytes(await shell.stdout.readline())
+
+
+async def touch_later(path: Path) -> None:
+    asyncio.get_running_loop().call_later(0.1, path.touch)
+
+
+def prove(job: troika.Job) -> object:
+    match job.input["do"]:
+        case "quit":
+            job.output.write_text("half")
+            os.kill(os.getpid(), signal.SIGTERM)
+            signal.pause()
+        case "child":
+            run_child(job.input["script"], job.input.get("how"))
+        case "long":
+            raise troika.NoProof(f"first words {'€' * 5_000_000} last words")
+        case "other-program":
+            raise troika.OtherProgram("0x01", job.program_vkey or "")
+        case "condition":
+            sha256, prefix = (job.expect.sha256, job.expect.prefix) if job.expect else (None, None)
+            expect = f"sha256={sha256}" if sha256 else f"prefix={prefix}" if job.expect else "none"
+            return job.output.write_text(f"{job.program_vkey or 'none'} {expect}")
+        case "copy":
+            return job.output.write_bytes(job.artifacts["key"].read_bytes() + job.file("trace").read_bytes())
+        case "shell":
+            return ask_shell(job)
+        case "later":
+            job.output.write_text("later")
+            return touch_later(Path(job.input["path"]))
+    job.output.write_text(f"{os.getpid()} {Path.cwd()}")
+    os.chdir(job.files)
+    return None
+
+
+if sys.argv[1] == "serve":
+    signal.signal(signal.SIGTERM, lambda *_: sys.exit(0))
+    troika.serve(prove)
+else:
+    tested = troika.Job.for_test(sys.argv[2], {"do": "copy"}, artifacts={"key": Path(sys.argv[3])})
+    (tested.files / "trace").write_text("a trace")
+    prove(tested)

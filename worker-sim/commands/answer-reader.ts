@@ -1,0 +1,50 @@
+/** Finds the answers in the stdout of a resident program. */
+import { answerIn, type JobAnswer } from "./job-answer.ts";
+import { RESULT_BYTES_MAX } from "./run-command.ts";
+
+export type Answered = JobAnswer & {
+  readonly line: string;
+  /** The line was too long to read, so the real answer may be yet to come, and the program must end. */
+  readonly oversized?: true;
+};
+
+const OVERSIZED: Answered = {
+  line: "",
+  oversized: true,
+  failure: { code: 1, signal: null, stderr: `stdout has a line of more than ${RESULT_BYTES_MAX} bytes.` },
+};
+
+export class AnswerReader {
+  readonly #done: string | undefined;
+  /** The unfinished last line. */
+  #rest = "";
+  /** The lines so far of an object that is printed on several, as jq does. */
+  #object = "";
+
+  /** @param done ends the line after a proof. Without it, the answer is a JSON object. */
+  constructor(done: string | undefined) {
+    this.#done = done;
+  }
+
+  /** Returns the answers that this chunk completes. */
+  take(chunk: string): Answered[] {
+    const lines = (this.#rest + chunk.replaceAll("\0", "")).split("\n");
+    this.#rest = lines.pop() ?? "";
+    const answers = lines.flatMap((line) => this.#answerOf(line) ?? []);
+    if (this.#object.length + this.#rest.length <= RESULT_BYTES_MAX) return answers;
+    [this.#object, this.#rest] = ["", ""];
+    return [...answers, OVERSIZED];
+  }
+
+  #answerOf(line: string): Answered | undefined {
+    if (this.#done !== undefined) return line.trimEnd().endsWith(this.#done) ? { line: "" } : undefined;
+    const begun = this.#object;
+    this.#object = "";
+    if (line.trimEnd() === "{") this.#object = line;
+    else if (begun !== "" && /^[\s"]/.test(line)) this.#object = begun + line;
+    if (this.#object !== "") return undefined;
+    const whole = line.startsWith("}") ? begun + line : line;
+    const found = answerIn(whole);
+    return found && { ...found, line: whole };
+  }
+}
