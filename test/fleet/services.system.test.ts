@@ -18,6 +18,12 @@ const settings = (name: string): readonly string[] =>
     ([, value = ""]) => value,
   );
 
+test("the unit loads CUDA's kernel module with full privileges, and starts without that tool too", () => {
+  // With NoNewPrivileges, CUDA cannot run the setuid program itself. "+" lifts the restrictions, and "-" ignores a failure.
+  expect(settings("NoNewPrivileges")).toEqual(["yes"]);
+  expect(settings("ExecStartPre")).toEqual([expect.stringMatching(/^-\+.*nvidia-modprobe -c0 -u/)]);
+});
+
 let cluster: Cluster;
 beforeAll(async () => {
   cluster = await startCluster({}, ZKVM_WORKER);
