@@ -1,15 +1,22 @@
 //! Submits tasks, waits for them, and saves their results.
 
+mod address;
+mod answer;
 mod channel;
 mod config;
 mod error;
 mod files;
+mod list;
 mod request;
+mod source;
 mod submit;
+mod target;
+mod waits;
 
 use std::fmt;
 use std::ops::Deref;
 use std::path::Path;
+use std::sync::atomic::Ordering;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -17,12 +24,19 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::{json, Value};
 
-use channel::{segment, Call, Channel};
+use address::Call;
+pub use address::STALL_MS;
+use answer::Expected;
+use channel::{segment, Channel};
 pub use config::Config;
-pub use error::{Error, Problem};
+pub use error::{Error, FieldError, Problem};
 pub use files::File;
-use files::{describe, Partial};
+pub use list::{Filter, Page, Tasks};
 pub use request::Request;
+use source::Source;
+pub use submit::Submission;
+use target::Target;
+pub use waits::{Adder, Ended, Waits};
 
 const LONG_POLL_TIME: Duration = Duration::from_secs(25);
 /// The slowest routes, such as the removal of a member, take this long.
@@ -56,6 +70,14 @@ pub struct Task {
     pub circuit: String,
     /// Such as `pending`, `in_progress` or `completed`.
     pub status: String,
+    /// The name that its first submission gave it.
+    pub name: Option<String>,
+    /// The words by which it can be filtered.
+    #[serde(default)]
+    pub tags: Vec<String>,
+    /// When it was submitted (RFC 3339).
+    #[serde(default)]
+    pub created_at: String,
     /// How far the current attempt is, from 0 to 1.
     pub progress: Option<f64>,
     /// Why the task or its last attempt has failed.
@@ -97,6 +119,11 @@ impl Client {
     /// Uploads the task's files, submits it, and returns its id. If a task with the same content exists, that one is
     /// returned.
     pub async fn submit(&self, circuit: &str, request: Request) -> Result<String, Error> {
+        Ok(self.submit_detailed(circuit, request).await?.id)
+    }
+
+    /// Like [`Client::submit`], and also says whether the task existed already.
+    pub async fn submit_detailed(&self, circuit: &str, request: Request) -> Result<Submission, Error> {
         self.channel.submit(circuit, request).await
     }
 
@@ -108,13 +135,43 @@ impl Client {
         circuit: &str,
         requests: impl IntoIterator<Item = Request>,
     ) -> Result<Vec<Result<String, Error>>, Error> {
+        let outcomes = self.batch_detailed(circuit, requests).await?;
+        Ok(outcomes.into_iter().map(|outcome| outcome.map(|submission| submission.id)).collect())
+    }
+
+    /// Like [`Client::batch`], and also says of each task whether it existed already.
+    pub async fn batch_detailed(
+        &self,
+        circuit: &str,
+        requests: impl IntoIterator<Item = Request>,
+    ) -> Result<Vec<Result<Submission, Error>>, Error> {
         let requests = requests.into_iter().map(|request| request.set("circuit", circuit)).collect();
         self.channel.batch(requests).await
     }
 
     /// Returns a task as it is now.
     pub async fn get(&self, task_id: &str) -> Result<Task, Error> {
-        self.channel.json(&Call { path: task_path(task_id, ""), ..Call::default() }).await
+        self.channel.json(&Call::get(task_path(task_id, ""), Expected::Task)).await
+    }
+
+    /// Lists the tasks that match, newest first, and fetches each page when it is needed. [`Client::wait`] returns the
+    /// result of a listed task.
+    ///
+    /// ```no_run
+    /// # async fn find(client: troika::Client) -> Result<(), troika::Error> {
+    /// let mut tasks = client.list(troika::Filter::default().name("order 7"));
+    /// while let Some(task) = tasks.next().await? {
+    ///     println!("{} is {}", task.id, task.status);
+    /// }
+    /// # Ok(()) }
+    /// ```
+    pub fn list(&self, filter: Filter) -> Tasks {
+        Tasks::new(self.clone(), filter)
+    }
+
+    /// Returns one page of [`Client::list`], for a service that hands the cursor to its own users.
+    pub async fn page(&self, filter: &Filter) -> Result<Page, Error> {
+        self.channel.page(filter).await
     }
 
     /// Waits for the result, also through outages. Limit the time with `tokio::time::timeout`, which does not end the
@@ -124,38 +181,91 @@ impl Client {
     ///
     /// [`Error::TaskFailed`] if the task has failed, was cancelled or has expired.
     pub async fn wait(&self, task_id: &str) -> Result<Completed, Error> {
-        let path = task_path(task_id, &format!("?wait={}", LONG_POLL_TIME.as_secs()));
-        let poll = Call { path, wait: LONG_POLL_TIME, ..Call::default() };
         loop {
-            let task: Task = self.channel.json_within(&poll, Duration::MAX).await?;
-            match &*task.status {
-                "completed" => return Ok(Completed { task, client: self.clone() }),
-                "failed" | "cancelled" | "expired" => return Err(Error::TaskFailed(task.into())),
+            match Ended::of(self.poll(task_id, LONG_POLL_TIME).await?, self) {
+                Some(Ended::Completed(task)) => return Ok(task),
+                Some(Ended::Failed(task)) => return Err(Error::TaskFailed(task.into())),
                 _ => {}
             }
         }
     }
 
+    /// Waits for any number of tasks on four connections, also through outages, and returns each one as it ends.
+    ///
+    /// ```no_run
+    /// # async fn collect(client: troika::Client, ids: Vec<String>) -> Result<(), troika::Error> {
+    /// let mut waits = client.wait_many(ids);
+    /// while let Some(ended) = waits.next().await? {
+    ///     match ended {
+    ///         troika::Ended::Completed(task) => task.save(&task.id).await?,
+    ///         other => println!("{} is {}", other.id(), other.status()),
+    ///     }
+    /// }
+    /// # Ok(()) }
+    /// ```
+    pub fn wait_many(&self, task_ids: impl IntoIterator<Item = impl Into<String>>) -> Waits {
+        let mut waits = Waits::new(self.clone());
+        for task_id in task_ids {
+            waits.add(task_id);
+        }
+        waits
+    }
+
+    /// Returns the task when it has ended, or after `wait`.
+    async fn poll(&self, task_id: &str, wait: Duration) -> Result<Task, Error> {
+        let path = task_path(task_id, &format!("?wait={}", wait.as_secs()));
+        self.channel.json_within(&Call { wait, ..Call::get(path, Expected::Task) }, Duration::MAX).await
+    }
+
     /// Ends a task, and stops its prover.
     pub async fn cancel(&self, task_id: &str) -> Result<(), Error> {
-        self.channel.json::<Value>(&Call::post(task_path(task_id, "/cancel"), "")).await.map(drop)
+        self.channel.json::<Value>(&Call::post(task_path(task_id, "/cancel"), "", Expected::Task)).await.map(drop)
     }
 
     /// Queues a task again that has failed, was cancelled or has expired.
     pub async fn retry(&self, task_id: &str) -> Result<(), Error> {
-        self.channel.json::<Value>(&Call::post(task_path(task_id, "/retry"), "")).await.map(drop)
+        self.channel.json::<Value>(&Call::post(task_path(task_id, "/retry"), "", Expected::Task)).await.map(drop)
+    }
+
+    /// Deletes a task that has ended, with its input and its result. Cancel an open task first.
+    pub async fn delete(&self, task_id: &str) -> Result<(), Error> {
+        let call = Call { method: reqwest::Method::DELETE, ..Call::get(task_path(task_id, ""), Expected::NoContent) };
+        match self.channel.send(&call, self.channel.retry_for).await {
+            // An earlier attempt has deleted the task, and its answer was lost.
+            Err(problem) if problem.code == "task-not-found" && call.had_unknown_outcome.load(Ordering::Relaxed) => {
+                Ok(())
+            }
+            outcome => Ok(outcome.map(drop)?),
+        }
     }
 
     /// Sends the parts of a file that the cluster lacks. The cluster holds the file until something names it, for a day
     /// at most. A submission does this by itself.
     pub async fn upload(&self, path: impl AsRef<Path>) -> Result<File, Error> {
-        let content = describe(path.as_ref()).await?;
-        Ok(File { id: Some(self.channel.upload(path.as_ref(), &content).await?), ..content })
+        self.upload_source(&Source::Path(path.as_ref().into())).await
     }
 
-    /// Saves a file of the cluster. The path appears only once the hash is right.
+    /// Like [`Client::upload`], for bytes in memory.
+    pub async fn upload_bytes(&self, content: impl Into<Vec<u8>>) -> Result<File, Error> {
+        self.upload_source(&Source::Memory(content.into().into())).await
+    }
+
+    async fn upload_source(&self, source: &Source) -> Result<File, Error> {
+        let content = source.describe().await?;
+        Ok(File { id: Some(self.channel.upload(source, &content).await?), ..content })
+    }
+
+    /// Saves a file of the cluster, of which the id is enough. The path changes only once the hash is right.
+    ///
+    /// Only you can read a new file, and an existing one keeps its mode. A symbolic link stays, and its target is
+    /// replaced. A pipe or a device gets the bytes from a temporary file.
     pub async fn download(&self, file: &File, path: impl AsRef<Path>) -> Result<(), Error> {
         self.channel.download(file, path.as_ref()).await
+    }
+
+    /// Reads a file of the cluster into memory, and checks its hash.
+    pub async fn download_bytes(&self, file: &File) -> Result<Vec<u8>, Error> {
+        self.channel.download_bytes(file).await
     }
 
     /// Calls any route that answers with JSON, with the same repeats as the other methods. Give `&()` for no body. An
@@ -177,7 +287,7 @@ impl Client {
 
     /// Like [`Client::call`], for an answer that is not JSON.
     pub async fn call_raw(&self, method: &str, path: &str, body: &(impl Serialize + ?Sized)) -> Result<Vec<u8>, Error> {
-        Ok(self.channel.send(&any_call(method, path, body)?, self.channel.retry_for).await?)
+        Ok(self.channel.send(&any_call(method, path, body)?, self.channel.retry_for).await?.body)
     }
 }
 
@@ -191,7 +301,7 @@ fn any_call(method: &str, path: &str, body: &(impl Serialize + ?Sized)) -> Resul
         return Err(Error::Config("the path must begin with a slash".into()));
     }
     let body = Some(serde_json::to_vec(body)?).filter(|text| text != b"null").unwrap_or_default();
-    Ok(Call { method, wait: SLOW_ROUTE_TIME, ..Call::post(path.into(), body) })
+    Ok(Call { method, wait: SLOW_ROUTE_TIME, ..Call::post(path.into(), body, Expected::Anything) })
 }
 
 impl fmt::Debug for Client {
@@ -201,12 +311,29 @@ impl fmt::Debug for Client {
 }
 
 impl Completed {
-    /// Saves a result that is a file, and checks its hash. Any other becomes JSON with the proof and what it states.
+    /// Saves a result that is a file, as [`Client::download`] does. Any other result becomes JSON with the task's id,
+    /// the proof and what it states. snarkjs needs [`Task::proof`] and [`Task::public_inputs`] as two files instead.
     pub async fn save(&self, path: impl AsRef<Path>) -> Result<(), Error> {
-        let Task { id, circuit, proof, public_inputs, public_values, verified, .. } = &self.task;
-        if proof.get("file_id").is_some() {
-            return self.client.download(&File::deserialize(proof)?, path).await;
+        match self.result_file()? {
+            Some(file) => self.client.download(&file, path).await,
+            None => Ok(Target::create(path.as_ref()).await?.write(self.result_json()?).await?.keep().await?),
         }
+    }
+
+    /// Returns the bytes that [`Completed::save`] would write. They never touch this machine's disk.
+    pub async fn bytes(&self) -> Result<Vec<u8>, Error> {
+        match self.result_file()? {
+            Some(file) => self.client.download_bytes(&file).await,
+            None => self.result_json(),
+        }
+    }
+
+    fn result_file(&self) -> Result<Option<File>, Error> {
+        Ok(self.proof.get("file_id").map(|_| File::deserialize(&self.proof)).transpose()?)
+    }
+
+    fn result_json(&self) -> Result<Vec<u8>, Error> {
+        let Task { id, circuit, proof, public_inputs, public_values, verified, .. } = &self.task;
         if verified.is_some() {
             let message = "only the task's owner and operators may read its result".into();
             return Err(Problem::new("not-owner", message, 0, false).into());
@@ -215,9 +342,7 @@ impl Completed {
         if let Some(values) = public_values {
             result["public_values"] = json!(values);
         }
-        let mut target = Partial::create(path.as_ref()).await?;
-        target.write(result.to_string().as_bytes()).await?;
-        Ok(target.keep().await?)
+        Ok(serde_json::to_vec(&result)?)
     }
 }
 

@@ -7,4 +7,7 @@ pub mod job;
 #[cfg(feature = "client")]
 mod client;
 #[cfg(feature = "client")]
-pub use client::{Client, Completed, Config, Error, File, Problem, Request, Task};
+pub use client::{
+    Adder, Client, Completed, Config, Ended, Error, FieldError, File, Filter, Page, Problem, Request, Submission, Task,
+    Tasks, Waits, STALL_MS,
+};

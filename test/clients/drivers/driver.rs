@@ -3,13 +3,14 @@
 use std::io::Write;
 use std::path::PathBuf;
 use std::process::{self, Command};
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 use std::{env, fs, io, thread};
 
 use serde_json::value::RawValue;
 use serde_json::{json, Value};
 use troika::job::{self, Failure, Job};
-use troika::{Client, Config, Error, Request};
+use troika::{Client, Config, Error, Filter, Request};
 
 fn text(value: &Value) -> &str {
     value.as_str().unwrap()
@@ -17,6 +18,29 @@ fn text(value: &Value) -> &str {
 
 fn milliseconds(value: &Value) -> Duration {
     Duration::from_millis(value.as_u64().unwrap())
+}
+
+fn texts(value: &Value) -> impl Iterator<Item = &str> {
+    value.as_array().into_iter().flatten().map(text)
+}
+
+fn from_hex(value: &Value) -> Vec<u8> {
+    let digits = text(value);
+    (0..digits.len()).step_by(2).map(|index| u8::from_str_radix(&digits[index..index + 2], 16).unwrap()).collect()
+}
+
+fn filter_of(given: &Value) -> Filter {
+    given.as_object().unwrap().iter().fold(Filter::default(), |filter, (condition, value)| match condition.as_str() {
+        "status" => text(value).split(',').fold(filter, Filter::status),
+        "circuit" => filter.circuit(text(value)),
+        "worker_id" => filter.worker_id(text(value)),
+        "tag" => filter.tag(text(value)),
+        "name" => filter.name(text(value)),
+        "created_before" => filter.created_before(text(value)),
+        "created_after" => filter.created_after(text(value)),
+        "limit" => filter.page_size(value.as_u64().unwrap() as u32),
+        other => panic!("the client lacks the filter {other}"),
+    })
 }
 
 fn request_of(given: &Value) -> Request {
@@ -47,7 +71,9 @@ fn failure(error: &Error) -> Value {
     let timed_out = matches!(error, Error::Io(cause) if cause.kind() == io::ErrorKind::TimedOut);
     let code = error.code().unwrap_or(if timed_out { "timeout" } else { "local" });
     let retryable = matches!(error, Error::Unavailable(problem) if problem.retryable);
-    json!({ "error": { "code": code, "message": error.to_string(), "retryable": retryable } })
+    let invalid = error.problem().into_iter().flat_map(|problem| &problem.errors);
+    let fields: Value = invalid.map(|field| json!({ "pointer": field.pointer, "detail": field.detail })).collect();
+    json!({ "error": { "code": code, "message": error.to_string(), "retryable": retryable, "fields": fields } })
 }
 
 fn answer(result: Result<impl serde::Serialize, Error>) -> Value {
@@ -67,6 +93,41 @@ async fn run(client: Client, op: Value) -> Result<Value, Error> {
             task.save(text(&op["path"])).await?;
             json!(task.public_inputs)
         }
+        "submit_new" => {
+            let submission = client.submit_detailed(text(&op["circuit"]), request_of(&op["request"])).await?;
+            json!({ "id": submission.id, "existed": submission.existed })
+        }
+        "submit_bytes" => {
+            let files = op["files"].as_object().unwrap().iter();
+            let request =
+                files.fold(Request::default(), |request, (name, hex)| request.file_bytes(name, from_hex(hex)));
+            json!(client.submit(text(&op["circuit"]), request).await?)
+        }
+        "wait_many" => {
+            let (mut waits, mut seen) = (client.wait_many(texts(&op["ids"])), Vec::new());
+            let mut adder = Some(waits.adder()).filter(|_| texts(&op["later"]).count() > 0);
+            while let Some(ended) = waits.next().await? {
+                seen.push(json!({ "id": ended.id(), "status": ended.status() }));
+                if let Some(adder) = adder.take() {
+                    texts(&op["later"]).for_each(|id| adder.add(id));
+                }
+            }
+            json!(seen)
+        }
+        "list" => {
+            let (mut tasks, mut ids) = (client.list(filter_of(&op["filter"])), Vec::new());
+            while let Some(task) = tasks.next().await? {
+                ids.push(task.id);
+            }
+            json!(ids)
+        }
+        "read" => {
+            let content = client.wait(text(&op["id"])).await?.bytes().await?;
+            json!(content.iter().map(|byte| format!("{byte:02x}")).collect::<String>())
+        }
+        "stall_after" => json!(troika::STALL_MS.swap(op["ms"].as_u64().unwrap(), Ordering::Relaxed)),
+        "delete" => json!(client.delete(text(&op["id"])).await?),
+        "upload_bytes" => json!(client.upload_bytes(from_hex(&op["hex"])).await?),
         "cancel" => json!(client.cancel(text(&op["id"])).await?),
         "retry" => json!(client.retry(text(&op["id"])).await?),
         "upload" => json!(client.upload(text(&op["path"])).await?),

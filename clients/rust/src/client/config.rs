@@ -6,8 +6,10 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 use std::{env, fs};
 
+use hyper_util::client::proxy::matcher::Matcher;
 use rustls::pki_types::{pem::PemObject, CertificateDer};
 
+use super::address::Address;
 use super::Error;
 
 /// Describes a cluster. It does not implement `Debug`, because it has the token.
@@ -19,7 +21,8 @@ pub struct Config {
     pub token: Option<String>,
     /// Replaces `token`, and is read for each request.
     pub token_file: Option<PathBuf>,
-    /// Certificate authorities in PEM format, which are trusted beside those of the system.
+    /// Certificate authorities in PEM format, which are trusted beside those of the system. The variable
+    /// `SSL_CERT_FILE` replaces those of the system.
     pub ca_file: Option<PathBuf>,
     /// How long a request is repeated after its first failure.
     pub retry_for: Duration,
@@ -48,26 +51,35 @@ impl Config {
         }
     }
 
-    pub(super) fn checked_urls(&self) -> Result<Vec<String>, Error> {
+    pub(super) fn addresses(&self) -> Result<Vec<Address>, Error> {
         let urls = self.urls.iter().map(|url| url.trim().trim_end_matches('/')).filter(|url| !url.is_empty());
-        let urls: Vec<String> = urls.map(Into::into).collect();
-        for url in &urls {
-            let parsed = reqwest::Url::parse(url).ok().filter(|parsed| matches!(parsed.scheme(), "http" | "https"));
-            let parsed = parsed
-                .ok_or_else(|| Error::Config(format!("the address {url} must begin with http:// or https://")))?;
-            let host = parsed.host_str().unwrap_or_default().trim_matches(['[', ']']);
-            let is_local = host.parse().map_or(host == "localhost", |address: IpAddr| address.is_loopback());
-            if parsed.scheme() == "http" && !is_local && (self.token.is_some() || self.token_file.is_some()) {
-                log::warn!("the token is sent to {url} without encryption; use an https address");
-            }
-        }
-        if urls.is_empty() {
+        let tls = self.tls()?;
+        let addresses = urls.map(|url| self.address(url, &tls)).collect::<Result<Vec<_>, _>>()?;
+        if addresses.is_empty() {
             return Err(Error::Config("there is no address".into()));
         }
-        Ok(urls)
+        Ok(addresses)
     }
 
-    pub(super) fn http_client(&self) -> Result<reqwest::Client, Error> {
+    fn address(&self, url: &str, tls: &rustls::ClientConfig) -> Result<Address, Error> {
+        let parsed = reqwest::Url::parse(url).ok().filter(|parsed| matches!(parsed.scheme(), "http" | "https"));
+        let parsed =
+            parsed.ok_or_else(|| Error::Config(format!("the address {url} must begin with http:// or https://")))?;
+        let is_local = is_this_machine(parsed.host_str().unwrap_or_default());
+        if parsed.scheme() == "http" && !is_local && (self.token.is_some() || self.token_file.is_some()) {
+            log::warn!("the token is sent to {url} without encryption; use an https address");
+        }
+        let builder = reqwest::Client::builder()
+            .tls_backend_preconfigured(tls.clone())
+            // A redirect could take the token to another host.
+            .redirect(reqwest::redirect::Policy::none())
+            .user_agent("troika-rust");
+        let (builder, proxy) = if is_local { (builder.no_proxy(), None) } else { (builder, proxy_of(&parsed)) };
+        let http = builder.build().map_err(|error| Error::Config(error.to_string()))?;
+        Ok(Address { url: url.into(), proxy, http })
+    }
+
+    fn tls(&self) -> Result<rustls::ClientConfig, Error> {
         let mut roots = rustls::RootCertStore::empty();
         roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
         if let Some(path) = &self.ca_file {
@@ -82,19 +94,26 @@ impl Config {
         #[allow(deprecated, reason = "ring lacks post-quantum key exchange, but builds in seconds")]
         let ring = || Arc::new(rustls::crypto::ring::default_provider());
         let provider = rustls::crypto::CryptoProvider::get_default().cloned().unwrap_or_else(ring);
-        let tls = rustls::ClientConfig::builder_with_provider(provider)
+        Ok(rustls::ClientConfig::builder_with_provider(provider)
             .with_safe_default_protocol_versions()
             .map_err(|error| Error::Config(error.to_string()))?
             .with_root_certificates(roots)
-            .with_no_client_auth();
-        reqwest::Client::builder()
-            .tls_backend_preconfigured(tls)
-            // A redirect could take the token to another host.
-            .redirect(reqwest::redirect::Policy::none())
-            .user_agent("troika-rust")
-            .build()
-            .map_err(|error| Error::Config(error.to_string()))
+            .with_no_client_auth())
     }
+}
+
+fn is_this_machine(host: &str) -> bool {
+    let host = host.trim_matches(['[', ']']).trim_end_matches('.');
+    match host.parse::<IpAddr>() {
+        Ok(address) => address.to_canonical().is_loopback() || address.is_unspecified(),
+        Err(_) => host == "localhost" || host.ends_with(".localhost"),
+    }
+}
+
+/// The host and port of the proxy that reqwest chooses, with this same matcher.
+fn proxy_of(url: &reqwest::Url) -> Option<String> {
+    let proxy = Matcher::from_system().intercept(&url.as_str().parse().ok()?)?;
+    Some(proxy.uri().authority()?.to_string())
 }
 
 /// A token that can be replaced while the program runs.

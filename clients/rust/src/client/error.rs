@@ -3,6 +3,7 @@
 use std::{fmt, io};
 
 use serde::Deserialize;
+use serde_json::{Map, Value};
 
 use super::Task;
 
@@ -40,15 +41,43 @@ pub struct Problem {
     pub retryable: bool,
     /// Finds the request in the cluster's log.
     pub request_id: Option<String>,
+    /// Each invalid field of the request. The message names only the first one.
+    #[serde(default)]
+    pub errors: Vec<FieldError>,
+    /// The other fields of the cluster's answer, such as `tasks` of `file-in-use`.
+    #[serde(flatten)]
+    pub extra: Box<Map<String, Value>>,
+}
+
+/// An invalid field of a request.
+#[derive(Clone, Debug, Deserialize)]
+#[non_exhaustive]
+pub struct FieldError {
+    /// Where the field is in the body, as a JSON pointer like `/input/block`.
+    pub pointer: String,
+    /// What is wrong with the field.
+    pub detail: String,
 }
 
 impl Problem {
     pub(super) fn new(code: &str, message: String, status: u16, retryable: bool) -> Self {
-        Self { code: code.into(), message, status, retryable, request_id: None }
+        Self {
+            code: code.into(),
+            message,
+            status,
+            retryable,
+            request_id: None,
+            errors: Vec::new(),
+            extra: Box::default(),
+        }
     }
 
     pub(super) fn is_refusal(&self) -> bool {
         !self.retryable && !matches!(&*self.code, "unreachable" | "unexpected-answer")
+    }
+
+    pub(super) fn leaves_outcome_unknown(&self) -> bool {
+        matches!(&*self.code, "unreachable" | "unexpected-answer" | "commit-outcome-unknown")
     }
 }
 
@@ -58,6 +87,14 @@ impl Error {
         match self {
             Self::Refused(problem) | Self::Unavailable(problem) => Some(&problem.code),
             Self::TaskFailed(task) => Some(&task.status),
+            _ => None,
+        }
+    }
+
+    /// What the cluster has answered, or why it has not.
+    pub fn problem(&self) -> Option<&Problem> {
+        match self {
+            Self::Refused(problem) | Self::Unavailable(problem) => Some(problem),
             _ => None,
         }
     }

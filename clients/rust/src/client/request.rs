@@ -7,6 +7,7 @@ use std::time::Duration;
 use serde::Serialize;
 use serde_json::value::{to_raw_value, RawValue};
 
+use super::source::Source;
 use super::File;
 
 /// A task to submit. An option that is not set has the cluster's default.
@@ -21,7 +22,8 @@ use super::File;
 #[must_use]
 pub struct Request {
     pub(super) fields: BTreeMap<&'static str, Box<RawValue>>,
-    pub(super) paths: BTreeMap<String, PathBuf>,
+    pub(super) sources: BTreeMap<String, Source>,
+    extensions: BTreeMap<String, String>,
     pub(super) files: BTreeMap<String, File>,
     after: BTreeMap<String, String>,
     requires: BTreeMap<String, String>,
@@ -40,13 +42,26 @@ impl Default for Request {
 impl Request {
     /// The input must become a JSON object. Integers keep all their digits, and so does a `RawValue` with a larger one.
     pub fn new(input: &(impl Serialize + ?Sized)) -> Self {
-        let (fields, paths, files, after, requires, tags) = Default::default();
-        Self { fields, paths, files, after, requires, tags, error: None }.set("input", input)
+        let (fields, sources, extensions, files, after, requires, tags) = Default::default();
+        Self { fields, sources, extensions, files, after, requires, tags, error: None }.set("input", input)
     }
 
     /// Gives the task a file, which the submission uploads.
     pub fn file(mut self, name: impl Into<String>, path: impl Into<PathBuf>) -> Self {
-        self.paths.insert(name.into(), path.into());
+        self.sources.insert(name.into(), Source::Path(path.into()));
+        self
+    }
+
+    /// Gives the task a file from memory, which the submission uploads. It never touches this machine's disk.
+    pub fn file_bytes(mut self, name: impl Into<String>, content: impl Into<Vec<u8>>) -> Self {
+        self.sources.insert(name.into(), Source::Memory(content.into().into()));
+        self
+    }
+
+    /// Sets how the path of the task's file with this name ends for a prover, like `.json`. A file from a path has that
+    /// path's extension by default, and one from memory has none.
+    pub fn extension(mut self, name: impl Into<String>, extension: impl Into<String>) -> Self {
+        self.extensions.insert(name.into(), extension.into());
         self
     }
 
@@ -83,7 +98,7 @@ impl Request {
         self.set("priority", &priority)
     }
 
-    /// The task fails after so many failures of its own.
+    /// The task fails after this many failures of its own.
     pub fn max_attempts(self, attempts: u8) -> Self {
         self.set("max_attempts", &attempts)
     }
@@ -124,6 +139,10 @@ impl Request {
     }
 
     pub(super) fn encode(mut self) -> serde_json::Result<Vec<u8>> {
+        for (name, extension) in self.extensions {
+            let missing = || serde::ser::Error::custom(format!("the task has no file {name} to give an extension"));
+            self.files.get_mut(&name).ok_or_else(missing)?.extension = Some(extension);
+        }
         for (field, is_empty, raw) in [
             ("files", self.files.is_empty(), to_raw_value(&self.files)?),
             ("after", self.after.is_empty(), to_raw_value(&self.after)?),

@@ -1,17 +1,28 @@
 //! Uploads the files of tasks, and submits them alone or in batches.
 
 use std::collections::hash_map::{Entry, HashMap};
-use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use serde::Deserialize;
 
-use super::channel::{segment, Backoff, Call, Channel};
-use super::files::describe;
+use super::address::Call;
+use super::answer::Expected;
+use super::channel::{segment, Backoff, Channel};
+use super::source::Source;
 use super::{Error, File, Problem, Request, SLOW_ROUTE_TIME};
 
 const BATCH_ITEMS_MAX: usize = 500;
 const BATCH_BYTES_MAX: usize = 5_000_000;
+
+/// A task that the cluster has accepted.
+#[derive(Clone, Debug, Default)]
+#[non_exhaustive]
+pub struct Submission {
+    /// The id of the task.
+    pub id: String,
+    /// Whether a task with the same content existed already. The id is then that task's.
+    pub existed: bool,
+}
 
 /// A request whose files are uploaded.
 #[derive(Default)]
@@ -24,29 +35,38 @@ struct Prepared {
 struct Answer {
     #[serde(default)]
     task_id: String,
+    #[serde(default)]
+    status: String,
     problem: Option<Problem>,
 }
 
-type Outcome = Result<String, Problem>;
+type Outcome = Result<Submission, Problem>;
+
+impl Answer {
+    fn outcome(self) -> Outcome {
+        self.problem.map_or(Ok(Submission { id: self.task_id, existed: self.status == "cached" }), Err)
+    }
+}
 
 impl Channel {
-    pub(super) async fn submit(&self, circuit: &str, request: Request) -> Result<String, Error> {
+    pub(super) async fn submit(&self, circuit: &str, request: Request) -> Result<Submission, Error> {
         let Prepared { body, held } = self.prepare(vec![request]).await?.remove(0);
-        let answer = self.json(&Call::post(format!("/api/v1/tasks/{}/strict", segment(circuit)), body)).await;
+        let call = Call::post(format!("/api/v1/tasks/{}/strict", segment(circuit)), body, Expected::Task);
+        let answer = self.json::<Answer>(&call).await;
         if let Err(error) = &answer {
             self.release(&held, error).await;
         }
-        answer.map(|Answer { task_id, .. }| task_id)
+        Ok(answer?.outcome()?)
     }
 
-    pub(super) async fn batch(&self, requests: Vec<Request>) -> Result<Vec<Result<String, Error>>, Error> {
+    pub(super) async fn batch(&self, requests: Vec<Request>) -> Result<Vec<Result<Submission, Error>>, Error> {
         let items = self.prepare(requests).await?;
         let mut results = Vec::new();
-        let mut answers = true;
+        let mut is_reachable = true;
         for (outcome, item) in self.submit_items(&items).await?.into_iter().zip(&items) {
             let result = outcome.map_err(Error::from);
-            if let (Err(error), true) = (&result, answers) {
-                answers = self.release(&item.held, error).await;
+            if let Err(error) = &result {
+                is_reachable = is_reachable && self.release(&item.held, error).await;
             }
             results.push(result);
         }
@@ -58,16 +78,15 @@ impl Channel {
         struct Answers {
             items: Vec<Answer>,
         }
-        let mut outcomes = vec![Ok(String::new()); items.len()];
+        let mut outcomes = vec![Ok(Submission::default()); items.len()];
         let mut left: Vec<usize> = (0..items.len()).collect();
         let mut backoff = Backoff::new(self.retry_for);
         while !left.is_empty() {
             let (count, body) = first_chunk(&left, items);
-            let call = Call { wait: SLOW_ROUTE_TIME, ..Call::post("/api/v1/tasks/batch/strict".into(), body) };
+            let call = Call::post("/api/v1/tasks/batch/strict".into(), body, Expected::Outcomes(count));
+            let call = Call { wait: SLOW_ROUTE_TIME, ..call };
             let answers: Vec<Outcome> = match self.json::<Answers>(&call).await {
-                Ok(answers) => {
-                    answers.items.into_iter().map(|item| item.problem.map_or(Ok(item.task_id), Err)).collect()
-                }
+                Ok(answers) => answers.items.into_iter().map(Answer::outcome).collect(),
                 Err(Error::Unavailable(problem)) if problem.retryable => return Ok(give_up(outcomes, &left, &problem)),
                 Err(Error::Refused(problem) | Error::Unavailable(problem)) => vec![Err(problem); count],
                 Err(error) => return Err(error),
@@ -113,34 +132,27 @@ impl Channel {
         &self,
         mut request: Request,
         item: &mut Prepared,
-        described: &mut HashMap<PathBuf, File>,
+        described: &mut HashMap<Source, File>,
     ) -> Result<(), Error> {
         if let Some(reason) = &request.error {
             return Err(Error::Json(serde::ser::Error::custom(reason)));
         }
         let mut ids = HashMap::new();
-        for (name, path) in std::mem::take(&mut request.paths) {
-            if let Entry::Vacant(entry) = described.entry(path.clone()) {
-                entry.insert(describe(&path).await?);
-            }
-            let content = &described[&path];
+        for (name, source) in std::mem::take(&mut request.sources) {
+            let content = match described.entry(source.clone()) {
+                Entry::Occupied(entry) => entry.into_mut(),
+                Entry::Vacant(entry) => entry.insert(source.describe().await?),
+            };
             if let Entry::Vacant(entry) = ids.entry(content.sha256.clone()) {
-                item.held.push(entry.insert(self.upload(&path, content).await?).clone());
+                item.held.push(entry.insert(self.upload(&source, content).await?).clone());
             }
             // The extension of a sealed file is in the envelope.
-            let extension = extension_of(&path).filter(|_| !request.fields.contains_key("sealed"));
+            let extension = source.extension().filter(|_| !request.fields.contains_key("sealed"));
             request.files.insert(name, File { id: ids.get(&content.sha256).cloned(), extension, ..content.clone() });
         }
         item.body = request.encode()?;
         Ok(())
     }
-}
-
-/// Some provers choose a file's format by its extension.
-fn extension_of(path: &Path) -> Option<String> {
-    let extension = path.extension()?.to_str()?;
-    let is_plain = extension.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_".contains(&byte));
-    (is_plain && (1..=16).contains(&extension.len())).then(|| format!(".{extension}"))
 }
 
 /// The body with as many items as one request can have, and their number. That is at least one.

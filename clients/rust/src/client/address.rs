@@ -1,0 +1,236 @@
+//! One attempt of a request at one address of the cluster.
+
+use std::convert::Infallible;
+use std::ops::Range;
+use std::pin::Pin;
+use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
+use std::sync::Arc;
+use std::task::{Context, Poll};
+use std::time::Duration;
+
+use bytes::Bytes;
+use http_body::{Frame, SizeHint};
+use reqwest::header::{CONTENT_LENGTH, CONTENT_TYPE, RANGE};
+use reqwest::{Method, RequestBuilder};
+use tokio::sync::Notify;
+use tokio::time::timeout;
+
+use super::answer::{Answer, Expected};
+use super::Problem;
+
+/// The router answers within five seconds, plus the time of a long poll.
+const ANSWER_TIME: Duration = Duration::from_secs(10);
+const PROBE_TIME: Duration = Duration::from_secs(3);
+const STALL_TIME_MAX: Duration = Duration::from_secs(15 * 60);
+const SLOWEST_BYTES_PER_SECOND: u64 = 10_000;
+const PIECE_BYTES: usize = 16 << 10;
+/// The largest error of Troika lists the missing parts of a file.
+const ERROR_BYTES_MAX: u64 = 1 << 20;
+
+/// A transfer without progress for this long has stalled. Only Troika's own tests change it.
+#[doc(hidden)]
+pub static STALL_MS: AtomicU64 = AtomicU64::new(60_000);
+
+#[derive(Default)]
+pub(super) struct Call {
+    pub method: Method,
+    pub path: String,
+    pub body: Bytes,
+    pub expected: Expected,
+    /// How much longer than others the route may take.
+    pub wait: Duration,
+    /// Asks for these bytes of a file, unless it is empty.
+    pub range: Range<u64>,
+    /// An error with this code is not retried, because the caller has a fallback.
+    pub fallback_code: Option<&'static str>,
+    /// How many attempts have stalled so far.
+    pub stalls: AtomicU32,
+    /// Whether an attempt has failed that may have had its effect.
+    pub had_unknown_outcome: AtomicBool,
+}
+
+impl Call {
+    pub fn get(path: String, expected: Expected) -> Self {
+        Self { path, expected, ..Self::default() }
+    }
+
+    pub fn post(path: String, body: impl Into<Bytes>, expected: Expected) -> Self {
+        Self { method: Method::POST, body: body.into(), ..Self::get(path, expected) }
+    }
+
+    /// How long an attempt may go without progress. The whole attempt has no limit.
+    fn idle_limit(&self) -> Duration {
+        let stall_time = Duration::from_millis(STALL_MS.load(Ordering::Relaxed));
+        match self.expected {
+            // Socket buffers hide the last bytes of a slow upload, so the limit doubles after each stall.
+            Expected::StoredPart => {
+                STALL_TIME_MAX.min(stall_time * 2u32.saturating_pow(self.stalls.load(Ordering::Relaxed)))
+            }
+            Expected::FileBytes => stall_time,
+            _ => {
+                let sending_time = Duration::from_secs(self.body.len() as u64 / SLOWEST_BYTES_PER_SECOND);
+                ANSWER_TIME + self.wait + sending_time.min(stall_time)
+            }
+        }
+    }
+
+    fn range_bytes(&self) -> u64 {
+        self.range.end - self.range.start
+    }
+
+    /// Whether the body has the bytes from the start of the range, and no others.
+    fn is_range(&self, answer: &Answer) -> bool {
+        let starts_right = answer.position().is_some_and(|(start, _)| start == self.range.start);
+        let is_empty_file = answer.status == 200 && answer.body.is_empty();
+        starts_right && (is_empty_file || (1..=self.range_bytes()).contains(&(answer.body.len() as u64)))
+    }
+}
+
+/// Why an attempt has failed, and the pause that the server has asked for.
+pub(super) struct Failure {
+    pub problem: Problem,
+    pub retry_after: Duration,
+}
+
+pub(super) struct Address {
+    pub url: String,
+    /// The host and port of the proxy through which `http` reaches the address.
+    pub proxy: Option<String>,
+    pub http: reqwest::Client,
+}
+
+impl Address {
+    pub async fn attempt(&self, call: &Call, token: Option<String>, key: &str) -> Result<Answer, Failure> {
+        let answer = self.exchange(call, token, key).await?;
+        let status = answer.status;
+        if answer.is_success(&call.method, call.expected) {
+            if call.range.is_empty() || call.is_range(&answer) {
+                return Ok(answer);
+            }
+            return Err(self.failure("unexpected-answer", "does not pass the header Range on", status, false));
+        }
+        if let Some(problem) = answer.problem() {
+            // Other errors ask for a second too, but an election takes less.
+            let counts = matches!(&*problem.code, "overloaded" | "rate-limited");
+            return Err(Failure { problem, retry_after: if counts { answer.retry_after() } else { Duration::ZERO } });
+        }
+        let text = format!("answered {status}, which is not Troika's answer: {}", answer.summary());
+        // Some proxies answer 404 while they have no host.
+        let mut failure = self.failure("unexpected-answer", &text, status, matches!(status, 404 | 408 | 429 | 499..));
+        // Cloudflare's pages for 502 and 504 ask for minutes, however short the outage is.
+        if matches!(status, 429 | 503) {
+            failure.retry_after = answer.retry_after();
+        }
+        Err(failure)
+    }
+
+    pub async fn lives(&self) -> bool {
+        self.http.get(format!("{}/livez", self.url)).timeout(PROBE_TIME).send().await.is_ok()
+    }
+
+    pub fn unreachable(&self, reason: &str) -> Failure {
+        self.failure("unreachable", &format!("does not answer: {reason}"), 0, true)
+    }
+
+    async fn exchange(&self, call: &Call, token: Option<String>, key: &str) -> Result<Answer, Failure> {
+        let (limit, progress) = (call.idle_limit(), Arc::new(Notify::new()));
+        let stalled = || {
+            call.stalls.fetch_add(1, Ordering::Relaxed);
+            self.unreachable(&format!("there was no progress for {limit:?}"))
+        };
+        let mut response = tokio::select! {
+            response = self.request(call, token, key, &progress).send() => {
+                response.map_err(|error| self.not_reached(&error))?
+            }
+            () = async { while timeout(limit, progress.notified()).await.is_ok() {} } => return Err(stalled()),
+        };
+        let bytes_max = match call.range_bytes() {
+            _ if !response.status().is_success() => ERROR_BYTES_MAX,
+            0 => u64::MAX,
+            // A proxy that ignores the range must not fill the memory.
+            bytes => bytes.max(ERROR_BYTES_MAX),
+        };
+        let body = Vec::with_capacity(call.range_bytes() as usize);
+        let mut answer = Answer { status: response.status().as_u16(), headers: response.headers().clone(), body };
+        while answer.body.len() as u64 <= bytes_max {
+            let failure = match timeout(limit, response.chunk()).await {
+                Ok(Ok(Some(chunk))) => {
+                    answer.body.extend_from_slice(&chunk);
+                    continue;
+                }
+                Ok(Ok(None)) => break,
+                Ok(Err(error)) => self.not_reached(&error),
+                Err(_) => stalled(),
+            };
+            // A download keeps the bytes that have arrived, and asks for the rest.
+            let has_progressed = answer.status == 206 && !call.range.is_empty() && !answer.body.is_empty();
+            return if has_progressed { Ok(answer) } else { Err(failure) };
+        }
+        Ok(answer)
+    }
+
+    fn request(&self, call: &Call, token: Option<String>, key: &str, progress: &Arc<Notify>) -> RequestBuilder {
+        let kind = if call.path.contains("/parts/") { "application/octet-stream" } else { "application/json" };
+        let mut request = self.http.request(call.method.clone(), format!("{}{}", self.url, call.path));
+        request = request.header(CONTENT_TYPE, kind);
+        if let Some(token) = token {
+            request = request.bearer_auth(token);
+        }
+        if call.method == Method::POST {
+            request = request.header("idempotency-key", key);
+        }
+        if call.method != Method::GET {
+            let body = WatchedBody { rest: call.body.clone(), progress: progress.clone() };
+            request = request.header(CONTENT_LENGTH, call.body.len()).body(reqwest::Body::wrap(body));
+        }
+        if !call.range.is_empty() {
+            request = request.header(RANGE, format!("bytes={}-{}", call.range.start, call.range.end - 1));
+        }
+        request
+    }
+
+    fn not_reached(&self, error: &(dyn std::error::Error + 'static)) -> Failure {
+        let reason = std::iter::successors(Some(error), |cause| cause.source()).last().unwrap_or(error).to_string();
+        // The error of rustls is inside an `io::Error`, which does not give it as its source.
+        if !reason.starts_with("invalid peer certificate") {
+            return self.unreachable(&reason);
+        }
+        let advice = if reason.contains("CaUsedAsEndEntity") {
+            "its certificate must not be an authority itself; issue it from one that is in NODE_EXTRA_CA_CERTS"
+        } else {
+            "set NODE_EXTRA_CA_CERTS to the file of its authority"
+        };
+        self.failure("unreachable", &format!("is not trusted ({reason}): {advice}"), 0, false)
+    }
+
+    fn failure(&self, code: &str, text: &str, status: u16, retryable: bool) -> Failure {
+        let route = self.proxy.as_ref().map(|proxy| format!(" (through the proxy {proxy})")).unwrap_or_default();
+        let problem = Problem::new(code, format!("{} {text}{route}", self.url), status, retryable);
+        Failure { problem, retry_after: Duration::ZERO }
+    }
+}
+
+/// The body of a request. It reports each piece that the connection takes.
+struct WatchedBody {
+    rest: Bytes,
+    progress: Arc<Notify>,
+}
+
+impl http_body::Body for WatchedBody {
+    type Data = Bytes;
+    type Error = Infallible;
+
+    fn poll_frame(mut self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<Option<Result<Frame<Bytes>, Infallible>>> {
+        self.progress.notify_one();
+        let length = self.rest.len().min(PIECE_BYTES);
+        Poll::Ready((length > 0).then(|| Ok(Frame::data(self.rest.split_to(length)))))
+    }
+
+    fn is_end_stream(&self) -> bool {
+        self.rest.is_empty()
+    }
+
+    fn size_hint(&self) -> SizeHint {
+        SizeHint::with_exact(self.rest.len() as u64)
+    }
+}

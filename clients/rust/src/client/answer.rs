@@ -1,0 +1,155 @@
+//! Tells Troika's answers from those of a proxy, a gateway or a login page in its place.
+
+use std::collections::HashMap;
+use std::time::Duration;
+
+use reqwest::header::{HeaderMap, CONTENT_RANGE, CONTENT_TYPE, ETAG, LOCATION, RETRY_AFTER};
+use reqwest::Method;
+use serde::de::IgnoredAny;
+use serde_json::value::RawValue;
+
+use super::Problem;
+
+const RETRY_AFTER_SECONDS_MAX: u64 = 3_600;
+const SHOWN_CHARACTERS_MAX: usize = 200;
+
+/// What a route answers when it succeeds.
+#[derive(Clone, Copy, Default, PartialEq)]
+pub(super) enum Expected {
+    #[default]
+    Task,
+    /// The outcomes of a batch with this many items.
+    Outcomes(usize),
+    Page,
+    EndedTasks,
+    OpenedFile,
+    StoredPart,
+    CheckedFile,
+    NoContent,
+    FileBytes,
+    /// The user has chosen the route.
+    Anything,
+}
+
+pub(super) struct Answer {
+    pub status: u16,
+    pub headers: HeaderMap,
+    pub body: Vec<u8>,
+}
+
+/// The fields of a body. One that is not a JSON object has none.
+struct Fields<'body>(HashMap<String, &'body RawValue>);
+
+impl<'body> Fields<'body> {
+    fn of(body: &'body [u8]) -> Self {
+        Self(serde_json::from_slice(body).unwrap_or_default())
+    }
+
+    fn get<Type: serde::Deserialize<'body>>(&self, name: &str) -> Option<Type> {
+        serde_json::from_str(self.0.get(name)?.get()).ok()
+    }
+
+    fn has_text(&self, name: &str) -> bool {
+        self.get::<String>(name).is_some_and(|text| !text.is_empty())
+    }
+
+    fn has_list(&self, name: &str) -> bool {
+        self.get::<Vec<IgnoredAny>>(name).is_some()
+    }
+
+    fn has_outcomes(&self, count: usize) -> bool {
+        let is_outcome = |item: &&RawValue| {
+            let item = Fields::of(item.get().as_bytes());
+            item.has_text("task_id") || item.get::<Problem>("problem").is_some()
+        };
+        self.get::<Vec<&RawValue>>("items").is_some_and(|items| items.len() == count && items.iter().all(is_outcome))
+    }
+}
+
+impl Answer {
+    fn header(&self, name: impl reqwest::header::AsHeaderName) -> &str {
+        self.headers.get(name).and_then(|value| value.to_str().ok()).unwrap_or_default()
+    }
+
+    /// Gateways set `X-Request-ID` too, so the body decides wherever there is one.
+    pub fn is_success(&self, method: &Method, expected: Expected) -> bool {
+        if !(200..300).contains(&self.status) {
+            return false;
+        }
+        let fields = Fields::of(&self.body);
+        let has_request_id = self.headers.contains_key("x-request-id");
+        let is_no_content = self.status == 204 && has_request_id;
+        match expected {
+            Expected::Task => fields.has_text("task_id") && fields.has_text("status"),
+            Expected::Outcomes(count) => fields.has_outcomes(count),
+            Expected::Page => fields.has_list("items"),
+            Expected::EndedTasks => fields.has_list("ended") && fields.has_list("not_found"),
+            Expected::OpenedFile => {
+                fields.has_text("file_id") && fields.has_list("missing") && fields.get::<u64>("part_bytes") > Some(0)
+            }
+            Expected::StoredPart => fields.has_text("file_id"),
+            Expected::CheckedFile => fields.has_text("file_id") && fields.get::<bool>("complete").is_some(),
+            Expected::NoContent => is_no_content,
+            Expected::FileBytes => self.sha256().is_some(),
+            Expected::Anything => {
+                let is_read = *method == Method::HEAD || (*method == Method::GET && !self.body.is_empty());
+                // Proofs, metrics and exports have no field `request_id`.
+                let is_document = is_read && has_request_id && !self.header(CONTENT_TYPE).starts_with("text/html");
+                let is_file = *method == Method::GET && self.sha256().is_some();
+                fields.has_text("request_id") || is_no_content || is_document || is_file
+            }
+        }
+    }
+
+    /// The error, if it is one of Troika's.
+    pub fn problem(&self) -> Option<Problem> {
+        let kind: String = Fields::of(&self.body).get("type")?;
+        let is_own = self.status >= 300 && kind.starts_with("urn:troika:problem:");
+        is_own.then(|| serde_json::from_slice(&self.body).ok())?
+    }
+
+    /// The hash of the whole file, which is its `ETag`. A proxy may have marked that as weak.
+    pub fn sha256(&self) -> Option<&str> {
+        let tag = self.header(ETAG).trim_start_matches("W/").trim_matches('"');
+        tag.get(..64).filter(|hash| hash.bytes().all(|byte| byte.is_ascii_hexdigit()))
+    }
+
+    /// Where the body begins in its file, and the size of that file.
+    pub fn position(&self) -> Option<(u64, u64)> {
+        if self.status != 206 {
+            return Some((0, self.body.len() as u64));
+        }
+        let (range, size) = self.header(CONTENT_RANGE).strip_prefix("bytes ")?.split_once('/')?;
+        Some((range.split_once('-')?.0.parse().ok()?, size.parse().ok()?))
+    }
+
+    pub fn retry_after(&self) -> Duration {
+        Duration::from_secs(self.header(RETRY_AFTER).parse().unwrap_or(0).min(RETRY_AFTER_SECONDS_MAX))
+    }
+
+    /// Shows a foreign answer in one line, without characters that a terminal would interpret.
+    pub fn summary(&self) -> String {
+        let location = self.header(LOCATION);
+        let body = String::from_utf8_lossy(&self.body);
+        let text = if (300..400).contains(&self.status) && !location.is_empty() {
+            // The query of a login page can hold a credential.
+            &format!("a redirect to {}", location.split(['?', '#']).next().unwrap_or_default())
+        } else {
+            title_of(&body).unwrap_or(&body)
+        };
+        let words = text.split(|character: char| character.is_control() || character.is_whitespace());
+        let line = words.filter(|word| !word.is_empty()).collect::<Vec<_>>().join(" ");
+        if line.is_empty() {
+            return "an empty body".into();
+        }
+        line.chars().take(SHOWN_CHARACTERS_MAX).collect()
+    }
+}
+
+fn title_of(page: &str) -> Option<&str> {
+    let lower = page.to_ascii_lowercase();
+    let tag = lower.find("<title")?;
+    let start = tag + lower[tag..].find('>')? + 1;
+    let end = start + lower[start..].find("</title")?;
+    Some(&page[start..end]).filter(|title| !title.trim().is_empty())
+}

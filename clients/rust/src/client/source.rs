@@ -1,0 +1,81 @@
+//! The bytes of an upload, which are in a file or in memory.
+
+use std::fs;
+use std::io::{self, Read, Seek, SeekFrom};
+use std::path::{Path, PathBuf};
+
+use bytes::Bytes;
+use ring::digest::{digest, Context, SHA256};
+
+use super::channel::hex;
+use super::File;
+
+#[derive(Clone, Eq, Hash, PartialEq)]
+pub(super) enum Source {
+    Path(PathBuf),
+    Memory(Bytes),
+}
+
+impl Source {
+    /// Computes the hash and the size.
+    pub async fn describe(&self) -> io::Result<File> {
+        let (hash, bytes) = match self.clone() {
+            Self::Memory(content) => {
+                tokio::task::spawn_blocking(move || (digest(&SHA256, &content), content.len() as u64)).await?
+            }
+            Self::Path(path) => {
+                let hash_all = |mut file: fs::File| {
+                    let (mut hash, mut buffer, mut bytes) = (Context::new(&SHA256), vec![0; 1 << 20], 0);
+                    while let length @ 1.. = file.read(&mut buffer)? {
+                        hash.update(&buffer[..length]);
+                        bytes += length as u64;
+                    }
+                    Ok((hash.finish(), bytes))
+                };
+                reading(&path, hash_all).await?
+            }
+        };
+        Ok(File { sha256: hex(hash.as_ref()), bytes, ..File::default() })
+    }
+
+    pub async fn read(&self, offset: u64, length: usize) -> io::Result<Bytes> {
+        match self {
+            Self::Memory(content) => Ok(content.slice(offset as usize..offset as usize + length)),
+            Self::Path(path) => {
+                let mut part = vec![0; length];
+                let read_part = move |mut file: fs::File| {
+                    file.seek(SeekFrom::Start(offset))?;
+                    file.read_exact(&mut part).map(|()| part.into())
+                };
+                reading(path, read_part).await
+            }
+        }
+    }
+
+    /// Some provers choose a file's format by its extension.
+    pub fn extension(&self) -> Option<String> {
+        let Self::Path(path) = self else { return None };
+        let extension = path.extension()?.to_str()?;
+        let is_plain = extension.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_".contains(&byte));
+        (is_plain && (1..=16).contains(&extension.len())).then(|| format!(".{extension}"))
+    }
+}
+
+/// Reads a file outside the runtime's threads, and names it in errors.
+async fn reading<Value: Send + 'static>(
+    path: &Path,
+    read: impl FnOnce(fs::File) -> io::Result<Value> + Send + 'static,
+) -> io::Result<Value> {
+    let owned = path.to_owned();
+    let task = tokio::task::spawn_blocking(move || {
+        if !fs::metadata(&owned)?.is_file() {
+            return Err(io::Error::other("it is not a regular file"));
+        }
+        read(fs::File::open(owned)?)
+    });
+    task.await?.map_err(|error| naming(path, error))
+}
+
+pub(super) fn naming(path: &Path, error: io::Error) -> io::Error {
+    io::Error::new(error.kind(), format!("{}: {error}", path.display()))
+}
