@@ -18,8 +18,9 @@ export MYPYPATH=clients/python MYPY_CACHE_DIR=$work/mypy
 # examples/gnark needs its libraries for `go vet`, so its test runs that.
 gofmt -l clients/go examples/gnark "$drivers" | (! grep .)
 mkdir -p "$work/go/troika"
-cp clients/go/troika.go "$work/go/troika" && cp "$drivers/driver.go" "$work/go"
+cp clients/go/troika.go "$drivers/seam.go" "$work/go/troika" && cp "$drivers/driver.go" "$work/go"
 (cd "$work/go" && go mod init program 2>/dev/null && go vet -trimpath ./...)
+(cd clients/go && go test -trimpath .)
 
 # SP1 takes too long to build for more than this.
 rustfmt --check --edition 2024 examples/sp1/{guest,prover}/src/main.rs

@@ -3,12 +3,14 @@ package main
 
 import (
 	"context"
+	"encoding/hex"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"log"
 	"os"
 	"os/exec"
+	"strings"
 	"time"
 
 	"program/troika"
@@ -38,7 +40,41 @@ func (given request) native() troika.Request {
 	return native
 }
 
+type filter struct {
+	Status, Circuit, Tag string
+	WorkerID             string `json:"worker_id"`
+	Name                 *string
+	CreatedBefore        time.Time `json:"created_before"`
+	CreatedAfter         time.Time `json:"created_after"`
+	Limit                int
+}
+
+func (given filter) native() troika.Filter {
+	return troika.Filter{
+		Status:        strings.Split(given.Status, ","),
+		Circuit:       given.Circuit,
+		WorkerID:      given.WorkerID,
+		Tag:           given.Tag,
+		Name:          given.Name,
+		CreatedBefore: given.CreatedBefore,
+		CreatedAfter:  given.CreatedAfter,
+		PageSize:      given.Limit,
+	}
+}
+
+type hexBytes []byte
+
+func (content *hexBytes) UnmarshalText(digits []byte) (err error) {
+	*content, err = hex.DecodeString(string(digits))
+	return err
+}
+
 type operation struct {
+	Filter                        filter
+	IDs, Later                    []string
+	Hex                           hexBytes
+	Files                         map[string]hexBytes
+	Ms                            int64
 	Do, Circuit, ID, Method, Path string
 	Request                       request
 	Requests                      []request
@@ -50,18 +86,42 @@ type operation struct {
 func answer(value any, err error) map[string]any {
 	var refusal *troika.Error
 	var failed *troika.TaskError
+	var fields []troika.FieldError
 	code, retryable := "local", false
 	switch {
 	case err == nil:
 		return map[string]any{"value": value}
 	case errors.As(err, &refusal):
-		code, retryable = refusal.Code, refusal.Retryable
+		code, retryable, fields = refusal.Code, refusal.Retryable, refusal.Fields
 	case errors.As(err, &failed):
 		code = failed.Task.Status
 	case errors.Is(err, context.DeadlineExceeded):
 		code = "timeout"
 	}
-	return map[string]any{"error": map[string]any{"code": code, "message": err.Error(), "retryable": retryable}}
+	return map[string]any{"error": map[string]any{"code": code, "message": err.Error(), "retryable": retryable, "fields": fields}}
+}
+
+// waitMany sends the later ids from the body of the loop, on a channel without a buffer.
+func waitMany(ctx context.Context, client *troika.Client, op operation) (seen []any, err error) {
+	var more chan string
+	if len(op.Later) > 0 {
+		more = make(chan string)
+	}
+	seen = []any{}
+	client.WaitMany(ctx, op.IDs, more)(func(task *troika.Task, failure error) bool {
+		if err = failure; err != nil {
+			return false
+		}
+		seen = append(seen, map[string]string{"id": task.ID, "status": task.Status})
+		if len(seen) == 1 && more != nil {
+			for _, id := range op.Later {
+				more <- id
+			}
+			close(more)
+		}
+		return true
+	})
+	return seen, err
 }
 
 func run(ctx context.Context, client *troika.Client, op operation) (value any, err error) {
@@ -91,6 +151,40 @@ func run(ctx context.Context, client *troika.Client, op operation) (value any, e
 			return nil, err
 		}
 		return task.PublicInputs, client.Save(ctx, task, op.Path)
+	case "submit_new":
+		submission, err := client.SubmitDetailed(ctx, op.Circuit, op.Request.native())
+		return map[string]any{"id": submission.ID, "existed": submission.Existed}, err
+	case "submit_bytes":
+		files := map[string][]byte{}
+		for name, content := range op.Files {
+			files[name] = content
+		}
+		return client.Submit(ctx, op.Circuit, troika.Request{FileBytes: files})
+	case "wait_many":
+		return waitMany(ctx, client, op)
+	case "list":
+		ids := []string{}
+		client.List(ctx, op.Filter.native())(func(task *troika.Task, failure error) bool {
+			if err = failure; err == nil {
+				ids = append(ids, task.ID)
+			}
+			return true
+		})
+		return ids, err
+	case "read":
+		task, err := client.Wait(ctx, op.ID)
+		if err != nil {
+			return nil, err
+		}
+		content, err := client.Result(ctx, task)
+		return hex.EncodeToString(content), err
+	case "stall_after":
+		troika.SetStallTime(time.Duration(op.Ms) * time.Millisecond)
+		return nil, nil
+	case "delete":
+		return nil, client.Delete(ctx, op.ID)
+	case "upload_bytes":
+		return client.UploadBytes(ctx, op.Hex)
 	case "cancel":
 		return nil, client.Cancel(ctx, op.ID)
 	case "retry":

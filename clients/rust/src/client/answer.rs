@@ -57,12 +57,10 @@ impl<'body> Fields<'body> {
         self.get::<Vec<IgnoredAny>>(name).is_some()
     }
 
-    fn has_outcomes(&self, count: usize) -> bool {
-        let is_outcome = |item: &&RawValue| {
-            let item = Fields::of(item.get().as_bytes());
-            item.has_text("task_id") || item.get::<Problem>("problem").is_some()
-        };
-        self.get::<Vec<&RawValue>>("items").is_some_and(|items| items.len() == count && items.iter().all(is_outcome))
+    /// The number of items, if the list `items` exists and all are valid.
+    fn count_items(&self, is_valid: impl Fn(Fields) -> bool) -> Option<usize> {
+        let items: Vec<&RawValue> = self.get("items")?;
+        items.iter().all(|item| is_valid(Fields::of(item.get().as_bytes()))).then_some(items.len())
     }
 }
 
@@ -81,8 +79,11 @@ impl Answer {
         let is_no_content = self.status == 204 && has_request_id;
         match expected {
             Expected::Task => fields.has_text("task_id") && fields.has_text("status"),
-            Expected::Outcomes(count) => fields.has_outcomes(count),
-            Expected::Page => fields.has_list("items"),
+            Expected::Outcomes(count) => {
+                let is_outcome = |item: Fields| item.has_text("task_id") || item.get::<Problem>("problem").is_some();
+                fields.count_items(is_outcome) == Some(count)
+            }
+            Expected::Page => fields.count_items(|item| item.has_text("task_id")).is_some(),
             Expected::EndedTasks => fields.has_list("ended") && fields.has_list("not_found"),
             Expected::OpenedFile => {
                 fields.has_text("file_id") && fields.has_list("missing") && fields.get::<u64>("part_bytes") > Some(0)

@@ -1,0 +1,116 @@
+package troika
+
+import (
+	"encoding/json"
+	"fmt"
+	"math/big"
+	"reflect"
+	"strings"
+	"testing"
+	"time"
+)
+
+const digits = "115792089237316195423570985008687907853269984665640564039457584007913129639935"
+
+func large() big.Int {
+	number, _ := new(big.Int).SetString(digits, 10)
+	return *number
+}
+
+type byValue struct {
+	N big.Int `json:"n"`
+}
+
+type embedding struct{ big.Int }
+
+type amount struct {
+	big.Int
+	Unit string
+}
+
+type defined big.Int
+
+func (byValue) String() string { return "a number" }
+
+// legacy has a marshaler that encoding/json does not call for a value. Its fields are sent instead.
+type legacy struct{ A int }
+
+func (*legacy) MarshalJSON() ([]byte, error) { return []byte(`"other"`), nil }
+
+func inputOf(t *testing.T, request Request) string {
+	t.Helper()
+	body, err := encode("", request)
+	if err != nil {
+		t.Fatal(err)
+	}
+	var fields struct{ Input, Expect json.RawMessage }
+	if err := json.Unmarshal(body, &fields); err != nil {
+		t.Fatal(err)
+	}
+	return strings.ReplaceAll(string(fields.Input)+string(fields.Expect), digits, "#")
+}
+
+func TestBigNumbersByValueAreSent(t *testing.T) {
+	for _, row := range []struct {
+		input any
+		want  string
+	}{
+		{byValue{large()}, `{"n":#}`},
+		{&byValue{large()}, `{"n":#}`},
+		{byValue{}, `{"n":0}`},
+		{struct{ byValue }{byValue{large()}}, `{"n":#}`},
+		{struct{ A [1]big.Int }{[1]big.Int{large()}}, `{"A":[#]}`},
+		{struct{ A []big.Int }{[]big.Int{large()}}, `{"A":[#]}`},
+		{struct{ A, B any }{large(), nil}, `{"A":#,"B":null}`},
+		{&struct{ A *struct{ B any } }{&struct{ B any }{large()}}, `{"A":{"B":#}}`},
+		{struct{ A fmt.Stringer }{byValue{large()}}, `{"A":{"n":#}}`},
+		{struct{ A embedding }{embedding{large()}}, `{"A":#}`},
+		{struct{ A map[string]any }{map[string]any{"b": large()}}, `{"A":{"b":#}}`},
+		{map[string]big.Int{"a": large()}, `{"a":#}`},
+		{map[string]byValue{"a": {large()}}, `{"a":{"n":#}}`},
+		{map[string]map[int]big.Int{"a": {7: large()}, "b": nil}, `{"a":{"7":#},"b":null}`},
+		{map[string]any{"a": []any{large(), []byte("x"), time.Time{}}}, `{"a":[#,"eA==","0001-01-01T00:00:00Z"]}`},
+		{map[string]any{"a": *big.NewRat(1, 3), "b": *big.NewFloat(0.5)}, `{"a":"1/3","b":"0.5"}`},
+		{map[string]any{"a": legacy{1}, "b": large()}, `{"a":{"A":1},"b":#}`},
+		{struct{ A legacy }{legacy{1}}, `{"A":{"A":1}}`},
+		{struct {
+			A defined `json:"-"`
+		}{}, `{}`},
+	} {
+		if got := inputOf(t, Request{Input: row.input}); got != row.want {
+			t.Errorf("%T became %s, not %s", row.input, got, row.want)
+		}
+	}
+	if got := inputOf(t, Request{Expect: byValue{large()}}); got != `{}{"n":#}` {
+		t.Errorf("Input and Expect became %s", got)
+	}
+}
+
+func TestNumbersThatCannotBeSentAreRefused(t *testing.T) {
+	cycle := map[string]any{"n": large()}
+	cycle["self"] = cycle
+	for _, input := range []any{
+		struct{ A map[string]big.Int }{map[string]big.Int{"b": large()}},
+		map[string]any{"a": []map[string]byValue{{"b": {large()}}}},
+		&struct{ A defined }{defined(large())},
+		struct{ A amount }{amount{large(), "wei"}},
+		cycle,
+	} {
+		if body, err := encode("", Request{Input: input}); err == nil {
+			t.Errorf("%T became %s", input, body)
+		} else if strings.Contains(err.Error(), digits) {
+			t.Errorf("the error shows the number: %v", err)
+		}
+	}
+}
+
+func TestEncodingLeavesTheInputAsItIs(t *testing.T) {
+	build := func() any {
+		return &struct{ A, B, C any }{large(), []any{large()}, &map[string]any{"n": large()}}
+	}
+	input := build()
+	inputOf(t, Request{Input: input})
+	if !reflect.DeepEqual(input, build()) {
+		t.Errorf("the input has become %#v", input)
+	}
+}
