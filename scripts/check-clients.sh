@@ -30,4 +30,10 @@ export CARGO_TARGET_DIR=${CARGO_TARGET_DIR:-${TMPDIR:-/tmp}/troika-cargo-$UID} C
 rustfmt --check --edition 2021 --config-path . src/lib.rs "$drivers/driver.rs"
 cargo clippy --quiet --locked --all-targets -- -D warnings
 cargo clippy --quiet --locked --no-default-features -- -D warnings
+# Clippy checks the crate's own code against `rust-version`, and this checks the locked dependencies.
+cargo metadata --quiet --locked --format-version 1 --filter-platform "$(rustc --print host-tuple)" | python3 -c '
+import json, sys
+needs = {each["name"]: [int(part) for part in (each["rust_version"] or "1").split(".")[:2]] for each in json.load(sys.stdin)["packages"]}
+too_new = [name for name, version in needs.items() if version > needs["troika-client"]]
+sys.exit(f"These crates need a newer Rust than Cargo.toml promises: {too_new}" if too_new else 0)'
 cargo test --quiet --locked --doc

@@ -73,8 +73,10 @@ var (
 	tokenPattern     = regexp.MustCompile(`^[!-~]+$`)
 	extensionPattern = regexp.MustCompile(`^\.[A-Za-z0-9_-]{1,16}$`)
 	taskIDPattern    = regexp.MustCompile(`^[0-9a-f]{8}-[0-9a-f]{4}-[1-8][0-9a-f]{3}-[89ab][0-9a-f]{3}-[0-9a-f]{12}$`)
-	hashPattern      = regexp.MustCompile(`[0-9a-f]{64}`)
-	titlePattern     = regexp.MustCompile(`(?is)<title[^>]*>\s*([^<\s][^<]*)</title`)
+	// A path with such a segment leads to another route.
+	emptySegmentPattern = regexp.MustCompile(`/\.{0,2}(/|\?|$)`)
+	hashPattern         = regexp.MustCompile(`[0-9a-f]{64}`)
+	titlePattern        = regexp.MustCompile(`(?is)<title[^>]*>\s*([^<\s][^<]*)</title`)
 )
 
 // Error is a refusal of the cluster, or the lack of a definite answer.
@@ -628,7 +630,7 @@ func (c *Client) writeResult(ctx context.Context, task *Task, target io.Writer) 
 // decodes the answer into result unless that is nil. A *[]byte gets the answer as it is, and a number in an interface
 // becomes a json.Number.
 func (c *Client) Call(ctx context.Context, method, path string, body, result any) (err error) {
-	request := &call{method: strings.ToUpper(method), path: path, wait: slowRouteTime, accepts: isAnyAnswer}
+	request := &call{method: strings.ToUpper(method), path: path, wait: slowRouteTime, accepts: isAnyAnswer, hasUsersPath: true}
 	if _, err := url.ParseRequestURI(path); err != nil || !strings.HasPrefix(path, "/") {
 		return errors.New("troika: the path must begin with a slash, and be percent-encoded")
 	}
@@ -1378,7 +1380,16 @@ func replace(path string, old os.FileInfo, partial *os.File) error {
 			return err
 		}
 	}
-	return os.Rename(partial.Name(), path)
+	if err := os.Rename(partial.Name(), path); err != nil {
+		return err
+	}
+	// The caller may delete the task next, so the new name must survive a power cut. Not every file system can sync a folder.
+	name, _ := filepath.Split(path)
+	if folder, err := os.Open(name + "."); err == nil {
+		folder.Sync()
+		folder.Close()
+	}
+	return nil
 }
 
 // A writable file cannot be replaced if it is mounted into a container, or if it or its folder is another user's.
@@ -1429,6 +1440,8 @@ type call struct {
 	offset, length int64
 	// An error with fallbackCode is not retried, because the caller has a fallback.
 	fallbackCode string
+	// hasUsersPath is set by Call. Other paths are built from ids and names.
+	hasUsersPath bool
 
 	key    string
 	stalls int
@@ -1462,6 +1475,9 @@ func (c *Client) send(ctx context.Context, request *call, retryFor time.Duration
 
 // answerTo repeats a request at each address in turn, until there is a definite answer.
 func (c *Client) answerTo(ctx context.Context, request *call, retryFor time.Duration) (*answer, error) {
+	if !request.hasUsersPath && emptySegmentPattern.MatchString(request.path) {
+		return nil, &Error{Code: "invalid-request", Message: `an id or a circuit's name must not be empty, "." or ".."`}
+	}
 	if request.method == "POST" {
 		var key [16]byte
 		if _, err := rand.Read(key[:]); err != nil {
@@ -1632,6 +1648,10 @@ func (a *answer) summary() string {
 	} else if title := titlePattern.FindStringSubmatch(text); title != nil {
 		text = title[1]
 	}
+	// An error page can repeat the request's headers.
+	if token, hasToken := strings.CutPrefix(a.Request.Header.Get("Authorization"), "Bearer "); hasToken {
+		text = strings.ReplaceAll(text, token, "[token]")
+	}
 	words := strings.FieldsFunc(text, func(r rune) bool { return unicode.IsControl(r) || unicode.IsSpace(r) })
 	return fmt.Sprintf("%.200s", cmp.Or(strings.ToValidUTF8(strings.Join(words, " "), "?"), "an empty body"))
 }
@@ -1725,6 +1745,7 @@ func (c *Client) exchange(ctx context.Context, address string, request *call, pr
 		sent.Header.Set("Idempotency-Key", request.key)
 	}
 	if request.length > 0 {
+		sent.Header.Set("Accept-Encoding", "identity")
 		sent.Header.Set("Range", fmt.Sprintf("bytes=%d-%d", request.offset, request.offset+request.length-1))
 	}
 	response, err := c.http.Do(sent)

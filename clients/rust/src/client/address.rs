@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use http_body::{Frame, SizeHint};
-use reqwest::header::{CONTENT_LENGTH, CONTENT_TYPE, RANGE};
+use reqwest::header::{ACCEPT_ENCODING, CONTENT_LENGTH, CONTENT_TYPE, RANGE};
 use reqwest::{Method, RequestBuilder};
 use tokio::sync::Notify;
 use tokio::time::timeout;
@@ -58,6 +58,16 @@ impl Call {
         Self { method: Method::POST, body: body.into(), ..Self::get(path, expected) }
     }
 
+    /// An id or a name that is empty, `.` or `..` would lead to another route.
+    pub fn check_path(&self) -> Result<(), Problem> {
+        let mut segments = self.path.split('?').next().unwrap_or_default().split('/').skip(1);
+        if self.expected != Expected::Anything && segments.any(|segment| matches!(segment, "" | "." | "..")) {
+            let message = r#"an id or a circuit's name must not be empty, "." or "..""#.into();
+            return Err(Problem::new("invalid-request", message, 0, false));
+        }
+        Ok(())
+    }
+
     /// How long an attempt may go without progress. The whole attempt has no limit.
     fn idle_limit(&self) -> Duration {
         let stall_time = Duration::from_millis(STALL_MS.load(Ordering::Relaxed));
@@ -100,7 +110,7 @@ pub(super) struct Address {
 }
 
 impl Address {
-    pub async fn attempt(&self, call: &Call, token: Option<String>, key: &str) -> Result<Answer, Failure> {
+    pub async fn attempt(&self, call: &Call, token: Option<&str>, key: &str) -> Result<Answer, Failure> {
         let answer = self.exchange(call, token, key).await?;
         let status = answer.status;
         if answer.is_success(&call.method, call.expected) {
@@ -114,7 +124,7 @@ impl Address {
             let counts = matches!(&*problem.code, "overloaded" | "rate-limited");
             return Err(Failure { problem, retry_after: if counts { answer.retry_after() } else { Duration::ZERO } });
         }
-        let text = format!("answered {status}, which is not Troika's answer: {}", answer.summary());
+        let text = format!("answered {status}, which is not Troika's answer: {}", answer.summary(token));
         // Some proxies answer 404 while they have no host.
         let mut failure = self.failure("unexpected-answer", &text, status, matches!(status, 404 | 408 | 429 | 499..));
         // Cloudflare's pages for 502 and 504 ask for minutes, however short the outage is.
@@ -132,7 +142,7 @@ impl Address {
         self.failure("unreachable", &format!("does not answer: {reason}"), 0, true)
     }
 
-    async fn exchange(&self, call: &Call, token: Option<String>, key: &str) -> Result<Answer, Failure> {
+    async fn exchange(&self, call: &Call, token: Option<&str>, key: &str) -> Result<Answer, Failure> {
         let (limit, progress) = (call.idle_limit(), Arc::new(Notify::new()));
         let stalled = || {
             call.stalls.fetch_add(1, Ordering::Relaxed);
@@ -169,7 +179,7 @@ impl Address {
         Ok(answer)
     }
 
-    fn request(&self, call: &Call, token: Option<String>, key: &str, progress: &Arc<Notify>) -> RequestBuilder {
+    fn request(&self, call: &Call, token: Option<&str>, key: &str, progress: &Arc<Notify>) -> RequestBuilder {
         let kind = if call.path.contains("/parts/") { "application/octet-stream" } else { "application/json" };
         let mut request = self.http.request(call.method.clone(), format!("{}{}", self.url, call.path));
         request = request.header(CONTENT_TYPE, kind);
@@ -184,6 +194,7 @@ impl Address {
             request = request.header(CONTENT_LENGTH, call.body.len()).body(reqwest::Body::wrap(body));
         }
         if !call.range.is_empty() {
+            request = request.header(ACCEPT_ENCODING, "identity");
             request = request.header(RANGE, format!("bytes={}-{}", call.range.start, call.range.end - 1));
         }
         request

@@ -129,7 +129,7 @@ impl Answer {
     }
 
     /// Shows a foreign answer in one line, without characters that a terminal would interpret.
-    pub fn summary(&self) -> String {
+    pub fn summary(&self, token: Option<&str>) -> String {
         let location = self.header(LOCATION);
         let body = String::from_utf8_lossy(&self.body);
         let text = if (300..400).contains(&self.status) && !location.is_empty() {
@@ -138,6 +138,8 @@ impl Answer {
         } else {
             title_of(&body).unwrap_or(&body)
         };
+        // An error page can repeat the request's headers.
+        let text = token.map_or(text.into(), |token| text.replace(token, "[token]"));
         let words = text.split(|character: char| character.is_control() || character.is_whitespace());
         let line = words.filter(|word| !word.is_empty()).collect::<Vec<_>>().join(" ");
         if line.is_empty() {

@@ -52,6 +52,7 @@ impl Channel {
     }
 
     pub async fn send(&self, call: &Call, retry_for: Duration) -> Result<Answer, Problem> {
+        call.check_path()?;
         let key = hex(&random::<16>());
         let mut backoff = Backoff::new(retry_for);
         loop {
@@ -70,9 +71,9 @@ impl Channel {
         let mut failures = Vec::new();
         let first = self.preferred.load(Ordering::Relaxed);
         for index in (first..self.addresses.len()).chain(0..first) {
-            let address = &self.addresses[index];
+            let (address, token) = (&self.addresses[index], self.token.current());
             let outcome = tokio::select! {
-                outcome = address.attempt(call, self.token.current(), key) => outcome,
+                outcome = address.attempt(call, token.as_deref(), key) => outcome,
                 () = self.silence(address) => Err(address.unreachable("it is silent")),
             };
             let failure = match outcome {

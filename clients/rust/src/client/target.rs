@@ -61,7 +61,13 @@ impl Target {
             self.file.sync_all()?;
             match copy_owner_and_mode(resolved, &self.file).and_then(|()| fs::rename(partial, resolved)) {
                 Err(error) if is_not_replaceable(&error) => {}
-                outcome => return outcome,
+                Err(error) => return Err(error),
+                Ok(()) => {
+                    // The caller may delete the task next, so the new name must survive a power cut. Not every file
+                    // system can sync a folder.
+                    let _ = File::open(resolved.with_file_name(".")).and_then(|folder| folder.sync_all());
+                    return Ok(());
+                }
             }
         }
         let mut destination = match standard_stream(&fs::metadata(&self.path)?) {
