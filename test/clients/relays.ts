@@ -68,7 +68,9 @@ export async function startRelays(cluster_url: string, { key, certificate }: Ide
     one.body = await buffer(from);
     const send = ({ status, headers, body }: Reply) => to.writeHead(status, headers).end(body);
     if (typeof fault === "object") return send(fault);
-    const onward = request(`${cluster_url}${one.line.split(" ")[1]}`, { method, headers, agent: false });
+    // The runtime compresses large answers, which a fault could not read.
+    const options = { method, headers: { ...headers, "accept-encoding": "identity" }, agent: false };
+    const onward = request(`${cluster_url}${one.line.split(" ")[1]}`, options);
     to.once("close", () => onward.destroy());
     const [answer] = (await once(onward.on("error", () => {}).end(one.body), "response")) as [
       IncomingMessage,

@@ -79,6 +79,23 @@ describe.skipIf(!hasToolchains)("the clients", () => {
       },
     );
 
+    each(
+      ALL.filter((language) => language === "go" || language === "rust"),
+      "needs only the file's id, and still checks the hash",
+      async ({ run, ask, relays }) => {
+        for (const content of [Buffer.alloc(0), randomBytes(PART_BYTES)]) {
+          const { file_id } = await run<StoredFile>({ do: "upload", path: written(content) });
+          const download = { do: "download", file: { file_id } as StoredFile, path: newPath() } as const;
+          relays.fail(inTurn(DOWNLOAD, "cut-answer"));
+          await run(download);
+          expect(sha256(readFileSync(download.path))).toBe(sha256(content));
+          if (content.length === 0) continue;
+          relays.fail(inTurn(DOWNLOAD, (reply) => ({ ...reply, body: reply.body.reverse() })));
+          expect((await ask(download)).error?.code).toBe("hash-mismatch");
+        }
+      },
+    );
+
     each(ALL, "to a symbolic link replaces its target, which keeps its mode", async ({ run }) => {
       const file = await run<StoredFile>({ do: "upload", path: written("new") });
       const [old, absent] = [written("old", "result"), newPath()];
