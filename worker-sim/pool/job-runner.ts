@@ -182,7 +182,7 @@ export function createJobRunner(options: JobRunnerOptions): JobRunner {
     /** More prefetching is no help against a full disk or a failing server. */
     let stalled_once = false;
     function endDownloads(): void {
-      job.note = undefined;
+      jobs.note(job, undefined);
       setStalled(job, undefined);
     }
     function end(): void {
@@ -196,7 +196,7 @@ export function createJobRunner(options: JobRunnerOptions): JobRunner {
     }
     async function slot(): Promise<void> {
       if (in_slot.has(job)) return;
-      job.state = "waiting";
+      jobs.move(job, "waiting");
       job.fetch_ms = stalled_once ? 0 : performance.now() - job.received_at;
       endDownloads();
       while (jobs.next(threads() - in_slot.size, in_slot) !== job) {
@@ -224,11 +224,10 @@ export function createJobRunner(options: JobRunnerOptions): JobRunner {
         await slot();
         const disk = disks.get(job);
         await disk?.all.begin(disk.own, job.abort.signal, () => {
-          job.note = "The proof waits until other tasks have left room on the disk.";
+          jobs.note(job, "The proof waits until other tasks have left room on the disk.");
         });
-        job.note = undefined;
-        job.state = "starting";
-        jobs.wake();
+        jobs.note(job, undefined);
+        jobs.move(job, "starting");
         const held_ms = performance.now() - job.received_at;
         if (
           !startsUnasked({ phases: knowsPhases(), held_ms, reported_waiting: job.reported_waiting === true })
@@ -240,7 +239,7 @@ export function createJobRunner(options: JobRunnerOptions): JobRunner {
           report();
         }
         job.abort.signal.throwIfAborted();
-        job.state = "proving";
+        jobs.move(job, "proving");
         job.proving_since = performance.now();
       },
       loads(load_allowance_ms) {
@@ -248,7 +247,7 @@ export function createJobRunner(options: JobRunnerOptions): JobRunner {
         report();
       },
       stalled(reason, by) {
-        job.note = reason;
+        jobs.note(job, reason);
         stalled_once ||= by !== undefined;
         // A server that has failed once may fail again, and each change costs a registration.
         if (job.stalled === "server") return;
@@ -258,7 +257,7 @@ export function createJobRunner(options: JobRunnerOptions): JobRunner {
       },
       proved() {
         end();
-        job.state = "delivering";
+        jobs.move(job, "delivering");
         job.cancel.signal.addEventListener("abort", () => job.abort.abort());
       },
       limit: () => job.lease.max_runtime_ms,
@@ -291,10 +290,10 @@ export function createJobRunner(options: JobRunnerOptions): JobRunner {
       if (!proving.takesTurn?.(lease)) await turn.begin();
       const options = { signal: job.abort.signal, onProgress, ...(job.state === "fetching" && { turn }) };
       const proved = await proving.prove(lease, options);
-      job.state = "delivering";
+      jobs.move(job, "delivering");
       return proved;
     } catch (cause) {
-      job.state = "reporting";
+      jobs.move(job, "reporting");
       // A full disk, for example, must not end the pool's other proofs.
       return cause instanceof ProverError
         ? cause
@@ -325,7 +324,7 @@ export function createJobRunner(options: JobRunnerOptions): JobRunner {
   async function deliver(job: Job, finished: Finished): Promise<void> {
     const { lease, founding_id } = job;
     const { task_id, lease_id } = lease;
-    job.state = "delivering";
+    jobs.move(job, "delivering");
     results.set(job, finished);
     // An upload takes a while, and the next task can use its place meanwhile. A deep prefetch has places to spare.
     if (finished.output !== undefined && options.prefetch() <= 2 * threads()) report();
@@ -341,7 +340,7 @@ export function createJobRunner(options: JobRunnerOptions): JobRunner {
         peak_memory_bytes: job.proved?.measured?.peak_memory_bytes,
         cancelled: job.cancel.signal,
         onTrouble(reason) {
-          job.note = `The result is not delivered yet: ${reason}`;
+          jobs.note(job, `The result is not delivered yet: ${reason}`);
         },
       },
     );
@@ -376,8 +375,8 @@ export function createJobRunner(options: JobRunnerOptions): JobRunner {
 
   /** Keeps the lease of a task whose result an earlier pool has left, so that no worker proves it again while the store refuses it. */
   async function awaitRedelivery(job: Job, { result, completed }: Redelivery): Promise<void> {
-    job.state = "delivering";
-    job.note = "The result of an earlier attempt is not delivered yet.";
+    jobs.move(job, "delivering");
+    jobs.note(job, "The result of an earlier attempt is not delivered yet.");
     results.set(job, result);
     report();
     const cancelled = once(job.cancel.signal, "abort").then(() => true);

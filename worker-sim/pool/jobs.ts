@@ -9,18 +9,34 @@ import type { LeasePhase } from "../../src/state-machine/records.ts";
 import type { Proved } from "../prover/prover.ts";
 import { FRESH_MS } from "./decisions.ts";
 
+/** The states that may follow each state of a job. A job that is aborted ends in `reporting`, but reports nothing. */
+const NEXT_STATES = {
+  /** The prover downloads the task's files. A job whose result exists from an earlier lease goes straight to `delivering`. */
+  fetching: ["waiting", "delivering", "reporting"],
+  /** The job waits for a slot, and then for memory and room on the disk. */
+  waiting: ["starting", "reporting"],
+  /** The job has its slot, and waits for the cluster's consent. */
+  starting: ["proving", "reporting"],
+  proving: ["delivering", "reporting"],
+  /** The result exists. Sealing it can still fail. */
+  delivering: ["reporting"],
+  /** The attempt has failed, and the pool tells the cluster. */
+  reporting: [],
+} as const;
+export type JobState = keyof typeof NEXT_STATES;
+
 export interface Job {
   lease: Lease;
   /** When its lease came, by `performance.now()`. */
   readonly received_at: number;
   /** Identifies the cluster that last confirmed the lease. A restored cluster has another id. */
   founding_id: string | undefined;
-  /** `starting`: it has its slot, and waits for the cluster's consent. `reporting`: it has failed. */
-  state: "fetching" | "waiting" | "starting" | "proving" | "delivering" | "reporting";
+  /** Only {@link Jobs.move} changes it. */
+  readonly state: JobState;
   /** A download waits for its server, or for room on the disk. */
   stalled?: "server" | "room" | undefined;
-  /** Says why the job makes no progress. */
-  note?: string | undefined;
+  /** Says why the job makes no progress. Only {@link Jobs.note} changes it. */
+  readonly note?: string | undefined;
   /** What the last answered heartbeat said of it. */
   reported?: { readonly phase: LeasePhase | undefined; readonly note: string | undefined };
   /** A heartbeat has listed it as waiting, so the cluster may have given its task to another worker. */
@@ -102,6 +118,22 @@ export class Jobs {
     return job;
   }
 
+  /** @throws if the table of states does not allow this step, which is a defect of the pool */
+  move(job: Job, state: JobState): void {
+    if (job.state === state) return;
+    const allowed: readonly JobState[] = NEXT_STATES[job.state];
+    if (!allowed.includes(state))
+      throw new Error(`the job of task ${job.lease.task_id} cannot go from ${job.state} to ${state}`);
+    Object.assign(job, { state });
+    this.wake();
+  }
+
+  note(job: Job, note: string | undefined): void {
+    if (job.note === note) return;
+    Object.assign(job, { note });
+    this.wake();
+  }
+
   /**
    * The cluster has refused a start, probably for a more urgent task. The slot is kept for the next lease, if that comes soon.
    * @param arrived a job whose lease has come since the pool asked
@@ -163,7 +195,7 @@ export class Jobs {
     this.#finished.delete(job.lease.lease_id);
   }
 
-  /** Resolves when a lease comes or goes, or `wake` is called. */
+  /** Resolves when a job is added, changed or removed, or when `wake` is called. */
   changed(): Promise<void> {
     return this.#changed.promise;
   }

@@ -1,11 +1,15 @@
-/** What heartbeats say of a pool's leases, and when a change is worth a heartbeat of its own. */
+/**
+ * Lists the phase of each lease for heartbeats, and sends an extra heartbeat when a phase has lasted about a second. Shorter phases stay
+ * unreported, because a lease that was listed as waiting needs the cluster's consent to start.
+ */
 import type { HeartbeatRequest } from "../../src/api/workers.ts";
 import type { LeasePhase } from "../../src/state-machine/records.ts";
 import { FRESH_MS } from "./decisions.ts";
 import type { Job, Jobs } from "./jobs.ts";
 import type { Progress } from "./progress.ts";
 
-const LOOKS = 4;
+/** The phases are compared with the last heartbeat this long after a job has changed. */
+const LOOK_MS = FRESH_MS / 4;
 
 export type Listing = HeartbeatRequest["leases"];
 
@@ -34,21 +38,46 @@ export function reportPhases({ jobs, progress, freeSlots, report, signal }: Phas
     return jobs.all.map((job) => [job, phaseOf(job)]);
   }
 
-  // A lease that was listed as waiting needs consent to start, so phases that pass quickly are better left unreported.
-  let unreported = new Map<Job, { readonly phase: LeasePhase; readonly looks: number }>();
-  const timer = setInterval(() => {
+  /** The jobs whose phase or note the cluster has not heard, and when each is due for a report. */
+  let unreported = new Map<
+    Job,
+    { readonly phase: LeasePhase; readonly since: number; readonly due: number }
+  >();
+  let next: { readonly at: number; readonly timer: NodeJS.Timeout } | undefined;
+
+  function lookBy(at: number): void {
+    if (signal.aborted || at >= (next?.at ?? Infinity)) return;
+    clearTimeout(next?.timer);
+    next = { at, timer: setTimeout(look, at - performance.now()).unref() };
+  }
+
+  function look(): void {
+    const now = Math.max(performance.now(), next?.at ?? 0);
     const before = unreported;
+    let is_due = false;
+    next = undefined;
     unreported = new Map();
     for (const [job, phase] of phases()) {
       if (job.reported?.phase === phase && job.reported.note === job.note) continue;
       const seen = before.get(job);
-      unreported.set(job, { phase, looks: seen?.phase === phase ? seen.looks + 1 : 1 });
+      const { since, due } = seen?.phase === phase ? seen : { since: now, due: now + FRESH_MS - LOOK_MS };
+      is_due ||= due <= now;
+      // While the cluster does not answer, the reports back off exponentially.
+      const entry = { phase, since, due: due <= now ? now + (now - since) : due };
+      unreported.set(job, entry);
+      lookBy(entry.due);
     }
-    // While the cluster does not answer, the reports come ever more rarely.
-    const isDue = (looks: number): boolean => looks >= LOOKS && Number.isInteger(Math.log2(looks));
-    if ([...unreported.values()].some(({ looks }) => isDue(looks))) report();
-  }, FRESH_MS / LOOKS).unref();
-  signal.addEventListener("abort", () => clearInterval(timer));
+    if (is_due) report();
+  }
+
+  async function watch(): Promise<void> {
+    while (!signal.aborted) {
+      await jobs.changed();
+      lookBy(performance.now() + LOOK_MS);
+    }
+  }
+  void watch();
+  signal.addEventListener("abort", () => clearTimeout(next?.timer));
 
   return () =>
     phases().map(([job, phase]) => {

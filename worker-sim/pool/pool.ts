@@ -236,7 +236,8 @@ export function createPool(options: PoolOptions): Pool {
       }
       if (draining) return;
       const wanted = runner.wanted();
-      if (wanted.max === 0) {
+      // A pool registers again once it knows that the cluster has phases. Its first pull can then fill all places with one log entry.
+      if (wanted.max === 0 || (!pulled && places() !== jobs.places)) {
         await jobs.changed();
         continue;
       }
