@@ -73,6 +73,8 @@ export interface JobRunnerOptions {
   readonly report: () => void;
   /** Called when `stalled` or `depth` may have changed. */
   readonly onResize: () => void;
+  /** Called when a completion was repeated, because the first answer may have carried the next lease. */
+  readonly onLostAnswer: () => void;
   /** Awaited before the failure is reported, so that a broken machine gets no further task. */
   readonly onMachineFault: () => Promise<void>;
   readonly metrics: PoolMetrics;
@@ -352,6 +354,7 @@ export function createJobRunner(options: JobRunnerOptions): JobRunner {
     await spool?.remove(finished);
     if (delivered.type === "completed") {
       const { answer } = delivered;
+      if (answer.duplicate) options.onLostAnswer();
       metrics.ended("taken");
       await job.proved?.onVerdict?.(true);
       const late = answer.accepted_late === true ? "yes" : undefined;

@@ -121,6 +121,8 @@ export function createPool(options: PoolOptions): Pool {
   let begun = false;
   let pulled = false;
   let ready = false;
+  /** An answer that could carry a lease was lost. The next heartbeat's answer names such leases. */
+  let may_miss_lease = false;
   /**
    * The number of the socket's connection during which the cluster was of an older release. A deployment closes the socket, and then
    * the pool registers again.
@@ -146,6 +148,9 @@ export function createPool(options: PoolOptions): Pool {
       if (phases) session.report().catch(broken.reject);
     },
     onResize: resize,
+    onLostAnswer() {
+      may_miss_lease = true;
+    },
     async onMachineFault() {
       if (await problems.check()) await announce();
     },
@@ -189,6 +194,7 @@ export function createPool(options: PoolOptions): Pool {
     },
     onHeartbeat(answer, listing) {
       runner.follow(answer, listing);
+      may_miss_lease = false;
       const isKnown = () => answer.missing.every((lease_id) => jobs.knows(lease_id));
       if (isKnown()) return;
       setTimeout(() => {
@@ -198,7 +204,7 @@ export function createPool(options: PoolOptions): Pool {
     },
     mayRegister: () => !draining || jobs.size > 0,
     // For a pool without leases, an open socket counts as a heartbeat.
-    skipsHeartbeat: () => hints?.open === true && jobs.size === 0,
+    skipsHeartbeat: () => hints?.open === true && jobs.size === 0 && !may_miss_lease,
   });
 
   function prefetch(): number {
@@ -261,6 +267,7 @@ export function createPool(options: PoolOptions): Pool {
         else {
           // An open socket would keep a worker with a revoked token active, and failed tasks would wait for it.
           if (isRefusal(error)) hints?.reconnect();
+          else may_miss_lease = true;
           log("pull failed", { code: error.code, error: error.message }, "warn");
           await pause(failures++, signal, error);
         }
