@@ -8,9 +8,13 @@
  * 4. `works`: no machine idles for long beside a task, unless it leaves it to one that could do better. Every open task has a reason.
  * 5. `prefetches`: a prefetched task is not kept from an idle machine, does not start while its circuit is paused, and does not time out.
  * 6. `order`: a free slot gets the most urgent task that has not begun (order.ts).
+ * 7. `pools`: each pool keeps to its slots and uses them, proves nothing twice, stops and delivers in time, and does not crash
+ *    (pool-checks.ts).
  */
 import {
+  type CommandBody,
   hasEnded,
+  type Outcome,
   type TaskRecord,
   type TaskView,
   type WorkerRecord,
@@ -19,9 +23,11 @@ import type { OpenTask } from "../../src/state-machine/record-store.ts";
 import { FRESH_MS } from "../../worker-sim/pool/decisions.ts";
 import { type Agenda, START } from "./agenda.ts";
 import type { Cluster } from "./cluster.ts";
-import { passedOver } from "./order.ts";
-import type { Job, Pool, Witness } from "./pool.ts";
-import type { Scenario, TaskPlan } from "./scenario.ts";
+import type { Machine, Witness } from "./machine.ts";
+import { type Choice, passedOver } from "./order.ts";
+import { PoolChecks } from "./pool-checks.ts";
+import type { Attempt } from "./prover.ts";
+import type { Cause, Scenario, TaskPlan } from "./scenario.ts";
 
 export interface Violation {
   readonly invariant:
@@ -33,6 +39,7 @@ export interface Violation {
     | "works"
     | "prefetches"
     | "order"
+    | "pools"
     | "graphs";
   readonly text: string;
 }
@@ -71,39 +78,71 @@ export class Checks implements Witness {
   useful_ms = 0;
   /** Since when each circuit is paused. */
   readonly paused = new Map<string, number>();
-  pools: readonly Pool[] = [];
+  machines: readonly Machine[] = [];
   readonly #scenario: Scenario;
   readonly #agenda: Agenda;
   readonly #cluster: Cluster;
   readonly #failures = new Map<string, Failures>();
   /** Leases whose machine or cluster has vanished. */
   readonly #interrupted = new Set<string>();
-  readonly #idle_since = new Map<Pool, number>();
+  readonly #idle_since = new Map<Machine, number>();
+  readonly #pools: PoolChecks;
 
   constructor(scenario: Scenario, agenda: Agenda, cluster: Cluster) {
     this.#scenario = scenario;
     this.#agenda = agenda;
     this.#cluster = cluster;
+    this.#pools = new PoolChecks(scenario, agenda, cluster, (text) => this.#violated("pools", text));
   }
 
-  offered(pool: Pool, job: Job): void {
-    const urgent = passedOver(this.#cluster, pool, job, this.#agenda.now);
+  /** Watches the commands with which the cluster chooses a task for a free slot. */
+  observe(command: CommandBody): ((outcome: Outcome) => void) | undefined {
+    const { state } = this.#cluster;
+    if (command.type === "start-leases" && command.consent !== undefined) {
+      const { change_ms } = command.consent;
+      const waited = command.lease_ids.filter((id) => state.lease(id)?.attempt.phase === "waiting");
+      return () => {
+        for (const lease of waited.map((id) => state.lease(id)))
+          if (lease?.current) this.#chosen(lease.attempt.worker_id, lease.task.task_id, "consent", change_ms);
+      };
+    }
+    if (command.type !== "grant-leases") return undefined;
+    const { worker_id, max, change_ms } = command;
+    const { max_concurrent_tasks = 0, prefetch = 0 } = state.workerRecord(worker_id) ?? {};
+    if (state.leasesOf(worker_id).length >= max_concurrent_tasks - prefetch || max <= prefetch)
+      return undefined;
+    const { now } = this.#agenda;
+    return (outcome) => {
+      const first = outcome.type === "granted" ? outcome.leases[0] : undefined;
+      if (first?.granted_at === now) this.#chosen(worker_id, first.task_id, "grant", change_ms);
+    };
+  }
+
+  #chosen(worker_id: string, task_id: string, by: Choice["by"], change_ms: Choice["change_ms"]): void {
+    const { now } = this.#agenda;
+    const machine = this.machines.find((one) => one.worker_id === worker_id);
+    const asked_at = now - this.#scenario.network.latency_ms;
+    const urgent = machine && passedOver(this.#cluster, machine, { task_id, by, change_ms, asked_at }, now);
     if (urgent !== undefined)
-      this.#violated("order", `${job.lease.task_id} got a slot of ${pool.worker_id} before ${urgent}`);
+      this.#violated("order", `${task_id} got a slot of ${worker_id} before ${urgent}`);
   }
 
-  received(pool: Pool): void {
-    this.#idle_since.delete(pool);
+  received(machine: Machine): void {
+    this.#idle_since.delete(machine);
   }
 
-  began(pool: Pool, { lease, plan, worker_id, founding }: Job): void {
+  began(machine: Machine, attempt: Attempt): void {
+    const { task_id, plan, worker_id, founding } = attempt;
     const { now } = this.#agenda;
     const is_known = founding === this.#cluster.founding;
-    if (pool.prefetches && is_known && now > (this.paused.get(plan.circuit) ?? now) + FRESH_MS)
-      this.#violated("prefetches", `${lease.task_id} began on ${worker_id} while its circuit was paused`);
+    // The answer that lets a task begin can be on its way when the pause begins.
+    const heard_at = (this.paused.get(plan.circuit) ?? now) + this.#scenario.network.latency_ms;
+    if (machine.plan.phases && is_known && now > heard_at + FRESH_MS)
+      this.#violated("prefetches", `${task_id} began on ${worker_id} while its circuit was paused`);
+    this.#pools.began(machine, attempt);
   }
 
-  failed(_: Pool, { lease: { task_id }, worker_id, failure }: Job): void {
+  failed({ task_id, worker_id }: Attempt, failure: Cause): void {
     const failures = this.#failures.get(task_id) ?? {
       first_at: this.#agenda.now,
       workers: new Map(),
@@ -121,17 +160,25 @@ export class Checks implements Witness {
     if (failure === "memory") failures.lacking_memory.add(worker_id);
   }
 
-  interrupted({ lease }: Job): void {
-    this.#interrupted.add(lease.lease_id);
+  vanished(machine: Machine): void {
+    for (const { attempt } of this.#cluster.state.leasesOf(machine.worker_id))
+      this.#interrupted.add(attempt.lease_id);
+    this.#pools.interrupted(machine);
   }
 
-  proved(pool: Pool, { plan }: Job): void {
-    this.useful_ms += plan.proof_ms * pool.plan.slowness;
+  ended(machine: Machine, error: unknown): void {
+    if (machine.isCut) this.vanished(machine);
+    this.#pools.ended(machine, error);
   }
 
-  dropped(_: Pool, { lease: { task_id }, worker_id }: Job): void {
-    const status = this.#cluster.state.task(task_id)?.status;
-    if (status !== undefined && status !== "completed" && status !== "expired")
+  proved(machine: Machine, { plan }: Attempt): void {
+    this.useful_ms += plan.proof_ms * machine.plan.slowness;
+  }
+
+  removed({ worker_id }: Machine, task_id: string): void {
+    // A restored cluster that does not know the task can still import it.
+    const status = this.#cluster.state.task(task_id)?.status ?? "unknown";
+    if (status !== "completed" && status !== "expired")
       this.#violated("keeps-results", `${worker_id} dropped its result for ${task_id}, which is ${status}`);
   }
 
@@ -140,8 +187,10 @@ export class Checks implements Witness {
     const { now } = this.#agenda;
     const { state, records } = this.#cluster;
     const { lease_ms } = this.#scenario;
-    for (const pool of this.pools) {
-      const task = pool.isConnected && pool.idleSlots > 0 ? this.#taskFor(pool) : undefined;
+    for (const pool of this.machines) {
+      this.#pools.watch(pool);
+      const is_idle = pool.isConnected && pool.attempts.length < pool.plan.slots;
+      const task = is_idle ? this.#taskFor(pool) : undefined;
       if (task === undefined) {
         this.#idle_since.delete(pool);
         continue;
@@ -165,7 +214,7 @@ export class Checks implements Witness {
   }
 
   /** A task for the pool that waits in the queue, or behind another machine's proof. */
-  #taskFor({ plan, worker_id }: Pool): OpenTask | undefined {
+  #taskFor({ plan, worker_id }: Machine): OpenTask | undefined {
     const { state, records } = this.#cluster;
     if (state.counts.tasks.pending + state.leases.prefetched() === 0) return undefined;
     for (const task of records.openTasks() as Iterable<TaskRecord>) {
@@ -183,10 +232,11 @@ export class Checks implements Witness {
    * How long the pool may leave a task to a machine that proves its circuit (docs/pool.md). That proof is expected to end before the pool
    * would have loaded the key, and is counted on until it is overdue by as much again.
    */
-  #sparedLoadMs(pool: Pool, { task_id, circuit }: OpenTask): number {
-    const hasKey = (other: Pool): boolean =>
-      other !== pool && other.jobs.some(({ plan, state }) => plan.circuit === circuit && state !== "ready");
-    return !this.#failures.has(task_id) && this.pools.some(hasKey) ? 2 * pool.loadMs(circuit) : 0;
+  #sparedLoadMs(pool: Machine, { task_id, circuit }: OpenTask): number {
+    const hasKey = (other: Machine): boolean =>
+      other !== pool &&
+      other.attempts.some(({ plan, state }) => plan.circuit === circuit && state !== "ready");
+    return !this.#failures.has(task_id) && this.machines.some(hasKey) ? 2 * pool.loadMs(circuit) : 0;
   }
 
   /**

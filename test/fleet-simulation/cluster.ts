@@ -1,42 +1,60 @@
-/** The real state machine and the leader's real watch over workers, without Raft: a command is applied at once. */
-import type { WorkerHeartbeat } from "../../src/protocol/rpc.ts";
+/**
+ * The real state machine, with the leader's real watch over workers, waiting pulls and hints. There is no Raft: a command is applied
+ * at once.
+ */
+import type { Pull, WorkerHeartbeat } from "../../src/protocol/rpc.ts";
+import type { ProposeAnswer } from "../../src/replica/consensus/proposal-queue.ts";
+import { Pulls } from "../../src/replica/leader/pulls.ts";
+import { type WorkerSocket, WorkNotifier } from "../../src/replica/leader/work-notifications.ts";
 import { WorkerLiveness } from "../../src/replica/leader/worker-liveness.ts";
 import {
-  type ChangeCosts,
   type Command,
   type CommandBody,
   createStateMachine,
   type ExportLine,
   type HeartbeatResult,
+  type LeaseGrant,
   type Outcome,
   type Refused,
   type StateMachine,
 } from "../../src/state-machine/index.ts";
 import { createMemoryRecords } from "../support/memory-records.ts";
-import type { Agenda } from "./agenda.ts";
+import type { Agenda, Timer } from "./agenda.ts";
 import { Follower } from "./follower.ts";
+
+export interface PingedSocket extends WorkerSocket {
+  readonly pinged_at: number;
+}
+
+const NEVER = Number.POSITIVE_INFINITY;
 
 export class Cluster {
   /** Rises when the cluster is founded anew. */
   founding = 0;
-  /** No request is answered before this instant. */
-  down_until = 0;
   /** The version that commands get. */
   rules: number;
   records = createMemoryRecords();
   state: StateMachine = createStateMachine({ records: this.records });
+  readonly notifier = new WorkNotifier((socket) => (socket as PingedSocket).pinged_at);
+  readonly lease_ms: number;
+  /** Called before each command. The function that it returns is called with the outcome. */
+  observe: (body: CommandBody) => ((outcome: Outcome) => void) | undefined = () => undefined;
+  /** No request is answered before this instant. */
+  down_until = 0;
   #liveness: WorkerLiveness;
+  #pulls: Pulls;
   #follower: Follower | undefined;
   #index = 0;
+  #timer: Timer | undefined;
   readonly #agenda: Agenda;
-  readonly #lease_ms: number;
 
   constructor(agenda: Agenda, lease_ms: number, rules: number, followed: boolean) {
     this.#follower = followed ? new Follower() : undefined;
     this.#agenda = agenda;
-    this.#lease_ms = lease_ms;
+    this.lease_ms = lease_ms;
     this.rules = rules;
     this.#liveness = new WorkerLiveness(this.state, lease_ms, agenda.now);
+    this.#pulls = this.#newPulls();
   }
 
   get isUp(): boolean {
@@ -49,11 +67,14 @@ export class Cluster {
   }
 
   apply(body: CommandBody): Outcome {
+    const observed = this.observe(body);
     const index = ++this.#index;
-    const command = { v: this.rules, id: String(index), ...body } as Command;
+    const command = { ...body, v: this.rules, id: String(index) } as Command;
     const place = { index, term: 1, time: this.#agenda.now };
     const { outcome } = this.state.apply(command, place);
     this.#follower?.apply(command, place, outcome);
+    observed?.(outcome);
+    this.wake();
     return outcome;
   }
 
@@ -62,8 +83,25 @@ export class Cluster {
     return this.#index.toString(16).padStart(16, "0");
   }
 
-  pulled(worker_id: string, boot_id: string, change_ms: ChangeCosts | undefined): void {
+  /** Adds to each lease which of the worker's prefetched tasks should wait for it. */
+  ordered(leases: readonly LeaseGrant[]): readonly LeaseGrant[] {
+    const overtaken = this.state.leases.overtaken(leases.map(({ lease_id }) => lease_id));
+    return leases.map((lease) => {
+      const ahead_of = overtaken.get(lease.lease_id);
+      return ahead_of === undefined ? lease : { ...lease, ahead_of };
+    });
+  }
+
+  /** A worker has asked for tasks, with a pull or with a completion. */
+  asked({ worker_id, boot_id, change_ms }: Pick<Pull, "worker_id" | "boot_id" | "change_ms">): void {
     this.#liveness.pulled(worker_id, boot_id, this.#agenda.now, change_ms);
+  }
+
+  pull(pull: Pull): Promise<ProposeAnswer> {
+    this.notifier.pulled(pull.worker_id, pull.change_ms, pull.max);
+    this.asked(pull);
+    this.wake();
+    return this.#pulls.pull(pull, this.#agenda.now);
   }
 
   heartbeat(heartbeat: WorkerHeartbeat): HeartbeatResult | Refused {
@@ -72,23 +110,39 @@ export class Cluster {
     const answer = this.#liveness.heartbeat(heartbeat, this.#agenda.now);
     if ("type" in answer) return answer;
     for (const body of answer.propose) this.apply(body);
+    this.wake();
     return answer.result;
   }
 
-  /** Does what the leader does because time has passed. */
-  tick(): void {
-    const { now } = this.#agenda;
-    while ((this.state.nextAdvance ?? now + 1) <= now) this.apply({ type: "advance-tasks", limit: 200 });
-    for (const body of this.#liveness.due(now)) this.apply(body);
+  /** Lets the leader look at its state again, at the latest at this instant. */
+  wake(at = this.#agenda.now): void {
+    if (at >= (this.#timer?.at ?? NEVER)) return;
+    this.#timer?.cancel();
+    this.#timer = this.#agenda.after(at - this.#agenda.now, () => this.#tick());
   }
 
-  /** When the leader next has something to do. */
-  get nextDue(): number {
-    const { nextAdvance, nextDue } = this.state;
-    const times = [nextAdvance, nextDue, this.#liveness.nextDue];
-    return Math.min(
-      ...times.map((at) => (at !== undefined && at > this.#agenda.now ? at : Number.POSITIVE_INFINITY)),
-    );
+  /** Does what the leader does after each event. */
+  #tick(): void {
+    const { now } = this.#agenda;
+    if (this.isUp) {
+      while ((this.state.nextAdvance ?? NEVER) <= now) this.apply({ type: "advance-tasks", limit: 200 });
+      if ((this.#liveness.nextDue ?? NEVER) <= now)
+        for (const { worker_id, boot_id } of this.notifier.listeners)
+          this.#liveness.heard(worker_id, boot_id, now);
+      for (const body of this.#liveness.due(now)) this.apply(body);
+      this.#pulls.offerAll(now);
+      this.notifier.notify(this.state, now);
+    }
+    this.#timer = undefined;
+    this.wake(this.isUp ? this.#nextDue(now) : this.down_until);
+  }
+
+  #nextDue(now: number): number {
+    const { state } = this;
+    const times = [state.nextAdvance, state.nextDue, this.#liveness.nextDue, this.#pulls.nextDue];
+    if (state.failingWorkers > 0)
+      for (const { paused_until } of state.workerRecords()) times.push(paused_until);
+    return Math.min(...times.map((at) => (at !== undefined && at > now ? at : NEVER)));
   }
 
   /** The next leader has built its state from the records, and knows no heartbeat. */
@@ -125,8 +179,30 @@ export class Cluster {
   }
 
   #open(outage_ms: number): void {
+    this.#pulls.close({ type: "not-leader", term: 1 });
+    this.notifier.closeAll("the leader has changed");
     this.state = createStateMachine({ records: this.records });
     this.down_until = Math.max(this.down_until, this.#agenda.now + outage_ms);
-    this.#liveness = new WorkerLiveness(this.state, this.#lease_ms, this.down_until);
+    this.#liveness = new WorkerLiveness(this.state, this.lease_ms, this.down_until);
+    this.#pulls = this.#newPulls();
+    this.wake();
+  }
+
+  #newPulls(): Pulls {
+    const agenda = this.#agenda;
+    return new Pulls({
+      term: 1,
+      raft: {
+        get entryTime() {
+          return agenda.now;
+        },
+      },
+      applier: { stateMachine: this.state, index: 0 },
+      propose: async (command) => {
+        const outcome = this.apply({ ...command, nonce: this.nonce() } as CommandBody);
+        return { type: "applied", index: this.#index, term: 1, outcome, replayed: false };
+      },
+      wake: () => this.wake(),
+    });
   }
 }

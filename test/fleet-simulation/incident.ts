@@ -42,9 +42,12 @@ export function incident(
   name: string,
   story: Story & { readonly bounds: Partial<Figures> & Pick<Figures, "commands"> },
 ): void {
-  test(name, { timeout: 120_000 }, () => {
+  test(name, { timeout: 120_000 }, async () => {
     for (const prefetches of [false, true]) {
-      const result = simulate({ ...scenarioFrom(story, prefetches), commands_max: story.bounds.commands });
+      const result = await simulate({
+        ...scenarioFrom(story, prefetches),
+        commands_max: story.bounds.commands,
+      });
       const figures = figuresOf(result);
       for (const [figure, bound] of Object.entries({ lost: 0, ...story.bounds }))
         expect(figures[figure as keyof Figures], `${figure}, prefetches: ${prefetches}`).toBeLessThanOrEqual(

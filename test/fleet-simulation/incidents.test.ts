@@ -214,7 +214,7 @@ incident("broken machines with new ids each try one task", {
     { from: HOUR },
   ],
   tasks: many(10, { proof_ms: MINUTE }),
-  bounds: { lost: 2, commands: 820 },
+  bounds: { lost: 2, commands: 830 },
 });
 
 incident("a machine with one task is repaired after an hour", {

@@ -54,6 +54,12 @@ export interface MachinePlan {
   readonly circuits: readonly string[];
   /** It reports phases, and prefetches. */
   readonly phases: boolean;
+  /** It prefetches more tasks while its proofs are short. */
+  readonly prefetch_adapts: boolean;
+  /** Its proxy passes WebSockets on. Otherwise its pool waits in long polls. */
+  readonly sockets: boolean;
+  /** How long its pool waits for running proofs when it is stopped. */
+  readonly drain_ms: number;
   /** It has a new worker id after each restart. */
   readonly spot: boolean;
   readonly faults: readonly Fault[];
@@ -67,7 +73,17 @@ export type Incident = { readonly at: number; readonly ms: number } & (
   | { readonly type: "upgrade"; readonly from: number }
 );
 
+export interface NetworkPlan {
+  /** The longest time that a message takes. Most take far less. */
+  readonly latency_ms: number;
+  /** The share of answers that never arrive. */
+  readonly lost_share: number;
+}
+
 export interface Scenario {
+  /** Decides the jitter of the pools' backoffs, and the fate of each message. */
+  readonly seed: number;
+  readonly network: NetworkPlan;
   readonly lease_ms: number;
   readonly fault_wait_ms: number;
   readonly circuits: readonly CircuitPlan[];
@@ -99,6 +115,7 @@ function withParents(tasks: readonly TaskPlan[], random: Random): readonly TaskP
 
 export function scenarioOf(seed: number, has_graphs = seed % 3 === 0): Scenario {
   const random = new Random(seed);
+  const ofPools = new Random(~seed);
   const spread = (low: number, high: number): number => Math.round(low * (high / low) ** random.next());
   const several = <Item>(length: number, make: (nth: number) => Item): Item[] =>
     Array.from({ length }, (_, nth) => make(nth));
@@ -140,6 +157,10 @@ export function scenarioOf(seed: number, has_graphs = seed % 3 === 0): Scenario 
       slots: random.chance(0.8) ? 1 : 3,
       circuits: served,
       phases: random.chance(0.7),
+      prefetch_adapts: ofPools.chance(0.5),
+      // Long polls of hours would be most of the work.
+      sockets: lease_ms > 60_000 || ofPools.chance(0.8),
+      drain_ms: ofPools.pick([0, lease_ms]),
       spot: random.chance(0.3),
       faults: several(random.chance(0.7) ? 0 : random.between(1, 2), () => fault(nth === 0)),
     };
@@ -176,5 +197,15 @@ export function scenarioOf(seed: number, has_graphs = seed % 3 === 0): Scenario 
   if (random.chance(0.25)) incidents.push({ ...when(), type: "restore" });
   while (random.chance(0.4)) incidents.push({ at: when().at, ms: spread(300, 5_000), type: "new-leader" });
   const drawn = has_graphs ? withParents(tasks, random) : tasks;
-  return { lease_ms, fault_wait_ms: 2 * storm_ms, circuits, machines, tasks: drawn, incidents };
+  const network = { latency_ms: ofPools.pick([0, 20, 400]), lost_share: ofPools.pick([0, 0, 0.02]) };
+  return {
+    seed,
+    network,
+    lease_ms,
+    fault_wait_ms: 2 * storm_ms,
+    circuits,
+    machines,
+    tasks: drawn,
+    incidents,
+  };
 }

@@ -1,5 +1,5 @@
 /**
- * `npm run simulate:fleet -- --seed N [--to M] [--plain] [--rules 9]` runs one seed or a range. `--plain` draws fleets with one circuit
+ * `npm run simulate:fleet -- --seed N [--to M] [--plain] [--rules 9] [--transcript]` runs one seed or a range. `--plain` draws fleets with one circuit
  * whose machines only break. Exit code 1 if an invariant is broken.
  */
 import { parseArgs } from "node:util";
@@ -15,6 +15,7 @@ const { values } = parseArgs({
     seed: { type: "string", default: "1" },
     to: { type: "string" },
     plain: { type: "boolean" },
+    transcript: { type: "boolean" },
     rules: { type: "string", default: String(RULES_VERSION) },
   },
 });
@@ -34,7 +35,11 @@ for (let seed = first; seed <= last; seed++) {
   const { machines, tasks, incidents } = scenario;
   const name = `seed ${seed} (${machines.length} machines, ${tasks.length} tasks, ${incidents.length} incidents)`;
   try {
-    const { violations, ends, commands } = simulate(scenario, rules, true);
+    const { violations, ends, commands } = await simulate(scenario, {
+      rules,
+      followed: true,
+      ...(values.transcript && { transcript: console.log }),
+    });
     for (const [end, count] of Object.entries(ends)) totals.set(end, (totals.get(end) ?? 0) + count);
     entries += commands;
     for (const { invariant, text } of violations.slice(0, SHOWN_MAX))

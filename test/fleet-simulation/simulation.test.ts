@@ -1,12 +1,14 @@
 /** A few dozen seeds of the fleet simulator. `npm run simulate:fleet` runs more. */
 import { expect, test } from "vitest";
-import { RULES_VERSION } from "../../src/state-machine/index.ts";
 import { scenarioOf } from "./scenario.ts";
 import { simulate } from "./simulation.ts";
 import { fault, HOUR, MINUTE, many, NEVER, scenarioFrom } from "./stories.ts";
 
 const SEEDS = [
   ...Array.from({ length: 30 }, (_, nth) => nth + 1),
+  61, // A pool restarts with a result in its spool.
+  71, // A circuit is paused while a pool has prefetched one of its tasks.
+  73, // The answer that grants a lease to an idle pool is lost.
   349, // The only good machine is lost in the last round.
   391, // A backup is restored while a machine is broken.
   358, // An idle machine leaves a task to one that has its key.
@@ -16,33 +18,45 @@ const SEEDS = [
   565, // A prefetched task that has waited too long does not pass a more urgent one.
 ];
 
-test.each(SEEDS)("the fleet of seed %s keeps the invariants", (seed) => {
-  expect(simulate(scenarioOf(seed), RULES_VERSION, true).violations).toEqual([]);
+test.each(SEEDS)("the fleet of seed %s keeps the invariants", async (seed) => {
+  expect((await simulate(scenarioOf(seed), { followed: true })).violations).toEqual([]);
 });
 
-test("by rules 9, the simulator finds that urgent tasks wait behind prefetched ones", () => {
-  const finds = (seed: number) =>
-    simulate(scenarioOf(seed), 9).violations.some(({ invariant }) => invariant === "order");
-  expect(SEEDS.some(finds)).toBe(true);
+test("by rules 9, the simulator finds that urgent tasks wait behind prefetched ones", async () => {
+  let found = false;
+  for (const seed of SEEDS)
+    found ||= (await simulate(scenarioOf(seed), { rules: 9 })).violations.some(
+      ({ invariant }) => invariant === "order",
+    );
+  expect(found).toBe(true);
 });
 
-test("by rules 10, the simulator finds a machine that idles beside a prefetched task", () => {
-  expect(simulate(scenarioOf(10), 10).violations).toMatchObject([{ invariant: "prefetches" }]);
+test("by rules 10, the simulator finds a machine that idles beside a prefetched task", async () => {
+  const { violations } = await simulate(scenarioOf(10), { rules: 10 });
+  expect(violations).toMatchObject([{ invariant: "prefetches" }]);
 });
 
-test("by rules 10, the simulator finds a machine that leaves a last attempt to a broken one", () => {
+test("by rules 10, the simulator finds a machine that leaves a last attempt to a broken one", async () => {
   const machines = [fault(0, 4_000), { from: 4_000, ...fault(0, NEVER, "machine") }];
   const story = { machines, tasks: [{ proof_ms: MINUTE }], lease_ms: MINUTE, until: HOUR };
-  expect(simulate(scenarioFrom(story), 10).violations[0]).toMatchObject({ invariant: "works" });
+  const { violations } = await simulate(scenarioFrom(story), { rules: 10 });
+  expect(violations[0]).toMatchObject({ invariant: "works" });
 });
 
-test("the same seed gives the same run", () => {
-  expect(simulate(scenarioOf(2))).toEqual(simulate(scenarioOf(2)));
+test("the same seed gives the same run", async () => {
+  async function run() {
+    const lines: string[] = [];
+    const result = await simulate(scenarioOf(2), { transcript: (line) => lines.push(line) });
+    return { result, lines };
+  }
+  const first = await run();
+  expect(first.lines.length).toBeGreaterThan(100);
+  expect(await run()).toEqual(first);
 });
 
-test("by rules 9, the simulator finds that a broken machine fails its backlog", () => {
+test("by rules 9, the simulator finds that a broken machine fails its backlog", async () => {
   const story = { machines: [fault(0, HOUR)], tasks: many(10, { proof_ms: MINUTE }) };
-  const { violations, ends } = simulate(scenarioFrom(story), 9);
+  const { violations, ends } = await simulate(scenarioFrom(story), { rules: 9 });
   expect(ends.wronged).toBe(10);
   expect(violations).toMatchObject([{ invariant: "completes" }]);
 });

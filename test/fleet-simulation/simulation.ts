@@ -2,12 +2,13 @@
 
 import { PAUSE_MAX_MS } from "../../src/state-machine/apply/worker-pauses.ts";
 import { RULES_VERSION, type TaskRecord } from "../../src/state-machine/index.ts";
+import { Random } from "../simulation/random.ts";
 import { putCircuit, taskOf } from "../state-machine/machine.ts";
-import { Agenda, START } from "./agenda.ts";
+import { Agenda, START, settled } from "./agenda.ts";
 import { Checks, type Ends, type Violation } from "./checks.ts";
 import { Cluster } from "./cluster.ts";
 import { GraphChecks } from "./graphs.ts";
-import { Pool, type World } from "./pool.ts";
+import { Machine, type World } from "./machine.ts";
 import { type Incident, type Scenario, SLOWNESS_MAX, SPREAD_MAX, type TaskPlan } from "./scenario.ts";
 
 export interface Result {
@@ -21,17 +22,26 @@ export interface Result {
 
 const HEARTBEATS_PER_LEASE = 3;
 
-/** @param followed whether a second replica checks each outcome, which takes several times as long */
-export function simulate(scenario: Scenario, rules = RULES_VERSION, followed = false): Result {
-  const {
-    lease_ms,
-    circuits,
-    machines,
-    tasks,
-    incidents,
-    commands_max = Number.POSITIVE_INFINITY,
-  } = scenario;
+export interface Options {
+  readonly rules?: number;
+  /** Whether a second replica checks each outcome, which takes several times as long. */
+  readonly followed?: boolean;
+  /** Gets a line for each incident, each command and each line of the pools' logs. */
+  readonly transcript?: (line: string) => void;
+}
+
+/** Only one run can be under way in a process, because a run replaces the clocks. */
+export function simulate(scenario: Scenario, options: Options = {}): Promise<Result> {
   const agenda = new Agenda();
+  return agenda.drive(new Random(scenario.seed), () => run(scenario, agenda, options));
+}
+
+async function run(
+  scenario: Scenario,
+  agenda: Agenda,
+  { rules = RULES_VERSION, followed = false, transcript }: Options,
+): Promise<Result> {
+  const { lease_ms, circuits, tasks, incidents, commands_max = Number.POSITIVE_INFINITY } = scenario;
   const upgrade = incidents.find((incident) => incident.type === "upgrade");
   const cluster = new Cluster(agenda, lease_ms, upgrade?.from ?? rules, followed);
   const checks = new Checks(scenario, agenda, cluster);
@@ -39,25 +49,31 @@ export function simulate(scenario: Scenario, rules = RULES_VERSION, followed = f
   const graphs = new GraphChecks(cluster, checks.violations);
   const named = new Map(tasks.map((task) => [task.name, task]));
   const hiccups = new Map(tasks.map((task) => [task, task.hiccups]));
+  const log: World["log"] = (source, event, fields) =>
+    transcript?.(`${((agenda.now - START) / 1_000).toFixed(3)} ${source} ${event} ${JSON.stringify(fields)}`);
+  cluster.observe = (command) => {
+    log("cluster", "applies", command);
+    return checks.observe(command);
+  };
   const world: World = {
+    log,
     scenario,
     agenda,
     cluster,
     witness: checks,
-    planOf: ({ task_id }) => plans.get(task_id) as TaskPlan,
+    planOf: (task_id) => plans.get(task_id) as TaskPlan,
     hiccups(task) {
       const left = hiccups.get(task) ?? 0;
       hiccups.set(task, left - 1);
       return left > 0;
     },
-    kill(pool) {
-      pool.stop(false);
-      trouble(pool, "down", lease_ms / 2);
+    kill(machine) {
+      machine.stop(false);
+      plan(lease_ms / 2, () => machine.start());
     },
   };
-  const pools = machines.map((machine) => new Pool(world, machine));
-  const fragile = pools.filter((pool) => pool.plan.faults.length > 0);
-  checks.pools = pools;
+  const machines = scenario.machines.map((machine) => new Machine(world, machine));
+  checks.machines = machines;
   /** By name of the task. */
   const ids = new Map<string, string>();
   /** Submissions and incidents that are still to come. */
@@ -107,17 +123,23 @@ export function simulate(scenario: Scenario, rules = RULES_VERSION, followed = f
     else checks.paused.delete(name);
   }
 
-  function trouble(pool: Pool, kind: keyof Pool["troubles"], ms: number): void {
-    plan(ms, () => {
-      pool.troubles[kind]--;
-      pool.contact();
-    });
+  function strike(machine: Machine, { type, ms }: Incident): void {
+    if (type === "offline") {
+      machine.cut();
+      plan(ms, () => machine.mend());
+    } else if (type === "disk-full") {
+      machine.disk.fill();
+      plan(ms, () => machine.disk.free());
+    } else {
+      machine.stop(type !== "crash");
+      plan(ms, () => machine.start());
+    }
   }
 
   /** Pools go on while the cluster is empty. Clients submit again what the backup lacks. */
   function restore(ms: number): void {
     const backup = cluster.export();
-    for (const pool of pools) for (const job of pool.jobs) checks.interrupted(job);
+    for (const machine of machines) checks.vanished(machine);
     plan(ms, () =>
       whenUp(() => {
         restoring = true;
@@ -135,6 +157,7 @@ export function simulate(scenario: Scenario, rules = RULES_VERSION, followed = f
 
   function happen(incident: Incident): void {
     const { ms } = incident;
+    log("world", "incident", incident);
     if (incident.type === "new-leader") cluster.changeLeader(ms);
     else if (incident.type === "upgrade") {
       cluster.rules = rules;
@@ -146,25 +169,21 @@ export function simulate(scenario: Scenario, rules = RULES_VERSION, followed = f
         plan(ms, () => whenUp(() => setPaused(incident.circuit, false)));
       });
     } else {
-      for (const pool of "machine" in incident
-        ? pools.slice(incident.machine, incident.machine + 1)
-        : pools) {
-        const kind =
-          incident.type === "offline" ? "offline" : incident.type === "disk-full" ? "disk_full" : "down";
-        if (kind === "down") pool.stop(incident.type !== "crash");
-        else pool.troubles[kind]++;
-        trouble(pool, kind, ms);
-      }
+      const struck =
+        "machine" in incident ? machines.slice(incident.machine, incident.machine + 1) : machines;
+      for (const machine of struck) strike(machine, incident);
     }
   }
 
-  function beat(): void {
-    for (const pool of pools) pool.contact();
+  function watch(): void {
+    for (const machine of machines) if (machine.isCut) checks.vanished(machine);
+    // A real leader also looks at its state with each heartbeat of Raft.
+    cluster.wake();
     if (cluster.isUp && !restoring) {
       checks.watch();
       graphs.watch();
     }
-    agenda.after(lease_ms / HEARTBEATS_PER_LEASE, beat);
+    agenda.after(lease_ms / HEARTBEATS_PER_LEASE, watch);
   }
 
   for (const { name, proof_ms, load_ms } of circuits) {
@@ -176,36 +195,25 @@ export function simulate(scenario: Scenario, rules = RULES_VERSION, followed = f
   }
   for (const task of tasks) plan(task.at, () => whenUp(() => submit(task)));
   for (const incident of incidents) plan(incident.at, () => happen(incident));
-  for (const pool of pools) {
-    const { from, to } = pool.plan;
-    if (from > 0) {
-      pool.troubles.down++;
-      agenda.after(from, () => {
-        pool.troubles.down--;
-        pool.contact();
-      });
-    }
-    if (Number.isFinite(to)) agenda.after(to, () => pool.stop(true));
+  for (const machine of machines) {
+    const { from, to } = machine.plan;
+    agenda.after(from, () => machine.start());
+    if (Number.isFinite(to)) agenda.after(to, () => machine.stop(true));
   }
-  beat();
+  watch();
 
   const end = START + (scenario.until ?? horizonOf(scenario));
-  const isOver = () => planned === 0 && cluster.state.counts.backlog.tasks === 0;
-  while (!isOver() && agenda.now < end && cluster.index <= commands_max) {
-    let wake_at = cluster.down_until;
-    if (cluster.isUp) {
-      cluster.tick();
-      // Broken machines are the quickest to ask. Of the others, the first must not always be the first to pull.
-      const first = cluster.index % pools.length;
-      if (cluster.state.counts.backlog.tasks > 0) {
-        for (const pool of fragile) if (pool.faults.length > 0) pool.pull();
-        for (let nth = 0; nth < pools.length; nth++) pools[(first + nth) % pools.length]?.pull();
-      }
-      wake_at = Math.min(cluster.nextDue, endOfPause(cluster, agenda.now));
+  const isOver = () =>
+    planned === 0 && cluster.state.counts.backlog.tasks === 0 && !machines.some(({ isBusy }) => isBusy);
+  try {
+    while (!isOver() && agenda.now < end && cluster.index <= commands_max) {
+      agenda.step();
+      await settled();
     }
-    agenda.step(wake_at);
+  } finally {
+    for (const machine of machines) machine.stop(false);
+    await settled();
   }
-  for (const pool of pools) pool.contact();
   const ended = tasks.flatMap((task) => {
     const record = cluster.state.task(ids.get(task.name) ?? "");
     return record === undefined ? [] : [[task, record] as const];
@@ -215,14 +223,6 @@ export function simulate(scenario: Scenario, rules = RULES_VERSION, followed = f
   graphs.conclude();
   const { violations, useful_ms } = checks;
   return { violations, ends, tasks: ended, commands, virtual_ms: agenda.now - START, useful_ms };
-}
-
-function endOfPause({ state }: Cluster, now: number): number {
-  let end = Number.POSITIVE_INFINITY;
-  if (state.failingWorkers === 0) return end;
-  for (const { paused_until = 0 } of state.workerRecords())
-    if (paused_until > now) end = Math.min(end, paused_until);
-  return end;
 }
 
 /** Enough for one slow machine to prove everything, and for the tasks that must end to do so afterwards. */

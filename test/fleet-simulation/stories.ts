@@ -47,6 +47,9 @@ export function scenarioFrom(
     slots: 1,
     circuits: ["c"],
     phases,
+    prefetch_adapts: false,
+    sockets: true,
+    drain_ms: 0,
     spot: false,
     faults: [],
   };
@@ -64,6 +67,8 @@ export function scenarioFrom(
   };
   const names = new Set(tasks.map(({ circuit = "c" }) => circuit));
   return {
+    seed: 1,
+    network: { latency_ms: 0, lost_share: 0 },
     lease_ms,
     fault_wait_ms: 24 * HOUR,
     circuits: Array.from(names, (name) => ({ name, proof_ms, load_ms: 0 })),

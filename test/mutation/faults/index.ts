@@ -7,8 +7,8 @@ import { evidence } from "./evidence.ts";
 import { failover } from "./failover.ts";
 import { failures } from "./failures.ts";
 import { files } from "./files.ts";
+import { fleet } from "./fleet.ts";
 import { membership } from "./membership.ts";
-import { order } from "./order.ts";
 import { pool } from "./pool.ts";
 import { proofs } from "./proofs.ts";
 import { prover } from "./prover.ts";
@@ -39,7 +39,7 @@ export const mutations: readonly Mutation[] = [
   ...proofs,
   ...prover,
   ...client,
-  ...order,
+  ...fleet,
   ...pool,
   ...files,
 ];

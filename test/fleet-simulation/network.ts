@@ -1,0 +1,206 @@
+/**
+ * The network between one pool process and the cluster: the client's calls for workers, and the socket for hints. Messages take a
+ * random time, so they overtake each other, and some answers are lost. A cut loses packets, and only a timeout tells the pool.
+ */
+import { backoff } from "../../src/client/backoff.ts";
+import { pause, RETRY_FOR_MS } from "../../src/client/channel.ts";
+import { deferred } from "../../src/client/deferred.ts";
+import { type CallOptions, type Client, ClientError } from "../../src/client/index.ts";
+import { type Listener, listenerRefusal, OVER } from "../../src/replica/leader/work-notifications.ts";
+import type { Agenda } from "./agenda.ts";
+import type { Cluster, PingedSocket } from "./cluster.ts";
+import type { Router } from "./router.ts";
+import type { NetworkPlan } from "./scenario.ts";
+
+const TIMEOUT_MS = 10_000;
+/** A pool notices a silent socket after two pings. */
+const PINGS_MS = 6_000;
+/** The leader closes a socket a minute after its last ping, and checks that every ten seconds. */
+const SILENT_SOCKET_MS = 70_000;
+/** The leader tells another worker of a task if the first has not pulled it within this time. */
+const HEAD_START_MS = 500;
+const RECONNECTS = { first_ms: 500, max_ms: 30_000 };
+
+export interface Ends {
+  readonly agenda: Agenda;
+  readonly cluster: Cluster;
+  readonly router: Router;
+  readonly plan: NetworkPlan;
+  readonly has_sockets: boolean;
+  readonly isCut: () => boolean;
+}
+
+export class Link {
+  readonly client: Client;
+  readonly #ends: Ends;
+  #hints: Hints | undefined;
+  #ended = false;
+
+  constructor(ends: Ends) {
+    this.#ends = ends;
+    const { router } = ends;
+    const workers: Record<string, (...given: never[]) => unknown> = {
+      register: (worker, options) => this.#call(options, () => router.register(worker)),
+      pull: (id, pull: { boot_id: string; wait: number }, options) =>
+        this.#call(options, () => router.pull(id, pull), pull.wait * 1_000),
+      heartbeat: (id, beat, options) => this.#call(options, () => router.heartbeat(id, beat)),
+      complete: (id, result, options) => this.#call(options, () => router.complete(id, result)),
+      fail: (id, failure, options) => this.#call(options, () => router.fail(id, failure)),
+      release: (id, release, options) => this.#call(options, () => router.release(id, release)),
+      drain: (id, options) => this.#call(options, () => router.drain(id)),
+      remove: (id, options) => this.#call(options, () => router.remove(id)),
+      hints: (worker_id, boot_id, signal) => {
+        this.#hints = new Hints(ends, (arrive) => this.#send(arrive), { worker_id, boot_id }, signal);
+        return this.#hints;
+      },
+    };
+    this.client = { workers } as unknown as Client;
+  }
+
+  /** Call it when the machine loses its network. */
+  cut(): void {
+    this.#hints?.cut();
+  }
+
+  /** The process has ended, so it sends nothing more. What it has sent may still arrive. */
+  end(): void {
+    this.#ended = true;
+  }
+
+  #send(arrive: () => void): void {
+    const { agenda, plan, isCut } = this.#ends;
+    if (!isCut()) agenda.after(plan.latency_ms * Math.random() ** 4, arrive);
+  }
+
+  async #call<Answer>(options: CallOptions, handle: () => Answer, wait_ms = 0): Promise<Awaited<Answer>> {
+    const { signal, retry_for_ms = RETRY_FOR_MS } = options;
+    // The client sends the same request again, and the router gives it a new command id.
+    let deadline: number | undefined;
+    for (let failures = 0; ; failures++) {
+      signal?.throwIfAborted();
+      const answer = await this.#exchange(handle, wait_ms, signal);
+      if (!(answer instanceof ClientError)) return answer;
+      deadline ??= Date.now() + retry_for_ms;
+      const pause_ms = backoff(failures);
+      if (!answer.retryable || Date.now() + pause_ms > deadline) throw answer;
+      await pause(pause_ms, signal);
+    }
+  }
+
+  #exchange<Answer>(
+    handle: () => Answer,
+    wait_ms: number,
+    signal: AbortSignal | undefined,
+  ): Promise<Awaited<Answer> | ClientError> {
+    const { agenda, cluster, plan } = this.#ends;
+    return new Promise((resolve, reject) => {
+      const abort = () => reject(signal?.reason);
+      const end = (answer: Awaited<Answer> | ClientError) => {
+        timeout.cancel();
+        signal?.removeEventListener("abort", abort);
+        resolve(answer);
+      };
+      const timeout = agenda.after(wait_ms + TIMEOUT_MS, () => end(UNANSWERED));
+      signal?.addEventListener("abort", abort);
+      const arrive = async (): Promise<void> => {
+        // The router holds a request until there is a leader again.
+        if (!cluster.isUp) return void agenda.after(cluster.down_until - agenda.now, arrive);
+        let answer: Awaited<Answer> | ClientError;
+        try {
+          answer = await handle();
+        } catch (error) {
+          if (!(error instanceof ClientError)) return agenda.fail(error);
+          answer = error;
+        }
+        if (Math.random() >= plan.lost_share) this.#send(() => end(answer));
+      };
+      if (!this.#ended) this.#send(() => void arrive());
+    });
+  }
+}
+
+const UNANSWERED = new ClientError({ code: "unreachable", status: 0, message: "no answer", retryable: true });
+
+/** Behaves as `WorkHints` does, but sends no pings: those of several days would be most of the work. */
+class Hints {
+  connections = 0;
+  readonly #ends: Ends;
+  readonly #send: (arrive: () => void) => void;
+  readonly #listener: Listener;
+  readonly #signal: AbortSignal;
+  #socket: (PingedSocket & { cut_at?: number }) | undefined;
+  #news = false;
+  #next = deferred<void>();
+
+  constructor(ends: Ends, send: (arrive: () => void) => void, listener: Listener, signal: AbortSignal) {
+    this.#ends = ends;
+    this.#send = send;
+    this.#listener = listener;
+    this.#signal = signal;
+    signal.addEventListener("abort", () => this.reconnect());
+    if (ends.has_sockets) this.#connect(0);
+  }
+
+  get open(): boolean {
+    return this.#socket !== undefined;
+  }
+
+  heard(): void {
+    this.#news = false;
+  }
+
+  async news(): Promise<void> {
+    if (!this.#news && !this.#signal.aborted) await this.#next.promise;
+  }
+
+  reconnect(): void {
+    const { cluster } = this.#ends;
+    const socket = this.#socket;
+    if (socket === undefined) return;
+    this.#socket = undefined;
+    if (socket.cut_at === undefined) cluster.notifier.disconnected(this.#listener.worker_id, socket);
+    cluster.wake();
+    this.#tell();
+    this.#connect(0);
+  }
+
+  cut(): void {
+    const { agenda, cluster } = this.#ends;
+    const socket = this.#socket;
+    if (socket === undefined) return;
+    socket.cut_at ??= agenda.now;
+    agenda.after(PINGS_MS, () => socket === this.#socket && this.reconnect());
+    agenda.after(SILENT_SOCKET_MS, () => cluster.wake());
+  }
+
+  #tell(): void {
+    this.#news = true;
+    this.#next.resolve();
+    this.#next = deferred();
+  }
+
+  #connect(failures: number): void {
+    const { agenda, cluster, isCut } = this.#ends;
+    agenda.after(failures === 0 ? 0 : backoff(failures, RECONNECTS), () => {
+      if (this.#signal.aborted) return;
+      if (isCut() || !cluster.isUp || listenerRefusal(this.#listener, cluster.state))
+        return this.#connect(failures + 1);
+      const socket: PingedSocket & { cut_at?: number } = {
+        get pinged_at(): number {
+          return socket.cut_at ?? agenda.now;
+        },
+        send: (text) => {
+          agenda.after(HEAD_START_MS, () => cluster.wake());
+          if (socket.cut_at !== undefined) return;
+          this.#send(() => socket === this.#socket && (text === OVER ? this.reconnect() : this.#tell()));
+        },
+        close() {},
+      };
+      this.#socket = socket;
+      this.connections++;
+      cluster.notifier.connected(this.#listener, socket);
+      cluster.wake();
+      this.#tell();
+    });
+  }
+}

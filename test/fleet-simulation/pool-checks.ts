@@ -1,0 +1,86 @@
+/**
+ * The invariant `pools`. A pool runs at most one proof for each slot, and leaves no slot free beside a task that is ready. It does not
+ * prove a task that it is proving, or whose result is on its disk. While it reaches the cluster, it stops proofs that nobody needs,
+ * delivers its results, and holds no lease that it does not work on. It ends only when it is told to.
+ */
+import { hasEnded } from "../../src/state-machine/index.ts";
+import type { Agenda } from "./agenda.ts";
+import type { Cluster } from "./cluster.ts";
+import type { Machine } from "./machine.ts";
+import type { Attempt } from "./prover.ts";
+import type { Scenario } from "./scenario.ts";
+
+/** A pool asks a restored cluster for the leases of its results at least this often, with jitter. */
+const KEPT_PAUSE_MS = 400_000;
+
+export class PoolChecks {
+  readonly #scenario: Scenario;
+  readonly #agenda: Agenda;
+  readonly #cluster: Cluster;
+  readonly #violated: (text: string) => void;
+  /** Since when each machine has shown each sign of a stuck pool, without a break. */
+  readonly #signs = new Map<Machine, ReadonlyMap<string, number>>();
+
+  constructor(scenario: Scenario, agenda: Agenda, cluster: Cluster, violated: (text: string) => void) {
+    this.#scenario = scenario;
+    this.#agenda = agenda;
+    this.#cluster = cluster;
+    this.#violated = violated;
+  }
+
+  began({ attempts, plan, disk }: Machine, { task_id, worker_id }: Attempt): void {
+    const proving = attempts.filter(({ state }) => state === "proving");
+    if (proving.length > plan.slots) this.#violated(`${worker_id} runs ${proving.length} proofs`);
+    if (proving.filter((attempt) => attempt.task_id === task_id).length > 1)
+      this.#violated(`${worker_id} proves ${task_id} twice at once`);
+    if (disk.results.values().some((result) => result.task_id === task_id))
+      this.#violated(`${worker_id} proves ${task_id}, although it has the result`);
+  }
+
+  interrupted(machine: Machine): void {
+    this.#signs.delete(machine);
+  }
+
+  ended({ worker_id }: Machine, error: unknown): void {
+    if (error !== undefined) this.#violated(`${worker_id} has crashed: ${(error as Error).stack ?? error}`);
+  }
+
+  watch(machine: Machine): void {
+    const { now } = this.#agenda;
+    const before = this.#signs.get(machine);
+    const signs = new Map<string, number>();
+    for (const [sign, allowed_ms] of machine.isConnected ? this.#signsOf(machine) : []) {
+      const since = before?.get(sign) ?? now;
+      if (now - since <= allowed_ms) signs.set(sign, since);
+      else this.#violated(`${machine.worker_id} ${sign} for ${now - since} ms`);
+    }
+    this.#signs.set(machine, signs);
+  }
+
+  /** Yields what a pool may show only for a while, and for how long. */
+  *#signsOf({ attempts, plan, disk, worker_id }: Machine): Iterable<readonly [string, number]> {
+    const { state, founding } = this.#cluster;
+    const allowed_ms = 2 * this.#scenario.lease_ms;
+    const has_free_slot = attempts.filter((attempt) => attempt.state === "proving").length < plan.slots;
+    // An urgent task keeps a slot free during its download.
+    const downloads = attempts.some((attempt) => attempt.state === "downloading");
+    for (const attempt of attempts) {
+      const { task_id, since } = attempt;
+      if (attempt.state === "ready" && has_free_slot && !downloads)
+        yield [`leaves a slot free beside ${task_id}, which is ready since ${since},`, allowed_ms];
+      const status = state.task(task_id)?.status;
+      if (attempt.founding === founding && status !== undefined && hasEnded(status))
+        yield [`works on ${task_id}, which has ended,`, allowed_ms];
+    }
+    for (const { lease_id, founding_id } of disk.results.values()) {
+      const is_known = state.lease(lease_id) !== undefined;
+      const is_restored = founding_id !== `founding-${founding}`;
+      if (is_known)
+        yield [`holds back the result of ${lease_id}`, allowed_ms + (is_restored ? KEPT_PAUSE_MS : 0)];
+    }
+    for (const { task, attempt } of state.leasesOf(worker_id)) {
+      if (attempt.imported_at === undefined && !attempts.some(({ task_id }) => task_id === task.task_id))
+        yield [`holds ${attempt.lease_id} without working on it`, allowed_ms];
+    }
+  }
+}

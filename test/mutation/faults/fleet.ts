@@ -1,0 +1,71 @@
+/** Faults in the order of prefetched tasks, and in the pool's handling of jobs. The fleet simulator alone must find each. */
+import { type Mutation, test } from "../mutation.ts";
+
+const killer = test("test/fleet-simulation/simulation.test.ts", "the fleet of seed %s keeps the invariants");
+
+export const fleet: readonly Mutation[] = [
+  {
+    id: "start-never-refused",
+    fault: "a prefetched task starts although an urgent one is due",
+    file: "src/state-machine/apply/leases.ts",
+    before: "consent !== undefined && refusesStart(state, started, consent)",
+    after: "false",
+    killer,
+  },
+  {
+    id: "prefetch-never-moved",
+    fault: "an urgent task waits behind a long proof while other slots take less urgent ones",
+    file: "src/state-machine/apply/urgency.ts",
+    before: "if (better === undefined) return undefined;",
+    after: "return undefined;",
+    killer,
+  },
+  {
+    id: "slot-not-taken",
+    fault: "a pool proves its prefetched tasks at once, beside those in its slots",
+    file: "worker-sim/pool/job-runner.ts",
+    before: "in_slot.add(job);",
+    after: "",
+    killer,
+  },
+  {
+    id: "consent-not-awaited",
+    fault: "a prefetched task starts although the cluster has taken it back",
+    file: "worker-sim/pool/job-runner.ts",
+    before: 'await until(job, () => job.reported?.phase === "proving");',
+    after: "",
+    killer,
+  },
+  {
+    id: "proof-not-continued",
+    fault: "a pool that gets its own task again after an outage proves it a second time",
+    file: "worker-sim/pool/job-runner.ts",
+    before: "if (jobs.continueUnder(lease)) continue;",
+    after: "",
+    killer,
+  },
+  {
+    id: "urgent-job-queued-last",
+    fault: "an urgent task waits behind the tasks that its pool has prefetched",
+    file: "worker-sim/pool/jobs.ts",
+    before: '[...this.#jobs.keys()].indexOf(lease.ahead_of ?? "");',
+    after: "-1;",
+    killer,
+  },
+  {
+    id: "result-dropped-during-restore",
+    fault: "a proof that ends while the cluster is being restored is thrown away",
+    file: "worker-sim/pool/delivery.ts",
+    before: "afterRefusal(error.code, error.founding_id === founding_id)",
+    after: "afterRefusal(error.code, true)",
+    killer,
+  },
+  {
+    id: "spooled-result-not-delivered",
+    fault: "a pool that restarts leaves the results of its last run on the disk",
+    file: "worker-sim/pool/delivery.ts",
+    before: "!signal.aborted && (await deliverLeft(sender, spool, result))",
+    after: "false",
+    killer,
+  },
+];
