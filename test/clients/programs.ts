@@ -5,6 +5,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { promisify } from "node:util";
+import { pythonPath } from "./python-path.ts";
 
 export const inCheckout = (path: string): string => fileURLToPath(new URL(`../../${path}`, import.meta.url));
 
@@ -55,7 +56,7 @@ async function buildGo(folder: string, main: string, seam?: string): Promise<rea
   return [join(module, "driver")];
 }
 
-const python = (path: string) => ["env", `PYTHONPATH=${inCheckout("clients/python")}`, "python3", "-B", path];
+const python = (path: string) => ["env", `PYTHONPATH=${pythonPath()}`, "python3", "-B", path];
 
 /** Returns the command that runs the driver of each client. */
 export async function buildDrivers(folder: string): Promise<Commands> {

@@ -4,18 +4,49 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { startCluster, type TestCluster } from "../../testing/index.ts";
+import { examplesOf } from "../docs/examples.ts";
 import { hasToolchains, inCheckout, shell } from "./programs.ts";
+import { pythonPath } from "./python-path.ts";
 
 let folder: string;
 let cluster: TestCluster;
 
+/** Returns all that the program prints. That includes warnings, such as those about connections that were left open. */
 function python(code: string): Promise<string> {
   writeFileSync(join(folder, "program.py"), `import troika\nclient = troika.Client.from_env()\n${code}`);
-  return shell(folder, "python3 program.py", {
-    PYTHONPATH: inCheckout("clients/python"),
-    TROIKA_URL: cluster.url,
-  });
+  return shell(
+    folder,
+    "python3 -W always::ResourceWarning program.py >output 2>&1 && cat output || { cat output >&2; exit 1; }",
+    {
+      PYTHONPATH: pythonPath(),
+      TROIKA_URL: cluster.url,
+    },
+  );
 }
+
+/** With `-S`, Python finds no installed package. */
+const WITHOUT_LIBRARY = ["env", `PYTHONPATH=${inCheckout("clients/python")}`, "python3", "-B", "-S"];
+
+/** Starts a server that answers nothing. `until(n)` returns when it has n connections. */
+const SILENT_HOST = `
+import asyncio, uuid
+connections = 0
+
+async def hold(reader, writer):
+    global connections
+    connections += 1
+    await reader.read()
+    connections -= 1
+    writer.close()
+
+async def until(count):
+    while connections != count:
+        await asyncio.sleep(0.01)
+
+async def silent_url():
+    server = await asyncio.start_server(hold, "127.0.0.1", 0)
+    return server, f"http://127.0.0.1:{server.sockets[0].getsockname()[1]}"
+`;
 
 const PROVER = `
 import asyncio, troika
@@ -33,12 +64,12 @@ troika.serve(prove)
 describe.skipIf(!hasToolchains)("the client for Python", { timeout: 120_000 }, () => {
   beforeAll(async () => {
     folder = mkdtempSync(join(tmpdir(), "troika-python-"));
-    const run = ["env", `PYTHONPATH=${inCheckout("clients/python")}`, "python3", "-B", "{folder}/prover.py"];
+    const run = [...WITHOUT_LIBRARY, "{folder}/prover.py"];
     const PROVERS_FILE = join(folder, "provers.json");
     writeFileSync(join(folder, "prover.py"), PROVER);
     writeFileSync(PROVERS_FILE, JSON.stringify({ circuits: { echo: { run, job: "{job}" } } }));
-    cluster = await startCluster({ pool: { PROVERS_FILE, CIRCUITS: "echo" }, variables: { REPLICAS: "1" } });
-    await cluster.client.circuits.put("echo", { system: "external" });
+    cluster = await startCluster({ pool: { PROVERS_FILE, CIRCUITS: "echo,preimage" }, variables: { REPLICAS: "1" } });
+    for (const name of ["echo", "idle"]) await cluster.client.circuits.put(name, { system: "external" });
   }, 180_000);
 
   afterAll(async () => {
@@ -68,5 +99,194 @@ client.submit("echo", after=[first], files={"rest": b"!"}).wait(60).save("result
     await expect(python(`client.submit("echo", files={"data": open("program.py", "rb")})`)).rejects.toThrow(
       "TypeError: the file data must be a path, bytes or a reference, not BufferedReader",
     );
+  });
+
+  test("without the HTTP library, a client says what to install", async () => {
+    const script = `${WITHOUT_LIBRARY.map((part) => `'${part}'`).join(" ")} -c 'import troika; troika.Client.from_env()'`;
+    await expect(shell(folder, script)).rejects.toThrow('Run: pip install "httpx2>=2.14,<3"');
+  });
+
+  test("a file is uploaded after the main thread has ended, and at exit", async () => {
+    const printed = await python(`
+import atexit, threading
+
+def late():
+    threading.main_thread().join()
+    print(client.read(client.upload(b"late")))
+
+threading.Thread(target=late).start()
+atexit.register(lambda: print(client.upload(b"at exit")["bytes"]))`);
+    expect(printed).toContain("b'late'\n7\n");
+  });
+
+  test.for(["fork", "spawn"])("tasks and errors leave a process pool that uses %s", async (method) => {
+    const printed = await python(`
+import multiprocessing
+from concurrent.futures import ProcessPoolExecutor
+
+def submit():
+    client.batch("echo", [{"pool": "${method}"}, troika.Request({}, max_attempts=101)])
+
+if __name__ == "__main__":
+    with ProcessPoolExecutor(1, multiprocessing.get_context("${method}")) as pool:
+        task, refusal = pool.submit(submit).exception().results
+        result = pool.submit(task.wait, 60).result()
+    print(refusal.code, result.read().decode())`);
+    expect(printed).toBe(`invalid-request {'pool': '${method}'}\n`);
+  });
+
+  test("a pickle has no token, and another program is told so", async () => {
+    const printed = await python(`
+import os, pathlib, pickle
+own = troika.Client(os.environ["TROIKA_URL"], "SECRET")
+os.environ["TROIKA_TOKEN"] = "SECRET"
+tasks = [own.task("a"), troika.Client.from_env().task("b"), troika.AsyncClient.from_env().task("c")]
+pickled = pickle.dumps(tasks)
+print(b"SECRET" in pickled)
+pathlib.Path("tasks").write_bytes(pickled)`);
+    expect(printed).toBe("False\n");
+    await expect(python(`import pickle\npickle.load(open("tasks", "rb"))[0].get()`)).rejects.toThrow(
+      "a pickle has no token",
+    );
+  });
+
+  test("forked processes share a client that has an open connection", async () => {
+    const printed = await python(`
+import multiprocessing
+client.submit("idle", {"fork": "parent"})
+
+def gets_its_own_answers(n):
+    task = client.submit("idle", {"fork": n})
+    return all(task.get()["task_id"] == task.id for _ in range(10))
+
+with multiprocessing.get_context("fork").Pool(3) as pool:
+    children = pool.map_async(gets_its_own_answers, range(3))
+    print(gets_its_own_answers(3), children.get(60))`);
+    expect(printed).toBe("True [True, True, True]\n");
+  });
+
+  test("the README's programs wait for many tasks, delete them, and use asyncio", async () => {
+    const blocks = examplesOf("", readFileSync(inCheckout("clients/python/README.md"), "utf8"));
+    const program = (name: string) => blocks.find(({ text }) => text.includes(name))?.text ?? "";
+    expect(await python(program("client.wait_many("))).toMatch(/^([\w-]{36} \['\d+'\]\n){2}$/);
+    expect((await cluster.client.tasks.list({ circuit: "preimage" })).items).toEqual([]);
+    expect(await python(program("AsyncClient"))).toMatch(/^\['\d+'\]\n$/);
+  });
+
+  test("a UUID is a task's id", async () => {
+    const printed = await python(`
+import uuid
+id = uuid.UUID(client.submit("echo", {"uuid": 1}).id)
+child = client.submit("echo", after=[id])
+print(client.task(id).wait(60).read(), child.wait(60).read(), [each.status for each in client.wait_many([id])])`);
+    expect(printed).toBe(`b"{'uuid': 1}" b"{}{'uuid': 1}" ['completed']\n`);
+  });
+
+  test.for(["nmae='a'", "name=None"])("list(%s) does not list all tasks", async (filter) => {
+    await expect(python(`next(client.list(${filter}))`)).rejects.toThrow(/TypeError: .*filter/);
+  });
+
+  test("an endless wait takes tasks from another thread, continues in a new loop, and can be closed", async () => {
+    const printed = await python(`
+import threading
+idle = client.submit("idle", {"endless": 1})
+waits = client.wait_many(forever=True)
+threading.Thread(target=lambda: waits.add(idle, client.submit("echo", {"endless": 1}))).start()
+for ended in waits:
+    print(ended.result().read())
+    break
+idle.cancel()
+for ended in waits:
+    try:
+        ended.result()
+    except troika.TaskFailed as error:
+        print(error.code)
+    threading.Thread(target=waits.close).start()
+idle.retry()
+try:
+    list(client.wait_many([idle], timeout=0.2))
+except TimeoutError as error:
+    print(error)`);
+    expect(printed).toBe(`b"{'endless': 1}"\ncancelled\n1 of the tasks are not known to have ended\n`);
+  });
+
+  test("short waits end on a silent host, and then pass it", async () => {
+    const printed = await python(`
+import os, socket, time
+id = client.submit("echo", {"silent": 1}).wait(60).task["task_id"]
+with socket.create_server(("127.0.0.1", 0)) as silent:
+    urls = [f"http://127.0.0.1:{silent.getsockname()[1]}", os.environ["TROIKA_URL"]]
+    start = time.monotonic()
+    try:
+        troika.Client(urls[0]).task(id).wait(0.1)
+    except TimeoutError:
+        print("before an ordinary request ends:", time.monotonic() - start < 10)
+    task = troika.Client(urls).task(id)
+    try:
+        task.wait(0.1)
+    except TimeoutError:
+        print(task.wait(2).id == id)`);
+    expect(printed).toContain("before an ordinary request ends: True\nTrue\n");
+  });
+
+  test("cancelling waits closes their connections, and leaves no asyncio task", async () => {
+    const printed = await python(`${SILENT_HOST}
+async def main():
+    server, url = await silent_url()
+    client = troika.AsyncClient(url)
+
+    async def many():
+        async for _ in client.wait_many(uuid.uuid4() for _ in range(20_000)):
+            pass
+
+    waits = [asyncio.create_task(client.task(uuid.uuid4()).wait()) for _ in range(20)] + [asyncio.create_task(many())]
+    await until(24)
+    for wait in waits:
+        wait.cancel()
+    # A cancellation can also arrive at any step of connecting.
+    for steps in range(30):
+        wait = asyncio.create_task(client.task(uuid.uuid4()).wait())
+        for _ in range(steps):
+            await asyncio.sleep(0)
+        wait.cancel()
+    while len(asyncio.all_tasks()) > 1:
+        await asyncio.sleep(0.01)
+    print(connections)
+    server.close()
+
+async def bounded():
+    asyncio.get_running_loop().call_later(20, asyncio.current_task().cancel)
+    await main()
+
+asyncio.run(bounded())`);
+    expect(printed).toBe("0\n");
+  });
+
+  test("clients work in one event loop after another, without close()", async () => {
+    const printed = await python(`
+import asyncio
+other = troika.AsyncClient.from_env()
+
+async def main():
+    task = await other.submit("echo", {"loops": 1})
+    print(task.existed, await (await task.wait(60)).read() == client.task(task).wait(60).read())
+
+asyncio.run(main())
+asyncio.run(main())`);
+    expect(printed).toBe("False True\nTrue True\n");
+  });
+
+  test("both clients have the same methods and arguments, and the package's help is short", async () => {
+    const printed = await python(`
+import inspect, pydoc
+
+def methods(name):
+    members = inspect.getmembers(getattr(troika, name), inspect.isfunction)
+    return {name: list(inspect.signature(method).parameters) for name, method in members if name[0] != "_"}
+
+print([name for name in ("Client", "Task", "Result", "Waits", "Ended") if methods(name) != methods("Async" + name)])
+help = pydoc.render_doc(troika)
+print(help.count("\\n") < 100, [name for name in dir(troika) if name[0] != "_" and name not in help])`);
+    expect(printed).toBe("[]\nTrue []\n");
   });
 });

@@ -1,14 +1,13 @@
 /** The worker of `examples/python`, as it is, with a cluster whose leaders fail. */
 import { spawn, spawnSync } from "node:child_process";
 import { once } from "node:events";
-import { fileURLToPath } from "node:url";
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from "vitest";
 import { type Client, createClient, ExactNumber } from "../../src/client/index.ts";
+import { pythonPath } from "../clients/python-path.ts";
 import { freePort } from "../support/ports.ts";
 import { type Cluster, eventually, leaderOf, ownCluster, ready, startCluster } from "./harness.ts";
 
 const FOLDER = new URL("../../examples/python", import.meta.url);
-const PYTHONPATH = fileURLToPath(new URL("../../clients/python", import.meta.url));
 const hasPython = spawnSync("python3", ["--version"]).status === 0;
 /** A prime of 89 bits, which trial division never finishes. */
 const ENDLESS = new ExactNumber(String(2n ** 89n - 1n));
@@ -23,7 +22,7 @@ function python(...args: readonly string[]) {
 }
 
 function pythonAt(urls: string, args: readonly string[]) {
-  const env = { ...process.env, TROIKA_URL: urls, PYTHONPATH, PYTHONDONTWRITEBYTECODE: "1" };
+  const env = { ...process.env, TROIKA_URL: urls, PYTHONPATH: pythonPath(), PYTHONDONTWRITEBYTECODE: "1" };
   const child = spawn("python3", args, { cwd: FOLDER, env });
   const printed = { output: "", log: "" };
   child.stdout.on("data", (text) => (printed.output += text));

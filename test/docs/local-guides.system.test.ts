@@ -13,6 +13,7 @@ import manifest from "../../package.json" with { type: "json" };
 import { INSTALLATION as ROOT } from "../../process/installation.ts";
 import { type Client, createClient } from "../../src/client/index.ts";
 import { addCircuit, type CircuitFiles } from "../../testing/add-circuit.ts";
+import { pythonPath } from "../clients/python-path.ts";
 import { freeClusterPort } from "../support/cluster-port.ts";
 import { checkOf, commandsOf, type Example, examplesOf, isScript, PAGES } from "./examples.ts";
 import { checkoutCommands, follow, openShell, parseGuide, type Shell } from "./guide.ts";
@@ -72,7 +73,7 @@ const VARIABLES = {
   CONCURRENCY: "1",
   TMPDIR: scratch,
   // In place of the README's `pip install`, which test/clients tries.
-  PYTHONPATH: join(ROOT, "clients/python"),
+  PYTHONPATH: pythonPath(),
   PYTHONDONTWRITEBYTECODE: "1",
 };
 

@@ -13,8 +13,9 @@ interface Syntax {
 const LANGUAGES: Readonly<Record<string, Syntax>> = {
   Python: {
     files: "python/troika/*.py",
-    top: /^(?:class|def) (\w+)/,
-    member: /^ {4}(?:def ([a-z]\w*)|([a-z]\w*): )/,
+    // The members of `BaseClient` count as those of `Client`.
+    top: /^(?:class|def) (?:Base)?(\w+)/,
+    member: /^ {4}(?:(?:async )?def ([a-z]\w*)|([a-z]\w*): )/,
   },
   Rust: {
     files: "rust/src/**/*.rs",
@@ -43,7 +44,9 @@ export function clientNamesOf(root: string): Record<string, string[]> {
   const read = (pattern: string) =>
     globSync(`clients/${pattern}`, { cwd: root }).map((file) => readFileSync(join(root, file), "utf8"));
   const exported: Record<string, readonly string[]> = {
-    Python: read("python/troika/__init__.py").flatMap((text) => text.match(/(?<=^ {4}")\w+/gm) ?? []),
+    Python: read("python/troika/__init__.py").flatMap(
+      (text) => text.match(/(?<=^ {4}"|^from .* as )\w+/gm) ?? [],
+    ),
     Rust: read("rust/src/**/*.rs").flatMap((text) => text.match(/(?<=^pub (?:struct|enum|fn) )\w+/gm) ?? []),
   };
   const lists = Object.entries(LANGUAGES).map(([language, syntax]) => [

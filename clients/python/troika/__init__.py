@@ -1,28 +1,46 @@
 """A client for Troika, the job queue for zero-knowledge proofs.
 
-`Client` submits tasks and fetches their results. `serve` makes a function a prover of the pool.
+    client = troika.Client.from_env()
+    result = client.submit("preimage", {"preimage": ["7", "8"]}).wait()
+
+Each of these names has its own help, as in `help(troika.Client)`:
+
+    Client, AsyncClient      submit, find and wait for tasks, without and with asyncio
+    Options, Request         the options of a task, and an item of a batch
+    Filters                  the conditions of `list`
+    Task, Result             a task in the cluster, and a completed one
+    Waits, Ended             what `wait_many` returns, and what its loop yields
+    Error                    the base of Refused, Unavailable, TaskFailed and BatchError
+    serve, Job, Expect       make a function a prover of the pool
+    NoProof, MachineError, TransientError, OtherProgram
+                             the failures that a prover can raise
+
+AsyncClient returns AsyncTask, AsyncResult, AsyncWaits and AsyncEnded.
 """
 
-from ._client import Client, Options, Request, Result, Task
-from ._errors import BatchError, Error, Refused, TaskFailed, Unavailable
-from ._job import Expect, Job, MachineError, NoProof, OtherProgram, TransientError, serve
-
-__all__ = [
-    "BatchError",
-    "Client",
-    "Error",
-    "Expect",
-    "Job",
-    "MachineError",
-    "NoProof",
-    "Options",
-    "OtherProgram",
-    "Refused",
-    "Request",
-    "Result",
-    "Task",
-    "TaskFailed",
-    "TransientError",
-    "Unavailable",
-    "serve",
-]
+# `as` marks a name as public. With `__all__`, help(troika) would print a thousand lines of inherited methods.
+from ._async_client import AsyncClient as AsyncClient
+from ._async_client import AsyncEnded as AsyncEnded
+from ._async_client import AsyncResult as AsyncResult
+from ._async_client import AsyncTask as AsyncTask
+from ._async_client import AsyncWaits as AsyncWaits
+from ._client import Client as Client
+from ._client import Ended as Ended
+from ._client import Result as Result
+from ._client import Task as Task
+from ._client import Waits as Waits
+from ._errors import BatchError as BatchError
+from ._errors import Error as Error
+from ._errors import Refused as Refused
+from ._errors import TaskFailed as TaskFailed
+from ._errors import Unavailable as Unavailable
+from ._job import Expect as Expect
+from ._job import Job as Job
+from ._job import MachineError as MachineError
+from ._job import NoProof as NoProof
+from ._job import OtherProgram as OtherProgram
+from ._job import TransientError as TransientError
+from ._job import serve as serve
+from ._requests import Options as Options
+from ._requests import Request as Request
+from ._tasks import Filters as Filters

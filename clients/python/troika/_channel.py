@@ -2,270 +2,238 @@
 
 from __future__ import annotations
 
-import ipaddress
-import json
 import logging
-import os
+import math
 import random
-import re
-import ssl
-import threading
 import time
-import urllib.request
 import uuid
-from collections.abc import Callable, Sequence
-from concurrent import futures
-from contextlib import suppress
-from email.message import Message
-from http.client import HTTPException, IncompleteRead
-from pathlib import Path
+from collections.abc import Callable, Collection, Sequence
+from dataclasses import dataclass, field
 from typing import Any, NamedTuple
-from urllib.parse import urlsplit
 
-from ._errors import Error, Refused, Unavailable, error_from
+from ._addresses import Address
+from ._answers import Reader, asked_pause, value_of
+from ._credentials import authorization
+from ._errors import Error, Refused, Unavailable
+from ._exchange import Answer, Exchange, Http, NoAnswer, NotConnected, Stalled, Untrusted
+from ._runtime import Runtime
 
 log = logging.getLogger("troika")
 
 # The router answers within five seconds, plus the time of a long poll.
 ANSWER_S = 10
+# The slowest routes, such as the removal of a member, take this much longer.
+SLOW_ROUTE_S = 50
+STALL_S: float = 60
+STALL_S_MAX = 900
 SLOWEST_BYTES_PER_S = 10_000
 PROBE_EVERY_S = 2
 PROBE_S = 3
-RETRY_AFTER_S_MAX = 3_600
-TOKEN = re.compile(r"[!-~]+")
+PAUSE_S_MIN = 0.1
+PAUSE_S_MAX = 2
 
 
-class Answer(NamedTuple):
-    status: int
-    headers: Message
-    body: bytes
+@dataclass
+class Call:
+    """A request, and the state of its attempts.
 
+    Attributes:
+        path: A function if the path depends on the time of the attempt.
+        wait: The seconds that the route may take beyond an ordinary one.
+        span: The bytes of a file to ask for.
+        is_transfer: Whether it sends or fetches bytes of a file.
+        abandon_at: The monotonic time at which even a running attempt is given up.
+    """
 
-def encode(value: Any) -> bytes:
-    return json.dumps(value, allow_nan=False, separators=(",", ":"), default=_plain).encode()
+    method: str
+    path: str | Callable[[], str]
+    read: Reader
+    body: bytes | None = field(default=None, repr=False)
+    wait: float = 0
+    span: range | None = None
+    is_transfer: bool = False
+    abandon_at: float = math.inf
+    may_have_had_effect: bool = field(default=False, init=False)
+    stalls: int = field(default=0, init=False)
 
+    @property
+    def patience(self) -> float:
+        """The seconds without progress after which an attempt fails.
 
-def _plain(value: Any) -> Any:
-    """Converts the arrays and numbers of libraries such as NumPy."""
-    if not hasattr(value, "tolist"):
-        raise TypeError(f"Object of type {type(value).__name__} is not JSON serializable")
-    return value.tolist()
-
-
-def token_file(path: Path) -> Callable[[], str]:
-    """Reads the file for each request. While it is missing or empty, as during a replacement, the last token counts."""
-
-    def read() -> str:
-        # Editors on Windows add a byte order mark, and PowerShell writes UTF-16.
-        token = path.read_bytes().translate(None, b"\x00\xef\xbb\xbf\xfe\xff").strip().decode("latin-1")
-        if not TOKEN.fullmatch(token):
-            raise ValueError("it must contain one token and nothing else")
-        return token
-
-    try:
-        last = read()
-    except (OSError, ValueError) as error:
-        # The path is not shown, because it may be the token itself.
-        raise ValueError(f"TROIKA_TOKEN_FILE cannot be used: {getattr(error, 'strerror', error)}") from None
-
-    def current() -> str:
-        nonlocal last
-        with suppress(OSError, ValueError):
-            # A second read of a pipe would block.
-            if path.is_file():
-                last = read()
-        return last
-
-    return current
+        The socket's buffers hide how the last bytes of a body move, so each stall doubles the time for them.
+        """
+        stall_s: float = min(STALL_S * 2 ** min(self.stalls, 16), STALL_S_MAX)
+        if self.is_transfer:
+            return stall_s
+        return ANSWER_S + self.wait + min(len(self.body or b"") / SLOWEST_BYTES_PER_S, stall_s)
 
 
 class Backoff:
-    """Pauses between repeats. Its time counts from the first failure, because an upload can fail after any time."""
+    """Decides whether a request is repeated, and after which pause.
 
-    def __init__(self, retry_for: float, until: float | None = None) -> None:
-        self._retry_for, self._until, self._pause = retry_for, until, 0.1
+    Args:
+        retry_for: Seconds from the first failure, because an upload can fail after any time.
+        until: A monotonic time that replaces `retry_for`.
+        final_codes: Errors that are not repeated, although the cluster calls them retryable.
+    """
 
-    def pause(self, error: Error, asked: float = 0) -> bool:
-        """Returns False if the request is not to be repeated."""
+    def __init__(self, retry_for: float = 0, *, until: float | None = None, final_codes: Collection[str] = ()) -> None:
+        self._retry_for, self._until, self._final_codes = retry_for, until, final_codes
+        self._pause = PAUSE_S_MIN
+        self._has_warned = False
+
+    def pause_after(self, error: Error, asked: float = 0) -> float | None:
+        """Returns the seconds before the next attempt, or None if there is to be none."""
         if self._until is None:
             self._until = time.monotonic() + self._retry_for
         left = self._until - time.monotonic()
-        if not error.retryable or left <= asked:
-            return False
-        if self._pause == 0.1:
+        if not error.retryable or error.code in self._final_codes or left <= asked:
+            return None
+        if not self._has_warned:
             log.warning("troika: %s; trying again", error)
-        time.sleep(min(left, max(asked, self._pause) * random.uniform(1, 1.25)))
-        self._pause = min(2 * self._pause, 2)
-        return True
+            self._has_warned = True
+        pause = max(asked, self._pause) * random.uniform(1, 1.25)
+        self._pause = min(2 * self._pause, PAUSE_S_MAX)
+        return min(left, pause)
+
+
+class _Failure(NamedTuple):
+    error: Unavailable
+    asked_pause: float = 0
+
+    def weight(self) -> tuple[bool, float, bool]:
+        """Of the failures at all addresses, the heaviest decides about the next round, and is shown."""
+        return self.error.retryable, self.asked_pause, self.error.code != "unreachable"
 
 
 class Channel:
     def __init__(
-        self, urls: Sequence[str], token: Callable[[], str | None], ca_file: str | os.PathLike[str] | None
+        self,
+        runtime: Runtime,
+        http: Http,
+        addresses: Sequence[Address],
+        token: Callable[[], str | None],
+        retry_for: float,
     ) -> None:
-        self._urls = [url.strip().rstrip("/") for url in urls if url.strip()]
-        if not self._urls or any(not re.fullmatch(r"(?i)https?://[!-~]+", url) for url in self._urls):
-            raise ValueError(f"each address must begin with http:// or https://: {','.join(urls)!r}")
-        self._token, self._preferred = token, 0
-        for url in self._urls:
-            if token() and _is_exposed(url):
-                log.warning("troika: the token is sent to %s without encryption; use an https address", url)
-        context = ssl.create_default_context()
-        if ca_file:
-            try:
-                context.load_verify_locations(ca_file)
-            except OSError as error:
-                raise ValueError(f"{ca_file} must be a file with certificates in PEM format: {error}") from error
-        # This opener follows no redirect, which would take the token to another host.
-        self._opener = urllib.request.OpenerDirector()
-        for handler in (
-            urllib.request.ProxyHandler(),
-            urllib.request.HTTPHandler(),
-            urllib.request.HTTPSHandler(context=context),
-        ):
-            self._opener.add_handler(handler)
+        self.runtime, self.http, self.retry_for = runtime, http, retry_for
+        self._addresses, self._token = addresses, token
+        self._preferred = 0
+        self._answered_at = dict.fromkeys(addresses, -math.inf)
 
-    def send(
-        self,
-        method: str,
-        path: str | Callable[[], str],
-        backoff: Backoff,
-        body: bytes | None = None,
-        *,
-        wait: float = 0,
-        span: range | None = None,
-    ) -> Any:
-        """Returns the answer's JSON, or its bytes if it has another type. `span` asks for these bytes of a file."""
-        path_now = path if callable(path) else lambda: path
-        headers = {"Content-Type": "application/octet-stream" if "/parts/" in path_now() else "application/json"}
-        if method == "POST":
+    async def send(self, call: Call, backoff: Backoff | None = None) -> Any:
+        """Returns what `call.read` makes of the answer."""
+        backoff = backoff or Backoff(self.retry_for)
+        is_upload = call.is_transfer and call.body is not None
+        headers = {"Content-Type": "application/octet-stream" if is_upload else "application/json"}
+        if call.method == "POST":
             headers["Idempotency-Key"] = str(uuid.uuid4())
-        if span:
-            headers["Range"] = f"bytes={span.start}-{span.stop - 1}"
-        timeout = ANSWER_S + wait + len(body or span or b"") / SLOWEST_BYTES_PER_S
         while True:
-            failures: list[tuple[Error, float]] = []
-            first = self._preferred
-            for index in (*range(first, len(self._urls)), *range(first)):
-                answer = None
-                try:
-                    answer = self._attempt(
-                        self._urls[index], method, path_now(), self._authorized(headers), body, timeout, span
-                    )
-                    value = _value_of(self._urls[index], answer, span)
-                except Refused:
-                    self._preferred = index
-                    raise
-                except Unavailable as error:
-                    failures.append((error, _asked_pause(error, answer)))
-                    # All addresses have the same rate limit.
-                    if error.code == "rate-limited":
-                        break
-                else:
-                    self._preferred = index
-                    return value
-            failure, asked = max(failures, key=lambda each: (each[0].retryable, each[1], each[0].code != "unreachable"))
-            if not backoff.pause(failure, asked):
-                raise failure
+            outcome = await self._round(call, headers)
+            if not isinstance(outcome, _Failure):
+                return outcome
+            pause = backoff.pause_after(outcome.error, outcome.asked_pause)
+            if pause is None:
+                raise outcome.error
+            await self.runtime.sleep(pause)
 
-    def _authorized(self, headers: dict[str, str]) -> dict[str, str]:
-        token = self._token()
-        if token and not TOKEN.fullmatch(token):
-            raise ValueError("the token has a character that HTTP does not allow")
-        return {**headers, "Authorization": f"Bearer {token}"} if token else headers
-
-    def _attempt(
-        self,
-        url: str,
-        method: str,
-        path: str,
-        headers: dict[str, str],
-        body: bytes | None,
-        timeout: float,
-        span: range | None,
-    ) -> Answer:
-        def exchange() -> Answer:
-            return self._exchange(urllib.request.Request(url + path, body, headers, method=method), timeout, span)
-
-        try:
-            return exchange() if len(self._urls) == 1 else self._watched(url, exchange)
-        except (OSError, HTTPException) as error:
-            reason = getattr(error, "reason", error)
-            if isinstance(reason, ssl.SSLCertVerificationError):
-                advice = "set NODE_EXTRA_CA_CERTS to the file of its authority"
-                raise Unavailable("unreachable", f"{url} is not trusted ({reason.verify_message}): {advice}") from error
-            raise Unavailable("unreachable", f"{url} does not answer: {reason}", retryable=True) from error
-
-    def _watched(self, url: str, exchange: Callable[[], Answer]) -> Answer:
-        """A slow answer looks like a silent host, so the host is asked meanwhile whether it lives."""
-        answer: futures.Future[Answer] = futures.Future()
-
-        def run() -> None:
+    async def _round(self, call: Call, headers: dict[str, str]) -> Any:
+        """Tries each address once. Returns the first value, or else a `_Failure`."""
+        failures: list[_Failure] = []
+        first = self._preferred
+        for index in (*range(first, len(self._addresses)), *range(first)):
             try:
-                answer.set_result(exchange())
-            except Exception as error:
-                answer.set_exception(error)
+                outcome = await self._attempt(self._addresses[index], call, headers)
+            except Refused:
+                self._preferred = index
+                raise
+            if not isinstance(outcome, _Failure):
+                self._preferred = index
+                return outcome
+            failures.append(outcome)
+            # All addresses have the same rate limit.
+            if outcome.error.code == "rate-limited":
+                break
+            if time.monotonic() >= call.abandon_at:
+                # Otherwise a series of short waits would never get past a silent host.
+                self._preferred = (index + 1) % len(self._addresses)
+                break
+        return max(failures, key=_Failure.weight)
 
-        threading.Thread(target=run, daemon=True).start()
-        while not futures.wait([answer], PROBE_EVERY_S).done:
-            # If no host answers, the own link is the likelier cause.
-            others = (other for other in self._urls if other != url)
-            if not self._lives(url) and any(map(self._lives, others)) and not answer.done():
-                raise TimeoutError("it is silent")
-        return answer.result()
-
-    def _lives(self, url: str) -> bool:
+    async def _attempt(self, address: Address, call: Call, headers: dict[str, str]) -> Any:
+        path = call.path() if callable(call.path) else call.path
+        token = self._token()
+        headers = {**headers, **authorization(token)}
+        # A blocking exchange cannot be interrupted, so it must end by itself soon after it is abandoned.
+        patience = min(call.patience, max(0, call.abandon_at - time.monotonic()) + 1)
+        exchange = Exchange(address, call.method, path, patience, headers, call.body, call.span)
         try:
-            self._exchange(urllib.request.Request(f"{url}/livez"), PROBE_S)
-        except (OSError, HTTPException):
+            answer = await self._watched(exchange, call.abandon_at)
+        except NoAnswer as cause:
+            if isinstance(cause, Stalled):
+                call.stalls += 1
+            if not isinstance(cause, NotConnected):
+                call.may_have_had_effect = True
+            return _Failure(_unreachable(address, cause))
+        try:
+            value = value_of(address, answer, call.read, token)
+        except Unavailable as error:
+            # Troika's 429 and 503 promise that nothing has happened.
+            if error.code == "unexpected-answer" or error.status not in (429, 503):
+                call.may_have_had_effect = True
+            return _Failure(error, asked_pause(error, answer))
+        if isinstance(value, dict) and isinstance(value.get("warnings"), list):
+            for warning in value["warnings"]:
+                log.warning("troika: %s", warning)
+        return value
+
+    async def _watched(self, exchange: Exchange, abandon_at: float) -> Answer:
+        """A slow answer looks like a silent host, so the host is asked meanwhile whether it lives."""
+        ended = self.runtime.signal()
+        running = self.runtime.start(self.http.exchange(exchange), ended)
+        probe = None
+        try:
+            while True:
+                await ended.wait(min(PROBE_EVERY_S, max(0, abandon_at - time.monotonic())))
+                if running.done():
+                    return running.result()
+                if time.monotonic() >= abandon_at or (probe is not None and probe.done() and probe.result()):
+                    raise NoAnswer("it is silent")
+                if probe is not None and probe.done():
+                    probe = None
+                elif probe is None and len(self._addresses) > 1:
+                    probe = self.runtime.start(self._is_silent(exchange.address), ended)
+        finally:
+            running.cancel()
+            if probe is not None:
+                probe.cancel()
+
+    async def _is_silent(self, address: Address) -> bool:
+        if await self._lives(address):
             return False
+        for other in self._addresses:
+            if other != address and await self._lives(other):
+                return True
+        # If no host answers, this machine's own link is the likelier cause.
+        return False
+
+    async def _lives(self, address: Address) -> bool:
+        # Concurrent requests share a recent probe.
+        if time.monotonic() - self._answered_at[address] < PROBE_EVERY_S:
+            return True
+        try:
+            await self.http.exchange(Exchange(address, "GET", "/livez", PROBE_S))
+        except NoAnswer:
+            return False
+        self._answered_at[address] = time.monotonic()
         return True
 
-    def _exchange(self, request: urllib.request.Request, timeout: float, span: range | None = None) -> Answer:
-        # Cloudflare refuses the default agent of urllib.
-        request.add_header("User-Agent", "troika-python")
-        with self._opener.open(request, timeout=timeout) as response:
-            if not span or response.status >= 300:
-                return Answer(response.status, response.headers, response.read())
-            # A proxy that ignores the range must not fill the memory.
-            body = response.read(len(span) + 1)
-            if len(body) < len(span):
-                raise IncompleteRead(body, len(span) - len(body))
-            return Answer(response.status, response.headers, body)
 
-
-def _value_of(url: str, answer: Answer, span: range | None) -> Any:
-    status, headers, body = answer
-    kind = headers.get_content_type()
-    # A login page of a proxy can have the status 200.
-    if 200 <= status < 300 and not kind.endswith("/json") and kind != "text/html":
-        if span and len(body) != len(span):
-            raise Unavailable("unexpected-answer", f"{url} does not pass the header Range on", status)
-        return body or None
-    with suppress(ValueError, KeyError, TypeError, AttributeError):
-        value = json.loads(body)
-        if status >= 300:
-            raise error_from(value)
-        for warning in value.get("warnings", ()) if isinstance(value, dict) else ():
-            log.warning("troika: %s", warning)
-        return value
-    # Some proxies answer 404 while they have no host.
-    passes = status in (404, 408, 429, 499) or status >= 500
-    raise Unavailable(
-        "unexpected-answer", f"{url} answered {status}: {body[:200].decode(errors='replace')!r}", status, passes
-    )
-
-
-def _asked_pause(error: Error, answer: Answer | None) -> float:
-    """Other errors ask for a second too, but an election takes less."""
-    seconds = answer.headers.get("Retry-After", "") if answer else ""
-    counts = error.code in ("overloaded", "rate-limited", "unexpected-answer") and seconds.isdecimal()
-    return min(int(seconds), RETRY_AFTER_S_MAX) if counts else 0
-
-
-def _is_exposed(url: str) -> bool:
-    parts = urlsplit(url)
-    try:
-        return parts.scheme == "http" and not ipaddress.ip_address(parts.hostname or "").is_loopback
-    except ValueError:
-        return parts.hostname != "localhost"
+def _unreachable(address: Address, cause: NoAnswer) -> Unavailable:
+    if isinstance(cause, Untrusted):
+        reason = f"is not trusted ({cause}): set NODE_EXTRA_CA_CERTS to the file of its authority"
+    else:
+        reason = f"does not answer: {cause}"
+    retryable = not isinstance(cause, Untrusted)
+    error = Unavailable("unreachable", f"{address.url} {reason}{address.proxy_note}", retryable=retryable)
+    error.__cause__ = cause
+    return error

@@ -3,10 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from typing import TYPE_CHECKING, Any
-
-if TYPE_CHECKING:
-    from ._client import Task
+from typing import Any
 
 
 class Error(Exception):
@@ -24,6 +21,11 @@ class Error(Exception):
         super().__init__(code, message)
         self.code, self.message, self.status, self.retryable = code, message, status, retryable
         self.problem: Mapping[str, Any] = {}
+
+    @property
+    def fields(self) -> list[dict[str, str]]:
+        """All invalid fields of a refused request, each as `{"pointer": …, "detail": …}`."""
+        return list(self.problem.get("errors", ()))
 
     def __str__(self) -> str:
         return f"{self.code}: {self.message}"
@@ -50,9 +52,9 @@ class TaskFailed(Error):
 
 
 class BatchError(Error):
-    """Some items of a batch were not accepted. `results` has the `Task` or the `Error` of each item, in their order."""
+    """Some items of a batch were not accepted. `results` has the task or the `Error` of each item, in their order."""
 
-    def __init__(self, results: Sequence[Task | Error]) -> None:
+    def __init__(self, results: Sequence[Any]) -> None:
         failed = [(index, result) for index, result in enumerate(results) if isinstance(result, Error)]
         index, first = failed[0]
         message = f"{len(failed)} of {len(results)} items were not accepted; item {index}: {first.message}"

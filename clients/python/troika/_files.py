@@ -5,17 +5,15 @@ from __future__ import annotations
 import hashlib
 import io
 import os
-import tempfile
-from collections.abc import Iterable, Iterator, Mapping
-from concurrent.futures import ThreadPoolExecutor
-from contextlib import contextmanager, suppress
-from pathlib import Path
-from typing import IO, Any
+from collections.abc import Callable, Iterable, Mapping
+from contextlib import suppress
+from typing import Any
 
-from ._channel import Backoff, Channel, encode
+from ._answers import file_range, object_with, read_no_content
+from ._channel import Backoff, Call, Channel
 from ._errors import Error, Refused, Unavailable
-
-Source = str | os.PathLike[str] | bytes
+from ._requests import Source, encode, segment_of
+from ._saving import Destination
 
 PARTS_AT_ONCE = 4
 RANGE_BYTES = 8 * 2**20
@@ -25,76 +23,79 @@ CORRECTION_MS = 600_000
 RESUMPTION_MS = 86_400_000
 
 
-def _opened(source: Source) -> IO[bytes]:
+def _read_range(source: Source, start: int, count: int) -> bytes:
     if isinstance(source, bytes):
-        return io.BytesIO(source)
+        return source[start : start + count]
     if os.path.exists(source) and not os.path.isfile(source):
         raise OSError(f"{os.fspath(source)} is not a regular file")
-    return open(source, "rb")
-
-
-def content_of(source: Source) -> dict[str, Any]:
-    digest = hashlib.sha256()
-    with _opened(source) as file:
-        while chunk := file.read(2**20):
-            digest.update(chunk)
-        return {"sha256": digest.hexdigest(), "bytes": file.tell()}
-
-
-@contextmanager
-def replacing(path: str | os.PathLike[str]) -> Iterator[IO[bytes]]:
-    """The path appears only when the block has succeeded, and only its owner may read it."""
-    target = Path(path)
-    descriptor, partial = tempfile.mkstemp(".part", f"{target.name}.", target.parent)
-    try:
-        with open(descriptor, "wb") as file:
-            yield file
-            file.flush()
-            os.fsync(descriptor)
-        os.replace(partial, target)
-    finally:
-        Path(partial).unlink(missing_ok=True)
+    with open(source, "rb") as file:
+        file.seek(start)
+        return file.read(count)
 
 
 class Files:
-    def __init__(self, channel: Channel, retry_for: float) -> None:
-        self._channel, self._retry_for = channel, retry_for
+    def __init__(self, channel: Channel) -> None:
+        self._channel, self._runtime = channel, channel.runtime
 
-    def upload(self, source: Source, content: Mapping[str, Any]) -> dict[str, Any]:
-        opened = self._channel.send("POST", "/api/v1/files", Backoff(self._retry_for), encode(content))
+    async def content_of(self, source: Source) -> dict[str, Any]:
+        digest, size = hashlib.sha256(), 0
+        while chunk := await self._runtime.offload(_read_range, source, size, RANGE_BYTES):
+            await self._runtime.offload(digest.update, chunk)
+            size += len(chunk)
+        return {"sha256": digest.hexdigest(), "bytes": size}
+
+    async def upload(self, source: Source, content: Mapping[str, Any] | None = None) -> dict[str, Any]:
+        content = content or await self.content_of(source)
+        read_opened = object_with(file_id=str, missing=list, part_bytes=int, complete=bool)
+        opened = await self._channel.send(Call("POST", "/api/v1/files", read_opened, encode(content)))
         path = f"/api/v1/files/{opened['file_id']}"
         try:
-            self._send_parts(source, path, opened["part_bytes"], opened["missing"])
-            complete = opened["complete"]
-            while not complete:
-                complete = self._channel.send("POST", f"{path}/complete", Backoff(self._retry_for), wait=CHECK_S)[
-                    "complete"
-                ]
+            await self._send_parts(source, path, opened["part_bytes"], opened["missing"])
+            checked = opened
+            while not checked["complete"]:
+                check = Call("POST", f"{path}/complete", object_with(file_id=str, complete=bool), wait=CHECK_S)
+                checked = await self._channel.send(check)
         except Exception as error:
-            self.release([opened["file_id"]], error)
+            await self.release([opened["file_id"]], error)
             raise
         return {"file_id": opened["file_id"], **content}
 
-    def _send_parts(self, source: Source, path: str, part_bytes: int, missing: list[int]) -> None:
-        def send(part: int, retry_for: float) -> None:
-            with _opened(source) as file:
-                file.seek(part * part_bytes)
-                body = file.read(part_bytes)
-            self._channel.send("PUT", f"{path}/parts/{part}", Backoff(retry_for), body)
-
+    async def _send_parts(self, source: Source, path: str, part_bytes: int, missing: list[int]) -> None:
         try:
-            with ThreadPoolExecutor(PARTS_AT_ONCE) as threads:
-                for start in range(0, len(missing), PARTS_AT_ONCE):
-                    sent = {part: threads.submit(send, part, 0) for part in missing[start : start + PARTS_AT_ONCE]}
-                    # A part is repeated alone, because a slow link may be the reason.
-                    for part in [part for part, outcome in sent.items() if outcome.exception()]:
-                        send(part, self._retry_for)
+            for first in range(0, len(missing), PARTS_AT_ONCE):
+                calls: list[Call] = []
+                for part in missing[first : first + PARTS_AT_ONCE]:
+                    body = await self._runtime.offload(_read_range, source, part * part_bytes, part_bytes)
+                    calls.append(Call("PUT", f"{path}/parts/{part}", object_with(file_id=str), body, is_transfer=True))
+                # A part is repeated alone, because a slow link may be the reason for its failure.
+                for call in await self._failing_together(calls):
+                    await self._channel.send(call)
         except Refused as error:
             # Another upload of the same bytes was faster.
             if error.code != "file-complete":
                 raise
 
-    def release(self, file_ids: Iterable[str], cause: Exception) -> None:
+    async def _failing_together(self, calls: list[Call]) -> list[Call]:
+        """Sends all at once, without repeats. Returns those that had no definite answer."""
+
+        async def arrives(call: Call) -> bool:
+            try:
+                await self._channel.send(call, Backoff(0))
+            except Unavailable:
+                return False
+            return True
+
+        ended = self._runtime.signal()
+        running = [self._runtime.start(arrives(call), ended) for call in calls]
+        try:
+            while not all(each.done() for each in running):
+                await ended.wait(CHECK_S)
+        finally:
+            for each in running:
+                each.cancel()
+        return [call for call, each in zip(calls, running, strict=True) if not each.result()]
+
+    async def release(self, file_ids: Iterable[str], cause: Exception) -> None:
         """Ends holds that no task will take over, so that they keep no secret. The bytes stay for the next try."""
         is_outage = isinstance(cause, Unavailable)
         body = encode({"keep_ms": RESUMPTION_MS if is_outage else CORRECTION_MS})
@@ -102,18 +103,36 @@ class Files:
         with suppress(Unavailable):
             for file_id in file_ids:
                 with suppress(Refused):
-                    backoff = Backoff(0 if is_outage else self._retry_for)
-                    self._channel.send("POST", f"/api/v1/files/{file_id}/release", backoff, body)
+                    call = Call("POST", f"/api/v1/files/{file_id}/release", read_no_content, body)
+                    await self._channel.send(call, Backoff(0) if is_outage else None)
 
-    def download(self, file: Mapping[str, Any], path: str | os.PathLike[str]) -> None:
-        digest = hashlib.sha256()
-        with replacing(path) as target:
-            for start in range(0, file["bytes"], RANGE_BYTES):
-                span = range(start, min(start + RANGE_BYTES, file["bytes"]))
-                chunk = self._channel.send(
-                    "GET", f"/api/v1/files/{file['file_id']}", Backoff(self._retry_for), span=span
-                )
-                digest.update(chunk)
-                target.write(chunk)
-            if digest.hexdigest() != file["sha256"]:
-                raise Error("hash-mismatch", f"the downloaded bytes of file {file['file_id']} do not have its SHA-256")
+    async def read(self, file: Mapping[str, Any]) -> bytes:
+        buffer = io.BytesIO()
+        await self._fetch(file, buffer.write)
+        return buffer.getvalue()
+
+    async def save(self, source: Mapping[str, Any] | bytes, path: str | os.PathLike[str]) -> None:
+        """Saves a file of the cluster, or these bytes."""
+        destination = Destination(path)
+        try:
+            if isinstance(source, bytes):
+                await self._runtime.offload(destination.write, source)
+            else:
+                await self._fetch(source, destination.write)
+            await self._runtime.offload(destination.commit)
+        finally:
+            destination.discard()
+
+    async def _fetch(self, file: Mapping[str, Any], write: Callable[[bytes], object]) -> None:
+        digest, size = hashlib.sha256(), 0
+        while size < file["bytes"]:
+            span = range(size, min(size + RANGE_BYTES, file["bytes"]))
+            call = Call(
+                "GET", f"/api/v1/files/{segment_of(file['file_id'])}", file_range(span), span=span, is_transfer=True
+            )
+            chunk = await self._channel.send(call)
+            await self._runtime.offload(digest.update, chunk)
+            await self._runtime.offload(write, chunk)
+            size += len(chunk)
+        if digest.hexdigest() != file["sha256"]:
+            raise Error("hash-mismatch", f"the downloaded bytes of file {file['file_id']} do not have its SHA-256")

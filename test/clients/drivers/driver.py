@@ -1,15 +1,21 @@
-"""Runs the operations of ../driver.ts with the Python client. With the argument `serve`, it is a prover."""
+"""Runs the operations of ../driver.ts with the Python client. With the argument `serve`, it is a prover.
 
+If DRIVER_ASYNCIO is set, it uses the client for asyncio.
+"""
+
+import asyncio
 import json
 import os
 import shutil
 import subprocess
 import sys
 import time
+from collections.abc import Sequence
 from datetime import datetime
 from typing import Any
 
 import troika
+import troika._channel
 
 
 def request_of(given: dict[str, Any]) -> troika.Request:
@@ -20,7 +26,20 @@ def request_of(given: dict[str, Any]) -> troika.Request:
 
 def failure(error: Exception) -> dict[str, Any]:
     code = error.code if isinstance(error, troika.Error) else "timeout" if isinstance(error, TimeoutError) else "local"
-    return {"error": {"code": code, "message": str(error), "retryable": getattr(error, "retryable", False)}}
+    retryable, fields = getattr(error, "retryable", False), getattr(error, "fields", [])
+    return {"error": {"code": code, "message": str(error), "retryable": retryable, "fields": fields}}
+
+
+def outcomes_of(results: Sequence[Any]) -> list[dict[str, Any]]:
+    return [failure(each) if isinstance(each, Exception) else {"value": each.id} for each in results]
+
+
+def filters_of(op: dict[str, Any]) -> Any:
+    return {"page_size" if name == "limit" else name: value for name, value in op["filter"].items()}
+
+
+def files_of(op: dict[str, Any]) -> dict[str, bytes]:
+    return {name: bytes.fromhex(content) for name, content in op["files"].items()}
 
 
 def run(client: troika.Client, op: dict[str, Any]) -> Any:
@@ -30,9 +49,9 @@ def run(client: troika.Client, op: dict[str, Any]) -> Any:
             return client.submit(op["circuit"], request.input, **request.options).id
         case "batch":
             try:
-                return [{"value": task.id} for task in client.batch(op["circuit"], map(request_of, op["requests"]))]
+                return outcomes_of(client.batch(op["circuit"], map(request_of, op["requests"])))
             except troika.BatchError as error:
-                return [failure(each) if isinstance(each, Exception) else {"value": each.id} for each in error.results]
+                return outcomes_of(error.results)
         case "wait":
             result = client.task(op["id"]).wait(op["timeout_ms"] / 1000)
             result.save(op["path"])
@@ -47,6 +66,77 @@ def run(client: troika.Client, op: dict[str, Any]) -> Any:
             return client.download(op["file"], op["path"])
         case "call":
             return client.call(op["method"], op["path"], op.get("body"))
+        case "list":
+            return [task["task_id"] for task in client.list(**filters_of(op))]
+        case "delete":
+            return client.task(op["id"]).delete()
+        case "wait_many":
+            waits, seen = client.wait_many(op["ids"]), []
+            for ended in waits:
+                seen.append({"id": ended.id, "status": ended.status})
+                waits.add(*op.pop("later", ()))
+            return seen
+        case "submit_new":
+            request = request_of(op["request"])
+            task = client.submit(op["circuit"], request.input, **request.options)
+            return {"id": task.id, "existed": task.existed}
+        case "upload_bytes":
+            return client.upload(bytes.fromhex(op["hex"]))
+        case "submit_bytes":
+            return client.submit(op["circuit"], files=files_of(op)).id
+        case "read":
+            return client.task(op["id"]).wait().read().hex()
+        case "stall_after":
+            troika._channel.STALL_S = op["ms"] / 1000
+
+
+async def run_async(client: troika.AsyncClient, op: dict[str, Any]) -> Any:
+    match op["do"]:
+        case "submit":
+            request = request_of(op["request"])
+            return (await client.submit(op["circuit"], request.input, **request.options)).id
+        case "batch":
+            try:
+                return outcomes_of(await client.batch(op["circuit"], map(request_of, op["requests"])))
+            except troika.BatchError as error:
+                return outcomes_of(error.results)
+        case "wait":
+            result = await client.task(op["id"]).wait(op["timeout_ms"] / 1000)
+            await result.save(op["path"])
+            return result.public_inputs
+        case "cancel":
+            return await client.task(op["id"]).cancel()
+        case "retry":
+            return await client.task(op["id"]).retry()
+        case "upload":
+            return await client.upload(op["path"])
+        case "download":
+            return await client.download(op["file"], op["path"])
+        case "call":
+            return await client.call(op["method"], op["path"], op.get("body"))
+        case "list":
+            return [task["task_id"] async for task in client.list(**filters_of(op))]
+        case "delete":
+            return await client.task(op["id"]).delete()
+        case "wait_many":
+            waits, seen = client.wait_many(op["ids"]), []
+            async for ended in waits:
+                seen.append({"id": ended.id, "status": ended.status})
+                waits.add(*op.pop("later", ()))
+            return seen
+        case "submit_new":
+            request = request_of(op["request"])
+            task = await client.submit(op["circuit"], request.input, **request.options)
+            return {"id": task.id, "existed": task.existed}
+        case "upload_bytes":
+            return await client.upload(bytes.fromhex(op["hex"]))
+        case "submit_bytes":
+            return (await client.submit(op["circuit"], files=files_of(op))).id
+        case "read":
+            result = await client.task(op["id"]).wait()
+            return (await result.read()).hex()
+        case "stall_after":
+            troika._channel.STALL_S = op["ms"] / 1000
 
 
 def prove(job: troika.Job) -> None:
@@ -76,10 +166,23 @@ def prove(job: troika.Job) -> None:
     job.output.write_text(f"{os.getpid()} {job.task_id} {job.input['n']} {key} {files}")
 
 
+async def main_async() -> None:
+    client = None
+    while line := await asyncio.to_thread(sys.stdin.readline):
+        try:
+            client = client or troika.AsyncClient.from_env(retry_for=int(sys.argv[1]) / 1000)
+            answer = {"value": await run_async(client, json.loads(line))}
+        except Exception as error:
+            answer = failure(error)
+        print(json.dumps(answer), flush=True)
+
+
 def main() -> None:
     if sys.argv[1] == "serve":
         print("loading", end="", flush=True)
         return troika.serve(prove)
+    if os.environ.get("DRIVER_ASYNCIO"):
+        return asyncio.run(main_async())
     client = None
     for line in sys.stdin:
         try:

@@ -1,0 +1,87 @@
+"""The addresses of a cluster, and the proxy through which each is reached."""
+
+from __future__ import annotations
+
+import ipaddress
+import re
+import socket
+import urllib.request
+from collections.abc import Sequence
+from contextlib import suppress
+from dataclasses import dataclass, field
+from urllib.parse import SplitResult, urlsplit
+
+
+@dataclass(frozen=True)
+class Address:
+    url: str
+    # It can contain a password.
+    proxy: str | None = field(repr=False)
+
+    @property
+    def is_exposed(self) -> bool:
+        """Whether requests leave this machine without encryption."""
+        parts = urlsplit(self.url)
+        return parts.scheme == "http" and not _is_loopback(parts.hostname or "")
+
+    @property
+    def proxy_note(self) -> str:
+        """The end of an error's message."""
+        return f" (through the proxy {urlsplit(self.proxy).netloc.rpartition('@')[2]})" if self.proxy else ""
+
+
+def addresses_of(given: str | Sequence[str]) -> list[Address]:
+    listed = given.split(",") if isinstance(given, str) else given
+    urls = [url.strip().rstrip("/") for url in listed if url.strip()]
+    if not urls or not all(_is_http_url(url) for url in urls):
+        raise ValueError(f"each address must begin with http:// or https:// and name a host: {','.join(listed)!r}")
+    return [Address(url, _proxy_for(urlsplit(url))) for url in urls]
+
+
+def _is_http_url(url: str) -> bool:
+    try:
+        parts = urlsplit(url)
+        return bool(re.fullmatch(r"(?i)https?://[!-~]+", url) and parts.hostname and parts.port != 0)
+    except ValueError:
+        return False
+
+
+def _proxy_for(url: SplitResult) -> str | None:
+    proxies, host = urllib.request.getproxies(), url.hostname or ""
+    proxy = proxies.get(url.scheme)
+    if not proxy or _is_loopback(host):
+        return None
+    if urllib.request.proxy_bypass(url.netloc) or _is_in_ranges(host, proxies.get("no", "")):
+        return None
+    proxy = proxy if "://" in proxy else f"http://{proxy}"
+    if not _is_http_url(proxy):
+        raise ValueError(f"{url.scheme.upper()}_PROXY must be an http or https address, or NO_PROXY must list {host}")
+    return proxy
+
+
+def _ip_of(host: str) -> ipaddress.IPv4Address | ipaddress.IPv6Address | None:
+    # The resolver also accepts short forms such as 127.1.
+    with suppress(OSError):
+        return ipaddress.IPv4Address(socket.inet_aton(host))
+    with suppress(ValueError):
+        ip = ipaddress.IPv6Address(host)
+        return ip.ipv4_mapped or ip
+    return None
+
+
+def _is_loopback(host: str) -> bool:
+    ip = _ip_of(host)
+    if ip is None:
+        return host.rstrip(".").rpartition(".")[2] == "localhost"
+    # A connection to 0.0.0.0 also goes to this machine.
+    return ip.is_loopback or ip.is_unspecified
+
+
+def _is_in_ranges(host: str, no_proxy: str) -> bool:
+    """The standard library compares only names, but NO_PROXY often has ranges such as 10.0.0.0/8."""
+    ip = _ip_of(host)
+    for entry in no_proxy.split(","):
+        with suppress(ValueError):
+            if ip is not None and ip in ipaddress.ip_network(entry.strip(), strict=False):
+                return True
+    return False

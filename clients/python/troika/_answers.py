@@ -1,0 +1,139 @@
+"""Tells Troika's answers from those of a proxy, a gateway or a login page.
+
+Gateways also send `X-Request-ID`, so the body decides wherever there is one.
+"""
+
+from __future__ import annotations
+
+import json
+import re
+from collections.abc import Callable, Mapping
+from typing import Any
+
+from ._addresses import Address
+from ._errors import Error, Unavailable, error_from
+from ._exchange import Answer
+
+RETRY_AFTER_S_MAX = 3_600
+SHOWN_CHARACTERS_MAX = 200
+
+
+class Foreign(Exception):
+    """The answer is not one that Troika gives to this request. The message, if any, says what is wrong with it."""
+
+
+# Returns the value of an answer with a status of 2xx, or raises `Foreign`.
+Reader = Callable[[Answer], Any]
+
+
+def value_of(address: Address, answer: Answer, read: Reader, token: str | None) -> Any:
+    """Raises Troika's error, or `unexpected-answer`."""
+    try:
+        if answer.status < 300:
+            return read(answer)
+        problem = object_with(type=str, code=str, detail=str)(answer)
+        if not problem["type"].startswith("urn:troika:problem:"):
+            raise Foreign
+    except Foreign as foreign:
+        shown = str(foreign) or _summary_of(answer, token)
+        message = f"{address.url} answered {answer.status}, which is not Troika's answer: {shown}{address.proxy_note}"
+        # Some proxies answer 404 while they have no host.
+        retryable = answer.status in (404, 408, 429) or answer.status >= 499
+        raise Unavailable("unexpected-answer", message, answer.status, retryable) from None
+    raise error_from(problem)
+
+
+def asked_pause(error: Error, answer: Answer) -> float:
+    """The seconds of `Retry-After`, where they count.
+
+    Troika's other errors ask for a second, but an election takes less. Cloudflare's pages for 502 and 504 ask for
+    minutes, however short the outage is.
+    """
+    if error.code == "unexpected-answer":
+        counts = answer.status in (429, 503)
+    else:
+        counts = error.code in ("overloaded", "rate-limited")
+    seconds = answer.headers.get("retry-after", "")
+    return min(float(seconds), RETRY_AFTER_S_MAX) if counts and seconds.isdecimal() else 0
+
+
+def has_fields(value: Any, **fields: type) -> bool:
+    return isinstance(value, dict) and all(isinstance(value.get(name), kind) for name, kind in fields.items())
+
+
+def object_with(**fields: type) -> Reader:
+    def read(answer: Answer) -> Any:
+        value = _json_of(answer)
+        if not has_fields(value, **fields):
+            raise Foreign
+        return value
+
+    return read
+
+
+def is_task(value: Any) -> bool:
+    return has_fields(value, task_id=str, status=str)
+
+
+read_task = object_with(task_id=str, status=str)
+
+
+def read_no_content(answer: Answer) -> None:
+    if answer.status != 204 or "x-request-id" not in answer.headers:
+        raise Foreign
+
+
+def file_range(span: range) -> Reader:
+    """The reader returns the bytes from the start of the range. They are fewer if the transfer has broken off."""
+
+    def read(answer: Answer) -> bytes:
+        if not _is_file(answer.headers) or not answer.body:
+            raise Foreign
+        if len(answer.body) > len(span) or (answer.status != 206 and span.start > 0):
+            raise Foreign("the whole file, so a proxy does not pass the header Range on")
+        return answer.body
+
+    return read
+
+
+def any_route(method: str) -> Reader:
+    """The reader returns JSON, the bytes of another type, or None."""
+
+    def read(answer: Answer) -> Any:
+        media_type = answer.headers.get("content-type", "").partition(";")[0].strip().lower()
+        if answer.status == 204:
+            return read_no_content(answer)
+        # Proofs, metrics and exports have no `request_id` in their body.
+        has_content = method == "HEAD" or (method == "GET" and len(answer.body) > 0)
+        is_document = has_content and "x-request-id" in answer.headers and media_type != "text/html"
+        if not is_document and not (method == "GET" and _is_file(answer.headers)):
+            return object_with(request_id=str)(answer)
+        return _json_of(answer) if answer.body and media_type.endswith("/json") else answer.body or None
+
+    return read
+
+
+def _json_of(answer: Answer) -> Any:
+    try:
+        return json.loads(answer.body)
+    except ValueError:
+        raise Foreign from None
+
+
+def _is_file(headers: Mapping[str, str]) -> bool:
+    """The ETag of a file is its SHA-256. A proxy may add `W/`."""
+    return re.search(r"[0-9a-f]{64}", headers.get("etag", "")) is not None
+
+
+def _summary_of(answer: Answer, token: str | None) -> str:
+    text = answer.body[: 64 * 2**10].decode(errors="replace")
+    if 300 <= answer.status < 400 and "location" in answer.headers:
+        # The query of a login page can contain a token.
+        text = f"a redirect to {answer.headers['location'].partition('?')[0]}"
+    elif title := re.search(r"(?i)<title[^<>]*>([^<]+)</title>", text):
+        text = title[1]
+    if token:
+        # Some error pages repeat the headers of the request.
+        text = text.replace(token, "[token]")
+    printable = "".join(character if character.isprintable() else " " for character in text)
+    return " ".join(printable.split())[:SHOWN_CHARACTERS_MAX] or "an empty body"

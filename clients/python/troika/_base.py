@@ -1,0 +1,179 @@
+"""The parts of the public classes that send no request, and so are the same with and without asyncio."""
+
+from __future__ import annotations
+
+import os
+import re
+import ssl
+import uuid
+import weakref
+from collections.abc import Callable, Mapping, Sequence
+from pathlib import Path
+from typing import TYPE_CHECKING, Any, TypeVar
+
+from ._addresses import Address, addresses_of
+from ._answers import any_route
+from ._channel import Backoff, Call, Channel, log
+from ._credentials import tls_context, token_file
+from ._errors import BatchError, Error, Refused, TaskFailed
+from ._exchange import Http
+from ._files import Files
+from ._many import NOT_FOUND, ManyWaits
+from ._requests import TaskLike, encode
+from ._runtime import Runtime
+from ._submitting import Accepted, Submitter
+from ._tasks import Tasks
+
+if TYPE_CHECKING:
+    from typing_extensions import Self
+
+T = TypeVar("T")
+
+# The clients of this process by a random key, which stands for the token in a pickle.
+_clients: weakref.WeakValueDictionary[str, BaseClient] = weakref.WeakValueDictionary()
+
+
+class BaseClient:
+    def __init__(
+        self,
+        url: str | Sequence[str],
+        token: str | Callable[[], str] | None = None,
+        *,
+        ca_file: str | os.PathLike[str] | None = None,
+        retry_for: float = 60,
+    ) -> None:
+        addresses = addresses_of(url)
+        for address in addresses:
+            if token and address.is_exposed:
+                log.warning("troika: the token is sent to %s without encryption; use an https address", address.url)
+        runtime, http = self._connect(addresses, tls_context(ca_file))
+        current_token = token if callable(token) else lambda: token and token.strip()
+        self._channel = Channel(runtime, http, addresses, current_token, retry_for)
+        self._files = Files(self._channel)
+        self._tasks = Tasks(self._channel)
+        self._submitter = Submitter(self._channel, self._files)
+        self._urls, self._ca_file = [address.url for address in addresses], ca_file
+        self._has_token, self._is_from_env = bool(token), False
+        self._key = uuid.uuid4().hex
+        _clients[self._key] = self
+
+    @classmethod
+    def from_env(cls, *, retry_for: float = 60) -> Self:
+        """Reads `TROIKA_URL`, `TROIKA_TOKEN_FILE` or else `TROIKA_TOKEN`, and `NODE_EXTRA_CA_CERTS`."""
+        path = os.environ.get("TROIKA_TOKEN_FILE")
+        token = token_file(Path(path)) if path else os.environ.get("TROIKA_TOKEN")
+        url = os.environ.get("TROIKA_URL") or "http://localhost:8080"
+        client = cls(url, token, ca_file=os.environ.get("NODE_EXTRA_CA_CERTS"), retry_for=retry_for)
+        client._is_from_env = True
+        return client
+
+    def __reduce__(self) -> tuple[Any, ...]:
+        """A pickle has no token. Another process uses its own copy of this client, or else its own variables."""
+        settings = (self._urls, self._ca_file, self._channel.retry_for, self._has_token, self._is_from_env)
+        return _unpickled, (type(self), self._key, *settings)
+
+    def _connect(self, addresses: Sequence[Address], tls: ssl.SSLContext) -> tuple[Runtime, Http]:
+        raise NotImplementedError
+
+    async def _call(self, method: str, path: str, body: Any, wait: float, retry_for: float | None) -> Any:
+        if not re.fullmatch(r"/[!-~]*", path):
+            raise ValueError("the path must begin with a slash, and be percent-encoded")
+        call = Call(method.upper(), path, any_route(method.upper()), None if body is None else encode(body), wait)
+        return await self._channel.send(call, None if retry_for is None else Backoff(retry_for))
+
+
+def _unpickled(
+    kind: type[BaseClient],
+    key: str,
+    urls: list[str],
+    ca_file: str | os.PathLike[str] | None,
+    retry_for: float,
+    has_token: bool,
+    is_from_env: bool,
+) -> BaseClient:
+    client = _clients.get(key)
+    if client is None:
+        if is_from_env:
+            client = kind.from_env(retry_for=retry_for)
+        else:
+            client = kind(urls, _lost_token if has_token else None, ca_file=ca_file, retry_for=retry_for)
+        client._key = key
+        _clients[key] = client
+    return client
+
+
+def _lost_token() -> str:
+    raise ValueError("a pickle has no token: create a client in this process, and use its task(task.id)")
+
+
+def all_accepted(results: Sequence[Accepted | Error], task_of: Callable[[Accepted], T]) -> list[T]:
+    tasks = [task_of(result) for result in results if isinstance(result, Accepted)]
+    if len(tasks) < len(results):
+        raise BatchError([result if isinstance(result, Error) else task_of(result) for result in results])
+    return tasks
+
+
+class BaseResult:
+    task: Mapping[str, Any]
+
+    @property
+    def id(self) -> str:
+        """The task's id."""
+        return str(self.task["task_id"])
+
+    @property
+    def proof(self) -> Any:
+        """The proof, or `{"file_id", "sha256", "bytes"}` if the result is a file."""
+        return self.task.get("proof")
+
+    @property
+    def public_inputs(self) -> list[str]:
+        """The public signals, as decimal numbers."""
+        return list(self.task.get("public_inputs", ()))
+
+    @property
+    def public_values(self) -> str | None:
+        """The output of a zkVM's program, in hexadecimal."""
+        return self.task.get("public_values")
+
+    def _content(self) -> Mapping[str, Any] | bytes:
+        """The reference of a result that is a file, or else the JSON that stands for the result."""
+        if "file_id" in (self.proof or {}):
+            return dict(self.proof)
+        if "verified" in self.task:
+            raise Refused("not-owner", "only the task's owner and operators may read its result")
+        names = ("task_id", "circuit", "proof", "public_inputs", "public_values")
+        return encode({name: self.task[name] for name in names if name in self.task})
+
+
+class BaseEnded:
+    task: Mapping[str, Any]
+
+    @property
+    def id(self) -> str:
+        """The task's id, in lower case."""
+        return str(self.task["task_id"])
+
+    @property
+    def status(self) -> str:
+        """`completed`, `failed`, `cancelled`, `expired`, or `not-found` if the cluster has no such task."""
+        return str(self.task["status"])
+
+    def _completed(self) -> Mapping[str, Any]:
+        if self.status == NOT_FOUND:
+            raise Refused("task-not-found", f"task {self.id} does not exist", 404)
+        if self.status != "completed":
+            raise TaskFailed(self.task)
+        return self.task
+
+
+class BaseWaits:
+    _waits: ManyWaits
+
+    def add(self, *tasks: TaskLike) -> None:
+        """Adds tasks or ids, also while the loop runs. Any thread may call this."""
+        self._waits.add(tasks)
+
+    def close(self) -> None:
+        """Ends the loop, and leaves the tasks as they are. Any thread may call this."""
+        self._waits.close()

@@ -1,0 +1,174 @@
+"""Waits for any number of tasks with four connections.
+
+Each request names its tasks, so a lost answer or a new leader makes the client miss none. Three long polls cover up to
+5,000 tasks each. One short poll takes turns with the tasks that they do not cover, such as those added since.
+"""
+
+from __future__ import annotations
+
+import math
+import re
+import time
+from collections import deque
+from collections.abc import Iterable
+from dataclasses import dataclass
+from itertools import islice
+from typing import Any
+
+from ._answers import object_with, read_task
+from ._channel import Backoff, Call, Channel
+from ._errors import Error, Refused
+from ._requests import TaskLike, encode, id_of
+from ._runtime import Activity
+from ._tasks import ENDED_STATUSES, WAIT_S_MAX, deadline_after, path_of
+
+IDS_PER_REQUEST_MAX = 5_000
+LONG_POLLS_MAX = 3
+SHORT_WAIT_S = 1
+# The pause before a request lets more ids arrive. It grows with their number, which limits the traffic to 800 kB/s.
+GATHER_S = 0.02
+GATHER_S_PER_ID = 0.000_05
+# An older cluster answers about one task at a time. It may be in an upgrade, so the client tries again after this time.
+OLDER_CLUSTER_CODES = ("not-found", "version-unknown")
+OLDER_CLUSTER_S = 60
+# The cluster would refuse a whole request for one malformed id.
+TASK_ID = re.compile(r"[0-9a-f]{8}-[0-9a-f]{4}-[1-8][0-9a-f]{3}-[89ab][0-9a-f]{3}-[0-9a-f]{12}")
+NOT_FOUND = "not-found"
+
+TaskFields = dict[str, Any]
+
+
+@dataclass
+class _Poll:
+    task_ids: list[str]
+    is_long: bool
+    started_at: float
+    answer: Activity[list[TaskFields]]
+
+
+class ManyWaits:
+    """Any thread may call `add` and `close`. Only the caller of `next` and `suspend` changes the other state."""
+
+    def __init__(self, channel: Channel, tasks: Iterable[TaskLike], timeout: float | None, forever: bool) -> None:
+        if isinstance(tasks, TaskLike):
+            raise TypeError("wait_many needs a list of tasks or ids")
+        self._channel, self._runtime = channel, channel.runtime
+        self._deadline, self._forever = deadline_after(timeout), forever
+        self._changed = self._runtime.signal()
+        self._is_closed = False
+        self._added: deque[str] = deque()
+        # The tasks that are not known to have ended, with the time at which each was added.
+        self._awaited: dict[str, float] = {}
+        # The awaited ids that are in no long poll, in the order of their turns.
+        self._uncovered: dict[str, None] = {}
+        self._ended: deque[TaskFields] = deque()
+        self._polls: list[_Poll] = []
+        self._singly_until = -math.inf
+        self.add(tasks)
+
+    def add(self, tasks: Iterable[TaskLike]) -> None:
+        if self._is_closed:
+            raise RuntimeError("the wait is closed")
+        self._added.extend([id_of(task).lower() for task in tasks])
+        self._changed.set()
+
+    def close(self) -> None:
+        self._is_closed = True
+        self._changed.set()
+
+    async def next(self) -> TaskFields | None:
+        """Returns a task that has ended, or None at the end of the wait.
+
+        Requests start only here, so results do not pile up in memory while the caller is busy.
+        """
+        while not self._is_closed:
+            self._take_added()
+            if not self._ended:
+                self._take_answers()
+            if self._ended:
+                return self._ended.popleft()
+            if not self._awaited and not self._added and not self._forever:
+                break
+            left = self._deadline - time.monotonic()
+            if left <= 0:
+                raise TimeoutError(f"{len(self._awaited)} of the tasks are not known to have ended")
+            if self._uncovered and (self._long_polls() < LONG_POLLS_MAX or len(self._polls) <= LONG_POLLS_MAX):
+                await self._runtime.sleep(GATHER_S + GATHER_S_PER_ID * min(len(self._uncovered), self._ids_max()))
+                self._take_added()
+                self._start_poll()
+            else:
+                await self._changed.wait(min(left, WAIT_S_MAX))
+        return None
+
+    def suspend(self) -> None:
+        """Ends the requests, but forgets no task, so that `next` can continue."""
+        for poll in self._polls:
+            poll.answer.cancel()
+        self._polls = []
+        self._uncovered = dict.fromkeys(self._awaited)
+
+    def _long_polls(self) -> int:
+        return sum(poll.is_long for poll in self._polls)
+
+    def _ids_max(self) -> int:
+        return 1 if time.monotonic() < self._singly_until else IDS_PER_REQUEST_MAX
+
+    def _take_added(self) -> None:
+        while self._added:
+            task_id = self._added.popleft()
+            if not TASK_ID.fullmatch(task_id):
+                self._ended.append(_not_found(task_id))
+            elif task_id not in self._awaited:
+                self._awaited[task_id] = time.monotonic()
+                self._uncovered[task_id] = None
+
+    def _take_answers(self) -> None:
+        for poll in [poll for poll in self._polls if poll.answer.done()]:
+            self._polls.remove(poll)
+            for task in poll.answer.result():
+                # A task that was retried and added again must not end with an answer from before that.
+                if self._awaited.get(task["task_id"], math.inf) <= poll.started_at:
+                    del self._awaited[task["task_id"]]
+                    self._uncovered.pop(task["task_id"], None)
+                    self._ended.append(task)
+            if poll.is_long:
+                self._uncovered.update({task_id: None for task_id in poll.task_ids if task_id in self._awaited})
+
+    def _start_poll(self) -> None:
+        ids_max = self._ids_max()
+        task_ids = list(islice(self._uncovered, ids_max))
+        is_long = self._long_polls() < LONG_POLLS_MAX
+        for task_id in task_ids:
+            del self._uncovered[task_id]
+        if not is_long:
+            # The ids move to the end of the line. They stay uncovered, so that the next long poll takes them over.
+            self._uncovered.update(dict.fromkeys(task_ids))
+        wait = WAIT_S_MAX if is_long else SHORT_WAIT_S
+        asking = self._ask_one(task_ids[0], wait) if ids_max == 1 else self._ask_many(task_ids, wait)
+        self._polls.append(_Poll(task_ids, is_long, time.monotonic(), self._runtime.start(asking, self._changed)))
+
+    async def _ask_many(self, task_ids: list[str], wait: int) -> list[TaskFields]:
+        body = encode({"task_ids": task_ids, "wait": wait})
+        call = Call("POST", "/api/v1/tasks/batch/wait", object_with(ended=list, not_found=list), body, wait=wait)
+        try:
+            answer = await self._channel.send(call, Backoff(until=math.inf, final_codes=OLDER_CLUSTER_CODES))
+        except Error as error:
+            if error.code not in OLDER_CLUSTER_CODES:
+                raise
+            self._singly_until = time.monotonic() + OLDER_CLUSTER_S
+            return []
+        return [*answer["ended"], *map(_not_found, answer["not_found"])]
+
+    async def _ask_one(self, task_id: str, wait: int) -> list[TaskFields]:
+        call = Call("GET", f"{path_of(task_id)}?wait={wait}", read_task, wait=wait)
+        try:
+            task = await self._channel.send(call, Backoff(until=math.inf))
+        except Refused as error:
+            if error.code != "task-not-found":
+                raise
+            return [_not_found(task_id)]
+        return [task] if task["status"] in ENDED_STATUSES else []
+
+
+def _not_found(task_id: str) -> TaskFields:
+    return {"task_id": task_id, "status": NOT_FOUND}

@@ -1,0 +1,111 @@
+"""What users submit, and its JSON."""
+
+from __future__ import annotations
+
+import json
+import os
+from collections.abc import Mapping, Sequence
+from datetime import datetime, timezone
+from typing import TYPE_CHECKING, Any, Protocol, TypedDict, runtime_checkable
+from urllib.parse import quote
+from uuid import UUID
+
+if TYPE_CHECKING:
+    from typing_extensions import Unpack
+
+Source = str | os.PathLike[str] | bytes
+
+
+@runtime_checkable
+class HasId(Protocol):
+    """A task or a result of either client."""
+
+    @property
+    def id(self) -> str: ...
+
+
+TaskLike = HasId | UUID | str
+
+
+class Options(TypedDict, total=False):
+    """The options of a task. The cluster refuses one that it does not know.
+
+    Attributes:
+        files: By name, a path or bytes to upload, or a reference: `{"file_id": …}` or `{"url": …, "sha256": …, "bytes":
+            …}`.
+        after: The parents, whose results the prover gets as files. Those of a list are named `part-000`, `part-001` and
+            so on.
+        expect: Values that the proof must state.
+        sealed: `{"recipient": …, "envelope": …}`, with an envelope that you have encrypted with age.
+        requires: Labels that the worker must have.
+        deadline: When the task expires.
+    """
+
+    files: Mapping[str, Source | Mapping[str, Any]]
+    after: Mapping[str, TaskLike] | Sequence[TaskLike]
+    expect: Mapping[str, Any]
+    sealed: Mapping[str, str]
+    name: str
+    priority: int
+    max_attempts: int
+    max_runtime_ms: int
+    tags: Sequence[str]
+    requires: Mapping[str, str]
+    delay_ms: int
+    deadline: datetime
+
+
+class Request:
+    """An item of a batch that has options of its own."""
+
+    def __init__(self, input: Mapping[str, Any] | None = None, **options: Unpack[Options]) -> None:
+        self.input, self.options = input, options
+
+
+def id_of(task: TaskLike) -> str:
+    if isinstance(task, str | UUID):
+        return str(task)
+    if isinstance(task, HasId):
+        return task.id
+    raise TypeError(f"a task or its id is needed, not {type(task).__name__}")
+
+
+def segment_of(name: str) -> str:
+    """Encodes an id or a name for a path. The refused ones would lead to another route."""
+    if name in ("", ".", ".."):
+        raise ValueError(f"{name!r} cannot be an id or a name")
+    return quote(name, safe="")
+
+
+def instant_of(time: datetime) -> str:
+    return time.astimezone(timezone.utc).isoformat(timespec="milliseconds")
+
+
+def fields_of(input: Mapping[str, Any] | None, options: Mapping[str, Any]) -> dict[str, Any]:
+    """The body of a submission, except that its files are not uploaded yet."""
+    fields: dict[str, Any] = {name: value for name, value in options.items() if value is not None}
+    fields["input"] = {} if input is None else input
+    if isinstance(deadline := fields.get("deadline"), datetime):
+        fields["deadline"] = instant_of(deadline)
+    if isinstance(after := fields.get("after"), TaskLike):
+        raise TypeError("after must be a list of tasks, or a dict of them by name")
+    if after is not None:
+        named = after if isinstance(after, Mapping) else {f"part-{index:03}": task for index, task in enumerate(after)}
+        fields["after"] = {name: id_of(task) for name, task in named.items()}
+    for name, source in fields.get("files", {}).items():
+        if not isinstance(source, str | os.PathLike | bytes | Mapping):
+            raise TypeError(f"the file {name} must be a path, bytes or a reference, not {type(source).__name__}")
+    return fields
+
+
+def encode(value: Any) -> bytes:
+    return json.dumps(value, allow_nan=False, separators=(",", ":"), default=_plain).encode()
+
+
+def _plain(value: Any) -> Any:
+    """Converts ids, and the arrays and numbers of libraries such as NumPy."""
+    if isinstance(value, UUID):
+        return str(value)
+    if not hasattr(value, "tolist"):
+        raise TypeError(f"Object of type {type(value).__name__} is not JSON serializable")
+    return value.tolist()

@@ -1,0 +1,184 @@
+"""What differs between blocking code and asyncio.
+
+All rules of the clients are written once, as coroutines that wait only through a `Runtime`. With `AsyncioRuntime` they
+are ordinary coroutines. With `BlockingRuntime` each wait blocks the thread, so they never suspend, and `run_blocking`
+runs them without an event loop. That also works inside another event loop, after a fork, and while Python exits.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextvars
+import threading
+from collections.abc import Callable, Coroutine
+from concurrent.futures import Future
+from typing import Any, Generic, Protocol, TypeVar
+
+T = TypeVar("T")
+T_co = TypeVar("T_co", covariant=True)
+
+CANCEL_AGAIN_S = 0.1
+
+
+class Signal(Protocol):
+    """Wakes one waiter, which must then check its own condition."""
+
+    def set(self) -> None:
+        """Any thread may call this."""
+
+    async def wait(self, seconds: float) -> None:
+        """Returns when the signal is set or the time has passed, and clears the signal."""
+
+
+class Activity(Protocol[T_co]):
+    """A coroutine that runs concurrently."""
+
+    def done(self) -> bool: ...
+
+    def result(self) -> T_co: ...
+
+    def cancel(self) -> None: ...
+
+
+class Runtime(Protocol):
+    def signal(self) -> Signal: ...
+
+    def start(self, work: Coroutine[Any, Any, T], ended: Signal) -> Activity[T]:
+        """Runs `work` concurrently, and sets the signal when it has ended."""
+
+    async def sleep(self, seconds: float) -> None: ...
+
+    async def offload(self, function: Callable[..., T], *arguments: Any) -> T:
+        """Calls a function that uses the disk or much processor time."""
+
+
+def run_blocking(work: Coroutine[Any, Any, T]) -> T:
+    try:
+        work.send(None)
+    except StopIteration as end:
+        result: T = end.value
+        return result
+    work.close()
+    raise AssertionError("a coroutine of the blocking client has suspended")
+
+
+_current_thread: contextvars.ContextVar[_Thread[Any] | None] = contextvars.ContextVar("troika_thread", default=None)
+
+
+class _BlockingSignal:
+    def __init__(self) -> None:
+        self._event = threading.Event()
+
+    def set(self) -> None:
+        self._event.set()
+
+    async def wait(self, seconds: float) -> None:
+        self._event.wait(seconds)
+        self._event.clear()
+        thread = _current_thread.get()
+        if thread is not None and thread.is_cancelled:
+            raise asyncio.CancelledError
+
+
+class _Thread(Generic[T]):
+    """Python cannot interrupt a thread, so a cancelled one ends after its current wait."""
+
+    def __init__(self, work: Coroutine[Any, Any, T], ended: Signal) -> None:
+        self.is_cancelled = False
+        self._outcome: Future[T] = Future()
+        context = contextvars.copy_context()
+        try:
+            threading.Thread(target=context.run, args=(self._run, work, ended), name="troika", daemon=True).start()
+        except RuntimeError:
+            # Python 3.12 starts no thread while it exits.
+            context.run(self._run, work, ended)
+
+    def _run(self, work: Coroutine[Any, Any, T], ended: Signal) -> None:
+        _current_thread.set(self)
+        try:
+            self._outcome.set_result(run_blocking(work))
+        except BaseException as error:
+            self._outcome.set_exception(error)
+        ended.set()
+
+    def done(self) -> bool:
+        return self._outcome.done()
+
+    def result(self) -> T:
+        return self._outcome.result()
+
+    def cancel(self) -> None:
+        self.is_cancelled = True
+
+
+class BlockingRuntime:
+    def signal(self) -> Signal:
+        return _BlockingSignal()
+
+    def start(self, work: Coroutine[Any, Any, T], ended: Signal) -> Activity[T]:
+        return _Thread(work, ended)
+
+    async def sleep(self, seconds: float) -> None:
+        await _BlockingSignal().wait(seconds)
+
+    async def offload(self, function: Callable[..., T], *arguments: Any) -> T:
+        return function(*arguments)
+
+
+class _AsyncioSignal:
+    def __init__(self) -> None:
+        self._is_set = False
+        self._waiter: asyncio.Future[None] | None = None
+
+    def set(self) -> None:
+        self._is_set = True
+        waiter = self._waiter
+        if waiter is not None:
+            waiter.get_loop().call_soon_threadsafe(waiter.cancel)
+
+    async def wait(self, seconds: float) -> None:
+        self._waiter = asyncio.get_running_loop().create_future()
+        try:
+            if not self._is_set:
+                await asyncio.wait([self._waiter], timeout=seconds)
+        finally:
+            self._waiter, self._is_set = None, False
+
+
+class _AsyncioTask(Generic[T]):
+    def __init__(self, work: Coroutine[Any, Any, T], ended: Signal) -> None:
+        self._ended = ended
+        self._task = asyncio.create_task(work, name="troika")
+        self._task.add_done_callback(self._on_done)
+
+    def _on_done(self, task: asyncio.Task[T]) -> None:
+        # asyncio logs an exception that nobody has read, but that of an abandoned request is of no interest.
+        if not task.cancelled():
+            task.exception()
+        self._ended.set()
+
+    def done(self) -> bool:
+        return self._task.done()
+
+    def result(self) -> T:
+        return self._task.result()
+
+    def cancel(self) -> None:
+        # A cancellation is lost if it coincides with one of the HTTP library's own, as at the end of connecting.
+        loop = self._task.get_loop()
+        if not loop.is_closed() and self._task.cancel():
+            loop.call_later(CANCEL_AGAIN_S, self.cancel)
+
+
+class AsyncioRuntime:
+    def signal(self) -> Signal:
+        return _AsyncioSignal()
+
+    def start(self, work: Coroutine[Any, Any, T], ended: Signal) -> Activity[T]:
+        return _AsyncioTask(work, ended)
+
+    async def sleep(self, seconds: float) -> None:
+        await asyncio.sleep(seconds)
+
+    async def offload(self, function: Callable[..., T], *arguments: Any) -> T:
+        return await asyncio.to_thread(function, *arguments)

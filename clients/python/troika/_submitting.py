@@ -1,0 +1,158 @@
+"""Submits tasks with their files, one at a time or in batches."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field
+from pathlib import Path
+from typing import Any, NamedTuple
+
+from ._answers import Foreign, has_fields, is_task, object_with, read_task
+from ._channel import SLOW_ROUTE_S, Backoff, Call, Channel
+from ._errors import Error, Refused, Unavailable, error_from
+from ._exchange import Answer
+from ._files import Files
+from ._requests import Request, Source, encode, fields_of, segment_of
+
+BATCH_ITEMS_MAX = 500
+BATCH_BYTES_MAX = 5_000_000
+EXTENSION = re.compile(r"\.[A-Za-z0-9_-]{1,16}")
+
+
+class Accepted(NamedTuple):
+    id: str
+    existed: bool
+
+
+@dataclass
+class _Prepared:
+    body: bytes = field(default=b"", repr=False)
+    held: list[str] = field(default_factory=list)
+
+
+class Submitter:
+    def __init__(self, channel: Channel, files: Files) -> None:
+        self._channel, self._files = channel, files
+
+    async def submit(self, circuit: str, input: Mapping[str, Any] | None, options: Mapping[str, Any]) -> Accepted:
+        path = f"/api/v1/tasks/{segment_of(circuit)}/strict"
+        (prepared,) = await self._prepare([fields_of(input, options)])
+        try:
+            return _accepted(await self._channel.send(Call("POST", path, read_task, prepared.body)))
+        except Error as error:
+            await self._files.release(prepared.held, error)
+            raise
+
+    async def batch(
+        self, circuit: str, inputs: Iterable[Mapping[str, Any] | Request], options: Mapping[str, Any]
+    ) -> list[Accepted | Error]:
+        requests = [item if isinstance(item, Request) else Request(item) for item in inputs]
+        items = await self._prepare(
+            [{"circuit": circuit, **fields_of(each.input, {**options, **each.options})} for each in requests]
+        )
+        results = await self._submit_items(items)
+        for kind in Refused, Unavailable:
+            failed = [(item, error) for item, error in zip(items, results, strict=True) if isinstance(error, kind)]
+            if failed:
+                _, cause = failed[0]
+                await self._files.release([file_id for item, _ in failed for file_id in item.held], cause)
+        return results
+
+    async def _submit_items(self, items: list[_Prepared]) -> list[Accepted | Error]:
+        results: dict[int, Accepted | Error] = {}
+        left, backoff = list(range(len(items))), Backoff(self._channel.retry_for)
+        while left:
+            chunk = list(_first_chunk(left, items))
+            try:
+                answers = await self._submit_chunk([items[index].body for index in chunk])
+            except Error as error:
+                # After an outage, each further chunk would wait as long again.
+                failed = left if error.retryable else chunk
+                results.update(dict.fromkeys(failed, error))
+                left = left[len(failed) :]
+                continue
+            outcomes = dict(zip(chunk, answers, strict=True))
+            results.update(outcomes)
+            undecided = {index: error for index, error in outcomes.items() if isinstance(error, Unavailable)}
+            if len(undecided) < len(chunk):
+                backoff = Backoff(self._channel.retry_for)
+            left = [*undecided, *left[len(chunk) :]]
+            if undecided:
+                failure = undecided[left[0]]
+                pause = backoff.pause_after(failure)
+                if pause is None:
+                    results.update(dict.fromkeys(left, failure))
+                    break
+                await self._channel.runtime.sleep(pause)
+        return [results[index] for index in range(len(items))]
+
+    async def _submit_chunk(self, bodies: list[bytes]) -> list[Accepted | Error]:
+        def read(answer: Answer) -> Any:
+            value = object_with(items=list)(answer)
+            if len(value["items"]) != len(bodies) or not all(map(_is_outcome, value["items"])):
+                raise Foreign
+            return value
+
+        body = b'{"items":[%b]}' % b",".join(bodies)
+        answer = await self._channel.send(Call("POST", "/api/v1/tasks/batch/strict", read, body, wait=SLOW_ROUTE_S))
+        return [error_from(item["problem"]) if "problem" in item else _accepted(item) for item in answer["items"]]
+
+    async def _prepare(self, requests: Sequence[dict[str, Any]]) -> list[_Prepared]:
+        prepared: list[_Prepared] = []
+        contents: dict[Source, dict[str, Any]] = {}
+        try:
+            for fields in requests:
+                item = _Prepared()
+                prepared.append(item)
+                if "files" in fields:
+                    fields["files"] = await self._upload_files(fields, contents, item.held)
+                item.body = encode(fields)
+        except Exception as error:
+            await self._files.release([file_id for item in prepared for file_id in item.held], error)
+            raise
+        return prepared
+
+    async def _upload_files(
+        self, fields: Mapping[str, Any], contents: dict[Source, dict[str, Any]], held: list[str]
+    ) -> dict[str, Any]:
+        """Returns the references by name. Each task needs one hold of its own on each file, which is added to `held`.
+
+        `contents` has the hashes of the sources that earlier tasks of the batch have named.
+        """
+        references: dict[str, Any] = {}
+        uploaded: dict[str, dict[str, Any]] = {}
+        for name, source in fields["files"].items():
+            if isinstance(source, Mapping):
+                references[name] = source
+                continue
+            if source not in contents:
+                contents[source] = await self._files.content_of(source)
+            sha256 = contents[source]["sha256"]
+            if sha256 not in uploaded:
+                uploaded[sha256] = await self._files.upload(source, contents[source])
+                held.append(uploaded[sha256]["file_id"])
+            references[name] = dict(uploaded[sha256])
+            # Some provers choose a format by the extension. That of a sealed file is in the envelope.
+            extension = "" if isinstance(source, bytes) or "sealed" in fields else Path(source).suffix
+            if EXTENSION.fullmatch(extension):
+                references[name]["extension"] = extension
+        return references
+
+
+def _accepted(answer: Mapping[str, Any]) -> Accepted:
+    return Accepted(answer["task_id"], existed=answer["status"] == "cached")
+
+
+def _is_outcome(item: Any) -> bool:
+    return is_task(item) or (has_fields(item, problem=dict) and has_fields(item["problem"], code=str, detail=str))
+
+
+def _first_chunk(indexes: list[int], items: list[_Prepared]) -> Iterator[int]:
+    """As many items as one request can have, and at least one."""
+    size = 0
+    for count, index in enumerate(indexes[:BATCH_ITEMS_MAX]):
+        size += len(items[index].body)
+        if count > 0 and size > BATCH_BYTES_MAX:
+            return
+        yield index

@@ -1,0 +1,138 @@
+"""Reads, lists and changes the tasks that the cluster has."""
+
+from __future__ import annotations
+
+import math
+import time
+from collections.abc import Mapping, Sequence
+from datetime import datetime
+from typing import Any, NamedTuple, TypedDict
+from urllib.parse import quote, urlencode
+
+from ._answers import Foreign, is_task, object_with, read_no_content, read_task
+from ._channel import Backoff, Call, Channel
+from ._errors import Refused, TaskFailed, Unavailable
+from ._exchange import Answer
+from ._requests import instant_of, segment_of
+
+WAIT_S_MAX = 25
+# The cluster answers a long poll at its end, so the answer needs some time beyond a wait's timeout.
+LAST_ANSWER_S = 2
+FAILED_STATUSES = ("failed", "cancelled", "expired")
+ENDED_STATUSES = ("completed", *FAILED_STATUSES)
+
+
+class Filters(TypedDict, total=False):
+    """The conditions of a list. A task must meet all of them.
+
+    Attributes:
+        status: One status, or any of several.
+        name: The exact name.
+        worker_id: A worker that has or had the task.
+        page_size: How many tasks one request fetches. It does not limit the list.
+    """
+
+    status: str | Sequence[str]
+    circuit: str
+    name: str
+    tag: str
+    worker_id: str
+    created_before: datetime
+    created_after: datetime
+    page_size: int
+
+
+class Page(NamedTuple):
+    tasks: list[dict[str, Any]]
+    next_cursor: str | None
+
+
+def path_of(task_id: str) -> str:
+    return f"/api/v1/tasks/{segment_of(task_id)}"
+
+
+def deadline_after(timeout: float | None) -> float:
+    return math.inf if timeout is None else time.monotonic() + timeout
+
+
+def query_of(filters: Mapping[str, Any]) -> dict[str, str]:
+    """Refuses what the cluster would ignore, because the caller may delete all tasks of the list."""
+    query: dict[str, str] = {}
+    for name, value in filters.items():
+        if name not in Filters.__annotations__:
+            raise TypeError(f"there is no filter {name}; there are {', '.join(Filters.__annotations__)}")
+        if value is None:
+            raise TypeError(f"the filter {name} is None; leave it out to list tasks with any {name}")
+        if isinstance(value, datetime):
+            value = instant_of(value)
+        elif name == "status" and not isinstance(value, str):
+            value = ",".join(value)
+        query["limit" if name == "page_size" else name] = str(value)
+    return query
+
+
+class Tasks:
+    def __init__(self, channel: Channel) -> None:
+        self._channel = channel
+
+    async def get(self, task_id: str) -> dict[str, Any]:
+        return dict(await self._channel.send(Call("GET", path_of(task_id), read_task)))
+
+    async def wait(self, task_id: str, timeout: float | None) -> dict[str, Any]:
+        """Returns the task once it is completed."""
+        deadline = deadline_after(timeout)
+        # A timeout of 0 asks for one answer, which may take as long as any other.
+        abandon_at = deadline + LAST_ANSWER_S if timeout is not None and timeout > 0 else math.inf
+
+        def poll_s() -> float:
+            return min(WAIT_S_MAX, max(0, deadline - time.monotonic()))
+
+        def path() -> str:
+            return f"{path_of(task_id)}?wait={poll_s():.1f}"
+
+        while True:
+            call = Call("GET", path, read_task, wait=poll_s(), abandon_at=abandon_at)
+            try:
+                task: dict[str, Any] = await self._channel.send(call, Backoff(until=deadline))
+            except Unavailable as error:
+                if not error.retryable:
+                    raise
+                raise TimeoutError(f"task {task_id} could not be read in time: {error}") from error
+            if task["status"] == "completed":
+                return task
+            if task["status"] in FAILED_STATUSES:
+                raise TaskFailed(task)
+            if time.monotonic() >= deadline:
+                reason = task.get("waiting", {}).get("reason", "")
+                raise TimeoutError(f"task {task_id} is still {task['status']}: {reason}")
+
+    async def cancel(self, task_id: str) -> None:
+        await self._channel.send(Call("POST", f"{path_of(task_id)}/cancel", read_task))
+
+    async def retry(self, task_id: str) -> None:
+        await self._channel.send(Call("POST", f"{path_of(task_id)}/retry", read_task))
+
+    async def delete(self, task_id: str) -> None:
+        call = Call("DELETE", path_of(task_id), read_no_content)
+        try:
+            await self._channel.send(call)
+        except Refused as error:
+            # An attempt whose answer was lost may have deleted the task.
+            if error.code != "task-not-found" or not call.may_have_had_effect:
+                raise
+
+    async def page(self, query: Mapping[str, str], cursor: str | None = None) -> Page:
+        """A page can be empty although more follow."""
+        parameters = query if cursor is None else {**query, "cursor": cursor}
+        path = f"/api/v1/tasks?{urlencode(parameters, quote_via=quote)}"
+        answer = await self._channel.send(Call("GET", path, _read_page))
+        if "name" in query and any(task.get("name") != query["name"] for task in answer["items"]):
+            raise Refused("version-unknown", "the cluster runs an older release, which cannot filter tasks by name")
+        return Page(answer["items"], answer.get("next_cursor"))
+
+
+def _read_page(answer: Answer) -> Any:
+    page = object_with(items=list)(answer)
+    if not all(map(is_task, page["items"])):
+        raise Foreign
+    return page
