@@ -7,12 +7,12 @@ trap 'rm -rf "$work"' EXIT
 drivers=$PWD/test/clients/drivers
 
 python3 -m venv "$work/python"
-"$work/python/bin/pip" install --quiet ruff==0.17.8 mypy==2.5.0
-ruff=(--no-cache --config clients/python/pyproject.toml clients/python/troika examples/python/*.py "$drivers/driver.py")
+"$work/python/bin/pip" install --quiet ruff==0.17.8 mypy==2.5.0 httpx2==2.14.0 -r examples/service/requirements.txt
+ruff=(--no-cache --config clients/python/pyproject.toml clients/python/troika examples/{python,service}/*.py "$drivers/driver.py")
 "$work/python/bin/ruff" format --check "${ruff[@]}"
 "$work/python/bin/ruff" check "${ruff[@]}"
 export MYPYPATH=clients/python MYPY_CACHE_DIR=$work/mypy
-"$work/python/bin/mypy" --strict --python-version 3.10 clients/python/troika "$drivers/driver.py"
+"$work/python/bin/mypy" --strict --python-version 3.10 clients/python/troika examples/service "$drivers/driver.py"
 "$work/python/bin/mypy" examples/python
 
 # examples/gnark needs its libraries for `go vet`, so its test runs that.

@@ -69,6 +69,7 @@ export const TESTED_ELSEWHERE: readonly Exception[] = [
   ["hosts", "upstream troika", "test/hosts/nginx.test.ts"],
   ["hosts", "global:", "test/docs/alerts.system.test.ts"],
   ["languages", "from troika import", "test/clients/manual.system.test.ts"],
+  ["languages", "client = troika.AsyncClient", "test/clients/python-service.system.test.ts"],
   ["languages", "use troika::", "test/clients/manual.system.test.ts"],
   ["languages", "package main", "test/clients/manual.system.test.ts"],
   ["noir", "struct Payment", "test/proofs/noir/noir.system.test.ts"],

@@ -1,0 +1,71 @@
+"""Takes requests for proofs, and collects the results. No restart of this service or of the cluster loses one."""
+
+import asyncio
+import json
+import logging
+import os
+import sqlite3
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager
+from typing import Any
+from uuid import UUID
+
+import troika
+from fastapi import FastAPI, HTTPException
+from pydantic import BaseModel
+
+client = troika.AsyncClient.from_env(retry_for=10)
+waits = client.wait_many(forever=True)
+db = sqlite3.connect(os.environ.get("DATABASE", "proofs.db"), isolation_level=None)
+db.execute("CREATE TABLE IF NOT EXISTS proofs (id TEXT PRIMARY KEY, status TEXT NOT NULL, result BLOB)")
+
+
+async def collect() -> None:
+    while True:
+        try:
+            waits.add(*(id for (id,) in db.execute("SELECT id FROM proofs WHERE status = 'open'")))
+            async for ended in waits:
+                result = await ended.result().read() if ended.status == "completed" else None
+                db.execute("UPDATE proofs SET status = ?, result = ? WHERE id = ?", (ended.status, result, ended.id))
+        except Exception:
+            # The wait outlasts outages by itself. This is for a revoked token or a full disk.
+            logging.exception("collecting has failed, and starts again")
+            await asyncio.sleep(5)
+
+
+@asynccontextmanager
+async def lifespan(app: FastAPI) -> AsyncIterator[None]:
+    collector = asyncio.create_task(collect())
+    yield
+    collector.cancel()
+
+
+app = FastAPI(lifespan=lifespan)
+
+
+class Order(BaseModel):
+    name: str
+    preimage: tuple[str, str]
+
+
+@app.post("/proofs", status_code=202)
+async def order_proof(order: Order) -> dict[str, str]:
+    """A caller that gets no 202 repeats its request, and the cluster then finds the task that it already has."""
+    try:
+        task = await client.submit("preimage", {"preimage": order.preimage}, name=order.name)
+    except troika.Error as error:
+        raise HTTPException(422 if error.status in (400, 422) else 503, error.code) from error
+    # A task that has failed earlier may have been retried since.
+    reopen = "ON CONFLICT (id) DO UPDATE SET status = 'open' WHERE status != 'completed'"
+    db.execute(f"INSERT INTO proofs VALUES (?, 'open', NULL) {reopen}", (task.id,))
+    waits.add(task)
+    return {"id": task.id}
+
+
+@app.get("/proofs/{id}")
+async def get_proof(id: UUID) -> dict[str, Any]:
+    row = db.execute("SELECT status, result FROM proofs WHERE id = ?", (str(id),)).fetchone()
+    if row is None:
+        raise HTTPException(404, "there is no such proof")
+    status, result = row
+    return {"status": status, "result": result and json.loads(result)}
