@@ -3,6 +3,7 @@ import { cpSync, globSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { build } from "esbuild";
 import manifest from "../package.json" with { type: "json" };
+import { SP1_WASM_FILE } from "../src/proofs/systems/sp1-compressed/verifier-wasm.ts";
 import { compile, pack, ROOT } from "./packing.ts";
 
 /** Threads and guards are started by their paths, so no import leads to them. */
@@ -38,6 +39,8 @@ async function dependencies(): Promise<Record<string, string>> {
   const imported = Object.values(metafile.inputs).flatMap(({ imports }) =>
     imports.map(({ path }) => `${path}/`),
   );
+  // `pool --try` reads this file without an import.
+  imported.push(SP1_WASM_FILE);
   return Object.fromEntries(
     Object.entries(manifest.dependencies).filter(([name]) =>
       imported.some((path) => path.startsWith(`${name}/`)),

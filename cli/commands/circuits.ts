@@ -89,19 +89,21 @@ async function show(name: string, flags: TargetFlags): Promise<void> {
   console.log(table(rows));
 }
 
-function describe(
-  { name, system, vk_hash, artifacts = {}, signals = [], warnings = [] }: RegisteredCircuit,
-  options: AddFlags,
-): readonly string[] {
+function describe(circuit: RegisteredCircuit, options: AddFlags): readonly string[] {
+  const { name, system, vk_hash, artifacts = {}, signals = [], warnings = [] } = circuit;
   const origins = signals.slice(-SIGNALS_SHOWN_MAX).map(origin);
   if (origins.length < signals.length) origins.unshift("…");
   const free = signals.filter(({ from }) => from === undefined).length;
   const remains = free === 1 ? "1 public signal remains" : `${free} public signals remain`;
   const listed = options.gnark === undefined ? options.public : undefined;
-  const example = options.noir === undefined ? "input.json" : "Prover.toml";
+  const input = options.noir === undefined ? "@input.json" : "@Prover.toml";
+  const [key, example] =
+    "program_vkey" in circuit
+      ? [`program_vkey ${circuit.program_vkey}`, "'{}' --file data=input.bin"]
+      : [`key ${vk_hash.slice(0, 16)}`, input];
   return [
     ...(options.try === undefined ? [] : [`${options.try} was proved and verified on this machine.`]),
-    `${name} ${options.dryRun ? "would be" : "is"} registered, ${isVerified(system) ? `with the key ${vk_hash.slice(0, 16)}` : "as an external circuit"}.`,
+    `${name} ${options.dryRun ? "would be" : "is"} registered, ${isVerified(system) ? `with the ${key}` : "as an external circuit"}.`,
     ...(isVerified(system)
       ? []
       : Object.entries(artifacts).map(
@@ -115,7 +117,7 @@ function describe(
     options.dryRun
       ? "This was a dry run: nothing was uploaded, and no name was taken."
       : worded(
-          `Submit a task with: npm run troika -- submit ${name} @${example}${options.sealedOnly ? " --seal age1…" : ""}`,
+          `Submit a task with: npm run troika -- submit ${name} ${example}${options.sealedOnly ? " --seal age1…" : ""}`,
         ),
   ];
 }
@@ -198,6 +200,7 @@ export async function register(name: string, argument: string | undefined, optio
   const client = clientFor(options);
   const { describeAll, dryRun } = await import("../circuits/dry-run.ts");
   const { definition, warnings } = await define();
+  await (await import("../circuits/sp1.ts")).checkGuests(definition, options.artifact);
   const artifacts = options.artifact && {
     ...(definition as CircuitDefinition | null)?.artifacts,
     ...(await (options.dryRun

@@ -1,7 +1,8 @@
 /** `pool --try`: runs one entry of the provers file as the pool would, but without a task, and shows what it does. */
 import { randomUUID } from "node:crypto";
 import { lstatSync, statSync } from "node:fs";
-import { constants, copyFile, mkdtemp, rm } from "node:fs/promises";
+import { constants, copyFile, mkdtemp, readFile, rm, stat } from "node:fs/promises";
+import { createRequire } from "node:module";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { Problem, UsageProblem } from "../../process/problem.ts";
@@ -9,10 +10,17 @@ import type { CircuitAnswer } from "../../src/api/circuits.ts";
 import { type Client, createClient } from "../../src/client/index.ts";
 import { taskContext } from "../../src/proofs/context.ts";
 import { writeExactJson } from "../../src/proofs/exact-numbers.ts";
+import { compiled } from "../../src/proofs/poseidon/poseidon.ts";
 import { circuitDefinition, registeredVerifier, statementOf } from "../../src/proofs/registered/index.ts";
-import { hasResultFile } from "../../src/proofs/systems/catalog.ts";
+import { isVerified } from "../../src/proofs/systems/catalog.ts";
 import { signalDifference } from "../../src/proofs/systems/circom/statement.ts";
 import { systemOf } from "../../src/proofs/systems/index.ts";
+import { PROOF_BYTES_MAX } from "../../src/proofs/systems/sp1-compressed/proof-file.ts";
+import {
+  installSp1Verifier,
+  SP1_WASM_FILE,
+  withMemoryLimit,
+} from "../../src/proofs/systems/sp1-compressed/verifier-wasm.ts";
 import { printable, withoutControls } from "../../src/telemetry/printable.ts";
 import type { ArtifactCache } from "../../worker-sim/artifacts/cache.ts";
 import { createCommandProver } from "../../worker-sim/commands/command-prover.ts";
@@ -52,6 +60,11 @@ const EFFECTS = {
   transient: "This counts as transient, so a task would spend no attempt",
 };
 
+async function loadSp1Verifier(): Promise<void> {
+  const module = await readFile(createRequire(import.meta.url).resolve(SP1_WASM_FILE));
+  installSp1Verifier(compiled(withMemoryLimit(module)));
+}
+
 /** Returns the lease that a task with this input would have, and the function that says why the cluster would refuse a proof. */
 async function taskFor(client: Client, view: Extract<CircuitAnswer, { source: "registered" }>, trial: Trial) {
   const {
@@ -90,10 +103,19 @@ async function taskFor(client: Client, view: Extract<CircuitAnswer, { source: "r
     input: submission.input,
     input_json: writeExactJson(submission.input),
     public_inputs: statement.public_inputs,
+    expect: submission.expect,
     max_runtime_ms: view.max_runtime_ms,
     files: await withExtensions(client, trial.files, Object.fromEntries(local)),
   };
-  async function refusalOf({ proof, public_inputs }: Proved): Promise<string | undefined> {
+  async function refusalOf({ proof, public_inputs, output }: Proved): Promise<string | undefined> {
+    if (output !== undefined) {
+      const found = await stat(output);
+      if (!found.isFile() || found.size > PROOF_BYTES_MAX)
+        return `the result is not a file of at most ${PROOF_BYTES_MAX} bytes`;
+      await loadSp1Verifier();
+      const verdict = registeredVerifier(definition)(statement, { proof: await readFile(output) });
+      return verdict.valid ? undefined : verdict.reason;
+    }
     if (!("signals" in definition) || systemOf(definition).unavailable?.() === undefined) {
       const verdict = registeredVerifier(definition)(statement, { proof, public_inputs });
       return verdict.valid ? undefined : verdict.reason;
@@ -105,7 +127,7 @@ async function taskFor(client: Client, view: Extract<CircuitAnswer, { source: "r
       difference ?? (await orProblem("The proof cannot be verified", client.circuits.verify(check))).reason
     );
   }
-  return { job, refusalOf: hasResultFile(definition.system) ? undefined : refusalOf };
+  return { job, refusalOf: isVerified(definition.system) ? refusalOf : undefined };
 }
 
 /** Its one attempt has a directory that stays, and can have files of this machine. */

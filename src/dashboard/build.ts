@@ -12,7 +12,7 @@ import { type BuildOptions, build } from "esbuild";
 import manifest from "../../package.json" with { type: "json" };
 import { MCL_LOADER, moduleIn } from "../proofs/curves/mcl-loader.ts";
 import { withStackPointer } from "../proofs/systems/noir/stack-pointer.ts";
-import { withMemoryLimit } from "../proofs/systems/sp1-compressed/verifier-wasm.ts";
+import { SP1_WASM_FILE, withMemoryLimit } from "../proofs/systems/sp1-compressed/verifier-wasm.ts";
 
 const here = (name: string): string => fileURLToPath(new URL(name, import.meta.url));
 const DIRECTORY = here("../../.dashboard");
@@ -62,8 +62,7 @@ export async function bbWasm(): Promise<Buffer> {
 }
 
 export async function sp1Wasm(): Promise<Buffer> {
-  const file = "@ethproofs/sp1-hypercube-wasm-verifier/pkg/sp1_hypercube_wasm_verifier_bg.wasm";
-  return Buffer.from(withMemoryLimit(await readFile(createRequire(import.meta.url).resolve(file))));
+  return Buffer.from(withMemoryLimit(await readFile(createRequire(import.meta.url).resolve(SP1_WASM_FILE))));
 }
 
 /** The WebAssembly that the Worker takes from packages, by the names under which it imports them. */

@@ -6,6 +6,7 @@ import { bytesToHex } from "@noble/hashes/utils.js";
 import { problem, type Result } from "../../api/problem.ts";
 import { chunksOf } from "../../files/reading.ts";
 import { atOnce } from "../../proofs/steps.ts";
+import { PROOF_BYTES_MAX } from "../../proofs/systems/sp1-compressed/proof-file.ts";
 import { sleep } from "../../protocol/sleep.ts";
 import { FORWARD_MS } from "../cluster-client/cluster-client.ts";
 import type { ProofVerdict, TaskCircuit, TaskStatement } from "../compute/circuits.ts";
@@ -16,7 +17,6 @@ import type { RequestContext } from "../route.ts";
 import { type Found, findFile, stored } from "./files.ts";
 import { propose } from "./requests.ts";
 
-const PROOF_BYTES_MAX = 4_000_000;
 const PROOFS_IN_MEMORY_MAX = 4;
 const PAUSE_HEARTBEATS = 2;
 

@@ -8,6 +8,7 @@
 import { Malformed } from "../../malformed.ts";
 import { PUBLIC_VALUES_BYTES_MAX } from "../zkvm/public-values.ts";
 
+export const PROOF_BYTES_MAX = 4_000_000;
 /** The order of KoalaBear, SP1's field. */
 export const KOALA_BEAR = 2 ** 31 - 2 ** 24 + 1;
 /** `SP1_CIRCUIT_VERSION`, which the SDKs from 6.1 to 6.10 write. */

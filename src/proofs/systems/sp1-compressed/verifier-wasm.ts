@@ -3,6 +3,8 @@
 
 import { concatBytes } from "@noble/hashes/utils.js";
 
+export const SP1_WASM_FILE = "@ethproofs/sp1-hypercube-wasm-verifier/pkg/sp1_hypercube_wasm_verifier_bg.wasm";
+
 /** `src/sp1.ts` is bundled apart from the Worker, so it hands the compiled module over under a global name. */
 const MODULE = Symbol.for("troika.sp1");
 

@@ -1,0 +1,30 @@
+/** What `circuits add` does only for SP1's programs. */
+import { open } from "node:fs/promises";
+import { Problem } from "../../process/problem.ts";
+import type { NamedPaths } from "../transfers.ts";
+import { reading } from "./source.ts";
+
+const ELF_NAME = /(^|[-_])elf$/;
+const MAGIC = "\x7fELF";
+/** `e_machine` of the ELF header. */
+const MACHINE = { at: 18, risc_v: 243 };
+
+async function headerOf(path: string): Promise<Buffer> {
+  const file = await open(path);
+  const { buffer } = await file.read(Buffer.alloc(MACHINE.at + 2)).finally(() => file.close());
+  return buffer;
+}
+
+/**
+ * Checks the artifacts with names such as `elf` and `parent_elf`, because a circuit's name and files are permanent.
+ * @throws {Problem}
+ */
+export async function checkGuests(definition: unknown, artifacts: NamedPaths = {}): Promise<void> {
+  if (!("program_vkey" in Object(definition))) return;
+  for (const [name, path] of Object.entries(artifacts)) {
+    if (!ELF_NAME.test(name)) continue;
+    const header = await reading(path, () => headerOf(path));
+    if (!header.toString("latin1").startsWith(MAGIC) || header.readUInt16LE(MACHINE.at) !== MACHINE.risc_v)
+      throw new Problem(`${path} is not an ELF file for RISC-V, as \`cargo prove build\` makes it.`);
+  }
+}
