@@ -111,7 +111,12 @@ const leaseOffer = z
       .describe("As it was submitted. Its numbers can have more digits than a double holds."),
     files: offeredFiles.optional().describe("Only for workers with the capability `files`."),
     sealed: z.object(sealed.shape).optional().describe("Only for workers with its recipient."),
-    expect: z.unknown().optional().describe("Of a sealed task, as it was submitted."),
+    expect: z
+      .unknown()
+      .optional()
+      .describe(
+        "For a zkVM, the condition on the public values: `{sha256}` or `{prefix}`, in hexadecimal after `0x`. A sealed task has its `expect` as it was submitted.",
+      ),
     after: z
       .record(z.string(), z.uuid())
       .optional()

@@ -173,6 +173,8 @@ export interface RejectProof extends CommandBase {
   readonly worker_id: string;
   readonly reason: string;
   readonly peak_memory_bytes?: number | undefined;
+  /** Present if the proof is of another program, which says nothing about the task. */
+  readonly cause?: "machine";
   /** The router's `MACHINE_FAULT_WAIT_MS`. Absent if the proof only misses what its task expects, which is never excused. */
   readonly fault_wait_ms?: number;
 }

@@ -106,6 +106,8 @@ export const RULE = {
   verifiedFiles: 11,
 
   // Rules 12, in alphabetical order.
+  /** A refused proof can be the fault of its machine, and then spends no attempt. */
+  rejectionCauses: 12,
   /** A circuit can have a proving key without a witness calculator. Each of its tasks then brings a witness. */
   witnessOnly: 12,
 } as const;

@@ -31,6 +31,7 @@ test("a worker's failures still excuse the next one after a restart", () => {
 
 test.each<[string, number, CommandBody, number]>([
   ["an invalid proof", 0, { ...INVALID, fault_wait_ms: 1 }, 4],
+  ["a proof of another program, for a task with one attempt,", 0, { ...INVALID, cause: "machine" }, 1],
   ["a proof that misses its expectation", 1, INVALID, 4],
   ["a timeout", 1, { type: "expire-lease", lease_id: "t.1", reason: "timed-out" }, 4],
   ["a timeout that the pool reports", 1, { ...EXIT, error_code: "timed-out" }, 4],

@@ -40,6 +40,7 @@ import { readResult } from "./result.ts";
 import { type CommandEnded, type Launch, runCommand, type Spectator } from "./run-command.ts";
 import { createSlots, endResident, type Slot } from "./slots.ts";
 import { notStarted, obstacleTo, pathsWithoutFolder } from "./startable.ts";
+import { otherProgramError, statementFields } from "./statement-fields.ts";
 
 const INPUT_HAS_NO_PROOF = 65;
 /** A circuit is not announced for so long after its command failed to start for a hidden reason, such as a missing loader. */
@@ -163,7 +164,8 @@ export function createCommandProver(options: CommandProverOptions): CommandProve
     const timing = { [resident.used ? "later_ms" : "first_ms"]: performance.now() - asked_ms };
     if ((answered.code === 0 && !answered.retired) || !resident.used)
       timings.set(circuit, { ...timings.get(circuit), ...timing });
-    resident.used = true;
+    // A program may refuse a task before it loads its key.
+    resident.used ||= answered.code === 0;
     return answered;
   }
 
@@ -229,6 +231,7 @@ export function createCommandProver(options: CommandProverOptions): CommandProve
         output: join(place, OUTPUT_FILE),
         proof: paths.proof,
         public: paths.public,
+        ...statementFields(circuit, job),
       }),
       files: folder,
       ...files,
@@ -280,7 +283,7 @@ export function createCommandProver(options: CommandProverOptions): CommandProve
     }
     signal.throwIfAborted();
     ends.push({ ...ended, stdout: "" });
-    const failure = failureOf(ended, command) ?? ended.flaw;
+    const failure = otherProgramError(circuit, ended.program_vkey) ?? failureOf(ended, command) ?? ended.flaw;
     if (failure !== undefined) throw failure;
     // A script does not notice that the last program of a pipe has failed.
     if (output !== undefined && (await isFullAfter(ended.stderr, place)))
@@ -373,6 +376,8 @@ export function createCommandProver(options: CommandProverOptions): CommandProve
 
   /** Returns the failure as the cluster may see it. */
   function afterFailure(slot: Slot, { circuit, sealed }: ProofJob, error: ProverError): ProverError {
+    // The program works, and a restart would only load the same key again.
+    if (error.code === "other-program") return error;
     const { resident } = slot;
     if (error.code === "not-started")
       not_started.set(circuit, { reason: error.message, until: Date.now() + NOT_STARTED_MS });

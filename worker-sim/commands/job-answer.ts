@@ -10,6 +10,8 @@ export interface JobAnswer {
     readonly code: number | null;
     readonly signal: string | null;
     readonly stderr: string;
+    /** The program's own key, with which it says that it is another program than its circuit's. */
+    readonly program_vkey?: string;
   };
   /** The line may be a log line, and then the real answer is yet to come. */
   readonly may_be_log?: boolean;
@@ -46,7 +48,10 @@ export function answerIn(line: string): JobAnswer | undefined {
   if (!ends && (has_level || ("msg" in written && !has(OF_OUTCOME)))) return undefined;
   const field = ["error", ...LIKE_ERROR].find((name) => failing.includes(name)) ?? failing[0];
   if (field !== undefined)
-    return { failure: failureOf(object, field), may_be_log: has([...LEVELS, "msg"]) && !has(["exit"]) };
+    return {
+      failure: { ...failureOf(object, field), ...ownKeyIn(object) },
+      may_be_log: has([...LEVELS, "msg"]) && !has(["exit"]),
+    };
   return { undocumented: Object.keys(object).length > 0 && !has([...OF_RESULT, ...OF_OUTCOME]) };
 }
 
@@ -58,6 +63,10 @@ function fails(key: string, value: unknown): boolean {
   if (name !== "error" && !LIKE_ERROR.includes(name)) return false;
   // Go writes a value of its type `error` as {}. Under the documented name, that has always been an empty error.
   return json === "{}" ? key !== "error" && name !== "errors" : !EMPTY_ERRORS.includes(json);
+}
+
+function ownKeyIn({ program_vkey: key }: Fields): { readonly program_vkey?: string } {
+  return typeof key === "string" && /^0x[0-9a-f]{64}$/i.test(key) ? { program_vkey: key.toLowerCase() } : {};
 }
 
 function failureOf(object: Fields, field: string): NonNullable<JobAnswer["failure"]> {

@@ -77,6 +77,8 @@ export interface CommandEnded extends Concluded {
   readonly stderr: string;
   /** If `stderr` is a resident program's answer: the parts of its real stderr that can blame the machine. Clients must not see them. */
   readonly private_words?: readonly string[];
+  /** The key that a resident program has named in its failure. */
+  readonly program_vkey?: string;
   readonly transcript: Transcript;
   readonly peak_memory_bytes: number | undefined;
 }

@@ -29,7 +29,7 @@ export interface Slot {
     failed_at: readonly number[];
     /** It seems broken, and gets no further job. */
     broken?: true;
-    /** Whether it has begun a proof, and so has loaded its key. */
+    /** Whether it has made a proof, and so has loaded its key. */
     used: boolean;
     /** Whether it has seen a sealed input, which it may quote in the error of a later task. */
     knows_secrets?: true;

@@ -26,6 +26,7 @@ const OF_MEMORY: readonly string[] = ["out-of-memory", "killed-SIGKILL", "exit-1
 const OF_THE_MACHINE: readonly string[] = [
   "unknown-circuit",
   "key-mismatch",
+  "other-program",
   "identity-missing",
   "prover-crashed",
   "files-missing",
@@ -80,6 +81,13 @@ const ERRORS_UNTIL_RESTART = 3;
 /** Whether a resident program is restarted. A lost GPU context, for example, fails all later proofs. */
 export function needsRestart(cause: FailureCause, errors_in_a_row: number): boolean {
   return cause === "machine" || errors_in_a_row >= ERRORS_UNTIL_RESTART;
+}
+
+const CIRCUIT_PAUSE_MS = { first: 60_000, max: 3_600_000 };
+
+/** How long a circuit is paused whose prover has another program. */
+export function circuitPauseMs(earlier_pauses: number): number {
+  return Math.min(CIRCUIT_PAUSE_MS.first * 2 ** earlier_pauses, CIRCUIT_PAUSE_MS.max);
 }
 
 /** With these codes the cluster refuses the lease or the proof. All other errors can be temporary. */

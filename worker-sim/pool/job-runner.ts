@@ -6,6 +6,7 @@
 import { once } from "node:events";
 import { setTimeout as sleep } from "node:timers/promises";
 import type { HeartbeatAnswer, LeaseOffer, PullRequest } from "../../src/api/workers.ts";
+import { otherProgramIn } from "../../src/proofs/systems/sp1-compressed/other-program.ts";
 import type { Workspace, Workspaces } from "../artifacts/workspaces.ts";
 import { withParentFiles } from "../prover/parent-results.ts";
 import type { Proved, Prover } from "../prover/prover.ts";
@@ -13,6 +14,7 @@ import { ProverError } from "../prover/prover-error.ts";
 import type { Turn } from "../prover/turn.ts";
 import { sealedMessage } from "../sealed/failures.ts";
 import { type Unsealing, unsealingProver } from "../sealed/unsealing.ts";
+import type { CircuitPauses } from "./circuit-pauses.ts";
 import { afterDirective, INTERRUPTED, leasesToPull, prefetchDepth, startsUnasked } from "./decisions.ts";
 import { type Delivery, deliverFailure, deliverProof, giveBack, keep } from "./delivery.ts";
 import { failureMessage } from "./failure-message.ts";
@@ -65,6 +67,7 @@ export interface JobRunnerOptions {
   readonly prefetch: () => number;
   readonly spool: Spool | undefined;
   readonly machine: Machine;
+  readonly pauses: CircuitPauses;
   readonly memoryOf: (circuit: string) => number;
   /** Whether the pool was told to end. */
   readonly isEnding: () => boolean;
@@ -153,6 +156,14 @@ export function createJobRunner(options: JobRunnerOptions): JobRunner {
     jobs.remove(job);
     metrics.ended("returned");
     track(giveBack(delivery, job.lease));
+  }
+
+  /** Pauses a circuit whose prover has another program, and gives back those of its tasks whose proofs would be wasted. */
+  async function pauseCircuit(circuit: string, reason: string, stops_proofs: boolean): Promise<void> {
+    options.pauses.begin(circuit, reason);
+    await options.onMachineFault();
+    const isWasted = (job: Job) => !hasEnded(job) && (stops_proofs || job.state !== "proving");
+    for (const job of jobs.all) if (job.lease.circuit === circuit && isWasted(job)) giveUp(job);
   }
 
   function releaseAtCapacity(job: Job): void {
@@ -367,7 +378,9 @@ export function createJobRunner(options: JobRunnerOptions): JobRunner {
     const { code, message } = delivered;
     metrics.ended("refused");
     const level = code === "lease-superseded" ? "info" : "error";
-    const refused = code === "proof-invalid" ? await job.proved?.onVerdict?.(false) : undefined;
+    const other = code === "proof-invalid" ? otherProgramIn(message) : undefined;
+    if (other !== undefined) await pauseCircuit(lease.circuit, other, true);
+    const refused = code === "proof-invalid" && !other ? await job.proved?.onVerdict?.(false) : undefined;
     log("proof not taken", { task_id, lease_id, code, error: message, output: refused?.output_file }, level);
     if (prover.resting) await options.onMachineFault();
     if (code === "invalid-request" || code === "too-large") {
@@ -396,6 +409,8 @@ export function createJobRunner(options: JobRunnerOptions): JobRunner {
     const logged = options.unsealing.logs_errors ? text : message;
     log("failed", { task_id, lease_id, code, cause, error: logged, output: output_file }, "error");
     metrics.ended("failed");
+    // Such a program answers its other jobs at once, and stopping one would restart it.
+    if (code === "other-program") await pauseCircuit(lease.circuit, error.message, false);
     if (cause === "machine") await options.onMachineFault();
     await deliverFailure(delivery, lease, {
       error_code: code,
@@ -414,7 +429,7 @@ export function createJobRunner(options: JobRunnerOptions): JobRunner {
       if (jobs.knows(lease_id)) continue;
       fresh++;
       if (jobs.continueUnder(lease)) continue;
-      const job = closed ? undefined : jobs.add(lease);
+      const job = closed || options.pauses.has(lease.circuit) ? undefined : jobs.add(lease);
       if (job === undefined) {
         track(giveBack(delivery, lease));
         continue;

@@ -13,6 +13,7 @@ import { isRefusal } from "../../src/client/errors.ts";
 import { type Client, ClientError, type WorkHints } from "../../src/client/index.ts";
 import type { Prover } from "../prover/prover.ts";
 import type { Unsealing } from "../sealed/unsealing.ts";
+import { CircuitPauses } from "./circuit-pauses.ts";
 import { LEASES_MAX } from "./decisions.ts";
 import type { Delivery } from "./delivery.ts";
 import { createJobRunner } from "./job-runner.ts";
@@ -132,6 +133,7 @@ export function createPool(options: PoolOptions): Pool {
   const pulling = new AbortController();
 
   const delivery: Delivery = { client, worker_id, boot_id, log, signal: ended.signal };
+  const pauses = new CircuitPauses();
   const runner = createJobRunner({
     delivery,
     jobs,
@@ -147,6 +149,7 @@ export function createPool(options: PoolOptions): Pool {
     report() {
       if (phases) session.report().catch(broken.reject);
     },
+    pauses,
     onResize: resize,
     onLostAnswer() {
       may_miss_lease = true;
@@ -158,7 +161,7 @@ export function createPool(options: PoolOptions): Pool {
     onError: broken.reject,
   });
   const problems = watchProblems({
-    find: options.findProblems ?? (async () => []),
+    find: async () => [...((await options.findProblems?.()) ?? []), ...pauses.problemsOf(prover.circuits)],
     onChange: () => void announce().catch(broken.reject),
     log,
     signal: ended.signal,

@@ -9,6 +9,7 @@ import { blame } from "../pool/decisions.ts";
 export type ProverErrorCode =
   | "unknown-circuit"
   | "key-mismatch"
+  | "other-program"
   | "invalid-input"
   | "prover-crashed"
   | "files-missing"

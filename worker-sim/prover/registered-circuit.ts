@@ -29,6 +29,8 @@ export const registeredCircuit = z.object({
   name: identifier,
   vk_hash: z.string(),
   system: z.string(),
+  /** Only a program of SP1 has it. */
+  program_vkey: z.string().optional(),
   signals: z
     .array(z.object({ name: z.string(), from: z.string().optional(), count: z.number().optional() }))
     .default([]),

@@ -16,7 +16,7 @@ export interface ProofJob {
     | Readonly<Record<string, (FileReference & { readonly key?: string }) | ParentResult>>
     | undefined;
   readonly sealed?: Sealed | undefined;
-  /** Only a sealed task has its conditions here. */
+  /** The condition on the public values of a zkVM, or the conditions of a sealed task as they were submitted. */
   readonly expect?: unknown;
   readonly circuit: string;
   readonly task_id: string;

@@ -19,6 +19,7 @@ import {
 } from "../../api/workers.ts";
 import { missesStatement } from "../../proofs/expected.ts";
 import { hasResultFile, isVerified } from "../../proofs/systems/catalog.ts";
+import { otherProgramIn } from "../../proofs/systems/sp1-compressed/other-program.ts";
 import { type LeaseStanding, newNonce } from "../../protocol/rpc.ts";
 import type { CommandBody, CompleteLease } from "../../state-machine/commands.ts";
 import type { Cluster } from "../cluster-client/cluster-client.ts";
@@ -226,6 +227,7 @@ export const leaseRoutes: readonly Route[] = [
           worker_id,
           reason,
           ...wait,
+          ...(otherProgramIn(reason) !== undefined && { cause: "machine" as const }),
           ...measured,
         } as const;
         const rejected = await propose(context, rejection, "attempt-ended");

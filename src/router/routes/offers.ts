@@ -21,6 +21,11 @@ function renderSealed(recipient: string, { troika_envelope: envelope, input, exp
   return { input: renderInput(input), sealed: { recipient, envelope }, ...withoutUndefined({ expect }) };
 }
 
+function renderCondition({ expected_values: condition }: LeaseGrant): Pick<LeaseOffer, "expect"> {
+  if (condition === undefined) return {};
+  return { expect: "sha256" in condition ? { sha256: `0x${condition.sha256}` } : condition };
+}
+
 function filesAndParents({ files: all = {} }: LeaseGrant): Pick<LeaseOffer, "files" | "after"> {
   const offer: Pick<LeaseOffer, "files" | "after"> = {};
   for (const [name, file] of Object.entries(all)) {
@@ -42,7 +47,7 @@ function renderOffer(grant: LeaseGrant, lease_ms: number): LeaseOffer {
     attempt,
     circuit: name,
     ...(grant.sealed_to === undefined
-      ? { input: { ...renderInput(input), ...secrets } }
+      ? { input: { ...renderInput(input), ...secrets }, ...renderCondition(grant) }
       : renderSealed(grant.sealed_to, input as SealedInput)),
     public_inputs: [...public_inputs],
     expires_at: renderTime(expires_at),

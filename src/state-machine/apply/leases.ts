@@ -133,6 +133,8 @@ export function rejectProof(state: State, command: RejectProof): Outcome {
   // Replicas with older code do not read the wait of a rejection.
   const fault = state.rules >= RULE.blamesByEvidence ? { fault_wait_ms: command.fault_wait_ms } : {};
   const error = `proof-invalid: ${command.reason}`;
+  const stated =
+    state.rules >= RULE.rejectionCauses && command.cause && uncountedFailure(lease, command.cause);
   return endLease(
     state,
     lease,
@@ -140,7 +142,7 @@ export function rejectProof(state: State, command: RejectProof): Outcome {
       outcome: "proof-invalid",
       error,
       peak_memory_bytes: command.peak_memory_bytes,
-      uncounted: excuse(state, lease, fault),
+      uncounted: stated || excuse(state, lease, fault),
     },
     fault,
   );

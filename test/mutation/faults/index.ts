@@ -18,6 +18,7 @@ import { replica } from "./replica.ts";
 import { replication } from "./replication.ts";
 import { router } from "./router.ts";
 import { snapshots } from "./snapshots.ts";
+import { sp1 } from "./sp1.ts";
 import { stateMachine } from "./state-machine.ts";
 import { tasks } from "./tasks.ts";
 
@@ -37,6 +38,7 @@ export const mutations: readonly Mutation[] = [
   ...replica,
   ...router,
   ...proofs,
+  ...sp1,
   ...prover,
   ...client,
   ...fleet,

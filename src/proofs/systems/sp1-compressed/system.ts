@@ -11,6 +11,7 @@ import { commonFields } from "../fields.ts";
 import type { Accepted, ProofSystem } from "../system.ts";
 import { type PublicValuesCondition, requireCondition } from "../zkvm/public-values.ts";
 import { programId, programSystem } from "../zkvm/system.ts";
+import { otherProgram } from "./other-program.ts";
 import { KOALA_BEAR, readProofFile } from "./proof-file.ts";
 import { hasSp1Verifier, sp1Verifies } from "./verifier-wasm.ts";
 
@@ -29,6 +30,11 @@ function digestOf(program_vkey: string): readonly number[] {
   throw new Malformed("program_vkey is not the key of a program of SP1 6");
 }
 
+function keyOf(digest: readonly number[]): string {
+  const key = digest.reduce((high, element) => (high << 31n) + BigInt(element), 0n);
+  return `0x${key.toString(16).padStart(64, "0")}`;
+}
+
 function verifyFile(
   program_vkey: string,
   condition: PublicValuesCondition | undefined,
@@ -37,8 +43,7 @@ function verifyFile(
   if (!(file instanceof Uint8Array)) throw new Malformed("the proof must be a file");
   const { proof, program, is_complete, exit_code, values_digest, public_values } = readProofFile(file);
   const expected = digestOf(program_vkey);
-  if (program.join() !== expected.join())
-    throw new Malformed("the proof is of another program than program_vkey");
+  if (program.join() !== expected.join()) throw new Malformed(otherProgram(keyOf(program), program_vkey));
   if (!is_complete) throw new Malformed("the proof is incomplete: it covers only a part of the execution");
   if (exit_code !== 0) throw new Malformed(`the program failed: its exit code is ${exit_code}`);
   const digest = sha256(public_values);

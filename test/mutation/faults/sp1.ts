@@ -1,0 +1,62 @@
+/** Faults that waste SP1's proofs. */
+import { type Mutation, test } from "../mutation.ts";
+
+const MISTAKES = "test/proofs/sp1-compressed/mistakes.cluster.test.ts";
+const RUNNER = "worker-sim/pool/job-runner.ts";
+const ANSWERED = test(
+  MISTAKES,
+  "a program with another key pauses its circuit and keeps running, the tasks wait, and a restart ends the pause",
+);
+const REFUSED = test(
+  MISTAKES,
+  "a refused proof of another program pauses its circuit, stops the next proof, and spends no attempt",
+);
+
+export const sp1: readonly Mutation[] = [
+  {
+    id: "sp1-expect-not-leased",
+    fault: "a prover does not learn of a task's expect, and makes proofs that cannot meet it",
+    file: "src/router/routes/offers.ts",
+    before: ", ...renderCondition(grant) }",
+    after: " }",
+    killer: test(
+      MISTAKES,
+      "the job line has the circuit's key, and each form of expect as a hash or a prefix",
+    ),
+  },
+  {
+    id: "sp1-other-program-restarted",
+    fault: "a program with another key is restarted, and loads the same key again",
+    file: "worker-sim/commands/command-prover.ts",
+    before: 'if (error.code === "other-program") return error;',
+    after: "",
+    killer: ANSWERED,
+  },
+  {
+    id: "sp1-refusal-without-pause",
+    fault: "a pool goes on proving with another program than its circuit's",
+    file: RUNNER,
+    before: "if (other !== undefined) await pauseCircuit(lease.circuit, other, true);",
+    after: "",
+    killer: REFUSED,
+  },
+  {
+    id: "sp1-other-program-spends",
+    fault: "tasks fail because a machine has another program than their circuit's",
+    file: "src/state-machine/apply/leases.ts",
+    before: "uncounted: stated || excuse(",
+    after: "uncounted: excuse(",
+    killer: REFUSED,
+  },
+  {
+    id: "sp1-pause-without-backoff",
+    fault: "a prover with another program wastes a proof after every minute",
+    file: "worker-sim/pool/circuit-pauses.ts",
+    before: "count: count + 1",
+    after: "count",
+    killer: test(
+      "test/worker-sim/circuit-pauses.unit.test.ts",
+      "the pause of a circuit doubles from a minute to an hour, and reports during it do not extend it",
+    ),
+  },
+];

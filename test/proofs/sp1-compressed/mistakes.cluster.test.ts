@@ -1,0 +1,217 @@
+/** Mistakes that would waste SP1's proofs, with a real cluster and pool. The prover is a stand-in that copies a recorded proof. */
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { writeFile } from "node:fs/promises";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { afterAll, beforeAll, expect, onTestFinished, test, vi } from "vitest";
+import { type Client, createClient } from "../../../src/client/index.ts";
+import { readPoolConfiguration } from "../../../worker-sim/pool/configuration.ts";
+import { runPool } from "../../../worker-sim/pool/library.ts";
+import { PoolMetrics } from "../../../worker-sim/pool/metrics.ts";
+import { createPoolGroup } from "../../../worker-sim/pool/pool-group.ts";
+import { troika } from "../../cli/in-process.ts";
+import { type Cluster, ready, startCluster } from "../../cluster/harness.ts";
+import { sha256Of } from "../../files/support.ts";
+import { definition, PUBLIC_VALUES, recorded, TEXT_HASH } from "./recorded.ts";
+
+const OWN_KEY = definition.program_vkey;
+const STALE_KEY = `0x00${"11".repeat(31)}`;
+const PATIENT = { timeout: 60_000 };
+
+/** It logs each job line with its process id, and answers as `troika-sp1` does. */
+const PROVER = `
+import { appendFileSync, copyFileSync } from "node:fs";
+import { createInterface } from "node:readline";
+const [log, proof] = process.argv.slice(2);
+for await (const line of createInterface({ input: process.stdin })) {
+  const job = JSON.parse(line);
+  appendFileSync(log, JSON.stringify({ ...job, pid: process.pid }) + "\\n");
+  const is_other = job.program_vkey !== undefined && job.program_vkey !== "${OWN_KEY}";
+  if (!is_other) copyFileSync(proof, job.output);
+  console.log(JSON.stringify(is_other ? { error: "another program", exit: 75, program_vkey: "${OWN_KEY}" } : {}));
+}`;
+
+let cluster: Cluster;
+let client: Client;
+const folder = mkdtempSync(join(tmpdir(), "troika-sp1-"));
+
+beforeAll(async () => {
+  const entry = new URL("../../support/sp1-worker.ts", import.meta.url);
+  cluster = await startCluster({ variables: { REPLICAS: "1" } }, entry);
+  await ready(cluster);
+  client = createClient({ url: cluster.url });
+});
+afterAll(async () => {
+  await cluster.stop();
+  rmSync(folder, { recursive: true });
+});
+
+function written(name: string, content: string | Uint8Array): string {
+  writeFileSync(join(folder, name), content);
+  return join(folder, name);
+}
+
+function cli(...argv: readonly string[]) {
+  vi.stubEnv("TROIKA_URL", cluster.url).stubEnv("TMPDIR", folder);
+  onTestFinished(() => void vi.unstubAllEnvs());
+  return troika(...argv);
+}
+
+function entryFor(circuit: string, proof: Uint8Array = recorded("valid")) {
+  const log = written(`${circuit}.log`, "");
+  const run = [process.execPath, written("prover.mjs", PROVER), log, written(`${circuit}.bin`, proof)];
+  return {
+    file: written(`${circuit}.json`, JSON.stringify({ circuits: { [circuit]: { run, job: "{job}" } } })),
+    jobs: (): { pid: number; task_id: string }[] =>
+      readFileSync(log, "utf8")
+        .split("\n")
+        .flatMap((line) => (line === "" ? [] : JSON.parse(line))),
+  };
+}
+
+/** Returns the function that ends the pool. */
+async function startPool(circuit: string, PROVERS_FILE: string): Promise<() => Promise<void>> {
+  const env = {
+    TROIKA_URL: cluster.url,
+    WORKER_ID: circuit,
+    CIRCUITS: circuit,
+    PROVERS_FILE,
+    ARTIFACTS_DIR: join(folder, `${circuit}-pool`),
+  };
+  const configuration = readPoolConfiguration(env);
+  const pool = await createPoolGroup({ configuration, client, metrics: new PoolMetrics(), log() {}, env });
+  const running = pool.run();
+  function end(): Promise<void> {
+    pool.drain();
+    return running;
+  }
+  onTestFinished(end);
+  return end;
+}
+
+async function submitFour(circuit: string): Promise<void> {
+  for (const n of [1, 2, 3, 4]) await client.tasks.submit(circuit, { input: { n }, max_attempts: 1 });
+}
+
+/** Waits until the worker shows both keys and holds no task, and returns the errors of the tasks. */
+async function paused(circuit: string): Promise<readonly string[]> {
+  const reason = new RegExp(`takes no tasks of ${circuit}: .*${OWN_KEY}.*${STALE_KEY}`);
+  await vi.waitFor(async () => expect((await cli("workers")).output).toMatch(reason), PATIENT);
+  return vi.waitFor(async () => {
+    const { items } = await client.tasks.list({ circuit });
+    expect(items).toMatchObject(Array(4).fill({ status: "pending", attempts_spent: 0 }));
+    return items.flatMap(({ error }) => error ?? []);
+  }, PATIENT);
+}
+
+test("the job line has the circuit's key, and each form of expect as a hash or a prefix", async () => {
+  await client.circuits.put("told", definition);
+  const { file, jobs } = entryFor("told");
+  await startPool("told", file);
+  const hash = sha256Of(Buffer.from(PUBLIC_VALUES.slice(2), "hex"));
+  for (const [given, told] of [
+    [{ prefix: TEXT_HASH }, { prefix: TEXT_HASH }],
+    [{ sha256: hash.toUpperCase() }, { sha256: `0x${hash}` }],
+    [{ equals: PUBLIC_VALUES }, { sha256: `0x${hash}` }],
+    [undefined, undefined],
+  ]) {
+    const { task_id } = await client.tasks.submit("told", { input: {}, ...(given && { expect: given }) });
+    await vi.waitFor(async () => expect((await client.tasks.get(task_id)).status).toBe("completed"), PATIENT);
+    expect(jobs().at(-1)).toMatchObject({ task_id, program_vkey: OWN_KEY });
+    expect(Object(jobs().at(-1)).expect).toEqual(told);
+  }
+});
+
+test("a program with another key pauses its circuit and keeps running, the tasks wait, and a restart ends the pause", async () => {
+  await client.circuits.put("stale", { ...definition, program_vkey: STALE_KEY });
+  await submitFour("stale");
+  const { file, jobs } = entryFor("stale");
+  const end = await startPool("stale", file);
+  const errors = await paused("stale");
+  expect(errors).toContainEqual(expect.stringMatching(`^other-program: .*${OWN_KEY}.*${STALE_KEY}`));
+  const pids = new Set(jobs().map(({ pid }) => pid));
+  expect(pids.size).toBe(1);
+  for (const pid of pids) expect(process.kill(pid, 0)).toBe(true);
+
+  await end();
+  const asked = jobs().length;
+  await startPool("stale", file);
+  await vi.waitFor(() => expect(jobs().length).toBeGreaterThan(asked), PATIENT);
+});
+
+test("a refused proof of another program pauses its circuit, stops the next proof, and spends no attempt", async () => {
+  await client.circuits.put("refused", { ...definition, program_vkey: STALE_KEY });
+  await submitFour("refused");
+  let begun = 0;
+  const over = new AbortController();
+  const running = runPool({
+    url: cluster.url,
+    circuits: {
+      // Only the first proof ends by itself, as if the others took hours.
+      refused: ({ output = "", signal }) =>
+        begun++ === 0
+          ? writeFile(output, recorded("valid"))
+          : new Promise<void>((_, reject) => signal.addEventListener("abort", () => reject(signal.reason))),
+    },
+    artifacts_dir: join(folder, "refused-pool"),
+    drain_ms: 0,
+    log() {},
+    signal: over.signal,
+  });
+  onTestFinished(() => {
+    over.abort();
+    return running;
+  });
+  expect(await paused("refused")).toContainEqual(
+    expect.stringMatching(`^proof-invalid: .*${OWN_KEY}.*${STALE_KEY}`),
+  );
+  expect(begun).toBeLessThanOrEqual(2);
+});
+
+test("pool --try judges a compressed proof as the cluster does", async () => {
+  await client.circuits.put("tried", definition);
+  function tried(proof: Uint8Array, input = {}) {
+    const flags = ["--provers-file", entryFor("tried", proof).file, "--artifacts-dir", join(folder, "try")];
+    return cli("pool", ...flags, "--try", "tried", JSON.stringify(input));
+  }
+  const forged = recorded("valid");
+  forged.writeUInt8(forged.readUInt8(600_000) ^ 1, 600_000);
+  await expect(tried(forged)).rejects.toThrow("SP1's verifier refuses the proof");
+  await expect(tried(recorded("panic"))).rejects.toThrow("exit code is 1");
+  const other_input = { input: {}, expect: { prefix: "0x00" } };
+  await expect(tried(recorded("valid"), other_input)).rejects.toThrow("not the task's");
+  expect((await tried(recorded("valid"))).output).toContain("The proof is valid.");
+});
+
+function elfFor(machine: number): Uint8Array {
+  const header = Buffer.alloc(64);
+  header.write("\x7fELF");
+  header.writeUInt16LE(machine, 18);
+  return header;
+}
+
+test.each([
+  ["a text file", "version https://git-lfs.github.com/spec/v1\n"],
+  ["an empty file", ""],
+  ["a program for x86", elfFor(62)],
+])("circuits add refuses %s as the ELF, and takes no name", async (_, content) => {
+  const add = ["circuits", "add", "no-elf", `@${written("lines.json", JSON.stringify(definition))}`];
+  for (const flags of [[], ["--dry-run"]])
+    await expect(cli(...add, "--artifact", `elf=${written("lines.elf", content)}`, ...flags)).rejects.toThrow(
+      "lines.elf is not an ELF file for RISC-V",
+    );
+  await expect(client.circuits.get("no-elf")).rejects.toMatchObject({ code: "circuit-unknown" });
+});
+
+test("circuits add names the program's key, and its hint makes a task with the file that the guest reads", async () => {
+  const file = written("lines.json", JSON.stringify(definition));
+  const elf = `elf=${written("lines.elf", elfFor(243))}`;
+  const { output } = await cli("circuits", "add", "hinted", `@${file}`, "--artifact", elf);
+  expect(output).toContain(`hinted is registered, with the program_vkey ${OWN_KEY}.`);
+  const [, hint = ""] = /Submit a task with: .* (submit .*)/.exec(output) ?? [];
+  const words = hint.replace("input.bin", written("input.bin", "one\n")).replaceAll("'", "").split(" ");
+  const { file: provers, jobs } = entryFor("hinted");
+  await startPool("hinted", provers);
+  expect((await cli(...words)).output).toContain("proof verified");
+  expect(await client.tasks.get(jobs()[0]?.task_id ?? "")).toMatchObject({ files: { data: { bytes: 4 } } });
+});

@@ -1,0 +1,17 @@
+import { expect, onTestFinished, test, vi } from "vitest";
+import { CircuitPauses } from "../../worker-sim/pool/circuit-pauses.ts";
+
+test("the pause of a circuit doubles from a minute to an hour, and reports during it do not extend it", () => {
+  vi.useFakeTimers({ toFake: ["performance"] });
+  onTestFinished(() => void vi.useRealTimers());
+  const pauses = new CircuitPauses();
+  const paused = () => pauses.problemsOf([{ name: "stale" }, { name: "good" }]).map(({ circuit }) => circuit);
+  for (const minutes of [1, 2, 4, 8, 16, 32, 60, 60]) {
+    pauses.begin("stale", "another program");
+    vi.advanceTimersByTime(minutes * 60_000 - 1);
+    pauses.begin("stale", "another program");
+    expect(paused()).toEqual(["stale"]);
+    vi.advanceTimersByTime(1);
+    expect(paused()).toEqual([]);
+  }
+});

@@ -1,0 +1,27 @@
+/** Circuits whose prover has another program than the circuit. No retry helps, but each may cost a proof, so the pool pauses them. */
+import { circuitPauseMs } from "./decisions.ts";
+import type { WorkerProblem } from "./problems.ts";
+
+const ADVICE = "Restart the pool with the right program, or register this one anew.";
+
+export class CircuitPauses {
+  readonly #pauses = new Map<string, { reason: string; until: number; count: number }>();
+
+  /** Proofs that were under way report the same cause, so a pause that lasts is not extended. */
+  begin(circuit: string, reason: string): void {
+    if (this.has(circuit)) return;
+    const count = this.#pauses.get(circuit)?.count ?? 0;
+    this.#pauses.set(circuit, { reason, until: performance.now() + circuitPauseMs(count), count: count + 1 });
+  }
+
+  has(circuit: string): boolean {
+    return performance.now() < (this.#pauses.get(circuit)?.until ?? 0);
+  }
+
+  /** The problems of those among these circuits that are paused now. */
+  problemsOf(circuits: readonly { readonly name: string }[]): readonly WorkerProblem[] {
+    return circuits
+      .filter(({ name }) => this.has(name))
+      .map(({ name }) => ({ circuit: name, reason: `${this.#pauses.get(name)?.reason}. ${ADVICE}` }));
+  }
+}
