@@ -23,7 +23,7 @@ cp clients/go/troika.go "$drivers/seam.go" "$work/go/troika" && cp "$drivers/dri
 (cd clients/go && go test -trimpath .)
 
 # SP1 takes too long to build for more than this.
-rustfmt --check --edition 2024 examples/sp1/{guest,prover}/src/main.rs
+rustfmt --check --edition 2024 examples/sp1/{guest,aggregator,prover}/src/main.rs
 
 cd clients/rust
 export CARGO_TARGET_DIR=${CARGO_TARGET_DIR:-${TMPDIR:-/tmp}/troika-cargo-$UID} CARGO_PROFILE_DEV_DEBUG=0

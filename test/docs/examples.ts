@@ -101,6 +101,8 @@ export const NOT_RUN: readonly Exception[] = [
   ["sp1", "troika circuits add", "an outside toolchain"],
   ["sp1", "troika pool", "an outside toolchain"],
   ["sp1", "hash=", "an outside toolchain"],
+  ["sp1", "export PARENT_VKEY=", "an outside toolchain"],
+  ["sp1", "submit() {", "an outside toolchain"],
   ["your-circuit", "troika circuits add transfer --gnark", "an outside toolchain"],
 ];
 

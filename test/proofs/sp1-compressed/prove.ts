@@ -1,59 +1,171 @@
 /**
- * `npm run sp1 [-- PROVER ELF]`: the real SP1 proves the guest of examples/sp1 under a pool, and a cluster verifies the proof.
- * Without arguments it builds both programs first, which needs `protoc` and SP1's `cargo prove`.
+ * `npm run sp1 [-- PROVER LINES_ELF TOTAL_ELF]`: the real SP1 under a pool. It first makes the mistakes that must cost no proof. Then
+ * it proves a pipeline of two parents and their aggregate, which the cluster and SP1's own verifier check. Proofs and logs are kept.
+ * Without arguments it builds the programs of examples/sp1, which needs `protoc` and SP1's `cargo prove`.
  */
 import assert from "node:assert/strict";
-import { execFileSync } from "node:child_process";
-import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { execFile } from "node:child_process";
+import { createHash } from "node:crypto";
+import { mkdtempSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join, resolve } from "node:path";
+import { setTimeout as sleep } from "node:timers/promises";
+import { promisify } from "node:util";
+import { createClient } from "../../../src/client/index.ts";
 import { startCluster } from "../../../testing/index.ts";
-import { PUBLIC_VALUES, TEXT, TEXT_HASH } from "./recorded.ts";
+import { proverUsage } from "./prover-usage.ts";
+import { definition, TEXT } from "./recorded.ts";
 
 const EXAMPLE = join(import.meta.dirname, "../../../examples/sp1");
+/** No limit may end a proof that only waits for the processor. */
+const PATIENCE_MS = 4 * 3_600_000;
+const POLL_MS = 2_000;
+const REPORT_EVERY_MS = 60_000;
+const TEXTS = [TEXT, "four\nfive\n"];
+const LINES = 5n;
+/** The settings that docs/sp1.md gives for little memory. */
+const LOW_MEMORY = {
+  SP1_WORKER_NUM_CORE_WORKERS: "1",
+  SP1_WORKER_NUM_RECURSION_PROVER_WORKERS: "1",
+  SP1_WORKER_NUM_RECURSION_EXECUTOR_WORKERS: "1",
+  SP1_WORKER_NUM_PREPARE_REDUCE_WORKERS: "1",
+};
 
 const folder = mkdtempSync(join(tmpdir(), "troika-sp1-"));
+const say = (text: string) => console.log(`${new Date().toISOString()} ${text}`);
+const sha256 = (data: string | Buffer) => createHash("sha256").update(data).digest();
+const hex = (...parts: readonly Buffer[]) => `0x${Buffer.concat(parts).toString("hex")}`;
 
-function built(): readonly string[] {
-  const cargo = (crate: string, ...args: readonly string[]) =>
-    execFileSync("cargo", args, { cwd: join(EXAMPLE, crate), stdio: "inherit" });
-  cargo("guest", "prove", "build", "--output-directory", folder, "--elf-name", "lines.elf");
-  cargo("prover", "install", "--locked", "--path", ".", "--root", folder);
-  return [join(folder, "bin", "troika-sp1"), join(folder, "lines.elf")];
+async function run(program: string, args: readonly string[], cwd = ".", env = {}): Promise<string> {
+  const options = { cwd, env: { ...process.env, ...env }, maxBuffer: Infinity };
+  return (await promisify(execFile)(program, args, options)).stdout.trim();
 }
 
-const given = process.argv.slice(2).map((path) => resolve(path));
-const [prover, elf] = given.length > 0 ? given : built();
-assert(prover !== undefined && elf !== undefined, "give both the prover and the ELF, or neither");
-const program_vkey = execFileSync(prover, ["key", elf], { encoding: "utf8" }).trim();
+async function built(): Promise<readonly string[]> {
+  say("The programs are being built, which can take an hour.");
+  const native = { RUSTFLAGS: "-C target-cpu=native" };
+  await run("cargo", ["install", "--locked", "--path", "prover", "--root", folder], EXAMPLE, native);
+  const prover = join(folder, "bin", "troika-sp1");
+  async function guest(crate: string, name: string, env = {}): Promise<string> {
+    const args = ["prove", "build", "--output-directory", folder, "--elf-name", name];
+    await run("cargo", args, join(EXAMPLE, crate), env);
+    return join(folder, name);
+  }
+  const lines = await guest("guest", "lines.elf");
+  return [
+    prover,
+    lines,
+    await guest("aggregator", "total.elf", { PARENT_VKEY: await run(prover, ["key", lines]) }),
+  ];
+}
 
+say(`Proofs and logs are kept in ${folder}`);
+const given = process.argv.slice(2).map((path) => resolve(path));
+const [prover, lines_elf, total_elf] = given.length > 0 ? given : await built();
+assert(prover && lines_elf && total_elf, "give the prover and both ELFs, or nothing");
+const keys = { lines: await run(prover, ["key", lines_elf]), total: await run(prover, ["key", total_elf]) };
+
+const serve = (...flags: readonly string[]) => ({ run: [prover, "serve", "{elf}", ...flags], job: "{job}" });
+const circuits = { stale: serve(), lines: serve(), total: serve("--aggregate", "{parent_elf}") };
 const PROVERS_FILE = join(folder, "provers.json");
-writeFileSync(
-  PROVERS_FILE,
-  JSON.stringify({ circuits: { lines: { run: [prover, "serve", "{elf}"], job: "{job}" } } }),
-);
-const { client, close } = await startCluster({ pool: { PROVERS_FILE, CIRCUITS: "lines" } });
-try {
-  const artifacts = { elf: await client.files.upload(elf) };
-  await client.circuits.put("lines", { system: "sp1-compressed", program_vkey, artifacts });
-  const files = { data: await client.files.upload(Buffer.from(TEXT)) };
-  const { task_id } = await client.tasks.submit("lines", {
-    input: {},
-    expect: { prefix: TEXT_HASH },
-    files,
-    max_attempts: 1,
-  });
-  let task = await client.tasks.get(task_id);
-  while (task.completed_at === undefined && task.error === undefined)
-    task = await client.tasks.get(task_id, { wait: 25 });
+writeFileSync(PROVERS_FILE, JSON.stringify({ circuits }));
+const cluster = await startCluster({
+  directory: join(folder, "cluster"),
+  variables: { REPLICAS: "1", LEASE_MS: String(PATIENCE_MS), MACHINE_FAULT_WAIT_MS: String(PATIENCE_MS) },
+  pool: { ...LOW_MEMORY, PROVERS_FILE, CIRCUITS: Object.keys(circuits).join(",") },
+});
+const client = createClient({ url: cluster.url, retry_for_ms: PATIENCE_MS });
+const upload = (text: string | Buffer) => client.files.upload(Buffer.from(text));
+
+function report(): void {
+  writeFileSync(join(folder, "cluster-and-pool.log"), cluster.logs.join("\n"));
+  say(`the provers so far: ${JSON.stringify(proverUsage(folder))}`);
+}
+
+/** Waits until the task is completed, or an attempt has failed. Another attempt would take as long, and fail alike. */
+async function outcomeOf({ task_id }: { readonly task_id: string }) {
+  for (;;) {
+    const task = await client.tasks.get(task_id);
+    if (task.completed_at !== undefined || task.error !== undefined) return task;
+    await sleep(POLL_MS);
+  }
+}
+
+async function makeMistakes(): Promise<void> {
+  const data = await upload(TEXT);
+  const waiting = await outcomeOf(await client.tasks.submit("stale", { input: {}, files: { data } }));
+  const both_keys = new RegExp(`${keys.lines}.*${keys.total}`);
+  assert.match(waiting.error ?? "", both_keys);
+  assert.deepEqual([waiting.status, waiting.attempts_spent], ["pending", 0]);
+  assert.match(
+    JSON.stringify((await client.workers.list()).items.map(({ problems }) => problems)),
+    both_keys,
+  );
+  say(`A stale key pauses its circuit: ${waiting.error}`);
+  await client.tasks.cancel(waiting.task_id);
+  await client.circuits.retire("stale");
+
+  const trailing = await upload(Buffer.alloc(3 * 8 + 1));
+  for (const [circuit, request, reason] of [
+    ["lines", { files: { data }, expect: { prefix: "0x00" } }, /public values begin with/],
+    ["lines", { files: { data }, expect: { equals: "0x00" } }, /public values have the SHA-256/],
+    ["lines", { files: { data: await upload(Buffer.of(255)) } }, /the input is not text/],
+    ["lines", { files: { stdin: trailing } }, /not exactly one SP1Stdin/],
+    ["total", { files: { data } }, /no parents/],
+    ["total", { files: { text: data } }, /the file text is not a compressed proof/],
+  ] as const) {
+    const task = await outcomeOf(await client.tasks.submit(circuit, { input: {}, ...request }));
+    assert.match(task.error ?? "", reason);
+    assert.equal(task.status, "failed");
+    say(`The task fails without a proof: ${task.error}`);
+  }
+}
+
+/** Saves the proof, and returns its path and its public values. */
+async function proved(name: string, submitted: { readonly task_id: string }) {
+  const task = await outcomeOf(submitted);
+  report();
+  say(`${name}: ${JSON.stringify((await client.tasks.attempts(task.task_id)).items)}`);
   assert.equal(task.status, "completed", task.error);
   assert.equal(task.verified, true);
-  assert.equal(task.public_values, PUBLIC_VALUES);
-  console.log(
-    "SP1 has proved the guest, and the cluster has verified it:",
-    (await client.tasks.attempts(task_id)).items,
-  );
+  const path = join(folder, `${name}.bin`);
+  await client.files.download(Object(task.proof).file_id, path);
+  say(`The cluster has verified ${path}`);
+  return { path, public_values: task.public_values };
+}
+
+async function provePipeline(verify: (proof: string) => Promise<string>): Promise<void> {
+  const after: Record<string, string> = {};
+  for (const [n, text] of TEXTS.entries()) {
+    const request = { input: {}, files: { data: await upload(text) }, expect: { prefix: hex(sha256(text)) } };
+    after[`block-${n}`] = (await client.tasks.submit("lines", request)).task_id;
+  }
+  const hash = sha256(Buffer.concat(TEXTS.map(sha256)));
+  const child = await client.tasks.submit("total", { input: {}, after, expect: { prefix: hex(hash) } });
+  for (const [name, task_id] of Object.entries(after)) await proved(name, { task_id });
+  // This ends the parents' prover, whose memory the next one needs.
+  await client.circuits.retire("lines");
+  const { path, public_values } = await proved("total", child);
+  const count = Buffer.alloc(8);
+  count.writeBigUInt64LE(LINES);
+  assert.equal(public_values, hex(hash, count));
+  assert.equal(await verify(path), public_values);
+  say("SP1's own verifier accepts the aggregate.");
+}
+
+const reporting = setInterval(report, REPORT_EVERY_MS);
+try {
+  const [lines, total] = [await client.files.upload(lines_elf), await client.files.upload(total_elf)];
+  for (const [name, program_vkey, artifacts] of [
+    ["stale", keys.total, { elf: lines }],
+    ["lines", keys.lines, { elf: lines }],
+    ["total", keys.total, { elf: total, parent_elf: lines }],
+  ] as const)
+    await client.circuits.put(name, { ...definition, program_vkey, artifacts, max_runtime_ms: PATIENCE_MS });
+  await makeMistakes();
+  await provePipeline((proof) => run(prover, ["verify", total_elf, proof]));
 } finally {
-  await close();
-  rmSync(folder, { recursive: true, force: true });
+  clearInterval(reporting);
+  report();
+  await cluster.close();
 }

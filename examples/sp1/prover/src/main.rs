@@ -1,14 +1,20 @@
 //! Proves any SP1 program under Troika's pool. docs/sp1.md explains it.
 
+mod input;
 mod shared_memory;
 
 use std::fs;
 use std::path::{Path, PathBuf};
+use std::process::ExitCode;
 
-use anyhow::{Context, Result, anyhow};
+use anyhow::{Context, Result, anyhow, ensure};
 use clap::{Parser, ValueEnum};
+use sp1_sdk::SP1PublicValues;
 use sp1_sdk::blocking::{LightProver, ProverClient, prelude::*};
-use troika::job::{self, Failure, Job};
+use troika::job::{self, Expect, Failure, Job};
+
+/// The pool takes this exit code for a fault of the machine, which spends no attempt of a task.
+const EX_OSERR: u8 = 71;
 
 /// Proves any SP1 program under Troika's pool.
 #[derive(Parser)]
@@ -21,7 +27,12 @@ enum Command {
         /// The kind of proof that the circuit takes.
         #[arg(long, default_value = "compressed")]
         mode: Mode,
+        /// Passes each file of a task except `data` and `stdin` to the guest as a compressed proof of this program.
+        #[arg(long, value_name = "PARENT_ELF")]
+        aggregate: Option<PathBuf>,
     },
+    /// Verifies a compressed proof of the program with SP1's own verifier, and prints its public values.
+    Verify { elf: PathBuf, proof: PathBuf },
 }
 
 #[derive(Clone, Copy, ValueEnum)]
@@ -31,7 +42,7 @@ enum Mode {
     Plonk,
 }
 
-fn main() -> Result<()> {
+fn main() -> Result<ExitCode> {
     // SP1 gives the reason of a failed proof only in its log, which is off by default.
     if std::env::var_os("RUST_LOG").is_none() {
         // SAFETY: no other thread runs yet.
@@ -39,16 +50,56 @@ fn main() -> Result<()> {
     }
     sp1_sdk::utils::setup_logger();
     match Command::parse() {
-        Command::Key { elf } => println!("{}", key_of(&LightProver::new(), &elf)?.verifying_key().bytes32()),
-        Command::Serve { elf, mode } => {
-            shared_memory::remove_on_signal()?;
-            // Dropping the GPU's client or key needs a tokio runtime, and would abort the process.
-            let prover = &*Box::leak(Box::new(prover()?));
-            let key = &*Box::leak(Box::new(key_of(prover, &elf)?));
-            job::serve(|job: Job| prove(prover, key, mode, &job))?;
+        Command::Key { elf } => {
+            let elf = read_elf(&elf)?;
+            println!("{}", key_of(&LightProver::new(), elf)?.verifying_key().bytes32());
+        }
+        Command::Serve { elf, mode, aggregate } => {
+            if let Err(error) = serve(&elf, mode, aggregate.as_deref()) {
+                eprintln!("Error: {error:#}");
+                return Ok(ExitCode::from(EX_OSERR));
+            }
+        }
+        Command::Verify { elf, proof } => {
+            let (elf, proof) = (read_elf(&elf)?, SP1ProofWithPublicValues::load(proof)?);
+            let light = LightProver::new();
+            light.verify(&proof, key_of(&light, elf)?.verifying_key(), None)?;
+            println!("{}", hex_of(proof.public_values.as_slice()));
         }
     }
-    Ok(())
+    Ok(ExitCode::SUCCESS)
+}
+
+/// SP1's light prover makes all checks. The full prover takes minutes and gigabytes to start, so it starts with the first proof.
+fn serve(elf: &Path, mode: Mode, parent_elf: Option<&Path>) -> Result<()> {
+    let (elf, parent_elf) = (read_elf(elf)?, parent_elf.map(read_elf).transpose()?);
+    shared_memory::remove_on_signal()?;
+    let light = LightProver::new();
+    let own_key = key_of(&light, elf.clone())?.verifying_key().bytes32();
+    let parent_key = parent_elf.map(|elf| key_of(&light, elf)).transpose()?;
+    let mut started = None;
+    Ok(job::serve(|job: Job| {
+        if let Some(circuit_key) = job.program_vkey().filter(|&key| key != own_key) {
+            return Err(Failure::other_program(&own_key, circuit_key));
+        }
+        shared_memory::remove_abandoned();
+        let stdin = match &parent_key {
+            Some(key) => input::with_parents(&job, &light, key.verifying_key())?,
+            None => input::plain(&job)?,
+        };
+        let public_values = execute(&light, &elf, stdin.clone())?;
+        check_expected(job.expect(), &public_values)?;
+        let (prover, key) = match started {
+            Some(started) => started,
+            None => {
+                // Dropping the GPU's client or key needs a tokio runtime, and would abort the process.
+                let prover = &*Box::leak(Box::new(prover().map_err(Failure::machine)?));
+                let key = &*Box::leak(Box::new(key_of(prover, elf.clone()).map_err(Failure::machine)?));
+                *started.insert((prover, key))
+            }
+        };
+        prove(prover, key, mode, stdin, &job)
+    })?)
 }
 
 #[cfg(not(feature = "cuda"))]
@@ -64,15 +115,23 @@ fn prover() -> Result<impl Prover + 'static> {
     Ok(ProverClient::builder().cuda().with_device_id(gpu).build())
 }
 
-fn key_of<P: Prover>(prover: &P, path: &Path) -> Result<P::ProvingKey> {
-    let elf = fs::read(path).with_context(|| format!("{} cannot be read", path.display()))?;
-    prover.setup(Elf::from(elf)).map_err(|error| anyhow!("{} is not a program of this SP1: {error}", path.display()))
+fn read_elf(path: &Path) -> Result<Elf> {
+    const RISC_V: &[u8] = &[243, 0];
+    let bytes = fs::read(path).with_context(|| format!("{} cannot be read", path.display()))?;
+    let is_guest = bytes.starts_with(b"\x7fELF") && bytes.get(18..20) == Some(RISC_V);
+    ensure!(is_guest, "{} is not an ELF file for RISC-V, as `cargo prove build` makes it", path.display());
+    Ok(Elf::from(bytes))
 }
 
-fn prove<P: Prover>(prover: &P, key: &P::ProvingKey, mode: Mode, job: &Job) -> Result<(), Failure> {
-    shared_memory::remove_abandoned();
-    let stdin = stdin_of(job)?;
-    execute(prover, key.elf(), stdin.clone())?;
+fn key_of<P: Prover>(prover: &P, elf: Elf) -> Result<P::ProvingKey> {
+    prover.setup(elf).map_err(|error| anyhow!("SP1 cannot set up the program: {error}"))
+}
+
+fn hex_of(bytes: &[u8]) -> String {
+    format!("0x{}", hex::encode(bytes))
+}
+
+fn prove<P: Prover>(prover: &P, key: &P::ProvingKey, mode: Mode, stdin: SP1Stdin, job: &Job) -> Result<(), Failure> {
     let request = prover.prove(key, stdin);
     let request = match mode {
         Mode::Compressed => request.compressed(),
@@ -84,34 +143,34 @@ fn prove<P: Prover>(prover: &P, key: &P::ProvingKey, mode: Mode, job: &Job) -> R
         return Ok(proof.save(job.output())?);
     }
     let result = serde_json::json!({
-        "proof": format!("0x{}", hex::encode(proof.bytes())),
-        "public_values": format!("0x{}", hex::encode(proof.public_values.as_slice())),
+        "proof": hex_of(&proof.bytes()),
+        "public_values": hex_of(proof.public_values.as_slice()),
     });
     Ok(fs::write(job.proof(), result.to_string())?)
 }
 
-/// The file `stdin` is a whole `SP1Stdin` in bincode. The file `data` is the bytes of one `read_vec`.
-fn stdin_of(job: &Job) -> Result<SP1Stdin, Failure> {
-    match (job.file("stdin"), job.file("data")) {
-        (Ok(path), Err(_)) => bincode::deserialize(&fs::read(path)?).map_err(|_| {
-            Failure::no_proof("the file stdin is not an SP1Stdin in bincode: name a file of plain bytes data")
-        }),
-        (Err(_), Ok(path)) => {
-            let mut stdin = SP1Stdin::new();
-            stdin.write_vec(fs::read(path)?);
-            Ok(stdin)
+/// The cluster would refuse a proof whose public values do not meet the task's `expect`.
+fn check_expected(expect: Option<&Expect>, public_values: &SP1PublicValues) -> Result<(), Failure> {
+    let (what, expected, found) = match expect {
+        None => return Ok(()),
+        Some(Expect::Sha256(hash)) => ("have the SHA-256", hash, hex_of(&public_values.hash())),
+        Some(Expect::Prefix(prefix)) => {
+            ("begin with", prefix, hex_of(public_values.as_slice()).chars().take(prefix.len()).collect())
         }
-        _ => Err(Failure::no_proof("the task must have either the file data or the file stdin")),
+    };
+    if found == *expected {
+        return Ok(());
     }
+    Err(Failure::no_proof(format!("the guest's public values {what} {found}, but the task expects {expected}")))
 }
 
 /// Runs the guest without proving, which finds a panic in a fraction of the time.
-fn execute(prover: &impl Prover, elf: &Elf, stdin: SP1Stdin) -> Result<(), Failure> {
+fn execute(prover: &impl Prover, elf: &Elf, stdin: SP1Stdin) -> Result<SP1PublicValues, Failure> {
     let (sender, printed) = tokio::sync::watch::channel(String::new());
-    let (_, report) =
+    let (public_values, report) =
         prover.execute(elf.clone(), stdin).stderr(sender).run().map_err(|error| blame(error.to_string()))?;
     if report.exit_code == 0 {
-        return Ok(());
+        return Ok(public_values);
     }
     let printed = printed.borrow();
     let mut lines: Vec<&str> = printed.lines().filter(|line| !line.is_empty() && !line.starts_with("note: ")).collect();
@@ -122,19 +181,15 @@ fn execute(prover: &impl Prover, elf: &Elf, stdin: SP1Stdin) -> Result<(), Failu
 }
 
 /// What SP1 says of a guest that fails on every machine. The SDK passes its errors on only as text.
-const OF_THE_GUEST: [&str; 7] = [
-    "killed by memory monitor",
-    "consumes too much memory",
-    "invalid memory access",
-    "unimplemented",
-    "breakpoint encountered",
-    "unconstrained",
-    "deferred proof",
-];
+const OF_THE_GUEST: [&str; 5] =
+    ["invalid memory access", "unimplemented", "breakpoint encountered", "unconstrained", "deferred proof"];
 
 fn blame(error: String) -> Failure {
     if OF_THE_GUEST.iter().any(|words| error.contains(words)) {
         Failure::no_proof(error)
+    } else if error.contains("killed by memory monitor") || error.contains("consumes too much memory") {
+        // This spends an attempt. A machine with a higher limit can still prove the task.
+        format!("the guest exceeds this machine's MEMORY_LIMIT: {error}").into()
     } else if error.contains("killed externally") {
         Failure::machine(format!("out of memory: {error}"))
     } else if error.contains("signal: 7") || error.contains("signal: Some(7)") {
