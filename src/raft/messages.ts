@@ -75,11 +75,12 @@ interface ConfigurationEntry extends EntryHeader {
 
 /**
  * The no-op entry with which a leader begins its term. Committing it commits all entries before it;
- * entries of earlier terms are never committed by counting copies (§3.6.2).
+ * entries of earlier terms are never committed by counting copies (§3.6.2). A leader also appends
+ * one to find out which replicas can store entries now.
  */
 interface BarrierEntry extends EntryHeader {
   readonly type: "barrier";
-  /** Who leads the term. Absent in entries of older releases. */
+  /** Who leads the term. Only the first entry of a term has it, and not in older releases. */
   readonly leader?: ReplicaId;
 }
 

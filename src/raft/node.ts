@@ -174,6 +174,17 @@ class Node<Command> implements Raft<Command> {
     return { type: "started" };
   }
 
+  proposeBarrier(): Appended | Refused {
+    const state = this.#wake();
+    if (state.role.type !== "leader") return refused(state.notLeader);
+    // Uncommitted entries are no reason to refuse, because the barrier commits them too.
+    const refusal = state.role.leadership.changeRefusal(state.now);
+    if (refusal?.type === "transferring" || refusal?.type === "no-quorum") return refused(refusal);
+    const { term, entryTime: time, log } = state;
+    state.append([{ type: "barrier", term, index: log.last.index + 1, time }]);
+    return { type: "appended", position: log.last };
+  }
+
   proposeMembership(changes: readonly MembershipChange[]): Appended | Refused {
     return proposeMembership(this.#wake(), changes);
   }

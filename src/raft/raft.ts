@@ -59,6 +59,9 @@ export interface Raft<Command> {
    */
   proposeMembership(changes: readonly MembershipChange[]): Appended | Refused;
 
+  /** Append a no-op entry. A replica that acknowledges it was running, and able to write, after this call. */
+  proposeBarrier(): Appended | Refused;
+
   /**
    * Ask for an index at which a read is linearizable. The answer is in {@link Ready.reads}.
    *

@@ -42,18 +42,19 @@ export class LeadershipTransfer {
   /** The reachable voter with the longest log. */
   best(candidates: readonly string[]): string | undefined {
     const { raft, members, id: own } = this.#options;
-    const { status } = raft;
-    if (status.role !== "leader") return undefined;
-    const matched = (id: string): number => status.progress.get(id)?.matched ?? 0;
+    if (raft.status.role !== "leader") return undefined;
     return candidates
       .filter((id) => id !== own && members.reaches(id) && !members.states.differs(id))
-      .sort((a, b) => matched(b) - matched(a))[0];
+      .sort((a, b) => members.storedBy(b) - members.storedBy(a))[0];
   }
 
-  /** Resolves when the successor leads, or with the reason why it does not. */
-  async to(successor: string): Promise<ChangeAnswer> {
+  /**
+   * Resolves when another replica leads, or with the reason why none does. Writes pause during a transfer, so it begins only when the
+   * successor has stored the entry `barrier`.
+   */
+  async to(successor: string, barrier: number): Promise<ChangeAnswer> {
     const { raft, now, notLeader, adaptiveTimeout } = this.#options;
-    const outcome = await this.#begun(successor);
+    const outcome = await this.#begun(successor, barrier);
     if (outcome === undefined) return notLeader();
     if (outcome.type === "refused") return refusalOf(nameOf(successor), outcome, this.#options);
     for (const until = now() + adaptiveTimeout.ms + SLACK_MS; now() < until; await sleep(POLL_MS)) {
@@ -67,11 +68,14 @@ export class LeadershipTransfer {
     return { type: "transferred", leader: nameOf(leader), term };
   }
 
-  async #begun(successor: string): Promise<Started | Refused | undefined> {
+  async #begun(successor: string, barrier: number): Promise<Started | Refused | undefined> {
     const { raft, members, event, now } = this.#options;
     for (const until = now() + CATCH_UP_MS; ; await sleep(POLL_MS)) {
-      // After an idle period, the core does not know yet whether the successor is there.
-      if (!members.reaches(successor) && now() < until) continue;
+      const matched = members.storedBy(successor);
+      if (matched < barrier && raft.status.role === "leader") {
+        if (now() < until) continue;
+        return { type: "refused", refusal: { type: "learner-behind", matched } };
+      }
       let outcome: Started | Refused | undefined;
       event(() => {
         outcome = raft.transferLeadership(successor);
@@ -106,7 +110,7 @@ export async function untilCaughtUp(
 
 /** Why a learner is not promoted. */
 export function notCaughtUp(node_id: ReplicaName, matched: number, commit: number): string {
-  return `${node_id} holds the log up to ${matched} of ${commit}, or answers too slowly; try again when it has caught up`;
+  return `${node_id} holds the log up to ${matched} of ${commit}, or answers too slowly; make sure that it runs, and try again when it has caught up`;
 }
 
 /** Nothing was changed. */

@@ -74,6 +74,13 @@ export class Members {
     return this.#heardSince(member, this.#options.now() - this.#options.adaptiveTimeout.ms);
   }
 
+  /** The last entry that a member is known to have stored. Only a leader knows that of the others. */
+  storedBy(member: string): number {
+    const { status } = this.#options.raft;
+    if (member === status.id) return status.lastLog.index;
+    return status.role === "leader" ? (status.progress.get(member)?.matched ?? 0) : 0;
+  }
+
   /** The other members that this replica has not heard since it started, woke or lost its leader. */
   get unheard(): readonly string[] {
     const { leaderlessSince } = this.#options.leadership;

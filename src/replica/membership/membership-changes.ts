@@ -1,6 +1,10 @@
 /**
  * The leader's changes of the members, one at a time. The core makes a configuration effective. This file prepares the change: it
- * contacts new members, waits for requests in flight, and refuses a change that could lose committed entries.
+ * contacts new members, waits for requests in flight, and refuses a change that could lose committed entries or leave the group
+ * unable to write.
+ *
+ * Every change begins with a no-op entry, the barrier, and counts only the members that have stored that entry. Nothing older is
+ * evidence: in an idle group a dead member looks like a living one, and a member whose storage hangs still answers heartbeats.
  */
 
 import type { LogEntry } from "../../protocol/codec.ts";
@@ -39,9 +43,10 @@ export const WORK_MS_MAX = 30_000;
 /** After so long the next change may begin, even if the last one did not end. */
 const CHANGE_MS_MAX = WORK_MS_MAX + 10_000;
 const ASK_MS = 2_000;
-/** How long the remaining voters may take to store all committed entries. */
+/** How long members may take to store a barrier. A slow group gets its leader's timeout in addition. */
 const STORE_MS_MAX = 2_000;
 const POLL_MS = 20;
+const BARRIER_POLL_MS = 5;
 
 export interface MembershipOptions extends LeadershipTransferOptions {
   readonly founding: Founding;
@@ -88,17 +93,44 @@ export class Membership {
     }
   }
 
-  #make(change: Change): Promise<ChangeAnswer> {
+  async #make(change: Change): Promise<ChangeAnswer> {
+    const barrier = await this.#commitBarrier();
+    if (typeof barrier !== "number") return barrier;
     switch (change.change) {
       case "add":
         return this.#add(change);
       case "promote":
-        return this.#promote(change.node_id);
+        return this.#promote(change.node_id, barrier);
       case "remove":
-        return this.#remove(change.node_id);
+        return this.#remove(change.node_id, barrier);
       case "transfer":
-        return this.#transfer(change.to);
+        return this.#transfer(change.to, barrier);
     }
+  }
+
+  /**
+   * Appends a barrier, and returns its index once it is committed. That also proves that this replica still leads, and that the
+   * configuration which it knows is committed. Without this proof, "there is nothing to change" could be a wrong answer.
+   */
+  async #commitBarrier(): Promise<number | ChangeAnswer> {
+    const { id, raft, event, now, notLeader } = this.#options;
+    let outcome: Appended | Refused | undefined;
+    event(() => {
+      outcome = raft.proposeBarrier();
+    });
+    if (outcome === undefined) return notLeader();
+    if (outcome.type !== "appended") return refusalOf(nameOf(id), outcome, this.#options);
+    const { index, term } = outcome.position;
+    for (const until = now() + this.#store_ms; now() < until; await sleep(BARRIER_POLL_MS)) {
+      if (!this.#leads || raft.status.term !== term) return notLeader();
+      if (raft.status.applied >= index) return index;
+    }
+    const detail = "no majority of the voters stores the leader's entries";
+    return { type: "unavailable", code: "no-leader", detail, retry_after_ms: 1_000 };
+  }
+
+  get #store_ms(): number {
+    return STORE_MS_MAX + this.#options.adaptiveTimeout.ms;
   }
 
   /** An entry has been applied. */
@@ -213,15 +245,16 @@ export class Membership {
     );
   }
 
-  #promote(node_id: ReplicaName): Promise<ChangeAnswer> {
+  #promote(node_id: ReplicaName, barrier: number): Promise<ChangeAnswer> {
     const { now, members } = this.#options;
     const answers = () =>
       this.#named(node_id).some((id) => !this.#voters.includes(id) && members.reaches(id));
-    return untilCaughtUp(() => this.#promoteNow(node_id), answers, now);
+    return untilCaughtUp(() => this.#promoteNow(node_id, barrier), answers, now);
   }
 
-  async #promoteNow(node_id: ReplicaName): Promise<ChangeAnswer> {
-    const { members, raft, id: own, now } = this.#options;
+  async #promoteNow(node_id: ReplicaName, barrier: number): Promise<ChangeAnswer> {
+    const { members, raft, id: own, now, notLeader } = this.#options;
+    if (!this.#leads) return notLeader();
     const named = this.#named(node_id);
     const learner = named.find((id) => !this.#voters.includes(id));
     if (learner === undefined) {
@@ -229,15 +262,13 @@ export class Membership {
       if (voter === undefined) return refused("member-unknown", `${node_id} is no member`);
       return this.#already(voter);
     }
-    if (!members.reaches(learner)) {
-      const { status } = raft;
-      const matched = status.role === "leader" ? (status.progress.get(learner)?.matched ?? 0) : 0;
-      return refused("learner-behind", notCaughtUp(node_id, matched, raft.status.commit));
-    }
+    // A majority of the old voters has stored the barrier. With the learner, a majority of the new voters has.
+    const stored = members.storedBy(learner);
+    if (stored < barrier) return refused("learner-behind", notCaughtUp(node_id, stored, raft.status.commit));
     const replaced = named.filter((id) => id !== learner);
     if (replaced.includes(own)) {
       const rest = this.#voters.filter((voter) => voter !== own);
-      return this.#leave(rest, now() + WORK_MS_MAX);
+      return this.#leave(rest, now() + WORK_MS_MAX, barrier);
     }
     const answer = await this.#propose(node_id, [
       { type: "promote", replica: learner },
@@ -249,7 +280,7 @@ export class Membership {
     return answer;
   }
 
-  async #remove(node_id: ReplicaName): Promise<ChangeAnswer> {
+  async #remove(node_id: ReplicaName, barrier: number): Promise<ChangeAnswer> {
     const { id: own, stateMachine, now, peers } = this.#options;
     const leaving = this.#named(node_id);
     if (leaving.length === 0) {
@@ -263,20 +294,15 @@ export class Membership {
     const voters = this.#voters;
     const rest = voters.filter((voter) => !leaving.includes(voter));
     const losesVote = rest.length < voters.length;
-    const objection = losesVote ? await this.#objection(rest) : undefined;
-    if (objection !== undefined) return refused("removal-unsafe", objection);
+    const objection = losesVote ? await this.#objection(rest, barrier) : undefined;
+    if (objection !== undefined) return objection;
     const until = now() + WORK_MS_MAX;
-    if (leaving.includes(own)) return this.#leave(rest, until);
+    if (leaving.includes(own)) return this.#leave(rest, until, barrier);
 
     await this.#finished(leaving, until);
-    const late = losesVote ? await this.#objection(rest) : undefined;
-    const answer: ChangeAnswer =
-      late !== undefined
-        ? refused("removal-unsafe", late)
-        : await this.#propose(
-            node_id,
-            leaving.map((replica) => ({ type: "remove", replica }) as const),
-          );
+    const late = losesVote ? await this.#objectionNow(rest) : undefined;
+    const changes = leaving.map((replica) => ({ type: "remove", replica }) as const);
+    const answer = late ?? (await this.#propose(node_id, changes));
     for (const id of leaving) {
       if (answer.type === "outcome-unknown" || peers.heardAt(id) === 0) continue;
       // If this command is lost, the first member that the replica calls tells it.
@@ -285,21 +311,27 @@ export class Membership {
     return answer;
   }
 
-  /** Why `rest` cannot be the only voters. Undefined once a majority of them has stored all committed entries. */
-  async #objection(rest: readonly string[]): Promise<string | undefined> {
-    const { raft, members, now, id: own } = this.#options;
-    if (rest.length === 0) return "no voter would remain";
+  /** Why `rest` cannot be the only voters. Undefined once a majority of them has stored the barrier, and so all entries before it. */
+  async #objection(rest: readonly string[], barrier: number): Promise<ChangeAnswer | undefined> {
+    const { members, now, notLeader } = this.#options;
+    if (rest.length === 0) return refused("removal-unsafe", "no voter would remain");
     const needed = majorityOf(rest.length);
-    const { commit } = raft.status;
-    for (const until = now() + STORE_MS_MAX; ; await sleep(POLL_MS)) {
-      const { status } = raft;
-      if (status.role !== "leader") return "the leader changed meanwhile";
-      const reached = rest.filter((id) => members.reaches(id));
-      const holding = reached.filter((id) => id === own || (status.progress.get(id)?.matched ?? 0) >= commit);
-      if (holding.length >= needed) return undefined;
+    for (const until = now() + this.#store_ms; this.#leads; await sleep(BARRIER_POLL_MS)) {
+      const missing = rest.filter((id) => members.storedBy(id) < barrier);
+      if (rest.length - missing.length >= needed) return undefined;
       if (now() < until) continue;
-      return `of the ${rest.length} voters that would remain, ${reached.length} can be reached and ${holding.length} have stored all ${commit} committed entries; ${needed} must have stored them`;
+      return refused(
+        "removal-unsafe",
+        `of the ${rest.length} voters that would remain, ${needed} must have stored all committed entries, but ${missing.map(nameOf).join(" and ")} did not confirm that in time`,
+      );
     }
+    return notLeader();
+  }
+
+  /** Asks again with a new barrier, because a voter may have failed while the leaving replica finished its requests. */
+  async #objectionNow(rest: readonly string[]): Promise<ChangeAnswer | undefined> {
+    const barrier = await this.#commitBarrier();
+    return typeof barrier === "number" ? this.#objection(rest, barrier) : barrier;
   }
 
   /** Tells these replicas to accept no more requests. Waits until they have finished their work or do not answer, or time is up. */
@@ -318,7 +350,7 @@ export class Membership {
    * The leader itself is to be removed or replaced. It transfers leadership, and the new leader makes the change, or refuses it. Until
    * then this replica takes requests like any other.
    */
-  async #leave(rest: readonly string[], until: number): Promise<ChangeAnswer> {
+  async #leave(rest: readonly string[], until: number, barrier: number): Promise<ChangeAnswer> {
     const { now, proposals, drain, notLeader } = this.#options;
     drain(until);
     try {
@@ -326,19 +358,19 @@ export class Membership {
       if (!this.#leads) return notLeader();
       const successor = this.#leadershipTransfer.best(rest);
       if (successor === undefined) return refused("transfer-failed", "no reachable replica could lead");
-      const answer = await this.#leadershipTransfer.to(successor);
+      const answer = await this.#leadershipTransfer.to(successor, barrier);
       return answer.type === "transferred" ? notLeader() : answer;
     } finally {
       drain(0);
     }
   }
 
-  async #transfer(to: ReplicaName | undefined): Promise<ChangeAnswer> {
+  async #transfer(to: ReplicaName | undefined, barrier: number): Promise<ChangeAnswer> {
     const { id: own, raft } = this.#options;
     const others = this.#voters.filter((voter) => voter !== own);
     if (to === undefined) {
       const best = this.#leadershipTransfer.best(others);
-      if (best !== undefined) return this.#leadershipTransfer.to(best);
+      if (best !== undefined) return this.#leadershipTransfer.to(best, barrier);
       return refused("transfer-failed", "no other voter can be reached");
     }
     const named = this.#named(to);
@@ -347,7 +379,9 @@ export class Membership {
     const successor = named.find((id) => others.includes(id));
     if (successor === undefined)
       return refused("not-a-voter", `${to} is a learner: promote it before it can lead`);
-    return this.#leadershipTransfer.to(successor);
+    const answer = await this.#leadershipTransfer.to(successor, barrier);
+    if (answer.type !== "transferred" || answer.leader === to) return answer;
+    return refused("transfer-failed", `${to} did not take over: ${answer.leader} was elected instead`);
   }
 
   async #propose(node_id: ReplicaName, changes: readonly MembershipChange[]): Promise<ChangeAnswer> {

@@ -1,0 +1,82 @@
+/** A membership command in an idle group relies only on what the members have done since the command began. */
+import { afterEach, beforeEach, expect, test } from "vitest";
+import type { Change } from "../../src/protocol/rpc.ts";
+import type { ChangeAnswer } from "../../src/replica/membership/leadership-transfer.ts";
+import { EVENT, Group } from "./harness.ts";
+
+let group: Group;
+beforeEach(async () => {
+  group = await Group.founded();
+  await group.time.pass(60_000);
+  expect(group.logs.at(-1)).toContain("raft: idle");
+});
+afterEach(() => group.release());
+
+const ask = (change: Change) => group.call<ChangeAnswer>(group.leader, "/membership", change);
+
+test("a removal is refused if a voter fails while the leaving replica finishes its requests", async () => {
+  const { platform, time } = group;
+  const [leaving, failing] = group.followers;
+  let hasFailed = false;
+  platform.fate = ({ to, path }) => {
+    hasFailed ||= path === "/peer/member";
+    return hasFailed && to === failing ? "kept" : "arrives";
+  };
+  const answer = await time.outcome(ask({ change: "remove", node_id: leaving }));
+  expect(answer).toMatchObject({ code: "removal-unsafe", detail: expect.stringContaining(failing) });
+  await group.apply(EVENT);
+});
+
+test("a removal does not count on a voter that answers heartbeats while its storage hangs", async () => {
+  const { platform, time } = group;
+  const [leaving, hanging] = group.followers;
+  await group.apply(EVENT);
+  await time.pass(500);
+  platform.flushLate_ms = ({ name }) => (name === hanging ? 1e9 : 0);
+  const answer = await time.outcome(ask({ change: "remove", node_id: leaving }));
+  expect(answer).toMatchObject({ code: "removal-unsafe" });
+  await group.apply(EVENT);
+});
+
+test("a leader that is cut off does not confirm that it leads", async () => {
+  const { platform, time, leader } = group;
+  // The group is awake, so the leader has no doubt yet.
+  await group.apply(EVENT);
+  platform.fate = ({ from, to }) => (from.name === leader || to === leader ? "kept" : "arrives");
+  expect(await time.outcome(ask({ change: "transfer", to: leader }))).toMatchObject({ type: "not-leader" });
+});
+
+test("no transfer begins to a voter that has died", async () => {
+  const { platform, time } = group;
+  const [dead] = group.followers;
+  time.stall(1e9, dead);
+  platform.fate = ({ to }) => (to === dead ? "kept" : "arrives");
+  const asked = ask({ change: "transfer", to: dead });
+  for (let writes = 0; writes < 5; writes++) await group.apply(EVENT);
+  expect(await time.outcome(asked)).toMatchObject({ code: "learner-behind" });
+});
+
+test("a transfer without a name chooses the living voter", async () => {
+  const { platform, time } = group;
+  const [dead, living] = group.followers;
+  time.stall(1e9, dead);
+  platform.fate = ({ to }) => (to === dead ? "kept" : "arrives");
+  expect(await time.outcome(ask({ change: "transfer" }))).toMatchObject({
+    type: "transferred",
+    leader: living,
+  });
+});
+
+test("a transfer fails if another replica is elected", async () => {
+  const { platform, time, leader } = group;
+  const [mute] = group.followers;
+  // The successor's new term ends the leader's, but neither of them gets a vote.
+  platform.fate = (call) =>
+    call.from.name === mute || (call.from.name === leader && call.carries("pre-vote-request"))
+      ? "lost"
+      : "arrives";
+  expect(await time.outcome(ask({ change: "transfer", to: mute }))).toMatchObject({
+    code: "transfer-failed",
+    detail: expect.stringContaining("was elected instead"),
+  });
+});
