@@ -19,6 +19,12 @@ const ANSWER_MS = 1_500;
 const PAUSE_MS = 2_000;
 /** An idle replica on a host writes at every so many checks. If its storage hangs, the process then falls silent, and the others notice. */
 const CHECKS_PER_WRITE = 4;
+/**
+ * The backoff between handovers. It doubles with each one, because a failed handover costs an election, and every election restarts
+ * the timers of all leases. It starts anew when this replica has tried no handover for twice the longest pause.
+ */
+const HANDOVER_PAUSE_MS_MIN = 15_000;
+const HANDOVER_PAUSE_MS_MAX = 10 * 60_000;
 
 export interface LinkCheckOptions {
   readonly id: string;
@@ -42,6 +48,8 @@ export class LinkCheck {
   #checks = 0;
   #silent: readonly string[] = [];
   #missed: { readonly term: number; readonly at: number } | undefined;
+  /** The last handover that this replica began. It outlasts the term, because a failed handover ends the term too. */
+  #handover: { readonly successor: string; readonly at: number; readonly pause_ms: number } | undefined;
 
   constructor(options: LinkCheckOptions) {
     this.#options = options;
@@ -52,7 +60,10 @@ export class LinkCheck {
     return this.#options.onHost ? this.#silent : [];
   }
 
-  /** Whether this replica has just heard its leader while its own call got no answer. */
+  /**
+   * Whether this replica has just heard its leader while its own call to the leader got no answer. It says so only if its calls reached
+   * a majority, because it could not take the leader's place otherwise.
+   */
   get missesLeader(): boolean {
     const { now, raft } = this.#options;
     const missed = this.#missed;
@@ -70,14 +81,27 @@ export class LinkCheck {
 
   /** Must be called after every event. */
   update(status: Status): void {
-    const { onHost, peers, members, raft, log } = this.#options;
+    const { onHost, peers } = this.#options;
     if (!onHost) return;
     this.#checkLater();
-    if (status.role !== "leader" || status.successor !== undefined || peers.cannotCall.size === 0) return;
+    // What followers have reported is about this replica's leadership, and does not hold for a later one.
+    if (status.role !== "leader") peers.cannotCall.clear();
+    else if (status.successor === undefined && peers.cannotCall.size > 0) this.#handOver();
+  }
+
+  /** Hands the leadership over if a majority cannot call this leader. */
+  #handOver(): void {
+    const { peers, members, raft, now, log } = this.#options;
+    const last = this.#handover;
+    if (last !== undefined && now() < last.at + last.pause_ms) return;
     const misses = (member: string): boolean => peers.cannotCall.has(member) && members.reaches(member);
     if (!isQuorum(members.configuration, misses)) return;
-    for (const successor of members.ids.filter(misses)) {
+    const isRepeated = last !== undefined && now() < last.at + 2 * HANDOVER_PAUSE_MS_MAX;
+    const pause_ms = isRepeated ? Math.min(2 * last.pause_ms, HANDOVER_PAUSE_MS_MAX) : HANDOVER_PAUSE_MS_MIN;
+    const wasTried = (member: string): number => Number(member === last?.successor);
+    for (const successor of members.ids.filter(misses).sort((a, b) => wasTried(a) - wasTried(b))) {
       if (raft.transferLeadership(successor).type !== "started") continue;
+      this.#handover = { successor, at: now(), pause_ms };
       log(`raft: a majority cannot call this leader, so it hands over to ${nameOf(successor)}`);
       return;
     }
@@ -115,7 +139,8 @@ export class LinkCheck {
     const isMissed = this.#silent.some(
       (member) => member === leader && now() - peers.heardAt(member) < ANSWER_MS / 2,
     );
-    this.#missed = isMissed ? { term, at: now() } : undefined;
+    const couldLead = isQuorum(members.configuration, (member) => !this.#silent.includes(member));
+    this.#missed = isMissed && couldLead ? { term, at: now() } : undefined;
     const sleeps = (member?: string): boolean =>
       member === id || answers[asked.indexOf(member ?? "")] === true;
     const isConfirmed = isQuorum(members.configuration, sleeps) && (!needsLeader || sleeps(leader));
