@@ -291,6 +291,10 @@ export interface Leadership {
   /** The members since the entry `members_index`, as far as this replica has applied the log. */
   readonly members?: readonly ReplicaName[];
   readonly members_index?: number;
+  /** The members that vote. Absent in answers of older releases. */
+  readonly voters?: readonly ReplicaName[];
+  /** This replica does not vote. `voters` has its name all the same if it is to replace a voter of that name. */
+  readonly learner?: true;
   /** The addresses of members, by name. Those that have none are where the configuration says. */
   readonly addresses?: Readonly<Record<ReplicaName, string>>;
   /** The group is idle, as far as this replica knows. A request wakes it. */

@@ -107,7 +107,9 @@ describe("creating the replicas", () => {
     // Replicas that never respond simulate an interrupted request, which never continues.
     cluster.create();
     vi.setSystemTime(Date.now() + 1_001);
-    cluster.create();
+    // The later request is to the same group.
+    groups -= 1;
+    clusterOf(fake).create();
     expect(fake.observations).toHaveLength(2 * NAMES.length);
   });
 });

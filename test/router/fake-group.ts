@@ -8,11 +8,7 @@ import type { Declined, Leadership, Propose } from "../../src/protocol/rpc.ts";
 import { startAttempt, startStream } from "../../src/router/cluster-client/call.ts";
 import { FORWARD_MS } from "../../src/router/cluster-client/cluster-client.ts";
 import type { Group } from "../../src/router/cluster-client/find-leader.ts";
-import {
-  type ForwardCall,
-  type Forwarded,
-  Forwarding,
-} from "../../src/router/cluster-client/leader-request.ts";
+import { type ForwardCall, type Forwarded, forward } from "../../src/router/cluster-client/leader-request.ts";
 import { ObservationCache } from "../../src/router/cluster-client/observation-cache.ts";
 import type { LogEvent } from "../../src/telemetry/log.ts";
 
@@ -100,8 +96,10 @@ export function fakeGroup(leader?: Name): FakeGroup {
   const calls: FakeGroup["calls"] = [];
   const observations: FakeGroup["observations"] = [];
   const logs: FakeGroup["logs"] = [];
+  const silent: (() => void)[] = [];
   const group: Group = {
     names: NAMES,
+    openProbes: new Map(),
     leader_stickiness_ms: 300,
     hint: { leader, term: 0 },
     observations: new ObservationCache(),
@@ -114,8 +112,9 @@ export function fakeGroup(leader?: Name): FakeGroup {
         const at = Date.now() - started;
         if (path === "/observe") {
           observations.push({ at, replica });
+          // A replica without a view is silent. It answers its open calls when it gets one.
+          while (!leaderships.has(replica)) await new Promise<void>((resolve) => silent.push(resolve));
           const view = leaderships.get(replica);
-          if (view === undefined) await hang({ path, body });
           const result = { name: replica, term: 0, leads: false, ready: false, ...view };
           return encode({ type: "answer", applied_index: 0, result }) as never;
         }
@@ -136,14 +135,17 @@ export function fakeGroup(leader?: Name): FakeGroup {
     observations,
     logs,
     behave: (replica, behaviour) => void behaviours.set(replica, behaviour),
-    observed: (replica, leadership) => void leaderships.set(replica, leadership),
+    observed(replica, leadership) {
+      leaderships.set(replica, leadership);
+      for (const resume of silent.splice(0)) resume();
+    },
     stream() {
       const request = encode({ consistency: "linearizable" } as const);
       const attempt = (replica: string) => startStream(group.transport, replica, "/events", request);
       return this.forward({ attempt, writes: false });
     },
     forward(call = {}) {
-      const forwarding = new Forwarding(group, {
+      const forwarding = forward(group, {
         attempt: (replica) =>
           startAttempt(group.transport, replica, "/propose", encode(PROPOSE), { request_id: "r-1" }),
         request_id: "r-1",
@@ -151,7 +153,7 @@ export function fakeGroup(leader?: Name): FakeGroup {
         deadline: Date.now() + FORWARD_MS + (call.wait_ms ?? 0),
         ...call,
       });
-      return timed(forwarding.run());
+      return timed(forwarding);
     },
   };
 }

@@ -5,7 +5,7 @@ import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
 import { encode } from "../../src/protocol/json-text.ts";
 import { startAttempt } from "../../src/router/cluster-client/call.ts";
 import { FORWARD_MS } from "../../src/router/cluster-client/cluster-client.ts";
-import { Forwarding } from "../../src/router/cluster-client/leader-request.ts";
+import { forward } from "../../src/router/cluster-client/leader-request.ts";
 import { overloadedError } from "../support/production-rules.ts";
 import {
   applied,
@@ -219,9 +219,18 @@ describe("an overdue response", () => {
       fake.observed(name, { term: 4, leader: "coordinator-1" });
     const looks = vi.spyOn(fake.group.observations, "newerThan");
     await fake.forward();
-    const probes = fake.observations.length / NAMES.length;
+    const probes = fake.observations.filter(({ replica }) => replica === "coordinator-2").length;
     expect(probes).toBeGreaterThan(10);
     expect(looks.mock.calls.length).toBeLessThanOrEqual(probes + 1);
+  });
+
+  it("makes a request probe a silent replica only once", async () => {
+    const fake = fakeGroup("coordinator-1");
+    fake.behave("coordinator-1", hang);
+    for (const name of ["coordinator-2", "coordinator-3"] as const)
+      fake.observed(name, { term: 4, leader: "coordinator-1" });
+    await fake.forward();
+    expect(fake.observations.filter(({ replica }) => replica === "coordinator-1")).toHaveLength(1);
   });
 
   it("is awaited while the same leader reports that it can commit, with less and less frequent queries", async () => {
@@ -377,13 +386,13 @@ describe("the result of a write without a definite response", () => {
               request_id: "r",
             }),
         };
-        return new Forwarding(fake.group, {
+        return forward(fake.group, {
           ...call,
           request_id: "r",
           deadline: Date.now() + 9_000,
           wait_ms: 4_000,
           writes,
-        }).run();
+        });
       };
       await timed(Promise.all(Array.from({ length: 10 }, (_, nth) => poll(nth))));
       return fake.observations.length;

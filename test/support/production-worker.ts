@@ -41,8 +41,31 @@ class Caller {
   /** The depth of the newest incoming request. */
   depth = FIRST;
   confirmedAt = 0;
-  /** The router's limit is for each request, and none comes near it. */
-  connections: Connections | undefined;
+  readonly #isRouter: boolean;
+  readonly #connections = new Map<string | undefined, Connections>();
+
+  constructor(kind: "router" | "object") {
+    this.#isRouter = kind === "router";
+  }
+
+  /**
+   * Makes a call within the limit of six. An object has one limit, and the router has one for each request. The router's streams and
+   * sockets carry no request id, so they are not counted. A request has at most one of them for each replica.
+   */
+  async connect<Answer>(
+    request_id: string | undefined,
+    call: () => Promise<Answer>,
+    signal?: AbortSignal | null,
+  ): Promise<Answer> {
+    if (this.#isRouter && request_id === undefined) return call();
+    const connections = this.#connections.get(request_id) ?? new Connections();
+    this.#connections.set(request_id, connections);
+    try {
+      return await connections.use(call, signal);
+    } finally {
+      if (connections.open === 0) this.#connections.delete(request_id);
+    }
+  }
 
   /** Resolves when all writes so far are confirmed. */
   gate(): Promise<void> {
@@ -57,6 +80,7 @@ function distant(stub: DurableObjectStub<Deployed>, name: string, caller: Caller
   const send = async <Answer>(
     deliver: (depth: number) => Promise<Answer>,
     signal?: AbortSignal | null,
+    request_id?: string,
   ): Promise<Answer> => {
     firstDepth ??= caller.depth;
     const depth = (conditions.depth_rule === "newest" ? caller.depth : firstDepth) + 1;
@@ -77,13 +101,11 @@ function distant(stub: DurableObjectStub<Deployed>, name: string, caller: Caller
     };
     lastLeft = Promise.all([lastLeft, caller.gate()]).then(() => {});
     await lastLeft;
-    const { connections } = caller;
-    if (connections === undefined) return travel();
-    return connections.use(travel, signal);
+    return caller.connect(request_id, travel, signal);
   };
   return {
     ask: (path: string, text: string, request_id?: string) =>
-      send(async () => stub.ask(path, text, request_id)),
+      send(async () => stub.ask(path, text, request_id), undefined, request_id),
     fetch: (url: string, init: RequestInit) =>
       send(
         (depth) => stub.fetch(url, { ...init, headers: { ...init.headers, [DEPTH]: String(depth) } }),
@@ -131,8 +153,7 @@ export class Replica extends Deployed {
   readonly #caller: Caller;
 
   constructor(context: DurableObjectState, env: Env) {
-    const caller = new Caller();
-    caller.connections = new Connections();
+    const caller = new Caller("object");
     slowDown(context.storage, caller);
     super(context, envOf(env, caller));
     this.#caller = caller;
@@ -163,7 +184,7 @@ let routerEnv: Env | undefined;
 
 export default {
   async fetch(request, env, context) {
-    routerEnv ??= envOf(env, new Caller());
+    routerEnv ??= envOf(env, new Caller("router"));
     if (new URL(request.url).pathname !== "/production") return worker.fetch(request, routerEnv, context);
     if (request.method === "POST")
       conditions = { ...conditions, ...(await request.json<Partial<Conditions>>()) };

@@ -75,6 +75,8 @@ export function leadershipOf({ name, engine }: ReplicaView): Leadership {
     ready,
     members: [...new Set(members.ids.map(nameOf))],
     members_index: stateMachine.members.changedIndex,
+    voters: [...new Set(votersOf(members.configuration).map(nameOf))],
+    ...(isVoter(members.configuration, engine.id) ? {} : { learner: true }),
     ...addressesOf(engine),
     ...(quiescence.idle ? { asleep: true } : {}),
   };

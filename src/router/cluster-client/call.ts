@@ -87,7 +87,8 @@ function brokenBy(replica: ReplicaName, error: unknown): Broken {
   };
 }
 
-async function within<Value>(
+/** The result, or a failure after `timeout_ms`. The call itself stays open. */
+export async function within<Value>(
   timeout_ms: number,
   replica: ReplicaName,
   result: Promise<AttemptResult<Value>>,

@@ -18,7 +18,6 @@ import type {
   Fault,
   HeartbeatResult,
   ImportLines,
-  Leadership,
   Observations,
   Propose,
   Pull,
@@ -46,8 +45,8 @@ import {
   startStream,
 } from "./call.ts";
 import { ClusterCache } from "./cluster-cache.ts";
-import { type Group, knowLeader, probeLeader } from "./find-leader.ts";
-import { type ForwardCall, type Forwarded, Forwarding, type TimeLeft } from "./leader-request.ts";
+import { type Found, type Group, knowLeader, probeLeader, probeReplica } from "./find-leader.ts";
+import { type ForwardCall, type Forwarded, forward, type TimeLeft } from "./leader-request.ts";
 import type { ObservationCache } from "./observation-cache.ts";
 import { problemOf } from "./problems.ts";
 import type { ProposalCaller } from "./proposal-coalescer.ts";
@@ -127,6 +126,7 @@ export class Cluster {
         return cache.names;
       },
       transport,
+      openProbes: new Map(),
       leader_stickiness_ms: configuration.leader_stickiness_ms,
       onHost: configuration.hosts?.own !== undefined,
       hint: cache.hint,
@@ -169,10 +169,8 @@ export class Cluster {
 
   /** Creates the replicas at the configured locations, in the background. */
   create(): void {
-    this.#cache.create(async (name, timeout_ms) => {
-      const seen = await this.#observeOnce(name, "leadership", { timeout_ms });
-      return seen.type === "answer" ? seen.value : undefined;
-    });
+    const request_id = this.#request_id;
+    this.#cache.create((name, timeout_ms) => probeReplica(this.#group, name, { request_id, timeout_ms }));
   }
 
   async propose(command: Command): Promise<Result<Applied>> {
@@ -249,7 +247,7 @@ export class Cluster {
     if (group.hint.leader === undefined) await this.leadership();
     const attempt = (replica: ReplicaName) => startSocket(group.transport, replica, path);
     const call = { attempt, request_id: this.#request_id, deadline, writes: false };
-    return this.#resultOf(await new Forwarding(group, call).run());
+    return this.#resultOf(await forward(group, call));
   }
 
   async heartbeat(beat: WorkerHeartbeat): Promise<Result<Answer<HeartbeatResult> | Refused>> {
@@ -396,8 +394,8 @@ export class Cluster {
   }
 
   /** The leader of the highest term among the answers. */
-  async leadership(): Promise<Leadership | undefined> {
-    const observe = async (): Promise<Leadership | undefined> => {
+  async leadership(): Promise<Found | undefined> {
+    const observe = async (): Promise<Found | undefined> => {
       const options = { request_id: this.#request_id, timeout_ms: OBSERVE_MS, grace_ms: OBSERVE_GRACE_MS };
       const found = await probeLeader(this.#group, options);
       if (found?.leads === true) knowLeader(this.#cache.hint, found.name, found.term);
@@ -456,13 +454,13 @@ export class Cluster {
 
   #run<Value>(call: CallOptions & Pick<ForwardCall<Value>, "attempt">): Promise<Forwarded<Value>> {
     if (this.#own !== undefined) this.#ownAsked = true;
-    return new Forwarding(this.#group, {
+    return forward(this.#group, {
       ...call,
       ...(this.#own === undefined ? {} : { first: this.#own }),
       request_id: this.#request_id,
       // A long poll consists of many calls, and each of them has the deadline of a single call.
       deadline: Math.min(this.deadline, Date.now() + FORWARD_MS + (call.wait_ms ?? 0)),
-    }).run();
+    });
   }
 
   #resultOf<Value>(forwarded: Forwarded<Value>): Result<Value> {

@@ -1,13 +1,10 @@
 /** Asks the replicas which of them leads. */
 import type { Leadership, ReplicaName } from "../../protocol/rpc.ts";
 import type { LogEvent } from "../../telemetry/log.ts";
-import { isRecent } from "../recent.ts";
+import { type AttemptResult, within } from "./call.ts";
 import type { ObservationCache } from "./observation-cache.ts";
 import { observeOnce } from "./replica-request.ts";
 import type { Transport } from "./transport.ts";
-
-/** Probes that are further apart say nothing about the time between them. */
-const CUT_OFF_KEPT_MS = 10_000;
 
 export interface LeaderHint {
   /** The last known leader. */
@@ -23,18 +20,11 @@ export function knowLeader(hint: LeaderHint, leader: ReplicaName, term: number):
   hint.term = Math.max(hint.term, term);
 }
 
-/** Notes the result of a probe. Returns for how long the router has been without a majority. */
-export function noteReach(hint: LeaderHint, isCutOff: boolean): number {
-  const at = Date.now();
-  const since =
-    hint.cutOff !== undefined && isRecent(hint.cutOff.at, CUT_OFF_KEPT_MS) ? hint.cutOff.since : at;
-  hint.cutOff = isCutOff ? { since, at } : undefined;
-  return isCutOff ? at - since : 0;
-}
-
 export interface Group {
   readonly names: readonly ReplicaName[];
   readonly transport: Transport;
+  /** The probes of this request that have no answer yet, by replica. */
+  readonly openProbes: Map<ReplicaName, Promise<AttemptResult<Leadership>>>;
   readonly leader_stickiness_ms: number;
   /** This router runs on one of several hosts, so its clients have other routers. */
   readonly onHost?: boolean;
@@ -48,7 +38,7 @@ export interface Group {
 }
 
 export interface Found extends Leadership {
-  /** Only a minority of the replicas has answered, and no leader that can commit. */
+  /** Only a minority of the voters has answered, and no leader that can commit. */
   readonly minority?: true;
 }
 
@@ -67,41 +57,68 @@ function better(a: Leadership, b: Leadership): boolean {
   return a.leads || (!b.leads && b.leader === undefined);
 }
 
+/** What the answers so far say. Only voters count towards a majority. Where an older replica names none, all members count. */
+function tally(views: readonly Leadership[], names: readonly ReplicaName[]) {
+  const best = views.reduce<Leadership | undefined>((a, b) => (a && !better(b, a) ? a : b), undefined);
+  const voters = best?.voters ?? names;
+  const majority = Math.floor(voters.length / 2) + 1;
+  const votes = views.filter(({ name, learner }) => voters.includes(name) && learner !== true);
+  const hasMajority = votes.length >= majority;
+  // A single replica that is idle may just have been restarted. Only a majority can say that the group is idle.
+  const isAlone = best?.asleep === true && votes.filter(({ asleep }) => asleep).length < majority;
+  const view = best && isAlone ? { ...best, asleep: false, ready: false } : best;
+  // A leader that can commit reaches a majority, even if this router does not.
+  const found: Found | undefined = view && !hasMajority && !view.ready ? { ...view, minority: true } : view;
+  return { found, hasMajority, isLed: best?.leads === true && best.asleep !== true };
+}
+
 /**
- * Asks all replicas in parallel. Resolves as soon as a majority has answered and the leader of the highest term is among them, or
+ * Asks one replica who leads, unless this request still waits for that replica's last answer. A call cannot be cancelled, and
+ * Cloudflare lets a request wait for only six calls, so repeated calls to a silent replica would keep it from the others.
+ */
+export async function probeReplica(
+  { transport, openProbes }: Pick<Group, "transport" | "openProbes">,
+  name: ReplicaName,
+  { timeout_ms, ...options }: Omit<ProbeOptions, "grace_ms">,
+): Promise<Leadership | undefined> {
+  const open =
+    openProbes.get(name) ??
+    observeOnce(transport, name, "leadership", options).finally(() => openProbes.delete(name));
+  openProbes.set(name, open);
+  const answer = await within(timeout_ms, name, open);
+  return answer.type === "answer" ? answer.value : undefined;
+}
+
+/**
+ * Asks all members in parallel, also those that the router learns of from the answers. Resolves as soon as a majority of the voters
+ * has answered and the leader of the highest term is among them, `grace_ms` after a majority has answered without that leader, or
  * when all have answered or timed out. Undefined if no replica answered.
  */
 export function probeLeader(
   group: Group,
   { grace_ms, ...options }: ProbeOptions,
 ): Promise<Found | undefined> {
-  const majority = Math.floor(group.names.length / 2) + 1;
   return new Promise((resolve) => {
-    let best: Leadership | undefined;
-    let answered = 0;
-    let asleep = 0;
+    const asked = new Set<ReplicaName>();
+    const views: Leadership[] = [];
     let finished = 0;
-    const conclude = () => {
-      // A single replica that is idle has just been restarted. Only a majority can say that the group is idle.
-      const alone = best?.asleep === true && asleep < majority;
-      const found = best && alone ? { ...best, asleep: false, ready: false } : best;
-      // The names include learners, so a leader that can commit knows better.
-      resolve(found && answered < majority && !found.ready ? { ...found, minority: true } : found);
+    const conclude = () => resolve(tally(views, group.names).found);
+    const ask = async (name: ReplicaName): Promise<void> => {
+      asked.add(name);
+      const view = await probeReplica(group, name, options);
+      finished += 1;
+      if (view !== undefined) {
+        views.push(view);
+        group.learn(view);
+        askOthers();
+      }
+      const { hasMajority, isLed } = tally(views, group.names);
+      if (finished === asked.size || (hasMajority && isLed)) conclude();
+      else if (hasMajority) setTimeout(conclude, grace_ms);
     };
-    for (const name of group.names) {
-      void observeOnce(group.transport, name, "leadership", options).then((answer) => {
-        finished += 1;
-        if (answer.type === "answer") {
-          answered += 1;
-          const view = answer.value;
-          if (view.asleep === true) asleep += 1;
-          group.learn(view);
-          if (best === undefined || better(view, best)) best = view;
-        }
-        const led = best?.leads === true && best.asleep !== true;
-        if (finished === group.names.length || (answered >= majority && led)) conclude();
-        else if (answered === majority) setTimeout(conclude, grace_ms);
-      });
-    }
+    const askOthers = (): void => {
+      for (const name of group.names) if (!asked.has(name)) void ask(name);
+    };
+    askOthers();
   });
 }

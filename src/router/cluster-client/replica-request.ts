@@ -41,7 +41,7 @@ export function resultOf<Value>(replica: ReplicaName, answer: AttemptResult<Valu
   }
 }
 
-/** Repeats until the replica confirms it. After a reset there is no instance left that could confirm. */
+/** Injects a fault, and repeats the call until the replica confirms it. A replica confirms a reset before its instance ends. */
 export async function setFault(
   transport: Transport,
   replica: ReplicaName,
@@ -52,7 +52,6 @@ export async function setFault(
     const options = { request_id, timeout_ms: Math.max(1, deadline - Date.now()) };
     const answer = await startAttempt(transport, replica, "/fault", encode(fault), options).result;
     if (answer.type === "answer") return { ok: true, value: answer.value.result };
-    if (fault.action === "reset" && answer.type === "broken") return { ok: true, value: {} };
     const detail = answer.type === "broken" ? answer.detail : `it answers ${answer.type}`;
     if (Date.now() + FAULT_RETRY_PAUSE_MS >= deadline) {
       return { ok: false, problem: unreachableProblem(replica, detail) };

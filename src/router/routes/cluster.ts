@@ -6,6 +6,7 @@ import { type Problem, problem, type Reply, type Result } from "../../api/proble
 import { validateBody } from "../../api/validation.ts";
 import type { Observations } from "../../protocol/rpc.ts";
 import type { Cluster } from "../cluster-client/cluster-client.ts";
+import type { Found } from "../cluster-client/find-leader.ts";
 import { isolateMetrics, reportedMetrics } from "../http-metrics.ts";
 import { readJson } from "../middleware/request-body.ts";
 import { readOverview } from "../overview.ts";
@@ -46,7 +47,14 @@ export async function observe<What extends keyof Observations>(
 ): Promise<Result<Observations[What]>> {
   const { cluster, replica } = context;
   if (replica !== undefined) return cluster.observe(replica, what);
-  const found = await cluster.leadership();
+  return observeFound(cluster, await cluster.leadership(), what);
+}
+
+async function observeFound<What extends keyof Observations>(
+  cluster: Cluster,
+  found: Found | undefined,
+  what: What,
+): Promise<Result<Observations[What]>> {
   // A leader that is only named by others has not answered, and would take the time again.
   const first = found === undefined ? [] : [found.name];
   const names = [...new Set([...first, ...cluster.names])];
@@ -62,6 +70,14 @@ export async function observe<What extends keyof Observations>(
     failure = view.problem;
   }
   return { ok: false, problem: failure ?? problem("no-leader", "no replica answers") };
+}
+
+/** An idle replica calls itself healthy, because it does not notice that the others have failed. The router's probe does. */
+async function clusterHealth(cluster: Cluster): Promise<Result<Observations["health"]>> {
+  const found = await cluster.leadership();
+  const view = await observeFound(cluster, found, "health");
+  if (!view.ok || view.value.raft.asleep !== true || found?.minority !== true) return view;
+  return { ok: true, value: { ...view.value, status: "unhealthy", reason: "no majority can be reached" } };
 }
 
 export function unknownReplica({ names }: Pick<Cluster, "names">, name: string): Problem {
@@ -188,7 +204,10 @@ export const clusterRoutes: readonly Route[] = [
       },
     },
     handle: async (context) => {
-      const view = await observe(context, "health");
+      const { cluster, replica } = context;
+      const view = await (replica === undefined
+        ? clusterHealth(cluster)
+        : cluster.observe(replica, "health"));
       if (view.ok) {
         const unavailable = view.value.status === "unhealthy" && context.replica === undefined;
         return jsonWithoutId(unavailable ? 503 : 200, view.value);
