@@ -24,8 +24,7 @@ export const DIMENSIONS = {
   first: ["write", "read", "pull", "completion", "due", "monitoring"],
 } as const;
 
-type Dimensions = typeof DIMENSIONS;
-export type Cell = { readonly [Name in keyof Dimensions]: Dimensions[Name][number] };
+export type Cell = CellOf<typeof DIMENSIONS>;
 
 export const IDLE_STATES: readonly Cell["state"][] = ["idle", "sockets", "waits"];
 
@@ -34,14 +33,25 @@ function isMeaningful({ state, first }: Cell): boolean {
   return first !== "completion" || !IDLE_STATES.includes(state);
 }
 
-export function allCells(): readonly Cell[] {
+/** One value of each dimension. */
+export type CellOf<Given extends Readonly<Record<string, readonly string[]>>> = {
+  readonly [Name in keyof Given]: Given[Name][number];
+};
+
+export function combinationsOf<Given extends Readonly<Record<string, readonly string[]>>>(
+  dimensions: Given,
+): readonly CellOf<Given>[] {
   let cells: readonly object[] = [{}];
-  for (const [name, values] of Object.entries(DIMENSIONS))
+  for (const [name, values] of Object.entries(dimensions))
     cells = cells.flatMap((cell) => values.map((value) => ({ ...cell, [name]: value })));
-  return (cells as readonly Cell[]).filter(isMeaningful);
+  return cells as readonly CellOf<Given>[];
 }
 
-export function titleOf(cell: Cell): string {
+export function allCells(): readonly Cell[] {
+  return combinationsOf(DIMENSIONS).filter(isMeaningful);
+}
+
+export function titleOf(cell: Readonly<Record<string, string>>): string {
   return Object.values(cell).join(", ");
 }
 

@@ -10,7 +10,7 @@ import type { Prover } from "../../worker-sim/prover/prover.ts";
 import { type Cell, IDLE_STATES } from "./cells.ts";
 
 /** In milliseconds from the fault. Cloudflare's election timeout is 3.3 times that of `balanced`, but a request has no more time there. */
-const BOUNDS = {
+export const BOUNDS = {
   balanced: { request: 5_000, recovery: 15_000, metrics: 2_000 },
   cloudflare: { request: 5_000, recovery: 50_000, metrics: 2_000 },
 };
@@ -18,7 +18,7 @@ const BOUNDS = {
 /** A lease ends after two such periods without a heartbeat, and the long proof lasts longer than that. */
 const LEASE_MS = 6_000;
 
-export function variablesOf({ state }: Cell): Readonly<Record<string, string>> {
+export function variablesOf({ state }: Pick<Cell, "state">): Readonly<Record<string, string>> {
   return {
     BENCH: "on",
     FAULTS: "on",
@@ -77,9 +77,19 @@ export class Scenario {
     }
   }
 
-  async #run(): Promise<void> {
-    const { state, fault, first } = this.#cell;
-    const [other, another] = this.#others;
+  /** Brings the cluster into the cell's state, and runs `act` in place of the cell's fault and checks. */
+  async inState(act: () => Promise<void>): Promise<void> {
+    try {
+      await this.#prepare();
+      await act();
+    } finally {
+      this.#ended.abort();
+    }
+  }
+
+  /** Starts the clients of the cell's state, and returns when the cluster is in that state. */
+  async #prepare() {
+    const { state, first } = this.#cell;
     const setUp = this.#client(THIRD, 60_000);
     if ((await setUp.cluster.get()).leader !== LEADER) await setUp.cluster.transferLeadership(LEADER);
     // Each router learns who leads.
@@ -96,7 +106,13 @@ export class Scenario {
     if (state === "busy") this.#keepWriting();
     if (first === "due") await this.#pause(due_at - Date.now() - 1_000);
     await this.#enterState(setUp);
+    return { firstRequest, awaited, delayed, hasPool, long, waits };
+  }
 
+  async #run(): Promise<void> {
+    const { fault, first } = this.#cell;
+    const [other, another] = this.#others;
+    const { firstRequest, awaited, delayed, hasPool, long, waits } = await this.#prepare();
     this.#stage.fail(this.#victim, fault);
     const failed_at = Date.now();
     this.#since = failed_at;

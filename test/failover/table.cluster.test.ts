@@ -7,8 +7,9 @@
  */
 import { afterEach, describe, expect, test } from "vitest";
 import { NAMES } from "../replica/harness.ts";
+import type { Call } from "../replica/platform.ts";
 import { allCells, pairsOf, pairwiseCells, titleOf } from "./cells.ts";
-import { World } from "./world.ts";
+import { LEARNER, NEWCOMER, World } from "./world.ts";
 
 // The client is loaded after the sockets of the world.
 const { Scenario, variablesOf, FOLLOWER } = await import("./promises.ts");
@@ -29,22 +30,9 @@ async function keeps(title: string): Promise<void> {
   if (cell === undefined) throw new Error(`there is no cell "${title}"`);
   const started = await World.start(cell.profile, variablesOf(cell));
   world = started;
-  const { platform, time } = started.group;
   started.newRouters = !started.onHosts && cell.victim.startsWith("connected");
-  // The pool of a busy cluster is behind a proxy that knows no sockets, so it waits in long polls.
-  started.upgrades = cell.state !== "busy";
-  const scenario = new Scenario(cell, {
-    fetch: started.fetch,
-    urlOf: (name) => started.urlOf(name),
-    fail: (victim, fault) => started.fail(victim, fault),
-    restart: () => started.restart(),
-    snapshotBytes: 0,
-    snapshotBegun: () =>
-      new Promise((resolve) => {
-        platform.watch = ({ from, path }) => from.name === FOLLOWER && path === "/peer/transfer" && resolve();
-      }),
-  });
-  await time.outcome(scenario.run(), 300_000);
+  const scenario = new Scenario(cell, started.stageFor(cell, FOLLOWER));
+  await started.group.time.outcome(scenario.run(), 300_000);
   expect(scenario.broken, scenario.broken.join("; ")).toEqual([]);
 }
 
@@ -132,16 +120,97 @@ test.for(["stopped", "silent"])("a host whose peers are %s goes on answering sta
 });
 
 test("two voters go on serving a long poll while the third and a learner are down", async () => {
-  const learner = "coordinator-4";
-  const PEERS = [...NAMES, learner].map((name) => `${name}=REPLICA`).join(",");
-  const started = await World.start("balanced", { FAULTS: "on", PEERS });
+  const started = await World.start("balanced", { FAULTS: "on" });
   world = started;
   const { time, leader } = started.group;
   const [lost = "", last = ""] = NAMES.filter((name) => name !== leader);
   const client = createClient({ url: started.urlOf(last), fetch: started.fetch, retry_for_ms: 0 });
-  await time.outcome(client.cluster.add({ node_id: learner }));
+  await time.outcome(client.cluster.add({ node_id: LEARNER }));
   await time.outcome(client.fault(lost, "stop"));
-  started.fail(learner, "killed");
+  started.fail(LEARNER, "killed");
   const poll = client.events.list({ after: 1_000, wait: 10 });
   expect(await time.outcome(poll, 15_000)).toMatchObject({ events: [] });
+});
+
+describe("/readyz of an idle cluster counts only voters:", () => {
+  async function statusWithout(learners: readonly string[], down: readonly string[]): Promise<number> {
+    const started = await World.start("balanced", { FAULTS: "on" });
+    world = started;
+    const { time } = started.group;
+    const url = started.urlOf(NAMES[2]);
+    const client = createClient({ url, fetch: started.fetch });
+    await time.outcome(client.cluster.transferLeadership(NAMES[2]));
+    for (const node_id of learners) await time.outcome(client.cluster.add({ node_id }));
+    await time.pass(7_000);
+    expect((await time.outcome(client.cluster.get())).asleep).toBe(true);
+    for (const name of down) time.stall(1e9, name);
+    return (await time.outcome(started.fetch(`${url}/readyz`))).status;
+  }
+
+  test("it is ready without one voter and a learner", async () => {
+    expect(await statusWithout([LEARNER], [NAMES[0], LEARNER])).toBe(200);
+  });
+
+  test("two learners do not make up for two voters", async () => {
+    expect(await statusWithout([LEARNER, NEWCOMER], [NAMES[0], NAMES[1]])).toBe(503);
+  });
+});
+
+test("/health of an idle cluster on Cloudflare fails while only its leader answers", async () => {
+  const started = await World.start("cloudflare", {});
+  world = started;
+  const { time, leader, followers } = started.group;
+  const health = async () => (await time.outcome(started.fetch(`${started.urlOf(leader)}/health`))).status;
+  await time.pass(7_000);
+  expect(await health()).toBe(200);
+  for (const name of followers) time.stall(1e9, name);
+  expect(await health()).toBe(503);
+});
+
+test("the reset of a replica that does not answer is not confirmed", async () => {
+  const started = await World.start("balanced", { FAULTS: "on" });
+  world = started;
+  const { time, leader, followers } = started.group;
+  const client = createClient({ url: started.urlOf(leader), fetch: started.fetch, retry_for_ms: 0 });
+  started.fail(followers[0], "killed");
+  const reset = time.outcome(client.fault(followers[0], "reset"));
+  await expect(reset).rejects.toMatchObject({ code: "replica-unreachable" });
+});
+
+describe("followers that answer their leader and cannot call it", () => {
+  /** The number of failed handovers, which take two terms each, in a minute of writes, while only the followers' calls that `passes` names arrive. */
+  async function handoversWhile(passes: (call: Call, leader: string) => boolean): Promise<number> {
+    const started = await World.start("balanced", {});
+    world = started;
+    const { time, platform, seen, leader } = started.group;
+    const client = createClient({ url: started.urlOf(leader), fetch: started.fetch });
+    const { term } = seen;
+    platform.fate = (call) => (call.from.name === leader || passes(call, leader) ? "arrives" : "kept");
+    for (const end = time.now + 60_000; time.now < end; await time.pass(4_000))
+      await time.outcome(client.events.append({ Critical: { Noted: {} } }), 20_000);
+    return (seen.term - term) / 2;
+  }
+
+  test("get no leadership if they can call no replica", async () => {
+    expect(await handoversWhile(() => false)).toBe(0);
+  });
+
+  test("are offered the leadership less and less often if they fail to take it", async () => {
+    const handovers = await handoversWhile(({ to, path }, leader) => to !== leader && path === "/peer/rouse");
+    expect(handovers).toBeGreaterThan(1);
+    expect(handovers).toBeLessThanOrEqual(3);
+  });
+});
+
+test("on Cloudflare a request leaves a silent leader within the platform's six calls", async () => {
+  const started = await World.start("cloudflare", {});
+  world = started;
+  const { time, leader } = started.group;
+  const client = createClient({ url: started.urlOf(leader), fetch: started.fetch, retry_for_ms: 0 });
+  const write = () => client.events.append({ Critical: { Noted: {} } });
+  await time.outcome(write());
+  await time.pass(7_000);
+  started.fail(leader, "frozen");
+  await time.outcome(write());
+  expect(started.mostCallsOfRequest).toBeLessThanOrEqual(6);
 });

@@ -4,10 +4,15 @@
  */
 import { type RouterOptions, route } from "../../src/router/router.ts";
 import { Group, NAMES } from "../replica/harness.ts";
+import { Connections } from "../support/production-rules.ts";
 import type { Cell } from "./cells.ts";
+import type { Stage } from "./promises.ts";
 import { ClientSocket, type ServerSocket, stubNodeTimers } from "./sockets.ts";
 
 type Transport = ReturnType<RouterOptions["transport"]>;
+
+/** The names of replicas that an operator may add. They have no router. */
+export const [LEARNER, NEWCOMER] = ["coordinator-4", "coordinator-5"];
 
 const CLIENT = "client";
 /** The routers of Cloudflare, which do not fail with a replica. */
@@ -34,6 +39,8 @@ export class World {
   newRouters = false;
   /** Whether sockets can be opened. */
   upgrades = true;
+  /** On Cloudflare: the most calls to replicas that one request has had open or queued. */
+  mostCallsOfRequest = 0;
   readonly #variables: Readonly<Record<string, string>>;
   readonly #routers = new Map<string, Record<string, unknown>>();
   readonly #resets = new Set<{ readonly ends: readonly string[]; readonly run: () => void }>();
@@ -55,7 +62,8 @@ export class World {
 
   static async start(profile: Cell["profile"], given: Readonly<Record<string, string>>): Promise<World> {
     const onHosts = profile === "balanced";
-    const variables = { ...given, PROFILE: profile };
+    const PEERS = [...NAMES, LEARNER, NEWCOMER].map((name) => `${name}=REPLICA`).join(",");
+    const variables = { ...given, PROFILE: profile, ...(onHosts && { PEERS }) };
     const rules = onHosts ? { onHosts } : { production: true, round_trip_ms: 20, flush_ms: 30 };
     return new World(await Group.founded({ variables, ...rules }), onHosts, variables);
   }
@@ -88,9 +96,27 @@ export class World {
     if (fault === "frozen" || this.#refuses(victim)) time.stall(FOR_GOOD_MS, victim);
   }
 
+  /** This world as the stage of a scenario, in which `follower` is the replica that downloads a snapshot. */
+  stageFor({ state }: Pick<Cell, "state">, follower: string): Stage {
+    // The pool of a busy cluster is behind a proxy that knows no sockets, so it waits in long polls.
+    this.upgrades = state !== "busy";
+    return {
+      fetch: this.fetch,
+      urlOf: (name) => this.urlOf(name),
+      fail: (victim, fault) => this.fail(victim, fault),
+      restart: () => this.restart(),
+      snapshotBytes: 0,
+      snapshotBegun: () =>
+        new Promise((resolve) => {
+          this.group.platform.watch = ({ from, path }) =>
+            from.name === follower && path === "/peer/transfer" && resolve();
+        }),
+    };
+  }
+
   /** Kills all processes, and starts them again. */
   restart(): void {
-    for (const name of NAMES) this.#end(name);
+    for (const name of [...NAMES, LEARNER]) this.#end(name);
     this.#routers.clear();
   }
 
@@ -210,18 +236,22 @@ export class World {
 
   #transport(host: string): Transport {
     const { platform } = this.group;
-    const call = async <Value>(connection: Connection, run: () => Promise<Value>) => {
-      await connection.bring(Promise.resolve());
-      return connection.bring(run());
+    // Each request gets a transport of its own, so this is Cloudflare's limit for one request.
+    const connections = new Connections();
+    const call = <Value>(connection: Connection, run: () => Promise<Value>, signal?: AbortSignal) => {
+      const travel = async () => {
+        await connection.bring(Promise.resolve());
+        return connection.bring(run());
+      };
+      if (this.onHosts) return untilAborted(travel(), signal);
+      this.mostCallsOfRequest = Math.max(this.mostCallsOfRequest, connections.open + 1);
+      return untilAborted(connections.use(travel, signal), signal);
     };
     return {
       ask: (name, path, text) => call(this.#open(host, name), () => platform.ask(name, path, text)) as never,
       stream: async (name, path, text, signal) => {
         const connection = this.#open(host, name);
-        const response = await untilAborted(
-          call(connection, () => platform.fetch(name, path, text)),
-          signal,
-        );
+        const response = await call(connection, () => platform.fetch(name, path, text), signal);
         // An open stream keeps its object in memory.
         const instance = platform.instance(name);
         instance.pending++;
@@ -229,10 +259,7 @@ export class World {
       },
       open: async (name, path, signal) => {
         const connection = this.#open(host, name);
-        const response = await untilAborted(
-          call(connection, () => platform.fetch(name, path, "")),
-          signal,
-        );
+        const response = await call(connection, () => platform.fetch(name, path, ""), signal);
         this.#replicaOf.set(response, { name, connection });
         return response;
       },

@@ -1,16 +1,20 @@
-/** Faults that leave a cluster or its clients waiting for a silent replica. The table of failovers finds them. */
+/** Faults that leave a cluster or its clients waiting for a silent replica, or that take it for a living one. */
 import { type Mutation, test } from "../mutation.ts";
 
 const table = (title: string) => test("test/failover/table.cluster.test.ts", title);
+const operator = (title: string) => test("test/failover/operator.cluster.test.ts", title);
+const changes = (title: string) => test("test/replica/change-evidence.test.ts", title);
+const CHANGES = "src/replica/membership/membership-changes.ts";
+const FIND_LEADER = "src/router/cluster-client/find-leader.ts";
 const LINK_CHECK = "src/replica/membership/link-check.ts";
 
 export const failover: readonly Mutation[] = [
   {
     id: "idle-leader-not-doubted",
     fault: "an idle cluster whose leader is frozen accepts no write",
-    file: "src/router/cluster-client/leader-request.ts",
-    before: "this.#doubts = isCutOff || !found.leads;",
-    after: "",
+    file: "src/router/cluster-client/leader-search.ts",
+    before: "doubt: isCutOff || !found.leads",
+    after: "doubt: false",
     killer: table("an idle group replaces a frozen leader"),
   },
   {
@@ -56,9 +60,9 @@ export const failover: readonly Mutation[] = [
   {
     id: "cut-off-router-waits",
     fault: "a long poll stays at a host that is cut off",
-    file: "src/router/cluster-client/leader-request.ts",
-    before: " || this.#givesUp",
-    after: "",
+    file: "src/router/cluster-client/leader-search.ts",
+    before: "if (givesUp) return",
+    after: "if (false) return",
     killer: table("clients leave an idle host that is cut off"),
   },
   {
@@ -100,5 +104,101 @@ export const failover: readonly Mutation[] = [
     before: " || engine.hasOverslept",
     after: "",
     killer: table("reading the metrics makes up for a lost alarm"),
+  },
+  {
+    id: "heard-voter-counted",
+    fault: "an idle group removes a living replica while another cannot store, and accepts no more writes",
+    file: CHANGES,
+    before: "rest.filter((id) => members.storedBy(id) < barrier)",
+    after: "rest.filter((id) => !members.reaches(id))",
+    killer: changes("a removal does not count on a voter that answers heartbeats while its storage hangs"),
+  },
+  {
+    id: "old-entries-counted",
+    fault: "an idle group with a dead follower removes the living one, and accepts no more writes",
+    file: CHANGES,
+    before: "if (raft.status.applied >= index) return index;",
+    after: "if (raft.status.applied >= index) return 0;",
+    killer: operator("an idle group with a dead follower refuses to remove the living one"),
+  },
+  {
+    id: "dead-learner-promoted",
+    fault: "an idle group promotes a dead learner",
+    file: CHANGES,
+    before: "if (stored < barrier)",
+    after: "if (!members.reaches(learner))",
+    killer: operator("an idle group refuses to promote a dead learner"),
+  },
+  {
+    id: "removal-checked-once",
+    fault: "a removal goes on although a voter has failed while the leaving replica finished its requests",
+    file: CHANGES,
+    before: "await this.#objectionNow(rest)",
+    after: "await this.#objection(rest, barrier)",
+    killer: changes("a removal is refused if a voter fails while the leaving replica finishes its requests"),
+  },
+  {
+    id: "barrier-not-awaited",
+    fault: "a leader that is cut off confirms a command that needs no change",
+    file: CHANGES,
+    before: "if (raft.status.applied >= index) return index;",
+    after: "return index;",
+    killer: changes("a leader that is cut off does not confirm that it leads"),
+  },
+  {
+    id: "transfer-to-dead-voter",
+    fault: "writes pause for a transfer to a voter that died while the group was idle",
+    file: "src/replica/membership/leadership-transfer.ts",
+    before: 'if (matched < barrier && raft.status.role === "leader")',
+    after: "if (!members.reaches(successor))",
+    killer: changes("no transfer begins to a voter that has died"),
+  },
+  {
+    id: "other-successor-reported",
+    fault: "a transfer is reported as done although another replica was elected",
+    file: CHANGES,
+    before: " || answer.leader === to",
+    after: ' || answer.leader !== ""',
+    killer: changes("a transfer fails if another replica is elected"),
+  },
+  {
+    id: "mute-follower-leads",
+    fault: "the leader hands over to followers that can call no replica",
+    file: LINK_CHECK,
+    before: "isMissed && couldLead",
+    after: "isMissed",
+    killer: table("get no leadership if they can call no replica"),
+  },
+  {
+    id: "handover-without-backoff",
+    fault: "failed handovers follow each other, and no lease ever expires",
+    file: LINK_CHECK,
+    before: "Math.min(2 * last.pause_ms, HANDOVER_PAUSE_MS_MAX)",
+    after: "0",
+    killer: table("are offered the leadership less and less often if they fail to take it"),
+  },
+  {
+    id: "learners-in-majority",
+    fault: "/readyz answers 503 while one voter and a learner are down",
+    file: FIND_LEADER,
+    before: "best?.voters ?? names",
+    after: "names",
+    killer: table("it is ready without one voter and a learner"),
+  },
+  {
+    id: "learners-vote-for-readiness",
+    fault: "/readyz answers 200 while two voters are down",
+    file: FIND_LEADER,
+    before: "voters.includes(name) && learner !== true",
+    after: "true",
+    killer: table("two learners do not make up for two voters"),
+  },
+  {
+    id: "probes-pile-up",
+    fault: "on Cloudflare, probes of a silent leader use up a request's six calls",
+    file: FIND_LEADER,
+    before: "openProbes.set(name, open);",
+    after: "",
+    killer: table("on Cloudflare a request leaves a silent leader within the platform's six calls"),
   },
 ];

@@ -72,9 +72,9 @@ export const router: readonly Mutation[] = [
   {
     id: "overload-asks-on",
     fault: "an overloaded leader is asked again and again by the router",
-    file: "src/router/cluster-client/leader-request.ts",
-    before: 'if ((result.code === "overloaded" || result.code === "too-large") && this.#nothingHappened)',
-    after: 'if (result.code === "too-large" && this.#nothingHappened)',
+    file: "src/router/cluster-client/leader-search.ts",
+    before: 'failure.code === "overloaded" || ',
+    after: "",
     killer: test(
       "test/router/forwarding.test.ts",
       "is 'overloaded' at once if no attempt can have taken effect",
@@ -83,8 +83,8 @@ export const router: readonly Mutation[] = [
   {
     id: "lost-write-denied",
     fault: "a write that may have happened is answered as not done",
-    file: "src/router/cluster-client/leader-request.ts",
-    before: "        if (this.#call.writes) this.#maybeHappened = true;\n",
+    file: "src/router/cluster-client/leader-search.ts",
+    before: '...(writes && failure.overloaded !== "shed" && { maybeHappened: true }),',
     after: "",
     killer: test(
       "test/router/forwarding.test.ts",
@@ -94,17 +94,17 @@ export const router: readonly Mutation[] = [
   {
     id: "hint-not-followed",
     fault: "a write takes longer because the leader that a follower names is not asked",
-    file: "src/router/cluster-client/leader-request.ts",
-    before: "if (this.#call.only === true || leader === from || !NODE_ID.test(leader)) {",
-    after: 'if (leader !== "") {',
+    file: "src/router/cluster-client/leader-search.ts",
+    before: "leader === from || !NODE_ID.test(leader)",
+    after: 'leader !== ""',
     killer: test("test/router/forwarding.test.ts", "follows a hint at once, remembers it and logs it"),
   },
   {
     id: "silent-leader-waited-for",
     fault: "a write hangs on a replica that no longer leads",
-    file: "src/router/cluster-client/leader-request.ts",
-    before: "if (now >= this.#probeAt && this.#probing === undefined) this.#probe();",
-    after: "if (now >= this.#probeAt + 60_000) this.#probe();",
+    file: "src/router/cluster-client/leader-search.ts",
+    before: "if (now < next.probe.at || next.probe.isOpen) return next;",
+    after: "if (now < next.probe.at + 60_000) return next;",
     killer: test(
       "test/router/forwarding.test.ts",
       "makes the router query all replicas after leader stickiness + 100 ms, and send the same command to a new leader",
@@ -113,8 +113,8 @@ export const router: readonly Mutation[] = [
   {
     id: "new-leader-not-noticed",
     fault: "a write waits for the end of a long pause although there is a new leader",
-    file: "src/router/cluster-client/leader-request.ts",
-    before: "    this.#probeAt = Math.min(this.#probeAt, this.#now());\n",
+    file: "src/router/cluster-client/leader-search.ts",
+    before: "    probe: { ...search.probe, at: Math.min(search.probe.at, now) },\n",
     after: "",
     killer: test(
       "test/router/forwarding.test.ts",
@@ -125,8 +125,8 @@ export const router: readonly Mutation[] = [
     id: "poll-waits-anew",
     fault: "a read with a wait takes longer than asked for after a change of leader",
     file: "src/router/cluster-client/leader-request.ts",
-    before: "wait_ms: Math.max(0, this.#startedAt + wait_ms - now),",
-    after: "wait_ms,",
+    before: "Math.max(0, waitEndsAt - now)",
+    after: "call.wait_ms ?? 0",
     killer: test(
       "test/router/forwarding.test.ts",
       "of a long poll comes from the next leader within the remaining waiting time",
