@@ -37,10 +37,11 @@ export async function saveExport(
   flags: ExportFlags,
 ): Promise<{ readonly lines: number; readonly bytes: number; readonly founding_id: string | undefined }> {
   let founding_id: string | undefined;
-  const onHeaders = (headers: Headers): void => {
-    founding_id = headers.get("x-founding-id") ?? undefined;
+  const onAnswer = ({ pathname }: URL, { ok, headers }: Response): void => {
+    if (ok && pathname.endsWith("/api/v1/cluster/export"))
+      founding_id = headers.get("x-founding-id") ?? undefined;
   };
-  const { cluster } = clientFor({ ...flags, onHeaders });
+  const { cluster } = clientFor({ ...flags, onAnswer });
   let lines = 0;
   let bytes = 0;
   async function* text(report: (state: string) => void): AsyncGenerator<string> {

@@ -12,8 +12,8 @@ import { requireRunning } from "./running.ts";
 
 export interface Target extends ClusterChoice {
   readonly url: string | undefined;
-  /** Gets the headers of each answer, which the client does not return. */
-  readonly onHeaders?: (headers: Headers) => void;
+  /** Gets each answer, whose headers the client does not return. Answers to the client's own probes are among them. */
+  readonly onAnswer?: (url: URL, answer: Response) => void;
 }
 
 /** Returns the addresses, separated by commas, or undefined for the running local cluster. */
@@ -74,7 +74,7 @@ export function clientFor(target: Target, retry_for_ms?: number): Client {
     url,
     async fetch(input, init) {
       const response = await fetchAndWarn(input, init);
-      target.onHeaders?.(response.headers);
+      target.onAnswer?.(new URL(String(input)), response);
       return response;
     },
     ...(token === undefined ? {} : { token: () => currentToken() ?? token }),

@@ -1,0 +1,58 @@
+/** `troika backup` with several addresses, where answers to other requests arrive while the export runs. */
+import { once } from "node:events";
+import { mkdtempSync, readFileSync, rmSync } from "node:fs";
+import { createServer, type RequestListener } from "node:http";
+import type { AddressInfo } from "node:net";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { expect, onTestFinished, test, vi } from "vitest";
+import { ready, startCluster } from "../cluster/harness.ts";
+import { troika } from "./in-process.ts";
+
+async function serve(listener: RequestListener): Promise<string> {
+  const server = createServer(listener).listen(0, "127.0.0.1");
+  await once(server, "listening");
+  onTestFinished(() => void server.close().closeAllConnections());
+  return `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
+}
+
+test("a backup is accepted although the first address is silent and the third answers late", async () => {
+  const cluster = await startCluster();
+  const folder = mkdtempSync(join(tmpdir(), "troika-backup-"));
+  onTestFinished(async () => {
+    await cluster.stop();
+    rmSync(folder, { recursive: true });
+  });
+  await ready(cluster);
+  const founding = () => JSON.parse(readFileSync(join(folder, "founding.json"), "utf8"));
+  await troika("backup", folder, "--url", cluster.url);
+  const before = founding();
+
+  // The third address answers the client's probe after the export's headers have arrived, and before its body does.
+  const [exportBegun, probeAnswered] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
+  const silent = await serve(() => {});
+  const working = await serve(async ({ url = "" }, response) => {
+    const answer = await realFetch(cluster.url + url, { headers: { "accept-encoding": "identity" } });
+    response.writeHead(answer.status, Object.fromEntries(answer.headers)).flushHeaders();
+    if (url.includes("/export")) await probeAnswered.promise;
+    response.end(await answer.text());
+  });
+  const late = await serve((_, response) => void exportBegun.promise.then(() => response.end("{}")));
+  const realFetch = fetch;
+  const spy = vi.spyOn(globalThis, "fetch").mockImplementation((url, init) => {
+    const answer = realFetch(url, init);
+    if (String(url).startsWith(late))
+      answer.then(() => probeAnswered.resolve(), probeAnswered.resolve as () => void);
+    else if (String(url).includes("/export"))
+      answer.then(
+        () => exportBegun.resolve(),
+        () => {},
+      );
+    return answer;
+  });
+  onTestFinished(() => spy.mockRestore());
+
+  await troika("backup", folder, "--url", [silent, working, late].join());
+  expect(founding().founding_id).toBe(before.founding_id);
+  expect(founding().export_id).not.toBe(before.export_id);
+});
