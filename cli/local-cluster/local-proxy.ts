@@ -18,10 +18,11 @@ import {
 import { createServer as createTlsServer } from "node:https";
 import { type AddressInfo, connect } from "node:net";
 import type { Duplex } from "node:stream";
-import { problem, problemReply } from "../../src/api/problem.ts";
+import { type Problem, problem, problemReply } from "../../src/api/problem.ts";
 import { LAUNCHER_HEADER } from "../../src/config/configuration.ts";
 import { HOST } from "./layout.ts";
 import { serveLocalFile } from "./local-files.ts";
+import { roomProblem } from "./store-room.ts";
 
 export interface LocalProxy {
   readonly port: number;
@@ -33,6 +34,8 @@ export interface LocalProxyOptions {
   readonly replica?: string;
   /** Directory with the files of registered circuits that this port serves. */
   readonly files?: string;
+  /** Directory in which the runtime keeps its state, and with it the file store. */
+  readonly state?: string;
   /** 0 chooses a free port. */
   readonly port: number;
   /** Ports of the runtime. If one does not answer, the next one is used. */
@@ -65,14 +68,18 @@ function answerFailure(
   outgoing: ServerResponse,
   { name, sent }: { readonly name: string; readonly sent: boolean },
 ): void {
-  const given = incoming.headers["x-request-id"];
-  const request_id = typeof given === "string" ? given : randomUUID();
   const failure = sent
     ? problem("commit-outcome-unknown", `${name} ended the connection before it answered.`)
     : problem(
         "replica-unreachable",
         `${name} cannot be reached: the local runtime is not running, or is just starting.`,
       );
+  answerProblem(incoming, outgoing, failure);
+}
+
+function answerProblem(incoming: IncomingMessage, outgoing: ServerResponse, failure: Problem): void {
+  const given = incoming.headers["x-request-id"];
+  const request_id = typeof given === "string" ? given : randomUUID();
   const { status, headers, body } = problemReply(failure, { instance: incoming.url ?? "/", request_id });
   outgoing.writeHead(status, { ...headers, "x-request-id": request_id });
   outgoing.end(body);
@@ -132,7 +139,10 @@ export async function openLocalProxy(options: LocalProxyOptions): Promise<LocalP
 
   const handle = (incoming: IncomingMessage, outgoing: ServerResponse): void => {
     if (options.files !== undefined && serveLocalFile(options.files, incoming, outgoing)) return;
-    passOn(incoming, outgoing);
+    const noRoom = options.state === undefined ? undefined : roomProblem(options.state, incoming);
+    if (noRoom === undefined) passOn(incoming, outgoing);
+    // Some clients read no answer until they have sent their body.
+    else incoming.resume().once("end", () => answerProblem(incoming, outgoing, noRoom));
   };
 
   /** Upgrades to a WebSocket. After the headers, bytes are forwarded unchanged in both directions. */

@@ -140,7 +140,7 @@ async function run(
   const separate = options.apart ? await startSeparateProcesses(how) : undefined;
   const runtime = separate ?? startRuntime({ ...how, config, port });
   parts.runtime = runtime;
-  const proxied = { secret, ...(tls === undefined ? {} : { tls }) };
+  const proxied = { secret, state: layout.persistDirectory, ...(tls === undefined ? {} : { tls }) };
   const runtimePorts = separate?.ports ?? [port];
   parts.ports.push(
     await openLocalProxy({

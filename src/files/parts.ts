@@ -8,6 +8,8 @@ import { type ByteRange, type Bytes, type FileStore, KEYS_MAX } from "./store.ts
 /** workerd provides this stream, whose length it knows in advance. It breaks if it gets more or fewer bytes. */
 declare const FixedLengthStream: new (bytes: number) => TransformStream<Uint8Array, Uint8Array>;
 
+const WATCH_MS = 1_000;
+
 export type StoredFile = Pick<FileRecord, "file_id" | "bytes" | "part_bytes" | "parts">;
 
 /** The record has a part that the store does not have. */
@@ -19,7 +21,32 @@ export function partKey(file_id: string, part: number, tag: string): string {
   return `files/${file_id}/${part}.${tag}`;
 }
 
-/** Stores exactly `bytes` bytes within `ms`, or nothing. */
+/** Copies `body`, which must have exactly `bytes` bytes. Each wait for the receiver passes through `awaitStore`. */
+async function copy(
+  body: Bytes,
+  writer: WritableStreamDefaultWriter<Uint8Array>,
+  bytes: number,
+  awaitStore: (step: Promise<void>) => Promise<void>,
+): Promise<void> {
+  const reader = body.getReader();
+  let left = bytes;
+  try {
+    for (let next = await reader.read(); !next.done; next = await reader.read()) {
+      left -= next.value.length;
+      if (left < 0) break;
+      await awaitStore(writer.write(next.value));
+    }
+  } finally {
+    reader.releaseLock();
+  }
+  if (left !== 0) throw new WrongLength(`the part must have ${bytes} bytes`);
+  await awaitStore(writer.close());
+}
+
+/**
+ * Stores exactly `bytes` bytes within `ms`, or nothing. A slow client may use all that time. But a store that stalls is given up much
+ * earlier, because the local R2 neither reads on nor fails when its disk is full.
+ */
 export async function putPart(
   store: FileStore,
   key: string,
@@ -28,40 +55,39 @@ export async function putPart(
   ms = PART_MS_MAX,
 ): Promise<void> {
   const { readable, writable } = new FixedLengthStream(bytes);
-  const stop = new AbortController();
-  const timer = setTimeout(() => stop.abort(new Error(`the part took more than ${ms} ms`)), ms);
-  const [stored] = await Promise.allSettled([
-    store.put(key, readable).finally(() => stop.abort()),
-    body.pipeTo(writable, { signal: stop.signal, preventCancel: true }),
-  ]);
-  clearTimeout(timer);
-  if (stored.status === "rejected") throw stored.reason;
-}
-
-/**
- * Stores a body that has no `Content-Length`. Its bytes are counted, because a wrong number would look like a failure of
- * the store.
- */
-export async function putCountedPart(
-  store: FileStore,
-  key: string,
-  body: Bytes,
-  bytes: number,
-): Promise<void> {
-  let left = bytes;
-  let ended = false;
-  const counting = new TransformStream<Uint8Array, Uint8Array>({
-    transform(chunk, stream) {
-      left -= chunk.length;
-      stream.enqueue(chunk);
-    },
-    flush() {
-      ended = true;
-    },
-  });
-  await putPart(store, key, body.pipeThrough(counting), bytes).finally(() => {
-    if (left < 0 || (ended && left > 0)) throw new WrongLength(`the part must have ${bytes} bytes`);
-  });
+  const writer = writable.getWriter();
+  const { promise: failed, reject: fail } = Promise.withResolvers<never>();
+  const deadline = Date.now() + ms;
+  let waitingSince: number | undefined;
+  const watch = (): void => {
+    const now = Date.now();
+    if (now >= deadline) fail(new Error(`the part took more than ${ms} ms`));
+    else if (now - (waitingSince ?? now) >= store.stall_ms)
+      fail(new Error(`it has stalled for ${store.stall_ms / 1_000} s; its disk may be full`));
+    else timer = setTimeout(watch, Math.min(WATCH_MS, deadline - now));
+  };
+  let timer = setTimeout(watch, Math.min(WATCH_MS, ms));
+  const stored = store.put(key, readable);
+  stored.catch(fail);
+  const awaitStore = async (step: Promise<void>): Promise<void> => {
+    waitingSince = Date.now();
+    // If the store refuses the part, the stream breaks too, but only the store's own error says why.
+    await Promise.race([failed, step.catch((error: unknown) => stored.then(() => Promise.reject(error)))]);
+    waitingSince = undefined;
+  };
+  const copied = copy(body, writer, bytes, awaitStore);
+  try {
+    await Promise.race([failed, copied.then(() => awaitStore(stored))]);
+  } catch (error) {
+    // The broken stream keeps the store from storing a part of the bytes.
+    writer.abort(error).catch(() => undefined);
+    // Once the copy has released the body, the router discards the rest of it, so that the client can read the answer.
+    const late = new Promise((resolve) => setTimeout(resolve, WATCH_MS));
+    await Promise.race([copied.catch(() => undefined), late]);
+    throw error;
+  } finally {
+    clearTimeout(timer);
+  }
 }
 
 /** The pieces of a range, one for each part. The next is requested while the caller reads one. */

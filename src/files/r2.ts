@@ -14,6 +14,7 @@ export interface Bucket {
 
 export function r2Store(bucket: Bucket): FileStore {
   return {
+    stall_ms: 20_000,
     async put(key, body) {
       await bucket.put(key, body);
     },

@@ -55,6 +55,8 @@ export function s3Store({ url, region, accessKeyId, secretAccessKey, network }: 
   }
 
   return {
+    // The link may be slow, and the buffers of the connection hide its progress.
+    stall_ms: 4 * ANSWER_MS,
     async put(key, body) {
       const headers = { "content-type": "application/octet-stream" };
       await (await send(`/${key}`, { method: "PUT", headers, body }))?.arrayBuffer();

@@ -13,6 +13,8 @@ export interface ByteRange {
 
 /** Keys consist of letters, digits, `-`, `.` and `/`. All methods reject if the store fails. */
 export interface FileStore {
+  /** How long an upload waits for the store to take the next bytes, or to answer after the last ones. */
+  readonly stall_ms: number;
   /** The runtime must know the length of `body`. If the stream breaks, nothing is stored. */
   put(key: string, body: Bytes): Promise<void>;
   /** Returns undefined if there is no such object. */

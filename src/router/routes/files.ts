@@ -12,15 +12,7 @@ import { type Problem, problem, type Result } from "../../api/problem.ts";
 import { withoutUndefined } from "../../api/render.ts";
 import { checkStep } from "../../files/check.ts";
 import { fileStoreOf, NO_STORE } from "../../files/index.ts";
-import {
-  lacksPart,
-  PartLost,
-  partKey,
-  putCountedPart,
-  putPart,
-  readRange,
-  WrongLength,
-} from "../../files/parts.ts";
+import { lacksPart, PartLost, partKey, putPart, readRange, WrongLength } from "../../files/parts.ts";
 import type { ByteRange, Bytes, FileStore } from "../../files/store.ts";
 import { newNonce } from "../../protocol/rpc.ts";
 import type { ClientKey } from "../../state-machine/commands.ts";
@@ -198,8 +190,7 @@ export const fileRoutes: readonly Route[] = [
       if (body === null || Number(announced ?? bytes) !== bytes)
         return problem("invalid-request", `part ${part} must have ${bytes} bytes, not ${announced ?? 0}`);
       const tag = newNonce();
-      const send = announced === null ? putCountedPart : putPart;
-      const put = await stored(context, send(store, partKey(file_id, part, tag), body as Bytes, bytes));
+      const put = await stored(context, putPart(store, partKey(file_id, part, tag), body as Bytes, bytes));
       if (!put.ok) return put.problem;
       const noted = await propose(context, { type: "put-file-part", file_id, part, tag }, "file");
       // After any other problem the log may have the tag, so the object stays. It is deleted with the file.

@@ -1,0 +1,57 @@
+/** The file store of a local cluster on a real disk of 20 MB. Mounting the disk needs root. */
+import { execFileSync, spawnSync } from "node:child_process";
+import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { describe, expect, type TestContext, test } from "vitest";
+import { openLocalProxy } from "../../cli/local-cluster/local-proxy.ts";
+import { type Client, createClient } from "../../src/client/index.ts";
+import { ready, startCluster } from "../cluster/harness.ts";
+import { bytesOf, hashOfStored, sha256Of } from "./support.ts";
+
+/** A cluster whose store has 3 MB of room until `makeRoom` is called. */
+async function nearlyFull(context: TestContext) {
+  const directory = mkdtempSync(join(tmpdir(), "troika-full-store-"));
+  context.onTestFinished(() => rmSync(directory, { recursive: true }));
+  const disk = join(directory, "r2");
+  mkdirSync(disk);
+  const { status } = spawnSync("mount", ["-t", "tmpfs", "-o", "size=20000000", "none", disk]);
+  context.skip(status !== 0, "this user may not mount a disk");
+  context.onTestFinished(() => void execFileSync("umount", ["--lazy", disk]));
+  const cluster = await startCluster({ directory });
+  context.onTestFinished(() => cluster.stop());
+  await ready(cluster);
+  await createClient({ url: cluster.url }).files.upload(bytesOf("small", 1_000));
+  const foreign = join(disk, "foreign");
+  writeFileSync(foreign, Buffer.alloc(17e6));
+  return { url: cluster.url, disk, makeRoom: () => rmSync(foreign) };
+}
+
+const bytes = bytesOf("large", 8e6);
+
+async function expectFailureThenSuccess(client: Client, code: string, makeRoom: () => void): Promise<void> {
+  const upload = client.files.upload(bytes, { signal: AbortSignal.timeout(30_000) });
+  await expect(upload).rejects.toMatchObject({ code, message: expect.stringMatching(/disk .*full/) });
+  makeRoom();
+  const { file_id } = await client.files.upload(bytes);
+  expect(await hashOfStored(client, file_id)).toBe(sha256Of(bytes));
+}
+
+describe.concurrent("an upload fails within 30 s, names the cause, and can be repeated", () => {
+  test("if the local cluster's port finds no room for it", async (context) => {
+    const { url, disk, makeRoom } = await nearlyFull(context);
+    const runtimePorts = [Number(new URL(url).port)];
+    const proxy = await openLocalProxy({ port: 0, runtimePorts, secret: "unused", state: disk });
+    context.onTestFinished(proxy.close);
+    await expectFailureThenSuccess(
+      createClient({ url: `http://127.0.0.1:${proxy.port}` }),
+      "file-limit",
+      makeRoom,
+    );
+  });
+
+  test("if the disk becomes full while the store writes", async (context) => {
+    const { url, makeRoom } = await nearlyFull(context);
+    await expectFailureThenSuccess(createClient({ url, retry_for_ms: 0 }), "store-failed", makeRoom);
+  });
+});
