@@ -30,9 +30,15 @@ async function viewOf(client: Client, name: string): Promise<View> {
 }
 
 /** The cluster's health is that of its leader. The summary also names unwell replicas, for an operator who stops one after the other. */
-function summaryOf({ status, reason }: Health, { degraded }: ClusterView, views: readonly View[]): string {
+function summaryOf(
+  { status, reason }: Health,
+  { degraded, warnings }: ClusterView,
+  views: readonly View[],
+): string {
   if (typeof reason === "string") return `${status}: ${reason}`;
   if (status !== "healthy") return status;
+  if (views.length === 0)
+    return `unhealthy: the replica that answered knows no members (${warnings.join("; ")})`;
   const others = views.filter((view) => !("health" in view) || view.health.status !== "healthy");
   if (others.length === 0)
     return degraded === undefined ? status : `degraded: no further replica may fail, because ${degraded}`;

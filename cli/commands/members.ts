@@ -9,6 +9,7 @@ import { clientFor, orProblem } from "./target.ts";
 
 /** A learner may have to download gigabytes. After this time, the operator looks at it and repeats the command. */
 const CATCH_UP_MS = 10 * 60_000;
+const UNKNOWN_OUTCOMES: ReadonlySet<string> = new Set(["commit-outcome-unknown", "unreachable"]);
 
 interface AddFlags extends TargetFlags {
   readonly address: string | undefined;
@@ -20,9 +21,19 @@ function show({ json }: TargetFlags, answer: object, sentence: string): void {
   else print(sentence);
 }
 
+/** Like `orProblem`, but does not say `failed` if the command may have taken effect. */
+function orFailure<Result>(failed: string, command: Promise<Result>): Promise<Result> {
+  const explained = command.catch((error: unknown) => {
+    if (!(error instanceof ClientError) || !UNKNOWN_OUTCOMES.has(error.code)) throw error;
+    const what = "It is unknown whether the command took effect. Look at `troika cluster`, or repeat it";
+    return orProblem(what, command);
+  });
+  return orProblem(failed, explained);
+}
+
 async function add(node_id: string, { address, locationHint, ...flags }: AddFlags): Promise<void> {
   const adding = clientFor(flags).cluster.add({ node_id, address, location_hint: locationHint });
-  const added = await orProblem(`${node_id} was not added`, adding);
+  const added = await orFailure(`${node_id} was not added`, adding);
   show(flags, added, `${node_id} is added. It votes after: troika cluster promote ${node_id}`);
 }
 
@@ -47,16 +58,16 @@ async function promote(node_id: string, flags: TargetFlags): Promise<void> {
   const promoting = withProgress(`Waiting for ${node_id}`, (report) =>
     promoteWhenCaughtUp(client, node_id, report),
   );
-  show(flags, await orProblem(`${node_id} was not promoted`, promoting), `${node_id} is a voter.`);
+  show(flags, await orFailure(`${node_id} was not promoted`, promoting), `${node_id} is a voter.`);
 }
 
 async function remove(node_id: string, flags: TargetFlags): Promise<void> {
-  const removed = await orProblem(`${node_id} was not removed`, clientFor(flags).cluster.remove(node_id));
+  const removed = await orFailure(`${node_id} was not removed`, clientFor(flags).cluster.remove(node_id));
   show(flags, removed, `${node_id} is removed.`);
 }
 
 async function transfer(to: string | undefined, flags: TargetFlags): Promise<void> {
-  const moved = await orProblem(
+  const moved = await orFailure(
     "The leadership did not move",
     clientFor(flags).cluster.transferLeadership(to),
   );

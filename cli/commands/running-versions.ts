@@ -99,6 +99,11 @@ export async function checkRunning(
   const answers = await Promise.allSettled(members.map(({ node_id }) => client.status(node_id)));
   const statuses = answers.flatMap((answer) => (answer.status === "fulfilled" ? answer.value : []));
   if (statuses.length === 0) throw new Problem(`${asking}: no replica answers.`);
+  // A minority may have missed the entry that raised the version of the rules.
+  const voters = members.filter(({ role }) => role !== "learner").map(({ node_id }) => node_id);
+  const answered = voters.filter((voter) => statuses.some(({ node_id }) => node_id === voter));
+  if (2 * answered.length <= voters.length)
+    throw new Problem(`${asking}: only ${answered.length} of ${voters.length} voters answered.`);
   for (const { node_id, versions } of statuses) {
     // Older code does not report its versions.
     if ((versions as RunningVersions | undefined) === undefined)

@@ -10,6 +10,12 @@ const WAIT_MS_MAX = 300_000;
 /** These statuses mean that the token or its role is wrong. */
 const REFUSED: ReadonlySet<number> = new Set([401, 403]);
 
+const NO_LEADER = "no leader answers";
+
+function isOfLeader({ node_id, leader }: ClusterView): boolean {
+  return node_id === leader;
+}
+
 /** Calls `look` until it reports no problem. If the time runs out, its last report becomes the error. */
 async function untilNothing(look: () => Promise<string | undefined>): Promise<void> {
   for (const deadline = Date.now() + WAIT_MS_MAX; ; await sleep(POLL_MS)) {
@@ -33,9 +39,15 @@ export class RunningGroup {
     this.#client = client;
   }
 
-  /** The leader's view. */
-  view(): Promise<ClusterView> {
-    return this.#client.cluster.get();
+  /** Waits for the leader's view. Without a leader any replica answers, and one that takes no part lists no members at all. */
+  async view(): Promise<ClusterView> {
+    let view = await this.#client.cluster.get();
+    if (isOfLeader(view)) return view;
+    await untilNothing(async () => {
+      view = await this.#client.cluster.get();
+      return isOfLeader(view) ? undefined : NO_LEADER;
+    });
+    return view;
   }
 
   /**
@@ -47,7 +59,9 @@ export class RunningGroup {
     await untilNothing(async () => {
       // Wakes an idle group: whether its replicas can work together is seen only when they do.
       await this.#client.tasks.list({ limit: 1 });
-      const { leader, commit_index, members } = await this.view();
+      const view = await this.#client.cluster.get();
+      if (!isOfLeader(view)) return NO_LEADER;
+      const { leader, commit_index, members } = view;
       for (const { node_id } of members) {
         const { status, reason, raft } = await this.#client.health(node_id);
         if (status !== "healthy") return `${node_id} is ${status}: ${String(reason ?? "no reason given")}`;

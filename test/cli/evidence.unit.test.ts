@@ -1,0 +1,68 @@
+/** The operator's commands claim neither success nor failure without evidence. */
+import type { ServerResponse } from "node:http";
+import { expect, test } from "vitest";
+import { checkRunning } from "../../cli/commands/running-versions.ts";
+import { RunningGroup } from "../../cli/rolling/running-group.ts";
+import { createClient } from "../../src/client/index.ts";
+import { VERSIONS } from "../../src/protocol/versions.ts";
+import { answering, failing, scriptedServer } from "../client/scripted-server.ts";
+import { troika } from "./in-process.ts";
+
+const NAMES = ["coordinator-1", "coordinator-2", "coordinator-3"];
+const members = NAMES.map((node_id) => ({ node_id, role: "follower" }));
+const OF_LEADER = {
+  node_id: "coordinator-1",
+  leader: "coordinator-1",
+  commit_index: 1,
+  members,
+  warnings: [],
+};
+/** The view of a replica that takes no part in the group. */
+const BLANK = { node_id: "coordinator-2", members: [], warnings: ["it has lost its storage"] };
+
+type Answer = (response: ServerResponse) => void;
+
+async function serve(answerTo: (path: string) => Answer): Promise<string> {
+  return (await scriptedServer((response) => answerTo(response.req.url ?? "")(response))).url;
+}
+
+test("a rolling deployment takes its members only from the leader", async () => {
+  const { url } = await scriptedServer(answering(200, BLANK), answering(200, OF_LEADER));
+  expect((await new RunningGroup(createClient({ url })).view()).members).toHaveLength(3);
+});
+
+test("a rolling deployment does not call a group without members healthy", async () => {
+  const views = [BLANK, OF_LEADER];
+  const asked: string[] = [];
+  const url = await serve((path) => {
+    if (path.endsWith("/cluster")) return answering(200, views.shift());
+    if (!path.endsWith("/health")) return answering(200, { items: [] });
+    asked.push(path);
+    return answering(200, { status: "healthy", raft: { leader_id: "coordinator-1", applied_index: 1 } });
+  });
+  await new RunningGroup(createClient({ url })).healthy();
+  expect(asked).toHaveLength(3);
+});
+
+test("a deployment does not trust the versions of a minority", async () => {
+  const { tables, log, messages } = VERSIONS;
+  const versions = { tables: tables.newest, log: log.newest, messages: messages.newest, rules: 1 };
+  const url = await serve((path) => {
+    if (path.endsWith("/cluster")) return answering(200, OF_LEADER);
+    if (path.includes("coordinator-3")) return answering(200, { node_id: "coordinator-3", versions });
+    return failing(503, "replica-unreachable", false);
+  });
+  await expect(checkRunning(url)).rejects.toThrow("only 1 of 3 voters answered");
+});
+
+test("cluster --check fails if it has seen no replica", async () => {
+  const url = await serve((path) =>
+    answering(200, path.endsWith("/cluster") ? BLANK : { status: "healthy" }),
+  );
+  await expect(troika("cluster", "--check", "--json", "--url", url)).rejects.toThrow("knows no members");
+});
+
+test("a removal with an unknown outcome is not reported as not done", async () => {
+  const url = await serve(() => failing(504, "commit-outcome-unknown", false));
+  await expect(troika("cluster", "remove", "coordinator-2", "--url", url)).rejects.toThrow(/^It is unknown/);
+});
