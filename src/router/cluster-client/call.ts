@@ -1,4 +1,8 @@
-/** One call to one replica. */
+/**
+ * Starts one call from the router to one replica: a request for JSON, a stream or a WebSocket. Such a call is an attempt. It
+ * never throws: its result is an answer, a refusal by the replica, or `broken` if the call failed. leader-request.ts repeats
+ * attempts.
+ */
 
 import { decode, type JsonText } from "../../protocol/json-text.ts";
 import type { Declined, ReplicaCalls, ReplicaName, ReplicaStreams } from "../../protocol/rpc.ts";
@@ -67,7 +71,7 @@ export function attemptOf<Value>(replica: ReplicaName, answer: Promise<Value | D
   return {
     replica,
     result: answer.then(resultOf).catch((error: unknown) => brokenBy(replica, error)),
-    // The runtime ends calls that are under way when the request has been answered.
+    // Such a call cannot be cancelled. The runtime ends it when the router has answered its request.
     abandon: () => {},
   };
 }
@@ -79,7 +83,7 @@ function resultOf<Value>(answer: Value | Declined): AttemptResult<Value> {
 function brokenBy(replica: ReplicaName, error: unknown): Broken {
   const detail = `${replica}: ${error instanceof Error ? error.message : String(error)}`;
   if (!isOverloaded(error)) return { type: "broken", detail };
-  // The flag is also set if an object is reset for its memory or its storage, perhaps after it has written.
+  // The platform also sets `overloaded` when it resets an object that has run out of memory or storage time. That object may have written.
   return {
     type: "broken",
     detail,

@@ -1,6 +1,7 @@
 /**
- * What an isolate knows about the group: the leader, the members, and whether the replicas exist. All its requests share it, and
- * none waits for it. If it is wrong, a request takes a detour.
+ * Caches what one router isolate knows about the group: the leader, the members and their addresses, and whether the replicas
+ * have been created. All requests of the isolate share the cache, and no request waits for it to be filled. A stale entry only
+ * costs a redirect.
  */
 import { NODE_ID } from "../../api/members.ts";
 import { type Configuration, replicaNames } from "../../config/configuration.ts";
@@ -31,7 +32,7 @@ export class ClusterCache {
     | undefined;
   #askedAt = 0;
   #created = false;
-  /** When a request began to create the replicas. If that request is cut off, another one must do it. */
+  /** When a request began to create the replicas. If that request is cancelled, a later one begins again. */
   #creatingSince = 0;
 
   private constructor(founders: readonly ReplicaName[]) {
@@ -55,7 +56,7 @@ export class ClusterCache {
     return this.#members?.addresses?.[name];
   }
 
-  /** Whether there is such a replica. The configured replicas always count, because one that was removed says so itself. */
+  /** Whether there is such a replica. A configured replica counts even after its removal, so that it can report the removal itself. */
   includes(name: string): boolean {
     return this.names.includes(name) || this.#founders.includes(name);
   }
@@ -67,7 +68,7 @@ export class ClusterCache {
     return true;
   }
 
-  /** Replicas learn the members from the log, so the answer with the newest entry is right. */
+  /** Takes the members from a replica's answer, unless the cache has them from a later log entry. */
   learn({ members, members_index, addresses }: Leadership): void {
     if (members === undefined || members_index === undefined) return;
     if (this.#members !== undefined && this.#members.index >= members_index) return;

@@ -1,4 +1,8 @@
-/** Sends the commands and reads of one request to the group. Failures are returned as problems for the client. */
+/**
+ * The router's client for the Raft group. Each HTTP request gets one `Cluster`, through which its route handler writes, reads
+ * and observes the replicas. All calls of one request share a deadline. A failure is returned as the problem that the HTTP
+ * client will get.
+ */
 
 import { problem, type Result } from "../../api/problem.ts";
 import type { Configuration } from "../../config/configuration.ts";
@@ -55,14 +59,14 @@ import type { Transport } from "./transport.ts";
 
 /** Clients wait 5 s, and the remaining 200 ms are for the response to reach them. */
 export const FORWARD_MS = 4_800;
-/** Part of the deadline that is kept for the answer, when a write is answered before it is applied. */
+/** A write that may be answered before it is applied gets that answer this long before the deadline, so that it arrives in time. */
 const ANSWER_SLACK_MS = 300;
 const OBSERVE_MS = 2_000;
 /** How long health and metrics wait for a silent replica when a majority has answered. Autoscalers wait three seconds in all. */
 const OBSERVE_GRACE_MS = 1_000;
-/** A replica that the leader does not hear is told so at most once in this time, which is shorter than a group stays awake. */
+/** The least pause between two warnings to a replica that the leader does not hear. It is shorter than the time until a group is idle. */
 const UNHEARD_MS = 3_000;
-/** Before a replica is removed, it finishes its requests, and the others catch up. */
+/** The extra time for a membership change. A replica finishes its requests before its removal, and the others must catch up. */
 const CHANGE_MS = 35_000;
 
 const LIMIT_IGNORED: Result<never> = {
@@ -87,10 +91,10 @@ export class Cluster {
   readonly #request_id: string;
   /** The replica in the path of the request, if any. */
   readonly #own: ReplicaName | undefined;
-  /** Whether the client's request is a read. A request that writes may need reads as well. */
+  /** Whether the HTTP request as a whole only reads. Only then does an error recommend a stale read. */
   readonly #reads: boolean;
   readonly #observations: ObservationCache | undefined;
-  /** The caller is sent with every read whose answer depends on it. */
+  /** The identity of the request's token. It is sent with every call whose answer depends on who asks. */
   readonly #caller: WithCaller;
   readonly #client: AbortSignal | undefined;
   readonly #waitUntil: ProposalCaller["waitUntil"];
@@ -214,8 +218,9 @@ export class Cluster {
   }
 
   /**
-   * A replica that slept through its partition would keep its sockets and streams, although the others go on. On Cloudflare only a
-   * router can still reach it. On a host it finds out by itself.
+   * Tells the replicas that the leader has not heard to check their links. A replica that was cut off from its peers while idle would
+   * otherwise keep its clients' sockets and streams, although the group goes on without it. On Cloudflare only a router can still reach
+   * that replica. On a host, the replica's own periodic check finds the partition.
    */
   #tellUnheard({ unheard = [] }: Applied): void {
     const { transport, observations, onHost } = this.#group;
@@ -243,7 +248,7 @@ export class Cluster {
     const group = this.#group;
     const { by } = this.#caller;
     const path = `/hints?${new URLSearchParams({ ...listener, ...(by && { by: JSON.stringify(by) }) })}`;
-    // A follower would wake an idle group to name the leader.
+    // A probe finds the leader without waking an idle group. A follower that is asked for the socket would wake it.
     if (group.hint.leader === undefined) await this.leadership();
     const attempt = (replica: ReplicaName) => startSocket(group.transport, replica, path);
     const call = { attempt, request_id: this.#request_id, deadline, writes: false };
@@ -272,7 +277,7 @@ export class Cluster {
   }
 
   /**
-   * On a replica's own routes that replica answers, else any replica that can.
+   * Runs a query. Under `/replicas/{id}` only that replica answers it, unless it needs the leader. Otherwise any replica may.
    *
    * @param wait_ms for a task: how long to wait until it has ended
    */
@@ -338,8 +343,8 @@ export class Cluster {
   }
 
   /**
-   * Leaves counts of this router with a replica. Followers are tried first, because a write would hold the leader's messages back.
-   * Returns all counts that this replica has; undefined if none took them.
+   * Adds this isolate's HTTP metrics to the totals that one replica stores. Followers are tried first, because a write to the leader's
+   * storage would delay its Raft messages. Returns the totals of that replica, or undefined if no replica answered.
    *
    * @param only no other replica is tried
    */
@@ -458,7 +463,7 @@ export class Cluster {
       ...call,
       ...(this.#own === undefined ? {} : { first: this.#own }),
       request_id: this.#request_id,
-      // A long poll consists of many calls, and each of them has the deadline of a single call.
+      // A request with a long wait may make many calls. None of them gets more time than its own wait and the usual deadline.
       deadline: Math.min(this.deadline, Date.now() + FORWARD_MS + (call.wait_ms ?? 0)),
     });
   }

@@ -1,4 +1,7 @@
-/** Asks the replicas which of them leads. */
+/**
+ * Probes the replicas to find the leader. A probe asks every member for its term and its leader, and combines the answers. It
+ * does not wake an idle group. `/readyz` uses probes, and so does a request whose answer is overdue.
+ */
 import type { Leadership, ReplicaName } from "../../protocol/rpc.ts";
 import type { LogEvent } from "../../telemetry/log.ts";
 import { type AttemptResult, within } from "./call.ts";
@@ -11,7 +14,7 @@ export interface LeaderHint {
   leader: ReplicaName | undefined;
   /** The newest term that is known to have had a leader; 0 if none is known. */
   term: number;
-  /** When the first and the last of the latest probes in a row reached no majority. */
+  /** Set while consecutive probes reach no majority: `since` is the time of the first of them, and `at` of the latest. */
   cutOff?: { readonly since: number; readonly at: number } | undefined;
 }
 

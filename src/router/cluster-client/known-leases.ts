@@ -1,7 +1,7 @@
 /**
- * The leases that this isolate handed out, with what never changes: task, circuit, holder, and the statement to prove. So a
- * completion needs no read before the proof is verified. Whether the lease is still current is checked when the command is
- * applied. A completion at another isolate costs one read.
+ * Caches the leases that this isolate has handed out, with the fields that never change: task, circuit, worker, and the
+ * statement to prove. With a cached lease, the router verifies a proof without reading from the group first. After a cache miss
+ * it needs one read. The state machine checks whether the lease is still valid when it applies the completion.
  */
 
 import type { LeaseStanding } from "../../protocol/rpc.ts";

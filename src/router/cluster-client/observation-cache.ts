@@ -1,9 +1,10 @@
 /**
- * Answers of replicas about themselves, shared by requests without a token, by reads that wait, and by overdue writes. Each question
- * is asked once in a period, however many requests there are. An answer is at most so much older than the request.
+ * Lets the requests of one isolate share observations, which are the replicas' answers about their own state. Requests without
+ * a token, long polls and overdue writes use this cache. Each question is sent at most once in a period, however many requests
+ * ask it, and an answer is at most one period older than the request that gets it.
  *
- * No request waits for the promise of another one, because that promise stays pending if the other request is cut off. A request
- * that finds a question under way polls for the answer, and asks the replica after the period.
+ * A request never awaits another request's promise, because the runtime leaves that promise pending for good if the other
+ * request is cancelled. Instead it polls the cache, and sends the question itself if no answer has come within the period.
  */
 import { sleep } from "../../protocol/sleep.ts";
 import { isRecent } from "../recent.ts";
@@ -26,12 +27,12 @@ interface Question {
 export class ObservationCache {
   readonly #questions = new Map<string, Question>();
 
-  /** @param question identifies what `observe` answers. There are few: one for each replica and kind of question */
+  /** @param question the cache key. Keys are never evicted, so there must be few: one for each replica and kind of question */
   async get<Value>(question: string, observe: () => Promise<Value>, period_ms = PERIOD_MS): Promise<Value> {
     return (await this.newerThan(Number.NEGATIVE_INFINITY, question, observe, period_ms)).value;
   }
 
-  /** For a question whose answer nobody needs: true once in each period. */
+  /** A rate limit for calls whose answer is not needed: returns true at most once in each period. */
   isDue(question: string, period_ms: number): boolean {
     if (isRecent(this.#questions.get(question)?.began ?? 0, period_ms)) return false;
     this.#questions.set(question, { began: Date.now() });
@@ -41,7 +42,7 @@ export class ObservationCache {
   /**
    * Like {@link get}, but only an answer to a question that was asked after `seen` counts.
    *
-   * @param pause_ms between two looks for the answer of another request
+   * @param pause_ms the polling interval while another request has sent the question
    */
   async newerThan<Value>(
     seen: number,

@@ -1,4 +1,6 @@
-/** Problems for the client when the group gives no answer. */
+/**
+ * Turns the ways in which a request can fail to get an answer from the group into HTTP problems (RFC 9457) for the client.
+ */
 import { type Problem, problem } from "../../api/problem.ts";
 import type { Declined, ReplicaName } from "../../protocol/rpc.ts";
 
@@ -6,7 +8,7 @@ export type Unanswered =
   | { readonly type: "stopped"; readonly replica: ReplicaName }
   /** The request has had no effect. */
   | Extract<Declined, { readonly type: "unavailable" }>
-  /** Only `first` was called, and it gave no answer. Nothing was written. */
+  /** The request was meant for one replica only, and that replica gave no answer. Nothing was written. */
   | { readonly type: "unreachable"; readonly replica: ReplicaName; readonly detail: string }
   | (Extract<Declined, { readonly type: "outcome-unknown" }> & { readonly overloaded?: true });
 

@@ -1,7 +1,7 @@
 /**
- * Coalesces proposals into one call to the leader, because a call costs more processor time than a proposal. While a call is under way,
- * new proposals wait for its end, but at most a few milliseconds. Then the request that has waited longest makes the next call, in
- * its own invocation, and sends the others with its own.
+ * Batches the proposals of concurrent requests into one call to the leader, because a call costs more processor time than a
+ * proposal. While a call is in flight, new proposals wait until it ends, but for at most a few milliseconds. Then the request
+ * that has waited longest makes the next call, and sends the other waiting proposals along with its own.
  */
 
 import { decode, type JsonText } from "../../protocol/json-text.ts";
@@ -18,7 +18,7 @@ const BATCH_CHARACTERS_MAX = 1_000_000;
  * only single proposals.
  */
 const UNBATCHED_MS = 10_000;
-/** The number of links is limited, because there is one for each waiting time, and clients choose those. */
+/** There is one link for each replica and value of `wait_ms`. Clients choose that value, so the number of links needs a limit. */
 const LINKS_MAX = 100;
 
 /** The answer to a proposal that was never sent, because its client had gone. */
@@ -35,7 +35,7 @@ type Answers = readonly [ProposeAnswer, ...ProposeAnswer[]];
 
 export interface Proposal {
   readonly request: JsonText<Propose>;
-  /** How long the replica may wait. A call ends when all of its proposals are answered, so only equal ones share it. */
+  /** How long the replica may wait. A call ends when all of its proposals are answered, so only proposals with the same wait share it. */
   readonly wait_ms: number;
   /** Aborted when the client has closed its request. */
   readonly client: AbortSignal | undefined;
@@ -54,13 +54,14 @@ interface Waiting extends Proposal {
   readonly reject: (error: unknown) => void;
 }
 
+/** The queue of proposals for one replica and one value of `wait_ms`. */
 interface Link {
   readonly replica: ReplicaName;
   /** The newest call, until it ends. */
   call: object | undefined;
   startedAt: number;
   unbatchedSince: number;
-  /** The first waiting proposal has a timer. The invocations of all of them stay alive. */
+  /** The proposals for the next call. The first one has the timer that ends the wait, and `waitUntil` keeps all their requests running. */
   readonly waiting: Waiting[];
 }
 
@@ -82,7 +83,7 @@ export class ProposalCoalescer {
     if (link === undefined) {
       link = { replica, call: undefined, startedAt: 0, unbatchedSince: 0, waiting: [] };
       this.#links.set(key, link);
-      // The calls of a dropped link, and the proposals that wait for them, go on without the table.
+      // Evicting a link loses nothing, because its calls and its waiting proposals still hold a reference to it.
       const [oldest] = this.#links.keys();
       if (oldest !== undefined && this.#links.size > LINKS_MAX) this.#links.delete(oldest);
     }
@@ -167,7 +168,7 @@ async function send(
   throw new Error(`the replica answered ${answers.length} of ${requests.length} proposals`);
 }
 
-/** The answers to `waiting` are the last ones. */
+/** Gives each waiting proposal its answer. If the caller's own proposal was sent too, its answer comes first and is skipped. */
 async function answerAll(waiting: readonly Waiting[], answers: Promise<Answers>): Promise<void> {
   try {
     const given = (await answers).slice(-waiting.length);

@@ -1,4 +1,7 @@
-/** Requests that only one replica can answer: what it says of itself, and what is done to it alone. */
+/**
+ * Requests that are meant for one particular replica, and so are never redirected to the leader: reading that replica's own
+ * state, and injecting a fault into it.
+ */
 
 import { problem, type Result } from "../../api/problem.ts";
 import { encode } from "../../protocol/json-text.ts";

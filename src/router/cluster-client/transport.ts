@@ -1,4 +1,7 @@
-/** Calls of the router to the replicas. */
+/**
+ * The interface through which the router calls replicas, and its implementation on stubs, which lead to Durable Objects or to
+ * other hosts. Tests replace it to simulate a network.
+ */
 
 import type { JsonText } from "../../protocol/json-text.ts";
 import type { Declined, ReplicaCalls, ReplicaName, ReplicaStreams, ReplicaStub } from "../../protocol/rpc.ts";
@@ -6,9 +9,9 @@ import type { GetStub } from "../../protocol/stubs.ts";
 
 export interface CallOptions {
   readonly request_id: string;
-  /** The hint is for a replica that is not among the configured ones. */
+  /** The region in which Cloudflare should create the replica. Only a replica that is not in the configuration needs it. */
   readonly location_hint?: string | undefined;
-  /** Where the replica is, if it is not where the group knows it. */
+  /** Overrides the address that the group has recorded for the replica. */
   readonly address?: string | undefined;
 }
 
@@ -26,7 +29,7 @@ export interface Transport {
     request: JsonText<ReplicaStreams[Path]["request"]>,
     signal: AbortSignal,
   ): Promise<Response>;
-  /** Opens a WebSocket: 101 with it, or an answer that says why not. */
+  /** Opens a WebSocket. The response has the status 101 and the socket, or a body with the reason for the refusal. */
   open(replica: ReplicaName, path: string, signal: AbortSignal): Promise<Response>;
 }
 
