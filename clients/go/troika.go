@@ -743,6 +743,9 @@ func (w *waits) yieldNext(yield func(*Task, error) bool) bool {
 	w.ended[0] = nil
 	w.ended = w.ended[1:]
 	delete(w.awaited, task.ID)
+	if w.more == nil {
+		return yield(task, nil)
+	}
 	stop, stopped := make(chan struct{}), make(chan struct{})
 	go func() {
 		defer close(stopped)
@@ -1337,8 +1340,13 @@ func save(path string, write func(io.Writer) error) error {
 	if err != nil {
 		return fmt.Errorf("troika: saving %s: %w", path, err)
 	}
-	defer os.Remove(partial.Name())
 	defer partial.Close()
+	if canReplace {
+		defer os.Remove(partial.Name())
+	} else {
+		// Without a name, the file is gone even if the process is killed while it waits for a pipe's reader.
+		os.Remove(partial.Name())
+	}
 	if err := write(partial); err != nil {
 		return err
 	}

@@ -10,7 +10,7 @@ use ring::digest::{digest, Context, SHA256};
 use super::channel::hex;
 use super::File;
 
-#[derive(Clone, Eq, Hash, PartialEq)]
+#[derive(Clone)]
 pub(super) enum Source {
     Path(PathBuf),
     Memory(Bytes),

@@ -1,6 +1,7 @@
 //! Uploads the files of tasks, and submits them alone or in batches.
 
 use std::collections::hash_map::{Entry, HashMap};
+use std::path::PathBuf;
 use std::time::Duration;
 
 use serde::Deserialize;
@@ -132,16 +133,19 @@ impl Channel {
         &self,
         mut request: Request,
         item: &mut Prepared,
-        described: &mut HashMap<Source, File>,
+        described: &mut HashMap<PathBuf, File>,
     ) -> Result<(), Error> {
         if let Some(reason) = &request.error {
             return Err(Error::Json(serde::ser::Error::custom(reason)));
         }
         let mut ids = HashMap::new();
         for (name, source) in std::mem::take(&mut request.sources) {
-            let content = match described.entry(source.clone()) {
-                Entry::Occupied(entry) => entry.into_mut(),
-                Entry::Vacant(entry) => entry.insert(source.describe().await?),
+            let content = match &source {
+                Source::Memory(_) => &source.describe().await?,
+                Source::Path(path) => match described.entry(path.clone()) {
+                    Entry::Occupied(entry) => &*entry.into_mut(),
+                    Entry::Vacant(entry) => entry.insert(source.describe().await?),
+                },
             };
             if let Entry::Vacant(entry) = ids.entry(content.sha256.clone()) {
                 item.held.push(entry.insert(self.upload(&source, content).await?).clone());
