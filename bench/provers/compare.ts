@@ -17,6 +17,7 @@ import { sha256Job } from "./sha256.ts";
 const CORES = availableParallelism();
 const ROUNDS = Number(process.env.ROUNDS ?? 5);
 const { RAPIDSNARK = "" } = process.env;
+const AVX2 = process.env.GROTH16_PROVER !== "built-in-no-avx2";
 const NAMES = ["built-in", "snarkjs", ...(RAPIDSNARK ? ["rapidsnark"] : [])];
 
 interface Contender {
@@ -68,7 +69,7 @@ export async function compareOnMerkle(): Promise<void> {
   const contenders = NAMES.map((name) => {
     const pool = startPool(cluster.url, name, CORES, undefined, {
       LABELS: `prover=${name}`,
-      GROTH16_PROVER: name === "snarkjs" ? name : "",
+      GROTH16_PROVER: name === "snarkjs" ? name : (process.env.GROTH16_PROVER ?? ""),
       RAPIDSNARK: name === "rapidsnark" ? RAPIDSNARK : "",
     });
     async function prove(): Promise<void> {
@@ -97,7 +98,7 @@ export async function compareOnSha256(blocks: number): Promise<void> {
   const job = sha256Job(blocks);
   const scratch = mkdtempSync(join(tmpdir(), "troika-bench-"));
   const contenders = NAMES.map((name) => {
-    const { run, close } = startThreads(CORES, 1, { off: name !== "built-in" });
+    const { run, close } = startThreads(CORES, 1, { off: name !== "built-in", avx2: AVX2 });
     const rapidsnark = { program: RAPIDSNARK, scratch, env: process.env };
     const natively = () => proveNatively(rapidsnark, run, job, new AbortController().signal);
     return { name, pid: process.pid, prove: name === "rapidsnark" ? natively : () => run(job), close };
@@ -121,7 +122,7 @@ export async function measureMemory(blocks: number): Promise<void> {
   const status = (name: string) =>
     Number(new RegExp(`${name}:\\s+(\\d+)`).exec(readFileSync("/proc/self/status", "utf8"))?.[1]) / 1_000;
   const before = status("VmRSS");
-  const { run, close } = startThreads(1, 1, { spareBytes: () => 0 });
+  const { run, close } = startThreads(1, 1, { spareBytes: () => 0, avx2: AVX2 });
   const samples: number[] = [];
   await run(job);
   while (samples.length < ROUNDS) {

@@ -3,7 +3,7 @@
 
 import { bn254 } from "@noble/curves/bn254.js";
 import { Buckets } from "../../worker-sim/prover/groth16/buckets.ts";
-import type { Degree } from "../../worker-sim/prover/groth16/curve.ts";
+import { BATCH, type Degree } from "../../worker-sim/prover/groth16/curve.ts";
 import { R } from "../../worker-sim/prover/groth16/field.ts";
 import { LIMBS, limbsOf, range } from "../../worker-sim/prover/groth16/limbs.ts";
 import { mclReady } from "../../worker-sim/prover/groth16/mcl.ts";
@@ -31,20 +31,39 @@ function bytesOf(value: bigint): Buffer {
 
 const integers = (...values: number[]) => Buffer.from(Uint32Array.from(values).buffer);
 
+/** Collects single points into the batches that `buckets` takes. Call `flush` after the last point. */
+function batcherOf(buckets: Buckets, size: number) {
+  const targets = new Int32Array(BATCH);
+  const inbox = buckets.inbox(BATCH);
+  let count = 0;
+  function flush(): void {
+    buckets.addInbox(count, targets, -1);
+    count = 0;
+  }
+  function add(bucket: number, points: Float64Array, at: number): void {
+    for (let i = 0; i < size; i++) inbox[count * size + i] = points[at + i] ?? 0;
+    targets[count++] = bucket + 1;
+    if (count === buckets.room) flush();
+  }
+  return { add, flush };
+}
+
 /** Returns the function that writes the generator times each scalar in the form of a key. */
 function multiplier(degree: Degree): (scalars: readonly bigint[]) => Buffer {
   const size = 2 * degree * LIMBS;
   let [p, q] = [bn254.G1.Point.BASE, bn254.G2.Point.BASE];
   const multiples = new Buckets(degree, WINDOWS << WIDTH);
+  const to_multiples = batcherOf(multiples, size);
   for (const bit of range(WINDOWS * WIDTH)) {
     const [a, b] = [p.toAffine(), q.toAffine()];
     const coordinates = degree === 1 ? [a.x, a.y] : [b.x.c0, b.x.c1, b.y.c0, b.y.c1];
     const point = Float64Array.from(coordinates.flatMap((value) => limbsOf(Fp.mul(value, R))));
     for (const digit of range(1 << WIDTH))
       if ((digit >> (bit % WIDTH)) & 1)
-        multiples.add((Math.floor(bit / WIDTH) << WIDTH) + digit, point, 0, 1);
+        to_multiples.add((Math.floor(bit / WIDTH) << WIDTH) + digit, point, 0);
     [p, q] = [p.double(), q.double()];
   }
+  to_multiples.flush();
   const cells = multiples.sums();
   const table = new Float64Array(cells.length * size);
   for (const [i, cell] of cells.entries())
@@ -55,12 +74,14 @@ function multiplier(degree: Degree): (scalars: readonly bigint[]) => Buffer {
     for (let first = 0; first < scalars.length; first += POINTS_AT_ONCE) {
       const some = scalars.slice(first, first + POINTS_AT_ONCE);
       const buckets = new Buckets(degree, some.length);
+      const { add, flush } = batcherOf(buckets, size);
       for (const [i, scalar] of some.entries()) {
         for (let window = 0, rest = scalar; rest > 0n; window++, rest >>= BigInt(WIDTH)) {
           const digit = Number(BigInt.asUintN(WIDTH, rest));
-          if (digit > 0) buckets.add(i, table, ((window << WIDTH) + digit) * size, 1);
+          if (digit > 0) add(i, table, ((window << WIDTH) + digit) * size);
         }
       }
+      flush();
       const words = new Uint32Array(out.buffer, out.byteOffset, out.length / 4);
       for (const [i, cell] of buckets.sums().entries())
         if (cell !== 0) buckets.group.write(cell, words, 16 * degree * (first + i));

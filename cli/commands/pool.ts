@@ -23,7 +23,7 @@ const SETTINGS: readonly (readonly [variable: string, flag: string, meaning: str
   ["CONCURRENCY", "--concurrency <n>", "proving threads; by default one for each core"],
   ["PROOF_CORES", "--proof-cores <n>", "idle cores that one proof may use; by default all"],
   ["RAPIDSNARK", "--rapidsnark <path>", "rapidsnark's prover, for Groth16 on BN254"],
-  ["GROTH16_PROVER", "--groth16-prover <name>", "built-in (the default) or snarkjs"],
+  ["GROTH16_PROVER", "--groth16-prover <name>", "built-in (the default), built-in-no-avx2 or snarkjs"],
   ["PREFETCH", "--prefetch <n>", "tasks that wait for a thread; by default 1"],
   ["MAX_PROOFS", "--max-proofs <n>", "proofs at once, of threads and commands together"],
   ["MEMORY_GB", "--memory-gb <n>", "memory for the threads' proofs; by default 80 % of the machine's"],

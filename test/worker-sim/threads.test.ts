@@ -1,11 +1,12 @@
 /** The proving threads: the files of a task, their number, and rapidsnark in their place. */
 import { execFileSync } from "node:child_process";
 import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { open } from "node:fs/promises";
 import { availableParallelism, tmpdir } from "node:os";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { build } from "esbuild";
-import { afterAll, describe, expect, test } from "vitest";
+import { afterAll, describe, expect, onTestFinished, test } from "vitest";
 import { atOnce, circuits } from "../../src/proofs/index.ts";
 import { readPoolConfiguration } from "../../worker-sim/pool/configuration.ts";
 import { openCoreSets } from "../../worker-sim/prover/core-sets.ts";
@@ -92,21 +93,30 @@ function isWorkerThread(task: string): boolean {
 }
 
 test.runIf(process.platform === "linux")(
-  "a proof starts one helper for each idle core, which a cancellation ends",
+  "a proof on any thread gets one helper for each idle core, and the helpers stay for the next proof",
   async () => {
     const count = () => readdirSync("/proc/self/task").filter(isWorkerThread).length;
     const { job, verify } = builtIn("merkle", { leaves: ["01"] });
+    const own = startThreads(2, CORES);
+    onTestFinished(own.close);
+    await Promise.all([
+      own.run({ ...mul, input: CIRCUITS.mul.input }),
+      own.run({ ...mul, input: CIRCUITS.mul.input }),
+    ]);
     const before = count();
-    for (const result of await Promise.all([threads.run(job), threads.run(job)])) {
-      expect(verify(result.type === "proved" && result.proof)).toEqual({ valid: true });
-    }
+    // A job that reads its input from a pipe keeps the first thread, and one core, until the pipe is written.
+    const input = join(folder, "pipe");
+    execFileSync("mkfifo", [input]);
+    const blocked = own.run({ ...mul, task_files: { input } });
+    const pipe = await open(input, "w");
+    const beside = await own.run(job);
     expect(count()).toBe(before + CORES - 2);
-    await threads.run(job);
+    await pipe.writeFile('{"s":3}').finally(() => pipe.close());
+    await blocked;
+    const alone = await own.run(job);
     expect(count()).toBe(before + CORES - 1);
-    const abort = new AbortController();
-    setImmediate(() => abort.abort());
-    await expect(threads.run(job, abort.signal)).rejects.toMatchObject({ name: "AbortError" });
-    await until("the helpers have ended", () => count() === before);
+    for (const result of [beside, alone])
+      expect(verify(result.type === "proved" && result.proof)).toEqual({ valid: true });
   },
 );
 
@@ -137,7 +147,9 @@ test("V8 frees no code of WebAssembly while threads prove, which can crash the w
   })()`;
   const module = new URL("../../worker-sim/prover/threads.ts", import.meta.url).href;
   const { job } = builtIn("preimage", { preimage: ["1", "2"] });
-  expect(`${execFileSync(process.execPath, ["-e", script, module, JSON.stringify(job)])}`).toBe("proved\n");
+  const output = `${execFileSync(process.execPath, ["-e", script, module, JSON.stringify(job)])}`;
+  // A collection that began while the modules were loading, before any thread existed, may still report its end.
+  expect(output.match(/Starting GC|proved/g)).toEqual(["proved"]);
 });
 
 describe("RAPIDSNARK", () => {

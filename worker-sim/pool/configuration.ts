@@ -24,7 +24,7 @@ export interface PoolConfiguration extends MachineLimits {
   /** Absolute path of the program that proves Groth16 on BN254 in place of the built-in prover. */
   readonly rapidsnark?: string;
   /** Turns the built-in prover off. */
-  readonly groth16_prover?: "snarkjs";
+  readonly groth16_prover?: "built-in-no-avx2" | "snarkjs";
   /** Number of leases that wait in the pool for a thread; 1 if absent. */
   readonly prefetch?: number | undefined;
   /** Names of the circuits to prove; if absent, all that the pool can prove. */
@@ -126,7 +126,11 @@ export function readPoolConfiguration(env: NodeJS.ProcessEnv): PoolConfiguration
     throw new UsageProblem(`WORKER_ID is "${worker_id}", but it ${checked.error.issues[0]?.message}.`);
   }
   const token = env.TROIKA_TOKEN_FILE ? tokenFile(env.TROIKA_TOKEN_FILE) : env.TROIKA_TOKEN;
-  const groth16_prover = oneOf("GROTH16_PROVER", env.GROTH16_PROVER, ["built-in", "snarkjs"]);
+  const groth16_prover = oneOf("GROTH16_PROVER", env.GROTH16_PROVER, [
+    "built-in",
+    "built-in-no-avx2",
+    "snarkjs",
+  ]);
   const logs_sealed = oneOf("LOG_SEALED_ERRORS", env.LOG_SEALED_ERRORS, ["on", "off"]) === "on";
   return {
     urls,
@@ -134,7 +138,7 @@ export function readPoolConfiguration(env: NodeJS.ProcessEnv): PoolConfiguration
     threads: wholeNumber("CONCURRENCY", env.CONCURRENCY, 1, THREADS_MAX) ?? availableParallelism(),
     proof_cores: wholeNumber("PROOF_CORES", env.PROOF_CORES, 1, THREADS_MAX),
     ...(env.RAPIDSNARK ? { rapidsnark: program("RAPIDSNARK", env.RAPIDSNARK) } : {}),
-    ...(groth16_prover === "snarkjs" ? { groth16_prover } : {}),
+    ...(groth16_prover === "snarkjs" || groth16_prover === "built-in-no-avx2" ? { groth16_prover } : {}),
     ...(token ? { token } : {}),
     ...(env.LABELS ? { labels: labelsIn(env.LABELS) } : {}),
     max_proofs: wholeNumber("MAX_PROOFS", env.MAX_PROOFS, 1, THREADS_MAX),

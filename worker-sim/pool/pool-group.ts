@@ -91,6 +91,7 @@ export async function createPoolGroup(options: PoolGroupOptions): Promise<PoolGr
     rapidsnark,
     built_in: {
       off: configuration.groth16_prover === "snarkjs",
+      avx2: configuration.groth16_prover !== "built-in-no-avx2",
       spareBytes: () => common.machine.spare_bytes,
       onUnusable: (reason) => log("snarkjs replaces the built-in prover", { reason }, "warn"),
       onFault(circuit) {

@@ -1,6 +1,7 @@
 /** The messages between the main thread and a proving thread. */
 import type { CircuitFiles } from "./built-in-files.ts";
 import type { Loads } from "./groth16/costs.ts";
+import type { HelpLink } from "./groth16/helpers.ts";
 import type { LoadedKey } from "./groth16/key.ts";
 import type { ProverErrorCode } from "./prover-error.ts";
 import type { ProofJob } from "./witness.ts";
@@ -37,10 +38,10 @@ export interface ThreadJob extends Pick<ProofJob, "circuit" | "task_id" | "input
 }
 
 export interface ThreadOrder extends ThreadJob {
-  /** How many cores the proof may use. */
+  /** How many cores snarkjs may use. */
   readonly cores: number;
-  /** Absent if the built-in prover must not be used. It may use the cores that are idle now. */
-  readonly built_in?: { readonly key: LoadedKey; readonly cores: number } | undefined;
+  /** Absent if the built-in prover must not be used. */
+  readonly built_in?: { readonly key: LoadedKey; readonly helpers: HelpLink } | undefined;
 }
 
 export type ThreadResult =

@@ -68,7 +68,7 @@ async function carryOut(order: ThreadOrder): Promise<ThreadAnswer> {
   }
   const header = await headerFor(order, witness);
   const proving = built_in
-    ? proveBuiltIn(built_in.key, witness, built_in.cores)
+    ? proveBuiltIn(built_in.key, witness, built_in.helpers)
     : proveWithSnarkjs(order, header, witness);
   const made = await proving.finally(() => collectAfter(header.domain + witness.witness_size));
   if (made === undefined) return { type: "unproved" };

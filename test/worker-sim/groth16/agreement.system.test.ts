@@ -1,13 +1,46 @@
 // Without blinding, proofs equal those of snarkjs byte for byte, for every Groth16 key on BN254 of the project.
 
-import { globSync } from "node:fs";
+import { execFile } from "node:child_process";
+import { globSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
 import { fileURLToPath } from "node:url";
-import { beforeAll, test } from "vitest";
-import { expectAgreement, startSnarkjsWithoutBlinding, WITNESSES } from "./agreement.ts";
+import { promisify } from "node:util";
+import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
+import { zkeyOf } from "../../../worker-sim/prover/built-in-files.ts";
+import { supportsAvx2 } from "../../../worker-sim/prover/groth16/avx2.ts";
+import { expectAgreement, referenceProof, startSnarkjsWithoutBlinding, WITNESSES } from "./agreement.ts";
+import { closeHelpers } from "./on-threads.ts";
 
 const cwd = fileURLToPath(new URL("../../..", import.meta.url));
 const keys = globSync(["worker-sim/circuits/*/*.zkey", "test/circuits/made/bn128/*.groth16.zkey"], { cwd });
 
 beforeAll(startSnarkjsWithoutBlinding);
+afterAll(closeHelpers);
 
 test.each(keys)("%s", (zkey) => expectAgreement(cwd + zkey, [WITNESSES.random, WITNESSES.edges]), 600_000);
+
+// V8's flags hold for a whole process. AVX2 needs the optimising compiler, which would otherwise come too late for one proof.
+test.each(["with", "without"])(
+  "on 1, 2, 3 and 16 threads, %s AVX2",
+  async (mode) => {
+    const folder = mkdtempSync(join(tmpdir(), "troika-agreement-"));
+    onTestFinished(() => rmSync(folder, { recursive: true }));
+    const [zkey, witness] = [zkeyOf({ circuit: "preimage" }), join(folder, "witness.wtns")];
+    const { file, expected } = await referenceProof(zkey, WITNESSES.edges, 1);
+    writeFileSync(witness, file);
+    const script = fileURLToPath(new URL("on-threads.ts", import.meta.url));
+    const { stdout } = await promisify(execFile)(process.execPath, [
+      "--no-liftoff",
+      script,
+      zkey,
+      witness,
+      mode,
+    ]);
+    expect(JSON.parse(stdout)).toEqual({
+      avx2: mode === "with" && supportsAvx2(),
+      proofs: Array(8).fill(expected),
+    });
+  },
+  600_000,
+);

@@ -5,19 +5,11 @@ import { bn254 } from "@noble/curves/bn254.js";
 import { numberToBytesLE } from "@noble/curves/utils.js";
 import { groth16 } from "snarkjs";
 import { expect } from "vitest";
-import type { VerifyingKey } from "../../../src/proofs/systems/groth16/key.ts";
 import { emptyWitness, readProvingKey, WITNESS_HEAD_BYTES } from "../../../worker-sim/prover/binary-files.ts";
-import { proofOf, unblinded } from "../../../worker-sim/prover/groth16/blinding.ts";
-import { bestWidth, SUMS } from "../../../worker-sim/prover/groth16/costs.ts";
-import { help } from "../../../worker-sim/prover/groth16/helpers.ts";
-import { loadKey, loadWitness, publicSignalsOf } from "../../../worker-sim/prover/groth16/key.ts";
-import { mclReady } from "../../../worker-sim/prover/groth16/mcl.ts";
-import { computeSums } from "../../../worker-sim/prover/groth16/proof.ts";
-import { buildTable } from "../../../worker-sim/prover/groth16/sums.ts";
+import { loadKey, loadWitness } from "../../../worker-sim/prover/groth16/key.ts";
 import { type Random, seeded } from "../../proofs/random.ts";
 import { startSnarkjs } from "../snarkjs.ts";
-
-await mclReady;
+import { unblindedProof, withPrecomputations } from "./on-threads.ts";
 
 const r = bn254.fields.Fr.ORDER;
 const power = (random: Random) => 1n << BigInt(random.below(254));
@@ -40,30 +32,30 @@ export async function startSnarkjsWithoutBlinding(): Promise<void> {
   Fr.random = () => Fr.zero;
 }
 
-/** With and without tables, on one thread and on three. */
+/** Returns a `.wtns` file of such elements, and the proof that snarkjs makes for it, as JSON. */
+export async function referenceProof(zkey: string, element: (random: Random) => bigint, seed: number) {
+  const header = await readProvingKey(zkey);
+  const random = seeded(seed);
+  const [file, reduced] = [emptyWitness(header), emptyWitness(header)];
+  for (let at = WITNESS_HEAD_BYTES; at < file.length; at += 32) {
+    const value = element(random);
+    file.set(numberToBytesLE(value, 32), at);
+    reduced.set(numberToBytesLE(value % r, 32), at);
+  }
+  return { file, expected: JSON.stringify(await groth16.prove(readFileSync(zkey), reduced)) };
+}
+
+/** With and without precomputed points, on one thread and on three. The same threads serve each witness in turn. */
 export async function expectAgreement(zkey: string, kinds = Object.values(WITNESSES)): Promise<void> {
   const header = await readProvingKey(zkey);
-  const verifying_key = header.verifying_key as unknown as VerifyingKey;
   const plain = await loadKey(zkey, header);
-  const bases = { ...plain.bases };
-  for (const sum of SUMS)
-    bases[sum] = { ...bases[sum], table: buildTable(bases[sum], bestWidth(bases[sum].indexes.length, true)) };
+  const keys = [plain, withPrecomputations(plain)];
   for (const [seed, element] of kinds.entries()) {
-    const random = seeded(seed);
-    const [file, reduced] = [emptyWitness(header), emptyWitness(header)];
-    for (let at = WITNESS_HEAD_BYTES; at < file.length; at += 32) {
-      const value = element(random);
-      file.set(numberToBytesLE(value, 32), at);
-      reduced.set(numberToBytesLE(value % r, 32), at);
-    }
-    const expected = JSON.stringify(await groth16.prove(readFileSync(zkey), reduced));
+    const { file, expected } = await referenceProof(zkey, element, seed);
     const witness = await loadWitness(file, header.witness_size);
-    const publicSignals = publicSignalsOf(witness, verifying_key.nPublic);
-    for (const key of [plain, { ...plain, bases }]) {
-      for (const cores of [1, 3]) {
-        const proof = proofOf(unblinded((await computeSums(key, witness, cores, help)).sums, verifying_key));
-        expect(JSON.stringify({ proof, publicSignals }), `${element.name} on ${cores}`).toBe(expected);
-      }
+    for (const key of keys) {
+      for (const threads of [1, 3])
+        expect(await unblindedProof(key, witness, threads), `${element.name} on ${threads}`).toBe(expected);
     }
   }
 }

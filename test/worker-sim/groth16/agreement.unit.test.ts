@@ -2,17 +2,20 @@
 
 import { bn254 } from "@noble/curves/bn254.js";
 import { bytesToNumberLE, numberToBytesLE } from "@noble/curves/utils.js";
-import { beforeAll, expect, test } from "vitest";
+import { afterAll, beforeAll, expect, test } from "vitest";
 import { Buckets } from "../../../worker-sim/prover/groth16/buckets.ts";
 import { R } from "../../../worker-sim/prover/groth16/field.ts";
 import { limbsOf, range } from "../../../worker-sim/prover/groth16/limbs.ts";
 import { circuitFiles } from "../../circuits/index.ts";
+import { seeded } from "../../proofs/random.ts";
 import { expectAgreement, startSnarkjsWithoutBlinding, WITNESSES } from "./agreement.ts";
 import { changedKey } from "./changed-keys.ts";
+import { closeHelpers } from "./on-threads.ts";
 
 const { Fp } = bn254.fields;
 
 beforeAll(startSnarkjsWithoutBlinding);
+afterAll(closeHelpers);
 
 test.each(["nopub", "mul", "shapes"] as const)("the key of %s, with all kinds of witnesses", (name) =>
   expectAgreement(circuitFiles(name).zkey),
@@ -45,11 +48,32 @@ test.each([
   return expectAgreement(zkey, [WITNESSES.ones, WITNESSES["minus ones"], WITNESSES.edges]);
 });
 
+test("a key whose terms are in no order", () => {
+  const zkey = changedKey(circuitFiles("bits").zkey, (section) => {
+    const [terms, random] = [section("terms").subarray(4), seeded(1)];
+    const termAt = (i: number) => terms.subarray(44 * i, 44 * (i + 1));
+    for (const i of range(terms.length / 44)) {
+      const [term, other] = [Buffer.from(termAt(i)), termAt(random.below(i + 1))];
+      termAt(i).set(other);
+      other.set(term);
+    }
+  });
+  return expectAgreement(zkey, [WITNESSES.random]);
+});
+
 test("one bucket takes more points than several batches hold", () => {
   const { BASE } = bn254.G1.Point;
   const point = Float64Array.from([BASE.x, BASE.y].flatMap((value) => limbsOf(Fp.mul(value, R))));
   const buckets = new Buckets(1, 1);
-  for (const i of range(15_000)) buckets.add(0, point, 0, i % 3 === 0 ? -1 : 1);
+  for (let done = 0; done < 15_000; ) {
+    const count = Math.min(buckets.room, 15_000 - done);
+    for (const i of range(count)) buckets.inbox(count).set(point, i * point.length);
+    buckets.addInbox(
+      count,
+      Int32Array.from(range(count), () => (done++ % 3 === 0 ? -1 : 1)),
+      -1,
+    );
+  }
   const words = new Uint32Array(16);
   buckets.group.write(buckets.sums()[0] ?? 0, words, 0);
   const [x, y] = [0, 32].map((at) => bytesToNumberLE(new Uint8Array(words.buffer, at, 32)));

@@ -18,11 +18,11 @@ const limbsIn = (doubles: Float64Array, vector: number, lane: number) =>
 
 /** The weights of the factors, then the sign. One weight stands for a square. */
 const SHAPES: [string, [weights: number[], sign?: -1][], subtrahends: number[]][] = [
-  ["a heavy factor", [[[84, 1]]], []],
-  ["two heavy factors", [[[12, 7]]], []],
-  ["a square", [[[9]]], [42, 42]],
+  ["a heavy factor", [[[88, 1]]], []],
+  ["two heavy factors", [[[11, 8]]], []],
+  ["a square", [[[9]]], [44, 44]],
   ["two squares", [[[6]], [[6]]], []],
-  ["a difference", [[[21, 2]], [[6, 7], -1]], [84]],
+  ["a difference", [[[22, 2]], [[4, 11], -1]], [88]],
   ["the middle of the FFT", range(4).map(() => [[1 + Math.log2(DOMAIN_MAX / 4), 1]]), []],
 ];
 
@@ -75,7 +75,7 @@ describe.each([
         const taken = subtrahends.reduce((all, address) => all + value(address), 0n);
         expect(((value(out) + taken) * R - sum) % p).toBe(0n);
         expect(Math.max(...limbsIn(doubles, out, lane).map(Math.abs))).toBeLessThanOrEqual(LIMB_MAX);
-        expect(100n * size(value(out))).toBeLessThan((subtrahends.length === 0 ? 75n : 126n) * p);
+        expect(100n * size(value(out))).toBeLessThan((subtrahends.length === 0 ? 77n : 128n) * p);
       }
     }
   });

@@ -3,12 +3,12 @@
 import { Worker } from "node:worker_threads";
 import { expect, onTestFinished, test, vi } from "vitest";
 import { readProvingKey } from "../../../worker-sim/prover/binary-files.ts";
-import { help } from "../../../worker-sim/prover/groth16/helpers.ts";
+import { Helpers, helpThrough } from "../../../worker-sim/prover/groth16/helpers.ts";
 import { KeptKeys } from "../../../worker-sim/prover/groth16/kept-keys.ts";
 import { loadKey } from "../../../worker-sim/prover/groth16/key.ts";
 import { WORDS } from "../../../worker-sim/prover/groth16/limbs.ts";
 import { mclReady } from "../../../worker-sim/prover/groth16/mcl.ts";
-import { computeSums } from "../../../worker-sim/prover/groth16/proof.ts";
+import { computeSums, createWork, loadsOf } from "../../../worker-sim/prover/groth16/proof.ts";
 import { circuitFiles } from "../../circuits/index.ts";
 
 await mclReady;
@@ -46,7 +46,12 @@ test("a table whose thread cannot start does not end the pool, and is tried agai
 test("a proof whose helpers cannot start sums all parts itself", async () => {
   vi.mocked(Worker).mockClear();
   const witness = new Uint32Array(loaded.header.witness_size * WORDS).fill(1);
-  const { sums } = await computeSums(loaded, witness, 2, help);
-  expect(Worker).toHaveBeenCalled();
+  const { link, end } = new Helpers(2).begin();
+  onTestFinished(end);
+  const help = helpThrough(link);
+  // This thread is also the main thread, which must see the offer while parts are left.
+  help.offer(createWork(loaded, witness, loadsOf(loaded, witness), 2));
+  await expect.poll(() => vi.mocked(Worker).mock.calls.length, { timeout: 60_000 }).toBeGreaterThan(0);
+  const { sums } = computeSums(loaded, witness, help);
   expect(new Set(sums.map(({ sum }) => sum))).toEqual(new Set("ABCH"));
 });

@@ -14,7 +14,7 @@ import { randomBytes } from "node:crypto";
 import type { Fp, Fr, G1, G2 } from "mcl-wasm";
 import type { VerifyingKey } from "../../../src/proofs/systems/groth16/key.ts";
 import type { SumName } from "./costs.ts";
-import { WORDS } from "./limbs.ts";
+import { isBlank, WORDS } from "./limbs.ts";
 import mcl from "./mcl.ts";
 import type { PartialSum } from "./proof.ts";
 
@@ -67,12 +67,14 @@ function total<Point extends G1 | G2>(
   pointOf: (coordinates: readonly Fp[]) => Point,
 ): Point {
   const by_exponent: Point[][] = [];
-  for (const { sum, exponents, words } of sums.filter(({ sum }) => names.includes(sum))) {
+  for (const { sum, first_bit, words } of sums.filter(({ sum }) => names.includes(sum))) {
     const length = sum === "B" ? 4 : 2;
     const coordinate = (n: number) => elementOf(new Uint8Array(words.buffer, n * NUMBER_BYTES, NUMBER_BYTES));
-    for (const [i, exponent] of exponents.entries()) {
-      by_exponent[exponent] ??= [];
-      by_exponent[exponent].push(pointOf(Array.from({ length }, (_, n) => coordinate(i * length + n))));
+    for (let i = 0; i * length * WORDS < words.length; i++) {
+      if (isBlank(words, i * length * WORDS, length * WORDS)) continue;
+      const points = by_exponent[first_bit + i] ?? [];
+      points.push(pointOf(Array.from({ length }, (_, n) => coordinate(i * length + n))));
+      by_exponent[first_bit + i] = points;
     }
   }
   let result = infinity;

@@ -1,55 +1,70 @@
-// Sums many lists of points at once, with the batched additions of curve.ts.
+// The buckets of an MSM, which are summed with the batched affine additions of curve.ts.
 //
-// A bucket holds at most one point. A second one takes it out, and both wait for the next batch, whose result goes into the same
-// bucket again. So the pairs of a batch are independent, also if all points belong to one bucket, and nothing has to be sorted.
+// A bucket holds at most one point. When a second point arrives, both leave the bucket and become a pair of the next batch, and their
+// sum is put into the same bucket again. So the pairs of a batch are independent even if all points belong to one bucket, and the
+// points need no sorting.
+//
+// A bucket's point lies in a cell, and a sum overwrites the cell of its pair's first point. A new point is read where it lies, in the
+// inbox or in an old bucket's cell. It is copied into a cell only if its bucket is empty.
 
 import { BATCH, type Degree, type Group, openCurve } from "./curve.ts";
 import { NUMBER_BYTES } from "./limbs.ts";
 
 export const BUCKETS_MAX = 2 ** 16 + 1;
-/** There is a cell for each bucket, two for each waiting pair, and enough for the buckets of the next step. */
+/** There is a cell for each bucket, and two for each waiting pair. The two calls of `regroup` in an MSM make fewer than 4,096 buckets. */
 const CELLS = BUCKETS_MAX + 2 * BATCH + 4_096;
 
 let groups: ReturnType<typeof openCurve> | undefined;
 
 export function groupOf(degree: Degree): Group {
-  groups ??= openCurve(CELLS * 4 * NUMBER_BYTES);
+  groups ??= openCurve((BATCH + CELLS) * 4 * NUMBER_BYTES);
   return groups[degree];
 }
 
+/** A stack of the cells that can be used again. */
 const free = new Int32Array(CELLS);
+/** The bucket of each waiting pair. */
 const targets = new Int32Array(BATCH);
+/** 1 for each waiting pair whose second point has a cell of its own, which is free after the addition. */
+const frees_second = new Uint8Array(BATCH);
 
-/** A new instance takes over the thread's memory for points. */
+/** All instances of a thread use the same memory, so only the newest one is valid. */
 export class Buckets {
   readonly group: Group;
   /** The address of each bucket's point, or 0. */
   #cells: Int32Array;
   #pairs = 0;
   #freed = 0;
+  /** The address of the first cell that was never used. The inbox lies before the cells. */
   #unused: number;
 
   constructor(degree: Degree, count: number) {
     this.group = groupOf(degree);
     this.#cells = new Int32Array(count);
-    this.#unused = this.group.cells;
+    this.#unused = this.group.cells + BATCH * this.group.point_bytes;
   }
 
-  /** Adds the point that begins at `points[at]`, times `sign`. */
-  add(bucket: number, points: Float64Array, at: number, sign: number): void {
-    const { doubles, point_bytes } = this.group;
-    if (this.#freed === 0) {
-      free[this.#freed++] = this.#unused;
-      this.#unused += point_bytes;
+  /** The number of points that the inbox can take now. It is at least 1. */
+  get room(): number {
+    return BATCH - this.#pairs;
+  }
+
+  /** Returns the memory into which the caller writes `count` points for `addInbox`. */
+  inbox(count: number): Float64Array {
+    const { doubles, cells, point_bytes } = this.group;
+    return doubles.subarray(cells >> 3, (cells + count * point_bytes) >> 3);
+  }
+
+  /** Adds point i of the inbox to the bucket `base` + |digits[i]|, with the sign of that digit. A digit of 0 skips its point. */
+  addInbox(count: number, digits: Int32Array, base: number): void {
+    const { cells, point_bytes } = this.group;
+    for (let i = 0; i < count; i++) {
+      const digit = digits[i] ?? 0;
+      const sign = (digit >> 31) | 1;
+      if (digit !== 0) this.#add(base + Math.imul(digit, sign), cells + i * point_bytes, sign);
     }
-    const cell = free[--this.#freed] ?? 0;
-    const [x, half] = [cell >> 3, point_bytes >> 4];
-    for (let i = 0; i < half; i++) {
-      doubles[x + i] = points[at + i] ?? 0;
-      doubles[x + half + i] = sign * (points[at + half + i] ?? 0);
-    }
-    this.#put(bucket, cell);
-    while (this.#pairs === BATCH) this.#addPairs();
+    // The caller will overwrite the inbox, so no pair may keep pointing into it.
+    if (this.#pairs > 0) this.#addPairs();
   }
 
   /** Ends the additions, and returns the address of each bucket's sum, or 0 for infinity. */
@@ -63,38 +78,66 @@ export class Buckets {
     const sums = this.sums();
     this.#cells = new Int32Array(count);
     let cell = 0;
-    const addTo = (target: number) => this.add(target, this.group.doubles, cell >> 3, 1);
+    const addTo = (target: number) => {
+      this.#add(target, cell, 1);
+      if (this.#pairs === BATCH) this.#addPairs();
+    };
     for (let bucket = 0; bucket < sums.length; bucket++) {
       cell = sums[bucket] ?? 0;
-      if (cell === 0) continue;
-      spread(bucket, addTo);
-      free[this.#freed++] = cell;
+      if (cell !== 0) spread(bucket, addTo);
     }
   }
 
-  #put(bucket: number, cell: number): void {
-    const other = this.#cells[bucket] ?? 0;
-    if (other === 0) {
-      this.#cells[bucket] = cell;
-      return;
+  /** Adds a point that stays unchanged at its address until the next batch. */
+  #add(bucket: number, point: number, sign: number): void {
+    if (this.#cells[bucket] === 0) this.#cells[bucket] = this.#copy(point, sign);
+    else this.#pair(bucket, point, sign, 0);
+  }
+
+  #copy(point: number, sign: number): number {
+    const { doubles, point_bytes } = this.group;
+    if (this.#freed === 0) {
+      free[this.#freed++] = this.#unused;
+      this.#unused += point_bytes;
     }
+    const cell = free[--this.#freed] ?? 0;
+    const to = cell >> 3;
+    const from = point >> 3;
+    const half = point_bytes >> 4;
+    for (let i = 0; i < half; i++) {
+      doubles[to + i] = doubles[from + i] ?? 0;
+      doubles[to + half + i] = sign * (doubles[from + half + i] ?? 0);
+    }
+    return cell;
+  }
+
+  #pair(bucket: number, second: number, sign: number, frees: 0 | 1): void {
+    const { firsts, seconds, signs } = this.group;
+    const pair = this.#pairs++;
+    firsts[pair] = this.#cells[bucket] ?? 0;
+    seconds[pair] = second;
+    signs[pair] = sign;
+    frees_second[pair] = frees;
+    targets[pair] = bucket;
     this.#cells[bucket] = 0;
-    this.group.firsts[this.#pairs] = other;
-    this.group.seconds[this.#pairs] = cell;
-    targets[this.#pairs++] = bucket;
   }
 
+  /** Adds the waiting pairs. Sums that meet another point in their bucket form new pairs, and the batch is never left full. */
   #addPairs(): void {
     const { firsts, seconds, vanished } = this.group;
+    const cells = this.#cells;
     const count = this.#pairs;
     this.group.addPairs(count);
     this.#pairs = 0;
-    // Each result makes at most one new pair, which so replaces only a pair that was read.
+    // Each sum makes at most one new pair, so a new pair overwrites only an entry that was already read.
     for (let pair = 0; pair < count; pair++) {
       const sum = firsts[pair] ?? 0;
-      free[this.#freed++] = seconds[pair] ?? 0;
+      const bucket = targets[pair] ?? 0;
+      if (frees_second[pair] === 1) free[this.#freed++] = seconds[pair] ?? 0;
       if (vanished[pair] === 1) free[this.#freed++] = sum;
-      else this.#put(targets[pair] ?? 0, sum);
+      else if (cells[bucket] === 0) cells[bucket] = sum;
+      else this.#pair(bucket, sum, 1, 1);
     }
+    if (this.#pairs === BATCH) this.#addPairs();
   }
 }

@@ -16,7 +16,7 @@ import { ProverError } from "../prover-error.ts";
 import type { ThreadProof } from "../thread-job.ts";
 import { blinded, proofOf, unblinded } from "./blinding.ts";
 import type { Loads } from "./costs.ts";
-import { help } from "./helpers.ts";
+import { type HelpLink, helpThrough } from "./helpers.ts";
 import { type LoadedKey, loadKey, loadWitness, publicSignalsOf } from "./key.ts";
 import { computeSums } from "./proof.ts";
 
@@ -70,13 +70,13 @@ export async function loadChecked(path: string, header: ProvingKey): Promise<Loa
 export async function proveBuiltIn(
   key: LoadedKey,
   { file, witness_size }: Witness,
-  cores: number,
+  helpers: HelpLink,
 ): Promise<(ThreadProof & { readonly loads: Loads }) | undefined> {
   const { header } = key;
   const verifying_key = header.verifying_key as unknown as VerifyingKey;
   try {
     const witness = await loadWitness(file, witness_size);
-    const { sums, loads } = await computeSums(key, witness, cores, help);
+    const { sums, loads } = computeSums(key, witness, helpThrough(helpers));
     const proof = proofOf(blinded(unblinded(sums, verifying_key), verifying_key));
     const made = { proof, public_inputs: publicSignalsOf(witness, verifying_key.nPublic) };
     if (isValid(header, made)) return { ...made, loads };

@@ -7,7 +7,7 @@
 
 import { bn254 } from "@noble/curves/bn254.js";
 import { Field, R } from "./field.ts";
-import { type Address, type Instance, plus, type Routine } from "./generator.ts";
+import { type Address, type Code, type Instance, plus, type Routine, scaled } from "./generator.ts";
 import {
   isZero,
   LANES,
@@ -30,6 +30,8 @@ export const BATCH = 1_024;
 
 const { Fp } = bn254.fields;
 const V = VECTOR_BYTES;
+/** The addresses of four points take this many bytes in a list. */
+const LIST_STEP = 4 * LANES;
 const element = new mcl.Fp();
 const inverted = new Uint32Array(WORDS);
 const inverted_bytes = new Uint8Array(inverted.buffer);
@@ -85,7 +87,8 @@ function coordinatesOf(field: Field, degree: Degree) {
 }
 
 /** Defines the routines of one group. No sum of weights exceeds 12, that of a tangent's rise times its run in G2. */
-function defineGroup(field: Field, degree: Degree, inverse: number, point: number): void {
+function defineGroup(field: Field, degree: Degree, places: Places): void {
+  const { inverse, point, firsts, seconds, signs, slots } = places;
   const { generator } = field;
   const { add, subtract, multiply } = coordinatesOf(field, degree);
   const place = slotOf(degree);
@@ -99,13 +102,23 @@ function defineGroup(field: Field, degree: Degree, inverse: number, point: numbe
     return { x1, y1, x2, rise, run, before: at("before"), denominator: at("denominator") };
   };
 
-  define("chord", (slot, firsts, seconds) => {
-    const { x1, y1, x2, rise, run } = partsOf(slot);
-    field.gather(x1, firsts, 2 * degree);
-    field.gather(x2, seconds, 2 * degree);
-    subtract(rise, rise, y1);
-    subtract(run, x2, x1);
-  });
+  // `offset` is the place of four pairs in the lists.
+  const slotAt = (offset: Code) =>
+    generator.keepAddress(plus(slots, scaled(offset, place.bytes / LIST_STEP)));
+
+  // Fills the slots of all pairs. The loop does little else, so the processor overlaps its cache misses.
+  generator.define(`chord ${degree}`, (list_bytes) =>
+    generator.loop(0, list_bytes, LIST_STEP, (offset) => {
+      const { x1, y1, x2, rise, run } = partsOf(slotAt(offset));
+      field.gather(x1, plus(firsts, offset), 2 * degree);
+      field.gather(x2, plus(seconds, offset), 2 * degree);
+      for (const part of range(degree)) {
+        const [y2, sign] = [plus(rise, part * V), plus(signs, scaled(offset, 2))];
+        field.subtractFromSigned(y2, y2, sign, plus(y1, part * V));
+      }
+      subtract(run, x2, x1);
+    }),
+  );
   // Writes the rise and the run of the tangent, one after the other, to `out`.
   define("tangent", (slot, out) => {
     const { x1, y1 } = partsOf(slot);
@@ -115,7 +128,7 @@ function defineGroup(field: Field, degree: Degree, inverse: number, point: numbe
     add(plus(out, degree * V), y1, y1);
   });
   // The next slot gets the product of all denominators so far.
-  define("accumulate", (slot) => {
+  const accumulate = define("accumulate", (slot) => {
     const { run, before, denominator } = partsOf(slot);
     const run1 = plus(run, V);
     if (degree === 2)
@@ -125,8 +138,11 @@ function defineGroup(field: Field, degree: Degree, inverse: number, point: numbe
       ]);
     field.multiply(plus(before, place.bytes), [[before, denominator]]);
   });
+  generator.define(`accumulateAll ${degree}`, (list_bytes) =>
+    generator.loop(0, list_bytes, LIST_STEP, (offset) => accumulate(slotAt(offset))),
+  );
   // Goes from the inverse of the product up to this slot to that of the product before it.
-  define("finish", (slot, outs) => {
+  const finish = define("finish", (slot, outs) => {
     const { x1, y1, x2, rise, run, before, denominator } = partsOf(slot);
     field.multiply(factor, [[inverse, before]]);
     field.multiply(inverse, [[inverse, denominator]]);
@@ -148,6 +164,12 @@ function defineGroup(field: Field, degree: Degree, inverse: number, point: numbe
     multiply(y, slope, spare, [y1]);
     field.scatter(point, outs, 2 * degree);
   });
+  generator.define(`finishAll ${degree}`, (list_bytes) =>
+    generator.loop(0, list_bytes, LIST_STEP, (done) => {
+      const offset = generator.keepAddress(plus(plus(list_bytes, -LIST_STEP), scaled(done, -1)));
+      finish(slotAt(offset), plus(firsts, offset));
+    }),
+  );
   // Brings `point` from the form of files, x·2^256, into ours. `out` gets y² − x³ − b.
   define("convert", (out) => {
     const twist = bn254.G2.Point.CURVE().b;
@@ -165,7 +187,16 @@ function defineGroup(field: Field, degree: Degree, inverse: number, point: numbe
 /** The memory and the code for the points of one thread. */
 export function openCurve(cell_bytes: number): Readonly<Record<Degree, Group>> {
   const field = new Field(Fp.ORDER);
-  const places = { inverse: field.reserve(), point: field.reserve(4), spare: field.reserve(4) };
+  const reserveBytes = (bytes: number) => field.reserve(Math.ceil(bytes / V));
+  const places: Places = {
+    inverse: field.reserve(),
+    point: field.reserve(4),
+    spare: field.reserve(4),
+    firsts: reserveBytes(4 * BATCH),
+    seconds: reserveBytes(4 * BATCH),
+    signs: reserveBytes(8 * BATCH),
+    slots: reserveBytes((BATCH / LANES + 1) * slotOf(2).bytes),
+  };
   const [one, plain] = [field.constant(R), field.constant(1n)];
   field.generator.define("multiply", (out, a, b) => field.multiply(out, [[a, b]]));
   // The four lanes share one inversion too. `inverse` gets the product of the other lanes, and `spare` that of all.
@@ -185,17 +216,20 @@ export function openCurve(cell_bytes: number): Readonly<Record<Degree, Group>> {
     field.multiply(spare, [[spare, field.constant(R ** 3n)]]);
     field.multiply(inverse, [[inverse, spare]]);
   });
-  for (const degree of [1, 2] as const) defineGroup(field, degree, places.inverse, places.point);
-  const lists = field.reserve(Math.ceil((8 * BATCH) / V));
-  const slots = field.reserve(((BATCH / LANES + 1) * slotOf(2).bytes) / V);
+  for (const degree of [1, 2] as const) defineGroup(field, degree, places);
   const instance = field.instantiate(cell_bytes);
-  const layout = { ...places, one, plain, lists, slots, cells: instance.free, modulus: field.limbs };
+  const layout = { ...places, one, plain, cells: instance.free, modulus: field.limbs };
   return { 1: new Group(1, instance, layout), 2: new Group(2, instance, layout) };
 }
 
-type Layout = Readonly<Record<"point" | "spare" | "one" | "plain" | "lists" | "slots" | "cells", number>> & {
-  readonly modulus: readonly number[];
-};
+type Places = Readonly<
+  Record<"inverse" | "point" | "spare" | "firsts" | "seconds" | "signs" | "slots", number>
+>;
+
+type Layout = Places &
+  Readonly<Record<"one" | "plain" | "cells", number>> & {
+    readonly modulus: readonly number[];
+  };
 
 /** Both groups of a thread have the same memory, so only one can work at a time. */
 export class Group {
@@ -207,13 +241,23 @@ export class Group {
   /** The addresses of the points that `addPairs` adds. */
   readonly firsts: Int32Array;
   readonly seconds: Int32Array;
+  /** The second point of a pair is added if its entry is 1, and subtracted if it is −1. */
+  readonly signs: Float64Array;
   /** `addPairs` sets an entry to 1 if that sum is infinity. */
   readonly vanished = new Uint8Array(BATCH);
   readonly #layout: Layout;
   readonly #slot: ReturnType<typeof slotOf>;
   readonly #run: Readonly<
     Record<
-      "chord" | "tangent" | "accumulate" | "finish" | "convert" | "multiply" | "merge" | "split",
+      | "chord"
+      | "tangent"
+      | "accumulate"
+      | "accumulateAll"
+      | "finishAll"
+      | "convert"
+      | "multiply"
+      | "merge"
+      | "split",
       Routine
     >
   >;
@@ -223,8 +267,9 @@ export class Group {
     this.doubles = doubles;
     this.point_bytes = 2 * degree * NUMBER_BYTES;
     this.cells = layout.cells;
-    this.firsts = new Int32Array(doubles.buffer, layout.lists, BATCH);
-    this.seconds = new Int32Array(doubles.buffer, layout.lists + 4 * BATCH, BATCH);
+    this.firsts = new Int32Array(doubles.buffer, layout.firsts, BATCH);
+    this.seconds = new Int32Array(doubles.buffer, layout.seconds, BATCH);
+    this.signs = new Float64Array(doubles.buffer, layout.signs, BATCH);
     this.#layout = layout;
     this.#slot = slotOf(degree);
     const own = (name: string) => routine(`${name} ${degree}`);
@@ -232,7 +277,8 @@ export class Group {
       chord: own("chord"),
       tangent: own("tangent"),
       accumulate: own("accumulate"),
-      finish: own("finish"),
+      accumulateAll: own("accumulateAll"),
+      finishAll: own("finishAll"),
       convert: own("convert"),
       multiply: routine("multiply"),
       merge: routine("merge"),
@@ -242,28 +288,38 @@ export class Group {
 
   /** Adds each of `count` second points to its first, in place. With `doubling`, each pair is one point twice. */
   addPairs(count: number, doubling = false): void {
-    const { doubles, firsts, seconds } = this;
-    const { chord, tangent, accumulate, finish } = this.#run;
-    const { lists, slots, one } = this.#layout;
+    const { doubles, firsts, seconds, signs } = this;
+    const { chord, tangent, accumulateAll, finishAll } = this.#run;
+    const { slots, one } = this.#layout;
     const { bytes, before, rise } = this.#slot;
     // Unused lanes repeat the last pair, and write the same sum.
     const padded = LANES * Math.ceil(count / LANES);
     firsts.fill(firsts[count - 1] ?? 0, count, padded);
     seconds.fill(seconds[count - 1] ?? 0, count, padded);
+    signs.fill(signs[count - 1] ?? 0, count, padded);
     this.vanished.fill(0, 0, padded);
     doubles.copyWithin((slots + before) / 8, one / 8, (one + V) / 8);
-    let slot = slots;
-    for (let pair = 0; pair < padded; pair += LANES, slot += bytes) {
-      chord(slot, lists + 4 * pair, lists + 4 * (BATCH + pair));
-      if (doubling) tangent(slot, slot + rise);
-      accumulate(slot);
+    const end = slots + (padded / LANES) * bytes;
+    chord(4 * padded);
+    for (let slot = slots; doubling && slot < end; slot += bytes) tangent(slot, slot + rise);
+    accumulateAll(4 * padded);
+    if (this.#hasZero(end + before)) this.#replaceVerticalChords(padded);
+    this.#invert(end + before);
+    finishAll(4 * padded);
+  }
+
+  #hasZero(vector: number): boolean {
+    for (let lane = 0; lane < LANES; lane++) if (isZero(this.doubles, laneAt(vector, lane))) return true;
+    return false;
+  }
+
+  /** The product of the denominators is 0 if two points of a pair have the same x. This accumulates it again, and mends each such pair. */
+  #replaceVerticalChords(count: number): void {
+    const { bytes, before } = this.#slot;
+    for (let pair = 0, slot = this.#layout.slots; pair < count; pair += LANES, slot += bytes) {
+      this.#run.accumulate(slot);
       for (let lane = 0; lane < LANES; lane++)
-        if (isZero(doubles, laneAt(slot + bytes + before, lane))) this.#useTangent(slot, pair, lane);
-    }
-    this.#invert(slot + before);
-    for (let pair = padded - LANES; pair >= 0; pair -= LANES) {
-      slot -= bytes;
-      finish(slot, lists + 4 * pair);
+        if (isZero(this.doubles, laneAt(slot + bytes + before, lane))) this.#useTangent(slot, pair, lane);
     }
   }
 

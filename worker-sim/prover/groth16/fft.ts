@@ -1,108 +1,247 @@
-// Takes three polynomials from their values at the powers of w, a root of unity of the order n, to those at g times these, g² = w.
+// The coset FFT of three polynomials: from their values at the powers of w, a root of unity of order n, to their values at g times
+// these powers, where g² = w. That is an inverse FFT, a factor g^i for each coefficient, and an FFT (Cooley and Tukey 1965).
 //
-// That is an inverse FFT, a factor g^i for each coefficient, and an FFT (Cooley and Tukey 1965). Vector s has the values 4s to
-// 4s + 3, so the lanes run four FFTs of the length n/4 with the same factors. One step in the middle does all that crosses lanes:
-// if Y_l[k] is the result of lane l at the frequency k, then lane j goes on with
+// Lanes. Row s holds the values 4s to 4s + 3 of each polynomial, so the four lanes run four FFTs of length n/4 with the same twiddle
+// factors. One cross-lane step between the two FFTs does the rest. If Y_l[k] is the result of lane l at frequency k, lane j gets
 //
 //   Z_j[k] = sum over l of c(j − l) · g^(k·e) · Y_l[k],   e = 1 + 2(j − l),   c(j − l) = (sum over t < 4 of g^(e·t·n/4)) / n.
 //
-// A domain of one or two values uses only so many lanes.
+// A domain of one or two values uses only one or two lanes.
 //
-// Weights (field.ts): each round of butterflies adds 1. The middle step has four products, so its input may have the weight 21.
-// That allows 20 rounds, which is the reason for DOMAIN_MAX.
+// Threads. The rows form a matrix in shared memory, as in the four-step FFT (Bailey 1990). Each of three passes copies one line of
+// the matrix at a time into the thread's own memory. Different lines of a pass share no row, so any thread can take any line.
+//
+// 1. Each column gets the first rounds of the inverse FFT.
+// 2. Each block of `width` consecutive rows gets the remaining rounds. The block then holds exactly the frequencies that the first
+//    rounds of the forward FFT combine, so it also gets the cross-lane step and those rounds.
+// 3. Each column gets the remaining rounds of the forward FFT.
+//
+// Weights (field.ts). The input has weight 1, and each round of butterflies adds 1. The cross-lane step sums four products, so its
+// input may have weight WEIGHT_MAX / 4 = 22. That allows 21 rounds, 2^21 rows, and so DOMAIN_MAX = 2^23 values.
 
 import { bn254 } from "@noble/curves/bn254.js";
 import { type Field, R } from "./field.ts";
 import { type Instance, plus } from "./generator.ts";
 import { LANES, range, VECTOR_BYTES, writeVector } from "./limbs.ts";
+import { DOMAIN_MAX } from "./limits.ts";
 
 /** A row has one vector of each polynomial. */
 export const ROW_BYTES = 3 * VECTOR_BYTES;
-/** The roots of unity of snarkjs's keys are powers of this number. */
+export const ROW_DOUBLES = ROW_BYTES / 8;
+/** The roots of unity in the keys of snarkjs are powers of this number. */
 const NON_RESIDUE = 5n;
 
 const { Fr } = bn254.fields;
 const V = VECTOR_BYTES;
+const log2 = (power: number): number => 31 - Math.clz32(power);
 
-export const rowsOf = (domain: number): number => Math.ceil(domain / LANES);
-/** The memory for the rows, then the factors of the butterflies, and one spare row. */
-export const fftBytes = (domain: number): number => rowsOf(domain) * (ROW_BYTES + V / 2) + ROW_BYTES;
+/** The matrix of a domain has `height` blocks of `width` rows. Both are powers of 2, and `width` is the larger. */
+export interface Matrix {
+  readonly domain: number;
+  readonly width: number;
+  readonly height: number;
+  readonly rows: Float64Array;
+}
+
+export function shapeOf(domain: number): Omit<Matrix, "rows"> {
+  const count = Math.ceil(domain / LANES);
+  const height = 1 << (log2(count) >> 1);
+  return { domain, width: count / height, height };
+}
+
+const LINE_ROWS_MAX = shapeOf(DOMAIN_MAX).width;
+const ROUNDS_MAX = log2(DOMAIN_MAX / LANES);
 
 /** Reverses the bits of an index below `count`, which is a power of 2. */
-export function reversed(index: number, count: number): number {
+function reversed(index: number, count: number): number {
   let result = 0;
   for (let bit = 1; bit < count; bit <<= 1) result = (result << 1) | Number((index & bit) !== 0);
   return result;
 }
 
-/** Defines the routines, and returns the function that runs them. Its input has weight 1, and its rows end in `reversed` order. */
-export function defineShift(field: Field): (instance: Instance, rows: number, domain: number) => void {
+const rootOfUnity = (order: number): bigint => Fr.pow(NON_RESIDUE, (Fr.ORDER - 1n) / BigInt(order));
+
+/**
+ * The twiddle factors of one direction. All butterflies of a block share one factor, and the halves of block b are the blocks 2b and
+ * 2b + 1 of the next round. The factor of block b is the product of `roots[k]` over the bits k of b.
+ */
+interface Twiddles {
+  /** Vector k is a root of unity of order 2^(k + 2). */
+  readonly roots: number;
+  /** Vector b is the factor of block b, for the first LINE_ROWS_MAX / 2 blocks. */
+  readonly table: number;
+}
+
+/** Defines the routines of the FFT, and returns the addresses that `CosetFft` uses. */
+export function defineFft(field: Field) {
   const { generator } = field;
-  // Vector d of `factors` is for the lanes that are d further on.
-  const [factors, steps, rotated] = [field.reserve(LANES), field.reserve(LANES), field.reserve(LANES)];
-  generator.define("scale", (out, a, b) => field.multiply(out, [[a, b]]));
-  generator.define("butterflies", (first, distance, factor) =>
+  // In each group of four vectors, vector d belongs to the input that is rotated by d lanes.
+  const [factors, rotated] = [field.reserve(LANES), field.reserve(LANES)];
+  generator.define("multiply", (out, a, b) => field.multiply(out, [[a, b]]));
+  generator.define("butterflies", (first, distance, twiddle) =>
     generator.loop(first, plus(first, distance), V, (x) =>
-      field.butterfly(x, generator.keepAddress(plus(x, distance)), factor),
+      field.butterfly(x, generator.keepAddress(plus(x, distance)), twiddle),
     ),
   );
-  generator.define("cross", (row) => {
-    generator.loop(row, plus(row, ROW_BYTES), V, (vector) => {
-      const input = (d: number) => (d === 0 ? vector : rotated + d * V);
+  // Does the cross-lane step for one row, and multiplies `factors` by `steps` for the next row.
+  generator.define("cross", (out, row, steps) => {
+    generator.loop(0, ROW_BYTES, V, (offset) => {
+      const input = (d: number) => (d === 0 ? plus(row, offset) : rotated + d * V);
       for (const d of [1, 2, 3]) field.rotate(input(d), input(d - 1));
       field.multiply(
-        vector,
+        plus(out, offset),
         range(LANES).map((d) => [input(d), factors + d * V]),
       );
     });
-    for (const d of range(LANES)) field.multiply(factors + d * V, [[factors + d * V, steps + d * V]]);
+    for (const d of range(LANES)) field.multiply(factors + d * V, [[factors + d * V, plus(steps, d * V)]]);
   });
-
-  return ({ doubles, routine }, rows, domain) => {
-    const [scale, butterflies, cross] = [routine("scale"), routine("butterflies"), routine("cross")];
-    const count = rowsOf(domain);
-    const lanes = domain / count;
-    const twiddles = rows + count * ROW_BYTES;
-    const g = Fr.pow(NON_RESIDUE, (Fr.ORDER - 1n) / BigInt(2 * domain));
-    const powerOfG = (exponent: number) => Fr.pow(g, BigInt(exponent & (2 * domain - 1)));
-
-    /** All butterflies of a block have one factor. Its halves are the blocks 2·block and 2·block + 1. */
-    function split(at: number, bytes: number, block: number): void {
-      butterflies(at, bytes >> 1, twiddles + block * V);
-      if (bytes === 2 * ROW_BYTES) return;
-      split(at, bytes >> 1, 2 * block);
-      split(at + (bytes >> 1), bytes >> 1, 2 * block + 1);
-    }
-    function transform(direction: 1 | -1): void {
-      if (count === 1) return;
-      writeVector(doubles, twiddles, () => R % Fr.ORDER);
-      for (let known = 1; known < count / 2; known *= 2) {
-        const root = Fr.mul(powerOfG((direction * domain) / (2 * known)), R);
-        writeVector(doubles, rotated, () => root);
-        for (let i = 0; i < known; i++) scale(twiddles + (known + i) * V, twiddles + i * V, rotated);
-      }
-      split(rows, count * ROW_BYTES, 0);
-    }
-    const move = (to: number, from: number) => doubles.copyWithin(to / 8, from / 8, (from + ROW_BYTES) / 8);
-
-    transform(-1);
-    const share = Fr.mul(Fr.inv(BigInt(domain)), R);
-    for (const d of range(LANES)) {
-      const exponent = (lane: number) => 1 + 2 * (lane - ((lane + d) % LANES));
-      const c = (lane: number) =>
-        range(lanes).reduce((sum, t) => sum + powerOfG(exponent(lane) * t * count), 0n);
-      writeVector(doubles, factors + d * V, (lane) => Fr.mul(c(lane), share));
-      writeVector(doubles, steps + d * V, (lane) => Fr.mul(powerOfG(exponent(lane)), R));
-    }
-    for (let k = 0; k < count; k++) {
-      const [row, other] = [rows + k * ROW_BYTES, rows + reversed(k, count) * ROW_BYTES];
-      if (row < other) {
-        move(twiddles, row);
-        move(row, other);
-        move(other, twiddles);
-      }
-      cross(row);
-    }
-    transform(1);
+  const twiddles = (): Twiddles => ({
+    roots: field.reserve(ROUNDS_MAX),
+    table: field.reserve(LINE_ROWS_MAX / 2),
+  });
+  return {
+    one: field.constant(R),
+    factors,
+    /** The factors at frequency 0, which are c(j − l). */
+    first_factors: field.reserve(LANES),
+    /** Group t holds g^(2^t·e), which advances the factors by 2^t frequencies. */
+    steps: field.reserve(LANES * ROUNDS_MAX),
+    inverse: twiddles(),
+    forward: twiddles(),
+    /** Vector r is the twiddle factor of a line's first block in round r. */
+    leading: field.reserve(ROUNDS_MAX),
+    twiddle: field.reserve(),
+    line: field.reserve(3 * LINE_ROWS_MAX),
+    crossed_line: field.reserve(3 * LINE_ROWS_MAX),
   };
+}
+
+/** The three passes, in the memory of one thread. Each pass overwrites its line buffer before it reads it. */
+export class CosetFft {
+  readonly #doubles: Float64Array;
+  readonly #at: ReturnType<typeof defineFft>;
+  readonly #run;
+  /** The domain for which `first_factors` and `steps` were computed. */
+  #domain = 0;
+
+  constructor({ doubles, routine }: Instance, addresses: ReturnType<typeof defineFft>) {
+    this.#doubles = doubles;
+    this.#at = addresses;
+    this.#run = {
+      multiply: routine("multiply"),
+      butterflies: routine("butterflies"),
+      cross: routine("cross"),
+    };
+    const root = rootOfUnity(2 ** (ROUNDS_MAX + 1));
+    this.#fillTwiddles(addresses.forward, root);
+    this.#fillTwiddles(addresses.inverse, Fr.inv(root));
+  }
+
+  firstPass({ width, height, rows }: Matrix, column: number): void {
+    const { line, inverse } = this.#at;
+    for (let i = 0; i < height; i++) this.#read(line + i * ROW_BYTES, rows, i * width + column, 1);
+    this.#transform(line, height, inverse, 0);
+    for (let i = 0; i < height; i++) this.#write(line + i * ROW_BYTES, rows, i * width + column, 1);
+  }
+
+  secondPass({ domain, width, height, rows }: Matrix, block: number): void {
+    const { line, crossed_line, inverse, forward, factors, first_factors, steps } = this.#at;
+    const { multiply, cross } = this.#run;
+    if (domain !== this.#domain) this.#prepareCrossing(domain);
+    this.#read(line, rows, block * width, width);
+    this.#transform(line, width, inverse, block);
+    // Row reversed(i) of the line now has the frequency `lowest` + i·height.
+    const lowest = reversed(block, height);
+    this.#copy(factors, first_factors, LANES);
+    for (let t = 0; lowest >> t > 0; t++) {
+      if (((lowest >> t) & 1) === 0) continue;
+      for (let d = 0; d < LANES; d++) multiply(factors + d * V, factors + d * V, steps + (t * LANES + d) * V);
+    }
+    const step = steps + log2(height) * LANES * V;
+    for (let i = 0; i < width; i++)
+      cross(crossed_line + i * ROW_BYTES, line + reversed(i, width) * ROW_BYTES, step);
+    this.#transform(crossed_line, width, forward, 0);
+    this.#write(crossed_line, rows, block * width, width);
+  }
+
+  /** Calls `finish` with the address of each resulting row, and with the index of that row in the natural order. */
+  thirdPass(
+    { width, height, rows }: Matrix,
+    column: number,
+    finish: (address: number, row: number) => void,
+  ): void {
+    const { line, forward } = this.#at;
+    for (let i = 0; i < height; i++)
+      this.#read(line + reversed(i, height) * ROW_BYTES, rows, i * width + column, 1);
+    this.#transform(line, height, forward, column);
+    const offset = reversed(column, width);
+    for (let i = 0; i < height; i++) finish(line + reversed(i, height) * ROW_BYTES, i * width + offset);
+  }
+
+  /** Runs all rounds on `count` rows, which are block `block` of a larger FFT. The result is in bit-reversed order. */
+  #transform(first: number, count: number, { roots, table }: Twiddles, block: number): void {
+    if (count === 1) return;
+    const { one, leading, twiddle } = this.#at;
+    const { multiply, butterflies } = this.#run;
+    const last_round = log2(count) - 1;
+    if (block > 0) {
+      const last = leading + last_round * V;
+      this.#copy(last, one, 1);
+      for (let k = 0; block >> k > 0; k++)
+        if ((block >> k) & 1) multiply(last, last, roots + (k + last_round) * V);
+      for (let at = last; at > leading; at -= V) multiply(at - V, at, at);
+    }
+    // The recursion is depth first, so that the later rounds work in the cache.
+    const split = (at: number, round: number, index: number): void => {
+      const half = (count * ROW_BYTES) >> (round + 1);
+      if (block > 0) multiply(twiddle, leading + round * V, table + index * V);
+      butterflies(at, half, block > 0 ? twiddle : table + index * V);
+      if (round === last_round) return;
+      split(at, round + 1, 2 * index);
+      split(at + half, round + 1, 2 * index + 1);
+    };
+    split(first, 0, 0);
+  }
+
+  #fillTwiddles({ roots, table }: Twiddles, finest_root: bigint): void {
+    const { multiply } = this.#run;
+    const finest = roots + (ROUNDS_MAX - 1) * V;
+    writeVector(this.#doubles, finest, () => Fr.mul(finest_root, R));
+    for (let at = finest; at > roots; at -= V) multiply(at - V, at, at);
+    this.#copy(table, this.#at.one, 1);
+    for (let block = 1; block < LINE_ROWS_MAX / 2; block++) {
+      const k = log2(block);
+      multiply(table + block * V, table + (block - (1 << k)) * V, roots + k * V);
+    }
+  }
+
+  #prepareCrossing(domain: number): void {
+    const { first_factors, steps } = this.#at;
+    const count = Math.ceil(domain / LANES);
+    const g = rootOfUnity(2 * domain);
+    const powerOfG = (exponent: number) => Fr.pow(g, BigInt(exponent & (2 * domain - 1)));
+    const scale = Fr.mul(Fr.inv(BigInt(domain)), R);
+    for (const d of range(LANES)) {
+      const e = (lane: number) => 1 + 2 * (lane - ((lane + d) % LANES));
+      const c = (lane: number) =>
+        range(domain / count).reduce((sum, t) => sum + powerOfG(e(lane) * t * count), 0n);
+      writeVector(this.#doubles, first_factors + d * V, (lane) => Fr.mul(c(lane), scale));
+      writeVector(this.#doubles, steps + d * V, (lane) => Fr.mul(powerOfG(e(lane)), R));
+    }
+    for (let at = steps; at < steps + (ROUNDS_MAX - 1) * LANES * V; at += V)
+      this.#run.multiply(at + LANES * V, at, at);
+    this.#domain = domain;
+  }
+
+  #copy(to: number, from: number, vectors: number): void {
+    this.#doubles.copyWithin(to >> 3, from >> 3, (from + vectors * V) >> 3);
+  }
+
+  #read(address: number, rows: Float64Array, first: number, count: number): void {
+    this.#doubles.set(rows.subarray(first * ROW_DOUBLES, (first + count) * ROW_DOUBLES), address >> 3);
+  }
+
+  #write(address: number, rows: Float64Array, first: number, count: number): void {
+    rows.set(this.#doubles.subarray(address >> 3, (address >> 3) + count * ROW_DOUBLES), first * ROW_DOUBLES);
+  }
 }

@@ -1,23 +1,43 @@
-// A thread that sums parts of another thread's proofs, or builds a table.
+// The entry point of a helper thread. It runs parts of other threads' proofs, or precomputes the points of one MSM.
 
-import { constants, setPriority } from "node:os";
+import { constants, getPriority, setPriority } from "node:os";
 import { parentPort } from "node:worker_threads";
+import { groupOf } from "./buckets.ts";
 import { collectAfter, collectWhenAsked } from "./garbage.ts";
 import type { Request } from "./helpers.ts";
-import { WORDS } from "./limbs.ts";
 import { mclReady } from "./mcl.ts";
-import { takeParts } from "./proof.ts";
-import { buildTable } from "./sums.ts";
+import { stagesOf } from "./proof.ts";
+import { quotientWorkspace } from "./quotient.ts";
+import { runNextPart } from "./stages.ts";
+import { buildTable, type Table } from "./sums.ts";
+
+const { PRIORITY_BELOW_NORMAL, PRIORITY_LOW } = constants.priority;
+
+/** Only Linux has a priority for each thread. Elsewhere this call would slow the whole process. */
+function lowerPriority(priority: number): void {
+  if (process.platform === "linux" && getPriority() < priority) setPriority(priority);
+}
+
+function answer(request: Request): Table | undefined {
+  if (request.type === "table") {
+    lowerPriority(PRIORITY_LOW);
+    return buildTable(request.bases, request.width);
+  }
+  if (request.type === "prepare") {
+    lowerPriority(PRIORITY_BELOW_NORMAL);
+    groupOf(1);
+    quotientWorkspace();
+    return undefined;
+  }
+  const { work, recalled } = request;
+  const stages = stagesOf(work);
+  while (Atomics.load(recalled, 0) === 0 && runNextPart(stages, work.progress));
+  collectAfter(work.key.header.domain + work.key.header.witness_size);
+  return undefined;
+}
 
 collectWhenAsked();
 parentPort?.on("message", async (request: Request) => {
   await mclReady;
-  if (request.type === "table") {
-    // Only on Linux is the priority that of the thread.
-    if (process.platform === "linux") setPriority(constants.priority.PRIORITY_LOW);
-    parentPort?.postMessage(buildTable(request.bases, request.width));
-    return;
-  }
-  for (const result of takeParts(request.work)) parentPort?.postMessage({ proof: request.proof, result });
-  collectAfter((request.work.quotient.length + request.work.witness.length) / WORDS);
+  parentPort?.postMessage(answer(request));
 });

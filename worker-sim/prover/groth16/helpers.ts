@@ -1,14 +1,59 @@
-// The threads that help one proving thread with a lone proof. They are its children, so they have its priority, and end with it.
+// Gives the idle cores of a pool to its running proofs. The pool's main thread owns up to `cores` − 1 helper threads for this.
+//
+// Each running job counts as one core. While cores are left, a proof offers its work, and helpers join the oldest work that has
+// unclaimed parts. When a new job needs a core, one helper is recalled, and leaves after its current part. A helper is assigned to one
+// job at a time, and receives the buffers of that job only.
 
-import { EventEmitter, once } from "node:events";
-import { Worker } from "node:worker_threads";
-import type { Help, PartialSum, Work } from "./proof.ts";
+import { MessageChannel, type MessagePort, Worker } from "node:worker_threads";
+import { collectAfter } from "./garbage.ts";
+import type { Help, Work } from "./proof.ts";
+import { abandon, hasUnclaimedParts, isFinished } from "./stages.ts";
 import type { Bases } from "./sums.ts";
 
-/** A helper answers with each part that it has summed, or with the table. */
+/** After a helper has failed to start, no other is started for this long. */
+const START_COOLDOWN_MS = 60_000;
+
+/** A helper answers each request with one message. */
 export type Request =
-  | { readonly type: "sums"; readonly proof: number; readonly work: Work }
+  /** The helper allocates its memory. If that fails, it ends before any proof depends on it. */
+  | { readonly type: "prepare" }
+  | { readonly type: "join"; readonly work: Work; readonly recalled: Int32Array }
   | { readonly type: "table"; readonly bases: Bases; readonly width: number };
+
+/** What a proving thread needs to ask for helpers. The port must be transferred to that thread. */
+export interface HelpLink {
+  readonly port: MessagePort;
+  readonly cores: number;
+  /** The number of running jobs, in shared memory. */
+  readonly running: Int32Array;
+}
+
+export interface HelpedJob {
+  readonly link: HelpLink;
+  /** Frees the job's core. If its work is unfinished, this resolves when its helpers have ended. */
+  end(): Promise<void>;
+}
+
+interface Job {
+  work?: Work | undefined;
+}
+
+interface Helper {
+  readonly worker: Worker;
+  /** The main thread sets this flag in shared memory to make the helper leave its job. */
+  readonly recalled: Int32Array;
+  state: "starting" | "idle" | "ending" | Job;
+}
+
+const sharedInteger = () => new Int32Array(new SharedArrayBuffer(4));
+
+/** Call this in the proving thread. */
+export function helpThrough({ port, cores, running }: HelpLink): Help {
+  return {
+    cores: () => Math.ceil(cores / Math.max(1, Atomics.load(running, 0))),
+    offer: (work) => port.postMessage(work),
+  };
+}
 
 /** Returns undefined if the system refuses another thread. No proof needs a helper. */
 export function startHelper(): Worker | undefined {
@@ -19,40 +64,122 @@ export function startHelper(): Worker | undefined {
   }
 }
 
-const helpers = new Set<Worker>();
-const events = new EventEmitter();
-/** A thread makes one proof at a time. Results for an earlier one, which has failed, are dropped. */
-let current = { proof: 0, results: [] as PartialSum[], has_failed: false };
+export class Helpers {
+  readonly #cores: number;
+  /** The oldest job comes first. */
+  readonly #jobs = new Set<Job>();
+  readonly #running = sharedInteger();
+  readonly #helpers = new Set<Helper>();
+  #no_start_before_ms = 0;
 
-function addHelper(): void {
-  const helper = startHelper();
-  if (helper === undefined) return;
-  helpers.add(helper);
-  helper.on("message", ({ proof, result }: { proof: number; result: PartialSum }) => {
-    if (proof === current.proof) current.results.push(result);
-    events.emit("change");
-  });
-  // The error is dropped, because it could quote a secret. The exit follows it.
-  helper.on("error", () => {});
-  helper.on("exit", () => {
-    helpers.delete(helper);
-    current.has_failed = true;
-    events.emit("change");
-  });
-  helper.unref();
+  constructor(cores: number) {
+    this.#cores = cores;
+  }
+
+  /** The number of jobs that have begun and not ended. */
+  get running(): number {
+    return this.#jobs.size;
+  }
+
+  /** Call this for every job of a proving thread, because a job that uses no helpers also needs a core. */
+  begin(): HelpedJob {
+    const job: Job = {};
+    const { port1, port2 } = new MessageChannel();
+    port1.once("message", (work: Work) => {
+      if (this.#jobs.has(job)) job.work = work;
+      this.#assign();
+    });
+    this.#jobs.add(job);
+    this.#assign();
+    return {
+      link: { port: port2, cores: this.#cores, running: this.#running },
+      end: () => {
+        port1.close();
+        return this.#end(job);
+      },
+    };
+  }
+
+  async close(): Promise<void> {
+    this.#no_start_before_ms = Infinity;
+    await Promise.all(Array.from(this.#helpers, (helper) => this.#terminate(helper)));
+  }
+
+  async #end(job: Job): Promise<void> {
+    const { work } = job;
+    job.work = undefined;
+    this.#jobs.delete(job);
+    // A cancelled proof's helpers are ended, because a part can take seconds, and holds the proof's memory meanwhile.
+    const stopped = work === undefined || isFinished(work.progress) ? [] : this.#helpersIn(job);
+    const endings = stopped.map((helper) => this.#terminate(helper));
+    this.#assign();
+    if (work !== undefined) collectAfter(work.key.header.domain + work.key.header.witness_size);
+    await Promise.all(endings);
+  }
+
+  #helpersIn(state: Helper["state"]): Helper[] {
+    return [...this.#helpers].filter((helper) => helper.state === state);
+  }
+
+  /** Recalls, assigns and starts helpers, so that jobs and helpers together use all cores and no more. */
+  #assign(): void {
+    Atomics.store(this.#running, 0, this.#jobs.size);
+    const working = [...this.#jobs]
+      .flatMap((job) => this.#helpersIn(job))
+      .filter(({ recalled }) => recalled[0] === 0);
+    const spare_cores = Math.max(0, this.#cores - this.#jobs.size);
+    for (const { recalled } of working.slice(spare_cores)) Atomics.store(recalled, 0, 1);
+    let idle_cores = spare_cores - working.length;
+    const idle = this.#helpersIn("idle");
+    let missing = -this.#helpersIn("starting").length;
+    for (const job of this.#jobs) {
+      const { work } = job;
+      if (work === undefined || !hasUnclaimedParts(work.progress)) continue;
+      const wanted = work.threads_max - 1 - this.#helpersIn(job).length;
+      for (let i = 0; i < wanted && idle_cores > 0; i++, idle_cores--) {
+        const helper = idle.shift();
+        if (helper === undefined) missing++;
+        else this.#send(helper, job, work);
+      }
+    }
+    for (; missing > 0; missing--) this.#start();
+  }
+
+  #send(helper: Helper, job: Job, work: Work): void {
+    const { worker, recalled } = helper;
+    helper.state = job;
+    Atomics.store(recalled, 0, 0);
+    worker.postMessage({ type: "join", work, recalled } satisfies Request);
+  }
+
+  #start(): void {
+    if (this.#helpers.size >= this.#cores - 1 || performance.now() < this.#no_start_before_ms) return;
+    const worker = startHelper();
+    if (worker === undefined) return;
+    const helper: Helper = { worker, recalled: sharedInteger(), state: "starting" };
+    this.#helpers.add(helper);
+    worker.on("message", () => {
+      if (helper.state !== "ending") helper.state = "idle";
+      this.#assign();
+    });
+    // The error is dropped, because it could quote a secret. The exit follows it.
+    worker.on("error", () => {});
+    worker.on("exit", () => {
+      const { state } = helper;
+      this.#helpers.delete(helper);
+      if (state === "starting") this.#no_start_before_ms = performance.now() + START_COOLDOWN_MS;
+      // The helper may have claimed a part, which nobody would finish.
+      if (typeof state === "object" && state.work !== undefined) abandon(state.work.progress);
+      this.#assign();
+    });
+    worker.unref();
+    worker.postMessage({ type: "prepare" } satisfies Request);
+  }
+
+  #terminate(helper: Helper): Promise<unknown> {
+    const { state, worker } = helper;
+    if (typeof state === "object" && state.work !== undefined) abandon(state.work.progress);
+    helper.state = "ending";
+    return worker.terminate();
+  }
 }
-
-export const help: Help = (work, count) => {
-  current = { proof: current.proof + 1, results: [], has_failed: false };
-  for (let missing = count - helpers.size; missing > 0; missing--) addHelper();
-  const chosen = [...helpers].slice(0, count);
-  for (const helper of chosen)
-    helper.postMessage({ type: "sums", proof: current.proof, work } satisfies Request);
-  return async (expected) => {
-    for (const helper of chosen) helper.ref();
-    while (current.results.length < expected && !current.has_failed) await once(events, "change");
-    for (const helper of chosen) helper.unref();
-    if (current.results.length < expected) throw new Error("a helper has ended");
-    return current.results.splice(0);
-  };
-};

@@ -8,11 +8,12 @@ import { groupOf } from "./buckets.ts";
 import type { SumName } from "./costs.ts";
 import type { Degree } from "./curve.ts";
 import { isBlank, LIMBS, range, WORDS } from "./limbs.ts";
-import { TERM_WORDS } from "./quotient.ts";
 import { type Bases, sharedArray } from "./sums.ts";
+import { groupByChunk, TERM_WORDS } from "./terms.ts";
 
 export interface LoadedKey {
   readonly header: ProvingKey;
+  /** The terms are grouped by chunk (terms.ts). */
   readonly terms: Uint32Array;
   readonly bases: Readonly<Record<SumName, Bases>>;
 }
@@ -69,6 +70,7 @@ async function readTerms(sections: Sections, { domain, witness_size }: ProvingKe
         `is damaged: term ${at / TERM_WORDS} of its constraints has an index that is too large`,
       );
   }
+  groupByChunk(terms, domain);
   return terms;
 }
 

@@ -3,9 +3,9 @@
 import { isOnBn254, type ProvingKey } from "../binary-files.ts";
 
 /** fft.ts explains this bound. */
-export const DOMAIN_MAX = 2 ** 22;
-/** The words of the terms then still have indexes of 31 bits. */
-const FILE_BYTES_MAX = 4e9;
+export const DOMAIN_MAX = 2 ** 23;
+/** Such a file has fewer than 2^31 words, so every index into the terms, points and scalars fits a signed 32-bit integer. */
+const FILE_BYTES_MAX = 8e9;
 
 export function fits(header: ProvingKey): boolean {
   return isOnBn254(header) && header.domain <= DOMAIN_MAX && header.bytes <= FILE_BYTES_MAX;

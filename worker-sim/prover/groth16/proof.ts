@@ -1,94 +1,95 @@
-// The four sums of a Groth16 proof (Groth 2016, section 3.2, with r = s = 0), on one thread or on several.
+// The quotient and the four MSMs of a Groth16 proof (Groth 2016, section 3.2, with r = s = 0), on one thread or on several.
 //
-// The sums are cut into parts of a few windows, and each thread takes the next part that is left. So a helper that starts late, or
-// gets no core, delays nothing but its own part. The results give the witness away: only blinding.ts may read them.
+// Each proof allocates its own buffers, and none is ever reused for another proof. The results of the MSMs reveal the witness, so only
+// blinding.ts may read them.
 
-import { additions, bestWidth, type Loads, SUMS, type SumName, windowsOf } from "./costs.ts";
+import type { Loads, SumName } from "./costs.ts";
+import { type Matrix, ROW_DOUBLES, shapeOf } from "./fft.ts";
 import type { LoadedKey } from "./key.ts";
-import { range, WORDS } from "./limbs.ts";
-import { computeQuotient } from "./quotient.ts";
-import { loadOf, sharedArray, sumWindows, type Terms, type Windows } from "./sums.ts";
+import { WORDS } from "./limbs.ts";
+import { type PlannedPart, planMsms, usefulThreads } from "./plan.ts";
+import { quotientStages } from "./quotient.ts";
+import { createProgress, type Progress, runNextPart, type Stage, waitForParts } from "./stages.ts";
+import { type BitSums, computeMsmPart, emptyBitSums, loadOf, sharedArray } from "./sums.ts";
 
-/** An addition in G2 takes as long as so many in G1. */
-const G2_COST = 2.5;
-/** With less work than so many additions for each thread, the messages take longer than the work. */
-const ADDITIONS_PER_THREAD_MIN = 15_000;
-/** More parts end more evenly, but each has some fixed work. */
-const PARTS_PER_THREAD = 3;
-/** The entries of `Work.progress`. */
-const [NEXT_PART, HAS_QUOTIENT] = [0, 1];
-
-interface Part extends Windows {
+export interface PartialSum extends BitSums {
   readonly sum: SumName;
 }
 
-/** All arrays are shared between threads. */
+/** Everything that a thread needs to join a proof. All arrays are in shared memory. */
 export interface Work {
-  readonly bases: LoadedKey["bases"];
+  readonly key: LoadedKey;
   readonly witness: Uint32Array;
+  readonly matrix: Matrix;
   readonly quotient: Uint32Array;
-  readonly parts: readonly Part[];
-  readonly progress: Int32Array;
+  readonly parts: readonly (PlannedPart & { readonly result: BitSums })[];
+  readonly threads_max: number;
+  readonly progress: Progress;
 }
 
-export interface PartialSum extends Terms {
-  readonly sum: SumName;
+/** A proving thread's view of the pool's idle cores. */
+export interface Help {
+  /** Returns the number of cores that the proof can expect now, with its own. */
+  cores(): number;
+  /** Lets helpers join the work, now or whenever cores become idle. */
+  offer(work: Work): void;
 }
 
-/** Starts `count` helpers on the work. The function that it returns waits for so many results of theirs. */
-export type Help = (work: Work, count: number) => (results: number) => Promise<readonly PartialSum[]>;
-
-function plan(bases: LoadedKey["bases"], loads: Loads, cores: number): { parts: Part[]; threads: number } {
-  const sums = SUMS.map((sum) => {
-    const { table, degree } = bases[sum];
-    const width = table?.width ?? bestWidth(loads[sum], false);
-    return {
-      sum,
-      width,
-      cost: additions(loads[sum], width, table !== undefined) * (degree === 2 ? G2_COST : 1),
-    };
-  });
-  const total = sums.reduce((all, { cost }) => all + cost, 0);
-  const threads = Math.min(cores, Math.ceil(total / ADDITIONS_PER_THREAD_MIN));
-  const parts = sums.flatMap(({ sum, width, cost }) => {
-    const windows = windowsOf(width);
-    const count =
-      threads === 1 ? 1 : Math.min(windows, Math.ceil((cost / total) * threads * PARTS_PER_THREAD));
-    const border = (i: number) => Math.round((i * windows) / count);
-    return range(count).map((i) => ({ sum, width, first: border(i), end: border(i + 1) }));
-  });
-  return { parts, threads };
-}
-
-/** Sums parts until none is left. */
-export function* takeParts({ bases, witness, quotient, parts, progress }: Work): Generator<PartialSum> {
-  for (;;) {
-    const part = parts[Atomics.add(progress, NEXT_PART, 1)];
-    if (part === undefined) return;
-    const { sum } = part;
-    if (sum === "H") Atomics.wait(progress, HAS_QUOTIENT, 0);
-    yield { sum, ...sumWindows(bases[sum], sum === "H" ? quotient : witness, part) };
+export function stagesOf({ key, witness, matrix, quotient, parts }: Omit<Work, "progress">): Stage[] {
+  function run(index: number): void {
+    const part = parts[index];
+    if (part === undefined) throw new Error(`the plan has no part ${index}`);
+    computeMsmPart(key.bases[part.sum], part.sum === "H" ? quotient : witness, part, part.result);
   }
+  return [...quotientStages(key.terms, witness, matrix, quotient), { parts: parts.length, run }];
 }
 
-export async function computeSums(
-  { header, terms, bases }: LoadedKey,
-  witness: Uint32Array,
-  cores: number,
-  help: Help,
-): Promise<{ readonly sums: readonly PartialSum[]; readonly loads: Loads }> {
+export function loadsOf({ bases }: LoadedKey, witness: Uint32Array): Loads {
   const load = (sum: SumName) => loadOf(bases[sum], witness);
-  const loads = { A: load("A"), B: load("B"), C: load("C"), H: bases.H.indexes.length };
-  const { parts, threads } = plan(bases, loads, cores);
-  const [quotient, progress] = [sharedArray(Uint32Array, header.domain * WORDS), sharedArray(Int32Array, 2)];
-  const work = { bases, witness, quotient, parts, progress };
-  const collect = help(work, threads - 1);
-  try {
-    computeQuotient(terms, witness, quotient);
-  } finally {
-    Atomics.store(progress, HAS_QUOTIENT, 1);
-    Atomics.notify(progress, HAS_QUOTIENT);
-  }
-  const own = [...takeParts(work)];
-  return { sums: [...own, ...(await collect(parts.length - own.length))], loads };
+  return { A: load("A"), B: load("B"), C: load("C"), H: bases.H.indexes.length };
+}
+
+/**
+ * @param witness must be in shared memory if helpers are to join
+ * @param threads the number of threads for which the MSMs are cut
+ */
+export function createWork(key: LoadedKey, witness: Uint32Array, loads: Loads, threads: number): Work {
+  const { header, bases } = key;
+  const parts = planMsms(bases, loads, threads);
+  const shape = shapeOf(header.domain);
+  const work = {
+    key,
+    witness,
+    matrix: { ...shape, rows: sharedArray(Float64Array, shape.width * shape.height * ROW_DOUBLES) },
+    quotient: sharedArray(Uint32Array, header.domain * WORDS),
+    parts: parts.map((part) => ({ ...part, result: emptyBitSums(bases[part.sum], part) })),
+    threads_max: usefulThreads(bases, loads),
+  };
+  return { ...work, progress: createProgress(stagesOf(work)) };
+}
+
+/** Blocks until all parts have finished. */
+export function resultsOf({ parts, progress }: Work): PartialSum[] {
+  if (!waitForParts(progress, progress.parts)) throw new Error("a helper has failed");
+  return parts.map(({ sum, result }) => ({ sum, ...result }));
+}
+
+/** The calling thread runs every part that no helper claims, so the proof does not depend on any helper's arrival. */
+export function computeSums(
+  key: LoadedKey,
+  witness: Uint32Array,
+  help?: Help,
+): { readonly sums: readonly PartialSum[]; readonly loads: Loads } {
+  const loads = loadsOf(key, witness);
+  const threads = Math.min(help?.cores() ?? 1, usefulThreads(key.bases, loads));
+  const work = createWork(key, witness, loads, threads);
+  const stages = stagesOf(work);
+  // In a full pool the work is never offered, so no other thread sees its buffers or has to collect them.
+  let unasked = work.threads_max > 1 ? help : undefined;
+  do {
+    if (unasked === undefined || unasked.cores() === 1) continue;
+    unasked.offer(work);
+    unasked = undefined;
+  } while (runNextPart(stages, work.progress));
+  return { sums: resultsOf(work), loads };
 }

@@ -1,5 +1,6 @@
 // Finds a Node without relaxed SIMD, and a processor whose multiply-add rounds twice. Either makes the built-in prover useless.
 
+import { setFlagsFromString } from "node:v8";
 import { bn254 } from "@noble/curves/bn254.js";
 import { Field, R } from "./field.ts";
 import { isZero, LANES, laneAt, range, writeVector } from "./limbs.ts";
@@ -15,6 +16,8 @@ export function selfTest(): string | undefined {
       [square, field.constant(R), -1],
     ]),
   );
+  // V8 uses AVX2 only in its optimising compiler, which one call would not reach.
+  setFlagsFromString("--no-liftoff");
   try {
     const { doubles, routine } = field.instantiate(0);
     const valueIn = (lane: number) => Fr.inv(BigInt(lane + 3));
@@ -25,5 +28,7 @@ export function selfTest(): string | undefined {
     return is_right ? undefined : "this processor has no fused multiply-add";
   } catch (error) {
     return `this Node cannot run WebAssembly with relaxed SIMD: ${error}`;
+  } finally {
+    setFlagsFromString("--liftoff");
   }
 }

@@ -1,8 +1,8 @@
-// The sum of scalars times points, by Pippenger's bucket method (Bernstein, Doumen, Lange and Oosterwijk 2012, section 4).
+// Multi-scalar multiplication (MSM) by Pippenger's bucket method (Bernstein, Doumen, Lange and Oosterwijk 2012, section 4).
 //
-// A scalar is cut into windows of `width` bits, with Booth's signed digits, which need no carry from the window below. Each point
-// goes into the bucket of its digit. A table has each point times the power of 2 of each window, so that all windows share one set
-// of buckets, and can be wider. The time depends on the scalars, as that of snarkjs and rapidsnark does.
+// A scalar is cut into windows of `width` bits. Its digits are signed by Booth's recoding, which needs no carry from the window below.
+// Each point is added to the bucket of its digit. A precomputation holds each point times the power of 2 of each window, so that all
+// windows share one set of buckets, and can be wider. The running time depends on the scalars, as in snarkjs and rapidsnark.
 
 import { Buckets, groupOf } from "./buckets.ts";
 import { BITS, windowsOf } from "./costs.ts";
@@ -11,6 +11,8 @@ import { LIMBS, range, WORDS } from "./limbs.ts";
 
 /** Windows without a table are summed together up to so many buckets, because the last batches of each step are nearly empty. */
 const BUCKETS_TOGETHER = 2 ** 14;
+/** A sparse MSM copies this many points with long scalars at a time, and then reads them in order for each window. */
+const SELECTION_MAX = 4_096;
 
 export interface Table {
   readonly width: number;
@@ -27,16 +29,24 @@ export interface Bases {
   readonly table?: Table | undefined;
 }
 
-/** The windows from `first` to before `end`. With a table, `width` is the table's. */
-export interface Windows {
-  readonly width: number;
+/** The indexes from `first` to before `end`. */
+interface Span {
   readonly first: number;
   readonly end: number;
 }
 
-/** Stands for the sum of 2^exponents[i] times the i-th point, whose plain coordinates are in `words`. */
-export interface Terms {
-  readonly exponents: readonly number[];
+/** Some windows of some points of an MSM. With precomputed points, `width` must be theirs. */
+export interface MsmPart {
+  readonly width: number;
+  readonly windows: Span;
+  readonly points: Span;
+  /** Whether most scalars are short. This changes only the speed. */
+  readonly is_sparse: boolean;
+}
+
+/** The result of a part: the sum of 2^(first_bit + i) times point i. `words` has plain coordinates, which are 0 for infinity. */
+export interface BitSums {
+  readonly first_bit: number;
   readonly words: Uint32Array;
 }
 
@@ -59,32 +69,54 @@ export function loadOf({ indexes }: Bases, scalars: Uint32Array): number {
   return bits / BITS;
 }
 
-/** A window's bits, plus the bit below them, less twice the highest: from −2^(width − 1) to 2^(width − 1). */
-function digitOf(scalars: Uint32Array, index: number, window: number, width: number): number {
+/** The digits of the current batch of points. */
+const digits = new Int32Array(BATCH);
+/** Holds copies of up to SELECTION_MAX points of either group, with the indexes of their scalars. */
+const selection = {
+  points: new Float64Array(SELECTION_MAX * 4 * LIMBS),
+  indexes: new Uint32Array(SELECTION_MAX),
+};
+
+/**
+ * Fills `digits` for the scalars at `count` of the `indexes`. A digit is a window's bits, plus the bit below them, less 2^width if the
+ * window's highest bit is set. So it lies between −2^(width − 1) and 2^(width − 1).
+ */
+function readDigits(
+  scalars: Uint32Array,
+  indexes: Uint32Array,
+  first: number,
+  count: number,
+  window: number,
+  width: number,
+): void {
   const below = window * width - 1;
-  const [word, shift] = [below >> 5, below & 31];
-  const low = word < 0 ? 0 : (scalars[WORDS * index + word] ?? 0);
-  const high = word === WORDS - 1 ? 0 : (scalars[WORDS * index + word + 1] ?? 0);
-  const bits = (low >>> shift) | ((high << 1) << (31 - shift));
-  return (((bits << (31 - width)) >> (31 - width)) + 1) >> 1;
+  const word = below >> 5;
+  const shift = below & 31;
+  for (let i = 0; i < count; i++) {
+    const at = WORDS * (indexes[first + i] ?? 0) + word;
+    const low = word < 0 ? 0 : (scalars[at] ?? 0);
+    const high = word === WORDS - 1 ? 0 : (scalars[at + 1] ?? 0);
+    const bits = (low >>> shift) | ((high << 1) << (31 - shift));
+    digits[i] = (((bits << (31 - width)) >> (31 - width)) + 1) >> 1;
+  }
 }
 
-/** Adds the points at `positions` to the buckets of their digits, which begin at `base`. */
+/** Adds each point to the bucket of its digit in one window. The bucket of the digit d is `base` + |d|. */
 function distribute(
   buckets: Buckets,
   base: number,
-  { degree, indexes, points, table }: Bases,
-  positions: Uint32Array,
+  { degree, indexes, points }: Bases,
   scalars: Uint32Array,
   window: number,
   width: number,
 ): void {
   const size = 2 * degree * LIMBS;
-  const row = table?.points.subarray(window * points.length) ?? points;
-  for (let i = 0; i < positions.length; i++) {
-    const position = positions[i] ?? 0;
-    const digit = digitOf(scalars, indexes[position] ?? 0, window, width);
-    if (digit !== 0) buckets.add(base + Math.abs(digit), row, position * size, (digit >> 31) | 1);
+  for (let first = 0; first < indexes.length; ) {
+    const count = Math.min(buckets.room, indexes.length - first);
+    readDigits(scalars, indexes, first, count, window, width);
+    buckets.inbox(count).set(points.subarray(first * size, (first + count) * size));
+    buckets.addInbox(count, digits, base);
+    first += count;
   }
 }
 
@@ -93,13 +125,14 @@ function distribute(
  * the digit, makes that two additions for each bucket.
  */
 function sumByBits(buckets: Buckets, sets: number, width: number): void {
-  const [digits, low_bits] = [2 ** (width - 1) + 1, width >> 1];
+  const [set_size, low_bits] = [2 ** (width - 1) + 1, width >> 1];
   const lows = 1 << low_bits;
-  const halves = lows + (digits >> low_bits) + 1;
+  const halves = lows + (set_size >> low_bits) + 1;
   buckets.regroup(sets * halves, (bucket, addTo) => {
-    const set = Math.floor(bucket / digits);
-    const digit = bucket - set * digits;
-    if (digit % lows > 0) addTo(set * halves + (digit % lows));
+    const set = Math.floor(bucket / set_size);
+    const digit = bucket - set * set_size;
+    const low = digit & (lows - 1);
+    if (low > 0) addTo(set * halves + low);
     if (digit >= lows) addTo(set * halves + lows + (digit >> low_bits));
   });
   buckets.regroup(sets * width, (bucket, addTo) => {
@@ -110,44 +143,83 @@ function sumByBits(buckets: Buckets, sets: number, width: number): void {
   });
 }
 
-/** The positions of the points whose scalars have at least so many bits. */
-function positionsFrom({ indexes }: Bases, scalars: Uint32Array, bits: number): Uint32Array {
+/** Returns a span of the points, as they are needed for one window. */
+function basesOf({ degree, indexes, points, table }: Bases, { first, end }: Span, window: number): Bases {
+  const size = 2 * degree * LIMBS;
+  const row = table?.points.subarray(window * points.length) ?? points;
+  return { degree, indexes: indexes.subarray(first, end), points: row.subarray(first * size, end * size) };
+}
+
+/** Returns copies of the points at `positions`, which are valid until the next call. */
+function select({ degree, indexes, points }: Bases, positions: Uint32Array): Bases {
+  const size = 2 * degree * LIMBS;
+  const copies = selection.points;
+  for (let i = 0; i < positions.length; i++) {
+    const position = positions[i] ?? 0;
+    selection.indexes[i] = indexes[position] ?? 0;
+    for (let j = 0; j < size; j++) copies[i * size + j] = points[position * size + j] ?? 0;
+  }
+  return { degree, points: copies, indexes: selection.indexes.subarray(0, positions.length) };
+}
+
+/** The positions of the scalars that have a digit above the first window. */
+function longPositions(indexes: Uint32Array, scalars: Uint32Array, width: number): Uint32Array {
   const positions = new Uint32Array(indexes.length);
   let count = 0;
   for (let i = 0; i < indexes.length; i++)
-    if (bitLength(scalars, indexes[i] ?? 0) >= bits) positions[count++] = i;
+    if (bitLength(scalars, indexes[i] ?? 0) >= width) positions[count++] = i;
   return positions.subarray(0, count);
 }
 
-/** @param scalars eight words for each, below 2^254 */
-export function sumWindows(bases: Bases, scalars: Uint32Array, { width, first, end }: Windows): Terms {
+/** Allocates the result of a part in shared memory. */
+export function emptyBitSums({ degree, table }: Bases, { width, windows }: MsmPart): BitSums {
+  const bits = (table ? 1 : windows.end - windows.first) * width;
+  return {
+    first_bit: table ? 0 : windows.first * width,
+    words: sharedArray(Uint32Array, bits * 2 * degree * WORDS),
+  };
+}
+
+/** @param scalars each has eight words, and is below 2^254 */
+export function computeMsmPart(bases: Bases, scalars: Uint32Array, part: MsmPart, { words }: BitSums): void {
   const { degree, table } = bases;
-  const digits = 2 ** (width - 1) + 1;
-  const together = table ? end - first : Math.ceil(BUCKETS_TOGETHER / digits);
-  const long = positionsFrom(bases, scalars, width);
-  const exponents: number[] = [];
-  const words = new Uint32Array((table ? 1 : end - first) * width * 2 * degree * WORDS);
-  for (let from = first; from < end; from += together) {
-    const count = Math.min(together, end - from);
+  const { width, windows, points } = part;
+  const set_size = 2 ** (width - 1) + 1;
+  const together = table ? windows.end - windows.first : Math.ceil(BUCKETS_TOGETHER / set_size);
+  const long = part.is_sparse
+    ? longPositions(basesOf(bases, points, 0).indexes, scalars, width)
+    : new Uint32Array();
+  for (let first = windows.first; first < windows.end; first += together) {
+    const count = Math.min(together, windows.end - first);
     const sets = table ? 1 : count;
-    const buckets = new Buckets(degree, sets * digits);
-    for (const i of range(count)) {
-      const positions = from + i === 0 ? positionsFrom(bases, scalars, 1) : long;
-      distribute(buckets, table ? 0 : i * digits, bases, positions, scalars, from + i, width);
+    const buckets = new Buckets(degree, sets * set_size);
+    const add = (slice: Bases, window: number) =>
+      distribute(buckets, table ? 0 : (window - first) * set_size, slice, scalars, window, width);
+    const all_windows = range(count).map((i) => first + i);
+    const sparse_windows = all_windows.filter((window) => part.is_sparse && window > 0);
+    for (const window of all_windows)
+      if (!sparse_windows.includes(window)) add(basesOf(bases, points, window), window);
+    for (let at = 0; at < long.length; at += SELECTION_MAX) {
+      let selected: Bases | undefined;
+      for (const window of sparse_windows) {
+        // Precomputed points differ from window to window.
+        if (selected === undefined || table)
+          selected = select(basesOf(bases, points, window), long.subarray(at, at + SELECTION_MAX));
+        add(selected, window);
+      }
     }
     sumByBits(buckets, sets, width);
     for (const [bit, cell] of buckets.sums().entries()) {
-      if (cell === 0) continue;
-      buckets.group.write(cell, words, exponents.length * 2 * degree * WORDS);
-      exponents.push(table ? bit : from * width + bit);
+      const index = (first - windows.first) * width + bit;
+      if (cell !== 0) buckets.group.write(cell, words, index * 2 * degree * WORDS);
     }
   }
-  return { exponents, words };
 }
 
 export function buildTable({ degree, points }: Bases, width: number): Table {
   const group = groupOf(degree);
   const { doubles, cells, point_bytes, firsts, seconds } = group;
+  group.signs.fill(1);
   const rows = sharedArray(Float64Array, windowsOf(width) * points.length);
   const step = (BATCH * point_bytes) / 8;
   for (let at = 0; at < points.length; at += step) {

@@ -1,0 +1,155 @@
+// How helper threads are shared between proofs. The proofs are held back, so that no test depends on the speed of a thread.
+
+import { once } from "node:events";
+import type { Worker } from "node:worker_threads";
+import { afterAll, expect, onTestFinished, test } from "vitest";
+import { emptyWitness, readProvingKey, WITNESS_HEAD_BYTES } from "../../../worker-sim/prover/binary-files.ts";
+import { supportsAvx2 } from "../../../worker-sim/prover/groth16/avx2.ts";
+import { groupOf } from "../../../worker-sim/prover/groth16/buckets.ts";
+import { Helpers } from "../../../worker-sim/prover/groth16/helpers.ts";
+import { loadKey, loadWitness } from "../../../worker-sim/prover/groth16/key.ts";
+import { WORDS } from "../../../worker-sim/prover/groth16/limbs.ts";
+import { computeSums, type Work } from "../../../worker-sim/prover/groth16/proof.ts";
+import { quotientWorkspace } from "../../../worker-sim/prover/groth16/quotient.ts";
+import { isFinished } from "../../../worker-sim/prover/groth16/stages.ts";
+import { sharedArray } from "../../../worker-sim/prover/groth16/sums.ts";
+import { circuitFiles } from "../../circuits/index.ts";
+import { seeded } from "../../proofs/random.ts";
+import { heldProof, unblindedProof } from "./on-threads.ts";
+
+const { zkey } = circuitFiles("bits");
+const key = await loadKey(zkey, await readProvingKey(zkey));
+const PATIENCE = { timeout: 100_000 };
+
+function witnessOf(seed: number): Uint32Array {
+  const [random, witness] = [seeded(seed), sharedArray(Uint32Array, key.header.witness_size * WORDS)];
+  for (const i of witness.keys()) witness[i] = random.below(2 ** 28);
+  return witness;
+}
+
+const [first, second] = [witnessOf(1), witnessOf(2)];
+const expected = [await unblindedProof(key, first, 1), await unblindedProof(key, second, 1)];
+
+const workers = new Set<Worker>();
+function track(worker: Worker): void {
+  workers.add(worker.once("exit", () => workers.delete(worker)));
+}
+process.on("worker", track);
+afterAll(() => void process.off("worker", track));
+
+function helpersFor(cores: number): Helpers {
+  const helpers = new Helpers(cores);
+  onTestFinished(() => helpers.close());
+  return helpers;
+}
+
+test("a running proof gets the core of a job that ends", async () => {
+  const helpers = helpersFor(2);
+  const other = helpers.begin();
+  const proof = heldProof(helpers, key, first, 2);
+  // The offer arrives in the next turn of the event loop.
+  for (let turn = 0; turn < 2; turn++) await new Promise(setImmediate);
+  expect(workers.size).toBe(0);
+  await other.end();
+  await proof.joinedBy(1);
+  proof.release();
+  await expect.poll(() => isFinished(proof.work.progress), PATIENCE).toBe(true);
+  expect(proof.finish()).toBe(expected[0]);
+});
+
+test("a helper gives its core to a new job after its current part", async () => {
+  const helpers = helpersFor(2);
+  const proof = heldProof(helpers, key, first, 2);
+  await proof.joinedBy(1);
+  const left = Promise.all(Array.from(workers, (worker) => once(worker, "message")));
+  helpers.begin();
+  proof.release();
+  await left;
+  expect(proof.joined()).toBe(1);
+  expect(proof.finish()).toBe(expected[0]);
+});
+
+test("a cancelled proof ends its own helpers only, and the others' proofs stay right", async () => {
+  const helpers = helpersFor(4);
+  const [cancelled, other] = [heldProof(helpers, key, first, 2), heldProof(helpers, key, second, 2)];
+  await Promise.all([cancelled.joinedBy(1), other.joinedBy(1)]);
+  await cancelled.end();
+  expect(workers.size).toBe(1);
+  other.release();
+  expect(other.finish()).toBe(expected[1]);
+});
+
+test("a helper that dies fails its proof, which does not wait for the lost part", async () => {
+  const proof = heldProof(helpersFor(2), key, first, 2);
+  await proof.joinedBy(1);
+  await Promise.all(Array.from(workers, (worker) => worker.terminate()));
+  expect(proof.work.progress.counters[1]).toBeLessThan(0);
+  proof.release();
+  expect(proof.finish).toThrow("a helper has failed");
+});
+
+test("a proof offers its work once if a core is idle, and never in a full pool", () => {
+  const offersWith = (cores: number) => {
+    const offers: Work[] = [];
+    computeSums(key, first, { cores: () => cores, offer: (work) => offers.push(work) });
+    return offers.length;
+  };
+  expect([offersWith(1), offersWith(2)]).toEqual([0, 1]);
+});
+
+function buffersIn(value: unknown): ArrayBufferLike[] {
+  if (ArrayBuffer.isView(value)) return [value.buffer];
+  return typeof value === "object" && value !== null ? Object.values(value).flatMap(buffersIn) : [];
+}
+
+test("two proofs share no buffer but the key's, and no proof writes into the key", async () => {
+  const of_key = new Set(buffersIn(key));
+  const contentOfKey = () =>
+    Buffer.concat(Array.from(of_key, (buffer) => new Uint8Array(buffer))).toString("hex");
+  const before = contentOfKey();
+  const offers: Work[] = [];
+  const file = emptyWitness(key.header).fill(7, WITNESS_HEAD_BYTES);
+  for (let proof = 0; proof < 2; proof++) {
+    const witness = await loadWitness(file, key.header.witness_size);
+    computeSums(key, witness, { cores: () => 2, offer: (work) => offers.push(work) });
+  }
+  const own = offers.flatMap(buffersIn).filter((buffer) => !of_key.has(buffer));
+  expect(own.length).toBeGreaterThan(8);
+  expect(new Set(own).size).toBe(own.length);
+  expect(contentOfKey() === before).toBe(true);
+});
+
+test("nothing that one witness leaves in a thread's memory enters the next proof", async () => {
+  const memories = [quotientWorkspace().doubles, groupOf(1).doubles];
+  await unblindedProof(key, first, 1);
+  const after_first = memories.map((doubles) => doubles.slice());
+  await unblindedProof(key, second, 1);
+  // Each number that depends on the witness becomes NaN, which would spread to any result that used it.
+  let poisoned = 0;
+  for (const [m, doubles] of memories.entries()) {
+    for (let i = 0; i < doubles.length; i++) {
+      if (Object.is(doubles[i], after_first[m]?.[i])) continue;
+      doubles[i] = Number.NaN;
+      poisoned++;
+    }
+  }
+  expect(poisoned).toBeGreaterThan(10_000);
+  expect(await unblindedProof(key, first, 1)).toBe(expected[0]);
+});
+
+test("AVX2 is used only on x64 processors that have it, and with the tested version of Node", () => {
+  const machine = {
+    arch: "x64",
+    node_version: "24.21.0",
+    cpuinfo: "model\t: 1\nflags\t\t: fma avx avx2 bmi2\n",
+  };
+  const others = [
+    { arch: "arm64" },
+    { node_version: "22.18.0" },
+    { node_version: "25.0.0" },
+    { cpuinfo: "flags\t\t: fma avx bmi2\n" },
+    { cpuinfo: "" },
+  ];
+  expect(supportsAvx2(machine)).toBe(true);
+  expect(others.filter((other) => supportsAvx2({ ...machine, ...other }))).toEqual([]);
+});

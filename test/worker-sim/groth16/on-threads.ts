@@ -1,0 +1,101 @@
+// Makes proofs without blinding, and forces a chosen number of threads to take part.
+//
+// As a program, it prints such proofs for 1, 2, 3 and 16 threads: on-threads.ts ZKEY WTNS with|without (AVX2)
+
+import { setTimeout } from "node:timers/promises";
+import { setFlagsFromString } from "node:v8";
+import type { VerifyingKey } from "../../../src/proofs/systems/groth16/key.ts";
+import { readProvingKey } from "../../../worker-sim/prover/binary-files.ts";
+import { enableAvx2 } from "../../../worker-sim/prover/groth16/avx2.ts";
+import { proofOf, unblinded } from "../../../worker-sim/prover/groth16/blinding.ts";
+import { bestWidth, SUMS } from "../../../worker-sim/prover/groth16/costs.ts";
+import { Helpers, helpThrough } from "../../../worker-sim/prover/groth16/helpers.ts";
+import {
+  type LoadedKey,
+  loadKey,
+  loadWitness,
+  publicSignalsOf,
+} from "../../../worker-sim/prover/groth16/key.ts";
+import { mclReady } from "../../../worker-sim/prover/groth16/mcl.ts";
+import {
+  createWork,
+  loadsOf,
+  resultsOf,
+  stagesOf,
+  type Work,
+} from "../../../worker-sim/prover/groth16/proof.ts";
+import { runNextPart } from "../../../worker-sim/prover/groth16/stages.ts";
+import { buildTable } from "../../../worker-sim/prover/groth16/sums.ts";
+
+// Helpers end in these tests, so they need the flag of threads.ts too.
+setFlagsFromString("--no-wasm-code-gc");
+await mclReady;
+
+/** The counters of stages.ts. */
+const [CLAIMED, FINISHED] = [0, 1];
+
+export function withPrecomputations(key: LoadedKey): LoadedKey {
+  const bases = { ...key.bases };
+  for (const sum of SUMS)
+    bases[sum] = { ...bases[sum], table: buildTable(bases[sum], bestWidth(bases[sum].indexes.length, true)) };
+  return { ...key, bases };
+}
+
+/** Begins a proof whose first part is held back. Each helper that joins then claims a part of a later stage, and waits. */
+export function heldProof(helpers: Helpers, key: LoadedKey, witness: Uint32Array, threads: number) {
+  const work: Work = { ...createWork(key, witness, loadsOf(key, witness), threads), threads_max: threads };
+  const { counters, parts } = work.progress;
+  const stages = stagesOf(work);
+  const first_stage = stages[0]?.parts ?? 0;
+  const { link, end } = helpers.begin();
+  Atomics.add(counters, CLAIMED, 1);
+  helpThrough(link).offer(work);
+  const claimed = () => Atomics.load(counters, CLAIMED);
+
+  async function joinedBy(count: number): Promise<void> {
+    while (count > 0 && claimed() < Math.min(parts, first_stage + count)) await setTimeout(1);
+  }
+  /** Runs the first part, and no other. */
+  function release(): void {
+    stages[0]?.run(0);
+    Atomics.add(counters, FINISHED, 1);
+    Atomics.notify(counters, FINISHED);
+  }
+  /** Runs the parts that are left, and returns the proof as snarkjs would print it. */
+  function finish(): string {
+    while (runNextPart(stages, work.progress));
+    const verifying_key = key.header.verifying_key as unknown as VerifyingKey;
+    const proof = proofOf(unblinded(resultsOf(work), verifying_key));
+    return JSON.stringify({ proof, publicSignals: publicSignalsOf(witness, verifying_key.nPublic) });
+  }
+  return { work, joinedBy, release, finish, end, joined: () => Math.max(0, claimed() - first_stage) };
+}
+
+let shared = new Helpers(16);
+
+export async function closeHelpers(): Promise<void> {
+  await shared.close();
+  shared = new Helpers(16);
+}
+
+export async function unblindedProof(key: LoadedKey, witness: Uint32Array, threads: number): Promise<string> {
+  const { joinedBy, release, finish, end } = heldProof(shared, key, witness, threads);
+  try {
+    await joinedBy(threads - 1);
+    release();
+    return finish();
+  } finally {
+    await end();
+  }
+}
+
+if (import.meta.main) {
+  const [zkey = "", file = "", mode] = process.argv.slice(2);
+  const avx2 = mode === "with" && enableAvx2();
+  const plain = await loadKey(zkey, await readProvingKey(zkey));
+  const witness = await loadWitness(file, plain.header.witness_size);
+  const proofs: string[] = [];
+  for (const key of [plain, withPrecomputations(plain)])
+    for (const threads of [1, 2, 3, 16]) proofs.push(await unblindedProof(key, witness, threads));
+  console.log(JSON.stringify({ avx2, proofs }));
+}

@@ -1,0 +1,38 @@
+// Makes V8 fuse pairs of 128-bit SIMD instructions into 256-bit instructions of AVX2. field.ts lays out its code for this.
+//
+// The flag is experimental, and applies to all WebAssembly in the process. So it is set only where it was tested: on x64 Linux, and on
+// one major version of Node. Run `npm run prover-stress` before you add another version.
+
+import { readFileSync } from "node:fs";
+import { setFlagsFromString } from "node:v8";
+
+const TESTED_NODE_MAJOR = "24";
+
+export interface Machine {
+  readonly arch: string;
+  readonly node_version: string;
+  /** The content of /proc/cpuinfo, or an empty string on a system without that file. */
+  readonly cpuinfo: string;
+}
+
+function thisMachine(): Machine {
+  const machine = { arch: process.arch, node_version: process.versions.node };
+  try {
+    return { ...machine, cpuinfo: readFileSync("/proc/cpuinfo", "utf8") };
+  } catch {
+    return { ...machine, cpuinfo: "" };
+  }
+}
+
+export function supportsAvx2({ arch, node_version, cpuinfo }: Machine = thisMachine()): boolean {
+  return (
+    arch === "x64" && node_version.split(".")[0] === TESTED_NODE_MAJOR && /^flags\s*:.* avx2\b/m.test(cpuinfo)
+  );
+}
+
+/** Call it before any of the prover's code is compiled. Returns whether it has set the flag. */
+export function enableAvx2(): boolean {
+  if (!supportsAvx2()) return false;
+  setFlagsFromString("--experimental-wasm-revectorize");
+  return true;
+}
