@@ -5,6 +5,7 @@ const FOLDER = "worker-sim/prover/groth16";
 const THREADS = "worker-sim/prover/threads.ts";
 const DISPATCH = "worker-sim/prover/dispatch.ts";
 const AGREEMENT = "test/worker-sim/groth16/agreement.unit.test.ts";
+const HELPERS = "test/worker-sim/groth16/helpers.unit.test.ts";
 const CHECKS = "test/worker-sim/groth16/checks.test.ts";
 const KEPT_KEYS = "test/worker-sim/groth16/kept-keys.unit.test.ts";
 const BLINDING = test(
@@ -63,6 +64,82 @@ export const prover: readonly Mutation[] = [
     before: "keys.begin(undefined, signal)",
     after: "keys.begin(zkeyOf(job), signal)",
     killer: test(CHECKS, "snarkjs does not prove beside a loaded key for which there is no spare memory"),
+  },
+  {
+    id: "constraints-keep-old-witness",
+    fault: "the values of one task's witness enter the next proof of the thread",
+    file: `${FOLDER}/quotient.ts`,
+    before: "values.fill(0);",
+    after: "",
+    killer: test(HELPERS, "nothing that one witness leaves in a thread's memory enters the next proof"),
+  },
+  {
+    id: "witness-buffer-reused",
+    fault: "two proofs get the same buffer for their witnesses",
+    file: `${FOLDER}/key.ts`,
+    before: "const words = sharedArray(Uint32Array, size * WORDS);",
+    after: "const words = (loadWitness.kept ??= sharedArray(Uint32Array, size * WORDS));",
+    killer: test(HELPERS, "two proofs share no buffer but the key's, and no proof writes into the key"),
+  },
+  {
+    id: "terms-not-grouped",
+    fault: "a key whose terms are not in order gives wrong proofs",
+    file: `${FOLDER}/key.ts`,
+    before: "groupByChunk(terms, domain);",
+    after: "",
+    killer: test(AGREEMENT, "a key whose terms are in no order"),
+  },
+  {
+    id: "slices-overlap",
+    fault: "the slices of an MSM share points",
+    file: `${FOLDER}/plan.ts`,
+    before: "points: span(slice, slices, points),",
+    after:
+      "points: { ...span(slice, slices, points), first: Math.max(0, span(slice, slices, points).first - 1) },",
+    killer: test(AGREEMENT, "MSMs that are cut by points for many threads"),
+  },
+  {
+    id: "stage-starts-early",
+    fault: "a pass of the FFT reads rows that another thread has not written yet",
+    file: `${FOLDER}/stages.ts`,
+    before: "waitForParts(progress, first)",
+    after: "waitForParts(progress, 0)",
+    killer: test(HELPERS, "a part waits until another thread has finished the stage before it"),
+  },
+  {
+    id: "helper-not-recalled",
+    fault: "helpers keep the cores that new jobs need",
+    file: `${FOLDER}/helpers.ts`,
+    before: "Atomics.store(recalled, 0, 1);",
+    after: "void recalled;",
+    killer: test(HELPERS, "a helper gives its core to a new job after its current part"),
+  },
+  {
+    id: "lost-part-awaited",
+    fault: "a proof waits forever for the part of a helper that has died",
+    file: `${FOLDER}/helpers.ts`,
+    before: "abandon(state.work.progress);\n      this.#assign();",
+    after: "void state;\n      this.#assign();",
+    killer: test(HELPERS, "a helper that dies fails its proof, which does not wait for the lost part"),
+  },
+  {
+    id: "cancellation-ends-all-helpers",
+    fault: "the cancellation of one proof ends the helpers of another",
+    file: `${FOLDER}/helpers.ts`,
+    before: "? [] : this.#helpersIn(job)",
+    after: "? [] : [...this.#helpers]",
+    killer: test(HELPERS, "a cancelled proof ends its own helpers only, and the others' proofs stay right"),
+  },
+  {
+    id: "avx2-on-any-node",
+    fault: "V8's experimental flag is set on a version of Node that was not tested",
+    file: `${FOLDER}/avx2.ts`,
+    before: "=== TESTED_NODE_MAJOR",
+    after: ">= TESTED_NODE_MAJOR",
+    killer: test(
+      HELPERS,
+      "AVX2 is used only on x64 processors that have it, and with the tested version of Node",
+    ),
   },
   {
     id: "code-freed-twice",

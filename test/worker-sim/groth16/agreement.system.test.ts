@@ -9,8 +9,11 @@ import { promisify } from "node:util";
 import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
 import { zkeyOf } from "../../../worker-sim/prover/built-in-files.ts";
 import { supportsAvx2 } from "../../../worker-sim/prover/groth16/avx2.ts";
+import { readProvingKey } from "../../../worker-sim/prover/binary-files.ts";
+import { assertValid } from "../../../worker-sim/prover/groth16/checked.ts";
+import { loadKey, loadWitness } from "../../../worker-sim/prover/groth16/key.ts";
 import { expectAgreement, referenceProof, startSnarkjsWithoutBlinding, WITNESSES } from "./agreement.ts";
-import { closeHelpers } from "./on-threads.ts";
+import { closeHelpers, unblindedProof } from "./on-threads.ts";
 
 const cwd = fileURLToPath(new URL("../../..", import.meta.url));
 const keys = globSync(["worker-sim/circuits/*/*.zkey", "test/circuits/made/bn128/*.groth16.zkey"], { cwd });
@@ -19,6 +22,23 @@ beforeAll(startSnarkjsWithoutBlinding);
 afterAll(closeHelpers);
 
 test.each(keys)("%s", (zkey) => expectAgreement(cwd + zkey, [WITNESSES.random, WITNESSES.edges]), 600_000);
+
+// snarkjs would take long here. The proof of a fitted key is valid only if it is right, and the generator has its own arithmetic.
+test("a fitted key with more long scalars than a sparse MSM copies at a time", async () => {
+  const folder = mkdtempSync(join(tmpdir(), "troika-agreement-"));
+  onTestFinished(() => rmSync(folder, { recursive: true }));
+  const prefix = join(folder, "key");
+  await promisify(execFile)(
+    process.execPath,
+    ["bench/provers/fitted-key.ts", prefix, "20000", "--long", "30"],
+    { cwd },
+  );
+  const [zkey, witness] = [`${prefix}.zkey`, `${prefix}.wtns`];
+  const header = await readProvingKey(zkey);
+  const made = await unblindedProof(await loadKey(zkey, header), await loadWitness(witness, 20_000), 2);
+  const { proof, publicSignals } = JSON.parse(made);
+  expect(() => assertValid("fitted", header, { proof, public_inputs: publicSignals })).not.toThrow();
+}, 600_000);
 
 // V8's flags hold for a whole process. AVX2 needs the optimising compiler, which would otherwise come too late for one proof.
 test.each(["with", "without"])(

@@ -2,15 +2,18 @@
 
 import { bn254 } from "@noble/curves/bn254.js";
 import { bytesToNumberLE, numberToBytesLE } from "@noble/curves/utils.js";
-import { afterAll, beforeAll, expect, test } from "vitest";
+import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
 import { Buckets } from "../../../worker-sim/prover/groth16/buckets.ts";
 import { R } from "../../../worker-sim/prover/groth16/field.ts";
+import { readProvingKey } from "../../../worker-sim/prover/binary-files.ts";
+import { Helpers } from "../../../worker-sim/prover/groth16/helpers.ts";
+import { loadKey, loadWitness } from "../../../worker-sim/prover/groth16/key.ts";
 import { limbsOf, range } from "../../../worker-sim/prover/groth16/limbs.ts";
 import { circuitFiles } from "../../circuits/index.ts";
 import { seeded } from "../../proofs/random.ts";
-import { expectAgreement, startSnarkjsWithoutBlinding, WITNESSES } from "./agreement.ts";
+import { expectAgreement, referenceProof, startSnarkjsWithoutBlinding, WITNESSES } from "./agreement.ts";
 import { changedKey } from "./changed-keys.ts";
-import { closeHelpers } from "./on-threads.ts";
+import { closeHelpers, heldProof, withPrecomputations } from "./on-threads.ts";
 
 const { Fp } = bn254.fields;
 
@@ -59,6 +62,20 @@ test("a key whose terms are in no order", () => {
     }
   });
   return expectAgreement(zkey, [WITNESSES.random]);
+});
+
+test("MSMs that are cut by points for many threads", async () => {
+  const { zkey } = circuitFiles("bits");
+  const plain = await loadKey(zkey, await readProvingKey(zkey));
+  const { file, expected } = await referenceProof(zkey, WITNESSES.edges, 1);
+  const witness = await loadWitness(file, plain.header.witness_size);
+  for (const key of [plain, withPrecomputations(plain)]) {
+    const { work, release, finish, end } = heldProof(new Helpers(1), key, witness, 100);
+    onTestFinished(end);
+    expect(work.parts.some(({ points }) => points.first > 0)).toBe(true);
+    release();
+    expect(finish()).toBe(expected);
+  }
 });
 
 test("one bucket takes more points than several batches hold", () => {

@@ -1,7 +1,7 @@
 // How helper threads are shared between proofs. The proofs are held back, so that no test depends on the speed of a thread.
 
 import { once } from "node:events";
-import type { Worker } from "node:worker_threads";
+import { Worker } from "node:worker_threads";
 import { afterAll, expect, onTestFinished, test } from "vitest";
 import { emptyWitness, readProvingKey, WITNESS_HEAD_BYTES } from "../../../worker-sim/prover/binary-files.ts";
 import { supportsAvx2 } from "../../../worker-sim/prover/groth16/avx2.ts";
@@ -11,7 +11,7 @@ import { loadKey, loadWitness } from "../../../worker-sim/prover/groth16/key.ts"
 import { WORDS } from "../../../worker-sim/prover/groth16/limbs.ts";
 import { computeSums, type Work } from "../../../worker-sim/prover/groth16/proof.ts";
 import { quotientWorkspace } from "../../../worker-sim/prover/groth16/quotient.ts";
-import { isFinished } from "../../../worker-sim/prover/groth16/stages.ts";
+import { createProgress, isFinished, runNextPart } from "../../../worker-sim/prover/groth16/stages.ts";
 import { sharedArray } from "../../../worker-sim/prover/groth16/sums.ts";
 import { circuitFiles } from "../../circuits/index.ts";
 import { seeded } from "../../proofs/random.ts";
@@ -86,6 +86,27 @@ test("a helper that dies fails its proof, which does not wait for the lost part"
   expect(proof.work.progress.counters[1]).toBeLessThan(0);
   proof.release();
   expect(proof.finish).toThrow("a helper has failed");
+});
+
+test("a part waits until another thread has finished the stage before it", async () => {
+  const written = sharedArray(Int32Array, 1);
+  const seen: unknown[] = [];
+  const stages = [
+    { parts: 1, run() {} },
+    { parts: 1, run: () => void seen.push(written[0]) },
+  ];
+  const progress = createProgress(stages);
+  // The other thread has claimed the first part, and finishes it only after this thread has claimed the second.
+  progress.counters[0] = 1;
+  const script = `const { counters, written } = require("node:worker_threads").workerData;
+    while (Atomics.load(counters, 0) < 2);
+    written[0] = 7;
+    Atomics.add(counters, 1, 1);
+    Atomics.notify(counters, 1);`;
+  const other = new Worker(script, { eval: true, workerData: { ...progress, written } });
+  runNextPart(stages, progress);
+  await once(other, "exit");
+  expect(seen).toEqual([7]);
 });
 
 test("a proof offers its work once if a core is idle, and never in a full pool", () => {
