@@ -122,7 +122,7 @@ export const fleet: Section = {
   async run(bench) {
     const { RELEASE_CHECKOUT: folder, FLEET_CASES: only, FLEET_RUNS: runs = "1" } = process.env;
     const start = async (from?: URL) => {
-      const cluster = await startCluster({}, from);
+      const cluster = await startCluster({ variables: { PROFILE: "balanced" } }, from);
       await bench.keep(Promise.resolve({ close: cluster.stop }));
       await ready(cluster);
       return cluster.url;

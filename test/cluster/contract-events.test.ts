@@ -22,7 +22,7 @@ import { openStream, type Received } from "./streams.ts";
 
 let cluster: Cluster;
 beforeAll(async () => {
-  cluster = await startCluster({ proxied: true, variables: { PARTITION_DETECTION_MS: "500" } });
+  cluster = await startCluster({ proxied: true, variables: { PARTITION_DETECTION_MS: "1500" } });
   await ready(cluster);
 });
 afterAll(() => cluster.stop());

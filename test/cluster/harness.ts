@@ -13,6 +13,12 @@ import { bundleWorker } from "../support/bundle.ts";
 /** Used if the variables or the environment have `PRODUCTION`: JSON with conditions of test/support/production-rules.ts. */
 const PRODUCTION_WORKER = new URL("../support/production-worker.ts", import.meta.url);
 
+/**
+ * With this profile, a busy machine causes no election, so a test can expect its leader to stay. Its rare heartbeats also save processor
+ * time. A test whose subject is timing names its own profile.
+ */
+const PATIENT = { PROFILE: "geo" };
+
 export interface ClusterOptions extends RuntimeOptions {
   /** Behind miniflare's proxy, which normalizes paths and compresses answers. */
   readonly proxied?: boolean;
@@ -74,7 +80,7 @@ export async function startCluster(options: ClusterOptions = {}, entry?: URL): P
     await bundleWorker(entry ?? (PRODUCTION ? PRODUCTION_WORKER : undefined)),
     {
       ...options,
-      variables: { ...(PRODUCTION && { PRODUCTION, PROFILE: "cloudflare" }), ...options.variables },
+      variables: { ...(PRODUCTION ? { PRODUCTION, PROFILE: "cloudflare" } : PATIENT), ...options.variables },
     },
     !options.proxied,
   );

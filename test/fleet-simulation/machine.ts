@@ -73,7 +73,7 @@ export class Machine {
   get isBusy(): boolean {
     if (this.#process === undefined) return false;
     const isKnown = (lease_id: string) => this.#world.cluster.state.lease(lease_id) !== undefined;
-    return this.#process.pool.held > 0 || this.disk.results.keys().some(isKnown);
+    return this.#process.pool.held > 0 || [...this.disk.results.keys()].some(isKnown);
   }
 
   get attempts(): readonly Attempt[] {

@@ -33,7 +33,7 @@ export class PoolChecks {
     if (proving.length > plan.slots) this.#violated(`${worker_id} runs ${proving.length} proofs`);
     if (proving.filter((attempt) => attempt.task_id === task_id).length > 1)
       this.#violated(`${worker_id} proves ${task_id} twice at once`);
-    if (disk.results.values().some((result) => result.task_id === task_id))
+    if ([...disk.results.values()].some((result) => result.task_id === task_id))
       this.#violated(`${worker_id} proves ${task_id}, although it has the result`);
   }
 

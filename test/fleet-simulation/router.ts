@@ -1,5 +1,5 @@
 /** Turns the requests of a pool into calls to the cluster, as the routes for workers and leases do. It accepts every proof. */
-import { type Problem, problem } from "../../src/api/problem.ts";
+import { type ProblemCode, problemIsRetryable, problemStatus } from "../../src/api/problem.ts";
 import { withoutUndefined } from "../../src/api/render.ts";
 import type {
   CompletionRequest,
@@ -16,12 +16,13 @@ import { PARENTS_CAPABILITY } from "../../src/state-machine/graph-records.ts";
 import type { CommandBody, LeaseGrant, Outcome, Refused } from "../../src/state-machine/index.ts";
 import type { Cluster } from "./cluster.ts";
 
-function errorOf({ code, status, detail: message, retryable }: Problem, founding_id?: string): ClientError {
+function errorOf(code: ProblemCode, message: string, founding_id?: string): ClientError {
+  const [status, retryable] = [problemStatus(code), problemIsRetryable(code)];
   return new ClientError({ code, status, message, retryable, founding_id });
 }
 
 function unlessRefused<Answer extends object>(answer: Answer | Refused): Answer {
-  if ("type" in answer && answer.type === "refused") throw errorOf(problem(answer.code, answer.detail));
+  if ("type" in answer && answer.type === "refused") throw errorOf(answer.code, answer.detail);
   return answer as Answer;
 }
 
@@ -63,7 +64,7 @@ export class Router {
   async pull(worker_id: string, { boot_id, max = 1, wait = 0, change_ms }: PullRequest) {
     const pull = { command_id: "", worker_id, boot_id, max, wait_ms: wait * 1_000 };
     const answer = await this.#cluster.pull({ ...pull, ...withoutUndefined({ change_ms }) });
-    if (answer.type !== "applied") throw errorOf(problem("no-leader", "the leader has changed"));
+    if (answer.type !== "applied") throw errorOf("no-leader", "the leader has changed");
     return this.#offers(worker_id, unlessRefused(answer.outcome));
   }
 
@@ -78,9 +79,9 @@ export class Router {
   complete(lease_id: string, { worker_id, proof, duration_ms = 0, next }: CompletionRequest) {
     const cluster = this.#cluster;
     const lease = cluster.state.lease(lease_id);
-    if (lease === undefined) throw errorOf(problem("lease-unknown", "no such lease"), this.#founding_id);
+    if (lease === undefined) throw errorOf("lease-unknown", "no such lease", this.#founding_id);
     if (lease.attempt.worker_id !== worker_id)
-      throw errorOf(problem("lease-superseded", "another worker's lease"));
+      throw errorOf("lease-superseded", "another worker's lease");
     const pull = next?.boot_id && {
       boot_id: next.boot_id,
       max: next.max ?? 1,

@@ -1,4 +1,5 @@
 /** Finds running processes by a unique argument in their command line. */
+import { execFileSync } from "node:child_process";
 import { readdirSync, readFileSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
 
@@ -7,6 +8,11 @@ const TIMEOUT_MS = 45_000;
 
 /** Zombies have no command line. */
 export function remainingProcesses(mark: string): readonly number[] {
+  if (process.platform !== "linux") {
+    const lines = execFileSync("ps", ["-A", "-ww", "-o", "pid=,args="], { encoding: "latin1" }).split("\n");
+    const pids = lines.filter((line) => line.includes(mark)).map((line) => Number.parseInt(line, 10));
+    return pids.filter((pid) => pid !== process.pid);
+  }
   return readdirSync("/proc").flatMap((entry) => {
     if (!/^\d+$/.test(entry) || Number(entry) === process.pid) return [];
     try {

@@ -1,0 +1,22 @@
+import { globSync, readFileSync } from "node:fs";
+import { expect, test } from "vitest";
+import manifest from "../../package.json" with { type: "json" };
+import configuration from "../../vitest.config.ts";
+
+const ROOT = new URL("../../", import.meta.url);
+
+test("CI runs every test file", () => {
+  const scripts: Record<string, string> = manifest.scripts;
+  const commands = Array.from(
+    readFileSync(new URL(".ci/run", ROOT), "utf8").matchAll(/^tests (\S+)/gm),
+    ([, script = ""]) => scripts[script] ?? "",
+  );
+  const prefixes = commands.flatMap((command) => command.match(/(?<=--project=)\w+(?=\*)/g) ?? []);
+  const projects = configuration.test?.projects as { test: { name: string; include: string[] } }[];
+  const run = projects.flatMap(({ test: { name, include } }) =>
+    prefixes.some((prefix) => name.startsWith(prefix)) ? include : [],
+  );
+  const files = globSync("**/*.test.{ts,tsx,js,mjs}", { cwd: ROOT, exclude: ["**/node_modules", "dist"] });
+  expect(files.length).toBeGreaterThan(300);
+  expect(run.toSorted()).toEqual(files.toSorted());
+});
