@@ -1,42 +1,52 @@
 /**
- * Which workers may take a task that has failed. One that has not failed it may take it at once. The others wait for their backoff, and
- * leave the task to another online worker in three cases: for its last attempt, after a lack of memory, and in its last round.
+ * Decides which workers may take a task that has failed before. A worker that has not failed the task may take it at once. A worker that
+ * has failed it waits for a backoff. It is also excluded while another online worker could do better, in three cases: the task has one
+ * attempt left, the worker lacked memory, or the task is in its last round (its final try on each worker).
  *
- * The answer depends on the workers and on a key, but not on time: `advance-tasks` changes the task when one of its times has passed.
- * So the queue keeps tasks with the same key together, and a worker skips all of them at once.
+ * The decision depends on the online workers and on a key that summarises the task's failures. It does not depend on the time, because
+ * the command `advance-tasks` rewrites the task when a backoff ends. The queue can therefore group tasks by key, and skip a whole group
+ * for a worker that is excluded from it.
  */
 
 import { type Avoiding, isWhole, type OpenTask } from "../record-store.ts";
 import { type Failing, type Instant, isDoubted, type WorkerFailure, type WorkerRecord } from "../records.ts";
 import { AvoidedByRules9, avoidingByRules9, type RivalsByRules9 } from "./legacy/avoidance.ts";
 
-/** The workers of one circuit that could be granted a task. */
+/** The workers that serve a task's circuit and meet its needs. One of them may get the task in place of the worker that asks. */
 export interface Rivals extends RivalsByRules9 {
   online(): readonly WorkerRecord[];
 }
 
-/** The lists have ids of workers. They are empty where they have no effect, so that many tasks share a key. */
+/** Summarises a task's failures. The lists hold worker ids. A list that cannot affect the decision is left empty, so that more tasks share a key. */
 interface Key {
+  /** The task has failed at least twice. */
   readonly doubted: boolean;
+  /** Workers whose backoff for this task has not ended. */
   readonly backing_off: readonly string[];
-  /** These leave the task to any worker that is neither among them nor `unable`. */
+  /** Workers that used up an attempt of a task with one attempt left. Any worker that is not in `spent` or `unable` goes first. */
   readonly spent: readonly string[];
-  /** Absent if it is empty, because the size of the keys of rules 10 must not change. */
+  /**
+   * Workers that failed the task without using up an attempt. The field is omitted when it is empty, because a key's length counts against
+   * a memory limit, and logs of rules 10 must replay with the same lengths.
+   */
   readonly unable?: readonly string[];
-  /** These leave the task to any worker that is not among the `failed`. */
+  /** Workers that lacked memory, or failed in the last round. Any worker that is not in `failed` goes first. */
   readonly leaving: readonly string[];
   readonly failed: readonly string[];
-  /** The last round awaits no worker that joined later. Spot machines could otherwise pass the task on for ever. */
+  /** The start of the last round. Workers that joined later do not go first, or a stream of new spot machines would keep the task open for ever. */
   readonly joined_by: Instant | undefined;
 }
 
-/** Where doubted tasks stand for a worker: it gets none, gets them only if there are no others, or gets them like any task. */
+/**
+ * Says how a worker gets tasks that have failed twice: not at all while it is paused, only after all other tasks during its cooldown
+ * (`yields_until`), and otherwise in the usual order.
+ */
 export function doubtedFor(worker: WorkerRecord, now: Instant): "withheld" | "last" | "in-order" {
   if (now < (worker.paused_until ?? now)) return "withheld";
   return now < (worker.yields_until ?? now) ? "last" : "in-order";
 }
 
-/** Returns what the queue needs of a task's failures; undefined if it has none. */
+/** Returns the key under which the queue groups this task, and when that key next changes. Returns undefined if the task has never failed. */
 export function avoidingOf(task: OpenTask): Avoiding | undefined {
   if (!isWhole(task)) return task.avoiding;
   if (task.failing === undefined) return task.avoids && avoidingByRules9(task.avoids);
@@ -71,7 +81,7 @@ export function avoidingOf(task: OpenTask): Avoiding | undefined {
   };
 }
 
-/** Returns `failing` without the times that have passed. */
+/** Removes the backoffs that have ended. Sets `hurries` once half the time to the task's deadline has passed, which lifts the exclusions. */
 export function failingAt({ hurries_at, ...failing }: Failing, now: Instant): Failing {
   const workers = failing.workers.map(({ repeat_at = now, ...one }) =>
     repeat_at > now ? { ...one, repeat_at } : one,
@@ -83,7 +93,7 @@ export function failingAt({ hurries_at, ...failing }: Failing, now: Instant): Fa
 /** The parsed form of a key of {@link avoidingOf}. */
 export interface Avoided {
   readonly doubted: boolean;
-  /** By rules 9, a task can await only idle workers. */
+  /** Only keys of rules 9 set this. It says which other workers go first, such as only idle ones. */
   readonly awaits?: AvoidedByRules9["awaits"];
   /** Why the worker does not get the task now; undefined if it does. */
   obstacle(worker: WorkerRecord, rivals: Rivals, rules: number): "backoff" | "rest" | "rival" | undefined;

@@ -1,6 +1,6 @@
 /**
- * Deadlines of leases and tasks, in order. A key stays until it is removed. Equal instants are ordered by key, so that all
- * replicas have the same order.
+ * A priority queue of deadlines, by key. A key stays in it after its deadline, until the caller removes it. Equal deadlines are ordered by
+ * key, so that all replicas see the same order.
  */
 import type { Instant } from "../records.ts";
 import { Heap } from "./heap.ts";
@@ -61,7 +61,7 @@ export class Deadlines {
     return this.#at.get(key) === at;
   }
 
-  /** Keeps the first item of the heap current, and the number of stale ones limited. */
+  /** Removed and replaced deadlines stay in the heap as stale entries. This pops those at the top, and rebuilds the heap if there are too many. */
   #dropStale(): void {
     for (let top = this.#heap.peek(); top !== undefined && !this.#counts(top); top = this.#heap.peek())
       this.#heap.pop();

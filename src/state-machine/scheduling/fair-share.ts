@@ -1,20 +1,19 @@
 /**
- * Shares the workers' time fairly between circuits, so that short proofs do not wait for hours of long ones. The next task comes
- * from the circuit that has received the least time. A lease counts with the average run time of its circuit. This is start-time
- * fair queueing (Goyal, Vin and Cheng, 1996). Within a circuit, the queue decides the order. Priorities also count between
- * circuits.
+ * Shares the workers' time between circuits by start-time fair queueing (Goyal, Vin and Cheng, 1996), so that short proofs do not wait
+ * behind hours of long ones. The next task comes from the circuit that has received the least worker time. Each lease is charged the
+ * average run time of its circuit, and a task's priority gives its circuit a bonus. The queue decides the order within a circuit.
  *
- * A worker that would have to load another key stays with its circuit, until that is ahead of the other by {@link LEAD_FACTOR} times
- * the cost of the change.
+ * A change of circuit can force a worker to load another key. The worker therefore stays with its circuit until the other circuit is
+ * behind its fair share by {@link LEAD_FACTOR} times the cost of that load.
  */
 import type { ChangeCosts } from "../commands.ts";
 import type { CircuitShare, Instant } from "../records.ts";
 
 /** Between circuits, one point of priority is worth this much worker time. */
 export const PRIORITY_RUN_MS = 1_000;
-/** Limit for the time that a circuit can be owed. It is more than priorities can delay a circuit. */
+/** The most worker time by which a circuit can count as behind the others. It exceeds the largest difference that priorities can make. */
 export const CREDIT_MS_MAX = 300_000;
-/** With this factor, changing circuits takes at most a twentieth of a worker's time, because each circuit leads in turn. */
+/** Between two changes, a circuit goes from ten key loads behind to ten ahead. Key loads therefore take at most a twentieth of a worker's time. */
 export const LEAD_FACTOR = 10;
 /** Limits the cost of a change, because a worker can state any cost. */
 export const CHANGE_MS_MAX = 3_600_000;
@@ -23,7 +22,7 @@ const RUN_MS_FIRST = 1_000;
 /** Weight of the last run in the average. */
 const RUN_WEIGHT = 1 / 8;
 
-/** What a worker says that a change to this circuit costs it. */
+/** Returns the time that a worker has stated for loading this circuit's key, or 0. */
 export function changeMs(costs: ChangeCosts | undefined, circuit: string): number {
   return costs && Object.hasOwn(costs, circuit) ? Math.min(costs[circuit] ?? 0, CHANGE_MS_MAX) : 0;
 }
@@ -58,13 +57,13 @@ export class FairShare {
     return this.#shares.get(circuit)?.run_ms ?? RUN_MS_FIRST;
   }
 
-  /** Average run time of recent proofs. Older rules kept only that of all attempts. */
+  /** The average run time of recent successful proofs. State from older rules has only the average of all attempts, which is used instead. */
   usualMs(circuit: string): number | undefined {
     const { run_ms, usual_ms = run_ms }: Partial<CircuitShare> = this.#shares.get(circuit) ?? {};
     return usual_ms ?? undefined;
   }
 
-  /** The circuit has waiting tasks again. It is not owed time for the period in which it had none. */
+  /** Call it when a circuit has waiting tasks again. The circuit catches up with the `waiting` ones, so that it earns no credit for its idle time. */
   startWaiting(circuit: string, waiting: readonly string[]): void {
     const served = waiting.map((other) => this.servedMs(other));
     const equal = served.length > 0 ? Math.min(...served) : this.#most();
@@ -77,7 +76,10 @@ export class FairShare {
     this.#shares.set(circuit, { served_ms: 0, ...share, run_ms: average(share?.run_ms, ms) });
   }
 
-  /** Call it before `recordRun`. @param ms undefined for an attempt that failed or loaded a key */
+  /**
+   * Updates the average of successful proofs. Call it before `recordRun`.
+   * @param ms undefined for an attempt that failed or loaded a key, which leaves the average as it is
+   */
   recordUsual(circuit: string, ms: number | undefined): void {
     const before = this.usualMs(circuit);
     const usual_ms = ms === undefined ? (before ?? null) : average(before, ms);
@@ -110,12 +112,15 @@ export class Round {
     this.#change_ms = change_ms;
   }
 
-  /** With equal shares, the circuit with the shorter run time is first. @param before decides if these are equal too */
+  /**
+   * Returns the candidate whose circuit has received the least time. In a tie, the circuit with the shorter run time wins.
+   * @param before breaks any remaining tie
+   */
   next<Each extends Candidate>(
     candidates: readonly Each[],
     before: (a: Each, b: Each) => boolean,
   ): Each | undefined {
-    // The credit is measured from the start of the last lease, because other circuits are not owed its run time yet.
+    // The limit on credit counts from the start of the leading circuit's last lease. That lease is charged in advance, and has not run yet.
     const latest = Math.max(
       ...candidates.map(({ circuit }) => this.#served(circuit) - this.#shares.runMs(circuit)),
     );

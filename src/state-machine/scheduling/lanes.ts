@@ -1,6 +1,7 @@
 /**
- * The waiting tasks of one circuit, in a lane for each combination of needs and tenant. A worker looks only into the lanes whose
- * needs it meets, so other tasks cost it nothing, however many they are. Tenants stand in line, and one that is served goes last.
+ * Splits the waiting tasks of one circuit into lanes. A lane is a queue of the tasks that have the same needs (needs.ts) and the same
+ * tenant. A pull reads only the lanes whose needs its worker meets, so any number of other tasks does not slow it down. Tenants are served
+ * round-robin.
  */
 
 import { Heap } from "./heap.ts";
@@ -10,15 +11,15 @@ import { Tally } from "./tally.ts";
 
 export interface Lane<Entry> {
   readonly needs: string;
-  /** The tenant is empty for tasks that take no turns of their own. */
+  /** It is empty for tasks outside the round-robin of separate tenants, which all count as one tenant. */
   readonly tenant: string;
-  /** The tasks that are due, and stale entries. */
+  /** The tasks that are due. Entries of removed tasks stay until they are skipped. */
   readonly ready: Heap<Entry>;
   /** The number of tasks, including delayed ones. */
   tasks: number;
-  /** The number of tasks that are not delayed: those that have not failed twice, and the others. */
+  /** The number of tasks that are not delayed. `doubted` counts those that have failed twice, and `promising` the others. */
   readonly due: Record<"promising" | "doubted", number>;
-  /** The lane's tasks that avoid some workers. They are not in `ready`. Absent: none. */
+  /** The tasks from which some workers are excluded after a failure, if there are any. They are not in `ready`. */
   retries?: Retries<Entry> | undefined;
 }
 
@@ -34,7 +35,7 @@ export class Lanes<Entry> {
   demanding = 0;
   /** The lanes by needs, then by tenant. */
   readonly #lanes = new Map<string, Map<string, Lane<Entry>>>();
-  /** The prefixes of the lanes' needs. They form a tree, of which a worker visits only the branches that it meets. */
+  /** Counts the lanes by each prefix of their sorted needs. The prefixes form a trie, and a worker visits only the branches whose traits it has. */
   readonly #prefixes = new Tally();
   /** Number of lanes by tenant, in the order of their turns. */
   readonly #line: Map<string, number>;
@@ -69,7 +70,7 @@ export class Lanes<Entry> {
     for (const lanes of this.#lanes.values()) yield* lanes.values();
   }
 
-  /** Includes the needs of every lane whose tasks the worker can take, and no needs that it does not meet. */
+  /** Returns the needs of all lanes that the worker can serve. The list can also contain prefixes of needs that have no lane. */
   metBy(worker: Traited): readonly string[] {
     if (this.demanding === 0) return NO_NEEDS;
     const met = [""];

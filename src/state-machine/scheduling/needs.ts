@@ -1,6 +1,6 @@
 /**
- * What a task needs of a worker. Labels and capabilities are both traits, and a worker can take a task if it has every trait that
- * the task needs. A trait is a line of text, and the needs of a task are its traits in sorted order, so equal needs are equal texts.
+ * Matches tasks to workers. A trait is a label or a capability, written as one line of text. A task's needs are the traits that it requires,
+ * sorted and joined, so tasks with equal requirements have equal texts. A worker can take a task if it has every trait in the needs.
  */
 import { PARENTS_CAPABILITY } from "../graph-records.ts";
 import { isWhole, type OpenTask } from "../record-store.ts";

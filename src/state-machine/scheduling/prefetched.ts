@@ -1,6 +1,7 @@
 /**
- * The leased tasks that wait behind another proof. Each grant asks for the first of them that meets some condition, so they are kept in
- * search trees, in which each node knows the best that its subtree has. A search skips the subtrees in which even that is not enough.
+ * An index of prefetched tasks: those that are leased, but wait behind another proof. A grant can move such a task to an idle worker, so
+ * it searches for the first one that meets a condition. The tasks are kept in augmented search trees. Each node stores the best priority
+ * and the earliest times in its subtree, so a search can skip subtrees that contain no match.
  */
 import { hash } from "../hash.ts";
 import { type Instant, isDoubted, isUnable, type TaskRecord } from "../records.ts";
@@ -26,13 +27,13 @@ export function moves({ attempts }: TaskRecord): number {
   return attempts.filter(({ outcome, phase }) => outcome === "released" && phase === "waiting").length;
 }
 
-/** The tasks of one tree agree in all this, so any of them can answer for the others. */
+/** Tasks of the same kind share a tree. They agree in these properties, so a condition on them needs to be checked for only one task. */
 function kindOf(task: TaskRecord): string {
   const failed = task.failing?.workers.map((one) => [one.worker_id, isUnable(one)]);
   return JSON.stringify([needsOf(task), tenantOf(task), moves(task), isDoubted(task), failed]);
 }
 
-/** The best that some tasks of one kind have: the first by rank, the highest priority, and the earliest times. */
+/** Summarises a subtree: its first task by rank, its highest priority, and its earliest grant and deadline. */
 export interface Best {
   readonly task: TaskRecord;
   readonly priority: number;
@@ -61,7 +62,7 @@ function nodeOf({ own, weight }: Pick<Node, "own" | "weight">, left: Tree, right
   return { own, weight, left, right, best };
 }
 
-/** Returns the tasks before this one and those after it. */
+/** Splits the tree into the tasks before `task` and those after it. Neither part contains `task`. */
 function around(tree: Tree, task: TaskRecord): readonly [Tree, Tree] {
   if (tree === undefined) return [undefined, undefined];
   if (tree.own.task.task_id === task.task_id) return [tree.left, tree.right];
@@ -78,7 +79,7 @@ function joined(before: Tree, after: Tree): Tree {
 }
 
 export interface Search {
-  /** It must also hold for the best of any tasks among which it holds for one. */
+  /** Prunes the search. If it is true for one task of a subtree, it must be true for the subtree's summary too. */
   readonly suffices: (best: Best) => boolean;
   readonly accepts: (task: TaskRecord) => boolean;
 }
@@ -107,7 +108,7 @@ export class Prefetched {
     this.#replace(task, nodeOf({ own, weight: hash(task_id) }, undefined, undefined));
   }
 
-  /** @param task as it was added */
+  /** @param task the record that was passed to `add`, because a newer record can have another rank or kind */
   remove(task: TaskRecord): void {
     this.#replace(task, undefined);
   }
@@ -125,7 +126,7 @@ export class Prefetched {
     this.by_circuit.add(task.circuit, more);
   }
 
-  /** The first by rank, so the answer does not depend on the order in which this replica has added the tasks. */
+  /** Returns the matching task with the lowest rank. The result does not depend on the order in which this replica added the tasks. */
   first(circuit: string, search: Search): TaskRecord | undefined {
     let first: TaskRecord | undefined;
     for (const tree of this.#trees.get(circuit)?.values() ?? [])

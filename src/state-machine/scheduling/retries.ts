@@ -1,6 +1,7 @@
 /**
- * The waiting tasks of one lane that avoid some workers, in a group for each key (`avoidance.ts`). A worker that may take none of them
- * is remembered until a task arrives or the workers change, so these tasks cost its pulls nothing.
+ * Holds the waiting tasks of one lane from which some workers are excluded after a failure. Tasks with the same exclusions form a group
+ * (avoidance.ts). If a worker may take none of the tasks, that result is cached until a task arrives or the set of workers changes, so
+ * the worker's next pulls do not search again.
  */
 import type { WorkerRecord } from "../records.ts";
 import { type Avoided, avoidedBy, type Rivals } from "./avoidance.ts";
@@ -9,27 +10,27 @@ import { Heap } from "./heap.ts";
 export interface RetryGroup<Entry> {
   readonly key: string;
   readonly avoided: Avoided;
-  /** The tasks that are due, and stale entries. */
+  /** The tasks that are due. Entries of removed tasks stay until they are skipped. */
   readonly ready: Heap<Entry>;
   /** The number of tasks, including delayed ones. */
   tasks: number;
 }
 
-/** Who asks for a task. */
+/** The worker that asks for a task, with the conditions of its request. */
 export interface Asker {
   readonly worker: WorkerRecord;
-  /** Whether it takes doubted tasks. */
+  /** Whether the worker may get tasks that have failed twice. */
   readonly doubted: boolean;
   readonly rules: number;
 }
 
 const GROUP_BYTES = 500;
-/** The estimate covers the key and its parsed form. */
+/** Estimates the memory of a key's text together with its parsed form. */
 const BYTES_PER_KEY_CHARACTER = 6;
 
 export class Retries<Entry> {
   tasks = 0;
-  /** An estimate of the memory used, without the entries. It depends only on the tasks, because commands depend on it. */
+  /** Estimates the memory of the groups. Commands compare it with a limit, so it must be equal on all replicas, and it ignores caches. */
   bytes = 0;
   readonly #groups = new Map<string, RetryGroup<Entry>>();
   readonly #before: (a: Entry, b: Entry) => boolean;
@@ -58,7 +59,7 @@ export class Retries<Entry> {
     }
     group.tasks++;
     this.tasks++;
-    // The index entry of each task may have its own copy.
+    // The index entry of each task can hold its own copy of the key.
     this.bytes += key.length;
     return group;
   }
@@ -92,7 +93,7 @@ export class Retries<Entry> {
     if (barred === true || barred === doubted) return undefined;
     const others = rivals();
     let first: Entry | undefined;
-    // Whether a worker is idle changes without a new revision.
+    // A result that depends on which workers are idle must not be cached, because idleness does not change the revision.
     let lasts = true;
     for (const { avoided, ready } of this.#groups.values()) {
       const entry = avoided.doubted && !doubted ? undefined : top(ready);

@@ -1,6 +1,8 @@
 /**
- * The queue of tasks that wait for a worker. It is rebuilt from the task records at start, so its order depends only on the
- * records and the stored line of tenants, and not on the time when a task was added.
+ * The queue of tasks that wait for a worker. A replica rebuilds it from the task records when it starts. The order must therefore depend
+ * only on those records and on the stored round-robin order of tenants, and not on when a task was added.
+ *
+ * Removal is lazy: the entry of a removed task stays in its heap as a stale entry, and is dropped when it reaches the top.
  */
 
 import type { Avoiding, OpenTask } from "../record-store.ts";
@@ -23,10 +25,10 @@ export interface Waiting {
   readonly sequence: number;
   readonly not_before: Instant;
   readonly deadline: Instant | undefined;
-  /** Where the task has its place in the order: its submission, or its last failure as a doubted task. */
+  /** The time that decides the task's place. It is the submission, but each failure after the second moves the task to the back. */
   readonly queued_at: Instant;
   readonly doubted: boolean;
-  /** Undefined if the task avoids no worker. */
+  /** Undefined if no worker is excluded from the task. */
   readonly group: RetryGroup<Waiting> | undefined;
   /** Workers that had a lease of the task. Only rules before version 9 need them. */
   readonly tried_by: readonly string[];
@@ -81,11 +83,11 @@ function standingOf({ doubted }: Waiting): Standing {
 /** The tasks of a circuit whose delay or backoff is over. */
 export interface Demand {
   due: number;
-  /** Since when the one that has waited longest is due. */
+  /** The time at which the longest-waiting task became due. */
   due_since: Instant;
 }
 
-/** What the queue asks about workers. */
+/** The queue's view of the workers. `revision` rises when they change, which invalidates cached searches. */
 interface Fleet {
   readonly revision: number;
   rivals(circuit: string, needs: string): Rivals;
@@ -105,7 +107,7 @@ export class WaitingQueue {
   readonly by_circuit = new Tally();
   /** Circuits whose tasks are not handed out. */
   readonly paused: Set<string>;
-  /** An estimate of the memory that says which workers the tasks avoid. */
+  /** Estimates the memory that the exclusions of failed tasks take. */
   retry_bytes = 0;
   #stale = 0;
   #bytes = 0;
@@ -237,7 +239,7 @@ export class WaitingQueue {
     return this.by_circuit.names.filter((circuit) => !this.paused.has(circuit));
   }
 
-  /** Upper bound of the due tasks of a circuit that this worker, or any, can take; 0 only if there is none. */
+  /** Returns an upper bound on the due tasks of a circuit that `worker` can take, or any worker if it is absent. 0 means that there is none. */
   due(circuit: string, now: Instant, worker?: Traited): number {
     this.#promote(now);
     const lanes = this.#lanes.get(circuit);
@@ -249,7 +251,10 @@ export class WaitingQueue {
     return due;
   }
 
-  /** Takes out the first due task of a circuit that the worker can take, with or without `doubted` ones. `restore` puts it back. */
+  /**
+   * Removes the first due task of a circuit that the worker can take from its heap. `restore` puts it back.
+   * @param doubted whether tasks that have failed twice are included
+   */
   pop(circuit: string, now: Instant, worker: WorkerRecord, doubted = true): Waiting | undefined {
     this.#promote(now);
     const lanes = this.#lanes.get(circuit);
@@ -290,12 +295,12 @@ export class WaitingQueue {
     return a === undefined || (b !== undefined && this.#before(b, a)) ? b : a;
   }
 
-  /** The task is granted, so its tenant has had its turn. */
+  /** Call it when the task is granted. Its tenant moves to the end of the round-robin order. */
   served({ circuit, lane }: Waiting): void {
     this.#lanes.get(circuit)?.served(lane.tenant);
   }
 
-  /** Returns the due tasks of each circuit. It looks only at tasks whose delay has ended since the last grant. */
+  /** Counts the due tasks of each circuit. It uses stored counts, and visits only tasks whose delay has ended since the last grant. */
   demand(now: Instant): ReadonlyMap<string, Demand> {
     const fallen_due = new Tally();
     this.#eachFallenDue(now, ({ circuit }) => fallen_due.add(circuit, 1));
@@ -336,7 +341,7 @@ export class WaitingQueue {
     });
   }
 
-  /** The needs of a circuit's tasks that a worker meets, and the number of tasks with other needs. */
+  /** Returns the needs that at least one of these workers meets, and the number of the circuit's tasks that none of them can take. */
   matching(
     circuit: string,
     workers: Iterable<WorkerRecord>,

@@ -1,6 +1,6 @@
 /**
- * Which workers may take a task that has failed by rules 9. It goes to the workers that have tried it least: first to those that have not failed
- * it, then to all others in turn. A worker that has restarted or delivered a proof since its failure counts as one that has not failed.
+ * Decides which workers may take a task that failed under rules 9. Old logs need this code to replay. Workers that have not failed the task
+ * go first, and then the others take turns. A worker that has restarted or delivered a proof since its failure counts as one that has not failed.
  */
 import type { Avoiding } from "../../record-store.ts";
 import type { Avoidance, FailedWorker, Instant, WorkerRecord } from "../../records.ts";
@@ -34,15 +34,15 @@ type StoredKey = readonly [
   ])[],
 ];
 
-/** Each turn has two places in the order of the workers. */
+/** Each turn has two places in the order: one for workers whose last task succeeded, and one for the others. */
 const LAST_PLACE = 2 * TURN.latest + 1;
 
-/** Whether all others go before this worker for a last attempt. Only transient failures are worth waiting for the end of a rest. */
+/** Whether all other workers go first for a task's last attempt: this worker used up an attempt, or is in a cooldown after a machine fault. */
 function comesLast({ cause, rest_until }: FailedWorker): boolean {
   return cause === undefined || (cause === "machine" && rest_until !== undefined);
 }
 
-/** Returns what the queue needs of a task's `avoids`. */
+/** Returns the key under which the queue groups a task with these `avoids`, and when that key next changes. */
 export function avoidingByRules9(avoids: Avoidance): Avoiding {
   const { workers, backoff_until, awaits = "", awaits_until, queued_at } = avoids;
   const listed = workers.map((one) => [
@@ -67,7 +67,7 @@ export function avoidanceAt(avoids: Avoidance, now: Instant): Avoidance {
   const { backoff_until = now, awaits, awaits_until, ...lasting } = avoids;
   const workers = avoids.workers.flatMap(({ rest_until = now, ...rested }): FailedWorker[] => {
     if (rest_until > now) return [{ ...rested, rest_until }];
-    // The last round waits for this worker, so workers that keep joining must not go before it.
+    // The last round needs a try on this worker. It is dropped from the list and counts as untried, so that new workers cannot starve it.
     return avoids.last_round && rested.earlier ? [] : [rested];
   });
   return {
@@ -102,7 +102,7 @@ export class AvoidedByRules9 {
     }
   }
 
-  /** Why the worker does not get the task now; undefined if it does. Later rules free the task, whose rests can last for days. */
+  /** Says why the worker may not take the task now, if there is a reason. Later rules lift these exclusions, whose cooldowns can last for days. */
   obstacle(
     worker: WorkerRecord,
     rivals: RivalsByRules9,
@@ -120,8 +120,8 @@ export class AvoidedByRules9 {
   }
 
   /**
-   * Workers with a lower place go first, and one that rests loses its turn. Broken machines must not spend a task's last attempt.
-   * So for that, a worker comes later if its last task failed, and still later by {@link comesLast}.
+   * Ranks a worker for this task; the lowest goes first. A worker in its cooldown ranks last. To keep broken machines from using up a
+   * task's last attempt, a worker then ranks later if its last task failed, and still later if {@link comesLast} holds.
    */
   #placeOf(worker: WorkerRecord): number {
     const failed = this.#failed.get(worker.worker_id);
@@ -131,7 +131,7 @@ export class AvoidedByRules9 {
   }
 }
 
-/** Until when the worker's own failures keep it from the task. */
+/** Returns the end of the backoff or cooldown that excludes this worker from the task. */
 export function barredUntilByRules9({ workers, backoff_until = 0 }: Avoidance, worker_id: string): Instant {
   return Math.max(backoff_until, workers.find((one) => one.worker_id === worker_id)?.rest_until ?? 0);
 }
