@@ -265,6 +265,48 @@ export const SCENES: Readonly<Record<string, (machine: Machine) => readonly Happ
     machine.apply({ type: "grant-leases", ...asking });
     return undefined;
   },
+  "a worker without the key asks for a task, while a worker without its label has prefetched others"(machine) {
+    join(machine, "plain", 6);
+    for (const nth of range(6)) add(machine, `t${nth}`);
+    const [first = "", ...waiting] = machine.grant("plain", 6);
+    const reports = waiting.map((lease_id) => ({ lease_id, phase: "waiting" as const }));
+    machine.apply({
+      type: "start-leases",
+      lease_ids: [first, ...waiting],
+      reports: [{ lease_id: first, phase: "proving" }, ...reports],
+    });
+    machine.time += 1_000;
+    machine.complete(first, "plain");
+    const requires = { gpu: "yes" };
+    for (const worker_id of ["loaded", "empty"]) machine.register(worker_id, { circuits: ["c"], labels: requires });
+    for (const task_id of ["running", "next"]) add(machine, task_id, { requires, priority: 100 });
+    machine.grant("loaded", 1);
+    const asking = { worker_id: "empty", boot_id: "boot-1", max: 1, nonce: "", change_ms: { c: 2_000 } };
+    machine.apply({ type: "grant-leases", ...asking });
+    return undefined;
+  },
+  "a child is retried beside a parent whose own cause was retried"(machine) {
+    join(machine, "a");
+    for (const task_id of ["x", "y"]) add(machine, task_id);
+    add(machine, "replaced", { after: { y: "y" } });
+    add(machine, "child", { after: { x: "x", replaced: "replaced" } });
+    for (const lease_id of machine.grant("a", 2)) {
+      machine.fail(lease_id, "a", false);
+      machine.pass(1);
+    }
+    // A task whose content was submitted again is not reopened.
+    add(machine, "again", { content_hash: "content of replaced" });
+    for (const task_id of ["y", "x"]) {
+      machine.apply({ type: "retry-task", task_id });
+      machine.pass(1);
+    }
+    return undefined;
+  },
+  "a task has a name, and another a verified file as its proof"(machine) {
+    machine.apply({ type: "submit-task", task: taskOf({ task_id: "named" }), name: "block 7" });
+    machine.submit({ task_id: "verified", verified: true });
+    return undefined;
+  },
   "another token completes a lease, and asks for the worker's next one"(machine) {
     const worker = {
       worker_id: "a",
