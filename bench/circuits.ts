@@ -3,10 +3,20 @@
 //
 //     node bench/circuits.ts merkle          # through real pools
 //     node bench/circuits.ts sha256 2        # 31,000 constraints for each block; the first run makes the key
-//     node bench/circuits.ts memory 2        # only the built-in prover
+//     node bench/circuits.ts fitted 1040000  # a generated key with this many constraints, and its witness; needs `cc`
+//     node bench/circuits.ts files ZKEY WASM INPUT.json
+//
+// With AGAINST=COMMIT, the last three compare with that commit's built-in prover instead of snarkjs. These measure only the built-in prover:
+//
+//     node bench/circuits.ts memory 2
+//     node bench/circuits.ts cores 1040000   # a lone proof on all cores of this machine
+//     node bench/circuits.ts replay 1040000  # an estimate for 16 cores
+//
+// ROUNDS is 5 by default. GROTH16_PROVER=built-in-no-avx2 turns AVX2 off.
 
+import { readFileSync } from "node:fs";
 import { availableParallelism, cpus } from "node:os";
-import { basename } from "node:path";
+import { basename, resolve } from "node:path";
 import { fileURLToPath } from "node:url";
 import { build } from "esbuild";
 import { Log, LogLevel, Miniflare } from "miniflare";
@@ -14,7 +24,10 @@ import { taskContext } from "../src/proofs/context.ts";
 import { atOnce, circuits, newBlinding } from "../src/proofs/index.ts";
 import { sampleOf } from "../test/proofs/samples.ts";
 import { createProver, type Proved } from "../worker-sim/prover/prover.ts";
-import { compareOnMerkle, compareOnSha256, measureMemory } from "./provers/compare.ts";
+import { compareOnJob, compareOnMerkle, measureMemory } from "./provers/compare.ts";
+import { measureOnAllCores, replayOnManyCores } from "./provers/cores.ts";
+import { fittedJob } from "./provers/fitted-job.ts";
+import { sha256Job } from "./provers/sha256.ts";
 
 const PROOFS_OF_EACH = 7;
 
@@ -182,10 +195,18 @@ async function inWorkerd(): Promise<{ readonly run: Run; readonly stop: () => Pr
 }
 
 console.log(`${cpus()[0]?.model}, ${availableParallelism()} cores, Node ${process.version}`);
-const [what, blocks = "2"] = process.argv.slice(2);
+const [what, ...operands] = process.argv.slice(2);
+const [blocks, constraints] = [Number(operands[0] ?? 2), Number(operands[0] ?? 1_040_000)];
 if (what === "merkle") await compareOnMerkle();
-else if (what === "sha256") await compareOnSha256(Number(blocks));
-else if (what === "memory") await measureMemory(Number(blocks));
+else if (what === "sha256") await compareOnJob(`SHA-256, ${blocks} blocks`, sha256Job(blocks));
+else if (what === "fitted") await compareOnJob(`${constraints} constraints`, fittedJob(constraints));
+else if (what === "files") {
+  const [zkey = "", wasm = "", input = ""] = operands.map((path) => resolve(path));
+  const job = { circuit: basename(zkey), task_id: "bench", files: { zkey, wasm } };
+  await compareOnJob(job.circuit, { ...job, input: JSON.parse(readFileSync(input, "utf8")) });
+} else if (what === "memory") await measureMemory(blocks);
+else if (what === "cores") await measureOnAllCores(constraints);
+else if (what === "replay") await replayOnManyCores(constraints);
 else {
   await measureCircuits();
   const proved = await measureProver();

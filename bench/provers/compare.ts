@@ -2,10 +2,13 @@
 // round, so that a ratio compares neighbours in time. The time includes the witness, the check of the proof, and child processes.
 
 import { rejects } from "node:assert/strict";
+import { fork } from "node:child_process";
+import { once } from "node:events";
 import { mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { availableParallelism, tmpdir } from "node:os";
 import { join } from "node:path";
 import { createClient } from "../../src/client/index.ts";
+import { checkOut } from "../../test/support/checkout.ts";
 import { startWorkerd } from "../../test/support/workerd.ts";
 import { proveNatively } from "../../worker-sim/prover/rapidsnark.ts";
 import type { ThreadJob } from "../../worker-sim/prover/thread-job.ts";
@@ -15,15 +18,18 @@ import { startPool } from "../pool.ts";
 import { sha256Job } from "./sha256.ts";
 
 const CORES = availableParallelism();
-const ROUNDS = Number(process.env.ROUNDS ?? 5);
-const { RAPIDSNARK = "" } = process.env;
-const AVX2 = process.env.GROTH16_PROVER !== "built-in-no-avx2";
+export const ROUNDS = Number(process.env.ROUNDS ?? 5);
+const { RAPIDSNARK = "", AGAINST = "" } = process.env;
+export const AVX2 = process.env.GROTH16_PROVER !== "built-in-no-avx2";
+/** With a larger key, snarkjs would take minutes for each round. */
+const SNARKJS_KEY_BYTES_MAX = 200e6;
 const NAMES = ["built-in", "snarkjs", ...(RAPIDSNARK ? ["rapidsnark"] : [])];
 
 interface Contender {
   readonly name: string;
   readonly pid: number;
   prove(): Promise<unknown>;
+  close(): Promise<unknown>;
 }
 
 /** Includes the children that have ended. */
@@ -93,23 +99,59 @@ export async function compareOnMerkle(): Promise<void> {
   }
 }
 
-/** The threads of a pool, without a cluster. */
-export async function compareOnSha256(blocks: number): Promise<void> {
-  const job = sha256Job(blocks);
-  const scratch = mkdtempSync(join(tmpdir(), "troika-bench-"));
-  const contenders = NAMES.map((name) => {
-    const { run, close } = startThreads(CORES, 1, { off: name !== "built-in", avx2: AVX2 });
-    const rapidsnark = { program: RAPIDSNARK, scratch, env: process.env };
-    const natively = () => proveNatively(rapidsnark, run, job, new AbortController().signal);
-    return { name, pid: process.pid, prove: name === "rapidsnark" ? natively : () => run(job), close };
+/** The threads of a checkout, in a child process. */
+function forkedContender(
+  name: string,
+  checkout: URL,
+  job: ThreadJob,
+  env: NodeJS.ProcessEnv = {},
+): Contender {
+  const child = fork(new URL("prover-process.ts", import.meta.url), [checkout.href, String(CORES)], {
+    env: { ...process.env, ...env },
   });
+  const exit = once(child, "exit");
+  const waiting = new Map<unknown, () => void>();
+  child.on("message", (id) => waiting.get(id)?.());
+  async function prove(): Promise<void> {
+    const id = waiting.size;
+    const proved = new Promise<void>((resolve) => waiting.set(id, resolve));
+    child.send({ id, job });
+    if ((await Promise.race([proved, exit])) !== undefined) throw new Error(`the prover ${name} has ended`);
+  }
+  function close(): Promise<unknown> {
+    if (child.connected) child.disconnect();
+    return exit;
+  }
+  return { name, pid: child.pid ?? 0, prove, close };
+}
+
+function rapidsnarkContender(job: ThreadJob): Contender {
+  const threads = startThreads(CORES, 1, { off: true });
+  const scratch = mkdtempSync(join(tmpdir(), "troika-bench-"));
+  const rapidsnark = { program: RAPIDSNARK, scratch, env: process.env };
+  return {
+    name: "rapidsnark",
+    pid: process.pid,
+    prove: () => proveNatively(rapidsnark, threads.run, job, new AbortController().signal),
+    close: () => threads.close().finally(() => rmSync(scratch, { recursive: true })),
+  };
+}
+
+/** The threads of a full pool, without a cluster. AGAINST names a commit whose built-in prover also takes part. */
+export async function compareOnJob(work: string, job: ThreadJob): Promise<void> {
+  const own = new URL("../..", import.meta.url);
+  const bytes = statSync(job.files?.zkey ?? "").size;
+  const other = AGAINST && new URL("..", (await checkOut(AGAINST, (text) => console.log(`# ${text}`))).entry);
+  const contenders = [forkedContender("built-in", own, job)];
+  if (other) contenders.push(forkedContender(AGAINST, other, job, { GROTH16_PROVER: "built-in" }));
+  if (bytes <= SNARKJS_KEY_BYTES_MAX && !other)
+    contenders.push(forkedContender("snarkjs", own, job, { GROTH16_PROVER: "snarkjs" }));
+  if (RAPIDSNARK) contenders.push(rapidsnarkContender(job));
   try {
     for (const contender of contenders) await proveMany(contender, CORES);
-    const megabytes = Math.round(statSync(job.files?.zkey ?? "").size / 1e6);
-    await compare(`SHA-256, ${blocks} blocks, key of ${megabytes} MB`, contenders, CORES);
+    await compare(`${work}, key of ${Math.round(bytes / 1e6)} MB`, contenders, CORES);
   } finally {
     for (const { close } of contenders) await close();
-    rmSync(scratch, { recursive: true });
   }
 }
 

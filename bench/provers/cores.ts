@@ -1,0 +1,126 @@
+// How much faster a lone proof is on several cores than on one. The witness comes from a file, and the key is already loaded.
+//
+// The speed on this machine's cores is measured. The speed on more cores is an estimate: one thread runs and times each part of the
+// plan for those cores, and the prover's schedule is then replayed with these times. The replay ignores that cores share memory bandwidth.
+
+import { availableParallelism } from "node:os";
+import type { VerifyingKey } from "../../src/proofs/systems/groth16/key.ts";
+import { readProvingKey } from "../../worker-sim/prover/binary-files.ts";
+import { enableAvx2 } from "../../worker-sim/prover/groth16/avx2.ts";
+import { blinded, proofOf, unblinded } from "../../worker-sim/prover/groth16/blinding.ts";
+import { assertValid } from "../../worker-sim/prover/groth16/checked.ts";
+import {
+  type LoadedKey,
+  loadKey,
+  loadWitness,
+  publicSignalsOf,
+} from "../../worker-sim/prover/groth16/key.ts";
+import { mclReady } from "../../worker-sim/prover/groth16/mcl.ts";
+import { usefulThreads } from "../../worker-sim/prover/groth16/plan.ts";
+import { createWork, loadsOf, stagesOf } from "../../worker-sim/prover/groth16/proof.ts";
+import { startThreads } from "../../worker-sim/prover/threads.ts";
+import { lineOf } from "../figure.ts";
+import { AVX2, ROUNDS } from "./compare.ts";
+import { fittedJob } from "./fitted-job.ts";
+
+const REPLAYED_CORES = 16;
+
+/** Milliseconds of processor time. */
+interface Phases {
+  /** Reading the witness, planning, adding up the results, blinding and verifying. */
+  readonly serial: number;
+  /** The time of each part of each stage. */
+  readonly stages: readonly (readonly number[])[];
+}
+
+const total = (values: readonly number[]) => values.reduce((sum, value) => sum + value, 0);
+
+/** The kernel updates a thread's processor time only at ticks, which are longer than many parts. So the clock times the parts, and each stage is scaled to its processor time. */
+function timeParts(count: number, run: (part: number) => void): number[] {
+  const began_ms = threadMs();
+  const clock_times = Array.from({ length: count }, (_, part) => {
+    const start_ms = performance.now();
+    run(part);
+    return performance.now() - start_ms;
+  });
+  const scale = (threadMs() - began_ms) / total(clock_times);
+  return clock_times.map((ms) => ms * scale);
+}
+
+function threadMs(): number {
+  const { user, system } = process.threadCpuUsage();
+  return (user + system) / 1_000;
+}
+
+function processMs(): number {
+  const { user, system } = process.cpuUsage();
+  return (user + system) / 1_000;
+}
+
+async function measurePhases(key: LoadedKey, file: string, cores: number): Promise<Phases> {
+  const verifying_key = key.header.verifying_key as unknown as VerifyingKey;
+  // Other threads read the file, so the serial steps are timed for the whole process.
+  const began_ms = processMs();
+  const witness = await loadWitness(file, key.header.witness_size);
+  const loads = loadsOf(key, witness);
+  const work = createWork(key, witness, loads, Math.min(cores, usefulThreads(key.bases, loads)));
+  const before_ms = processMs() - began_ms;
+  const stages = stagesOf(work).map(({ parts, run }) => timeParts(parts, run));
+  const ended_ms = processMs();
+  const sums = work.parts.map(({ sum, result }) => ({ sum, ...result }));
+  const proof = proofOf(blinded(unblinded(sums, verifying_key), verifying_key));
+  assertValid("fitted", key.header, {
+    proof,
+    public_inputs: publicSignalsOf(witness, verifying_key.nPublic),
+  });
+  return { serial: before_ms + processMs() - ended_ms, stages };
+}
+
+/** As in stages.ts, the first free core takes the next part, and a stage begins when the one before it has ended. */
+function replay({ serial, stages }: Phases, cores: number): number {
+  const lengths = stages.map((parts) => {
+    const ends = Array<number>(cores).fill(0);
+    for (const ms of parts) {
+      const earliest = Math.min(...ends);
+      ends[ends.indexOf(earliest)] = earliest + ms;
+    }
+    return Math.max(...ends);
+  });
+  return serial + total(lengths);
+}
+
+function report(name: string, samples: readonly number[]): void {
+  console.log(lineOf({ name, unit: "times", better: "higher", samples }));
+}
+
+export async function replayOnManyCores(constraints: number): Promise<void> {
+  if (AVX2) enableAvx2();
+  await mclReady;
+  const { files, task_files } = fittedJob(constraints);
+  const key = await loadKey(files.zkey, await readProvingKey(files.zkey));
+  const time = async (cores: number) => replay(await measurePhases(key, task_files.witness, cores), cores);
+  // The first proof includes the compilation of the code.
+  await time(1);
+  const samples: number[] = [];
+  while (samples.length < ROUNDS) samples.push((await time(1)) / (await time(REPLAYED_CORES)));
+  report(`${constraints} constraints: speed on ${REPLAYED_CORES} cores, replayed`, samples);
+}
+
+export async function measureOnAllCores(constraints: number): Promise<void> {
+  const [job, cores] = [fittedJob(constraints), availableParallelism()];
+  // Without spare memory no points are precomputed, which would use a core in the background.
+  const sides = [1, cores].map((count) => startThreads(1, count, { avx2: AVX2, spareBytes: () => 0 }));
+  const samples: number[] = [];
+  for (let round = 0; round <= ROUNDS; round++) {
+    const times: number[] = [];
+    for (const { run } of sides) {
+      const made = await run(job);
+      times.push(made.type === "proved" ? made.duration_ms : Number.NaN);
+    }
+    const [on_one = 0, on_all = 0] = times;
+    // The first round starts the helpers, and compiles their code.
+    if (round > 0) samples.push(on_one / on_all);
+  }
+  await Promise.all(sides.map(({ close }) => close()));
+  report(`${constraints} constraints: speed on ${cores} cores, measured`, samples);
+}

@@ -1,0 +1,113 @@
+// `npm run prover-stress [-- --proofs 10000 --seed 1 --no-avx2]` looks for crashes of V8 and for races between the proving threads.
+//
+// Three threads and three helpers prove tiny circuits with changing keys and real witness calculators. Some jobs are cancelled, some
+// have a wrong witness, and some use PLONK. The run fails on a crash, a hang, a wrong result or a needless fallback to snarkjs.
+
+import { deepEqual, equal, rejects } from "node:assert/strict";
+import { setTimeout as sleep } from "node:timers/promises";
+import { parseArgs } from "node:util";
+import { supportsAvx2 } from "../../../worker-sim/prover/groth16/avx2.ts";
+import type { ThreadJob } from "../../../worker-sim/prover/thread-job.ts";
+import { startThreads } from "../../../worker-sim/prover/threads.ts";
+import { CIRCUITS, circuitFiles, recorded } from "../../circuits/index.ts";
+import { seeded } from "../../proofs/random.ts";
+
+const [THREADS, CORES] = [3, 4];
+/** No job may take longer, even on a busy machine. */
+const HANG_MS = 180_000;
+/** Only `bits` is large enough for helpers. */
+const NAMES = ["mul", "nopub", "shapes", "bus", "busarr", "grid", "bits"] as const;
+
+const { values: flags } = parseArgs({
+  options: {
+    proofs: { type: "string", default: "10000" },
+    seed: { type: "string", default: "1" },
+    "no-avx2": { type: "boolean", default: false },
+  },
+});
+const random = seeded(Number(flags.seed));
+const counts = { proofs: 0, cancelled: 0, wrong_witnesses: 0, plonk: 0, dropped_keys: 0 };
+const failures: string[] = [];
+const avx2 = !flags["no-avx2"] && supportsAvx2();
+const { run, forget, close } = startThreads(THREADS, CORES, {
+  avx2,
+  onUnusable: (reason) => failures.push(reason),
+  onFault: (circuit) => failures.push(`needless fallback for ${circuit}`),
+});
+
+function jobOf(name: (typeof NAMES)[number]): ThreadJob {
+  return { circuit: name, task_id: "stress", input: CIRCUITS[name].input, files: circuitFiles(name) };
+}
+
+/** The threads verify each Groth16 proof. This checks that the proof is for this job's own witness. */
+async function expectProof(job: ThreadJob, public_inputs: readonly string[], signal?: AbortSignal) {
+  const made = await run(job, signal);
+  deepEqual(made.type === "proved" && made.public_inputs, public_inputs);
+}
+
+async function prove(): Promise<void> {
+  const name = random.pick(NAMES);
+  const s = random.below(1e6);
+  if (name === "mul") await expectProof({ ...jobOf(name), input: { p: 2, s } }, [String(2 * s), "2"]);
+  else await expectProof(jobOf(name), recorded(name).public_inputs);
+  counts.proofs++;
+  if (counts.proofs % 1_000 === 0) console.log(JSON.stringify(counts));
+}
+
+async function cancel(): Promise<void> {
+  try {
+    await expectProof(jobOf("bits"), recorded("bits").public_inputs, abortedAfter(random.below(60)));
+  } catch (error) {
+    equal(error instanceof Error ? error.name : error, "AbortError");
+    counts.cancelled++;
+  }
+}
+
+function abortedAfter(ms: number): AbortSignal {
+  const abort = new AbortController();
+  setTimeout(() => abort.abort(), ms);
+  return abort.signal;
+}
+
+async function proveWrongWitness(): Promise<void> {
+  const files = { ...circuitFiles("mul"), wasm: circuitFiles("mul2").wasm };
+  await rejects(run({ ...jobOf("mul"), files }), { code: "no-proof" });
+  counts.wrong_witnesses++;
+}
+
+async function proveWithPlonk(): Promise<void> {
+  const files = circuitFiles("mul", { protocol: "plonk", curve: "bn128" });
+  await expectProof({ ...jobOf("mul"), files }, recorded("mul").public_inputs);
+  counts.plonk++;
+}
+
+async function dropKey(): Promise<void> {
+  forget(circuitFiles(random.pick(NAMES)).zkey);
+  counts.dropped_keys++;
+}
+
+/** Each event has this many chances in a thousand. Otherwise the step is a proof. */
+const EVENTS = [
+  [4, cancel],
+  [4, proveWrongWitness],
+  [4, proveWithPlonk],
+  [10, dropKey],
+] as const;
+const STEPS = EVENTS.flatMap(([chances, event]) => Array.from({ length: chances }, () => event));
+
+/** The callers pause at times, so that the pool is sometimes full and sometimes has idle cores. */
+async function call(): Promise<void> {
+  while (counts.proofs < Number(flags.proofs) && failures.length === 0) {
+    const watchdog = setTimeout(() => {
+      console.error(`a job hangs after ${JSON.stringify(counts)}`);
+      process.exit(1);
+    }, HANG_MS);
+    await (STEPS[random.below(1_000)] ?? prove)();
+    clearTimeout(watchdog);
+    if (random.below(20) === 0) await sleep(random.below(100));
+  }
+}
+
+await Promise.all(Array.from({ length: THREADS }, call)).finally(close);
+deepEqual(failures, []);
+console.log(`passed ${avx2 ? "with" : "without"} AVX2 on Node ${process.version}: ${JSON.stringify(counts)}`);
