@@ -4,12 +4,13 @@ import { mkdtemp, readFile, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { basename, dirname, join, resolve } from "node:path";
 import { isDeepStrictEqual } from "node:util";
-import { Problem } from "../../process/problem.ts";
+import { Problem, UsageProblem } from "../../process/problem.ts";
 import type { CircuitDefinition } from "../../src/api/circuits.ts";
 import { ignoring } from "../../src/client/errors.ts";
 import { checkDefinition, circuitDefinition } from "../../src/proofs/registered/index.ts";
 import { misfit, type ProvingKey, readProvingKey } from "../../worker-sim/prover/binary-files.ts";
 import { type Calculator, loadCalculator } from "../../worker-sim/prover/calculator.ts";
+import { sizeWarning } from "../../worker-sim/prover/groth16/limits.ts";
 import { clientFor, orProblem, type Target } from "../commands/target.ts";
 import { readJson } from "../read-json.ts";
 import { publish } from "./publish.ts";
@@ -19,7 +20,8 @@ import { isUrl, openSource, reading } from "./source.ts";
 /** The flags of `circuits add`. */
 export interface Addition extends Target {
   readonly name: string;
-  readonly wasm: string;
+  /** Without it, the circuit is witness-only. */
+  readonly wasm?: string | undefined;
   readonly zkey: string;
   readonly key?: string | undefined;
   readonly sym?: string | undefined;
@@ -39,12 +41,18 @@ export async function define(options: Addition): Promise<Defined> {
   const { name, setup } = options;
   const scratch = await mkdtemp(join(tmpdir(), "troika-circuit-"));
   try {
-    const wasm = await openSource(options.wasm, scratch);
-    const calculator = await reading(wasm.given, async () => loadCalculator(await readFile(wasm.path)));
+    if (options.wasm === undefined && options.context !== undefined)
+      throw new UsageProblem(
+        "--context needs --wasm, because the context is chosen after a task's submission.",
+      );
+    const wasm = options.wasm === undefined ? undefined : await openSource(options.wasm, scratch);
+    const calculator =
+      wasm && (await reading(wasm.given, async () => loadCalculator(await readFile(wasm.path))));
     const zkey = await openSource(options.zkey, scratch);
     const key = await reading(zkey.given, () => readProvingKey(zkey.path));
     const reason = calculator && misfit(calculator, key);
-    if (reason !== undefined) throw new Problem(`${wasm.given} does not belong to ${zkey.given}: ${reason}.`);
+    if (reason !== undefined)
+      throw new Problem(`${wasm?.given} does not belong to ${zkey.given}: ${reason}.`);
     const { protocol: system, nPublic } = key.verifying_key;
     const found = withContext(await publicSignals(options, nPublic, calculator), options);
     const { signals, warnings } = await asRegistered(found, options);
@@ -57,18 +65,20 @@ export async function define(options: Addition): Promise<Defined> {
     const { definition } = checked(name, body);
     if (system === "plonk" && nPublic === 0)
       warnings.push("snarkjs cannot prove PLONK without a public signal, so a pool needs a command for it.");
+    const too_large = sizeWarning(key);
+    if (too_large !== undefined) warnings.push(too_large);
     if (options.try !== undefined) {
       const { tryCircuit } = await import("./trial.ts");
-      const files = { wasm: wasm.path, zkey: zkey.path };
+      const files = { wasm: wasm?.path, zkey: zkey.path };
       warnings.push(
         ...(await tryCircuit({ name, definition, signals, files, order: key.order }, options.try)),
       );
     }
-    const artifacts = {
-      wasm: await publish(wasm, options),
-      zkey: await publish(zkey, options),
-    };
-    return { definition: { ...body, artifacts }, warnings };
+    const files =
+      wasm === undefined
+        ? { witness_only: true, artifacts: { zkey: await publish(zkey, options) } }
+        : { artifacts: { wasm: await publish(wasm, options), zkey: await publish(zkey, options) } };
+    return { definition: { ...body, ...files }, warnings };
   } finally {
     await rm(scratch, { recursive: true, force: true });
   }
@@ -133,6 +143,10 @@ async function publicSignals(
   const { sym, unchecked, wasm, zkey, key } = options;
   if (options.public !== undefined) return listedSignals(options.public, total, calculator);
   if (unchecked || total === 0) return unnamedSignals(total);
+  if (wasm === undefined)
+    throw new UsageProblem(
+      "Give the witness calculator in --wasm. Or, if every task brings its witness, name the public inputs, like --public a,b[3]; --sym does not tell them from outputs.",
+    );
   if (calculator === undefined)
     throw new Problem(`${wasm} is of circom 1: name its public inputs in --public, or add --unchecked.`);
   // circom writes `age.sym` beside the folder `age_js` with `age.wasm`.

@@ -28,7 +28,7 @@ export function withWholeLists(signals: readonly Signal[]): readonly Signal[] {
   return Array.from(lists, ([name, fields]) => ({ ...fields[0], name, count: sizeOf(fields) }));
 }
 
-/** `calculator` is undefined for circom 1, where only `--try` finds a mistake. */
+/** `calculator` is undefined for circom 1 and for a witness-only circuit, where the names cannot be confirmed. */
 export function listedSignals(
   list: string,
   total: number,

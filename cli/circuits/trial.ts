@@ -8,12 +8,14 @@ import {
   vkHash,
 } from "../../src/proofs/registered/index.ts";
 import { elementNames, readSignals, rootOf, toElement } from "../../src/proofs/signal-input.ts";
+import { readWitness } from "../../worker-sim/prover/binary-files.ts";
 import type { CircuitFiles } from "../../worker-sim/prover/built-in-files.ts";
 import { ProverError } from "../../worker-sim/prover/prover-error.ts";
 import { startThreads } from "../../worker-sim/prover/threads.ts";
 import { withProgress } from "../progress.ts";
 import { readJson } from "../read-json.ts";
-import type { Signal } from "./signals.ts";
+import { type Signal, sizeOf } from "./signals.ts";
+import { reading } from "./source.ts";
 import { registeredSubmission } from "./submission.ts";
 
 export interface Candidate {
@@ -27,12 +29,26 @@ export interface Candidate {
 
 const TASK_ID = "try";
 
-/** Returns warnings. @throws {Problem} unless the proof is valid */
+/** The public inputs that a task with this witness would have. */
+async function inputOfWitness(file: string, signals: readonly Signal[]): Promise<object> {
+  const values = [...(await reading(file, () => readWitness(file, sizeOf(signals)))).public_inputs];
+  const named = signals.map(({ name, count, from }) => ({ name, from, value: values.splice(0, count) }));
+  return Object.fromEntries(named.filter(({ from }) => from).map(({ name, value }) => [name, value]));
+}
+
+/**
+ * Returns warnings.
+ * @param file has an input, or a witness if the circuit has no calculator
+ * @throws {Problem} unless the proof is valid
+ */
 export async function tryCircuit(candidate: Candidate, file: string): Promise<readonly string[]> {
   const { name, definition, signals, files } = candidate;
   const failed = (reason: string) =>
     new Problem(`${name} was not registered, because --try ${file} failed: ${reason}.`);
-  const submission = registeredSubmission(Object(readJson(file)));
+  const witness = files.wasm === undefined ? file : undefined;
+  const submission = registeredSubmission(
+    witness === undefined ? Object(readJson(file)) : { input: await inputOfWitness(witness, signals) },
+  );
   const context = taskContext(name, vkHash(definition), TASK_ID);
   const result = statementOf(definition, { ...submission, context });
   if (!result.ok) throw failed(`${result.field} ${result.detail}`);
@@ -43,7 +59,7 @@ export async function tryCircuit(candidate: Candidate, file: string): Promise<re
   const threads = startThreads(1);
   try {
     const proved = await withProgress(`Proving ${file}`, () =>
-      threads.run({ circuit: name, task_id: TASK_ID, input, files, expected }),
+      threads.run({ circuit: name, task_id: TASK_ID, input, files, expected, task_files: { witness } }),
     );
     if (proved.type !== "proved") throw new Error(`a thread answered ${proved.type}`);
     const verdict = registeredVerifier(definition)(result.statement, proved);

@@ -117,7 +117,7 @@ function describe(circuit: RegisteredCircuit, options: AddFlags): readonly strin
     options.dryRun
       ? "This was a dry run: nothing was uploaded, and no name was taken."
       : worded(
-          `Submit a task with: npm run troika -- submit ${name} ${example}${options.sealedOnly ? " --seal age1…" : ""}`,
+          `Submit a task with: npm run troika -- submit ${name} ${example}${circuit.witness_only ? " --file witness=witness.wtns" : ""}${options.sealedOnly ? " --seal age1…" : ""}`,
         ),
   ];
 }
@@ -190,9 +190,8 @@ function definerOf(name: string, argument: string | undefined, flags: AddFlags):
   if (argument?.startsWith("@"))
     return async () => ({ definition: readJson(argument.slice(1)), warnings: [] });
   if (argument !== undefined) throw new UsageProblem(`There is an unexpected argument "${argument}".`);
-  const wasm = required(flags.wasm, "flag --wasm with the URL or file of the witness calculator");
   const zkey = required(flags.zkey, "flag --zkey with the URL or file of the proving key");
-  return async () => (await import("../circuits/define.ts")).define({ ...flags, name, wasm, zkey });
+  return async () => (await import("../circuits/define.ts")).define({ ...flags, name, zkey });
 }
 
 export async function register(name: string, argument: string | undefined, options: AddFlags): Promise<void> {
@@ -246,7 +245,7 @@ export function circuitsCommand(command: Command): void {
     .description("register a circuit or program")
     .argument("<name>", "name of the circuit")
     .argument("[@file]", "its definition in JSON, instead of the flags")
-    .option("--wasm <url|file>", "the witness calculator")
+    .option("--wasm <url|file>", "the witness calculator; without it, every task brings its witness")
     .option("--zkey <url|file>", "the proving key: Groth16, PLONK or FFLONK")
     .option("--key <file>", "verification_key.json, to compare with the key in the zkey")
     .option("--sym <url|file>", "names of the signals (default: NAME.sym near NAME.wasm or a key)")
@@ -296,7 +295,7 @@ export function circuitsCommand(command: Command): void {
     )
     .option("--sealed-only", "accept only tasks that are submitted with --seal")
     .option("--setup <text>", "who generated the keys, and how")
-    .option("--try <file>", "first prove this input on this machine")
+    .option("--try <file>", "first prove this input on this machine; without --wasm, this witness")
     .option("--dry-run", "check all and show the result, but do not take the name, which is for good")
     .action(register);
   pauseCommand(command, "pause", "hand out no tasks of a circuit; new ones are still accepted");

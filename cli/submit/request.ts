@@ -169,6 +169,16 @@ async function withFlags(
     !isSealed(submission)
   )
     throw new Problem(`The input was not sent: ${circuit.name} takes only sealed tasks, so give --seal.`);
+  const named = [file, flags.after, submission.files, submission.after];
+  if (
+    circuit.source === "registered" &&
+    circuit.witness_only &&
+    !isSealed(submission) &&
+    !named.some((files) => "witness" in Object(files))
+  )
+    throw new Problem(
+      `The input was not sent: ${circuit.name} has no witness calculator, so give --file witness=FILE.wtns.`,
+    );
   const uploaded = file && (await upload(file));
   const options = {
     name: submission.name ?? name,

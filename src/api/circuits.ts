@@ -63,6 +63,7 @@ const registeredCircuit = z.looseObject({
   setup: setup.optional(),
   max_runtime_ms: z.int().optional(),
   sealed_only: z.literal(true).optional().describe("The circuit takes only sealed tasks."),
+  witness_only: z.literal(true).optional().describe("Each task must bring the file `witness`."),
   binds: z
     .array(z.string())
     .optional()

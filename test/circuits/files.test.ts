@@ -2,12 +2,15 @@
 import { mkdtempSync, readFileSync, rmSync, truncateSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { gzipSync } from "node:zlib";
+import { pow } from "@noble/curves/abstract/modular.js";
 import { wtns } from "snarkjs";
 import { afterAll, describe, expect, test } from "vitest";
 import { listedSignals, symbolSignals } from "../../cli/circuits/signals.ts";
 import { readSignals } from "../../src/proofs/signal-input.ts";
-import { BadFile, readProvingKey } from "../../worker-sim/prover/binary-files.ts";
+import { BadFile, readProvingKey, witnessIn } from "../../worker-sim/prover/binary-files.ts";
 import { type Calculator, loadCalculator } from "../../worker-sim/prover/calculator.ts";
+import { initialMemoryBytes, withFastExponentiation } from "../../worker-sim/prover/calculator-code.ts";
 import { CIRCUITS, circuitFiles, recorded, SCHEMES } from "./index.ts";
 
 const folder = mkdtempSync(join(tmpdir(), "troika-files-"));
@@ -43,6 +46,57 @@ test("a zkey that is cut anywhere is refused, and a pointer of Git LFS is named"
     await expect(readProvingKey(written(zkey.subarray(0, length)))).rejects.toThrow(BadFile);
   }
   await expect(readProvingKey(written("version https://git-lfs"))).rejects.toThrow("git lfs pull");
+});
+
+test("a key that is gzipped, or one part of a chunked key, is named as such", async () => {
+  const zkey = readFileSync(circuitFiles("mul").zkey);
+  await expect(readProvingKey(written(gzipSync(zkey)))).rejects.toThrow("gunzip");
+  // The first section has four bytes, and the second is the header.
+  for (const [sections, end] of [
+    [1, 28],
+    [2, 40 + zkey.readUInt32LE(32)],
+  ] as const) {
+    zkey.writeUInt32LE(sections, 8);
+    await expect(readProvingKey(written(zkey.subarray(0, end)))).rejects.toThrow("part of a chunked key");
+  }
+});
+
+test("a calculator of circom 2.0.0, which lacks getInputSize, must be compiled again", async () => {
+  const code = readFileSync(circuitFiles("mul").wasm);
+  code.write("_", code.indexOf("getInputSize"));
+  const error = await loadCalculator(code).catch((error: unknown) => error);
+  expect(error).toBeInstanceOf(BadFile);
+  expect(String(error)).toContain("compile the circuit again");
+});
+
+describe("the faster exponentiation", () => {
+  const { wasm } = circuitFiles("power");
+
+  test("gives the right power for exponents of every length", async () => {
+    const { order, calculate } = await calculatorOf(wasm);
+    const powers = Array.from({ length: 32 }, (_, bytes) => 256n ** BigInt(bytes));
+    for (const exponent of [...powers, ...powers.map((n) => n - 1n), 2n ** 248n + 1n, order - 1n]) {
+      for (const base of [0n, 2n, order - 3n]) {
+        const witness = calculate(readSignals({ base: String(base), exponent: String(exponent) }, "input"));
+        expect(witnessIn(witness, 1).public_inputs).toEqual([String(pow(base, exponent, order))]);
+      }
+    }
+  });
+
+  test.each([wasm, circuitFiles("mul", SCHEMES[1]).wasm])("is inserted into the code of circom", (path) => {
+    const code = readFileSync(path);
+    expect(withFastExponentiation(code).length).toBeGreaterThan(code.length);
+  });
+
+  test("leaves a function that differs in one instruction, and any other file, as it is", () => {
+    const code = readFileSync(wasm);
+    const cut = code.subarray(0, 5_000);
+    // These bytes compare the exponent's byte with 128.
+    code.writeUInt8(0x4b, code.indexOf(Buffer.from("20054180014f", "hex")) + 5);
+    for (const other of [code, cut, Buffer.alloc(0), Buffer.alloc(2_000, 0xff)])
+      expect(withFastExponentiation(other)).toBe(other);
+    expect([initialMemoryBytes(cut), initialMemoryBytes(Buffer.alloc(0))]).toEqual([11 * 65_536, undefined]);
+  });
 });
 
 describe.each([false, true])("with a calculator of early circom 2: %s", async (early) => {

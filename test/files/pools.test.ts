@@ -4,6 +4,7 @@ import { globSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { poseidon2 } from "poseidon-lite/poseidon2";
+import { wtns } from "snarkjs";
 import { afterAll, beforeAll, expect, onTestFinished, test, vi } from "vitest";
 import { type Client, createClient, type StoredFile } from "../../src/client/index.ts";
 import { readPoolConfiguration } from "../../worker-sim/pool/configuration.ts";
@@ -257,4 +258,48 @@ test("submit --after gives the prover a verified proof as JSON, and wrong parent
     ["copy", { after, newer: true }, "newer is unknown"],
   ] as const)
     await expect(client.tasks.submit(circuit, body)).rejects.toThrow(message);
+});
+
+test("a witness-only circuit is proved from witness files, by threads and by commands, and takes no other task", async () => {
+  const { wasm, zkey, recorded } = circuitFiles("mul");
+  const witness = join(folder, "mul.wtns");
+  await wtns.calculate({ p: 2, s: 3 }, wasm, witness);
+  const add = (name: string, ...flags: string[]) => troika("circuits", "add", name, "--zkey", zkey, ...flags);
+  await expect(add("forgotten")).rejects.toThrow("Give the witness calculator in --wasm");
+  await expect(add("bound", "--public", "p", "--context", "p")).rejects.toThrow("--context needs --wasm");
+  const { output: added } = await add("only-threads", "--public", "p", "--try", witness);
+  expect(added).toMatch(/was proved and verified.*--file witness=/s);
+  await add("only-command", "--public", "p");
+  await expect(add("only-command", "--public", "p", "--wasm", wasm)).rejects.toThrow("choose another name");
+
+  const shown = await client.circuits.get("only-threads");
+  if (shown.source !== "registered") expect.unreachable();
+  const { system, verifying_key, signals } = shown;
+  const key = { file_id: shown.artifacts?.zkey?.file_id };
+  const put = (name: string, more: object) =>
+    client.circuits.put(name, { system, verifying_key, signals, artifacts: { zkey: key }, ...more } as never);
+  await expect(put("only-threads", {})).rejects.toMatchObject({ code: "circuit-exists" });
+  for (const artifacts of [{}, { zkey: key, wasm: key }])
+    await expect(put("never", { witness_only: true, artifacts })).rejects.toThrow("zkey and no wasm");
+  // Without the mark, a circuit without a calculator is left to commands, and its tasks need no witness.
+  await put("unmarked", {});
+  await client.tasks.cancel((await client.tasks.submit("unmarked", { input: { p: 2, s: 3 } })).task_id);
+
+  const run = ["sh", "-c", 'cmp "$0" "$1" && cat "$2"', "{witness}", witness, recorded];
+  await startPool("gpu", {
+    CIRCUITS: "only-threads,only-command,unmarked",
+    PROVERS_FILE: written("only.json", { circuits: { "only-command": { run } } }),
+  });
+  for (const name of ["only-threads", "only-command"]) {
+    const submit = (input: string) => troika("submit", name, input, "--file", `witness=${witness}`, "--json");
+    const { output } = await submit('{"p":2}');
+    expect(JSON.parse(output)).toMatchObject({ status: "completed", public_inputs: ["6", "2"] });
+    await expect(submit('{"p":3}')).rejects.toThrow("signal p has another value");
+    await expect(troika("submit", name, '{"p":2,"s":3}')).rejects.toThrow("give --file witness=");
+    const input = { p: 2, s: 3 };
+    await expect(client.tasks.submit(name, { input })).rejects.toThrow("files.witness is missing");
+    const { items } = await client.tasks.batch([{ circuit: name, input }]);
+    expect(JSON.stringify(items)).toContain("files.witness is missing");
+  }
+  expect((await client.workers.get("gpu")).circuits).toEqual(["only-threads"]);
 });

@@ -213,7 +213,10 @@ export function createCommandProver(options: CommandProverOptions): CommandProve
       directory: place,
     };
     const { wasm, zkey = "" } = files;
-    if (wasm !== undefined && placeholdersOf(command, circuit).includes("witness")) {
+    if (
+      (wasm !== undefined || circuit.witness_only) &&
+      placeholdersOf(command, circuit).includes("witness")
+    ) {
       const witness = {
         ...threadJobOf(circuit, job, { wasm, zkey }),
         task_files,

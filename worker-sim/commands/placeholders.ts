@@ -37,7 +37,8 @@ export function missingFiles(command: Command, circuit: RegisteredCircuit): read
   const { artifacts, system } = circuit;
   const names = placeholdersOf(command, circuit).filter((name) => !name.startsWith(OF_TASK));
   const known = new Set([...Object.keys(artifacts), ...ALWAYS, ...(hasResultFile(system) ? ["output"] : [])]);
-  return [...names, ...(names.includes("witness") ? ["wasm"] : [])].filter((name) => !known.has(name));
+  const needs_wasm = names.includes("witness") && !circuit.witness_only;
+  return [...names, ...(needs_wasm ? ["wasm"] : [])].filter((name) => !known.has(name));
 }
 
 /**

@@ -150,14 +150,15 @@ export async function createPoolGroup(options: PoolGroupOptions): Promise<PoolGr
     subpools.push({ prover, pool });
   }
 
-  function subpoolOf({ name, system, artifacts, rows = 0, abi }: RegisteredCircuit): Subpool | undefined {
+  function subpoolOf(circuit: RegisteredCircuit): Subpool | undefined {
+    const { name, system, artifacts, rows = 0, abi, witness_only } = circuit;
     if (circuits !== undefined && !circuits.includes(name)) return undefined;
     // Only the downloaded key tells whether rapidsnark can prove the circuit.
     const per_key_byte = rapidsnark === undefined ? MEMORY_PER_KEY_BYTE : MEMORY_PER_KEY_BYTE_NATIVE;
     memory_bytes.set(name, per_key_byte * (artifacts.zkey?.bytes ?? 0) + MEMORY_PER_ROW * rows);
     if (!isVerified(system)) external.add(name);
     abis.set(name, abi);
-    const inThreads = isProvedByPool(system, artifacts);
+    const inThreads = isProvedByPool(system, artifacts, witness_only);
     return commands.get(name) ?? (inThreads ? first : undefined);
   }
 

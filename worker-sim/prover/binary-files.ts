@@ -10,6 +10,9 @@ import { FIELD_ORDER } from "../../src/proofs/field.ts";
 export const ELEMENT_BYTES = 32;
 const HEAD_BYTES = 12;
 const SECTIONS_MAX = 64;
+/** Groth16 needs this many sections in a key, and the other protocols need more. */
+const KEY_SECTIONS_MIN = 9;
+const GZIP_MAGIC = 0x1f8b;
 /** The limit is enough for the points of 40,000 public signals. */
 const READ_BYTES_MAX = 4_000_000;
 /** A zkey names its protocol by these numbers. */
@@ -106,6 +109,11 @@ export async function withSections<Result>(
     if (head.toString("latin1") === "version http") {
       throw new BadFile("is a pointer of Git LFS: get the file with `git lfs pull`");
     }
+    if (head.readUInt16BE() === GZIP_MAGIC) {
+      throw new BadFile(
+        "is compressed with gzip: unpack it with `gunzip`, or with `tar xzf` if it is an archive",
+      );
+    }
     if (head.toString("latin1", 0, 4) !== kind || head.readUInt32LE(8) > SECTIONS_MAX) {
       throw new BadFile(`is not a ${kind === "zkey" ? "proving key" : "witness"} in the format of snarkjs`);
     }
@@ -116,6 +124,11 @@ export async function withSections<Result>(
       places.set(entry.readUInt32LE(0), { at: at + HEAD_BYTES, length });
       at += HEAD_BYTES + length;
       if (at > size) throw new BadFile(`is cut off: it has ${size} bytes, and needs at least ${at}`);
+    }
+    if (kind === "zkey" && places.size < KEY_SECTIONS_MIN) {
+      throw new BadFile(
+        "has only some sections of a proving key. It is probably one part of a chunked key, such as NAME.zkeyb: use the whole key, as the original snarkjs writes it",
+      );
     }
     const placeOf = (id: number) => places.get(id) ?? { at: 0, length: 0 };
     return await use({

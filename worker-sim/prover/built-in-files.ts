@@ -10,14 +10,15 @@ interface Manifest {
 }
 
 export interface CircuitFiles {
-  readonly wasm: string;
+  /** Absent for a witness-only circuit. */
+  readonly wasm?: string | undefined;
   readonly zkey: string;
 }
 
 const pathOf = (file: string): string => join(INSTALLATION, "worker-sim/circuits", file);
 const contents = new Map<string, Uint8Array>();
 
-export function builtInFiles(circuit: string): CircuitFiles {
+export function builtInFiles(circuit: string): Record<keyof CircuitFiles, string> {
   return { wasm: pathOf(`${circuit}/${circuit}.wasm`), zkey: pathOf(`${circuit}/${circuit}.zkey`) };
 }
 

@@ -11,6 +11,7 @@ import {
   WITNESS_HEAD_BYTES,
   type WitnessShape,
 } from "./binary-files.ts";
+import { withFastExponentiation } from "./calculator-code.ts";
 
 /** The types of Node do not declare WebAssembly. */
 declare const WebAssembly: {
@@ -171,13 +172,18 @@ function locator(module: object, public_count: number): ReturnType<Calculator["l
  * @throws {BadFile}
  */
 export async function loadCalculator(code: Uint8Array): Promise<Calculator | undefined> {
-  const module = await WebAssembly.compile(code).catch((error: unknown) => {
+  const module = await WebAssembly.compile(withFastExponentiation(code)).catch((error: unknown) => {
     if (error instanceof RangeError) throw error;
   });
   const names = module ? WebAssembly.Module.exports(module).map(({ name }) => name) : [];
   if (names.includes("getSignalOffset32")) return undefined;
   if (!module || !names.includes("setInputSignal")) {
     throw new BadFile("is not the witness calculator of a circuit: circom writes it with `--wasm`");
+  }
+  if (!names.includes("getInputSize")) {
+    throw new BadFile(
+      "was compiled by an early circom 2, such as 2.0.0: compile the circuit again with circom 2.0.3 or later",
+    );
   }
   const { wasm, shared } = instantiate(module);
   wasm.getRawPrime();

@@ -55,6 +55,8 @@ function asUnknownSignal(error: unknown, calculator: Calculator | undefined): un
 async function calculate(job: ThreadJob): Promise<Uint8Array> {
   const { circuit, files } = job;
   const { wasm } = files ?? builtInFiles(circuit);
+  if (wasm === undefined)
+    throw new InvalidField("files.witness", "is missing, and the circuit has no witness calculator");
   let kept = calculators.get(wasm);
   calculators.delete(wasm);
   if (kept === undefined) {

@@ -120,7 +120,7 @@ export function createProver({
     const circuit = registered.get(name);
     if (circuit === undefined || cache === undefined) return { circuit: name, task_id, input };
     const { wasm, zkey } = await filesOf(circuit, cache);
-    if (wasm === undefined || zkey === undefined) {
+    if ((wasm === undefined && !circuit.witness_only) || zkey === undefined) {
       throw new ProverError("files-missing", `circuit ${name} is registered without wasm or zkey`);
     }
     zkeys.set(name, zkey);

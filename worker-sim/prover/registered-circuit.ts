@@ -38,6 +38,8 @@ export const registeredCircuit = z.object({
   abi: z.custom<Abi>().optional(),
   target: z.string().optional(),
   rows: z.number().optional(),
+  /** The circuit has no `wasm`, so each task brings its witness. */
+  witness_only: z.boolean().optional(),
   /** Files that provers need, by name. */
   artifacts: z
     .record(

@@ -11,6 +11,7 @@
 
 import { type Judged, judged } from "../malformed.ts";
 import { atOnce, type Steps } from "../steps.ts";
+import { isProvedByPool } from "../systems/catalog.ts";
 import { type CircuitDefinition, systemOf } from "../systems/index.ts";
 import {
   type Accepted,
@@ -28,6 +29,10 @@ export type DefinitionCheck =
   | ({ readonly ok: true } & Findings)
   | { readonly ok: false; readonly reason: string };
 
+export function isWitnessOnly(definition: CircuitDefinition): boolean {
+  return "witness_only" in definition && definition.witness_only === true;
+}
+
 export function* checkInSteps(definition: CircuitDefinition): Steps<DefinitionCheck> {
   const hasContext = "signals" in definition && definition.signals.some(({ from }) => from === "context");
   if (definition.sealed_only && hasContext)
@@ -37,6 +42,17 @@ export function* checkInSteps(definition: CircuitDefinition): Steps<DefinitionCh
     };
   if (definition.sealed_only && systemOf(definition).reveals_input)
     return { ok: false, reason: `${definition.system} is not zero-knowledge, so it cannot have sealed_only` };
+  if (isWitnessOnly(definition)) {
+    const { system, artifacts } = definition;
+    if ("wasm" in artifacts || !isProvedByPool(system, artifacts, true))
+      return { ok: false, reason: "witness_only is for a circom circuit with the artifact zkey and no wasm" };
+    if (hasContext)
+      return {
+        ok: false,
+        reason:
+          "a circuit with a context signal cannot have witness_only, because the context is chosen after the witness was submitted",
+      };
+  }
   const found = yield* judged(systemOf(definition).check(definition));
   return found.valid
     ? { ok: true, binds: found.binds, warnings: found.warnings }
@@ -60,8 +76,9 @@ export function immutablePart(definition: CircuitDefinition): string {
     system: definition.system,
     ...systemOf(definition).identity(definition),
     artifacts: Object.fromEntries(artifacts),
-    // `sealed_only` cannot change either, because routers cache a definition forever.
+    // These two cannot change either, because routers cache a definition forever.
     ...(definition.sealed_only && { sealed_only: true }),
+    ...(isWitnessOnly(definition) && { witness_only: true }),
   });
 }
 

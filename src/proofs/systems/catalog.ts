@@ -78,10 +78,13 @@ export function hasResultFile(name: string | undefined): boolean {
   return factsOf(name)?.result === "file";
 }
 
-/** Whether a pool proves a circuit with these artifacts without a command. */
-export function isProvedByPool(name: string, artifacts: object): boolean {
+/** Whether a pool proves a circuit with these artifacts without a command. A witness-only circuit needs no calculator. */
+export function isProvedByPool(name: string, artifacts: object, witness_only = false): boolean {
   const needed = factsOf(name)?.proved_with ?? false;
-  return needed !== false && needed.every((artifact) => artifact in artifacts);
+  return (
+    needed !== false &&
+    needed.every((artifact) => artifact in artifacts || (witness_only && artifact === "wasm"))
+  );
 }
 
 /** Returns undefined for a system of a later version. */

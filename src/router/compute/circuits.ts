@@ -12,7 +12,7 @@ import type { Configuration } from "../../config/configuration.ts";
 import { taskContext } from "../../proofs/context.ts";
 import { type CanonicalInput, type Circuit, circuitsOf, type Steps } from "../../proofs/index.ts";
 import { type Judged, judged } from "../../proofs/malformed.ts";
-import { circuitDefinition, statementOf } from "../../proofs/registered/index.ts";
+import { circuitDefinition, isWitnessOnly, statementOf } from "../../proofs/registered/index.ts";
 import { inOneStep } from "../../proofs/steps.ts";
 import { hasResultFile, isVerified } from "../../proofs/systems/catalog.ts";
 import { checkClearInput, type PublicParts } from "../../proofs/systems/clear-input.ts";
@@ -42,6 +42,8 @@ export interface TaskCircuit
   readonly registered?: true;
   /** What a worker must announce to get its tasks. */
   readonly capability?: string | undefined;
+  /** Each task must bring the file `witness`. */
+  readonly witness_only?: boolean;
   readonly signal_count: number;
   /** The JSON of a registered key, which may have fields that verification does not use. */
   readonly key_bytes: number;
@@ -197,6 +199,7 @@ function registeredCircuit({ name, vk_hash, definition: stored = {} }: CircuitVi
     name,
     registered: true,
     capability: system.capability(definition),
+    witness_only: isWitnessOnly(definition),
     signal_count: system.signalCount(definition),
     key_bytes: JSON.stringify(stored.verifying_key ?? null).length,
     circuit_type: definition.system,

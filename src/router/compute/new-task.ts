@@ -6,6 +6,7 @@ import { withoutUndefined } from "../../api/render.ts";
 import type { Sealed, SealedInput } from "../../api/sealed.ts";
 import type { submissionOptions } from "../../api/tasks.ts";
 import { invalid } from "../../api/validation.ts";
+import type { Contradiction } from "../../proofs/circuit.ts";
 import { hasExactNumbers, replaceExactNumbers, writeExactJson } from "../../proofs/exact-numbers.ts";
 import { type CanonicalInput, newBlinding, type Steps } from "../../proofs/index.ts";
 import { utf8Length } from "../../proofs/utf8.ts";
@@ -52,10 +53,17 @@ function newTaskId(): string {
   return `${ms.slice(0, 8)}-${ms.slice(8)}-7${crypto.randomUUID().slice(15)}`;
 }
 
+/** The files of a sealed task are named only in its envelope, so the pool checks those. */
+function missingWitness({ circuit, input, options }: TaskRequest): Contradiction | undefined {
+  if (!circuit.witness_only || input.sealed !== undefined) return undefined;
+  if (options.files?.witness !== undefined || options.after?.witness !== undefined) return undefined;
+  return { field: "files.witness", detail: `is missing, and ${circuit.name} has no witness calculator` };
+}
+
 /** Fails if the input contradicts itself, for example if a value is not in the tree that it should be in. */
 export function* computeStatement(task: TaskRequest): Steps<Result<TaskWithStatement>> {
   const { circuit, input, pointer } = task;
-  const contradiction = yield* circuit.contradiction(input);
+  const contradiction = missingWitness(task) ?? (yield* circuit.contradiction(input));
   if (contradiction !== undefined) {
     const { field, detail } = contradiction;
     const error = { pointer: `${pointer}/${field.replace(".", "/")}`, detail: `${field} ${detail}` };

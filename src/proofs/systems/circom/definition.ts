@@ -47,6 +47,13 @@ const keyedDefinition = z.strictObject({
     .array(signal)
     .max(SIGNALS_MAX)
     .describe("The public signals in their order. Without `from` and `equals`, the prover determines them."),
+  witness_only: z
+    .boolean()
+    .transform((only) => only || undefined)
+    .optional()
+    .describe(
+      "The circuit has a `zkey` but no `wasm`. Each task brings the file `witness`, and pools prove it without a command. This never changes under a name.",
+    ),
   ...commonFields,
 });
 export type KeyedDefinition = z.output<typeof keyedDefinition>;
