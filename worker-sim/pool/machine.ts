@@ -1,12 +1,15 @@
-/** What the workers of a pool share: the memory, and the number of proofs that the machine may run at a time. */
+/**
+ * Admission control for what the workers of a pool share: the memory, and the number of proofs that may run at a time.
+ *
+ * A proof reserves its memory before it starts. Proofs with the same loaded key reserve that key once. Proofs are admitted in FIFO
+ * order, so that small ones cannot starve a large one.
+ */
 import { EventEmitter, once } from "node:events";
 import { totalmem } from "node:os";
 import { lockOneOf } from "../commands/machine-locks.ts";
 import { ProverError } from "../prover/prover-error.ts";
 
-/** A proof with snarkjs takes 2.6 to 4 times the size of its proving key. It can follow any proof of the built-in prover, which takes half as much. */
-export const MEMORY_PER_KEY_BYTE = 4;
-/** The rest is for the system and the pool itself. */
+/** The rest is for the operating system and for commands. */
 const USABLE_SHARE = 0.8;
 
 /** Returns the machine's memory in bytes, or the cgroup's limit if that is lower. */
@@ -16,71 +19,155 @@ export function presentMemory(): number {
 
 export interface MachineLimits {
   readonly max_proofs?: number | undefined;
-  /** The memory for all proofs together. The default is most of what the machine or the cgroup has. */
+  /** The memory for the pool's process. The default is most of what the machine or the cgroup has. */
   readonly memory_gb?: number | undefined;
 }
+
+/** The memory that one proof needs. */
+export interface Demand {
+  /** What the proof shares with no other. */
+  readonly bytes: number;
+  /** Set if the built-in prover makes the proof. */
+  readonly built_in?: {
+    /** Proofs with the same path share one loaded key. */
+    readonly zkey: string;
+    readonly key_bytes: number;
+    /** What snarkjs needs in place of all this, if it has to repeat the proof. */
+    readonly fallback_bytes: number;
+  };
+}
+
+export const NO_DEMAND: Demand = { bytes: 0 };
+
+export interface Reservation {
+  /**
+   * Exchanges the built-in prover's memory for that of snarkjs, and waits for it. Does nothing for another prover's reservation.
+   * @throws {ProverError} if snarkjs can never fit
+   */
+  fallBack(): Promise<void>;
+  leave(): void;
+}
+
+const size = (bytes: number): string => {
+  const [unit, name] = bytes < 1e9 ? [1e6, "MB"] : [1e9, "GB"];
+  return `${Number((bytes / unit).toPrecision(3))} ${name}`;
+};
 
 /** Emits `change` when there may be room for another proof. */
 export class Machine extends EventEmitter<{ change: [] }> {
   readonly max_proofs: number | undefined;
   readonly memory_bytes: number;
-  /** Proofs wait in order of arrival, so that small ones do not keep a large one waiting. */
-  readonly #waiting: symbol[] = [];
-  #proofs = 0;
+  readonly #fixed_bytes: number;
+  /** The memory that each admitted proof holds now. */
+  readonly #held = new Map<symbol, Demand>();
+  readonly #keys = new Set<string>();
   #bytes = 0;
+  #proofs = 0;
+  readonly #waiting: symbol[] = [];
+  /** These go before `#waiting`, whose first proof may wait for their places under `max_proofs`. */
+  readonly #falling_back: symbol[] = [];
 
-  constructor({ max_proofs, memory_gb }: MachineLimits = {}) {
+  /** @param fixed_bytes what the process and its threads take without a proof */
+  constructor({ max_proofs, memory_gb }: MachineLimits = {}, fixed_bytes = 0) {
     super();
     this.setMaxListeners(0);
     this.max_proofs = max_proofs;
     this.memory_bytes = memory_gb === undefined ? USABLE_SHARE * presentMemory() : memory_gb * 1e9;
+    this.#fixed_bytes = fixed_bytes;
   }
 
-  /** The memory that no running proof has reserved. */
+  /** The memory that is not reserved. It is negative while a proof that does not fit runs alone. */
   get spare_bytes(): number {
-    return this.memory_bytes - this.#bytes;
+    return this.memory_bytes - this.#fixed_bytes - this.#bytes;
   }
 
-  /** How many more proofs of this size could begin. One that may not fit runs alone. */
-  room(bytes: number): number {
-    const fitting = bytes === 0 ? Infinity : Math.floor((this.memory_bytes - this.#bytes) / bytes);
+  /** How many more such proofs could start now. */
+  room({ bytes, built_in }: Demand): number {
+    const key_bytes = built_in === undefined || this.#keys.has(built_in.zkey) ? 0 : built_in.key_bytes;
+    const fitting = bytes === 0 ? Infinity : Math.floor((this.spare_bytes - key_bytes) / bytes);
     return Math.min(
       Math.max(fitting, this.#bytes === 0 ? 1 : 0),
       (this.max_proofs ?? Infinity) - this.#proofs,
     );
   }
 
-  /** @throws {ProverError} if a proof of this size must not be tried: the kernel would kill the whole pool, with its other proofs */
-  assertFits(bytes: number): void {
-    if (bytes <= 2 * this.memory_bytes) return;
-    const mb = (count: number) => `${Number((count / 1e6).toPrecision(3))} MB`;
+  /** @throws {ProverError} if such a proof must not be tried: the kernel would kill the whole pool, with its other proofs */
+  assertFits({ bytes, built_in }: Demand): void {
+    const needed = bytes + (built_in?.key_bytes ?? 0);
+    // The estimates for other provers are generous. That of the built-in prover is close, so the memory must really exist.
+    const existing = built_in === undefined ? Infinity : Math.max(this.memory_bytes, presentMemory());
+    if (needed <= Math.min(2 * this.memory_bytes, existing)) return;
     throw new ProverError(
       "out-of-memory",
-      `a proof needs about ${mb(bytes)}, but this pool has ${mb(this.memory_bytes)} (MEMORY_GB)`,
+      `a proof needs about ${size(needed)}, but this pool has ${size(this.memory_bytes)} (MEMORY_GB)`,
     );
   }
 
-  /** Waits for room. Returns the function to call after the proof. */
-  async enter(bytes: number, signal: AbortSignal): Promise<() => void> {
-    this.assertFits(bytes);
-    if (bytes === 0 && this.max_proofs === undefined) return () => {};
+  /** Waits for room. An abort of `signal` also ends the wait of a later `fallBack`. */
+  async enter(demand: Demand, signal: AbortSignal): Promise<Reservation> {
+    this.assertFits(demand);
+    if (demand.bytes === 0 && this.max_proofs === undefined) return { async fallBack() {}, leave() {} };
     const ticket = Symbol();
+    let unlock: (() => void) | undefined;
+    const leave = () => {
+      unlock?.();
+      this.#proofs--;
+      this.#hold(ticket, undefined);
+    };
     this.#waiting.push(ticket);
     try {
-      while (this.#waiting[0] !== ticket || this.room(bytes) < 1) await once(this, "change", { signal });
-      const locks = Array.from({ length: this.max_proofs ?? 0 }, (_, index) => `proof-${index}`);
-      const unlock = locks.length === 0 ? undefined : await lockOneOf(locks, signal);
+      while (this.#falling_back.length > 0 || this.#waiting[0] !== ticket || this.room(demand) < 1)
+        await once(this, "change", { signal });
+      // The memory is reserved before the wait for the lock, because a fallback could take it meanwhile.
       this.#proofs++;
-      this.#bytes += bytes;
-      return () => {
-        unlock?.();
-        this.#proofs--;
-        this.#bytes -= bytes;
-        this.emit("change");
-      };
+      this.#hold(ticket, demand);
+      const locks = Array.from({ length: this.max_proofs ?? 0 }, (_, index) => `proof-${index}`);
+      if (locks.length > 0)
+        unlock = await lockOneOf(locks, signal).catch((error: unknown) => {
+          leave();
+          throw error;
+        });
+      return { leave, fallBack: () => this.#fallBack(ticket, signal) };
     } finally {
       this.#waiting.splice(this.#waiting.indexOf(ticket), 1);
       this.emit("change");
     }
+  }
+
+  /** A fallback never exceeds the limit, because any client can cause one with a wrong witness. */
+  async #fallBack(ticket: symbol, signal: AbortSignal): Promise<void> {
+    const bytes = this.#held.get(ticket)?.built_in?.fallback_bytes;
+    if (bytes === undefined) return;
+    if (this.#fixed_bytes + bytes > this.memory_bytes) {
+      throw new ProverError(
+        "no-proof",
+        `the built-in prover found no valid proof, so the witness probably does not satisfy the proving key. To confirm that with snarkjs, this pool would need about ${size(this.#fixed_bytes + bytes)}, but it has ${size(this.memory_bytes)} (MEMORY_GB)`,
+      );
+    }
+    this.#falling_back.push(ticket);
+    try {
+      // Two fallbacks that kept their memory could wait for each other.
+      this.#hold(ticket, undefined);
+      while (this.#falling_back[0] !== ticket || bytes > this.spare_bytes)
+        await once(this, "change", { signal });
+      this.#hold(ticket, { bytes });
+    } finally {
+      this.#falling_back.splice(this.#falling_back.indexOf(ticket), 1);
+      this.emit("change");
+    }
+  }
+
+  #hold(ticket: symbol, demand: Demand | undefined): void {
+    if (demand === undefined) this.#held.delete(ticket);
+    else this.#held.set(ticket, demand);
+    this.#keys.clear();
+    this.#bytes = 0;
+    for (const { bytes, built_in } of this.#held.values()) {
+      this.#bytes += bytes;
+      if (built_in === undefined || this.#keys.has(built_in.zkey)) continue;
+      this.#keys.add(built_in.zkey);
+      this.#bytes += built_in.key_bytes;
+    }
+    this.emit("change");
   }
 }

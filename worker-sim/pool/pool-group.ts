@@ -13,15 +13,15 @@ import { killOrphansOfDeadPools } from "../commands/orphans.ts";
 import type { CommandGroup } from "../commands/provers-file.ts";
 import { openCoreSets } from "../prover/core-sets.ts";
 import { MEMORY_PER_ROW } from "../prover/noir/prover.ts";
+import { estimateOf, fixedBytes } from "../prover/memory-estimate.ts";
 import { createProver, type OpenProver, servedCircuits } from "../prover/prover.ts";
-import { MEMORY_PER_KEY_BYTE_NATIVE, suitsRapidsnark } from "../prover/rapidsnark.ts";
 import type { RegisteredCircuit } from "../prover/registered-circuit.ts";
 import { poolIdentities } from "../sealed/unsealing.ts";
 import type { PoolConfiguration } from "./configuration.ts";
 import { deliverSpool } from "./delivery.ts";
 import { drainWhenIdle } from "./idle-exit.ts";
 import type { PoolLog } from "./log.ts";
-import { Machine, MEMORY_PER_KEY_BYTE } from "./machine.ts";
+import { type Demand, Machine, NO_DEMAND } from "./machine.ts";
 import type { PoolMetrics } from "./metrics.ts";
 import { createPool, type Pool } from "./pool.ts";
 import { followCircuits, type Subpool } from "./registered-circuits.ts";
@@ -51,7 +51,7 @@ export async function createPoolGroup(options: PoolGroupOptions): Promise<PoolGr
   }
   const { cache, spool } = await openStorage({ ...configuration, hosts, store: client.files }, env, log);
   const over = new AbortController();
-  const memory_bytes = new Map<string, number>();
+  const demands = new Map<string, Demand>();
   const external = new Set<string>();
   const abis = new Map<string, RegisteredCircuit["abi"]>();
   const common = {
@@ -64,7 +64,7 @@ export async function createPoolGroup(options: PoolGroupOptions): Promise<PoolGr
     capabilities: ["files"],
     spool,
     recovered: deliverSpool({ client, log, signal: over.signal }, spool),
-    machine: new Machine(configuration),
+    machine: new Machine(configuration, fixedBytes(threads, configuration.proof_cores)),
     client,
     boot_id: randomUUID(),
     metrics,
@@ -104,12 +104,21 @@ export async function createPoolGroup(options: PoolGroupOptions): Promise<PoolGr
       },
     },
   });
-  const memoryOf = (circuit: string) => memory_bytes.get(circuit) ?? 0;
+  function memoryOf(circuit: string): Demand {
+    const demand = demands.get(circuit) ?? NO_DEMAND;
+    const { built_in } = demand;
+    return built_in === undefined || prover.triesBuiltIn(built_in.zkey)
+      ? demand
+      : { bytes: built_in.fallback_bytes };
+  }
   const first = {
     prover,
-    async onDownloaded({ name, artifacts }: RegisteredCircuit, { zkey }: Readonly<Record<string, string>>) {
-      if (rapidsnark !== undefined && zkey !== undefined && !(await suitsRapidsnark(zkey)))
-        memory_bytes.set(name, MEMORY_PER_KEY_BYTE * (artifacts.zkey?.bytes ?? 0));
+    async onDownloaded({ name, system }: RegisteredCircuit, { zkey, wasm }: Readonly<Record<string, string>>) {
+      if (zkey === undefined || system === "noir") return;
+      const has = { rapidsnark: rapidsnark !== undefined, built_in: prover.triesBuiltIn(zkey) };
+      const { demand, warning } = await estimateOf({ zkey, wasm }, has);
+      demands.set(name, demand);
+      if (warning !== undefined) log("snarkjs proves this circuit", { circuit: name, reason: warning }, "warn");
     },
     assertFits: (circuit: string) => common.machine.assertFits(memoryOf(circuit)),
     pool: createPool({
@@ -153,9 +162,8 @@ export async function createPoolGroup(options: PoolGroupOptions): Promise<PoolGr
   function subpoolOf(circuit: RegisteredCircuit): Subpool | undefined {
     const { name, system, artifacts, rows = 0, abi, witness_only } = circuit;
     if (circuits !== undefined && !circuits.includes(name)) return undefined;
-    // Only the downloaded key tells whether rapidsnark can prove the circuit.
-    const per_key_byte = rapidsnark === undefined ? MEMORY_PER_KEY_BYTE : MEMORY_PER_KEY_BYTE_NATIVE;
-    memory_bytes.set(name, per_key_byte * (artifacts.zkey?.bytes ?? 0) + MEMORY_PER_ROW * rows);
+    // Every prover needs at least the size of the key, so a pool with less need not download it. `onDownloaded` knows more.
+    if (!demands.has(name)) demands.set(name, { bytes: (artifacts.zkey?.bytes ?? 0) + MEMORY_PER_ROW * rows });
     if (!isVerified(system)) external.add(name);
     abis.set(name, abi);
     const inThreads = isProvedByPool(system, artifacts, witness_only);

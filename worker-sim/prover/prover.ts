@@ -10,7 +10,7 @@ import { proveNatively, type Rapidsnark } from "./rapidsnark.ts";
 import { filesOf, type RegisteredCircuit, threadJobOf } from "./registered-circuit.ts";
 import { fetchTaskFiles } from "./task-files.ts";
 import type { TaskFiles, ThreadJob } from "./thread-job.ts";
-import { type BuiltInOptions, startThreads } from "./threads.ts";
+import { type BuiltInOptions, startThreads, type Threads } from "./threads.ts";
 import type { Turn } from "./turn.ts";
 import { type ProofJob, validSecrets, witnessInput } from "./witness.ts";
 
@@ -35,6 +35,8 @@ export interface ProveOptions {
   /** Called with the progress from 0 to 1, if the prover knows it. */
   readonly onProgress?: (share: number) => void;
   readonly turn?: Turn | undefined;
+  /** Awaited before snarkjs proves, so that the pool can reserve its memory. */
+  readonly beforeSnarkjs?: (() => Promise<void>) | undefined;
 }
 
 export interface Prover {
@@ -65,7 +67,7 @@ export interface OpenProver extends Prover {
   remove(name: string): void;
 }
 
-export interface ThreadProver extends OpenProver {
+export interface ThreadProver extends OpenProver, Pick<Threads, "triesBuiltIn"> {
   /** Only computes the witness, into `witness_file`. */
   writeWitness(job: ThreadJob & { readonly witness_file: string }, signal: AbortSignal): Promise<void>;
 }
@@ -100,7 +102,7 @@ export function createProver({
   if (served.length !== circuits.length) throw new Error(`no such circuit among ${circuits.join(", ")}`);
   const registered = new Map<string, RegisteredCircuit>();
   const zkeys = new Map<string, string>();
-  const { run, forget, close } = startThreads(threads, cores, built_in);
+  const { run, triesBuiltIn, forget, close } = startThreads(threads, cores, built_in);
   const over = new AbortController();
   const programs = new Set<Promise<unknown>>();
   const proveNoir = createNoirProver(run, cores);
@@ -140,8 +142,9 @@ export function createProver({
       forget(zkeys.get(name) ?? "");
       zkeys.delete(name);
     },
+    triesBuiltIn,
     takesTurn: ({ circuit, files }) => files !== undefined && circuit !== noop.name,
-    async prove(job, { signal, files, turn } = {}) {
+    async prove(job, { signal, files, turn, beforeSnarkjs } = {}) {
       const { circuit } = job;
       if (!circuits.includes(circuit) && !registered.has(circuit)) {
         throw new ProverError("unknown-circuit", `this prover does not serve ${JSON.stringify(circuit)}`);
@@ -159,7 +162,7 @@ export function createProver({
         return cache.attempt(async (place) => {
           const fetched = await fetchTaskFiles(cache, job, place, ending, turn);
           await turn?.begin();
-          return prover.prove(job, { signal: ending, files: fetched });
+          return prover.prove(job, { signal: ending, files: fetched, beforeSnarkjs });
         });
       }
       const own = registered.get(circuit);
@@ -171,7 +174,7 @@ export function createProver({
       const proved =
         rapidsnark && (await withProgram((ending) => proveNatively(rapidsnark, run, order, ending), signal));
       if (proved !== undefined) return proved;
-      const answer = await run(order, signal);
+      const answer = await run(order, signal, beforeSnarkjs);
       if (answer.type !== "proved") throw new Error(`a thread answered ${answer.type}`);
       const { proof, public_inputs, duration_ms } = answer;
       return { proof, public_inputs, duration_ms };

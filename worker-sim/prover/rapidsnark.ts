@@ -11,9 +11,6 @@ import { ProverError } from "./prover-error.ts";
 import type { ThreadJob } from "./thread-job.ts";
 import type { Threads } from "./threads.ts";
 
-/** rapidsnark's process takes 1.2 to 1.6 times the size of the key, and the thread has the witness. */
-export const MEMORY_PER_KEY_BYTE_NATIVE = 2;
-
 export interface Rapidsnark {
   /** The path of the program is absolute. */
   readonly program: string;

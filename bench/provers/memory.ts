@@ -1,0 +1,89 @@
+// Compares the memory that a pool reserves with the peak of its process. One run measures one size, because a peak cannot be reset.
+//
+//   node bench/provers/memory.ts PREFIX [--proofs 1] [--memory-gb 12.8] [--cores N] [--wrong 0] [--cpu-seconds N]
+//
+// PREFIX.zkey and PREFIX.wtns come from fitted-key.ts. With `--wasm FILE --input FILE`, the witness is calculated instead.
+// All proofs start together, each on a thread of its own, and `--wrong` of them get a wrong witness, which starts the fallback to snarkjs.
+// `--cpu-seconds` cancels the proofs early: each has allocated all its memory after about a third of its time.
+
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { parseArgs } from "node:util";
+import { Machine } from "../../worker-sim/pool/machine.ts";
+import { WITNESS_HEAD_BYTES } from "../../worker-sim/prover/binary-files.ts";
+import { estimateOf, fixedBytes } from "../../worker-sim/prover/memory-estimate.ts";
+import { startThreads } from "../../worker-sim/prover/threads.ts";
+
+const text = { type: "string" } as const;
+const { values, positionals } = parseArgs({
+  allowPositionals: true,
+  options: {
+    proofs: { ...text, default: "1" },
+    "memory-gb": { ...text, default: "12.8" },
+    wrong: { ...text, default: "0" },
+    "cpu-seconds": { ...text, default: "Infinity" },
+    cores: text,
+    wasm: text,
+    input: text,
+  },
+});
+const [prefix] = positionals;
+const [proofs, cores] = [Number(values.proofs), values.cores === undefined ? undefined : Number(values.cores)];
+const files = { zkey: `${prefix}.zkey`, wasm: values.wasm };
+const folder = mkdtempSync(join(tmpdir(), "troika-memory-"));
+
+function wrongWitness(): string {
+  const content = readFileSync(`${prefix}.wtns`);
+  writeFileSync(join(folder, "wrong.wtns"), content.fill(7, WITNESS_HEAD_BYTES + 64, WITNESS_HEAD_BYTES + 72));
+  return join(folder, "wrong.wtns");
+}
+
+const { demand } = await estimateOf(files, { rapidsnark: false, built_in: true });
+const machine = new Machine({ memory_gb: Number(values["memory-gb"]) }, fixedBytes(proofs, cores));
+const threads = startThreads(proofs, cores, { spareBytes: () => machine.spare_bytes });
+const cancel = new AbortController();
+const timer = setInterval(() => {
+  const { user, system } = process.cpuUsage();
+  if ((user + system) / 1e6 > Number(values["cpu-seconds"])) cancel.abort();
+}, 100);
+let [running, at_once, reserved] = [0, 0, 0];
+machine.on("change", () => {
+  reserved = Math.max(reserved, machine.memory_bytes - machine.spare_bytes);
+});
+
+async function prove(nth: number): Promise<string> {
+  const input: unknown = values.input === undefined ? {} : JSON.parse(readFileSync(values.input, "utf8"));
+  const given = values.wasm === undefined ? `${prefix}.wtns` : undefined;
+  const task_files = { witness: nth < Number(values.wrong) ? wrongWitness() : given };
+  const job = { circuit: "bench", task_id: String(nth), input, files, task_files };
+  const reservation = await machine.enter(demand, cancel.signal);
+  at_once = Math.max(at_once, ++running);
+  try {
+    return (await threads.run(job, cancel.signal, reservation.fallBack)).type;
+  } finally {
+    running--;
+    reservation.leave();
+  }
+}
+
+const endOf = (error: NodeJS.ErrnoException) => (cancel.signal.aborted ? "cancelled" : (error.code ?? String(error)));
+const ends = await Promise.all(Array.from({ length: proofs }, (_, nth) => prove(nth).catch(endOf)));
+const peak = 1_024 * process.resourceUsage().maxRSS;
+clearInterval(timer);
+await threads.close();
+rmSync(folder, { recursive: true });
+
+const mb = (bytes = 0) => Math.round(bytes / 1e6);
+console.log(
+  JSON.stringify({
+    ends: Object.fromEntries(Array.from(Map.groupBy(ends, String), ([end, { length }]) => [end, length])),
+    at_once,
+    fixed_mb: mb(fixedBytes(proofs, cores)),
+    key_mb: mb(demand.built_in?.key_bytes),
+    proof_mb: mb(demand.bytes),
+    reserved_mb: mb(reserved),
+    peak_mb: mb(peak),
+  }),
+);
+if (peak > reserved) process.exitCode = 1;

@@ -1,0 +1,118 @@
+// Real threads prove a seeded mix of tasks within a tight limit of memory. This checks the reservations, and bench/provers/memory.ts
+// checks that they cover what the process takes.
+
+import { readFileSync, truncateSync, writeFileSync } from "node:fs";
+import { setTimeout as sleep } from "node:timers/promises";
+import { expect, onTestFinished, test } from "vitest";
+import { type Demand, Machine } from "../../../worker-sim/pool/machine.ts";
+import { builtInFiles } from "../../../worker-sim/prover/built-in-files.ts";
+import { DOMAIN_MAX } from "../../../worker-sim/prover/groth16/limits.ts";
+import { estimateOf } from "../../../worker-sim/prover/memory-estimate.ts";
+import { startThreads } from "../../../worker-sim/prover/threads.ts";
+import { CIRCUITS, circuitFiles, SCHEMES } from "../../circuits/index.ts";
+import { Random } from "../../simulation/random.ts";
+import { changedKey } from "./changed-keys.ts";
+
+const BUILT_IN = { rapidsnark: false, built_in: true };
+const THREADS = 3;
+const mul = circuitFiles("mul");
+const KINDS = [
+  { files: mul, input: CIRCUITS.mul.input, end: "proved" },
+  { files: circuitFiles("bits"), input: CIRCUITS.bits.input, end: "proved" },
+  { files: builtInFiles("preimage"), input: { preimage: [1, 2], context: 3 }, end: "proved" },
+  { files: { ...mul, wasm: circuitFiles("mul2").wasm }, input: CIRCUITS.mul.input, end: "no-proof" },
+  { files: mul, input: { p: 2 }, end: "invalid-input" },
+];
+
+/** Adds up what running proofs need, without the machine's own accounts. */
+function needed(running: Iterable<Demand>): number {
+  const demands = [...running];
+  const keys = new Map(demands.map(({ built_in }) => [built_in?.zkey, built_in?.key_bytes ?? 0]));
+  return [...keys.values(), ...demands.map(({ bytes }) => bytes)].reduce((sum, bytes) => sum + bytes, 0);
+}
+
+test("every task of a mix of keys, wrong witnesses and cancellations ends, within MEMORY_GB", async () => {
+  const random = new Random(Number(process.env.SEED ?? 1));
+  const kinds = await Promise.all(
+    KINDS.map(async (kind) => ({ ...kind, ...(await estimateOf(kind.files, BUILT_IN)) })),
+  );
+  // The largest proof fits beside one small proof, but not beside two.
+  const sizes = kinds.map(({ demand }) => needed([demand]));
+  const limit = Math.max(...sizes) + 1.5 * Math.min(...sizes);
+  const machine = new Machine({ memory_gb: limit / 1e9 });
+  const faults: string[] = [];
+  const threads = startThreads(THREADS, 1, {
+    spareBytes: () => machine.spare_bytes,
+    onFault: (circuit) => faults.push(circuit),
+  });
+  onTestFinished(() => threads.close());
+  const running = new Map<number, Demand>();
+  const totals: number[] = [];
+  const tasks = Array.from({ length: 40 }, (_, id) => ({
+    id,
+    ...(random.pick(kinds) ?? expect.unreachable()),
+    cancel_after_ms: id % 10 === 0 ? random.pick([0, 5, 50]) : undefined,
+  }));
+
+  async function prove({ id, files, input, demand, cancel_after_ms }: (typeof tasks)[number]) {
+    const abort = new AbortController();
+    const hold = (now: Demand) => totals.push(needed(running.set(id, now).values()));
+    const reservation = await machine.enter(demand, abort.signal);
+    hold(demand);
+    if (cancel_after_ms !== undefined) void sleep(cancel_after_ms).then(() => abort.abort());
+    async function beforeSnarkjs(): Promise<void> {
+      running.delete(id);
+      await reservation.fallBack();
+      hold({ bytes: demand.built_in?.fallback_bytes ?? Infinity });
+    }
+    try {
+      const job = { circuit: "mix", task_id: String(id), input, files };
+      return (await threads.run(job, abort.signal, beforeSnarkjs)).type;
+    } finally {
+      running.delete(id);
+      reservation.leave();
+    }
+  }
+
+  const queue = tasks.values();
+  const slots = Array.from({ length: THREADS }, async () => {
+    for (const task of queue) {
+      const end = await prove(task).catch((error) => (error.name === "AbortError" ? "cancelled" : error.code));
+      expect(task.cancel_after_ms === undefined ? [task.end] : [task.end, "cancelled"]).toContain(end);
+    }
+  });
+  await Promise.all(slots);
+  expect(Math.max(...totals)).toBeLessThanOrEqual(limit);
+  // The run had fallbacks, and proofs beside the largest one.
+  expect(totals.length).toBeGreaterThan(tasks.length);
+  expect(Math.max(...totals)).toBeGreaterThan(Math.max(...sizes));
+  expect([faults, machine.spare_bytes]).toEqual([[], machine.memory_bytes]);
+});
+
+test("a key that the built-in prover does not get is estimated for snarkjs", async () => {
+  const plonk = circuitFiles("mul", SCHEMES[2]).zkey;
+  for (const [zkey, built_in] of [
+    [plonk, true],
+    [mul.zkey, false],
+  ] as const) {
+    const { demand, warning } = await estimateOf({ zkey }, { rapidsnark: false, built_in });
+    expect([demand, warning]).toEqual([{ bytes: 4 * readFileSync(zkey).length }, undefined]);
+  }
+});
+
+/** A sparse file. Its section H comes last, and replaces the first section of that id. */
+function oversizedKey(): string {
+  const domain = 2 * DOMAIN_MAX;
+  const zkey = changedKey(mul.zkey, (section) => section("header").writeUInt32LE(domain, 80));
+  const content = Buffer.concat([readFileSync(zkey), Buffer.from(Uint32Array.of(9, 64 * domain, 0).buffer)]);
+  content.writeUInt32LE(content.readUInt32LE(8) + 1, 8);
+  writeFileSync(zkey, content);
+  truncateSync(zkey, content.length + 64 * domain);
+  return zkey;
+}
+
+test("a key beyond the limits gets a warning that names rapidsnark, unless the pool has that", async () => {
+  const zkey = oversizedKey();
+  expect((await estimateOf({ zkey }, BUILT_IN)).warning).toMatch(/more than 2\^\d+ constraints.*rapidsnark/);
+  expect((await estimateOf({ zkey }, { ...BUILT_IN, rapidsnark: true })).warning).toBeUndefined();
+});

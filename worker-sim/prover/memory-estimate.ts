@@ -1,0 +1,80 @@
+// Upper estimates of the memory that a pool's threads and their proofs take. `bench/provers/memory.ts` compares them with measured peaks.
+
+import { open, stat } from "node:fs/promises";
+import { availableParallelism } from "node:os";
+import type { Demand } from "../pool/machine.ts";
+import { GROTH16_SECTION, type ProvingKey, readProvingKey, withSections } from "./binary-files.ts";
+import { initialMemoryBytes } from "./calculator-code.ts";
+import { fits, sizeWarning } from "./groth16/limits.ts";
+import { suitsRapidsnark } from "./rapidsnark.ts";
+
+/** The main thread, with its connections and downloads. */
+const PROCESS_BYTES = 150e6;
+/** A proving thread keeps its code, its MSM buckets and its recent calculators between proofs. */
+const THREAD_BYTES = 90e6;
+const HELPER_BYTES = 60e6;
+
+/** A loaded point has six doubles for each coordinate in the base field, and the index of its scalar. */
+const [G1_BYTES, G2_BYTES] = [100, 196];
+/** The built-in prover has two copies of the witness, and the MSMs' lists of positions. */
+const BYTES_PER_SIGNAL = 80;
+/** The three polynomials of the quotient, the twiddle factors, and the scalars of H. */
+const BYTES_PER_DOMAIN_ELEMENT = 210;
+
+/** snarkjs takes 2.6 to 4 times the size of the key. */
+const SNARKJS_BYTES_PER_KEY_BYTE = 4;
+/** rapidsnark's process takes 1.2 to 1.6 times the size of the key, and the thread has the witness. */
+const RAPIDSNARK_BYTES_PER_KEY_BYTE = 2;
+
+/** The file is in memory as it was read, as it was patched, and in V8's module. */
+const CALCULATOR_COPIES = 3;
+/** A calculator of circom 1 does not declare its memory. This is what one of circom 2 takes for SHA-256. */
+const CIRCOM_1_BYTES_PER_SIGNAL = 260;
+/** The memory section follows the list of functions, which has about one byte for each. */
+const CALCULATOR_HEAD_BYTES = 1e6;
+
+/** What the pool's process takes when all its threads and helpers have worked, and no proof runs. */
+export function fixedBytes(threads: number, cores: number = availableParallelism()): number {
+  return PROCESS_BYTES + threads * THREAD_BYTES + (cores - 1) * HELPER_BYTES;
+}
+
+async function calculatorBytes(wasm: string | undefined, header: ProvingKey | undefined): Promise<number> {
+  if (wasm === undefined) return 0;
+  const file = await open(wasm);
+  try {
+    const { buffer, bytesRead } = await file.read({ buffer: Buffer.alloc(CALCULATOR_HEAD_BYTES) });
+    const signals_bytes =
+      initialMemoryBytes(buffer.subarray(0, bytesRead)) ??
+      CIRCOM_1_BYTES_PER_SIGNAL * (header?.witness_size ?? 0);
+    return signals_bytes + CALCULATOR_COPIES * (await file.stat()).size;
+  } finally {
+    await file.close();
+  }
+}
+
+export interface Estimate {
+  readonly demand: Demand;
+  /** Set if snarkjs proves the circuit only because it is too large for the built-in prover. */
+  readonly warning?: string | undefined;
+}
+
+/** Estimates one proof of a circom circuit from the headers of its files. */
+export async function estimateOf(
+  { zkey, wasm }: { readonly zkey: string; readonly wasm?: string | undefined },
+  has: { readonly rapidsnark: boolean; readonly built_in: boolean },
+): Promise<Estimate> {
+  // The thread reports a key that cannot be read.
+  const header = await readProvingKey(zkey).catch(() => undefined);
+  const [{ size }, calculator] = [await stat(zkey), await calculatorBytes(wasm, header)];
+  if (has.rapidsnark && (await suitsRapidsnark(zkey)))
+    return { demand: { bytes: calculator + RAPIDSNARK_BYTES_PER_KEY_BYTE * size } };
+  const fallback_bytes = calculator + SNARKJS_BYTES_PER_KEY_BYTE * size;
+  if (header === undefined || !has.built_in) return { demand: { bytes: fallback_bytes } };
+  if (!fits(header)) return { demand: { bytes: fallback_bytes }, warning: sizeWarning(header) };
+  const { witness_size, domain } = header;
+  const terms_bytes = await withSections(zkey, "zkey", async ({ length }) => length(GROTH16_SECTION.terms));
+  // The sections A, B and C have a point for each signal. Points at infinity take no memory, but only a load finds them.
+  const key_bytes = terms_bytes + (2 * G1_BYTES + G2_BYTES) * witness_size + G1_BYTES * domain;
+  const bytes = calculator + BYTES_PER_SIGNAL * witness_size + BYTES_PER_DOMAIN_ELEMENT * domain;
+  return { demand: { bytes, built_in: { zkey, key_bytes, fallback_bytes } } };
+}
