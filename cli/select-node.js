@@ -70,10 +70,20 @@ function privateNode() {
   return path;
 }
 
+/** Returns the flags that this process lacks to run WebAssembly under `ulimit -v`. worker-sim/prover/address-space.ts explains them. */
+function missingFlags() {
+  const [limits, no_guards] = ["/proc/self/limits", "--disable-wasm-trap-handler"];
+  if (process.execArgv.includes(no_guards) || !existsSync(limits)) return [];
+  const [, bytes] = /^Max address space +(\d+)/m.exec(readFileSync(limits, "utf8")) ?? [];
+  if (bytes === undefined) return [];
+  // One memory may take a sixteenth of the addresses. A page has 2^16 bytes, and there are at most 2^16 pages.
+  return [no_guards, `--wasm-max-mem-pages=${Math.min(Math.floor(Number(bytes) / 2 ** 20), 2 ** 16)}`];
+}
+
 /** Node 20 cannot replace its own process. So this one stays, passes signals on, and ends as the other does. */
 function relaunch(/** @type {string} */ node) {
   // The child is detached. Otherwise Ctrl-C would reach it twice, which means "do not wait for proofs".
-  const child = spawn(node, [...process.execArgv, ...process.argv.slice(1)], {
+  const child = spawn(node, [...missingFlags(), ...process.execArgv, ...process.argv.slice(1)], {
     env: { ...process.env, [RELAUNCHED]: "1" },
     stdio: ["inherit", "inherit", "inherit", "ipc"],
     detached: true,
@@ -100,6 +110,11 @@ export async function onNewEnoughNode(main) {
   delete process.env[RELAUNCHED];
   if (!isNewEnough(process.versions.node))
     return relaunched ? refuse("that is too old") : relaunch(privateNode());
+  const flags = missingFlags();
+  if (flags.length > 0) {
+    const { execPath, execArgv, argv, env } = process;
+    process.execve?.(execPath, [execPath, ...flags, ...execArgv, ...argv.slice(1)], env);
+  }
   if (relaunched) {
     // If the first process is killed, this one ends too.
     const end = () => process.kill(process.pid, "SIGTERM");

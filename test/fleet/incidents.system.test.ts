@@ -5,10 +5,11 @@ import { dirname, join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { pathToFileURL } from "node:url";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
+import { fixedBytes } from "../../worker-sim/prover/memory-estimate.ts";
 import { troika } from "../cli/in-process.ts";
 import { type Cluster, ready, startCluster } from "../cluster/harness.ts";
 import { ZKVM_WORKER } from "../proofs/registered/fixtures.ts";
-import { registerPreimage, verifying_key } from "../worker-sim/registered.ts";
+import { preimageBytes, registerPreimage, verifying_key } from "../worker-sim/registered.ts";
 import { CHECKOUT, type Machine, PROVE, PROVE_SLOWLY, startFleet, until } from "./fleet.ts";
 import { startLink } from "./link.ts";
 
@@ -219,7 +220,7 @@ describe.concurrent("a task does not pay for a machine's fault", () => {
     const tasks = await Promise.all(
       ["1", "2"].map((value) => fleet.submit({ input: { preimage: [value, "2"] } }, "large")),
     );
-    const MEMORY_GB = String((5 * (artifacts.zkey?.bytes ?? 0)) / 1e9);
+    const MEMORY_GB = ((fixedBytes(2) + 1.25 * (await preimageBytes())) / 1e9).toFixed(9);
     const machine = (
       await fleet.machine("", { env: { CIRCUITS: "large", CONCURRENCY: "2", PREFETCH: "0", MEMORY_GB } })
     ).start();

@@ -12,7 +12,7 @@ import { runPool } from "../../worker-sim/pool/library.ts";
 import { openSpool } from "../../worker-sim/pool/spool.ts";
 import { troika } from "../cli/in-process.ts";
 import { type Cluster, eventually, ownCluster, ready, startCluster } from "../cluster/harness.ts";
-import { registerPreimage, verifying_key } from "../worker-sim/registered.ts";
+import { preimageBytes, registerPreimage, verifying_key } from "../worker-sim/registered.ts";
 import { startLink } from "./link.ts";
 import { openWorkshop, type RunningPool, resident, script, type Workshop } from "./workshop.ts";
 
@@ -86,7 +86,7 @@ describe.concurrent("a machine that knows that it cannot work takes no work", ()
     const body = JSON.stringify({ system: "groth16", verifying_key, signals, artifacts });
     expect((await cluster.json("/api/v1/circuits/large", { method: "PUT", body })).status).toBe(201);
     const task_id = await shop.submit("large", { input: { preimage: ["1", "2"] } });
-    const MEMORY_GB = ((4 * (artifacts.zkey?.bytes ?? 0)) / 2.4e9).toFixed(9);
+    const MEMORY_GB = ((await preimageBytes()) / 2.4e9).toFixed(9);
     const pool = await shop.pool({}, { env: { CIRCUITS: "large", MEMORY_GB } });
     await until("the reason is shown", async () => /large: .*MEMORY_GB/.test(await shown(shop, pool)));
     expect((await shop.client.workers.get(pool.worker_id)).circuits).toEqual([]);

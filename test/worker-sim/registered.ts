@@ -3,6 +3,8 @@ import { createHash } from "node:crypto";
 import { readFileSync } from "node:fs";
 import { poseidon2 } from "poseidon-lite";
 import { circuits } from "../../src/proofs/index.ts";
+import { builtInFiles } from "../../worker-sim/prover/built-in-files.ts";
+import { estimateOf } from "../../worker-sim/prover/memory-estimate.ts";
 import type { RegisteredCircuit } from "../../worker-sim/prover/registered-circuit.ts";
 import type { ProofJob } from "../../worker-sim/prover/witness.ts";
 import type { FileServer } from "./artifacts/file-server.ts";
@@ -28,6 +30,12 @@ export function registerPreimage(server: FileServer, name: string): RegisteredCi
     signals: [{ name: "digest" }, { name: "context", from: "context" }],
     artifacts: { wasm: artifact("wasm"), zkey: artifact("zkey") },
   };
+}
+
+/** What a pool reserves for one such proof, with its key. */
+export async function preimageBytes(): Promise<number> {
+  const { demand } = await estimateOf(builtInFiles("preimage"), { rapidsnark: false, built_in: true });
+  return demand.bytes + (demand.built_in?.key_bytes ?? 0);
 }
 
 /** A lease of it, and the public signals that its proof must have. */

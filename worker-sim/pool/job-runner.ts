@@ -19,7 +19,7 @@ import { afterDirective, INTERRUPTED, leasesToPull, prefetchDepth, startsUnasked
 import { type Delivery, deliverFailure, deliverProof, giveBack, keep } from "./delivery.ts";
 import { failureMessage } from "./failure-message.ts";
 import type { Job, Jobs } from "./jobs.ts";
-import type { Machine } from "./machine.ts";
+import { type Demand, type Machine, NO_DEMAND, type Reservation } from "./machine.ts";
 import type { PoolMetrics } from "./metrics.ts";
 import { type Listing, reportPhases } from "./phases.ts";
 import { Progress } from "./progress.ts";
@@ -68,7 +68,7 @@ export interface JobRunnerOptions {
   readonly spool: Spool | undefined;
   readonly machine: Machine;
   readonly pauses: CircuitPauses;
-  readonly memoryOf: (circuit: string) => number;
+  readonly memoryOf: (circuit: string) => Demand;
   /** Whether the pool was told to end. */
   readonly isEnding: () => boolean;
   readonly knowsPhases: () => boolean;
@@ -116,7 +116,7 @@ export function createJobRunner(options: JobRunnerOptions): JobRunner {
   let released_at_capacity = 0;
   machine.on("change", () => jobs.wake());
 
-  const room = () => machine.room(Math.max(0, ...prover.circuits.map(({ name }) => memoryOf(name))));
+  const room = () => Math.min(machine.room(NO_DEMAND), ...prover.circuits.map(({ name }) => machine.room(memoryOf(name))));
   const isUnstarted = ({ state }: Job) => state === "fetching" || state === "waiting";
   const hasEnded = ({ state }: Job) => state === "delivering" || state === "reporting";
   const stalled = () => jobs.all.filter((job) => job.stalled === "server").length;
@@ -169,8 +169,8 @@ export function createJobRunner(options: JobRunnerOptions): JobRunner {
   function releaseAtCapacity(job: Job): void {
     giveUp(job);
     released_at_capacity++;
-    void machine.enter(0, delivery.signal).then(
-      (leave) => {
+    void machine.enter(NO_DEMAND, delivery.signal).then(
+      ({ leave }) => {
         released_at_capacity--;
         leave();
       },
@@ -190,8 +190,8 @@ export function createJobRunner(options: JobRunnerOptions): JobRunner {
     options.onResize();
   }
 
-  function turnOf(job: Job): Turn {
-    let leave: (() => void) | undefined;
+  function turnOf(job: Job): Turn & Pick<Reservation, "fallBack"> {
+    let reservation: Reservation | undefined;
     /** More prefetching is no help against a full disk or a failing server. */
     let stalled_once = false;
     function endDownloads(): void {
@@ -202,8 +202,8 @@ export function createJobRunner(options: JobRunnerOptions): JobRunner {
       endDownloads();
       const own = disks.get(job)?.own;
       if (own?.state === "proving") own.state = "ended";
-      leave?.();
-      leave = undefined;
+      reservation?.leave();
+      reservation = undefined;
       in_slot.delete(job);
       jobs.wake();
     }
@@ -221,10 +221,11 @@ export function createJobRunner(options: JobRunnerOptions): JobRunner {
       const timer =
         machine.max_proofs && !knowsPhases() ? setTimeout(releaseAtCapacity, AT_CAPACITY_MS, job) : undefined;
       const entering = machine.enter(memoryOf(job.lease.circuit), job.abort.signal);
-      leave = await entering.finally(() => clearTimeout(timer));
+      reservation = await entering.finally(() => clearTimeout(timer));
     }
     return {
       slot,
+      fallBack: async () => reservation?.fallBack(),
       worksIn(directory, all) {
         const own = all.of(directory);
         if (own === undefined) return;
@@ -302,7 +303,7 @@ export function createJobRunner(options: JobRunnerOptions): JobRunner {
     try {
       if (!proving.takesTurn?.(lease)) await turn.begin();
       const options = { signal: job.abort.signal, onProgress, ...(job.state === "fetching" && { turn }) };
-      const proved = await proving.prove(lease, options);
+      const proved = await proving.prove(lease, { ...options, beforeSnarkjs: turn.fallBack });
       jobs.move(job, "delivering");
       return proved;
     } catch (cause) {

@@ -21,6 +21,8 @@ export interface MachineLimits {
   readonly max_proofs?: number | undefined;
   /** The memory for the pool's process. The default is most of what the machine or the cgroup has. */
   readonly memory_gb?: number | undefined;
+  /** What a limit on virtual memory leaves for proofs. */
+  readonly address_bytes?: number | undefined;
 }
 
 /** The memory that one proof needs. */
@@ -57,6 +59,8 @@ const size = (bytes: number): string => {
 export class Machine extends EventEmitter<{ change: [] }> {
   readonly max_proofs: number | undefined;
   readonly memory_bytes: number;
+  /** What the operator must raise to get more memory. */
+  readonly #setting: string;
   readonly #fixed_bytes: number;
   /** The memory that each admitted proof holds now. */
   readonly #held = new Map<symbol, Demand>();
@@ -68,11 +72,13 @@ export class Machine extends EventEmitter<{ change: [] }> {
   readonly #falling_back: symbol[] = [];
 
   /** @param fixed_bytes what the process and its threads take without a proof */
-  constructor({ max_proofs, memory_gb }: MachineLimits = {}, fixed_bytes = 0) {
+  constructor({ max_proofs, memory_gb, address_bytes = Infinity }: MachineLimits = {}, fixed_bytes = 0) {
     super();
     this.setMaxListeners(0);
     this.max_proofs = max_proofs;
-    this.memory_bytes = memory_gb === undefined ? USABLE_SHARE * presentMemory() : memory_gb * 1e9;
+    const memory_bytes = memory_gb === undefined ? USABLE_SHARE * presentMemory() : memory_gb * 1e9;
+    this.memory_bytes = Math.min(memory_bytes, fixed_bytes + address_bytes);
+    this.#setting = this.memory_bytes < memory_bytes ? "ulimit -v" : "MEMORY_GB";
     this.#fixed_bytes = fixed_bytes;
   }
 
@@ -99,7 +105,7 @@ export class Machine extends EventEmitter<{ change: [] }> {
     if (needed <= Math.min(2 * this.memory_bytes, existing)) return;
     throw new ProverError(
       "out-of-memory",
-      `a proof needs about ${size(needed)}, but this pool has ${size(this.memory_bytes)} (MEMORY_GB)`,
+      `a proof needs about ${size(needed)}, but this pool has ${size(this.memory_bytes)} (${this.#setting})`,
     );
   }
 
@@ -141,7 +147,7 @@ export class Machine extends EventEmitter<{ change: [] }> {
     if (this.#fixed_bytes + bytes > this.memory_bytes) {
       throw new ProverError(
         "no-proof",
-        `the built-in prover found no valid proof, so the witness probably does not satisfy the proving key. To confirm that with snarkjs, this pool would need about ${size(this.#fixed_bytes + bytes)}, but it has ${size(this.memory_bytes)} (MEMORY_GB)`,
+        `the built-in prover found no valid proof, so the witness probably does not satisfy the proving key. To confirm that with snarkjs, this pool would need about ${size(this.#fixed_bytes + bytes)}, but it has ${size(this.memory_bytes)} (${this.#setting})`,
       );
     }
     this.#falling_back.push(ticket);

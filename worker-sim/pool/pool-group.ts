@@ -11,6 +11,7 @@ import { createCommandProver } from "../commands/command-prover.ts";
 import { openFailedOutputs } from "../commands/failed-outputs.ts";
 import { killOrphansOfDeadPools } from "../commands/orphans.ts";
 import type { CommandGroup } from "../commands/provers-file.ts";
+import { divideAddresses } from "../prover/address-space.ts";
 import { openCoreSets } from "../prover/core-sets.ts";
 import { MEMORY_PER_ROW } from "../prover/noir/prover.ts";
 import { estimateOf, fixedBytes } from "../prover/memory-estimate.ts";
@@ -44,6 +45,8 @@ export async function createPoolGroup(options: PoolGroupOptions): Promise<PoolGr
   const { configuration, client, metrics, log, env, read_every_ms } = options;
   const { worker_id, threads, circuits, provers, drain_ms, idle_exit_ms, prefetch } = configuration;
   const { groups = [], hosts = {} } = provers ?? {};
+  const { proof_cores = availableParallelism() } = configuration;
+  const addresses = divideAddresses(threads, proof_cores);
   const identities = await poolIdentities(configuration.identity_file);
   if (groups.length > 0) {
     const ended = await killOrphansOfDeadPools();
@@ -64,7 +67,7 @@ export async function createPoolGroup(options: PoolGroupOptions): Promise<PoolGr
     capabilities: ["files"],
     spool,
     recovered: deliverSpool({ client, log, signal: over.signal }, spool),
-    machine: new Machine(configuration, fixedBytes(threads, configuration.proof_cores)),
+    machine: new Machine({ ...configuration, address_bytes: addresses?.data_bytes }, fixedBytes(threads, proof_cores)),
     client,
     boot_id: randomUUID(),
     metrics,
@@ -115,7 +118,7 @@ export async function createPoolGroup(options: PoolGroupOptions): Promise<PoolGr
     prover,
     async onDownloaded({ name, system }: RegisteredCircuit, { zkey, wasm }: Readonly<Record<string, string>>) {
       if (zkey === undefined || system === "noir") return;
-      const has = { rapidsnark: rapidsnark !== undefined, built_in: prover.triesBuiltIn(zkey) };
+      const has = { rapidsnark: rapidsnark !== undefined, built_in: prover.triesBuiltIn(zkey), wasm_bytes: addresses?.wasm_bytes };
       const { demand, warning } = await estimateOf({ zkey, wasm }, has);
       demands.set(name, demand);
       if (warning !== undefined) log("snarkjs proves this circuit", { circuit: name, reason: warning }, "warn");

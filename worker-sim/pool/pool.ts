@@ -19,7 +19,7 @@ import type { Delivery } from "./delivery.ts";
 import { createJobRunner } from "./job-runner.ts";
 import { type Job, Jobs } from "./jobs.ts";
 import type { PoolLog } from "./log.ts";
-import { Machine } from "./machine.ts";
+import { type Demand, Machine, NO_DEMAND } from "./machine.ts";
 import { PoolMetrics } from "./metrics.ts";
 import { type WorkerProblem, watchProblems } from "./problems.ts";
 import { createSession, pause, superseded } from "./session.ts";
@@ -62,8 +62,8 @@ export interface PoolOptions {
   /** Resolves when the results of earlier pools are delivered. */
   readonly recovered?: Promise<void>;
   readonly machine?: Machine;
-  /** Bytes that one proof takes; unknown if absent. */
-  readonly memoryOf?: (circuit: string) => number;
+  /** The memory that one proof takes; unknown if absent. */
+  readonly memoryOf?: (circuit: string) => Demand;
   readonly metrics?: PoolMetrics;
   readonly log: PoolLog;
 }
@@ -143,7 +143,7 @@ export function createPool(options: PoolOptions): Pool {
     prefetch,
     spool: options.spool,
     machine,
-    memoryOf: options.memoryOf ?? (() => 0),
+    memoryOf: options.memoryOf ?? (() => NO_DEMAND),
     isEnding: () => draining,
     knowsPhases: () => phases,
     report() {

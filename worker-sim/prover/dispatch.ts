@@ -83,12 +83,13 @@ export function createDispatcher(runOnThread: RunOnThread, options: DispatchOpti
     async run(job, signal, beforeSnarkjs) {
       if (job.witness_file !== undefined || job.to_verify !== undefined) return runWithoutKey(job, signal);
       const zkey = zkeyOf(job);
-      const is_tried = triesBuiltIn(zkey);
-      const proved = is_tried ? await proveBuiltIn(job, signal) : undefined;
+      const proved = triesBuiltIn(zkey) ? await proveBuiltIn(job, signal) : undefined;
       if (proved !== undefined) return proved;
+      const is_fallback = triesBuiltIn(zkey);
       await beforeSnarkjs?.();
-      const made = await runWithoutKey(job, signal);
-      if (is_tried && triesBuiltIn(zkey)) {
+      const made = await runWithoutKey({ ...job, is_fallback }, signal);
+      // Of several fallbacks with one key, only the first reports the fault.
+      if (triesBuiltIn(zkey)) {
         for_snarkjs.add(zkey);
         keys.forget(zkey);
         options.onFault?.(job.circuit);

@@ -18,6 +18,12 @@ export async function useEngine(curve: CurveName, cores: number): Promise<void> 
   install(engine);
 }
 
+/** Frees the engine of this thread, whose memory never shrinks after a large proof. */
+export function dropEngine(curve: CurveName): void {
+  engines.delete(`${curve} on 1`);
+  Object.assign(globalThis, { [`curve_${curve}`]: null });
+}
+
 async function build(curve: CurveName, cores: number): Promise<Curve> {
   const { curves } = await loadSnarkjs();
   // snarkjs starts a thread for each entry of this list, which has all cores of the host even in a small container.

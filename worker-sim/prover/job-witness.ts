@@ -1,9 +1,11 @@
 /** The witness of a job, in a proving thread: calculated from its inputs or taken from its file, and compared with its statement. */
 import { readFile } from "node:fs/promises";
 import { InvalidField, readSignals, type SignalValues } from "../../src/proofs/signal-input.ts";
+import { ADDRESS_LIMIT } from "./address-space.ts";
 import { BadFile, readWitness, type Witness, witnessIn } from "./binary-files.ts";
 import { builtInContent, builtInFiles } from "./built-in-files.ts";
 import { type Calculator, loadCalculator, NoWitness } from "./calculator.ts";
+import { collectAfter } from "./groth16/garbage.ts";
 import { joinedSignals, readInputFile } from "./input-file.ts";
 import { ProverError } from "./prover-error.ts";
 import { loadSnarkjs } from "./snarkjs.ts";
@@ -73,6 +75,8 @@ async function calculate(job: ThreadJob): Promise<Uint8Array> {
   const signals = await signalsOf(job).catch((error: unknown) =>
     Promise.reject(asUnknownSignal(error, calculator)),
   );
+  // Each instance of a calculator holds its addresses until it is collected.
+  if (ADDRESS_LIMIT !== undefined) collectAfter(Infinity);
   return calculator?.calculate(signals) ?? calculateForCircom1(wasm, signals);
 }
 

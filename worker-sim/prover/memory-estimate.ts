@@ -6,6 +6,7 @@ import type { Demand } from "../pool/machine.ts";
 import { GROTH16_SECTION, type ProvingKey, readProvingKey, withSections } from "./binary-files.ts";
 import { initialMemoryBytes } from "./calculator-code.ts";
 import { fits, sizeWarning } from "./groth16/limits.ts";
+import { ProverError } from "./prover-error.ts";
 import { suitsRapidsnark } from "./rapidsnark.ts";
 
 /** The main thread, with its connections and downloads. */
@@ -30,6 +31,8 @@ const RAPIDSNARK_BYTES_PER_KEY_BYTE = 2;
 const CALCULATOR_COPIES = 3;
 /** A calculator of circom 1 does not declare its memory. This is what one of circom 2 takes for SHA-256. */
 const CIRCOM_1_BYTES_PER_SIGNAL = 260;
+/** A calculator's memory grows with its stack. */
+const CALCULATOR_STACK_BYTES = 16e6;
 /** The memory section follows the list of functions, which has about one byte for each. */
 const CALCULATOR_HEAD_BYTES = 1e6;
 
@@ -38,15 +41,15 @@ export function fixedBytes(threads: number, cores: number = availableParallelism
   return PROCESS_BYTES + threads * THREAD_BYTES + (cores - 1) * HELPER_BYTES;
 }
 
-async function calculatorBytes(wasm: string | undefined, header: ProvingKey | undefined): Promise<number> {
-  if (wasm === undefined) return 0;
+async function calculatorOf(wasm: string | undefined, header: ProvingKey | undefined) {
+  if (wasm === undefined) return { wasm_bytes: 0, code_bytes: 0 };
   const file = await open(wasm);
   try {
     const { buffer, bytesRead } = await file.read({ buffer: Buffer.alloc(CALCULATOR_HEAD_BYTES) });
-    const signals_bytes =
+    const wasm_bytes =
       initialMemoryBytes(buffer.subarray(0, bytesRead)) ??
       CIRCOM_1_BYTES_PER_SIGNAL * (header?.witness_size ?? 0);
-    return signals_bytes + CALCULATOR_COPIES * (await file.stat()).size;
+    return { wasm_bytes, code_bytes: CALCULATOR_COPIES * (await file.stat()).size };
   } finally {
     await file.close();
   }
@@ -58,14 +61,24 @@ export interface Estimate {
   readonly warning?: string | undefined;
 }
 
-/** Estimates one proof of a circom circuit from the headers of its files. */
+/**
+ * Estimates one proof of a circom circuit from the headers of its files.
+ * @throws {ProverError} if the witness calculator needs a larger WebAssembly memory than `has.wasm_bytes`
+ */
 export async function estimateOf(
   { zkey, wasm }: { readonly zkey: string; readonly wasm?: string | undefined },
-  has: { readonly rapidsnark: boolean; readonly built_in: boolean },
+  has: { readonly rapidsnark: boolean; readonly built_in: boolean; readonly wasm_bytes?: number | undefined },
 ): Promise<Estimate> {
   // The thread reports a key that cannot be read.
   const header = await readProvingKey(zkey).catch(() => undefined);
-  const [{ size }, calculator] = [await stat(zkey), await calculatorBytes(wasm, header)];
+  const [{ size }, { wasm_bytes, code_bytes }] = [await stat(zkey), await calculatorOf(wasm, header)];
+  if (wasm_bytes + CALCULATOR_STACK_BYTES > (has.wasm_bytes ?? Infinity)) {
+    throw new ProverError(
+      "out-of-memory",
+      `the witness calculator needs ${Math.ceil(wasm_bytes / 1e6)} MB, which the limit on virtual memory (ulimit -v) does not leave to each thread. Raise the limit, or lower CONCURRENCY and PROOF_CORES`,
+    );
+  }
+  const calculator = wasm_bytes + code_bytes;
   if (has.rapidsnark && (await suitsRapidsnark(zkey)))
     return { demand: { bytes: calculator + RAPIDSNARK_BYTES_PER_KEY_BYTE * size } };
   const fallback_bytes = calculator + SNARKJS_BYTES_PER_KEY_BYTE * size;

@@ -6,7 +6,7 @@ import { constants, getPriority, setPriority } from "node:os";
 import { compiled, installPoseidon } from "../../src/proofs/poseidon/poseidon.ts";
 import { BadFile, misfit, type ProvingKey, readProvingKey, type Witness } from "./binary-files.ts";
 import { builtInContent, zkeyOf } from "./built-in-files.ts";
-import { useEngine } from "./engines.ts";
+import { dropEngine, useEngine } from "./engines.ts";
 import { assertValid, loadChecked, proveBuiltIn } from "./groth16/checked.ts";
 import { collectAfter, collectWhenAsked } from "./groth16/garbage.ts";
 import { fits } from "./groth16/limits.ts";
@@ -87,12 +87,12 @@ async function proveWithSnarkjs(
   header: ProvingKey,
   witness: Witness,
 ): Promise<ThreadProof> {
-  const { circuit, files, cores } = order;
+  const { circuit, files, cores, is_fallback } = order;
   const { protocol, curve } = header.verifying_key;
   const snarkjs = await loadSnarkjs();
-  await useEngine(curve, witness.witness_size < SPREAD_SIGNALS_MIN ? 1 : cores);
+  await useEngine(curve, is_fallback || witness.witness_size < SPREAD_SIGNALS_MIN ? 1 : cores);
   const zkey = files?.zkey ?? (await builtInContent(circuit, "zkey"));
-  const { proof, publicSignals: public_inputs } = await snarkjs[protocol].prove(zkey, witness.file);
+  const { proof, publicSignals: public_inputs } = await snarkjs[protocol].prove(zkey, witness.file).finally(() => is_fallback && dropEngine(curve));
   // PLONK and FFLONK throw for a witness that does not satisfy the key.
   if (protocol === "groth16") assertValid(circuit, header, { proof, public_inputs });
   return { proof, public_inputs };

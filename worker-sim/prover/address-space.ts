@@ -1,0 +1,62 @@
+// Lets the threads work under a limit on virtual memory (`ulimit -v`), as Slurm sets it.
+//
+// V8 surrounds each WebAssembly memory with gigabytes of guard pages, unless Node runs with --disable-wasm-trap-handler, which
+// cli/select-node.js adds under any such limit. Even then, a memory reserves addresses for its largest possible size of 4 GB. So the pool
+// lowers that size until the memories of all its threads fit.
+
+import { readFileSync } from "node:fs";
+import { setFlagsFromString } from "node:v8";
+import { UsageProblem } from "../../process/problem.ts";
+
+/** A thread reserves this much for its heap, its compiled code and its arena of malloc. */
+const THREAD_BYTES = 0.5e9;
+/** The numbers of WebAssembly memories, with the witness calculator and snarkjs. */
+const MEMORIES = { proving: 8, helper: 4 };
+/** This share of the free addresses is left to keys and to the buffers of proofs. */
+const DATA_SHARE = 1 / 3;
+const [WASM_BYTES_MIN, WASM_BYTES_MAX] = [64e6, 2 ** 32];
+const PAGE_BYTES = 65_536;
+
+function numberIn(file: string, pattern: RegExp): number | undefined {
+  if (process.platform !== "linux") return undefined;
+  try {
+    const [, digits] = pattern.exec(readFileSync(`/proc/self/${file}`, "utf8")) ?? [];
+    return digits === undefined ? undefined : Number(digits);
+  } catch {
+    // A sandbox can hide /proc.
+    return undefined;
+  }
+}
+
+/** The process's limit in bytes, if it has one. */
+export const ADDRESS_LIMIT: number | undefined = numberIn("limits", /^Max address space +(\d+)/m);
+
+export interface AddressBudget {
+  /** What keys and proofs may take together. */
+  readonly data_bytes: number;
+  /** The largest size of one WebAssembly memory. */
+  readonly wasm_bytes: number;
+}
+
+/**
+ * Call it before the threads start. Returns undefined if there is no limit.
+ * @throws {UsageProblem} if the limit is too low for this many threads
+ */
+export function divideAddresses(threads: number, cores: number): AddressBudget | undefined {
+  if (ADDRESS_LIMIT === undefined) return undefined;
+  const used = 1_024 * (numberIn("status", /^VmSize:\s+(\d+)/m) ?? 0);
+  const helpers = cores - 1;
+  const fixed = used + (threads + helpers) * THREAD_BYTES;
+  const memories = threads * MEMORIES.proving + helpers * MEMORIES.helper;
+  const free = ADDRESS_LIMIT - fixed;
+  const wasm_bytes = Math.min(((1 - DATA_SHARE) * free) / memories, WASM_BYTES_MAX);
+  if (wasm_bytes < WASM_BYTES_MIN) {
+    const gb = (bytes: number) => `${(bytes / 1e9).toFixed(1)} GB`;
+    const needed = fixed + (memories * WASM_BYTES_MIN) / (1 - DATA_SHARE);
+    throw new UsageProblem(
+      `The virtual memory of this process is limited to ${gb(ADDRESS_LIMIT)} (ulimit -v), but the pool needs at least ${gb(needed)} with CONCURRENCY=${threads} and PROOF_CORES=${cores}. Raise the limit, or lower these settings.`,
+    );
+  }
+  setFlagsFromString(`--wasm-max-mem-pages=${Math.floor(wasm_bytes / PAGE_BYTES)}`);
+  return { data_bytes: free - memories * wasm_bytes, wasm_bytes };
+}
