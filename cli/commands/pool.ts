@@ -26,7 +26,7 @@ const SETTINGS: readonly (readonly [variable: string, flag: string, meaning: str
   ["GROTH16_PROVER", "--groth16-prover <name>", "built-in (the default), built-in-no-avx2 or snarkjs"],
   ["PREFETCH", "--prefetch <n>", "tasks that wait for a thread; by default 1"],
   ["MAX_PROOFS", "--max-proofs <n>", "proofs at once, of threads and commands together"],
-  ["MEMORY_GB", "--memory-gb <n>", "memory for the threads' proofs; by default 80 % of the machine's"],
+  ["MEMORY_GB", "--memory-gb <n>", "memory for the pool, without commands; by default 80 % of the machine's"],
   ["ARTIFACTS_DIR", "--artifacts-dir <dir>", "where downloads are kept; by default ~/.cache/troika"],
   ["ARTIFACTS_GB", "--artifacts-gb <n>", "limit for the files of circuits; by default 20"],
   ["SPOOL_DIR", "--spool-dir <dir>", "where undelivered results are kept; by default beside the downloads"],

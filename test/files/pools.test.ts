@@ -303,3 +303,15 @@ test("a witness-only circuit is proved from witness files, by threads and by com
   }
   expect((await client.workers.get("gpu")).circuits).toEqual(["only-threads"]);
 });
+
+test("a wrong witness fails without snarkjs where that would exceed MEMORY_GB", async () => {
+  const { wasm, zkey } = circuitFiles("mul");
+  const witness = join(folder, "wrong.wtns");
+  await wtns.calculate({ p: 2, s: 3 }, wasm, witness);
+  writeFileSync(witness, Buffer.concat([readFileSync(witness).subarray(0, -32), Buffer.alloc(32)]));
+  await troika("circuits", "add", "tight", "--zkey", zkey, "--public", "p");
+  await startPool("gpu", { CIRCUITS: "tight", MEMORY_GB: "0.1" });
+  await expect(
+    troika("submit", "tight", '{"p":2}', "--file", `witness=${witness}`, "--max-attempts", "1"),
+  ).rejects.toThrow(/no-proof: .*To confirm that with snarkjs.*MEMORY_GB/);
+});

@@ -40,7 +40,7 @@ export interface PoolConfiguration extends MachineLimits {
   readonly log_sealed_errors?: true;
   /** How long the pool waits for its proofs when it is stopped; one lease period if absent. */
   readonly drain_ms?: number | undefined;
-  /** The pool ends after so long without work; never if absent. */
+  /** The pool ends after this long without work; never if absent. */
   readonly idle_exit_ms?: number | undefined;
   /** Port of `/metrics`; 0 chooses a free port. If absent, there are no metrics. */
   readonly metrics_port?: number | undefined;

@@ -18,11 +18,11 @@ import type { PoolLog } from "./log.ts";
 import type { Pool } from "./pool.ts";
 
 const READ_EVERY_MS = 10_000;
-/** Pauses after a failed download double up to this. */
+/** The backoff after a failed download doubles up to this limit. */
 const RETRY_MS_MAX = 3_600_000;
-/** A look at the disk costs no server anything, and its repair should be noticed soon. */
+/** After a fault of the disk the backoff stays short, because a retry loads no server. */
 const DISK_RETRY_MS_MAX = 30_000;
-/** A registration can name so many circuits. */
+/** A registration can name this many circuits. */
 const ANNOUNCED_MAX = 100;
 
 /** A prover, and the pool that announces its circuits. */

@@ -9,6 +9,7 @@ import { failures } from "./failures.ts";
 import { files } from "./files.ts";
 import { fleet } from "./fleet.ts";
 import { membership } from "./membership.ts";
+import { memory } from "./memory.ts";
 import { pool } from "./pool.ts";
 import { proofs } from "./proofs.ts";
 import { prover } from "./prover.ts";
@@ -40,6 +41,7 @@ export const mutations: readonly Mutation[] = [
   ...proofs,
   ...sp1,
   ...prover,
+  ...memory,
   ...client,
   ...fleet,
   ...pool,

@@ -1,0 +1,78 @@
+/** Faults in the reservation of memory, in witness calculators, and in witness-only circuits. */
+import { type Mutation, test } from "../mutation.ts";
+
+const MACHINE = "worker-sim/pool/machine.ts";
+const MACHINE_TEST = "test/worker-sim/machine.test.ts";
+const CALCULATOR = "worker-sim/prover/calculator-code.ts";
+const FILES_TEST = "test/circuits/files.test.ts";
+const IN_TURN = test(MACHINE_TEST, "fallbacks give up their memory, and run in turn before any new proof");
+
+export const memory: readonly Mutation[] = [
+  {
+    id: "key-reserved-for-each-proof",
+    fault: "proofs that share a key each reserve it, and leave cores idle",
+    file: MACHINE,
+    before: "if (built_in === undefined || this.#keys.has(built_in.zkey)) continue;",
+    after: "if (built_in === undefined) continue;",
+    killer: test(MACHINE_TEST, "proofs with one key reserve it once, beside the pool's own memory"),
+  },
+  {
+    id: "fallback-starves",
+    fault: "new proofs take the memory that a fallback waits for",
+    file: MACHINE,
+    before: "this.#falling_back.length > 0 || ",
+    after: "",
+    killer: IN_TURN,
+  },
+  {
+    id: "fallback-does-not-wait",
+    fault: "a wrong witness starts snarkjs beyond MEMORY_GB",
+    file: MACHINE,
+    before: " || bytes > this.spare_bytes",
+    after: "",
+    killer: IN_TURN,
+  },
+  {
+    id: "fallback-keeps-its-reservation",
+    fault: "snarkjs repeats the proof of a task with files without reserving its memory",
+    file: "worker-sim/prover/prover.ts",
+    before: "files: fetched, beforeSnarkjs",
+    after: "files: fetched",
+    killer: test("test/files/pools.test.ts", "a wrong witness fails without snarkjs where that would exceed MEMORY_GB"),
+  },
+  {
+    id: "key-loaded-by-each-proof",
+    fault: "proofs that start together each load a copy of their key",
+    file: "worker-sim/prover/groth16/kept-keys.ts",
+    before: "this.#loading.add(path);",
+    after: "",
+    killer: test(
+      "test/worker-sim/groth16/kept-keys.unit.test.ts",
+      "proofs that start together share one load, which another takes over if the first is cancelled",
+    ),
+  },
+  {
+    id: "exponent-cut-short",
+    fault: "the patch of a calculator also skips bytes that are not zero",
+    file: CALCULATOR,
+    before: "SUB, LOAD_BYTE, brIf(1)]",
+    after: "SUB, LOAD_BYTE, constant(2), GE_U, brIf(1)]",
+    killer: test(FILES_TEST, "gives the right power for exponents of every length"),
+  },
+  {
+    id: "unknown-function-patched",
+    fault: "a calculator's function is patched although its code differs",
+    file: CALCULATOR,
+    before: "!body.equals(knownExponentiation(imports + i))",
+    after: "body.length !== knownExponentiation(imports + i).length",
+    killer: test(FILES_TEST, "leaves a function that differs in one instruction, and any other file, as it is"),
+  },
+  {
+    id: "witness-only-before-its-rules",
+    fault: "a witness-only circuit is registered while an older router runs",
+    file: "src/state-machine/versions.ts",
+    before: "witness_only: RULE.witnessOnly,",
+    after: "witness_only: 11,",
+    killer: test("test/state-machine/newer-definitions.test.ts", "rules %i are needed to register %j"),
+  },
+];
