@@ -29,7 +29,7 @@ const WITHOUT_LIBRARY = ["env", `PYTHONPATH=${inCheckout("clients/python")}`, "p
 
 /** Starts a server that answers nothing. `until(n)` returns when it has n connections. */
 const SILENT_HOST = `
-import asyncio, uuid
+import asyncio, gc, uuid
 connections = 0
 
 async def hold(reader, writer):
@@ -43,9 +43,9 @@ async def until(count):
     while connections != count:
         await asyncio.sleep(0.01)
 
-async def silent_url():
+async def silent_url(scheme):
     server = await asyncio.start_server(hold, "127.0.0.1", 0)
-    return server, f"http://127.0.0.1:{server.sockets[0].getsockname()[1]}"
+    return server, f"{scheme}://127.0.0.1:{server.sockets[0].getsockname()[1]}"
 `;
 
 const PROVER = `
@@ -168,9 +168,9 @@ with multiprocessing.get_context("fork").Pool(3) as pool:
   test("the README's programs wait for many tasks, delete them, and use asyncio", async () => {
     const blocks = examplesOf("", readFileSync(inCheckout("clients/python/README.md"), "utf8"));
     const program = (name: string) => blocks.find(({ text }) => text.includes(name))?.text ?? "";
-    expect(await python(program("client.wait_many("))).toMatch(/^([\w-]{36} \['\d+'\]\n){2}$/);
+    expect(await python(program("client.wait_many("))).toMatch(/^([\w-]{36} \['\d+', '\d+'\]\n){2}$/);
     expect((await cluster.client.tasks.list({ circuit: "preimage" })).items).toEqual([]);
-    expect(await python(program("AsyncClient"))).toMatch(/^\['\d+'\]\n$/);
+    expect(await python(program("AsyncClient"))).toMatch(/^\['\d+', '\d+'\]\n$/);
   });
 
   test("a UUID is a task's id", async () => {
@@ -229,10 +229,11 @@ with socket.create_server(("127.0.0.1", 0)) as silent:
     expect(printed).toContain("before an ordinary request ends: True\nTrue\n");
   });
 
-  test("cancelling waits closes their connections, and leaves no asyncio task", async () => {
+  // With https, the connections are still in their handshake.
+  test.for(["http", "https"])("cancelled waits over %s leave no connection and no asyncio task", async (scheme) => {
     const printed = await python(`${SILENT_HOST}
 async def main():
-    server, url = await silent_url()
+    server, url = await silent_url("${scheme}")
     client = troika.AsyncClient(url)
 
     async def many():
@@ -241,6 +242,9 @@ async def main():
 
     waits = [asyncio.create_task(client.task(uuid.uuid4()).wait()) for _ in range(20)] + [asyncio.create_task(many())]
     await until(24)
+    # Neither the end of a long poll nor the garbage collector may be what closes them.
+    asyncio.get_running_loop().call_later(20, asyncio.current_task().cancel)
+    gc.disable()
     for wait in waits:
         wait.cancel()
     # A cancellation can also arrive at any step of connecting.
@@ -254,11 +258,7 @@ async def main():
     print(connections)
     server.close()
 
-async def bounded():
-    asyncio.get_running_loop().call_later(20, asyncio.current_task().cancel)
-    await main()
-
-asyncio.run(bounded())`);
+asyncio.run(main())`);
     expect(printed).toBe("0\n");
   });
 
