@@ -75,7 +75,7 @@ class AsyncioHttp:
         transport = (await self._transports())[exchange.address]
         request = _request_of(exchange, _async_pieces(exchange.body or b""))
         with _translated_errors():
-            async with aclosing(await transport.handle_async_request(request)) as response:
+            async with aclosing(await _response_to(request, transport)) as response:
                 received = _Received(exchange, response)
                 with received.keeping_a_partial_range():
                     async for piece in response.aiter_bytes():
@@ -99,6 +99,23 @@ class AsyncioHttp:
             await anext(closer)
         transports, _ = self._by_loop[loop]
         return transports
+
+
+async def _response_to(request: httpx2.Request, transport: httpx2.AsyncHTTPTransport) -> httpx2.Response:
+    """httpx2 2.14 leaves a socket open if the request is cancelled during the TLS handshake."""
+    opened: list[Any] = []
+
+    async def trace(event: str, details: dict[str, Any]) -> None:
+        if event == "connection.connect_tcp.complete":
+            opened.append(details["return_value"])
+
+    request.extensions["trace"] = trace
+    try:
+        return await transport.handle_async_request(request)
+    except asyncio.CancelledError:
+        for stream in opened:
+            await stream.aclose()
+        raise
 
 
 async def _closer_of(transports: AsyncTransports) -> AsyncGenerator[None, None]:
