@@ -45,6 +45,10 @@ export const listedFile = z.object({
   ...content,
   complete: z.boolean().describe("False for an unfinished upload."),
   uploaded_bytes: z.int(),
+  created_at: z.iso
+    .datetime()
+    .optional()
+    .describe("When its upload began. Absent for files from before release 0.6.0."),
   owner: z.string().optional().describe("The token that has uploaded it. Only for operators."),
   holds: z.int().describe("Uploads of it that no task, result or circuit has named yet."),
   kept_until: z.iso.datetime().optional().describe("When it is deleted. Absent while something uses it."),

@@ -55,21 +55,29 @@ function Navigation() {
 
 function Search() {
   const text = useSignal("");
-  const search = (event: SubmitEvent): void => {
+  const running = useSignal<object | undefined>(undefined);
+  const submit = (event: SubmitEvent): void => {
     event.preventDefault();
     if (text.value.trim() === "") return;
-    void findPlace(text.value).then(go);
+    // A search through a long history takes a while. Its result is dropped if the user has moved on.
+    const search = { from: location.hash };
+    running.value = search;
+    void findPlace(text.value).then((found) => {
+      if (running.peek() !== search) return;
+      running.value = undefined;
+      if (location.hash === search.from) go(found);
+    });
     text.value = "";
   };
   return (
     <search class="search">
-      <form onSubmit={search}>
+      <form onSubmit={submit}>
         <Icon name="search" />
         <input
           id="search"
           type="search"
           aria-label="Find tasks, tags, workers and circuits"
-          placeholder="Task, tag, worker, circuit"
+          placeholder={running.value ? "Searching…" : "Task, tag, worker, circuit"}
           value={text}
           onInput={({ currentTarget }) => {
             text.value = currentTarget.value;

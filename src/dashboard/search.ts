@@ -1,6 +1,7 @@
 /** Where a search leads: to a task, a worker or a circuit, or to the list of tasks with a filter. */
 
 import { client } from "./live/session.ts";
+import { type Filter, listFilter } from "./model/tasks/filter.ts";
 import { href } from "./routes.ts";
 
 const UUID = /^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$/i;
@@ -14,32 +15,68 @@ const AT_ONCE = { consistency: "stale", retry_for_ms: 0 } as const;
 
 const exists = (read: Promise<unknown>): Promise<boolean> => read.then(Boolean, () => false);
 
-/** A name can be that of several things, and a number or the name of a container looks like a part of an id. */
+/**
+ * Returns the first of the filters that matches a task, or undefined. It follows all pages, because each covers only a part of the
+ * history. The filters take turns, so that a recent match is found at once.
+ */
+async function firstMatching(filters: readonly Filter[]): Promise<Filter | undefined> {
+  const { tasks } = client.peek();
+  let searches = filters.map((filter) => ({ filter, from: {} }));
+  while (searches.length > 0) {
+    const pages = await Promise.all(
+      searches.map(async ({ filter, from }) => {
+        const read = tasks.list({ ...listFilter(filter), ...from, limit: 1, ...AT_ONCE });
+        return { filter, page: await read.catch(() => undefined) };
+      }),
+    );
+    const found = pages.find(({ page }) => page?.items[0] !== undefined);
+    if (found !== undefined) return found.filter;
+    searches = pages.flatMap(({ filter, page }) =>
+      page?.next_cursor === undefined ? [] : { filter, from: { cursor: page.next_cursor } },
+    );
+  }
+  return undefined;
+}
+
+/** A text can name several things, and a number or the name of a container looks like a part of an id. */
 async function placeOfName(name: string): Promise<string> {
   const { workers, circuits, tasks } = client.peek();
-  const hasTask = (filter: { readonly tag: string } | { readonly worker_id: string }) =>
-    exists(tasks.list({ ...filter, limit: 1, ...AT_ONCE }).then(({ items }) => items[0]));
-  const [isProver, isCircuit, isTag, wasProver] = await Promise.all([
+  const [isProver, isCircuit, wasProver] = await Promise.all([
     exists(workers.get(name, AT_ONCE)),
     exists(circuits.get(name, AT_ONCE)),
-    hasTask({ tag: name }),
-    hasTask({ worker_id: name }),
+    tasks.list({ worker_id: name, limit: 1, ...AT_ONCE }).then(
+      ({ items }) => items.length > 0,
+      () => false,
+    ),
   ]);
   if (isProver || wasProver) return href("provers", name);
   if (isCircuit) return href("circuits", name);
-  return href("tasks", undefined, PART_OF_ID.test(name) && !isTag ? { id: name } : { tag: name });
+  const byId = PART_OF_ID.test(name) ? { id: name } : undefined;
+  const filter = await firstMatching([{ tag: name }, { name }, ...(byId ? [byId] : [])]);
+  return href("tasks", undefined, filter ?? byId ?? { name });
 }
 
-/** Accepts a task's id or a part of it, a tag, the name of a worker or circuit, or filters like `status:failed tag:night`. */
+/** A program may have named or tagged a task with a UUID of its own, such as that of an order. */
+async function placeOfUuid(text: string): Promise<string> {
+  const task_id = text.toLowerCase();
+  const isTask = await exists(client.peek().tasks.get(task_id, AT_ONCE));
+  const filter = isTask ? undefined : await firstMatching([{ tag: text }, { name: text }]);
+  return filter === undefined ? href("tasks", task_id) : href("tasks", undefined, filter);
+}
+
+/** Accepts a task's id or a part of it, its name, a tag, the name of a worker or circuit, or filters like `status:failed tag:night`. */
 export async function findPlace(text: string): Promise<string> {
-  const words = text.trim().split(/\s+/);
+  // A name can have spaces, so `name:` takes the rest of the text.
+  const [, others = text, name] = /^(.*?)(?:^|\s)name:\s*(.+)$/.exec(text.trim()) ?? [];
+  const words = others.trim().split(/\s+/);
   const [first = ""] = words;
-  if (UUID.test(first)) return href("tasks", first.toLowerCase());
+  if (UUID.test(first)) return placeOfUuid(first);
   const filters = words.flatMap((word): readonly (readonly [string, string])[] => {
     const [given = "", ...rest] = word.split(":");
-    const name = ALIASES[given] ?? given;
-    return FILTERS.has(name) && rest.length > 0 ? [[name, rest.join(":")]] : [];
+    const field = ALIASES[given] ?? given;
+    return FILTERS.has(field) && rest.length > 0 ? [[field, rest.join(":")]] : [];
   });
+  if (name !== undefined) filters.push(["name", name]);
   return filters.length > 0
     ? href("tasks", undefined, Object.fromEntries(filters))
     : placeOfName(text.trim());

@@ -183,6 +183,41 @@ describe.skipIf(browserMissing() !== undefined)("the controls of the dashboard",
     await page.getByRole("heading", { name: "c0ffee123456" }).waitFor();
   });
 
+  test("the search finds a task by its name, also beyond the first pages, and a long name fits a phone", async () => {
+    const [name, uuid] = [`Order 7: <b>${"W".repeat(88)}`, crypto.randomUUID()];
+    const [long, ordered] = [await submit("long", { name }), await submit("order", { name: uuid })];
+    await submit("other", { name: "Order 7" });
+    // Each search must pass seven empty pages, as in a long history.
+    await page.route(/\/api\/v1\/tasks\?.*name=/, async (route) => {
+      const url = new URL(route.request().url());
+      const passed = Number(url.searchParams.get("cursor") ?? 1e9) - 1e9;
+      if (passed < 7) await route.fulfill({ json: { items: [], next_cursor: String(1e9 + passed + 1) } });
+      else await route.continue();
+    });
+    for (const [text, task_id] of [
+      [uuid, ordered],
+      [`status:pending name:${name}`, long],
+      [name, long],
+    ] as const) {
+      await page.goto("/dashboard#/");
+      await page.getByRole("searchbox").fill(text);
+      await page.keyboard.press("Enter");
+      expect(await page.locator("[data-task]").getAttribute("data-task")).toBe(task_id);
+    }
+    await page.locator("[data-task] input").check();
+    await page.getByText("1 task selected").waitFor();
+    expect(await page.getByText("Select all that match").count()).toBe(0);
+    await page.setViewportSize({ width: 320, height: 700 });
+    expect(await page.evaluate("document.documentElement.scrollWidth")).toBeLessThanOrEqual(320);
+    const [status, link] = [
+      await page.locator("[data-task] .status").boundingBox(),
+      await page.locator(".task-link").boundingBox(),
+    ];
+    expect((status?.x ?? 0) + (status?.width ?? Number.NaN)).toBeLessThanOrEqual(link?.x ?? 0);
+    for (const part of ["[data-task]", ".selection"])
+      expect((await page.locator(part).boundingBox())?.height).toBeLessThan(150);
+  });
+
   test("ended tasks are deleted alone, by selection and by filter, and open ones stay", async () => {
     const [open, ...ended] = await Promise.all([..."abcde"].map((data) => submit(data, { tags: ["old"] })));
     await Promise.all(ended.map((task_id) => client.tasks.cancel(task_id)));

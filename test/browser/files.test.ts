@@ -21,6 +21,13 @@ describe.skipIf(browserMissing() !== undefined)("the files on the dashboard", ()
     const { page } = await faultlessVisit(stage);
     await page.goto("/dashboard#/files");
     await page.getByText("1 hold").waitFor();
+    await page.getByText("2 files, 12 B in all").waitFor();
+    const [{ created_at = "" } = {}] = (await files.list()).items;
+    expect(Math.abs(Date.now() - Date.parse(created_at))).toBeLessThan(3_600_000);
+    await page
+      .getByText(String(new Date(created_at).getFullYear()))
+      .first()
+      .waitFor();
     for (const width of [320, 821, 1_181]) {
       await page.setViewportSize({ width, height: 700 });
       expect(await page.evaluate("document.documentElement.scrollWidth")).toBeLessThanOrEqual(width);

@@ -95,6 +95,7 @@ describe.skipIf(browserMissing() !== undefined)("results on the dashboard", () =
     await page.goto(`/dashboard#/tasks/${task_id}`);
     await listed(/block.*3 kB/, input);
     await page.getByText("It needs one for stark that supports files").waitFor();
+    expect(await page.locator(".task-header").textContent()).not.toContain("verified");
     await completeAndOpen("stark", { proof: { file_id: result.file_id } });
     await listed(/Result.*15 kB/, result);
     await page.locator(".task-header").getByText("not verified").waitFor();

@@ -32,7 +32,9 @@ export interface TaskList {
 async function search(filter: TaskFilter, wanted: number, requests: number): Promise<List<TaskView>> {
   const items: TaskView[] = [];
   let { cursor } = filter;
-  for (let request = 0; request < requests; request++) {
+  // The first search for a name goes on until it has found a task, or has seen all.
+  const persists = filter.name !== undefined && requests === REQUESTS_MAX;
+  for (let request = 0; request < requests || (persists && items.length === 0); request++) {
     const limit = wanted - items.length;
     const page = await client.peek().tasks.list({ ...filter, limit, ...(cursor && { cursor }) });
     items.push(...page.items);

@@ -1,16 +1,18 @@
-/** The files of the token, or for an operator all, with what keeps each of them. */
+/** The files of the token, or for an operator all, with what uses each of them. */
 import type { ListedFile } from "../../api/files.ts";
 import { act } from "../live/actions.ts";
 import { mayAct } from "../live/permission.ts";
 import { useQuery } from "../live/query.ts";
 import { client } from "../live/session.ts";
-import { bytes, count, moment, plural } from "../model/format.ts";
+import { bytes, count, dayAndClock, moment, plural } from "../model/format.ts";
 import { Actions } from "../parts/actions.tsx";
 import { Button, Copy, Empty, Failure, Id, Loading } from "../parts/basics.tsx";
 import { confirm } from "../parts/dialog.tsx";
 import { href, place } from "../routes.ts";
 
-const PAGE = 100;
+const PAGE = 500;
+
+const storedBytes = (file: ListedFile): number => (file.complete ? file.bytes : file.uploaded_bytes);
 
 /** Pages can be empty if other tokens own the files in them. */
 async function readPage(cursor: string | undefined, signal: AbortSignal) {
@@ -30,7 +32,7 @@ async function remove({ file_id, holds }: ListedFile): Promise<void> {
   if (sure) await act("Delete the file", () => client.peek().files.delete(file_id), "The file is deleted");
 }
 
-function KeptBy({ file: { tasks, task_count, circuits, holds, kept_until } }: { readonly file: ListedFile }) {
+function UsedBy({ file: { tasks, task_count, circuits, holds, kept_until } }: { readonly file: ListedFile }) {
   const [task] = tasks.slice(-1);
   const others = task_count - (task === undefined ? 0 : 1);
   return (
@@ -41,7 +43,11 @@ function KeptBy({ file: { tasks, task_count, circuits, holds, kept_until } }: { 
         </div>
       )}
       {others > 0 && <div>{task === undefined ? plural(others, "task") : `and ${count(others)} more`}</div>}
-      {circuits.length > 0 && <div>Circuit {circuits.join(", ")}</div>}
+      {circuits.map((name) => (
+        <div key={name}>
+          Circuit <a href={href("circuits", name)}>{name}</a>
+        </div>
+      ))}
       {holds > 0 && <div>{plural(holds, "hold")}</div>}
       {kept_until !== undefined && (
         <small>Unused, deleted at {moment(Date.parse(kept_until), Date.now())}</small>
@@ -59,6 +65,13 @@ export function FilesView() {
     <div class="file-list">
       <header class="head">
         <h1>Files</h1>
+        {value !== undefined && value.items.length > 0 && (
+          <span class="muted">
+            {plural(value.items.length, "file")},{" "}
+            {bytes(value.items.reduce((sum, file) => sum + storedBytes(file), 0))}{" "}
+            {cursor === undefined && value.next_cursor === undefined ? "in all" : "on this page"}
+          </span>
+        )}
       </header>
       {lacksStore && (
         <Empty title="This cluster has no file store">docs/files.md shows how to add one.</Empty>
@@ -74,7 +87,7 @@ export function FilesView() {
             <tr>
               <th>File</th>
               <th>Size</th>
-              <th>Kept by</th>
+              <th>Used by</th>
               <th>
                 <span class="hidden">Actions</span>
               </th>
@@ -85,13 +98,14 @@ export function FilesView() {
               <tr key={file.file_id}>
                 <td>
                   <Id of={file.file_id} /> <Copy text={file.file_id} what="the id of the file" />
+                  {file.created_at !== undefined && <small>{dayAndClock(Date.parse(file.created_at))}</small>}
                   {file.owner !== undefined && <small>uploaded by {file.owner}</small>}
                 </td>
                 <td>
                   {bytes(file.bytes)}
                   {!file.complete && <small>unfinished, {bytes(file.uploaded_bytes)} sent</small>}
                 </td>
-                <KeptBy file={file} />
+                <UsedBy file={file} />
                 <td class="row-actions">
                   {file.kept_until !== undefined && mayAct("submitter") && (
                     <Actions needs="submitter">

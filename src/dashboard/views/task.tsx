@@ -76,7 +76,7 @@ function Header({ task, changed }: { readonly task: Task; readonly changed: () =
         </h1>
         <p>
           <Status of={status} />
-          {task.verified === false && <strong>not verified</strong>}
+          {task.verified === false && status === "completed" && <strong>not verified</strong>}
           {task.verified === true && status === "completed" && <span>verified</span>}
           {task.sealed_to !== undefined && <span title={`to ${task.sealed_to}`}>sealed</span>}
           {took_ms !== undefined && <span>after {duration(took_ms)}</span>}

@@ -1,4 +1,5 @@
 /** Lists files, deletes them and ends their holds. */
+import { timeOfId } from "../compute/timed-id.ts";
 import { LIST_LIMIT_MAX } from "../../api/fields.ts";
 import { fileId, fileList, fileListParameters, fileRelease } from "../../api/files.ts";
 import { type Problem, problem } from "../../api/problem.ts";
@@ -13,7 +14,11 @@ import { clientKey, propose, readHeaders, refusal } from "./requests.ts";
 const NAMED_CIRCUITS_MAX = 10;
 
 function rendered({ kept_until, ...file }: FileView) {
-  return { ...file, ...(kept_until !== undefined && { kept_until: new Date(kept_until).toISOString() }) };
+  return withoutUndefined({
+    ...file,
+    created_at: timeOfId(file.file_id),
+    kept_until: kept_until === undefined ? undefined : new Date(kept_until).toISOString(),
+  });
 }
 
 function inUse({ file_id, task_count, tasks, circuits }: FileView): Problem {

@@ -1,4 +1,5 @@
 /** Uploads and downloads. The router passes bytes on as they come, and never holds a part in memory. */
+import { newTimedId } from "../compute/timed-id.ts";
 import { z } from "zod";
 import {
   FILE_BYTES_MAX,
@@ -88,7 +89,7 @@ async function openFile(
   const part_bytes = 1_024 * Math.max(file_part_kib, Math.ceil(content.bytes / PARTS_MAX / 1_024));
   const share = context.role === "prover" ? PROVERS_SHARE : 1;
   const limits = { files: max_files * share, bytes: file_storage_mb * 1_000_000 * share };
-  const file = { file_id: crypto.randomUUID(), ...content, part_bytes };
+  const file = { file_id: newTimedId(), ...content, part_bytes };
   const opened = await propose(
     context,
     { type: "open-file", file, hold_ms: file_hold_ms, limits, ...more },

@@ -8,6 +8,7 @@ import { endings } from "./phases.ts";
 const names = [
   "status",
   "id",
+  "name",
   "unmatched",
   "attempted",
   "circuit",
@@ -66,8 +67,8 @@ export function listFilter({ unmatched, attempted, ...rest }: Filter): TaskFilte
 }
 
 /** A bulk request does not know all conditions of a list. */
-export function fitsBulk({ id, unmatched, attempted }: Filter): boolean {
-  return id === undefined && unmatched === undefined && attempted === undefined;
+export function fitsBulk({ id, name, unmatched, attempted }: Filter): boolean {
+  return id === undefined && name === undefined && unmatched === undefined && attempted === undefined;
 }
 
 export function bulkFilter({ status, ...rest }: Filter): BulkRequest["filter"] {

@@ -19,6 +19,7 @@ import { Icon } from "../icon.tsx";
 
 const titles: Readonly<Record<Exclude<FilterName, "status" | keyof typeof switches>, string>> = {
   id: "Id",
+  name: "Name",
   circuit: "Circuit",
   tag: "Tag",
   worker_id: "Worker",
