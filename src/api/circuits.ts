@@ -87,7 +87,7 @@ export const circuitList = listOf(circuitView)
 export type CircuitList = z.output<typeof circuitList>;
 
 const more = {
-  verifying_key: z.unknown().describe("In the format of snarkjs. Absent for programs."),
+  verifying_key: z.unknown().optional().describe("In the format of snarkjs. Absent for programs."),
   request_id: z.string(),
 };
 export const circuitAnswer = z

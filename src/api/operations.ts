@@ -94,7 +94,7 @@ export const operationView = operationStanding.extend({
   failed_at: time.optional(),
   expires_at: time.optional().describe("After this time, the id can be used for a new operation."),
   error: z.string().optional().describe("Why this attempt failed."),
-  payload: z.unknown().describe("Absent if the operation failed."),
+  payload: z.unknown().optional().describe("Absent if the operation failed."),
 } satisfies SchemasOf<Omit<shown.OperationView, keyof OperationStanding>, "time">);
 export type OperationView = z.output<typeof operationView>;
 
