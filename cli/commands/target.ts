@@ -3,6 +3,7 @@
 import { addresses } from "../../process/addresses.ts";
 import { Problem } from "../../process/problem.ts";
 import { type Client, ClientError, createClient } from "../../src/client/index.ts";
+import { clusterFetch } from "../../src/client/node-fetch.ts";
 import { printable } from "../../src/telemetry/printable.ts";
 import { tokenFile } from "../../worker-sim/pool/token-file.ts";
 import { stateRootOf } from "../directories.ts";
@@ -33,18 +34,14 @@ export function warnOnce(text: string, shown = text): void {
 }
 
 /** Prints the warnings in answers to POST. In other answers, `warnings` describes a circuit or the cluster, and their commands show it. */
-const fetchAndWarn: typeof fetch = async (url, init) => {
-  const response = await fetch(url, init);
-  if (init?.method === "POST") {
-    const body = await response
-      .clone()
-      .json()
-      .catch(() => undefined);
-    const { warnings } = (body ?? {}) as { readonly warnings?: unknown };
-    for (const text of Array.isArray(warnings) ? warnings.map(String) : []) warnOnce(text);
-  }
-  return response;
-};
+async function printWarnings(response: Response): Promise<void> {
+  const body = await response
+    .clone()
+    .json()
+    .catch(() => undefined);
+  const { warnings } = (body ?? {}) as { readonly warnings?: unknown };
+  for (const text of Array.isArray(warnings) ? warnings.map(String) : []) warnOnce(text);
+}
 
 /** The message of the client's error, with what the user of a command can do about it. */
 export function explained({ code, message }: ClientError): string {
@@ -72,11 +69,10 @@ export function clientFor(target: Target, retry_for_ms?: number): Client {
   const token = currentToken();
   return createClient({
     url,
-    async fetch(input, init) {
-      const response = await fetchAndWarn(input, init);
-      target.onAnswer?.(new URL(String(input)), response);
-      return response;
-    },
+    fetch: clusterFetch(async (address, response, init) => {
+      if (init?.method === "POST") await printWarnings(response);
+      target.onAnswer?.(new URL(address), response);
+    }),
     ...(token === undefined ? {} : { token: () => currentToken() ?? token }),
     ...(retry_for_ms === undefined ? {} : { retry_for_ms }),
   });

@@ -23,6 +23,7 @@ interface TasksFlags extends TargetFlags {
   readonly circuit?: string;
   readonly worker?: string;
   readonly tag?: string;
+  readonly name?: string;
   readonly id?: string;
   readonly unmatched: boolean;
   readonly limit: number;
@@ -111,12 +112,14 @@ async function showTask(id: string, flags: TargetFlags): Promise<void> {
 }
 
 async function showTasks(flags: TasksFlags): Promise<void> {
-  const { json, status, circuit, worker, tag, id, unmatched, limit } = flags;
+  const { json, status, circuit, worker, tag, name, id, unmatched, limit } = flags;
   const client = clientFor(flags);
   const filter = {
     limit,
     ...(status && { status }),
     ...(tag && { tag }),
+    // An empty name, as from an unset variable, must not select all tasks.
+    ...(name !== undefined && { name }),
     ...(id && { id }),
     ...(unmatched && { unmatched }),
     ...(circuit && { circuit }),
@@ -170,6 +173,7 @@ export function tasksCommand(command: Command): void {
     .option("--circuit <name>", "only tasks of this circuit")
     .option("--worker <id>", "only tasks of this pool or worker")
     .option("--tag <tag>", "only tasks with this tag")
+    .option("--name <name>", "only tasks with exactly this name")
     .option("--id <part>", "only tasks with this part of an id, or this short id")
     .option("--unmatched", "only waiting tasks whose needs no worker meets")
     .option("--limit <n>", "how many at most", wholeNumber("limit", 1, LIMIT_MAX), LIMIT)

@@ -7,6 +7,7 @@ import { rmSync, symlinkSync } from "node:fs";
 import { devNull } from "node:os";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
+import { clusterFetch } from "../../src/client/node-fetch.ts";
 import { wranglerPath, wranglerProgram } from "../project/wrangler.ts";
 import { restartedByClock } from "./clock-watch.ts";
 import { type KeptRunning, keepRunning } from "./kept-running.ts";
@@ -133,7 +134,7 @@ export function startRuntime(options: RuntimeOptions): KeptRunning {
 
 async function answers(url: string): Promise<boolean> {
   try {
-    const response = await fetch(`${url}/livez`, { signal: AbortSignal.timeout(PROBE_TIMEOUT_MS) });
+    const response = await clusterFetch()(`${url}/livez`, { signal: AbortSignal.timeout(PROBE_TIMEOUT_MS) });
     await response.body?.cancel();
     return true;
   } catch {

@@ -9,6 +9,7 @@ import { worded } from "../../process/installation.ts";
 import { type Lock, takeLock } from "../../process/lock.ts";
 import { Problem } from "../../process/problem.ts";
 import { listenForStop } from "../../process/stop-signal.ts";
+import { clusterFetch } from "../../src/client/node-fetch.ts";
 import { startSeparateProcesses } from "../hosts/separate-processes.ts";
 import { localConfiguration } from "../project/wrangler.ts";
 import { type CertificateFiles, ensureCertificate } from "./certificate.ts";
@@ -44,7 +45,7 @@ const SHOWN_LOG_LINES = 15;
 
 /** @throws {Problem} if a variable is wrong, because waiting would not help */
 async function isReady(url: string): Promise<boolean> {
-  const answer = (await fetch(`${url}/readyz`, { signal: AbortSignal.timeout(2_000) })
+  const answer = (await clusterFetch()(`${url}/readyz`, { signal: AbortSignal.timeout(2_000) })
     .then((response) => response.json())
     .catch(() => ({}))) as { readonly ready?: boolean; readonly code?: string; readonly detail?: string };
   if (answer.code === "misconfigured")

@@ -30,7 +30,8 @@ async function saveFile(
   const { file_id } = proof as Partial<StoredFile>;
   if (file_id === undefined)
     throw new Problem(`Only the owner of task ${task_id} and operators may read its result.`);
-  const isFile = (await stat(out).catch(() => undefined))?.isFile() ?? /\.\w+$/.test(out);
+  const existing = await stat(out).catch(() => undefined);
+  const isFile = existing === undefined ? /\.\w+$/.test(out) : !existing.isDirectory();
   const path = isFile ? out : join(out, "result.bin");
   await mkdir(dirname(path), { recursive: true });
   const identities = sealed_to === undefined ? undefined : await identitiesOf(keys);

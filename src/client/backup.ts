@@ -1,5 +1,6 @@
 /** Exports the data of a cluster and imports it, line by line, so that its size does not matter. */
 import type { Imported } from "../api/exports.ts";
+import { ofType } from "./answers.ts";
 import type { Channel } from "./channel.ts";
 import type { ClusterCalls } from "./client.ts";
 import { ClientError, reasonOf } from "./errors.ts";
@@ -14,7 +15,14 @@ export function backupCalls(channel: Channel): Pick<ClusterCalls, "export" | "im
   return {
     async *export({ consistency, signal, retry_for_ms } = {}) {
       const path = `/api/v1/cluster/export${query({ consistency })}`;
-      const response = await channel({ method: "GET", path, streamed: true, signal, retry_for_ms });
+      const response = await channel({
+        method: "GET",
+        path,
+        streamed: true,
+        expects: ofType("ndjson"),
+        signal,
+        retry_for_ms,
+      });
       let reason = "its last line is missing";
       try {
         for await (const line of linesOf(bodyOf(response))) {
@@ -40,7 +48,16 @@ export function backupCalls(channel: Channel): Pick<ClusterCalls, "export" | "im
         const bytes = await new Blob([text]).arrayBuffer();
         const headers = { "content-type": "application/x-ndjson" };
         return json(
-          await channel({ method: "POST", path, bytes, headers, wait_ms: PART_MS, signal, retry_for_ms }),
+          await channel({
+            method: "POST",
+            path,
+            bytes,
+            headers,
+            expects: "lines",
+            wait_ms: PART_MS,
+            signal,
+            retry_for_ms,
+          }),
         );
       };
       for await (const line of typeof lines === "string" ? lines.split("\n") : lines) {

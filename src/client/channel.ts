@@ -4,11 +4,14 @@
  * must therefore be safe to repeat, by its own id or by an idempotency key.
  */
 import { isLoopback } from "../api/loopback.ts";
+import { contentOf, type Expected, errorFrom, isExpected, NO_CONTENT, startOf } from "./answers.ts";
 import { backoff } from "./backoff.ts";
 import { checkHeaders, encodeBody, notSent } from "./encode.ts";
-import { askedPause, ClientError, errorFrom, isUntrusted, unreachable } from "./errors.ts";
-import { ownTimeout } from "./own-timeout.ts";
+import { askedPause, ClientError, hasCode, isUncertain, isUntrusted, unreachable } from "./errors.ts";
+import { clusterFetch, isNodeFetch, proxyOf } from "./node-fetch.ts";
+import { following } from "./redirects.ts";
 import { SilentHosts } from "./silent-hosts.ts";
+import type { PartBody } from "./stalls.ts";
 
 export interface ClientOptions {
   /** One or more addresses of the router or of replicas, separated by commas. */
@@ -32,6 +35,10 @@ export interface Call {
   readonly body?: unknown;
   /** A body that is not JSON. */
   readonly bytes?: ArrayBuffer;
+  /** A body that is a part of a file. */
+  readonly part?: PartBody;
+  /** How Troika's answer is recognised. By default, it has a `request_id`. */
+  readonly expects?: Expected;
   readonly headers?: Readonly<Record<string, string>>;
   /** Additional time for the response, for example for a long poll. */
   readonly wait_ms?: number;
@@ -43,9 +50,15 @@ export interface Call {
   readonly retry_for_ms?: number | undefined;
   /** A time until which the call is repeated in any case. The last attempt is made then. */
   readonly repeat_until?: number | undefined;
+  /** Called after each attempt that has failed. */
+  readonly onFailure?: (error: ClientError) => void;
   /** Called with the reason before each repeat. */
   readonly onTrouble?: ((reason: string) => void) | undefined;
 }
+
+type Prepared = RequestInit & { readonly headers: Readonly<Record<string, string>> };
+
+const pathOf = (path: Call["path"]): string => (typeof path === "string" ? path : path());
 
 export type Channel = (call: Call) => Promise<Response>;
 
@@ -64,7 +77,9 @@ export function authorization({ token }: ClientOptions): Readonly<Record<string,
     : { authorization: `Bearer ${typeof token === "function" ? token() : token}` };
 }
 
-export function pause(ms: number, signal: AbortSignal | undefined): Promise<void> {
+export function pause(ms: number, shared: AbortSignal | undefined): Promise<void> {
+  // Node 20 warns of a leak if more than ten calls listen to the same signal.
+  const signal = shared && AbortSignal.any([shared]);
   return new Promise((resolve, reject) => {
     if (signal?.aborted) return reject(signal.reason);
     const abort = (): void => {
@@ -79,21 +94,6 @@ export function pause(ms: number, signal: AbortSignal | undefined): Promise<void
   });
 }
 
-/** Aborts after `ms` unless it is cleared. `AbortSignal.timeout` cannot be cleared and would also end a streamed body. */
-function untilCleared(ms: number): { readonly signal: AbortSignal; readonly clear: () => void } {
-  const controller = new AbortController();
-  const timer = setTimeout(() => controller.abort(new Error(`no answer within ${ms} ms`)), ms);
-  return { signal: controller.signal, clear: () => clearTimeout(timer) };
-}
-
-/** Reads the complete body, so that a connection error in it counts as a failed request. */
-async function buffered(response: Response): Promise<Response> {
-  if (response.body === null) return response;
-  const body = await response.arrayBuffer();
-  // In Chromium a 204 has an empty body, but a new response with that status may have none.
-  return new Response(body.byteLength === 0 ? null : body, response);
-}
-
 const warned = new Set<string>();
 
 /** Warns once for each address in this process. */
@@ -103,72 +103,106 @@ function warnOfPlainHttp(urls: readonly string[]): void {
     if (protocol !== "http:" || isLoopback(hostname) || warned.has(host)) continue;
     warned.add(host);
     console.warn(
-      `troika: the token is sent to ${url} without encryption, so others on the network could read and use it; use an https address`,
+      `troika: the token is sent to http://${host} without encryption, so others on the network could read and use it; use an https address`,
     );
   }
+}
+
+/** Deletes something. If an attempt's answer was lost and the repeat finds nothing to delete, the first attempt has succeeded. */
+export async function deleting(
+  channel: Channel,
+  call: Pick<Call, "path" | "signal" | "retry_for_ms">,
+  missing: ClientError["code"],
+): Promise<void> {
+  let may_be_deleted = false;
+  const onFailure = (error: ClientError): void => {
+    may_be_deleted ||= isUncertain(error);
+  };
+  await channel({ ...call, method: "DELETE", expects: NO_CONTENT, onFailure }).catch((error: unknown) => {
+    if (!may_be_deleted || !hasCode(error, missing)) throw error;
+  });
 }
 
 export function createChannel(options: ClientOptions): Channel {
   const urls = addresses(options);
   if (options.token !== undefined) warnOfPlainHttp(urls);
-  const send = options.fetch ?? fetch;
+  const send = options.fetch ?? clusterFetch();
   const silentHosts = new SilentHosts(urls, send);
   /** Calls that have left a silent host. They leave no second one, because their own work may be what keeps a host from answering. */
   const moved = new WeakSet<Call>();
   let preferred = 0;
 
-  function requestOf({ method, body, headers: more }: Call): RequestInit {
+  function requestOf({ method, path, body, bytes, headers: more }: Call): Prepared {
     if (options.fetch === undefined && !urls.some((url) => /^(?:https?:|\/)/i.test(url))) {
       throw notSent(`the address ${urls[0]} does not begin with http:// or https://`);
     }
+    // The error of `fetch` would quote the password.
+    if (isNodeFetch(send) && urls.some((url) => /^\w+:\/\/[^/]*@/.test(url)))
+      throw notSent("an address must not contain a user or a password");
+    // Such a path would reach another route, for example the list of all tasks.
+    if (/^\/[^?]*\/\.{0,2}(\/|\?|$)/.test(pathOf(path)))
+      throw notSent("an id or a name is empty, or has only dots");
     const headers = {
       ...(body === undefined ? {} : { "content-type": "application/json" }),
       ...authorization(options),
       ...more,
     };
     checkHeaders(headers);
-    if (body === undefined) return { method, headers };
+    if (body === undefined) return { method, headers, ...(bytes && { body: bytes }) };
     return { method, headers, body: encodeBody(body) };
   }
 
-  async function attempt(url: string, call: Call, request: RequestInit): Promise<Response | ClientError> {
+  async function withBody({ part }: Call, request: Prepared, attempt: AbortController): Promise<RequestInit> {
+    if (part === undefined) return request;
+    if (!isNodeFetch(send)) return { ...request, body: await part.whole() };
+    const headers = { ...request.headers, "content-length": String(part.size) };
+    return { ...request, headers, body: part.stream(attempt), duplex: "half" } as RequestInit;
+  }
+
+  /** Names an address in an error. */
+  function shown(url: string): string {
+    const proxy = isNodeFetch(send) ? proxyOf(url) : undefined;
+    return proxy === undefined ? url : `${url} (through the proxy ${proxy})`;
+  }
+
+  async function attempt(url: string, call: Call, request: Prepared): Promise<Response | ClientError> {
+    // A streamed part has a limit on the time without progress instead.
+    const is_watched = call.part !== undefined && isNodeFetch(send);
+    const own = new AbortController();
     const timeout_ms = (call.wait_ms ?? 0) + ANSWER_MS;
-    const { signal: timeout, clear } = call.streamed
-      ? untilCleared(timeout_ms)
-      : { signal: AbortSignal.timeout(timeout_ms), clear: undefined };
-    const left = new AbortController();
+    const timer = is_watched
+      ? undefined
+      : setTimeout(() => own.abort(new Error(`no answer within ${timeout_ms} ms`)), timeout_ms);
     const unwatch = moved.has(call)
       ? undefined
       : silentHosts.watch(url, (reason) => {
           moved.add(call);
-          left.abort(reason);
+          own.abort(reason);
         });
-    const signal = AbortSignal.any([
-      timeout,
-      left.signal,
-      ...(call.signal === undefined ? [] : [call.signal]),
-    ]);
+    const signal = call.signal === undefined ? own.signal : AbortSignal.any([own.signal, call.signal]);
     try {
-      const path = typeof call.path === "string" ? call.path : call.path();
-      const response = await send(`${url}${path}`, {
-        ...request,
-        signal,
-        ...(options.fetch === undefined && ownTimeout(timeout_ms)),
-      });
-      clear?.();
-      if (!response.ok && call.accept?.(response) !== true) return await errorFrom(response);
-      return call.streamed ? response : await buffered(response);
+      const response = await following(send, `${url}${pathOf(call.path)}`, () =>
+        withBody(call, { ...request, signal }, own),
+      );
+      const is_wanted = response.ok || call.accept?.(response) === true;
+      // The complete body is read here, so that a connection error in it counts as a failed request.
+      const content = is_wanted && !call.streamed ? await contentOf(response) : undefined;
+      if (is_wanted && isExpected(call.expects ?? "request_id", response, content)) return response;
+      const token = request.headers.authorization?.slice("Bearer ".length).trim();
+      return errorFrom(shown(url), response, content ?? (await startOf(response)), token);
     } catch (cause) {
-      clear?.();
       call.signal?.throwIfAborted();
-      return unreachable(url, cause);
+      if (call.part?.failure !== undefined) throw call.part.failure.error;
+      return unreachable(shown(url), cause);
     } finally {
+      if (timer !== undefined) clearTimeout(timer);
       unwatch?.();
+      if (is_watched) own.abort();
     }
   }
 
   /** Tries every address once. Returns the first response, or an error of a server rather than a connection error. */
-  async function round(call: Call, request: RequestInit): Promise<Response | ClientError> {
+  async function round(call: Call, request: Prepared): Promise<Response | ClientError> {
     let failure: ClientError | undefined;
     // Other calls change the preferred address while this one waits.
     const first = preferred;
@@ -179,6 +213,7 @@ export function createChannel(options: ClientOptions): Channel {
         preferred = index;
         return result;
       }
+      call.onFailure?.(result);
       // The other addresses belong to the same service and have the same rate limit.
       if (result.code === "rate-limited") return result;
       // A proxy speaks only for its own address.
@@ -192,7 +227,7 @@ export function createChannel(options: ClientOptions): Channel {
   }
 
   return async (call) => {
-    const request = { ...requestOf(call), ...(call.bytes && { body: call.bytes }) };
+    const request = requestOf(call);
     const { retry_for_ms = options.retry_for_ms ?? RETRY_FOR_MS } = call;
     // The time for repeats counts from the first failure, because a long poll or an upload can fail after any time.
     let deadline: number | undefined;

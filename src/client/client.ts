@@ -85,6 +85,8 @@ export interface TaskFilter extends ReadOptions {
   readonly circuit?: string;
   readonly worker_id?: string;
   readonly tag?: string;
+  /** The exact name. If the cluster is too old for this filter, the call throws `version-unknown`. */
+  readonly name?: string;
   /** A part of the id, or a short id like `019b5f3a…c41d`. */
   readonly id?: string;
   /** Only waiting tasks whose needs no worker meets. */
@@ -103,7 +105,10 @@ export interface TaskCalls {
   submit(circuit: string, body: object, options?: WriteOptions): Promise<Submission>;
   /** With `wait`, returns when the task ends, or after that number of seconds. */
   get(task_id: string, options?: ReadOptions & { readonly wait?: number }): Promise<TaskAnswer>;
+  /** Returns one page, which can be empty although it has a `next_cursor`. */
   list(filter?: TaskFilter): Promise<List<TaskView>>;
+  /** Yields the tasks of all pages, the newest first. `limit` is the size of a page. */
+  listAll(filter?: TaskFilter): AsyncGenerator<TaskView, void>;
   attempts(task_id: string, options?: ReadOptions): Promise<List<AttemptView>>;
   /** All parents of a task and a page of its children, with their statuses. */
   relatives(
@@ -116,7 +121,7 @@ export interface TaskCalls {
   cancel(task_id: string, options?: CallOptions): Promise<TaskChanged>;
   /** Puts a failed, cancelled or expired task into the queue again. A scheduled task becomes due at once. */
   retry(task_id: string, options?: CallOptions): Promise<TaskChanged>;
-  /** Removes an ended task with its input and proof. If the answer is lost, the repeat throws `task-not-found`. */
+  /** Removes an ended task with its input and proof. */
   delete(task_id: string, options?: CallOptions): Promise<void>;
   /** Submits tasks for any circuits, in as many requests as they need. Each item has its own result. */
   batch(items: readonly BatchItem[], options?: WriteOptions): Promise<BatchSubmitted>;

@@ -1,18 +1,21 @@
 /** Implements the methods of the client: paths, queries and idempotency keys. */
 
 import { KEY_CHECK_MS_MAX, MS_PER_SIGNAL } from "../api/constants.ts";
-import type { TaskAnswer } from "../api/tasks.ts";
+import type { List, TaskAnswer, TaskView } from "../api/tasks.ts";
+import { contentOf, type Expected, isExpected, NO_CONTENT, ofType } from "./answers.ts";
 import { backupCalls } from "./backup.ts";
 import { inParts } from "./batch-parts.ts";
-import { type Call, createChannel } from "./channel.ts";
+import { type Call, createChannel, deleting } from "./channel.ts";
 import { clearCheck } from "./clear-checks.ts";
-import type { CallOptions, Client, ClientOptions, ReadOptions, WriteOptions } from "./client.ts";
+import type { CallOptions, Client, ClientOptions, ReadOptions, TaskFilter, WriteOptions } from "./client.ts";
+import { ClientError } from "./errors.ts";
 import { followEvents } from "./event-stream.ts";
 import { fileCalls } from "./files.ts";
 import { WorkHints } from "./hints.ts";
 import { idsOf, naming, namingEach } from "./holds.ts";
 import { withLeases } from "./leases.ts";
 import { operationCalls } from "./operations.ts";
+import { pagesOf } from "./pages.ts";
 import { at, json, query } from "./paths.ts";
 import { submitting } from "./submitting.ts";
 import { waitForTask, waitForTasks } from "./task-waits.ts";
@@ -27,6 +30,12 @@ function isHealth(response: Response): boolean {
   return response.status === 503 && response.headers.get("content-type")?.includes("problem") !== true;
 }
 
+/** If no replica answers, the report has only a status and a reason. */
+const HEALTH: Expected = (response, content) =>
+  isExpected("raft", response, content) || (!response.ok && isExpected("reason", response, content));
+const PULLED: Expected = (response, content) =>
+  isExpected(response.status === 204 ? NO_CONTENT : "leases", response, content);
+
 function timeFor({ public_inputs }: { readonly public_inputs?: unknown }): Partial<Call> {
   return { wait_ms: Array.isArray(public_inputs) ? MS_PER_SIGNAL * public_inputs.length : 0 };
 }
@@ -34,20 +43,50 @@ function timeFor({ public_inputs }: { readonly public_inputs?: unknown }): Parti
 export function createClient(options: ClientOptions): Client {
   const channel = createChannel(options);
 
-  async function get<Body>(path: string, options: CallOptions = {}, more: Partial<Call> = {}): Promise<Body> {
+  async function get<Body>(
+    path: string,
+    expects: Expected,
+    options: CallOptions = {},
+    more: Partial<Call> = {},
+  ): Promise<Body> {
     const { signal, retry_for_ms } = options;
-    return json(await channel({ method: "GET", path, signal, retry_for_ms, ...more }));
+    return json(await channel({ method: "GET", path, expects, signal, retry_for_ms, ...more }));
   }
 
-  function post(path: string, body: unknown, options: CallOptions = {}, more: Partial<Call> = {}) {
+  function post(
+    path: string,
+    body: unknown,
+    expects: Expected,
+    options: CallOptions = {},
+    more: Partial<Call> = {},
+  ) {
     const { signal, retry_for_ms } = options;
-    return channel({ method: "POST", path, body, signal, retry_for_ms, ...more });
+    return channel({ method: "POST", path, body, expects, signal, retry_for_ms, ...more });
   }
 
   /** A POST that creates something. Only the idempotency key makes it safe to repeat. */
-  async function create<Body>(path: string, body: unknown, options: WriteOptions = {}): Promise<Body> {
+  async function create<Body>(
+    path: string,
+    body: unknown,
+    expects: Expected,
+    options: WriteOptions = {},
+  ): Promise<Body> {
     const key = options.idempotency_key ?? crypto.randomUUID();
-    return json(await post(path, body, options, { headers: { "idempotency-key": key } }));
+    return json(await post(path, body, expects, options, { headers: { "idempotency-key": key } }));
+  }
+
+  async function listTasks({ signal, retry_for_ms, ...filter }: TaskFilter = {}): Promise<List<TaskView>> {
+    const page = await get<List<TaskView>>(
+      `/api/v1/tasks${query(filter)}`,
+      "items",
+      {},
+      { signal, retry_for_ms },
+    );
+    // An older router ignores the name, and the caller might delete the tasks of the page.
+    if (filter.name === undefined || page.items.every(({ name }) => name === String(filter.name)))
+      return page;
+    const message = "the cluster runs an older release, which cannot filter tasks by name";
+    throw new ClientError({ code: "version-unknown", status: 200, message, retryable: false });
   }
 
   function getTask(
@@ -56,11 +95,11 @@ export function createClient(options: ClientOptions): Client {
   ): Promise<TaskAnswer> {
     const { wait, consistency } = options;
     const path = at`/api/v1/tasks/${task_id}` + query({ wait, consistency });
-    return get(path, options, { wait_ms: (wait ?? 0) * 1_000 });
+    return get(path, "task_id", options, { wait_ms: (wait ?? 0) * 1_000 });
   }
 
   const checkClear = clearCheck<CallOptions>((circuit, options) =>
-    get(at`/api/v1/circuits/${circuit}`, options),
+    get(at`/api/v1/circuits/${circuit}`, "name", options),
   );
 
   function replicaPath(replica: string | undefined, path: string): string {
@@ -69,31 +108,41 @@ export function createClient(options: ClientOptions): Client {
 
   return {
     tasks: {
-      submitMerkle: (task, options) => create("/api/v1/tasks/merkle", task, options),
+      submitMerkle: (task, options) => create("/api/v1/tasks/merkle", task, "task_id", options),
       submit: (circuit, body, options) =>
         naming(
           idsOf(Object(body).files),
           submitting(at`/api/v1/tasks/${circuit}`, [body], async (path) => {
             await checkClear(circuit, body, options);
-            return create(path, body, options);
+            return create(path, body, "task_id", options);
           }),
         ),
       get: getTask,
-      list: ({ signal, retry_for_ms, ...filter } = {}) =>
-        get(`/api/v1/tasks${query(filter)}`, {
-          ...(signal === undefined ? {} : { signal }),
-          ...(retry_for_ms === undefined ? {} : { retry_for_ms }),
-        }),
+      list: listTasks,
+      async *listAll(filter) {
+        for await (const { items } of pagesOf((from) => listTasks({ ...filter, ...from }))) yield* items;
+      },
       attempts: (task_id, options = {}) =>
-        get(at`/api/v1/tasks/${task_id}/attempts` + query({ consistency: options.consistency }), options),
+        get(
+          at`/api/v1/tasks/${task_id}/attempts` + query({ consistency: options.consistency }),
+          "items",
+          options,
+        ),
       pipeline: (task_id, { consistency, ...options } = {}) =>
-        get(at`/api/v1/tasks/${task_id}/pipeline` + query({ consistency }), options),
+        get(at`/api/v1/tasks/${task_id}/pipeline` + query({ consistency }), "request_id", options),
       relatives: (task_id, { consistency, limit, cursor, ...options } = {}) =>
-        get(at`/api/v1/tasks/${task_id}/relatives` + query({ consistency, limit, cursor }), options),
+        get(
+          at`/api/v1/tasks/${task_id}/relatives` + query({ consistency, limit, cursor }),
+          "parents",
+          options,
+        ),
       proof: async (task_id, { consistency, file, signal, retry_for_ms } = {}) => {
         const path = at`/api/v1/tasks/${task_id}/proof` + query({ consistency, file });
-        const answer = await channel({ method: "GET", path, signal, retry_for_ms });
-        return file === "calldata" ? answer.text() : json(answer);
+        const expects = ofType(file === "calldata" ? "text/plain" : "json");
+        const { text, value } = await contentOf(
+          await channel({ method: "GET", path, expects, signal, retry_for_ms }),
+        );
+        return file === "calldata" ? text : value;
       },
       batch: (items, options) =>
         namingEach(
@@ -102,60 +151,72 @@ export function createClient(options: ClientOptions): Client {
             for (const item of Array.isArray(items) ? items : [])
               await checkClear(item?.circuit, item, options);
             return inParts(items, options?.idempotency_key, (items, key) =>
-              create(path, { items }, { ...options, idempotency_key: key }),
+              create(path, { items }, "items", { ...options, idempotency_key: key }),
             );
           }),
         ),
       bulk: async (request, options) =>
-        json(await post("/api/v1/tasks/bulk", request, options, { wait_ms: BULK_MS })),
+        json(await post("/api/v1/tasks/bulk", request, "matched", options, { wait_ms: BULK_MS })),
       cancel: async (task_id, options) =>
-        json(await post(at`/api/v1/tasks/${task_id}/cancel`, undefined, options)),
+        json(await post(at`/api/v1/tasks/${task_id}/cancel`, undefined, "task_id", options)),
       retry: async (task_id, options) =>
-        json(await post(at`/api/v1/tasks/${task_id}/retry`, undefined, options)),
-      async delete(task_id, { signal, retry_for_ms } = {}) {
-        await channel({ method: "DELETE", path: at`/api/v1/tasks/${task_id}`, signal, retry_for_ms });
-      },
+        json(await post(at`/api/v1/tasks/${task_id}/retry`, undefined, "task_id", options)),
+      delete: (task_id, { signal, retry_for_ms } = {}) =>
+        deleting(channel, { path: at`/api/v1/tasks/${task_id}`, signal, retry_for_ms }, "task-not-found"),
       wait: (task_id, options) => waitForTask(channel, task_id, options),
       waitMany: (task_ids, options) => waitForTasks(channel, task_ids, options),
     },
     workers: {
-      register: async (worker, options) => withLeases(await post("/api/v1/workers", worker, options)),
+      register: async (worker, options) =>
+        withLeases(await post("/api/v1/workers", worker, "leases", options)),
       async pull(worker_id, pull, options) {
         const wait_ms = (pull.wait ?? 0) * 1_000;
-        const response = await post(at`/api/v1/workers/${worker_id}/pull`, pull, options, { wait_ms });
+        const response = await post(at`/api/v1/workers/${worker_id}/pull`, pull, PULLED, options, {
+          wait_ms,
+        });
         if (response.status === 204) return [];
         return (await withLeases(response)).leases;
       },
       hints: (worker_id, boot_id, signal) => new WorkHints(options, { worker_id, boot_id }, signal),
       heartbeat: async (worker_id, beat, options) =>
-        json(await post(at`/api/v1/workers/${worker_id}/heartbeat`, beat, options)),
+        json(await post(at`/api/v1/workers/${worker_id}/heartbeat`, beat, "leases", options)),
       complete: async (lease_id, completion, options) =>
         withLeases(
           await naming(
             idsOf([completion.proof]),
-            post(at`/api/v1/leases/${lease_id}/complete`, completion, options, timeFor(completion)),
+            post(
+              at`/api/v1/leases/${lease_id}/complete`,
+              completion,
+              "task_id",
+              options,
+              timeFor(completion),
+            ),
           ),
         ),
       fail: async (lease_id, failure, options) =>
-        json(await post(at`/api/v1/leases/${lease_id}/fail`, failure, options)),
+        json(await post(at`/api/v1/leases/${lease_id}/fail`, failure, "task_id", options)),
       release: async (lease_id, release, options) =>
-        json(await post(at`/api/v1/leases/${lease_id}/release`, release, options)),
+        json(await post(at`/api/v1/leases/${lease_id}/release`, release, "task_id", options)),
       async drain(worker_id, options) {
-        await json(await post(at`/api/v1/workers/${worker_id}/drain`, {}, options));
+        await json(await post(at`/api/v1/workers/${worker_id}/drain`, {}, "draining", options));
       },
       async remove(worker_id, { signal, retry_for_ms } = {}) {
         const path = at`/api/v1/workers/${worker_id}`;
-        await channel({ method: "DELETE", path, signal, retry_for_ms });
+        await channel({ method: "DELETE", path, expects: NO_CONTENT, signal, retry_for_ms });
       },
       get: (worker_id, options = {}) =>
-        get(at`/api/v1/workers/${worker_id}` + query({ consistency: options.consistency }), options),
+        get(
+          at`/api/v1/workers/${worker_id}` + query({ consistency: options.consistency }),
+          "worker_id",
+          options,
+        ),
       list: ({ consistency, state, circuit, limit, cursor, ...options } = {}) =>
-        get(`/api/v1/workers${query({ consistency, state, circuit, limit, cursor })}`, options),
+        get(`/api/v1/workers${query({ consistency, state, circuit, limit, cursor })}`, "items", options),
     },
     events: {
-      append: (event, options) => create("/events", { event }, options),
+      append: (event, options) => create("/events", { event }, "log_index", options),
       list: ({ after, limit, include, wait, consistency, ...options } = {}) =>
-        get(`/events${query({ after, limit, include, wait, consistency })}`, options, {
+        get(`/events${query({ after, limit, include, wait, consistency })}`, "events", options, {
           wait_ms: (wait ?? 0) * 1_000,
         }),
       stream: (options) => followEvents(channel, options),
@@ -164,65 +225,81 @@ export function createClient(options: ClientOptions): Client {
     operations: operationCalls(channel, options),
     circuits: {
       list: ({ consistency, limit, cursor, ...options } = {}) =>
-        get(`/api/v1/circuits${query({ consistency, limit, cursor })}`, options),
+        get(`/api/v1/circuits${query({ consistency, limit, cursor })}`, "items", options),
       get: (circuit, options = {}) =>
-        get(at`/api/v1/circuits/${circuit}` + query({ consistency: options.consistency }), options),
+        get(at`/api/v1/circuits/${circuit}` + query({ consistency: options.consistency }), "name", options),
       put: async (circuit, body, { signal, retry_for_ms } = {}) => {
         const path = at`/api/v1/circuits/${circuit}`;
-        const sent = channel({ method: "PUT", path, body, signal, retry_for_ms, wait_ms: KEY_CHECK_MS_MAX });
+        const sent = channel({
+          method: "PUT",
+          path,
+          body,
+          expects: "name",
+          signal,
+          retry_for_ms,
+          wait_ms: KEY_CHECK_MS_MAX,
+        });
         return json(await naming(idsOf(Object(body).artifacts), sent));
       },
       async retire(circuit, { signal, retry_for_ms } = {}) {
         const path = at`/api/v1/circuits/${circuit}`;
-        await channel({ method: "DELETE", path, signal, retry_for_ms });
+        await channel({ method: "DELETE", path, expects: NO_CONTENT, signal, retry_for_ms });
       },
       pause: async (circuit, options) =>
-        json(await post(at`/api/v1/circuits/${circuit}/pause`, undefined, options)),
+        json(await post(at`/api/v1/circuits/${circuit}/pause`, undefined, "paused", options)),
       resume: async (circuit, options) =>
-        json(await post(at`/api/v1/circuits/${circuit}/resume`, undefined, options)),
+        json(await post(at`/api/v1/circuits/${circuit}/resume`, undefined, "paused", options)),
       verify: async (check, options) =>
-        json(await post("/api/v1/proofs/verify", check, options, timeFor(check))),
+        json(await post("/api/v1/proofs/verify", check, "valid", options, timeFor(check))),
     },
     cluster: {
       ...backupCalls(channel),
-      get: (options) => get("/api/v1/cluster", options),
-      add: async (member, options) => json(await post("/api/v1/cluster/members", member, options)),
+      get: (options) => get("/api/v1/cluster", "members", options),
+      add: async (member, options) =>
+        json(await post("/api/v1/cluster/members", member, "request_id", options)),
       promote: async (node_id, options) =>
-        json(await post(at`/api/v1/cluster/members/${node_id}/promote`, undefined, options)),
+        json(await post(at`/api/v1/cluster/members/${node_id}/promote`, undefined, "request_id", options)),
       async remove(node_id, { signal, retry_for_ms } = {}) {
         const path = at`/api/v1/cluster/members/${node_id}`;
         const wait_ms = REMOVAL_MS;
         return json(await channel({ method: "DELETE", path, wait_ms, signal, retry_for_ms }));
       },
       transferLeadership: async (to, options) =>
-        json(await post("/api/v1/cluster/leader/transfer", to === undefined ? {} : { to }, options)),
-      checkpoint: async (options) => json(await post("/api/v1/cluster/checkpoint", undefined, options)),
+        json(
+          await post("/api/v1/cluster/leader/transfer", to === undefined ? {} : { to }, "leader", options),
+        ),
+      checkpoint: async (options) =>
+        json(await post("/api/v1/cluster/checkpoint", undefined, "checkpoints", options)),
     },
-    service: (options) => get("/", options),
-    overview: (options) => get("/api/v1/overview", options),
+    service: (options) => get("/", "endpoints", options),
+    overview: (options) => get("/api/v1/overview", "request_id", options),
     history: ({ step, from, consistency, ...options } = {}) =>
-      get(`/api/v1/history${query({ step, from, consistency })}`, options),
-    session: (options) => get("/api/v1/session", options),
+      get(`/api/v1/history${query({ step, from, consistency })}`, "request_id", options),
+    session: (options) => get("/api/v1/session", "request_id", options),
     health: (replica, options) =>
-      get(replicaPath(replica, "/health"), { retry_for_ms: 0, ...options }, { accept: isHealth }),
-    status: (replica, options) => get(replicaPath(replica, "/status"), { retry_for_ms: 0, ...options }),
+      get(replicaPath(replica, "/health"), HEALTH, { retry_for_ms: 0, ...options }, { accept: isHealth }),
+    status: (replica, options) =>
+      get(replicaPath(replica, "/status"), "is_leader", { retry_for_ms: 0, ...options }),
     async ready({ signal } = {}) {
       const response = await channel({
         method: "GET",
         path: "/readyz",
         accept: ({ status }) => status === 503,
+        expects: (response, content) => !response.ok || isExpected("ready", response, content),
         signal,
         retry_for_ms: 0,
       });
-      await response.body?.cancel();
       return response.ok;
     },
     async metrics(replica, { signal, retry_for_ms = 0 } = {}) {
       const path = replicaPath(replica, "/metrics");
-      return (await channel({ method: "GET", path, signal, retry_for_ms })).text();
+      const expects = ofType("text/plain");
+      return (await contentOf(await channel({ method: "GET", path, expects, signal, retry_for_ms }))).text;
     },
     async fault(replica, action, { delay_ms, drop_rate, ...options } = {}) {
-      await json(await post(at`/api/v1/faults/${replica}`, { action, delay_ms, drop_rate }, options));
+      await json(
+        await post(at`/api/v1/faults/${replica}`, { action, delay_ms, drop_rate }, "request_id", options),
+      );
     },
   };
 }

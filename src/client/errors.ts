@@ -1,11 +1,10 @@
 /** The errors of the client. */
 import type { FieldError } from "../api/problem.ts";
-import { isProblemCode, type ProblemCode } from "../api/problem-codes.ts";
-import { isTransientStatus, retryAfterMs } from "./backoff.ts";
+import type { ProblemCode } from "../api/problem-codes.ts";
 
 export class ClientError extends Error {
   override readonly name = "ClientError";
-  /** A problem code of the API, `unreachable` if no address answered, or `unexpected-answer` for any other response. */
+  /** A problem code of the API, `unreachable` if no address answered, or `unexpected-answer` if another server did. */
   readonly code: ProblemCode | "unreachable" | "unexpected-answer";
   /** HTTP status; 0 if no address answered. */
   readonly status: number;
@@ -94,43 +93,11 @@ export function askedPause({ code, retry_after_ms }: ClientError): number | unde
   return ["overloaded", "rate-limited", "unexpected-answer"].includes(code) ? retry_after_ms : undefined;
 }
 
-const PROXY_LIMIT =
-  "a proxy in front of the cluster limits the size of requests; raise that limit to 100 MB, in nginx with client_max_body_size";
-
-/** Reads the problem from a response outside 2xx. */
-export async function errorFrom(response: Response): Promise<ClientError> {
-  const text = await response.text();
-  const body = parsed(text);
-  const retry_after_ms = retryAfterMs(response.headers.get("retry-after"));
-  if (body === undefined || !isProblemCode(body.code)) {
-    return new ClientError({
-      code: "unexpected-answer",
-      status: response.status,
-      message: `${response.url} answered ${response.status}: ${response.status === 413 ? PROXY_LIMIT : text.slice(0, 200)}`,
-      retryable: isTransientStatus(response.status),
-      retry_after_ms,
-    });
-  }
-  return new ClientError({
-    code: body.code,
-    status: response.status,
-    message: String(body.detail),
-    retryable: body.retryable === true,
-    request_id: typeof body.request_id === "string" ? body.request_id : undefined,
-    founding_id: typeof body.founding_id === "string" ? body.founding_id : undefined,
-    import_age_ms: typeof body.import_age_ms === "number" ? body.import_age_ms : undefined,
-    errors: Array.isArray(body.errors) ? (body.errors as readonly FieldError[]) : undefined,
-    retry_after_ms,
-  });
-}
-
-function parsed(text: string): Readonly<Record<string, unknown>> | undefined {
-  try {
-    const value: unknown = JSON.parse(text);
-    return typeof value === "object" && value !== null ? (value as Record<string, unknown>) : undefined;
-  } catch {
-    return undefined;
-  }
+/** Whether a request that has failed with this error may have had its effect. */
+export function isUncertain({ code, status, cause }: ClientError): boolean {
+  if (code === "unreachable")
+    return !(String(connectionError(cause).code) in CONNECTION_ERRORS || isUntrusted(cause));
+  return code === "commit-outcome-unknown" || (code === "unexpected-answer" && status >= 499);
 }
 
 export function hasCode(error: unknown, ...codes: readonly ClientError["code"][]): error is ClientError {

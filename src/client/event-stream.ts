@@ -1,5 +1,6 @@
 /** A stream of events that reconnects by itself and continues after the last received event, at any replica. */
 import { HEARTBEAT_HEADER } from "../api/constants.ts";
+import { ofType } from "./answers.ts";
 import { backoff } from "./backoff.ts";
 import { type Channel, pause } from "./channel.ts";
 import type { EventsOptions, StreamedEvent } from "./client.ts";
@@ -26,6 +27,7 @@ export async function* followEvents(
       path,
       headers,
       streamed: true,
+      expects: ofType("text/event-stream"),
       signal,
       retry_for_ms,
       repeat_until,

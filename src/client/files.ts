@@ -3,11 +3,25 @@
 import type { FileCheck, FileUpload, ListedFile, StoredFile } from "../api/files.ts";
 import type { TaskResult } from "../api/graphs.ts";
 import type { List } from "../api/tasks.ts";
+import { FILE, hashOf, NO_CONTENT } from "./answers.ts";
 import { backoff } from "./backoff.ts";
-import { type Channel, pause } from "./channel.ts";
+import { type Channel, deleting, pause } from "./channel.ts";
 import { askedPause, ClientError, reasonOf } from "./errors.ts";
 import { holdsTaken, noteHold } from "./holds.ts";
+import {
+  type FileSource,
+  type Hash,
+  needsNode,
+  type OpenFile,
+  ofNode,
+  sourceOf,
+  writeAt,
+} from "./node-files.ts";
 import { at, json, query } from "./paths.ts";
+import { save } from "./saving.ts";
+import { PartBody, stall } from "./stalls.ts";
+
+export type { FileSource };
 
 export interface FileProgress {
   readonly phase: "encrypting" | "hashing" | "uploading" | "checking" | "downloading";
@@ -23,12 +37,6 @@ export interface TransferOptions {
   readonly onProgress?: ((progress: FileProgress) => void) | undefined;
   /** Called with the reason whenever a request has failed and will be repeated. */
   readonly onTrouble?: ((reason: string) => void) | undefined;
-}
-
-/** Bytes that can be read in pieces, such as a `Blob` or a `File`. */
-export interface FileSource {
-  readonly size: number;
-  slice(start: number, end: number): { arrayBuffer(): Promise<ArrayBuffer> };
 }
 
 export interface UploadOptions extends TransferOptions {
@@ -50,8 +58,13 @@ export interface FileCalls {
    * Calls with the same `idempotency_key` hold the file only once.
    */
   upload(source: string | Uint8Array | FileSource, options?: UploadOptions): Promise<StoredFile>;
-  /** Saves a file, in Node. `path` appears only once the hash is right. After a failure, the same call continues. */
+  /**
+   * Saves a file, in Node. `path` appears only once the hash is right. After a failure, the same call continues. A symbolic link
+   * stays, and a pipe or a device gets the bytes.
+   */
   download(file_id: string, path: string, options?: TransferOptions): Promise<StoredFile>;
+  /** Reads a whole file into memory, and checks its hash. */
+  bytes(file_id: string, options?: TransferOptions): Promise<Uint8Array>;
   /** The bytes from `offset` on, across broken connections. Does not check the hash. */
   read(
     file_id: string,
@@ -67,7 +80,7 @@ export interface FileCalls {
       readonly consistency?: "linearizable" | "stale";
     },
   ): Promise<List<ListedFile>>;
-  /** Ends all holds of a file and deletes it. Throws `file-in-use`. If the answer is lost, the repeat throws `file-not-found`. */
+  /** Ends all holds of a file and deletes it. Throws `file-in-use`. */
   delete(file_id: string, options?: Repeated): Promise<void>;
   /** Ends the hold of one upload that no task will name. A file that nothing else keeps is deleted after `keep_ms`, or at once. */
   release(file_id: string, options?: Repeated & { readonly keep_ms?: number }): Promise<void>;
@@ -80,73 +93,7 @@ const RESUMABLE_MS = 86_400_000;
 const PARTS_AT_ONCE = 4;
 /** The client waits as long as the router waits for a part. A step of the check takes less time. */
 const REQUEST_MS = 15 * 60_000;
-const SILENCE_MS = 40_000;
-const HASHED_BYTES = 4 * 2 ** 20;
-
-interface Hash {
-  update(bytes: Uint8Array): unknown;
-  digest(encoding: "hex"): string;
-}
-
-export interface OpenFile {
-  stat(): Promise<{ readonly size: number; isFile(): boolean }>;
-  read(
-    into: Uint8Array,
-    offset: number,
-    length: number,
-    position: number,
-  ): Promise<{ readonly bytesRead: number }>;
-  write(
-    bytes: Uint8Array,
-    offset: number,
-    length: number,
-    position: number,
-  ): Promise<{ readonly bytesWritten: number }>;
-  sync(): Promise<void>;
-  close(): Promise<void>;
-}
-
-/** The functions of Node that the client uses. They are not imported, so that the client can be bundled for browsers and Workers. */
-interface NodeModules {
-  readonly crypto: { createHash(name: "sha256"): Hash };
-  readonly os: { tmpdir(): string };
-  readonly "fs/promises": {
-    readonly constants: { readonly O_RDWR: number; readonly O_CREAT: number };
-    open(path: string, flags: string | number, mode?: number): Promise<OpenFile>;
-    rename(from: string, to: string): Promise<void>;
-    rm(path: string): Promise<void>;
-  };
-}
-
-export function ofNode<Name extends keyof NodeModules>(name: Name): NodeModules[Name] | undefined {
-  const { process } = globalThis as { readonly process?: { getBuiltinModule?(name: string): unknown } };
-  return process?.getBuiltinModule?.(name) as NodeModules[Name] | undefined;
-}
-
-export function needsNode(): never {
-  throw new Error("a path needs Node 20.16 or newer; elsewhere, upload a Blob and download with files.read");
-}
-
-export async function sourceOf(file: OpenFile, path: string): Promise<FileSource> {
-  const stat = await file.stat();
-  if (!stat.isFile()) throw new Error(`${path} is not a regular file`);
-  const read = async (start: number, end: number): Promise<ArrayBuffer> => {
-    const bytes = new Uint8Array(Math.min(end, stat.size) - start);
-    for (let done = 0; done < bytes.length; ) {
-      const { bytesRead } = await file.read(bytes, done, bytes.length - done, start + done);
-      if (bytesRead === 0) throw new Error(`${path} has become shorter while it was read`);
-      done += bytesRead;
-    }
-    return bytes.buffer;
-  };
-  return { size: stat.size, slice: (start, end) => ({ arrayBuffer: () => read(start, end) }) };
-}
-
-/** Does not append, because another download may be writing the same bytes to the same file. */
-export async function writeAt(file: OpenFile, bytes: Uint8Array, position: number): Promise<void> {
-  for (let done = 0; done < bytes.length; )
-    done += (await file.write(bytes, done, bytes.length - done, position + done)).bytesWritten;
-}
+const HASHED_BYTES = 2 ** 20;
 
 async function feed(hash: Hash, source: FileSource, { signal, onProgress }: TransferOptions): Promise<Hash> {
   for (let done = 0; done < source.size; done += HASHED_BYTES) {
@@ -165,6 +112,23 @@ export async function sha256Of(source: FileSource, options: TransferOptions): Pr
   return Array.from(new Uint8Array(digest), (byte) => byte.toString(16).padStart(2, "0")).join("");
 }
 
+/** The size of the whole file, or NaN. If a proxy has compressed the answer, its length is not that of the file. */
+function sizeOf({ headers }: Response, start: number): number {
+  const length = headers.has("content-encoding") ? null : headers.get("content-length");
+  return Number(headers.get("content-range")?.split("/")[1] ?? start + Number(length ?? Number.NaN));
+}
+
+function checked(file: StoredFile, sha256: string): StoredFile {
+  if (sha256 === file.sha256) return file;
+  const message = `the downloaded bytes of file ${file.file_id} do not have its SHA-256, and were deleted`;
+  throw new ClientError({ code: "hash-mismatch", status: 0, message, retryable: false });
+}
+
+/** Only Troika's refusal or a wrong hash makes the bytes of a partial download useless. */
+function isResumable(error: unknown): boolean {
+  return !(error instanceof ClientError) || error.retryable || error.code === "unexpected-answer";
+}
+
 export function fileCalls(channel: Channel, default_retry_ms = RETRY_FOR_MS): FileCalls {
   async function sendParts(
     source: FileSource,
@@ -177,16 +141,28 @@ export function fileCalls(channel: Channel, default_retry_ms = RETRY_FOR_MS): Fi
     onProgress?.({ phase: "uploading", done, total });
     const failed = new AbortController();
     const signal = AbortSignal.any([failed.signal, options.signal ?? failed.signal]);
-    const left = new Set(missing);
-    const send = async (part: number, retry_for_ms: number): Promise<void> => {
-      const bytes = await source.slice(part * part_bytes, (part + 1) * part_bytes).arrayBuffer();
-      const path = at`/api/v1/files/${file_id}/parts/${String(part)}`;
-      await channel({ method: "PUT", path, bytes, wait_ms: REQUEST_MS, signal, retry_for_ms, onTrouble });
-      left.delete(part);
-      done += bytes.byteLength;
+    const bodyOf = (start: number): PartBody =>
+      new PartBody(Math.min(part_bytes, total - start), async (from, to) =>
+        source.slice(start + from, start + to).arrayBuffer(),
+      );
+    const left = new Map(missing.map((index) => [index, bodyOf(index * part_bytes)]));
+    const send = async ([index, part]: readonly [number, PartBody], retry_for_ms: number): Promise<void> => {
+      const path = at`/api/v1/files/${file_id}/parts/${String(index)}`;
+      await channel({
+        method: "PUT",
+        path,
+        part,
+        expects: "file_id",
+        wait_ms: REQUEST_MS,
+        signal,
+        retry_for_ms,
+        onTrouble,
+      });
+      left.delete(index);
+      done += part.size;
       onProgress?.({ phase: "uploading", done, total });
     };
-    const untried = missing.values();
+    const untried = [...left].values();
     let trouble: ClientError | undefined;
     const sendUntilTrouble = async (): Promise<void> => {
       for (const part of untried) if (trouble === undefined) await send(part, 0);
@@ -215,7 +191,15 @@ export function fileCalls(channel: Channel, default_retry_ms = RETRY_FOR_MS): Fi
     for (let check = { complete: opened.complete, checked_bytes: 0 }; !check.complete; ) {
       onProgress?.({ phase: "checking", done: check.checked_bytes, total: source.size });
       check = await json<FileCheck>(
-        await channel({ method: "POST", path, signal, retry_for_ms, onTrouble, wait_ms: REQUEST_MS }),
+        await channel({
+          method: "POST",
+          path,
+          expects: "complete",
+          signal,
+          retry_for_ms,
+          onTrouble,
+          wait_ms: REQUEST_MS,
+        }),
       );
     }
   }
@@ -226,7 +210,15 @@ export function fileCalls(channel: Channel, default_retry_ms = RETRY_FOR_MS): Fi
   ): Promise<void> {
     const path = at`/api/v1/files/${file_id}/release`;
     const headers = { "idempotency-key": crypto.randomUUID() };
-    await channel({ method: "POST", path, body: { keep_ms }, headers, signal, retry_for_ms });
+    await channel({
+      method: "POST",
+      path,
+      body: { keep_ms },
+      expects: NO_CONTENT,
+      headers,
+      signal,
+      retry_for_ms,
+    });
   }
 
   const upload: FileCalls["upload"] = async (source, options = {}) => {
@@ -244,7 +236,7 @@ export function fileCalls(channel: Channel, default_retry_ms = RETRY_FOR_MS): Fi
     const post = { method: "POST", signal, retry_for_ms, onTrouble } as const;
     const headers = { "idempotency-key": options.idempotency_key ?? crypto.randomUUID() };
     const opened = await json<FileUpload>(
-      await channel({ ...post, path: "/api/v1/files", body: content, headers }),
+      await channel({ ...post, path: "/api/v1/files", body: content, expects: "missing", headers }),
     );
     const { file_id } = opened;
     try {
@@ -265,6 +257,7 @@ export function fileCalls(channel: Channel, default_retry_ms = RETRY_FOR_MS): Fi
       method: "GET",
       path: at`/api/v1/files/${file_id}`,
       streamed: true,
+      expects: FILE,
       signal,
       retry_for_ms,
       onTrouble,
@@ -273,21 +266,21 @@ export function fileCalls(channel: Channel, default_retry_ms = RETRY_FOR_MS): Fi
     let failing_since: number | undefined;
     // Begins one byte early, because `offset` can be the end and there is no empty range.
     for (let asked = Math.max(done - 1, 0); ; asked = done) {
-      const { status, headers, body } = await channel({
+      const response = await channel({
         ...get,
         headers: asked > 0 ? { range: `bytes=${asked}-` } : {},
       });
-      let position = status === 206 ? asked : 0;
-      const total = position + Number(headers.get("content-length") ?? Number.NaN);
-      const reader = (body as ReadableStream<Uint8Array> | null)?.getReader();
+      let position = response.status === 206 ? asked : 0;
+      const total = sizeOf(response, position);
+      const reader = (response.body as ReadableStream<Uint8Array> | null)?.getReader();
       const cancel = () => reader?.cancel().catch(() => undefined);
       let cause: unknown;
       try {
         while (reader !== undefined) {
           const silent = setTimeout(() => {
-            cause = new Error(`no byte came for ${SILENCE_MS} ms`);
+            cause = new Error(`no byte came for ${stall.ms} ms`);
             void cancel();
-          }, SILENCE_MS);
+          }, stall.ms);
           const next = await reader.read().catch((error: unknown) => {
             cause = error;
           });
@@ -305,9 +298,8 @@ export function fileCalls(channel: Channel, default_retry_ms = RETRY_FOR_MS): Fi
         await cancel();
       }
       signal?.throwIfAborted();
-      const [sha256 = ""] = /[0-9a-f]{64}/.exec(headers.get("etag") ?? "") ?? [];
       if (Number.isNaN(total) ? cause === undefined : position === total)
-        return { file_id, sha256, bytes: position };
+        return { file_id, sha256: hashOf(response) ?? "", bytes: position };
       failing_since ??= Date.now();
       const failing_ms = Date.now() - failing_since;
       if (failing_ms >= retry_for_ms) {
@@ -318,12 +310,9 @@ export function fileCalls(channel: Channel, default_retry_ms = RETRY_FOR_MS): Fi
     }
   };
 
-  const download: FileCalls["download"] = async (file_id, path, options = {}) => {
-    const { constants, open, rename, rm } = ofNode("fs/promises") ?? needsNode();
-    const partial = `${path}.${encodeURIComponent(file_id)}.part`;
-    const file = await open(partial, constants.O_RDWR | constants.O_CREAT, 0o600);
-    try {
-      const begun = await sourceOf(file, partial);
+  const download: FileCalls["download"] = (file_id, path, options = {}) => {
+    const fill = async (file: OpenFile): Promise<StoredFile> => {
+      const begun = await sourceOf(file, path);
       const hash = await feed((ofNode("crypto") ?? needsNode()).createHash("sha256"), begun, options);
       const chunks = read(file_id, { ...options, offset: begun.size });
       let next = await chunks.next();
@@ -332,38 +321,48 @@ export function fileCalls(channel: Channel, default_retry_ms = RETRY_FOR_MS): Fi
         await writeAt(file, next.value, position).catch((error: unknown) => chunks.throw(error));
         position += next.value.length;
       }
-      if (hash.digest("hex") !== next.value.sha256) {
-        const message = `the downloaded bytes of file ${file_id} do not have its SHA-256, and were deleted`;
-        throw new ClientError({ code: "hash-mismatch", status: 0, message, retryable: false });
-      }
-      await file.sync();
-      await rename(partial, path);
-      return next.value;
-    } catch (error) {
-      if (error instanceof ClientError && !error.retryable) await rm(partial);
-      throw error;
-    } finally {
-      await file.close();
-    }
+      return checked(next.value, hash.digest("hex"));
+    };
+    return save(path, encodeURIComponent(file_id), fill, isResumable);
+  };
+
+  const bytes: FileCalls["bytes"] = async (file_id, options = {}) => {
+    const chunks = read(file_id, options);
+    const parts: Uint8Array<ArrayBuffer>[] = [];
+    let next = await chunks.next();
+    for (; !next.done; next = await chunks.next()) parts.push(next.value as Uint8Array<ArrayBuffer>);
+    const blob = new Blob(parts);
+    checked(next.value, await sha256Of(blob, { signal: options.signal }));
+    return new Uint8Array(await blob.arrayBuffer());
   };
 
   return {
     upload,
     download,
+    bytes,
     read,
     result: async (task_id, { signal, retry_for_ms = default_retry_ms } = {}) =>
-      json(await channel({ method: "GET", path: at`/api/v1/tasks/${task_id}/result`, signal, retry_for_ms })),
+      json(
+        await channel({
+          method: "GET",
+          path: at`/api/v1/tasks/${task_id}/result`,
+          expects: "task_id",
+          signal,
+          retry_for_ms,
+        }),
+      ),
     list: async ({ limit, cursor, consistency, signal, retry_for_ms } = {}) =>
       json(
         await channel({
           method: "GET",
           path: `/api/v1/files${query({ limit, cursor, consistency })}`,
+          expects: "items",
           signal,
           retry_for_ms,
         }),
       ),
     async delete(file_id, { signal, retry_for_ms } = {}) {
-      await channel({ method: "DELETE", path: at`/api/v1/files/${file_id}`, signal, retry_for_ms });
+      await deleting(channel, { path: at`/api/v1/files/${file_id}`, signal, retry_for_ms }, "file-not-found");
     },
     release(file_id, options) {
       holdsTaken([file_id]);

@@ -6,6 +6,7 @@
 import { backoff } from "./backoff.ts";
 import { addresses, authorization, type ClientOptions, pause } from "./channel.ts";
 import { deferred } from "./deferred.ts";
+import { nodeOptions } from "./node-fetch.ts";
 import { at, query } from "./paths.ts";
 
 /** The server sends this before it closes the socket, because the runtime reports the end of a connection late. */
@@ -100,7 +101,7 @@ export class WorkHints {
   #listen(url: string): Promise<boolean> {
     const headers = authorization(this.#options);
     return new Promise((resolve) => {
-      const socket = new Socket(url.replace(/^http/, "ws") + this.#path, { headers });
+      const socket = new Socket(url.replace(/^http/, "ws") + this.#path, { headers, ...nodeOptions(url) });
       let opened = false;
       let ended = false;
       let answered = true;

@@ -64,7 +64,13 @@ export async function naming<Answer>(file_ids: readonly string[], request: Promi
 }
 
 async function releaseIfRefused(file_ids: readonly string[], error: unknown): Promise<void> {
-  if (error instanceof ClientError && !error.retryable) await releaseHolds(file_ids);
+  // A login page says nothing about the request, so the holds stay for a repeat.
+  if (
+    error instanceof ClientError &&
+    !error.retryable &&
+    (error.code !== "unexpected-answer" || error.status === 413)
+  )
+    await releaseHolds(file_ids);
 }
 
 /** Like {@link naming} for a batch, whose items are accepted or refused one by one. */

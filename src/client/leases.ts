@@ -1,7 +1,7 @@
 /** Reads answers that have leases. `input` has the numbers of JavaScript, so an input that loses digits by that also comes as text. */
 import type { LeaseOffer } from "../api/workers.ts";
 import { hasExactNumbers, losesDigits, withExactNumbers, writeExactJson } from "../proofs/exact-numbers.ts";
-import { jsonWithText } from "./paths.ts";
+import { contentOf } from "./answers.ts";
 
 export interface Lease extends LeaseOffer {
   /** The input as JSON text with all digits. Present only if a number of `input` has lost some. */
@@ -11,7 +11,7 @@ export interface Lease extends LeaseOffer {
 export type WithLeases<Answer> = Omit<Answer, "leases"> & { leases: Lease[] };
 
 export async function withLeases<Answer>(response: Response): Promise<WithLeases<Answer>> {
-  const body = await jsonWithText<WithLeases<Answer>>(response);
+  const body = (await contentOf(response)) as { readonly text: string; readonly value: WithLeases<Answer> };
   const exact = withExactNumbers(body, losesDigits) as WithLeases<Answer>;
   if (exact === body.value) return exact;
   const leases = body.value.leases.map((lease, at) => {

@@ -1,6 +1,7 @@
 /** Submits operations, reads them, and runs handlers for committed operations in log order. */
 import type { OperationAnswer, OperationView } from "../api/operations.ts";
 import type { List } from "../api/tasks.ts";
+import { ofType } from "./answers.ts";
 import { backoff } from "./backoff.ts";
 import { type Channel, pause, RETRY_FOR_MS } from "./channel.ts";
 import type {
@@ -20,12 +21,12 @@ const PAGE = 500;
 const IMPORT_POLL_MS = 250;
 
 export function operationCalls(channel: Channel, client: ClientOptions): OperationCalls {
-  function read(path: string, { signal, retry_for_ms }: CallOptions): Promise<Response> {
-    return channel({ method: "GET", path, signal, retry_for_ms });
+  function read(path: string, expects: string, { signal, retry_for_ms }: CallOptions): Promise<Response> {
+    return channel({ method: "GET", path, expects, signal, retry_for_ms });
   }
 
   function page({ state, after, limit, consistency, ...options }: OperationFilter): Promise<Response> {
-    return read(`${OPERATIONS}${query({ state, after, limit, consistency })}`, options);
+    return read(`${OPERATIONS}${query({ state, after, limit, consistency })}`, "items", options);
   }
 
   async function put(...[operation_id, operation, options = {}]: Parameters<OperationCalls["put"]>) {
@@ -37,6 +38,7 @@ export function operationCalls(channel: Channel, client: ClientOptions): Operati
         method: "PUT",
         path: at`/api/v1/operations/${operation_id}` + query({ wait }),
         body: operation,
+        expects: "committed",
         wait_ms: (wait ?? 0) * 1_000,
         signal,
         retry_for_ms: deadline === undefined ? retry_for_ms : Math.max(0, deadline - Date.now()),
@@ -89,7 +91,9 @@ export function operationCalls(channel: Channel, client: ClientOptions): Operati
   return {
     put,
     get: async (operation_id, { consistency, ...options } = {}) =>
-      json(await read(at`/api/v1/operations/${operation_id}` + query({ consistency }), options)),
+      json(
+        await read(at`/api/v1/operations/${operation_id}` + query({ consistency }), "operation_id", options),
+      ),
     list: async (filter = {}) => json(await page(filter)),
     export: (options) => exported(channel, options),
     committed,
@@ -110,6 +114,13 @@ async function* exported(
   { consistency, signal, retry_for_ms }: ReadOptions = {},
 ): AsyncGenerator<OperationView, void> {
   const path = `${OPERATIONS}/export${query({ consistency })}`;
-  const response = await channel({ method: "GET", path, streamed: true, signal, retry_for_ms });
+  const response = await channel({
+    method: "GET",
+    path,
+    streamed: true,
+    expects: ofType("ndjson"),
+    signal,
+    retry_for_ms,
+  });
   for await (const line of linesOf(bodyOf(response))) yield JSON.parse(line) as OperationView;
 }

@@ -1,4 +1,5 @@
 /** Builds paths and queries, and reads response bodies. */
+import { contentOf } from "./answers.ts";
 import { ClientError } from "./errors.ts";
 
 export function query(parameters: Readonly<Record<string, string | number | boolean | undefined>>): string {
@@ -14,23 +15,14 @@ export function at(path: TemplateStringsArray, ...parts: readonly string[]): str
 }
 
 export async function json<Body>(response: Response): Promise<Body> {
-  return (await jsonWithText<Body>(response)).value;
-}
-
-export async function jsonWithText<Body>(
-  response: Response,
-): Promise<{ readonly value: Body; readonly text: string }> {
-  try {
-    const text = await response.text();
-    return { value: JSON.parse(text), text };
-  } catch (cause) {
-    throw unexpected(response, "a body that is not JSON", cause);
-  }
+  return (await contentOf(response)).value as Body;
 }
 
 export function bodyOf(response: Response): NonNullable<Response["body"]> {
-  if (response.body === null) throw unexpected(response, "no body");
-  return response.body;
+  const { url, status, body } = response;
+  if (body !== null) return body;
+  const message = `${url} answered ${status} with no body`;
+  throw new ClientError({ code: "unexpected-answer", status, message, retryable: true });
 }
 
 /** The complete lines of a body. */
@@ -41,9 +33,4 @@ export async function* linesOf(body: NonNullable<Response["body"]>): AsyncGenera
     rest = lines.pop() ?? "";
     yield* lines;
   }
-}
-
-function unexpected({ url, status }: Response, what: string, cause?: unknown): ClientError {
-  const message = `${url} answered ${status} with ${what}`;
-  return new ClientError({ code: "unexpected-answer", status, message, retryable: true, cause });
 }

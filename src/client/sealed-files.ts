@@ -2,17 +2,9 @@
 import type { StoredFile } from "../api/files.ts";
 import { type Bytes, decryptStream, encryptStream, type Identities, newIdentity, streamOf } from "./age.ts";
 import type { Client } from "./client.ts";
-import {
-  type FileSource,
-  needsNode,
-  type OpenFile,
-  ofNode,
-  sha256Of,
-  sourceOf,
-  type TransferOptions,
-  type UploadOptions,
-  writeAt,
-} from "./files.ts";
+import { sha256Of, type TransferOptions, type UploadOptions } from "./files.ts";
+import { type FileSource, needsNode, type OpenFile, ofNode, sourceOf, writeAt } from "./node-files.ts";
+import { save } from "./saving.ts";
 
 /** A file that is encrypted to a key of its own. Many tasks can share it. */
 export interface SealedFile {
@@ -95,22 +87,10 @@ export async function sealFile(
 
 /** Decrypts a result that was downloaded, in Node. `to` appears only once all of it has been found unchanged. */
 export async function openFile(from: string, to: string, identities: Identities): Promise<void> {
-  const { open, rename, rm } = ofNode("fs/promises") ?? needsNode();
-  const partial = `${to}.${crypto.randomUUID()}.part`;
-  const sealed = await open(from, "r");
+  const sealed = await (ofNode("fs/promises") ?? needsNode()).open(from, "r");
   try {
     const plain = await decryptStream(streamOf(await sourceOf(sealed, from)), identities.values());
-    const file = await open(partial, "wx", 0o600);
-    try {
-      await writeStream(plain, file);
-      await file.sync();
-    } finally {
-      await file.close();
-    }
-    await rename(partial, to);
-  } catch (error) {
-    await rm(partial).catch(() => undefined);
-    throw error;
+    await save(to, crypto.randomUUID(), (file) => writeStream(plain, file));
   } finally {
     await sealed.close();
   }

@@ -51,7 +51,7 @@ export class SilentHosts {
     const known = this.#questions.get(url);
     if (known !== undefined && Math.abs(Date.now() - known.at) < ASK_AFTER_MS) return known.answered;
     const send = this.#send;
-    const answered = send(`${url}/livez`, { signal: AbortSignal.timeout(ANSWER_MS) })
+    const answered = send(`${url}/livez`, { redirect: "manual", signal: AbortSignal.timeout(ANSWER_MS) })
       .then((response) => response.arrayBuffer())
       .then(
         () => true,

@@ -40,7 +40,14 @@ export async function waitForTask(
   const wait = (): number => Math.min(WAIT_S_MAX, Math.ceil(Math.max(0, deadline - Date.now()) / 100) / 10);
   const path = (): string => at`/api/v1/tasks/${task_id}` + query({ wait: wait(), consistency });
   for (;;) {
-    const call = { method: "GET", path, wait_ms: wait() * 1_000, signal, retry_for_ms } as const;
+    const call = {
+      method: "GET",
+      path,
+      expects: "task_id",
+      wait_ms: wait() * 1_000,
+      signal,
+      retry_for_ms,
+    } as const;
     const task = await poll<TaskAnswer>(channel, call, deadline);
     if (endedStatuses.has(task.status) || Date.now() >= deadline) return task;
   }
@@ -139,7 +146,15 @@ class ManyWaits {
     const { consistency, signal, retry_for_ms } = this.#options;
     const path = `/api/v1/tasks/batch/wait${query({ consistency })}`;
     const body = { task_ids, wait };
-    const call = { method: "POST", path, body, wait_ms: wait * 1_000, signal, retry_for_ms } as const;
+    const call = {
+      method: "POST",
+      path,
+      body,
+      expects: "not_found",
+      wait_ms: wait * 1_000,
+      signal,
+      retry_for_ms,
+    } as const;
     try {
       const { ended, not_found } = await poll<EndedTasks>(this.#channel, call, Number.POSITIVE_INFINITY);
       return [...ended, ...not_found.map((task_id) => ({ task_id, status: "not-found" as const }))];
@@ -154,7 +169,14 @@ class ManyWaits {
     try {
       const { consistency, signal, retry_for_ms } = this.#options;
       const path = at`/api/v1/tasks/${task_id}` + query({ wait, consistency });
-      const call = { method: "GET", path, wait_ms: wait * 1_000, signal, retry_for_ms } as const;
+      const call = {
+        method: "GET",
+        path,
+        expects: "task_id",
+        wait_ms: wait * 1_000,
+        signal,
+        retry_for_ms,
+      } as const;
       const task = await poll<TaskAnswer>(this.#channel, call, Number.POSITIVE_INFINITY);
       return endedStatuses.has(task.status) ? [task] : [];
     } catch (error) {

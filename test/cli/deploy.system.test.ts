@@ -139,7 +139,7 @@ describe("npm run deploy", () => {
   const separate = {
     members: [{ node_id: "coordinator-1" }, { node_id: "coordinator-2", address: "REPLICA_2" }],
   };
-  const unauthorized = { code: "unauthorized", detail: "this deployment needs a token" };
+  const unauthorized = { code: "unauthorized", detail: "this deployment needs a token", retryable: false };
   test.each([
     ["in several scripts", 200, separate, /are in several scripts.*: add --rolling/],
     ["that needs a token", 401, unauthorized, /there is a cluster at .*: set TROIKA_TOKEN/],

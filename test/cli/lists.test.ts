@@ -17,3 +17,23 @@ test("tasks shows why tasks have failed, in one line each", async () => {
     expect.stringMatching(/^b .*Z$/),
   ]);
 });
+
+test("tasks --name follows empty pages, and fails if the cluster ignores the name", async () => {
+  const task = { task_id: "a", status: "failed", circuit: "merkle", created_at: "2026-12-24T20:00:00Z" };
+  const { url, seen } = await scriptedServer(
+    answering(200, { items: [], next_cursor: "9" }),
+    answering(200, { items: [{ ...task, name: "Order 7" }] }),
+  );
+  expect((await troika("tasks", "--name", "Order 7", "--url", url)).output).toMatch(/^Order 7 +a /m);
+  expect(seen[1]?.path).toContain("name=Order+7");
+  await expect(troika("tasks", "--name", "Order 8", "--url", url)).rejects.toThrow(
+    "cannot filter tasks by name",
+  );
+});
+
+test.each(["cancel", "delete"])("%s reports no success if another server answers", async (command) => {
+  const { url } = await scriptedServer((response) => response.end());
+  await expect(troika(command, "019b5f3a-0000-7000-8000-000000000000", "--url", url)).rejects.toThrow(
+    "answered 200, which is not Troika's answer: an empty body",
+  );
+});

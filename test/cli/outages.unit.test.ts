@@ -46,7 +46,15 @@ test("a transfer reports why it repeats a request", async () => {
   const full = failing(503, "store-failed", true);
   const opened = answering(200, { file_id: "f", part_bytes: 8, missing: [0], complete: false });
   const checked = answering(200, { complete: true });
-  const { url } = await scriptedServer(opened, full, answering(204), checked, full, answering(200));
+  const { url } = await scriptedServer(
+    opened,
+    full,
+    answering(200, { file_id: "f" }),
+    checked,
+    full,
+    answering(200, {}, { etag: "0".repeat(64) }),
+    answering(204, {}, { "x-request-id": "r" }),
+  );
   const { files } = createClient({ url });
   const onTrouble = vi.fn();
   await files.upload(new Uint8Array(4), { onTrouble });

@@ -78,7 +78,7 @@ describe("after an error, the client", () => {
     ["tasks.submit", ({ tasks }) => tasks.submit("range", {})],
     ["tasks.batch", ({ tasks }) => tasks.batch([])],
   ])("repeats %s under one key if the answer was lost", async (_, call) => {
-    const server = await scriptedServer(hangUp, answering(200, { items: [] }));
+    const server = await scriptedServer(hangUp, answering(200, { task_id: "t", log_index: 1, items: [] }));
     await call(createClient({ url: server.url }));
     const keys = server.seen.map(({ headers }) => headers["idempotency-key"]);
     expect(keys).toEqual([expect.stringMatching(/^[0-9a-f-]{36}$/), keys[0]]);

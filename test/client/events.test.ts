@@ -65,7 +65,10 @@ describe("an interrupted stream", () => {
     const server = await scriptedServer(streaming("id: 1\n\n"), failing(503, "no-leader", true));
     const { events } = createClient({ url: server.url, retry_for_ms: 100 });
     expect((await errorOf(events.stream().next())).code).toBe("no-leader");
-    const quiet = await scriptedServer((response) => void response.writeHead(200).write(": connected\n\n"));
+    const quiet = await scriptedServer(
+      (response) =>
+        void response.writeHead(200, { "content-type": "text/event-stream" }).write(": connected\n\n"),
+    );
     const signal = AbortSignal.timeout(100);
     const aborted = createClient({ url: quiet.url }).events.stream({ signal }).next();
     await expect(aborted).rejects.toThrow(/timeout/i);

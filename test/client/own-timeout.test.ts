@@ -7,7 +7,8 @@ import { createChannel } from "../../src/client/channel.ts";
 
 test("a call that may take a quarter of an hour outlasts Node's wait for headers", async () => {
   const server = createServer(
-    ({ url }, response) => void setTimeout(() => response.end(), url === "/slow" ? 1_600 : 0),
+    ({ url }, response) =>
+      void setTimeout(() => response.end('{"request_id":"r"}'), url === "/slow" ? 1_600 : 0),
   );
   await once(server.listen(0, "127.0.0.1"), "listening");
   const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
@@ -21,8 +22,7 @@ test("a call that may take a quarter of an hour outlasts Node's wait for headers
     Reflect.set(globalThis, symbol, usual);
     server.close().closeAllConnections();
   });
-  const call = (wait_ms: number) =>
-    createChannel({ url, retry_for_ms: 0 })({ method: "POST", path: "/slow", wait_ms });
-  const [short, long] = await Promise.allSettled([call(0), call(900_000)]);
-  expect([short.status, long.status]).toEqual(["rejected", "fulfilled"]);
+  await expect(fetch(`${url}/slow`)).rejects.toThrow();
+  const call = { method: "POST", path: "/slow", wait_ms: 900_000 } as const;
+  expect((await createChannel({ url, retry_for_ms: 0 })(call)).status).toBe(200);
 });

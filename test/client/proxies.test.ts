@@ -1,13 +1,18 @@
 /** Answers that come from a proxy in front of the cluster. */
+import { createHash } from "node:crypto";
+import type { ServerResponse } from "node:http";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
 import { setTimeout } from "node:timers/promises";
 import { expect, test } from "vitest";
 import { backoff, retryAfterMs } from "../../src/client/backoff.ts";
 import { createClient } from "../../src/client/index.ts";
+import { untilDefinite } from "../../worker-sim/pool/delivery.ts";
 import { answering, errorOf, scriptedServer } from "./scripted-server.ts";
 
 const list = answering(200, { items: [] });
 
-test.each([408, 429, 499])("%i is retried, but not before its Retry-After", async (status) => {
+test.each([429, 503])("%i is retried, but not before its Retry-After", async (status) => {
   const { url, seen } = await scriptedServer(
     answering(status),
     answering(status, {}, { "retry-after": "60" }),
@@ -18,6 +23,75 @@ test.each([408, 429, 499])("%i is retried, but not before its Retry-After", asyn
     retry_after_ms: 60_000,
   });
   expect(seen).toHaveLength(2);
+});
+
+test.each([408, 499, 502, 504, 522])("%i is retried without regard to its Retry-After", async (status) => {
+  const { url } = await scriptedServer(answering(status, {}, { "retry-after": "60" }), list);
+  expect(await createClient({ url }).workers.list()).toEqual({ items: [] });
+});
+
+test("a pool delivers its result at once after Cloudflare's 504, and keeps it through a login page", async () => {
+  const { url, seen } = await scriptedServer(
+    answering(504, {}, { "retry-after": "120" }),
+    answering(200, { status: "ok" }),
+    answering(200, { status: "completed", task_id: "t", leases: [] }),
+  );
+  const { workers } = createClient({ url });
+  const deliver = () => workers.complete("t.1", { worker_id: "w", proof: {} }, { retry_for_ms: 0 });
+  expect(await untilDefinite("a completion", () => {}, AbortSignal.timeout(60_000), deliver)).toMatchObject({
+    task_id: "t",
+  });
+  expect(seen).toHaveLength(3);
+});
+
+test("no method takes a gateway's JSON for Troika's answer", async () => {
+  const { url } = await scriptedServer(answering(200, { status: "ok", success: true }));
+  const client = createClient({ url });
+  const { tasks, files, workers, events, operations, circuits, cluster, ...others } = client;
+  const given: Readonly<Record<string, readonly unknown[]>> = {
+    batch: [[]],
+    waitMany: [["a"]],
+    upload: [new Uint8Array(1)],
+    download: ["a", join(tmpdir(), `troika-${crypto.randomUUID()}`)],
+    handle: [() => {}, { after: 0 }],
+    committed: [{ after: 0 }],
+  };
+  const methods = [tasks, files, workers, events, operations, circuits, cluster, others].flatMap(
+    Object.entries,
+  );
+  for (const [name, method] of methods.filter(([name]) => name !== "hints")) {
+    const result = method(...(given[name] ?? [/^list|export|stream/.test(name) ? {} : "a", {}, {}]));
+    await expect(result.next?.() ?? result, name).rejects.toMatchObject({ code: "unexpected-answer" });
+  }
+});
+
+test("a 307 or 308 to the same origin is followed with the body, and a 302 is not", async () => {
+  const moved = (status: number) => answering(status, {}, { location: "/moved" });
+  const { url, seen } = await scriptedServer(
+    moved(307),
+    moved(308),
+    answering(202, { task_id: "t" }),
+    moved(302),
+  );
+  const { tasks } = createClient({ url });
+  await tasks.submit("mul", { input: 7 });
+  expect(seen[2]).toMatchObject({ method: "POST", path: "/moved", body: '{"input":7}' });
+  expect((await errorOf(tasks.cancel("t"))).message).toContain("a redirect to /moved");
+  expect(seen).toHaveLength(4);
+});
+
+test("a download continues after a range that is shorter than it asked for", async () => {
+  const etag = createHash("sha256").update("abcdef").digest("hex");
+  const range = (from: number, text: string) => (response: ServerResponse) => {
+    const headers = {
+      etag,
+      "content-length": text.length,
+      "content-range": `bytes ${from}-${from + text.length - 1}/6`,
+    };
+    response.writeHead(206, headers).end(text);
+  };
+  const { url } = await scriptedServer(range(0, "abc"), range(3, "def"));
+  expect(Buffer.from(await createClient({ url }).files.bytes("f")).toString()).toBe("abcdef");
 });
 
 test("a 404 of one address is not final while there is another", async () => {

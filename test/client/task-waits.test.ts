@@ -121,7 +121,7 @@ test("a router without the route is asked for one task at a time", async () => {
 
 test("a wait outlasts a busy cluster, unless its caller limits the repeats", async () => {
   const busy = failing(503, "overloaded", true, { "retry-after": "0" });
-  const { url } = await scriptedServer(busy, busy, answering(200, { status: "completed" }));
+  const { url } = await scriptedServer(busy, busy, answering(200, { task_id: "t", status: "completed" }));
   const { tasks } = createClient({ url, retry_for_ms: 0 });
   expect((await errorOf(tasks.wait(UNKNOWN, { retry_for_ms: 0 }))).code).toBe("overloaded");
   expect((await tasks.wait(UNKNOWN)).status).toBe("completed");
@@ -130,6 +130,6 @@ test("a wait outlasts a busy cluster, unless its caller limits the repeats", asy
 test("a long poll that fails after its time for repeats has passed is still repeated", async () => {
   const late = (response: Parameters<ReturnType<typeof failing>>[0]) =>
     void setTimeout(failing(503, "no-leader", true), 300, response);
-  const { url } = await scriptedServer(late, answering(200, { status: "completed" }));
+  const { url } = await scriptedServer(late, answering(200, { task_id: "t", status: "completed" }));
   expect((await createClient({ url, retry_for_ms: 250 }).tasks.wait(UNKNOWN)).status).toBe("completed");
 });

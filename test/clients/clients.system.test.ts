@@ -8,7 +8,7 @@ import { OPTION_NAMES } from "../../src/api/task-options.ts";
 import { ExactNumber, type StoredFile } from "../../src/client/index.ts";
 import { eventually } from "../cluster/harness.ts";
 import type { Answer } from "./driver.ts";
-import { ALL, hasToolchains, OTHERS } from "./programs.ts";
+import { ALL, HELPERS, hasToolchains, OTHERS } from "./programs.ts";
 import { inTurn } from "./relays.ts";
 import {
   cluster,
@@ -412,7 +412,7 @@ describe.skipIf(!hasToolchains)("the clients", () => {
     );
   });
 
-  describe.for(OTHERS)("the job helper for %s", (circuit) => {
+  describe.for(HELPERS)("the job helper for %s", (circuit) => {
     const n = new ExactNumber(String(2n ** 64n - 1n));
 
     async function submitted(input: object, options = {}): Promise<string> {

@@ -98,7 +98,11 @@ describe.skipIf(!hasToolchains)("the manual's programs in other languages", { ti
       );
       await build("program", blocksOf(page, language)[0]);
       const printed = await run(folder, steps.run);
-      const { task_id, proof, public_inputs } = JSON.parse(read("proof.json"));
+      const { task_id, proof, public_inputs } = JSON.parse(read("result.json"));
+      expect(["proof.json", "public.json"].map((name) => JSON.parse(read(name)))).toEqual([
+        proof,
+        public_inputs,
+      ]);
       expect(await cluster.client.tasks.get(task_id)).toMatchObject({
         status: "completed",
         proof,

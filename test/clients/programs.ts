@@ -31,7 +31,8 @@ export async function shell(cwd: string, script: string, variables: object = {})
   return (await promisify(execFile)("bash", ["-euo", "pipefail", "-c", script], { cwd, env })).stdout;
 }
 
-export const LANGUAGES = ["javascript", "python", "go", "rust"] as const;
+/** `asyncio` is the second client for Python. */
+export const LANGUAGES = ["javascript", "python", "asyncio", "go", "rust"] as const;
 export type Language = (typeof LANGUAGES)[number];
 export type Commands = Record<Language, readonly string[]>;
 
@@ -40,6 +41,8 @@ export const ALL = LANGUAGES.filter((language) =>
   (process.env.CLIENTS || language).split(",").includes(language),
 );
 export const OTHERS = ALL.filter((language) => language !== "javascript");
+/** The languages that have a `job` helper, and had a client in release 0.5.0. */
+export const HELPERS = OTHERS.filter((language) => language !== "asyncio");
 
 /** Builds a program of the package `main` beside a copy of troika.go, as a user who copies that file would. */
 async function buildGo(folder: string, main: string, seam?: string): Promise<readonly string[]> {
@@ -66,6 +69,7 @@ export async function buildDrivers(folder: string): Promise<Commands> {
   return {
     javascript: [process.execPath, source("driver.ts")],
     python: python(source("driver.py")),
+    asyncio: ["env", "DRIVER_ASYNCIO=1", ...python(source("driver.py"))],
     go: await buildGo(folder, source("driver.go"), source("seam.go")),
     rust: [join(CARGO_TARGET_DIR, "debug/examples/driver")],
   };
@@ -89,6 +93,7 @@ export async function buildReleasedDrivers(folder: string): Promise<Commands> {
   }
   return {
     javascript: [],
+    asyncio: [],
     python: python(source("driver.py")),
     go: await buildGo(folder, source("driver.go")),
     rust: [join(CARGO_TARGET_DIR, "debug/released-driver")],

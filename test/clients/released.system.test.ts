@@ -4,14 +4,14 @@ import { readFileSync } from "node:fs";
 import { describe, expect, test } from "vitest";
 import type { StoredFile } from "../../src/client/index.ts";
 import type { Answer } from "./driver.ts";
-import { buildReleasedDrivers, hasToolchains, OTHERS } from "./programs.ts";
+import { buildReleasedDrivers, hasToolchains, HELPERS } from "./programs.ts";
 import { inTurn } from "./relays.ts";
 import { cluster, connect, each, newPath, SUBMISSION, unique, useCluster, written } from "./suite.ts";
 
 describe.skipIf(!hasToolchains)("a program written for 0.5.0", () => {
   useCluster({ pool: true, build: buildReleasedDrivers });
 
-  each(OTHERS, "submits, waits, cancels, retries and calls", async ({ relays, submit, run, ask }) => {
+  each(HELPERS, "submits, waits, cancels, retries and calls", async ({ relays, submit, run, ask }) => {
     relays.fail(inTurn(SUBMISSION, "lose-answer", { status: 502 }));
     const shown = { name: "Block 7", priority: -7, tags: ["a"], deadline: "2099-01-02T03:04:05.678Z" };
     const id = await submit({ input: unique(), ...shown });
@@ -29,7 +29,7 @@ describe.skipIf(!hasToolchains)("a program written for 0.5.0", () => {
     expect(await wait(60_000)).toBe("task-not-found");
   });
 
-  each(OTHERS, "sends a batch and files, and saves results", async ({ run, result }) => {
+  each(HELPERS, "sends a batch and files, and saves results", async ({ run, result }) => {
     const input = unique();
     const requests = [
       { input, files: { trace: written("a trace") } },
@@ -43,7 +43,7 @@ describe.skipIf(!hasToolchains)("a program written for 0.5.0", () => {
     expect(readFileSync(path, "utf8")).toBe(input);
   });
 
-  test.concurrent.for(OTHERS)("%s: proves with the job helper", async (language, context) => {
+  test.concurrent.for(HELPERS)("%s: proves with the job helper", async (language, context) => {
     const { submit, result } = await connect(language, context);
     const job = (action: string) => ({ input: JSON.stringify({ n: 7, do: action, nonce: randomUUID() }) });
     const id = await submit(job("describe"), language);

@@ -9,7 +9,7 @@ import { type CertificateFiles, ensureCertificate } from "../../cli/local-cluste
 import { startCluster, type TestCluster } from "../../testing/index.ts";
 import { entryOf } from "../support/tokens.ts";
 import { type Request, startDriver } from "./driver.ts";
-import { BUILD_MS, buildDrivers, type Commands, type Language, OTHERS } from "./programs.ts";
+import { BUILD_MS, buildDrivers, type Commands, type Language, HELPERS } from "./programs.ts";
 import { type Reply, startRelays } from "./relays.ts";
 
 export const PART_BYTES = 64 * 1_024;
@@ -104,7 +104,7 @@ export function useCluster({ replicas = 1, pool = false, build = buildDrivers } 
     commands = await build(folder);
     tls = await ensureCertificate(join(folder, "tls"), Date.now());
     pool_key = await generateX25519Identity();
-    const helpers = OTHERS.map((name) => [name, { run: [...commands[name], "serve"], job: "{job}" }]);
+    const helpers = HELPERS.map((name) => [name, { run: [...commands[name], "serve"], job: "{job}" }]);
     // The result of `echo` is its input, and then its files in the order of their names.
     const echo = { run: ["sh", "-c", 'cd "$2" && cat "$1" $(ls) > "$0"', "{output}", "{input}", "{files}"] };
     const tokens = [entryOf("admin", "operator"), entryOf("ann", "submitter"), entryOf("bob", "submitter")];
@@ -121,7 +121,7 @@ export function useCluster({ replicas = 1, pool = false, build = buildDrivers } 
         TROIKA_IDENTITY_FILE: written(`${pool_key}\n`),
       },
     });
-    for (const name of ["idle", "echo", ...OTHERS]) {
+    for (const name of ["idle", "echo", ...HELPERS]) {
       const { file_id } = await cluster.client.files.upload(Buffer.from("the-key"));
       await cluster.client.circuits.put(name, { system: "external", artifacts: { key: { file_id } } });
     }

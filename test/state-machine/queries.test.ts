@@ -8,7 +8,7 @@ import type { Page, Query, TaskRecord, TaskSummary, WorkerView } from "../../src
 import { PAGE_BYTES_MAX } from "../../src/state-machine/page-builder.ts";
 import { READ_BYTES_MAX } from "../../src/state-machine/queries/task-pages.ts";
 import { createMemoryRecords } from "../support/memory-records.ts";
-import { Machine } from "./machine.ts";
+import { Machine, taskOf } from "./machine.ts";
 
 function filled(): Machine {
   const machine = new Machine();
@@ -266,6 +266,22 @@ describe("a secret of a lease", () => {
     expect(show).toThrow();
   });
 });
+
+test.each([{}, { statuses: ["pending"] }])(
+  "a search by name reads a bounded number of waiting tasks for each page, and misses none (%o)",
+  (filter) => {
+    const machine = new Machine();
+    for (let at = 0; at < 2_500; at++)
+      machine.apply({
+        type: "submit-task",
+        task: taskOf({ task_id: `t${at}` }),
+        name: at % 1_200 === 0 ? "wanted" : "wanted not",
+      });
+    const { ids, pages } = walk(machine, { ...filter, name: "wanted", limit: 50 });
+    expect(ids).toEqual(["t2400", "t1200", "t0"]);
+    expect(pages).toBeGreaterThanOrEqual(3);
+  },
+);
 
 test("every query for an unknown record returns null or an empty list", () => {
   const { coordinator } = new Machine();

@@ -35,7 +35,7 @@ export async function startCoordinator(): Promise<Coordinator> {
     return [{ lease_id, attempt: 1, public_inputs: [null], expires_at: new Date().toISOString(), ...job }];
   }
 
-  function answer(method: string, path: string, body: Body): unknown {
+  function answer(path: string, body: Body): unknown {
     const [, , , kind = "", id = "", action = ""] = path.split("/");
     // Pages of one circuit.
     if (kind.startsWith("circuits")) {
@@ -67,13 +67,14 @@ export async function startCoordinator(): Promise<Coordinator> {
       if (action === "fail") coordinator.failed.set(task_id, body);
       return { status: "completed", task_id, leases: [] };
     }
-    return method === "DELETE" ? {} : { draining: true };
+    return { draining: true };
   }
 
   const server = createServer(async (request, response) => {
     let text = "";
     for await (const chunk of request) text += chunk;
-    const reply = answer(request.method ?? "", request.url ?? "", JSON.parse(text || "{}"));
+    if (request.method === "DELETE") return void response.writeHead(204, { "x-request-id": "r" }).end();
+    const reply = answer(request.url ?? "", JSON.parse(text || "{}"));
     // A pull of the contract waits; here the pool just comes again.
     if (request.url?.endsWith("/pull")) await new Promise((resolve) => setTimeout(resolve, 50));
     response.writeHead(200, { "content-type": "application/json" }).end(JSON.stringify(reply));

@@ -3,7 +3,7 @@ import { type FileHandle, open, rm, stat, truncate } from "node:fs/promises";
 import { setTimeout as sleep } from "node:timers/promises";
 import { type Bytes, decryptStream, encryptStream, streamOf } from "../../src/client/age.ts";
 import { backoff } from "../../src/client/backoff.ts";
-import { sourceOf, writeAt } from "../../src/client/files.ts";
+import { sourceOf, writeAt } from "../../src/client/node-files.ts";
 import { writeStream } from "../../src/client/sealed-files.ts";
 import { isFull } from "../artifacts/room.ts";
 import { tarOf } from "../prover/tar.ts";

@@ -1,5 +1,5 @@
 /** Lists files, deletes them and ends their holds. */
-import { timeOfId } from "../compute/timed-id.ts";
+
 import { LIST_LIMIT_MAX } from "../../api/fields.ts";
 import { fileId, fileList, fileListParameters, fileRelease } from "../../api/files.ts";
 import { type Problem, problem } from "../../api/problem.ts";
@@ -7,6 +7,7 @@ import { withoutUndefined } from "../../api/render.ts";
 import { NO_STORE } from "../../files/index.ts";
 import { fileNotFound } from "../../state-machine/file-access.ts";
 import type { FileView } from "../../state-machine/file-records.ts";
+import { timeOfId } from "../compute/timed-id.ts";
 import { json, NO_CONTENT } from "../reply.ts";
 import { createRoute, READ_HEADERS, READ_PROBLEMS, type Route, WRITE_PROBLEMS } from "../route.ts";
 import { clientKey, propose, readHeaders, refusal } from "./requests.ts";

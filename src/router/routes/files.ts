@@ -1,5 +1,5 @@
 /** Uploads and downloads. The router passes bytes on as they come, and never holds a part in memory. */
-import { newTimedId } from "../compute/timed-id.ts";
+
 import { z } from "zod";
 import {
   FILE_BYTES_MAX,
@@ -26,6 +26,7 @@ import {
 } from "../../state-machine/file-records.ts";
 import { log } from "../../telemetry/log.ts";
 import { FORWARD_MS } from "../cluster-client/cluster-client.ts";
+import { newTimedId } from "../compute/timed-id.ts";
 import { json } from "../reply.ts";
 import { createRoute, READ_PROBLEMS, type RequestContext, type Route, WRITE_PROBLEMS } from "../route.ts";
 import { fileRemovalRoutes } from "./file-removal.ts";

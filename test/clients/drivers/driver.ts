@@ -3,6 +3,7 @@ import { writeFile } from "node:fs/promises";
 import { extname } from "node:path";
 import { createInterface } from "node:readline";
 import { ClientError, createClient, ExactNumber, type StoredFile } from "../../../src/client/index.ts";
+import { stall } from "../../../src/client/stalls.ts";
 import { tokenFile } from "../../../worker-sim/pool/token-file.ts";
 import type { Answer, Operation, Request } from "../driver.ts";
 
@@ -23,17 +24,42 @@ async function bodyOf({ input = "{}", files: paths, ...options }: Request) {
   return { input: JSON.parse(input, exact), ...(paths && { files: named }), ...options };
 }
 
+async function waitMany(ids: readonly string[], later: readonly string[]) {
+  const first = Promise.withResolvers<void>();
+  async function* all() {
+    yield* ids;
+    if (later.length > 0) await first.promise;
+    yield* later;
+  }
+  const ended = [];
+  for await (const { task_id, status } of tasks.waitMany(all())) {
+    ended.push({ id: task_id, status });
+    first.resolve();
+  }
+  return ended;
+}
+
 async function run(op: Operation): Promise<unknown> {
   switch (op.do) {
     case "submit":
       return (await tasks.submit(op.circuit, await bodyOf(op.request))).task_id;
+    case "submit_new": {
+      const { task_id, status } = await tasks.submit(op.circuit, await bodyOf(op.request));
+      return { id: task_id, existed: status === "cached" };
+    }
+    case "submit_bytes": {
+      const named: Record<string, StoredFile> = {};
+      for (const [name, hex] of Object.entries(op.files))
+        named[name] = await files.upload(Buffer.from(hex, "hex"));
+      return (await tasks.submit(op.circuit, { files: named })).task_id;
+    }
     case "batch": {
       const items = [];
       for (const request of op.requests) items.push({ circuit: op.circuit, ...(await bodyOf(request)) });
       return (await tasks.batch(items)).items.map((item) =>
         "task_id" in item
           ? { value: item.task_id }
-          : { error: { ...item.problem, message: item.problem.detail } },
+          : { error: { ...item.problem, message: item.problem.detail, fields: item.problem.errors } },
       );
     }
     case "wait": {
@@ -44,21 +70,39 @@ async function run(op: Operation): Promise<unknown> {
       else await files.download((task.proof as StoredFile).file_id, op.path);
       return task.public_inputs;
     }
+    case "wait_many":
+      return waitMany(op.ids, op.later);
+    case "list": {
+      const ids = [];
+      for await (const { task_id } of tasks.listAll(op.filter)) ids.push(task_id);
+      return ids;
+    }
     case "cancel":
     case "retry":
+    case "delete":
       return tasks[op.do](op.id);
     case "upload":
       return files.upload(op.path);
     case "download":
       return files.download(op.file.file_id, op.path);
+    case "upload_bytes":
+      return files.upload(Buffer.from(op.hex, "hex"));
+    case "read": {
+      const { proof } = await tasks.get(op.id);
+      return Buffer.from(await files.bytes((proof as StoredFile).file_id)).toString("hex");
+    }
+    case "stall_after":
+      stall.ms = op.ms;
+      return;
     case "call":
       throw new Error("this client has a method for each route");
   }
 }
 
-function failure(error: Error & { status?: string }): Answer {
-  const { code, retryable } = error instanceof ClientError ? error : { code: error.status, retryable: false };
-  return { error: { code: code ?? "local", message: error.message, retryable } };
+function failure(error: Error): Answer {
+  const { message, status = "local" } = error as Error & { status?: string };
+  if (!(error instanceof ClientError)) return { error: { code: status, message, retryable: false } };
+  return { error: { code: error.code, message, retryable: error.retryable, fields: error.errors } };
 }
 
 for await (const line of createInterface({ input: process.stdin }))

@@ -6,8 +6,8 @@ export const client: readonly Mutation[] = [
     id: "event-without-key",
     fault: "an event whose answer was lost is in the log twice",
     file: "src/client/create.ts",
-    before: 'append: (event, options) => create("/events", { event }, options),',
-    after: 'append: async (event, options) => json(await post("/events", { event }, options)),',
+    before: 'append: (event, options) => create("/events", { event }, "log_index", options),',
+    after: 'append: async (event, options) => json(await post("/events", { event }, "log_index", options)),',
     killer: test("test/client/client.test.ts", "repeats %s under one key if the answer was lost"),
   },
   {
@@ -59,10 +59,10 @@ export const client: readonly Mutation[] = [
   },
   {
     id: "cut-answer",
-    fault: "a task was submitted, and the client throws an error of syntax",
-    file: "src/client/channel.ts",
-    before: "if (response.body === null) return response;",
-    after: "return response;",
+    fault: "a task was submitted, and the client reports an unexpected answer",
+    file: "src/client/answers.ts",
+    before: "parsed(await response.text())",
+    after: 'parsed(await response.text().catch(() => ""))',
     killer: test("test/client/client.test.ts", "repeats a call whose response was cut off"),
   },
   {
@@ -81,9 +81,9 @@ export const client: readonly Mutation[] = [
     fault: "a task whose answer was lost is there twice",
     file: "src/client/create.ts",
     before:
-      'const key = options.idempotency_key ?? crypto.randomUUID();\n    return json(await post(path, body, options, { headers: { "idempotency-key": key } }));',
+      'const key = options.idempotency_key ?? crypto.randomUUID();\n    return json(await post(path, body, expects, options, { headers: { "idempotency-key": key } }));',
     after:
-      'const headers = { "idempotency-key": options.idempotency_key ?? { toString: () => crypto.randomUUID() } };\n    return json(await post(path, body, options, { headers }));',
+      'const headers = { "idempotency-key": options.idempotency_key ?? { toString: () => crypto.randomUUID() } };\n    return json(await post(path, body, expects, options, { headers }));',
     killer: test(
       "test/client/client.test.ts",
       "repeats a call that creates something with the same idempotency key until it gets a response",

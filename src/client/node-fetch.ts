@@ -1,0 +1,75 @@
+/**
+ * Adapts Node's `fetch` in two ways. Node gives up after five minutes without headers, whatever the signal allows, but a part of a file may
+ * take longer. And with `NODE_USE_ENV_PROXY`, Node would send requests for this machine to the proxy, with their tokens and inputs.
+ */
+import { isLoopback } from "../api/loopback.ts";
+
+interface Dispatcher {
+  dispatch(options: object, handler: unknown): boolean;
+}
+
+const { process } = globalThis as {
+  readonly process?: {
+    readonly versions?: { readonly undici?: string };
+    readonly env: Readonly<Record<string, string | undefined>>;
+  };
+};
+const undici = Number.parseInt(process?.versions?.undici ?? "", 10);
+/** Where Node's own undici keeps the dispatcher of the process, with its proxy and authorities. */
+const GLOBAL = Symbol.for(`undici.globalDispatcher.${undici >= 8 ? 2 : 1}`);
+
+const usual = (): Dispatcher => Reflect.get(globalThis, GLOBAL);
+
+/** Node exports no dispatcher. The one that follows the proxy variables keeps another for the hosts of `NO_PROXY`. */
+function direct(): Dispatcher | undefined {
+  const agent = Object(usual());
+  const key = Object.getOwnPropertySymbols(agent).find(({ description }) => description === "no proxy agent");
+  return key && agent[key];
+}
+
+/** Options for `fetch` or `WebSocket`. Outside Node, there are none. */
+export function nodeOptions(url: string): object {
+  if (!(undici > 0)) return {};
+  const dispatch: Dispatcher["dispatch"] = (options, handler) => {
+    const dispatcher = (isLoopback(new URL(url).hostname) && direct()) || usual();
+    return dispatcher.dispatch({ ...options, headersTimeout: 0 }, handler);
+  };
+  // Mocks of undici need the body in another form, and say so with this field.
+  return { dispatcher: { dispatch, isMockActive: Object(usual()).isMockActive } };
+}
+
+/** The host and port of the proxy through which Node sends requests for `url`, if there is one. */
+export function proxyOf(url: string): string | undefined {
+  if (direct() === undefined) return undefined;
+  const variable = (name: string) => process?.env[name] || process?.env[name.toUpperCase()];
+  const { protocol, hostname, host } = new URL(url);
+  const isExempt = (variable("no_proxy") ?? "")
+    .toLowerCase()
+    .split(/[,\s]+/)
+    .map((entry) => entry.replace(/^\*?\./, ""))
+    .some((entry) => entry === "*" || [hostname, host].some((name) => `.${name}`.endsWith(`.${entry}`)));
+  if (isExempt || isLoopback(hostname)) return undefined;
+  const proxy = (protocol === "https:" && variable("https_proxy")) || variable("http_proxy");
+  return proxy?.replace(/^.*(@|\/\/)|\/$/g, "");
+}
+
+const native = new WeakSet<typeof fetch>();
+
+/** The runtime's `fetch` for requests to a cluster. `observe` sees each response before the caller does. */
+export function clusterFetch(
+  observe?: (url: string, response: Response, init?: RequestInit) => Promise<void>,
+): typeof fetch {
+  const current = fetch;
+  const send: typeof fetch = async (url, init) => {
+    const response = await current(url, { ...init, ...nodeOptions(String(url)) });
+    await observe?.(String(url), response, init);
+    return response;
+  };
+  if (undici > 0) native.add(send);
+  return send;
+}
+
+/** Whether `send` is known to be Node's `fetch`, which accepts a stream as a body and follows the proxy variables. */
+export function isNodeFetch(send: typeof fetch): boolean {
+  return native.has(send);
+}

@@ -1,0 +1,87 @@
+/** Reads and writes local files with Node's modules. */
+
+/** Bytes that can be read in pieces, such as a `Blob` or a `File`. */
+export interface FileSource {
+  readonly size: number;
+  slice(start: number, end: number): { arrayBuffer(): Promise<ArrayBuffer> };
+}
+
+export interface Hash {
+  update(bytes: Uint8Array): unknown;
+  digest(encoding: "hex"): string;
+}
+
+interface Stats {
+  readonly size: number;
+  readonly uid: number;
+  readonly gid: number;
+  readonly mode: number;
+  isFile(): boolean;
+}
+
+export interface OpenFile {
+  stat(): Promise<Stats>;
+  chown(uid: number, gid: number): Promise<void>;
+  chmod(mode: number): Promise<void>;
+  writeFile(bytes: Uint8Array): Promise<void>;
+  read(
+    into: Uint8Array,
+    offset: number,
+    length: number,
+    position: number,
+  ): Promise<{ readonly bytesRead: number }>;
+  write(
+    bytes: Uint8Array,
+    offset: number,
+    length: number,
+    position: number,
+  ): Promise<{ readonly bytesWritten: number }>;
+  sync(): Promise<void>;
+  close(): Promise<void>;
+}
+
+/** The functions of Node that the client uses. They are not imported, so that the client can be bundled for browsers and Workers. */
+interface NodeModules {
+  readonly crypto: { createHash(name: "sha256"): Hash };
+  readonly os: { tmpdir(): string };
+  readonly path: { dirname(path: string): string; resolve(...paths: string[]): string };
+  readonly "fs/promises": {
+    stat(path: string): Promise<Stats>;
+    readlink(path: string): Promise<string>;
+    realpath(path: string): Promise<string>;
+    readonly constants: { readonly O_RDWR: number; readonly O_CREAT: number };
+    open(path: string, flags: string | number, mode?: number): Promise<OpenFile>;
+    rename(from: string, to: string): Promise<void>;
+    rm(path: string): Promise<void>;
+  };
+}
+
+export function ofNode<Name extends keyof NodeModules>(name: Name): NodeModules[Name] | undefined {
+  const { process } = globalThis as { readonly process?: { getBuiltinModule?(name: string): unknown } };
+  return process?.getBuiltinModule?.(name) as NodeModules[Name] | undefined;
+}
+
+export function needsNode(): never {
+  throw new Error("a path needs Node 20.16 or newer; elsewhere, upload a Blob and download with files.read");
+}
+
+export async function sourceOf(file: OpenFile, path: string): Promise<FileSource> {
+  const stat = await file.stat();
+  if (!stat.isFile()) throw new Error(`${path} is not a regular file`);
+  const read = async (start: number, end: number): Promise<ArrayBuffer> => {
+    const bytes = new Uint8Array(Math.min(end, stat.size) - start);
+    for (let done = 0; done < bytes.length; ) {
+      const { bytesRead } = await file.read(bytes, done, bytes.length - done, start + done);
+      if (bytesRead === 0) throw new Error(`${path} has become shorter while it was read`);
+      done += bytesRead;
+    }
+    return bytes.buffer;
+  };
+  return { size: stat.size, slice: (start, end) => ({ arrayBuffer: () => read(start, end) }) };
+}
+
+/** Does not append, because another download may be writing the same bytes to the same file. */
+export async function writeAt(file: OpenFile, bytes: Uint8Array, position: number): Promise<void> {
+  for (let done = 0; done < bytes.length; )
+    done += (await file.write(bytes, done, bytes.length - done, position + done)).bytesWritten;
+}

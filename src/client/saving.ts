@@ -1,0 +1,82 @@
+/** Saves a file in Node, so that it appears only when it is complete and checked. */
+import { needsNode, type OpenFile, ofNode, sourceOf } from "./node-files.ts";
+
+/** A file can be writable although it cannot be replaced: it is mounted into a container, or it or its folder is another user's. */
+const NOT_REPLACEABLE: readonly unknown[] = ["EACCES", "EBUSY", "EPERM", "EROFS"];
+/** These paths can lead to a regular file, which the shell has opened and may be appending to. */
+const DESCRIPTOR = /^\/dev\/(stdout$|stderr$|fd\/)/;
+const LINKS_MAX = 40;
+const COPIED_BYTES = 2 ** 20;
+
+/** Follows symbolic links, also to a file that does not exist yet. */
+async function targetOf(path: string): Promise<string> {
+  const { readlink, realpath } = ofNode("fs/promises") ?? needsNode();
+  const { dirname, resolve } = ofNode("path") ?? needsNode();
+  let target = path;
+  for (let links = 0; links < LINKS_MAX; links++) {
+    const next = await readlink(target).catch(() => undefined);
+    if (next === undefined) break;
+    target = resolve(await realpath(dirname(target)), next);
+  }
+  return target;
+}
+
+async function copyInto(path: string, from: OpenFile): Promise<void> {
+  const source = await sourceOf(from, path);
+  const to = await (ofNode("fs/promises") ?? needsNode()).open(path, DESCRIPTOR.test(path) ? "a" : "w");
+  try {
+    for (let at = 0; at < source.size; at += COPIED_BYTES)
+      await to.writeFile(new Uint8Array(await source.slice(at, at + COPIED_BYTES).arrayBuffer()));
+  } finally {
+    await to.close();
+  }
+}
+
+/**
+ * `fill` writes the content to a partial file, which then replaces the file at `path` and takes its owner and mode. A symbolic link
+ * stays. If `path` is a pipe or a device, or cannot be replaced, the content is copied into it.
+ *
+ * @param name distinguishes the partial file. `fill` finds there what an earlier call with this name has left.
+ * @param isResumable whether the partial file stays after this error
+ */
+export async function save<Result>(
+  path: string,
+  name: string,
+  fill: (file: OpenFile) => Promise<Result>,
+  isResumable: (error: unknown) => boolean = () => false,
+): Promise<Result> {
+  const { constants, open, rename, rm, stat } = ofNode("fs/promises") ?? needsNode();
+  const old = await stat(path).catch(() => undefined);
+  const unlessNotReplaceable = (error: { readonly code?: unknown }): undefined => {
+    if (old === undefined || !NOT_REPLACEABLE.includes(error.code)) throw error;
+  };
+  const target = old?.isFile() === false || DESCRIPTOR.test(path) ? undefined : await targetOf(path);
+  const beside =
+    target &&
+    (await open(`${target}.${name}.part`, constants.O_RDWR | constants.O_CREAT, 0o600).catch(
+      unlessNotReplaceable,
+    ));
+  const partial = beside
+    ? `${target}.${name}.part`
+    : `${ofNode("os")?.tmpdir()}/troika-${crypto.randomUUID()}.part`;
+  const file = beside || (await open(partial, "wx+", 0o600));
+  let stays = false;
+  try {
+    const result = await fill(file);
+    const replace = async (target: string): Promise<true> => {
+      await file.sync();
+      if (old !== undefined) await file.chown(old.uid, old.gid).then(() => file.chmod(old.mode));
+      await rename(partial, target);
+      return true;
+    };
+    stays = Boolean(beside && (await replace(target).catch(unlessNotReplaceable)));
+    if (!stays) await copyInto(path, file);
+    return result;
+  } catch (error) {
+    stays = Boolean(beside) && isResumable(error) && (await file.stat()).size > 0;
+    throw error;
+  } finally {
+    await file.close();
+    if (!stays) await rm(partial).catch(() => undefined);
+  }
+}

@@ -1,0 +1,32 @@
+/** The certificates of `troika start --https`. The clients' suite connects to them with each client. */
+import { X509Certificate } from "node:crypto";
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { expect, onTestFinished, test } from "vitest";
+import { ensureCertificate, makeCertificate } from "../../cli/local-cluster/certificate.ts";
+
+const DAY_MS = 86_400_000;
+
+test("an earlier release's certificate stays trusted, and signs the server's until it expires", async () => {
+  const directory = mkdtempSync(join(tmpdir(), "troika-tls-"));
+  onTestFinished(() => rmSync(directory, { recursive: true }));
+  const now = Date.now();
+  const old = await makeCertificate(now - 300 * DAY_MS);
+  writeFileSync(join(directory, "key.pem"), old.key);
+  writeFileSync(join(directory, "certificate.pem"), old.certificate);
+  async function trustedAt(time: number): Promise<string> {
+    const { certificate, certificateFile } = await ensureCertificate(directory, time);
+    const [server, trusted] = [new X509Certificate(certificate), readFileSync(certificateFile, "utf8")];
+    expect([
+      server.ca,
+      server.checkHost("localhost"),
+      server.verify(new X509Certificate(trusted).publicKey),
+    ]).toEqual([false, "localhost", true]);
+    // A browser's exception applies to one certificate, so a restart must not change it.
+    expect((await ensureCertificate(directory, time)).certificate).toBe(certificate);
+    return trusted;
+  }
+  expect(await trustedAt(now)).toBe(old.certificate);
+  expect(await trustedAt(now + 60 * DAY_MS)).not.toBe(old.certificate);
+});
