@@ -15,6 +15,7 @@ import { PARENT_BYTES } from "../../state-machine/state/statement-bytes.ts";
 import { statementBytes, type TaskCircuit, type TaskStatement } from "./circuits.ts";
 import { type Computed, statements } from "./concurrency-limiter.ts";
 import { canonicalJson, sha256Hex } from "./digest.ts";
+import { newTimedId } from "./timed-id.ts";
 
 export type Options = z.output<typeof submissionOptions>;
 export type NewTask = SubmitTask["task"] & Pick<SubmitTask, "name">;
@@ -47,19 +48,6 @@ export async function runSmallAtOnce<Value>(steps: Steps<Value>, deadline: numbe
   return first.done ? { type: "result", value: first.value } : statements.run(steps, deadline);
 }
 
-/** A UUID of version 7. It begins with the time, so new rows are added at the end of the tables. */
-function newTaskId(): string {
-  const ms = Date.now().toString(16).padStart(12, "0");
-  return `${ms.slice(0, 8)}-${ms.slice(8)}-7${crypto.randomUUID().slice(15)}`;
-}
-
-/** The files of a sealed task are named only in its envelope, so the pool checks those. */
-function missingWitness({ circuit, input, options }: TaskRequest): Contradiction | undefined {
-  if (!circuit.witness_only || input.sealed !== undefined) return undefined;
-  if (options.files?.witness !== undefined || options.after?.witness !== undefined) return undefined;
-  return { field: "files.witness", detail: `is missing, and ${circuit.name} has no witness calculator` };
-}
-
 /** Fails if the input contradicts itself, for example if a value is not in the tree that it should be in. */
 export function* computeStatement(task: TaskRequest): Steps<Result<TaskWithStatement>> {
   const { circuit, input, pointer } = task;
@@ -69,7 +57,7 @@ export function* computeStatement(task: TaskRequest): Steps<Result<TaskWithState
     const error = { pointer: `${pointer}/${field.replace(".", "/")}`, detail: `${field} ${detail}` };
     return { ok: false, problem: invalid([error]) };
   }
-  const task_id = newTaskId();
+  const task_id = newTimedId();
   const blinding = newBlinding();
   const { warnings = [], ...statement } = yield* circuit.statement({ task_id, input, blinding });
   return { ok: true, value: { ...task, task_id, blinding, statement, warnings } };
