@@ -279,7 +279,7 @@ export function createClient(options: ClientOptions): Client {
     health: (replica, options) =>
       get(replicaPath(replica, "/health"), HEALTH, { retry_for_ms: 0, ...options }, { accept: isHealth }),
     status: (replica, options) =>
-      get(replicaPath(replica, "/status"), "is_leader", { retry_for_ms: 0, ...options }),
+      get(replicaPath(replica, "/status"), "node_id", { retry_for_ms: 0, ...options }),
     async ready({ signal } = {}) {
       const response = await channel({
         method: "GET",

@@ -57,7 +57,7 @@ test("a deployment does not trust the versions of a minority", async () => {
 
 test("cluster --check fails if it has seen no replica", async () => {
   const url = await serve((path) =>
-    answering(200, path.endsWith("/cluster") ? BLANK : { status: "healthy" }),
+    answering(200, path.endsWith("/cluster") ? BLANK : { status: "healthy", raft: {} }),
   );
   await expect(troika("cluster", "--check", "--json", "--url", url)).rejects.toThrow("knows no members");
 });
