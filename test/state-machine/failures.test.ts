@@ -29,9 +29,17 @@ test("a worker's failures still excuse the next one after a restart", () => {
   expect(machine.task("t")).toMatchObject({ attempts_spent: 0, attempts: [{ excused: true }] });
 });
 
+test("a proof of another program spends no attempt, even a task's only one", () => {
+  const machine = new Machine();
+  machine.register("w");
+  machine.submit({ task_id: "t", max_attempts: 1 });
+  machine.grant("w", 1);
+  machine.apply({ ...INVALID, cause: "machine" });
+  expect(machine.task("t")).toMatchObject({ status: "pending", attempts_spent: 0 });
+});
+
 test.each<[string, number, CommandBody, number]>([
   ["an invalid proof", 0, { ...INVALID, fault_wait_ms: 1 }, 4],
-  ["a proof of another program, for a task with one attempt,", 0, { ...INVALID, cause: "machine" }, 1],
   ["a proof that misses its expectation", 1, INVALID, 4],
   ["a timeout", 1, { type: "expire-lease", lease_id: "t.1", reason: "timed-out" }, 4],
   ["a timeout that the pool reports", 1, { ...EXIT, error_code: "timed-out" }, 4],

@@ -14,11 +14,11 @@ const REFUSED = test(
 
 export const sp1: readonly Mutation[] = [
   {
-    id: "sp1-expect-not-leased",
+    id: "sp1-expect-not-told",
     fault: "a prover does not learn of a task's expect, and makes proofs that cannot meet it",
-    file: "src/router/routes/offers.ts",
-    before: ", ...renderCondition(grant) }",
-    after: " }",
+    file: "worker-sim/commands/statement-fields.ts",
+    before: "return { program_vkey, expect };",
+    after: "return { program_vkey };",
     killer: test(
       MISTAKES,
       "the job line has the circuit's key, and each form of expect as a hash or a prefix",
@@ -46,7 +46,10 @@ export const sp1: readonly Mutation[] = [
     file: "src/state-machine/apply/leases.ts",
     before: "uncounted: stated || excuse(",
     after: "uncounted: excuse(",
-    killer: REFUSED,
+    killer: test(
+      "test/state-machine/failures.test.ts",
+      "a proof of another program spends no attempt, even a task's only one",
+    ),
   },
   {
     id: "sp1-pause-without-backoff",
