@@ -115,7 +115,7 @@ describe.skipIf(!hasToolchains)("the manual's programs in other languages", { ti
         /(?<="|add )join(?="| )/g,
         circuit,
       );
-      const [prover, pipeline] = blocksOf(readme, language);
+      const [prover, pipeline, ...others] = blocksOf(readme, language);
       await build("prover", prover);
       await build("program", pipeline);
       writeFileSync(join(folder, "provers.json"), blocksOf(readme, "json").join(""));
@@ -126,8 +126,31 @@ describe.skipIf(!hasToolchains)("the manual's programs in other languages", { ti
       startPool(folder, circuit);
       await run(folder, steps.run);
       expect(read("proof.bin")).toBe("KCKK");
+
+      // Python's service is examples/service, which has its own test.
+      if (language === "python") return;
+      await build("program", others.at(-1));
+      const tag = "shop";
+      // The service has submitted this task before its restart.
+      await cluster.client.tasks.submit(circuit, { input: { block: 5 }, name: "5", tags: [tag] });
+      const orders = "printf '%s\\n' '7 seven' 'no order' '0 first' '8 eight'";
+      expect(await run(folder, `${orders} | ${steps.run}`)).toContain("order 0 is failed");
+      expect(["5", "7", "8"].map((order) => read(`results/${order}`))).toEqual(["K", "Kseven", "Keight"]);
+      const { items: left } = await cluster.client.tasks.list({ tag });
+      expect(left).toMatchObject([{ name: "0" }]);
+      for (const { task_id: id } of left) await cluster.client.tasks.delete(id);
     },
   );
+
+  test("a Go program can import a clone", async () => {
+    const folder = join(root, "go-clone");
+    mkdirSync(folder);
+    const [program = ""] = blocksOf(textOf("languages"), "go");
+    writeFileSync(join(folder, "main.go"), program.replace('"program/troika"', '"troika"'));
+    const readme = readFileSync(inCheckout("clients/go/README.md"), "utf8");
+    const edit = String(/go mod edit [^`]+/.exec(readme)).replace("CLONE", "../repository");
+    expect(await run(folder, `go mod init program\n${edit}\ngo run -trimpath .`)).toMatch(/^\[\d+ \d+\]/);
+  });
 
   test("the cluster verifies a proof of examples/gnark, and a wrong input fails at once", async () => {
     const folder = join(root, "repository/examples/gnark");
