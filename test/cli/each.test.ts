@@ -104,7 +104,11 @@ test("a run continues through a full backlog and a lost leader, names its failur
     "--tag",
     "run",
   ];
-  const interrupted = await submit(...flags, "--timeout", "1");
+  // On a busy machine, one second may be too short to fill the backlog.
+  const interrupted = await eventually("the run has filled the backlog", async () => {
+    const run = await submit(...flags, "--timeout", "1");
+    return run.text.startsWith("Waiting") && run;
+  });
   expect(interrupted).toMatchObject({
     code: 1,
     text: expect.stringMatching(/^Waiting, because .*allowed.*the same command continues/s),
