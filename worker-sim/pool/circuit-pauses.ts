@@ -1,4 +1,7 @@
-/** Circuits whose prover has another program than the circuit. No retry helps, but each may cost a proof, so the pool pauses them. */
+/**
+ * A circuit breaker for circuits whose prover runs a different program than the one that is registered. Every attempt would fail and may cost
+ * a whole proof, so the pool pauses such a circuit, with exponential backoff.
+ */
 import { circuitPauseMs } from "./decisions.ts";
 import type { WorkerProblem } from "./problems.ts";
 
@@ -7,7 +10,7 @@ const ADVICE = "Restart the pool with the right program, or register this one an
 export class CircuitPauses {
   readonly #pauses = new Map<string, { reason: string; until: number; count: number }>();
 
-  /** Proofs that were under way report the same cause, so a pause that lasts is not extended. */
+  /** Starts a pause, unless one is running. Proofs that were already under way report the same mismatch, and must not lengthen the backoff. */
   begin(circuit: string, reason: string): void {
     if (this.has(circuit)) return;
     const count = this.#pauses.get(circuit)?.count ?? 0;

@@ -23,7 +23,7 @@ export interface PoolConfiguration extends MachineLimits {
   readonly proof_cores?: number | undefined;
   /** Absolute path of the program that proves Groth16 on BN254 in place of the built-in prover. */
   readonly rapidsnark?: string;
-  /** Turns the built-in prover off. */
+  /** Turns off the built-in prover's use of AVX2, or replaces that prover with snarkjs. */
   readonly groth16_prover?: "built-in-no-avx2" | "snarkjs";
   /** Number of leases that wait in the pool for a thread; 1 if absent. */
   readonly prefetch?: number | undefined;

@@ -1,8 +1,8 @@
-/** The decisions of a pool. These functions have no I/O and no clock, so a simulation can run them in virtual time. */
+/** The pool's decisions as pure functions: whose fault a failure is, what becomes of a result, and how many tasks to pull. */
 import type { FailureCause } from "../../src/state-machine/records.ts";
 import { blamingText } from "./failure-reason.ts";
 
-/** The prover was asked to end, by someone other than the pool. Shells report a signal as 128 plus its number. */
+/** The codes of a prover that another process has asked to end. Shells report a signal as 128 plus its number. */
 export const INTERRUPTED: readonly string[] = [
   "killed-SIGTERM",
   "killed-SIGINT",
@@ -41,8 +41,8 @@ const OF_THE_MACHINE: readonly string[] = [
   "exit-127",
 ];
 /**
- * Matches how C, C++, Rust, Go, Node, Python, CUDA and SP1 report a lack of memory. A failed assertion inside `malloc` is a defect of the
- * program.
+ * Matches how C, C++, Rust, Go, Node, Python, CUDA and SP1 report a lack of memory. It does not match a failed assertion inside `malloc`,
+ * which means that the program has corrupted its heap.
  */
 const NO_MEMORY =
   /out.?of.?memory|(?:cannot|can't|could not|unable to|failed to) (?:alloc|malloc)|failed calling malloc|bad_alloc|AllocError|memory allocation of|allocation failed|executor process was killed externally|Memory(?:Error|Allocation)|[mc]alloc\b(?!\.c|.*assert).{0,40}\bfail/i;
@@ -59,7 +59,7 @@ export interface Blame {
 
 /**
  * Whose fault a failure is.
- * @param message what the prover has printed. Words count only in its fatal error, or else in its last lines
+ * @param message what the prover has printed. Only its fatal error is searched for signs of a machine fault, or its last lines if it has none
  * @param stated the cause, if the prover knows it
  */
 export function blame(code: string, message: string, stated?: FailureCause): Blame {
@@ -90,7 +90,7 @@ export function circuitPauseMs(earlier_pauses: number): number {
   return Math.min(CIRCUIT_PAUSE_MS.first * 2 ** earlier_pauses, CIRCUIT_PAUSE_MS.max);
 }
 
-/** With these codes the cluster refuses the lease or the proof. All other errors can be temporary. */
+/** With these codes, the cluster refuses the lease or the proof permanently. All other errors can be temporary. */
 const DEFINITE: ReadonlySet<string> = new Set([
   "lease-unknown",
   "lease-superseded",
@@ -113,8 +113,8 @@ export function afterRefusal(code: string, same_cluster: boolean): "repeat" | "k
 }
 
 /**
- * What a heartbeat's directive means. `stop` ends a proof, but a finished result is still delivered. `drop` ends both. Another
- * cluster, as after a restore, says `lost` of every lease until it has imported the backup.
+ * Decides what to do about the directive that a heartbeat's answer has for a lease. `stop` ends a running proof, but still delivers a finished
+ * result. `drop` also discards the result. A restored cluster calls every lease `lost` until it has imported the backup, so the pool ignores that.
  */
 export function afterDirective(
   directive: "continue" | "cancel" | "lost",
@@ -124,7 +124,7 @@ export function afterDirective(
   return directive === "lost" && same_cluster ? "stop" : "go-on";
 }
 
-/** A phase that is shorter need not be reported, and a lease that is younger is taken to be valid. */
+/** The pool reports no phase that is shorter than this. It also starts a lease that is younger than this without asking the cluster. */
 export const FRESH_MS = 1_000;
 
 /**
@@ -144,8 +144,8 @@ const TURNAROUND_MS = 1_000;
 const DEPTH_MAX = 6;
 
 /**
- * How many tasks to prefetch for each slot: so many that their proofs last until the next task has come, with its files. Each
- * change costs a registration, so the depth falls only when it is far too high.
+ * Returns how many tasks to prefetch for each slot: enough to keep the slot busy until the next task has arrived with its files. Each
+ * change costs a registration, so there is hysteresis: the depth falls only when it is four times too high.
  */
 export function prefetchDepth(before: number, fetch_ms: number, proof_ms: number): number {
   const needed = (TURNAROUND_MS + fetch_ms) / Math.max(proof_ms, 1);
@@ -180,8 +180,9 @@ export interface Timings {
 }
 
 /**
- * What it costs to turn to each circuit that has a key to load. Until a later proof was timed, all of the first one counts as
- * loading. A circuit that was never proved counts as the most expensive one. Undefined while nothing was timed.
+ * Estimates the time to load the key of each circuit that is not loaded, as its first proof's time less that of a later proof. Until a later
+ * proof is timed, the whole first proof counts as loading. A circuit that was never proved gets the highest estimate. Returns undefined
+ * while no proof was timed.
  * @param recent the circuits that are loaded, then those of the leases that wait, in their order
  */
 export function changeCosts(

@@ -1,6 +1,6 @@
 /**
- * Delivers results to the coordinator. Each request is repeated until the coordinator accepts or refuses it, also while there is
- * no leader or no network: the proof may have cost hours. Repetitions have no effect, because of the lease.
+ * Sends results, failures and releases to the cluster. A proof may have cost hours, so each request is repeated until the cluster accepts
+ * or refuses it, however long there is no leader or no network. The requests name their lease, which makes them idempotent.
  */
 
 import { createHash } from "node:crypto";
@@ -22,7 +22,7 @@ const ROUND_MS = 30_000;
 const FIRST_ROUND_MS = 3_000;
 /** Several results are sent at once, so that one without an answer does not hold up the others. */
 const SPOOLED_AT_ONCE = 8;
-/** Pauses between two questions whether a restored cluster has imported a lease. */
+/** The backoff for asking a restored cluster whether it has imported a lease. */
 const KEPT_PAUSES = { first_ms: 500, max_ms: 300_000 };
 
 interface Repeating {
@@ -56,7 +56,7 @@ export async function untilDefinite<Answer>(
 
 export type Delivered =
   | { readonly type: "completed"; readonly answer: Completed }
-  /** The cluster does not know the lease, but it is not the one that granted it. */
+  /** A restored cluster does not know the lease. It may still import the lease, so the pool keeps the result. */
   | { readonly type: "kept"; readonly import_age_ms: number | undefined }
   | { readonly type: "refused"; readonly code: string; readonly message: string; readonly sent: boolean };
 
@@ -71,7 +71,8 @@ export interface Delivery {
 type Sender = Pick<Delivery, "client" | "log" | "signal">;
 
 /**
- * All tries use one idempotency key, also after a restart. So the cluster takes one hold on the file, which ends with its task.
+ * Uploads a result that is a file or a folder. All tries use one idempotency key, even after a restart. Repeats therefore add no further
+ * holds on the file, which would keep it in the store after its task is deleted.
  * @throws {ClientError}
  */
 async function uploadResult(
@@ -119,8 +120,8 @@ export async function deliverProof(
   let tries = 0;
   async function attempt(options: { readonly signal: AbortSignal; readonly retry_for_ms: number }) {
     if (output !== undefined) {
-      // No heartbeat reports the end of a task whose lease no pool holds. So a completion with an unknown file asks for it: the
-      // cluster checks the task before it looks for the file.
+      // A result from an earlier pool gets no heartbeats, so nothing says when its task has ended. Before each further upload, the pool
+      // therefore sends a completion with a made-up file id. The cluster checks the task first, and refuses for good if it has ended.
       if (tries++ > 0 && repeating.cancelled === undefined) {
         const nothing = { worker_id, proof: { file_id: crypto.randomUUID() } };
         await client.workers.complete(lease_id, nothing, options).catch((error: ClientError) => {
@@ -235,8 +236,8 @@ export async function deliverSpool(sender: Sender, spool: Spool): Promise<void> 
 }
 
 /**
- * Asks without sending the result, which another cluster must not see. A completion under a wrong worker id changes nothing, and the
- * code of its refusal gives the answer.
+ * Asks whether the cluster knows a lease, without sending the result, which a different cluster must not see. The request is a completion
+ * under a made-up worker id. It changes nothing, and is refused with `lease-superseded` only if the lease exists.
  */
 function askForLease(sender: Sender, { lease_id, task_id }: Finished): Promise<Delivered> {
   const nothing = {
@@ -259,7 +260,7 @@ function importedAt(answer: Delivered): number | undefined {
   return age_ms === undefined ? undefined : performance.now() - age_ms;
 }
 
-/** If the lease has ended meanwhile, the report is not needed: the refusal is only logged. */
+/** Reports a failed attempt. If the lease has ended meanwhile, the cluster refuses the report, and the pool only logs that. */
 export async function deliverFailure(
   { client, worker_id, log, signal }: Delivery,
   lease: LeaseOffer,

@@ -1,4 +1,4 @@
-/** What the log and the coordinator are told of a failure. */
+/** Prepares a prover's error message for the log and the cluster. It redacts the task's secret input, and shortens the text. */
 import { parseExactJson } from "../../src/api/json-file.ts";
 import { ExactNumber } from "../../src/proofs/exact-numbers.ts";
 import { shortened } from "../../src/state-machine/shortened.ts";
@@ -6,7 +6,7 @@ import { shortened } from "../../src/state-machine/shortened.ts";
 /** Older coordinators cut off the end of a longer message. */
 const MESSAGE_LENGTH_MAX = 950;
 const SEARCHED_LENGTH_MAX = 8_000;
-/** Shorter values appear in any text by chance. */
+/** Shorter values are not redacted, because they appear in any text by chance. */
 const SECRET_LENGTH_MIN = 8;
 /** A longer value is searched in pieces, because parsers quote only a part of it, and stderr is cut. */
 const PIECE_LENGTH = 16;

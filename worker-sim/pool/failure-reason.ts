@@ -1,4 +1,7 @@
-/** Finds the reason of a failure in what a program has printed. Go, Rust and Node print it first, and a long trace after it. */
+/**
+ * Extracts the reason for a failure from a program's stderr. The last lines are often not the reason, because Go, Rust and Node print
+ * the error first and a long stack trace after it.
+ */
 import { stripVTControlCharacters } from "node:util";
 import { shortened } from "../../src/state-machine/shortened.ts";
 
@@ -18,7 +21,7 @@ const TRACE_GOES_ON = /^(?:$|\s|created by |note: |\.\.\.|\d+: |\S+\(.*\)$|\w+ +
 const FATAL_LINES = 4;
 const FATAL_LENGTH_MAX = 600;
 const LAST_LINES = 5;
-/** A child's unfinished line can come first. The tracebacks inside a group of exceptions are part of the group's. */
+/** Matches the start of a Python traceback, even after a child's output without a newline. It skips the nested tracebacks of an exception group. */
 const PYTHON_TRACEBACK = /(?: {2}\+ Exception Group |(?<!\| ))Traceback \(most recent call last\):$/;
 const PYTHON_CHAIN = /^(?:During handling of the above exception|The above exception was the direct cause)/;
 const RUST_PANIC = /^thread '.* panicked at /;
@@ -28,7 +31,7 @@ const REPORT_LINES_MAX = 20;
 /** A traceback or a panic, which may be a wrapper's report that its child has failed. */
 interface Report {
   readonly is_panic: boolean;
-  /** The text that could blame the machine when the report began. */
+  /** The value of `blaming` before the report began, which may be the child's last words. */
   readonly before: string;
   lines: number;
 }
@@ -81,7 +84,7 @@ export class FailureReason {
     return shortened(this.#fatal.join("\n"), FATAL_LENGTH_MAX);
   }
 
-  /** The text in which words can blame the machine. A guest's memory is the same on every machine. */
+  /** The text to search for signs of a machine fault. It is empty if a zkVM guest has failed, because the guest has the same memory on every machine. */
   get blaming(): string {
     return this.#of_guest ? "" : this.fatal || this.#last.join("\n");
   }

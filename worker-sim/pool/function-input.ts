@@ -1,4 +1,4 @@
-/** The input as a function of `troika/pool` receives it. */
+/** Converts a task's input for a function of `troika/pool`. Large integers become `BigInt` if the caller has asked for that. */
 import { losesDigits, replaceExactNumbers, withExactNumbers } from "../../src/proofs/exact-numbers.ts";
 import type { ProofJob } from "../prover/witness.ts";
 import type { PoolLog } from "./log.ts";

@@ -7,7 +7,7 @@ import type { Spool } from "./spool.ts";
 const LOOK_EVERY_MS = 100;
 /** A pool has this long to ask for its first task. One that cannot, for example with a wrong address, must not run forever. */
 const START_MS = 60_000;
-/** A task that a restore has put back into the queue has come by then. A later one is not in the backup, or is proved elsewhere. */
+/** After a restore, the pool stays this long for a new lease of a task whose result it keeps. After that, the task is not in the backup, or runs elsewhere. */
 const AFTER_IMPORT_MS = 600_000;
 
 export interface IdleExitOptions {

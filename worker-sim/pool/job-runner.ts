@@ -1,6 +1,6 @@
 /**
- * Takes each lease of a pool from its downloads to its delivery. Only the proof in between needs one of the pool's slots, so
- * the transfers of some tasks overlap the proofs of others.
+ * Runs each lease of a pool as a job: it downloads the task's files, proves, and delivers the result. Only the proof takes one of the pool's
+ * slots, so the transfers of some tasks overlap the proofs of others. jobs.ts has the states of a job.
  */
 
 import { once } from "node:events";
@@ -25,14 +25,14 @@ import { type Listing, reportPhases } from "./phases.ts";
 import { Progress } from "./progress.ts";
 import type { Finished, Redelivery, Spool } from "./spool.ts";
 
-/** A signal for all processes of a service can reach the prover a moment before the pool. */
+/** A stop signal for a whole service can reach the prover before the pool. The pool waits this long before it reports the prover's end as a failure. */
 const SIGNAL_MS = 1_000;
 /**
- * If the cluster knows no phases, a task that waits longer for another worker's proof is given back: its time limit runs, and
- * another machine may be idle.
+ * A task that waits longer than this for a place under `MAX_PROOFS` is given back if the cluster knows no phases. Such a cluster cannot move
+ * the task to an idle machine, and already counts its time limit.
  */
 const AT_CAPACITY_MS = 2_000;
-/** So many downloads may wait for their servers. Further ones fail at once, and the cluster tries them later. */
+/** At most this many downloads wait for a server that is down. Further ones fail at once, and the cluster retries their tasks later. */
 const STALLED_MAX = 16;
 
 export interface JobRunner {
@@ -42,7 +42,7 @@ export interface JobRunner {
   listing(): Listing;
   /** Follows the coordinator's answer to this listing. */
   follow(answer: HeartbeatAnswer, listing: Listing): void;
-  /** Says what to pull, assuming that `ending` leases have ended. */
+  /** Returns how many leases to ask for. `ending` is the number of held leases that the same request ends. */
   wanted(ending?: number): Pick<PullRequest, "change_ms"> & { readonly max: number };
   /** The number of leases whose download waits for its server. */
   readonly stalled: number;
@@ -116,7 +116,8 @@ export function createJobRunner(options: JobRunnerOptions): JobRunner {
   let released_at_capacity = 0;
   machine.on("change", () => jobs.wake());
 
-  const room = () => Math.min(machine.room(NO_DEMAND), ...prover.circuits.map(({ name }) => machine.room(memoryOf(name))));
+  const room = () =>
+    Math.min(machine.room(NO_DEMAND), ...prover.circuits.map(({ name }) => machine.room(memoryOf(name))));
   const isUnstarted = ({ state }: Job) => state === "fetching" || state === "waiting";
   const hasEnded = ({ state }: Job) => state === "delivering" || state === "reporting";
   const stalled = () => jobs.all.filter((job) => job.stalled === "server").length;
@@ -125,7 +126,7 @@ export function createJobRunner(options: JobRunnerOptions): JobRunner {
     if (closed || released_at_capacity > 0) return { max: 0 };
     const coming = jobs.all.filter((job) => !hasEnded(job) && job.stalled !== "server");
     const change_ms = prover.changeCosts ? prover.changeCosts(coming.map(({ lease }) => lease.circuit)) : {};
-    // Until a change of circuit is timed, the cluster would fill the places for prefetching with any circuit.
+    // The pool does not prefetch until it has timed a key load. Without that cost, the cluster would give it tasks of any circuit.
     const prefetch = change_ms === undefined ? 0 : options.prefetch();
     const max = leasesToPull({
       places: jobs.places - (options.prefetch() - prefetch),
@@ -192,7 +193,7 @@ export function createJobRunner(options: JobRunnerOptions): JobRunner {
 
   function turnOf(job: Job): Turn & Pick<Reservation, "fallBack"> {
     let reservation: Reservation | undefined;
-    /** More prefetching is no help against a full disk or a failing server. */
+    /** A stalled download does not count towards the prefetch depth, because more prefetching does not help against a full disk or a failing server. */
     let stalled_once = false;
     function endDownloads(): void {
       jobs.note(job, undefined);
@@ -249,7 +250,7 @@ export function createJobRunner(options: JobRunnerOptions): JobRunner {
           report();
           await until(job, () => job.reported?.phase === "proving");
         } else if (load_allowance_ms !== undefined) {
-          // The cluster leaves a load out of the circuit's usual time only if it has heard of it.
+          // The cluster must hear of a key load, or it would count the load in the circuit's average proving time.
           report();
         }
         job.abort.signal.throwIfAborted();
@@ -263,7 +264,7 @@ export function createJobRunner(options: JobRunnerOptions): JobRunner {
       stalled(reason, by) {
         jobs.note(job, reason);
         stalled_once ||= by !== undefined;
-        // A server that has failed once may fail again, and each change costs a registration.
+        // The job stays marked as stalled until its downloads end, because its server may fail again and each change costs a registration.
         if (job.stalled === "server") return;
         if (by === "server" && stalled() >= STALLED_MAX)
           throw new ProverError("files-missing", reason ?? "", { fault: "transient" });
@@ -287,7 +288,7 @@ export function createJobRunner(options: JobRunnerOptions): JobRunner {
     if (!(result instanceof ProverError)) return;
     if (INTERRUPTED.includes(result.code) && !isEnding()) await sleep(SIGNAL_MS);
     if (job.abort.signal.aborted) return jobs.remove(job);
-    // Whatever ends the pool has probably ended the prover.
+    // The signal that stops the pool has probably killed the prover too, so this failure must not count against the task.
     if (result.retryable && isEnding()) return giveUp(job);
     await reportFailure(job, result);
     jobs.remove(job);
@@ -322,7 +323,7 @@ export function createJobRunner(options: JobRunnerOptions): JobRunner {
     const { measured: _m, onVerdict: _v, ...proved } = made;
     job.proved = made;
     const { task_id, lease_id } = lease;
-    // A single long proof may only have loaded a key.
+    // The shorter of the last two proofs counts, because a single long one may have included a key load.
     depth = prefetchDepth(depth, fetch_ms, Math.min(last_proof_ms, proved.duration_ms));
     last_proof_ms = proved.duration_ms;
     options.onResize();
@@ -340,7 +341,7 @@ export function createJobRunner(options: JobRunnerOptions): JobRunner {
     const { task_id, lease_id } = lease;
     jobs.move(job, "delivering");
     results.set(job, finished);
-    // An upload takes a while, and the next task can use its place meanwhile. A deep prefetch has places to spare.
+    // Reporting the phase `delivering` frees this lease's place for the next task during the upload. A pool that prefetches deeply has enough places without that.
     if (finished.output !== undefined && options.prefetch() <= 2 * threads()) report();
     const proved_at = Date.now();
     const delivered = await deliverProof(
@@ -390,7 +391,7 @@ export function createJobRunner(options: JobRunnerOptions): JobRunner {
     jobs.remove(job);
   }
 
-  /** Keeps the lease of a task whose result an earlier pool has left, so that no worker proves it again while the store refuses it. */
+  /** Holds the lease of a task whose result is in the spool from an earlier pool, until that result is delivered. Otherwise another worker would prove the task again. */
   async function awaitRedelivery(job: Job, { result, completed }: Redelivery): Promise<void> {
     jobs.move(job, "delivering");
     jobs.note(job, "The result of an earlier attempt is not delivered yet.");
@@ -482,7 +483,7 @@ export function createJobRunner(options: JobRunnerOptions): JobRunner {
         const verdict = afterDirective(directive, job.founding_id === founding_id);
         if (verdict === "drop") job.cancel.abort();
         if (verdict === "go-on" || hasEnded(job) || job.abort.signal.aborted) continue;
-        // A pull from before an outage was granted the same task.
+        // A pull whose answer was lost in an outage may have got a newer lease of this task. The proof then continues under that lease.
         const newer = missing.find((id) => id.startsWith(`${task_id}.`) && !jobs.knows(id));
         if (newer !== undefined && jobs.continueUnder({ ...job.lease, lease_id: newer })) continue;
         log("told to stop", { task_id, lease_id, directive });

@@ -1,6 +1,6 @@
 /**
- * The leases that a pool holds, never more than it has places for, and how far each has come. A lease that was finished is
- * remembered for a while: a late answer may contain it again.
+ * The jobs of a pool: one for each lease that it holds, in the order in which they get a slot. The ids of the last finished leases are
+ * remembered too, because a late answer can contain such a lease again, and it must not be proved twice.
  */
 import type { LeaseOffer } from "../../src/api/workers.ts";
 import { deferred } from "../../src/client/deferred.ts";
@@ -41,15 +41,15 @@ export interface Job {
   reported?: { readonly phase: LeasePhase | undefined; readonly note: string | undefined };
   /** A heartbeat has listed it as waiting, so the cluster may have given its task to another worker. */
   reported_waiting?: boolean;
-  /** Its result is safe in the spool and the cluster knows that, so it no longer counts against the leases that the pool may hold. */
+  /** The job's result is in the spool, and the cluster knows that. The job then no longer takes one of the pool's places for leases. */
   placeless?: boolean;
-  /** It is urgent and has found a slot free, so no later task takes that slot during its downloads. */
+  /** The job is urgent and has reserved a free slot, so that no later task takes that slot during the job's downloads. */
   keeps_slot: boolean;
   /** The time that its downloads took. */
   fetch_ms?: number;
   /** When the proof began, by `performance.now()`. */
   proving_since?: number;
-  /** Its program first loads a key, so its time limit is longer by this much. */
+  /** The prover must first load a key, so the job's time limit is longer by this much. */
   load_allowance_ms?: number | undefined;
   /** What the prover has returned beside its result. */
   proved?: Pick<Proved, "measured" | "onVerdict">;
@@ -135,8 +135,9 @@ export class Jobs {
   }
 
   /**
-   * The cluster has refused a start, probably for a more urgent task. The slot is kept for the next lease, if that comes soon.
-   * @param arrived a job whose lease has come since the pool asked
+   * Call it when the cluster has refused to start a job, which it does in favour of a more urgent task. The slot is reserved for the next
+   * lease, for up to a second.
+   * @param arrived a job whose lease arrived after the pool asked for the start. It gets the slot
    */
   refused(arrived: Job | undefined): void {
     this.#stopAwaiting();
@@ -150,7 +151,7 @@ export class Jobs {
     this.wake();
   }
 
-  /** The job that takes the next of so many free slots, if any. */
+  /** Returns the first waiting job, if a slot is left for it after the slots that are reserved for urgent jobs. */
   next(free_slots: number, has_slot: ReadonlySet<Job>): Job | undefined {
     let free = free_slots - Number(this.#awaits_lease !== undefined);
     for (const job of this.#jobs.values()) {
@@ -167,7 +168,7 @@ export class Jobs {
         task_id === lease.task_id && !abort.signal.aborted && state !== "reporting",
     );
     if (job === undefined) return false;
-    // A restored cluster counts the attempts from those in its backup.
+    // Attempt numbers compare only within one cluster, because a restored cluster continues from the number in its backup.
     const older = lease.attempt < job.lease.attempt && job.founding_id === this.founding_id;
     const proving_ms = job.state === "proving" ? performance.now() - (job.proving_since ?? 0) : -1;
     if (older || proving_ms >= (lease.max_runtime_ms ?? Infinity) + (job.load_allowance_ms ?? 0))

@@ -60,7 +60,7 @@ export interface ProofRequest {
 
 export interface Proof {
   readonly proof: Readonly<Record<string, unknown>>;
-  /** They are needed only if the request has a null among its public inputs. */
+  /** The proof's public inputs. They are needed only if the request has a null among its own. */
   readonly public_inputs?: readonly string[];
 }
 
@@ -119,7 +119,7 @@ export interface PoolOptions extends ClientOptions {
   readonly signal?: AbortSignal;
   /** The time to finish proofs after `signal`; one lease period by default. */
   readonly drain_ms?: number;
-  /** Ends the pool after so long without work, once its spool is empty; never by default. */
+  /** Ends the pool after this long without work, once its spool is empty; never by default. */
   readonly idle_exit_ms?: number;
   /** Writes to stdout by default. */
   readonly log?: PoolLog;
@@ -240,8 +240,8 @@ const WRITE_GRACE_MS = 10_000;
 class FilesUnread extends Error {}
 
 /**
- * A function that knows no files has seen only a part of the input, so neither its proof nor its `InputError` counts. It may pass
- * on a copy of the whole request, which must not look like reading them.
+ * Fails the attempt if the function never reads `request.files`. Such a function has seen only a part of the task's input, so neither its proof
+ * nor its `InputError` counts. The property is not enumerable, so that copying the request does not count as reading it.
  */
 async function withFilesRead(
   prove: Prove | Produce,
@@ -263,7 +263,7 @@ async function withFilesRead(
   throw new FilesUnread("the task has files, but the pool's function did not read request.files");
 }
 
-/** A function can return before a stream has finished its file. */
+/** Waits until the result is complete, because a function can return while a stream is still writing the file. */
 async function whenWritten(output: string, may_be_empty: boolean): ReturnType<typeof externalResult> {
   const expected = { paths: [output], read: () => externalResult(output, may_be_empty) };
   const watch = { expected, stdout: () => "", processes: () => [process.pid], grace_ms: WRITE_GRACE_MS };

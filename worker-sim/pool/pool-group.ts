@@ -13,8 +13,8 @@ import { killOrphansOfDeadPools } from "../commands/orphans.ts";
 import type { CommandGroup } from "../commands/provers-file.ts";
 import { divideAddresses } from "../prover/address-space.ts";
 import { openCoreSets } from "../prover/core-sets.ts";
-import { MEMORY_PER_ROW } from "../prover/noir/prover.ts";
 import { estimateOf, fixedBytes } from "../prover/memory-estimate.ts";
+import { MEMORY_PER_ROW } from "../prover/noir/prover.ts";
 import { createProver, type OpenProver, servedCircuits } from "../prover/prover.ts";
 import type { RegisteredCircuit } from "../prover/registered-circuit.ts";
 import { poolIdentities } from "../sealed/unsealing.ts";
@@ -67,7 +67,10 @@ export async function createPoolGroup(options: PoolGroupOptions): Promise<PoolGr
     capabilities: ["files"],
     spool,
     recovered: deliverSpool({ client, log, signal: over.signal }, spool),
-    machine: new Machine({ ...configuration, address_bytes: addresses?.data_bytes }, fixedBytes(threads, proof_cores)),
+    machine: new Machine(
+      { ...configuration, address_bytes: addresses?.data_bytes },
+      fixedBytes(threads, proof_cores),
+    ),
     client,
     boot_id: randomUUID(),
     metrics,
@@ -116,12 +119,20 @@ export async function createPoolGroup(options: PoolGroupOptions): Promise<PoolGr
   }
   const first = {
     prover,
-    async onDownloaded({ name, system }: RegisteredCircuit, { zkey, wasm }: Readonly<Record<string, string>>) {
+    async onDownloaded(
+      { name, system }: RegisteredCircuit,
+      { zkey, wasm }: Readonly<Record<string, string>>,
+    ) {
       if (zkey === undefined || system === "noir") return;
-      const has = { rapidsnark: rapidsnark !== undefined, built_in: prover.triesBuiltIn(zkey), wasm_bytes: addresses?.wasm_bytes };
+      const has = {
+        rapidsnark: rapidsnark !== undefined,
+        built_in: prover.triesBuiltIn(zkey),
+        wasm_bytes: addresses?.wasm_bytes,
+      };
       const { demand, warning } = await estimateOf({ zkey, wasm }, has);
       demands.set(name, demand);
-      if (warning !== undefined) log("snarkjs proves this circuit", { circuit: name, reason: warning }, "warn");
+      if (warning !== undefined)
+        log("snarkjs proves this circuit", { circuit: name, reason: warning }, "warn");
     },
     assertFits: (circuit: string) => common.machine.assertFits(memoryOf(circuit)),
     pool: createPool({
@@ -166,7 +177,8 @@ export async function createPoolGroup(options: PoolGroupOptions): Promise<PoolGr
     const { name, system, artifacts, rows = 0, abi, witness_only } = circuit;
     if (circuits !== undefined && !circuits.includes(name)) return undefined;
     // Every prover needs at least the size of the key, so a pool with less need not download it. `onDownloaded` knows more.
-    if (!demands.has(name)) demands.set(name, { bytes: (artifacts.zkey?.bytes ?? 0) + MEMORY_PER_ROW * rows });
+    if (!demands.has(name))
+      demands.set(name, { bytes: (artifacts.zkey?.bytes ?? 0) + MEMORY_PER_ROW * rows });
     if (!isVerified(system)) external.add(name);
     abis.set(name, abi);
     const inThreads = isProvedByPool(system, artifacts, witness_only);

@@ -1,10 +1,10 @@
 /**
- * A worker pool: registers, pulls leases, proves them in the prover's threads and delivers. Pulls, heartbeats and
- * deliveries live on the main thread, which never proves, so a busy pool still sends heartbeats.
+ * Runs one worker: it registers, pulls leases, has the prover prove them, and delivers the results. Pulls, heartbeats and deliveries run on
+ * the main thread, which never proves, so a busy pool still sends heartbeats.
  *
- * It registers `threads + prefetch` places for leases. So a slot gets its next task at once, with its files, and does not wait
- * until the last proof is verified and committed. Heartbeats tell the cluster which leases only wait, so that it can give their
- * tasks to idle workers.
+ * The worker registers more places for leases than it has slots for proofs, and uses the extra places to prefetch. A free slot then gets its
+ * next task at once, with its files downloaded, and does not wait until the last proof is verified and committed. Heartbeats tell the cluster
+ * which leases are only prefetched, so that the cluster can move their tasks to idle workers.
  */
 
 import { setTimeout as sleep } from "node:timers/promises";
@@ -27,11 +27,11 @@ import type { Spool } from "./spool.ts";
 
 const PREFETCH_DEFAULT = 1;
 const PULL_WAIT_S = 20;
-/** The first pull waits so long for the results of earlier pools, so that their tasks usually need no further lease. */
+/** The first pull waits up to this long until the results in the spool are delivered. Otherwise the pool could lease those tasks again. */
 const RECOVERY_MS = 2_000;
 /** A drain allows this time for its last requests: the proofs that were finished in time, the releases and the worker's removal. */
 const CLOSING_MS = 5_000;
-/** The answer to a heartbeat can overtake the one that brings a lease. */
+/** A heartbeat's answer can name a lease whose grant is still on its way. The pool waits this long before it takes the grant as lost. */
 const GRANT_UNDER_WAY_MS = 250;
 
 export interface PoolOptions {
@@ -43,20 +43,20 @@ export interface PoolOptions {
   readonly threads: number;
   /** Number of leases that wait in the pool for a thread; 1 if absent. */
   readonly prefetch?: number;
-  /** Whether more leases wait while proofs are short, or hardly longer than their downloads. */
+  /** Whether the pool prefetches more tasks while proofs are short, or hardly longer than their downloads. */
   readonly prefetch_adapts?: boolean;
-  /** Set this for proofs that can take hours: then no lease waits unless the cluster can take it away again. */
+  /** Set this for proofs that can take hours. The pool then prefetches only if the cluster is new enough to move a prefetched task elsewhere. */
   readonly prefetch_needs_phases?: boolean;
   /**
-   * Says why this machine cannot prove now. It is called before circuits are announced, after a machine's fault, and until it finds
-   * nothing.
+   * Returns the reasons why this machine cannot prove now. The pool calls it before it announces circuits and after a machine fault, and
+   * then repeats the call until it returns no reason.
    */
   readonly findProblems?: () => Promise<readonly WorkerProblem[]>;
   readonly labels: Readonly<Record<string, string>>;
   /** How long the pool waits for its proofs after `drain`; one lease period if absent. */
   readonly drain_ms?: number;
   readonly capabilities?: readonly string[];
-  /** Without it, the pool gets no sealed tasks. */
+  /** The keys that open sealed tasks. Without them, the pool gets no sealed tasks. */
   readonly unsealing?: Unsealing;
   readonly spool?: Spool;
   /** Resolves when the results of earlier pools are delivered. */
@@ -75,7 +75,7 @@ export interface Pool {
   readonly ready: boolean;
   /** Whether the cluster has answered a request for tasks. */
   readonly pulled: boolean;
-  /** Leases held now. Only results that wait in the spool can make them more than `slots`. */
+  /** The number of leases that the pool holds. It exceeds `slots` only while finished results wait in the spool. */
   readonly held: number;
   readonly slots: number;
   /** Works until drained. Rejects with `PoolRefused` when the coordinator refuses this pool. */
@@ -125,8 +125,8 @@ export function createPool(options: PoolOptions): Pool {
   /** An answer that could carry a lease was lost. The next heartbeat's answer names such leases. */
   let may_miss_lease = false;
   /**
-   * The number of the socket's connection during which the cluster was of an older release. A deployment closes the socket, and then
-   * the pool registers again.
+   * Set while the cluster is of a release without phases, to the number of times that the socket had opened then. An upgrade closes the
+   * socket, so the pool registers again when that number has risen.
    */
   let outdated_at: number | undefined;
   /** Ends the pull under way. */
@@ -211,13 +211,13 @@ export function createPool(options: PoolOptions): Pool {
   });
 
   function prefetch(): number {
-    // Without phases, a task's time limit would run while it waits, also for the proofs of the machine's other workers.
+    // A cluster without phases starts a task's time limit at the grant. A prefetched task could then time out before its proof begins.
     const needs_phases = options.prefetch_needs_phases === true || machine.max_proofs !== undefined;
     if (needs_phases && !phases) return 0;
     return (options.prefetch ?? PREFETCH_DEFAULT) * (phases && options.prefetch_adapts ? runner.depth : 1);
   }
 
-  /** A download that waits for its server gets a place of its own, so that it keeps no other task from a slot. */
+  /** Returns the number of leases that the pool may hold. Each download whose server is down adds one, so that it blocks no other task. */
   function places(): number {
     return Math.min(threads() + prefetch() + (phases ? runner.stalled : 0), Math.max(LEASES_MAX, threads()));
   }
@@ -238,7 +238,7 @@ export function createPool(options: PoolOptions): Pool {
     let failures = 0;
     while (!draining) {
       if (outdated_at !== undefined && outdated_at < (hints?.connections ?? 0)) await session.register();
-      // After an outage, a pull could get the very task that is being proved.
+      // After an outage, the pool first resumes its leases. Otherwise a pull could return a task that the pool is already proving.
       if (!(await session.confirmLeases())) {
         await pause(failures++, ended.signal);
         continue;
@@ -254,13 +254,13 @@ export function createPool(options: PoolOptions): Pool {
       const listening = hints?.open === true;
       hints?.heard();
       try {
-        // The pool's idle time begins with the first answer.
+        // The first pull does not wait, because the timer for `IDLE_EXIT_MS` starts only after its answer.
         const request = { boot_id, ...wanted, wait: listening || !pulled ? 0 : PULL_WAIT_S };
         const leases = await client.workers.pull(worker_id, request, { signal, retry_for_ms: 0 });
         failures = 0;
         pulled = true;
         if (runner.take(leases) === 0 && leases.length > 0) await pause(1, signal);
-        // The leader announces new tasks.
+        // With an open socket there is no need to poll, because the leader sends a hint when it has a task.
         if (leases.length === 0 && listening) await newsOrAbort(hints, signal);
       } catch (error) {
         if (signal.aborted) continue;
@@ -268,7 +268,7 @@ export function createPool(options: PoolOptions): Pool {
         if (error.code === "boot-superseded") throw superseded(worker_id);
         if (error.code === "worker-unknown") await session.register();
         else {
-          // An open socket would keep a worker with a revoked token active, and failed tasks would wait for it.
+          // The token may be revoked. Its open socket would keep the worker online, and tasks that failed elsewhere would wait for it.
           if (isRefusal(error)) hints?.reconnect();
           else may_miss_lease = true;
           log("pull failed", { code: error.code, error: error.message }, "warn");

@@ -1,4 +1,4 @@
-/** Why a machine takes no tasks, or none of a circuit. A pool announces these reasons in place of the circuits. */
+/** Tracks the reasons why a machine cannot prove, for all circuits or for one. The pool withdraws those circuits from its registration, and sends the reasons instead. */
 import type { PoolLog } from "./log.ts";
 import type { Offer } from "./session.ts";
 
@@ -7,9 +7,9 @@ export type WorkerProblem = NonNullable<Offer["problems"]>[number] & {
   readonly partial?: true;
 };
 
-/** How often a broken machine looks whether it was repaired. */
+/** While there is a problem, the pool repeats its checks at this interval. */
 const CHECK_EVERY_MS = 2_000;
-/** A registration can name so many problems. */
+/** A registration can name at most this many problems. */
 const PROBLEMS_MAX = 16;
 
 export interface Problems {

@@ -11,18 +11,18 @@ import { createPoolGroup } from "./pool-group.ts";
 import { PoolRefused } from "./session.ts";
 import { spread } from "./spread.ts";
 
-/** Node undoes what `nohup` does to SIGHUP. Its only trace is that the output goes to a file, or to /dev/null. */
+/** Guesses whether the pool runs under `nohup`. Node resets the ignored SIGHUP, so the only sign is that the output goes to a file or to /dev/null. */
 function outlivesTerminal(): boolean {
   const output = fstatSync(process.stdout.fd);
   return output.isFile() || (output.isCharacterDevice() && !process.stdout.isTTY);
 }
 
 /**
- * Works until a signal or the end of its npm, then finishes its proofs. A later SIGTERM or SIGINT ends it at once.
+ * Runs until a signal arrives or the parent npm process exits, and then drains. A later SIGTERM or SIGINT ends it at once.
  * @throws {Problem} when the coordinator refuses this pool, or the environment is wrong.
  */
 export async function runPool(env: NodeJS.ProcessEnv): Promise<void> {
-  // The known variables are those that are read.
+  // Recording which variables the configuration reads gives the names against which misspellings are checked.
   const known: string[] = [];
   const get = (_: unknown, name: string): string | undefined => {
     known.push(name);
@@ -37,7 +37,7 @@ export async function runPool(env: NodeJS.ProcessEnv): Promise<void> {
   const pool = await createPoolGroup({ configuration, client, metrics, log, env });
   const onHangup = outlivesTerminal() ? () => log("SIGHUP ignored") : undefined;
   listenForStop(undefined, () => process.exit(1), onHangup).signal.addEventListener("abort", pool.drain);
-  // A terminal that closes makes every later write fail.
+  // Writes fail after the terminal has closed, and that must not crash the pool.
   for (const stream of [process.stdout, process.stderr]) stream.on("error", () => {});
   log("started", { urls: urls.join(","), threads, pid: process.pid });
   if (metrics_port !== undefined) {

@@ -1,4 +1,4 @@
-/** Registers a pool with the coordinator and sends its heartbeats. It registers again if the coordinator no longer knows it. */
+/** Registers a worker with the cluster and sends its heartbeats. The worker registers again when the cluster no longer knows it. */
 
 import { setTimeout as sleep } from "node:timers/promises";
 import type { HeartbeatAnswer, HeartbeatRequest, Registered, Registration } from "../../src/api/workers.ts";
@@ -9,10 +9,10 @@ import { systemCapabilities } from "../../src/proofs/systems/index.ts";
 import { LEASE_PERIODS_UNTIL_DEAD } from "../../src/state-machine/records.ts";
 import type { PoolLog } from "./log.ts";
 
-/** So many failures are not logged, because a cluster that starts together with its pool needs a few seconds. */
+/** The first failed registrations are not logged, because a cluster that starts together with its pool needs a few seconds. */
 const SILENT_FAILURES = 5;
 const HEARTBEAT_RETRY_MS = 500;
-/** Lease periods between registrations that ask again for a circuit. Each one wakes an idle cluster. */
+/** The longest backoff, in lease periods, for offering a circuit again that the cluster has dropped. Each registration wakes an idle cluster. */
 const AGAIN_PERIODS_MAX = 4;
 
 /** The coordinator refuses this pool. The message is one sentence. */
@@ -79,8 +79,8 @@ export function createSession(options: SessionOptions): Session {
   /** The circuits that the cluster has accepted in any registration. */
   const accepted = new Set<string>();
   /**
-   * The next registration is planned while the cluster leaves out such a circuit, because a restored cluster knows it again after the
-   * import.
+   * When to register again. It is set while the cluster refuses a circuit that it once accepted, because a restored cluster accepts the
+   * circuit again after it has imported its backup.
    */
   let again: { readonly at: number; readonly periods: number } | undefined;
   let registering: Promise<Registered | undefined> | undefined;
@@ -116,7 +116,7 @@ export function createSession(options: SessionOptions): Session {
           // Only the cluster knows whether a key differs or a circuit is not registered, as before the import of a backup.
           const reason =
             registered.warnings?.join(". ") ?? "they are not registered there, or have other keys";
-          // Another worker of the same pool can still get work.
+          // This is only a warning, because another worker of the same pool can still get work.
           const refused = { circuits: offered.join(","), reason };
           log("no work will come for circuits that the coordinator does not accept", refused, "warn");
         }
@@ -125,7 +125,7 @@ export function createSession(options: SessionOptions): Session {
       } catch (error) {
         if (signal.aborted) return undefined;
         if (!(error instanceof ClientError)) throw error;
-        // Proofs under way are finished first, and a token that was good can be replaced.
+        // A refusal does not end the pool while it has proofs to finish. Neither does a 401 after an earlier success, because the token file can be replaced.
         const waits = options.holdsLeases() || (lease_ms > 0 && error.status === 401);
         if (isRefusal(error) && !waits) {
           throw new PoolRefused(`The coordinator refuses this pool: ${error.message}.`.replace(/\.\.$/, "."));
@@ -146,7 +146,7 @@ export function createSession(options: SessionOptions): Session {
     return registering;
   }
 
-  /** Leaves time for more tries before the leases expire. Afterwards, a heartbeat can still resume them. */
+  /** Limits the pause that a server may ask for to half the time until the leases expire. After their expiry, a heartbeat can still resume them. */
   function longestPause(): number {
     const left_ms = confirmed_at + LEASE_PERIODS_UNTIL_DEAD * lease_ms - Date.now();
     return left_ms > 0 ? left_ms / 2 : heartbeat_interval_ms;

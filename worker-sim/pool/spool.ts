@@ -1,6 +1,6 @@
 /**
- * Results on disk, from the end of their proof until the coordinator has answered. Pools can share the directory without locks,
- * because a result may be delivered twice.
+ * The spool keeps each result on disk from the end of its proof until the cluster has accepted or refused it, so that a crash loses no proof.
+ * Pools can share the directory without locks, because delivering a result twice does no harm.
  *
  *     <name>.json      the result, complete or absent. It has no input
  *     <name>.output    its file or folder, if it has one; written first
@@ -27,9 +27,9 @@ import { type Entry, entries, flush } from "../artifacts/room.ts";
 import { namesIn } from "../prover/tar.ts";
 import type { PoolLog } from "./log.ts";
 
-/** Results that no pool delivers are kept so long: those for other clusters, and damaged ones. */
+/** Results that no pool delivers, such as damaged ones and those for other clusters, are deleted after this time. */
 export const KEPT_MS = 30 * 24 * 3_600_000;
-/** A file without its `.json` that has not changed for so long is no longer being written. */
+/** A file without its `.json` that has not changed for this long is no longer being written. */
 const ABANDONED_MS = 600_000;
 const RETRY_MS_MAX = 30_000;
 const OWN_FILE = /^[0-9a-f]{32}\.(?:json|output|partial)$/;
@@ -50,7 +50,7 @@ const stored = z.object({
 export type Finished = Readonly<Omit<z.output<typeof stored>, "urls">>;
 
 export interface Left extends Finished {
-  /** Its pool knew none of this pool's addresses, so it may be for another cluster. */
+  /** The pool that wrote the result used none of this pool's cluster addresses, so the result may belong to another cluster. */
   readonly foreign: boolean;
 }
 
@@ -68,8 +68,8 @@ export interface Redelivery {
 
 export interface Spool {
   /**
-   * Takes over the file `output`. Resolves when all would survive a power failure. If the disk fails, it resolves after a warning,
-   * and keeps trying until `remove` or `signal`.
+   * Writes a result durably, and moves its file `output` into the spool. If the disk fails, the call logs a warning and resolves anyway.
+   * The write is then retried in the background, until `remove` is called or `signal` is aborted.
    */
   put(result: Finished, signal?: AbortSignal): Promise<Finished>;
   /** Whether a result that was put is on the disk now. */
@@ -219,7 +219,7 @@ export function openSpool(directory: string, urls: readonly string[], log: PoolL
 /** Links the files where it can, because a link takes no room, and copies them otherwise. */
 async function preserve(from: string, to: string): Promise<void> {
   if (!(await stat(from)).isDirectory()) {
-    // A link has the age of its file, and must not look abandoned.
+    // A hard link has the modification time of its file. The file is touched first, so that the sweep does not delete the link as abandoned.
     await utimes(from, new Date(), new Date())
       .then(() => link(from, to))
       .catch(() => copyFile(from, to));
@@ -235,7 +235,7 @@ async function preserve(from: string, to: string): Promise<void> {
       continue;
     }
     await link(source, target).catch(() => copyFile(source, target));
-    // A change deep in a folder does not show in its age.
+    // A change in a subfolder does not update the top folder's time, by which the sweep judges whether it is abandoned.
     await utimes(to, new Date(), new Date());
     await flush(target);
   }

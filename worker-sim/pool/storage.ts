@@ -1,4 +1,4 @@
-/** What a pool keeps on disk, whether it is the command `pool` or a program with `troika/pool`. */
+/** Opens what a pool keeps on disk: the cache of circuit files, and the spool of results. The command `pool` and `troika/pool` both use it. */
 
 import { homedir } from "node:os";
 import { join, resolve } from "node:path";
@@ -43,7 +43,7 @@ export async function openStorage(
     store: options.store,
     rules: {
       hosts,
-      // A coordinator without tokens answers only this machine. One with tokens has users elsewhere, who choose URLs too.
+      // Downloads from loopback addresses are allowed only with a local cluster without tokens. With tokens, remote users choose the URLs.
       loopback: token === undefined && urls.every((url) => isLoopback(new URL(url).hostname)),
       proxy: readProxy(env),
     },
@@ -54,7 +54,7 @@ export async function openStorage(
   };
 }
 
-/** A user without a home directory gets `/`, as in Docker. Many pools need no disk, and the others say which variable to set. */
+/** Returns `/` for a user without a home directory, as Docker does. Many pools never write to disk, and the others then fail with advice on `ARTIFACTS_DIR`. */
 function home(): string {
   try {
     return homedir();

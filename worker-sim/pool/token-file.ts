@@ -1,4 +1,4 @@
-/** A token that can be replaced while the pool runs. */
+/** Reads the pool's token from a file, so that the token can be rotated while the pool runs. */
 import { readFileSync, statSync } from "node:fs";
 import { UsageProblem } from "../../process/problem.ts";
 import { decodeText } from "../../src/api/json-file.ts";
@@ -30,7 +30,7 @@ export function tokenFile(path: string): () => string {
       // A second read of a pipe would block.
       if (statSync(path).isFile()) token = read(path);
     } catch {
-      // The next request looks again.
+      // The last token stays in use, and the next request reads the file again.
     }
     return token;
   };

@@ -265,7 +265,9 @@ export const SCENES: Readonly<Record<string, (machine: Machine) => readonly Happ
     machine.apply({ type: "grant-leases", ...asking });
     return undefined;
   },
-  "a worker without the key asks for a task, while a worker without its label has prefetched others"(machine) {
+  "a worker without the key asks for a task, while a worker without its label has prefetched others"(
+    machine,
+  ) {
     join(machine, "plain", 6);
     for (const nth of range(6)) add(machine, `t${nth}`);
     const [first = "", ...waiting] = machine.grant("plain", 6);
@@ -278,7 +280,8 @@ export const SCENES: Readonly<Record<string, (machine: Machine) => readonly Happ
     machine.time += 1_000;
     machine.complete(first, "plain");
     const requires = { gpu: "yes" };
-    for (const worker_id of ["loaded", "empty"]) machine.register(worker_id, { circuits: ["c"], labels: requires });
+    for (const worker_id of ["loaded", "empty"])
+      machine.register(worker_id, { circuits: ["c"], labels: requires });
     for (const task_id of ["running", "next"]) add(machine, task_id, { requires, priority: 100 });
     machine.grant("loaded", 1);
     const asking = { worker_id: "empty", boot_id: "boot-1", max: 1, nonce: "", change_ms: { c: 2_000 } };
