@@ -17,7 +17,7 @@ import {
 } from "../../worker-sim/prover/groth16/key.ts";
 import { mclReady } from "../../worker-sim/prover/groth16/mcl.ts";
 import { usefulThreads } from "../../worker-sim/prover/groth16/plan.ts";
-import { createWork, loadsOf, stagesOf } from "../../worker-sim/prover/groth16/proof.ts";
+import { createWork, msmSizesOf, stagesOf } from "../../worker-sim/prover/groth16/proof.ts";
 import { startThreads } from "../../worker-sim/prover/threads.ts";
 import { lineOf } from "../figure.ts";
 import { AVX2, ROUNDS } from "./compare.ts";
@@ -62,13 +62,13 @@ async function measurePhases(key: LoadedKey, file: string, cores: number): Promi
   // Other threads read the file, so the serial steps are timed for the whole process.
   const began_ms = processMs();
   const witness = await loadWitness(file, key.header.witness_size);
-  const loads = loadsOf(key, witness);
-  const work = createWork(key, witness, loads, Math.min(cores, usefulThreads(key.bases, loads)));
+  const msm_sizes = msmSizesOf(key, witness);
+  const work = createWork(key, witness, msm_sizes, Math.min(cores, usefulThreads(key.bases, msm_sizes)));
   const before_ms = processMs() - began_ms;
   const stages = stagesOf(work).map(({ parts, run }) => timeParts(parts, run));
   const ended_ms = processMs();
-  const sums = work.parts.map(({ sum, result }) => ({ sum, ...result }));
-  const proof = proofOf(blinded(unblinded(sums, verifying_key), verifying_key));
+  const msms = work.parts.map(({ msm, result }) => ({ msm, ...result }));
+  const proof = proofOf(blinded(unblinded(msms, verifying_key), verifying_key));
   assertValid("fitted", key.header, {
     proof,
     public_inputs: publicSignalsOf(witness, verifying_key.nPublic),

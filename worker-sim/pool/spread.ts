@@ -1,7 +1,10 @@
-/** A router verifies the proofs that it receives. If all pools began with the first address, one host would verify them all. */
+/**
+ * Spreads pools over the cluster's addresses. A router verifies the proofs that it receives, so if all pools used the first address,
+ * one host would verify every proof.
+ */
 import { createHash } from "node:crypto";
 
-/** The same addresses in the same cycle, beginning with one that the pool's id chooses. */
+/** Rotates the list of addresses by a hash of the pool's id. */
 export function spread(urls: readonly string[], worker_id: string): readonly string[] {
   const first = createHash("sha256").update(worker_id).digest().readUInt32BE() % urls.length;
   return [...urls.slice(first), ...urls.slice(0, first)];

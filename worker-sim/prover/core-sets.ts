@@ -1,9 +1,9 @@
-/** Keeps a program that starts a thread for each core to fewer cores, with `taskset`. Programs that run together get different ones. */
+/** Sets the CPU affinity of a native prover with `taskset`, to limit it to `size` cores. Each program gets the least used cores. */
 
 import { spawnSync } from "node:child_process";
 
 export interface CoreSets {
-  /** Calls `use` with the words that go before the program. */
+  /** Calls `use` with the arguments that must precede the program's command line. */
   within<Result>(use: (prefix: readonly string[]) => Promise<Result>): Promise<Result>;
 }
 
@@ -17,7 +17,7 @@ export function openCoreSets(size: number): CoreSets | undefined {
   const cores = bits.flatMap((bit, id) => (bit === "1" ? { id, users: 0 } : []));
   return {
     async within(use) {
-      // Ties are broken by chance, because other pools on this machine choose too.
+      // Ties are broken at random, so that several pools on one machine do not all choose the same cores.
       const ranked = cores.map((core) => ({ core, rank: core.users + Math.random() }));
       const chosen = ranked.sort((a, b) => a.rank - b.rank).slice(0, size);
       for (const { core } of chosen) core.users++;

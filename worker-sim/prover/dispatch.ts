@@ -64,8 +64,8 @@ export function createDispatcher(runOnThread: RunOnThread, options: DispatchOpti
       const key = await keys.load(use, load, signal);
       const answer = key && (await ask(job, key, signal));
       if (answer?.type !== "proved") return undefined;
-      const { loads, ...proved } = answer;
-      if (loads !== undefined) keys.count(zkey, loads);
+      const { msm_sizes, ...proved } = answer;
+      if (msm_sizes !== undefined) keys.count(zkey, msm_sizes);
       return proved;
     } finally {
       keys.end(use);

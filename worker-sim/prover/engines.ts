@@ -1,5 +1,5 @@
-// The engines of snarkjs in one proving thread. To build one takes 170 ms, so each is kept. snarkjs has no argument for an
-// engine: it looks for it in a global variable.
+// Caches the engines of snarkjs in one proving thread. An engine is a curve's WebAssembly code with its worker threads, and takes 170 ms
+// to build. snarkjs has no argument for an engine, and reads it from a global variable.
 
 import os from "node:os";
 import type { Curve } from "snarkjs";

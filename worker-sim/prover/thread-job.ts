@@ -1,6 +1,6 @@
 /** The messages between the main thread and a proving thread. */
 import type { CircuitFiles } from "./built-in-files.ts";
-import type { Loads } from "./groth16/costs.ts";
+import type { MsmSizes } from "./groth16/costs.ts";
 import type { HelpLink } from "./groth16/helpers.ts";
 import type { LoadedKey } from "./groth16/key.ts";
 import type { ProverErrorCode } from "./prover-error.ts";
@@ -52,7 +52,7 @@ export type ThreadResult =
 
 /** Errors are values, because they lose their class on the way to the main thread. */
 export type ThreadAnswer =
-  | (ThreadResult & { readonly loads?: Loads })
+  | (ThreadResult & { readonly msm_sizes?: MsmSizes })
   | { readonly type: "loaded"; readonly key: LoadedKey }
   /** The built-in prover does not accept this key. */
   | { readonly type: "unsuited" }

@@ -9,10 +9,10 @@ import { groupOf } from "../../../worker-sim/prover/groth16/buckets.ts";
 import { Helpers } from "../../../worker-sim/prover/groth16/helpers.ts";
 import { loadKey, loadWitness } from "../../../worker-sim/prover/groth16/key.ts";
 import { WORDS } from "../../../worker-sim/prover/groth16/limbs.ts";
-import { computeSums, type Work } from "../../../worker-sim/prover/groth16/proof.ts";
+import { computeMsms, type Work } from "../../../worker-sim/prover/groth16/proof.ts";
 import { quotientWorkspace } from "../../../worker-sim/prover/groth16/quotient.ts";
 import { createProgress, isFinished, runNextPart } from "../../../worker-sim/prover/groth16/stages.ts";
-import { sharedArray } from "../../../worker-sim/prover/groth16/sums.ts";
+import { sharedArray } from "../../../worker-sim/prover/groth16/msm.ts";
 import { circuitFiles } from "../../circuits/index.ts";
 import { seeded } from "../../proofs/random.ts";
 import { heldProof, unblindedProof } from "./on-threads.ts";
@@ -112,7 +112,7 @@ test("a part waits until another thread has finished the stage before it", async
 test("a proof offers its work once if a core is idle, and never in a full pool", () => {
   const offersWith = (cores: number) => {
     const offers: Work[] = [];
-    computeSums(key, first, { cores: () => cores, offer: (work) => offers.push(work) });
+    computeMsms(key, first, { cores: () => cores, offer: (work) => offers.push(work) });
     return offers.length;
   };
   expect([offersWith(1), offersWith(2)]).toEqual([0, 1]);
@@ -132,7 +132,7 @@ test("two proofs share no buffer but the key's, and no proof writes into the key
   const file = emptyWitness(key.header).fill(7, WITNESS_HEAD_BYTES);
   for (let proof = 0; proof < 2; proof++) {
     const witness = await loadWitness(file, key.header.witness_size);
-    computeSums(key, witness, { cores: () => 2, offer: (work) => offers.push(work) });
+    computeMsms(key, witness, { cores: () => 2, offer: (work) => offers.push(work) });
   }
   const own = offers.flatMap(buffersIn).filter((buffer) => !of_key.has(buffer));
   expect(own.length).toBeGreaterThan(8);

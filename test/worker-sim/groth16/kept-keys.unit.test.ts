@@ -9,7 +9,7 @@ const { zkey } = circuitFiles("bits");
 const loaded = await loadKey(zkey, await readProvingKey(zkey));
 /** The loaded key has a little less. */
 const KEY_BYTES = 260_000;
-const loads = { A: 1, B: 1, C: 1, H: 1_024 };
+const msm_sizes = { A: 1, B: 1, C: 1, H: 1_024 };
 
 function open(spare_bytes: number) {
   const memory = { spare_bytes };
@@ -23,7 +23,7 @@ function open(spare_bytes: number) {
       was_read = true;
       return loaded;
     });
-    keys.count(path, loads);
+    keys.count(path, msm_sizes);
     keys.end(use);
     return was_read ? undefined : key;
   }
@@ -82,10 +82,11 @@ test("a key that a proof uses is not loaded a second time after its circuit was 
 
 test("only the sum that earns a table gets one, no proof waits for it, and it goes when memory is short", async () => {
   const { keys, memory, prove } = open(Infinity);
-  for (let proof = 0; proof < 200; proof++) expect((await prove("a"))?.bases.H.table).toBeUndefined();
-  const hasTable = async () => (await prove("a"))?.bases.H.table !== undefined;
-  await expect.poll(hasTable, { timeout: 110_000 }).toBe(true);
-  expect((await prove("a"))?.bases.A.table).toBeUndefined();
+  for (let proof = 0; proof < 200; proof++)
+    expect((await prove("a"))?.bases.H.precomputation).toBeUndefined();
+  const isPrecomputed = async () => (await prove("a"))?.bases.H.precomputation !== undefined;
+  await expect.poll(isPrecomputed, { timeout: 110_000 }).toBe(true);
+  expect((await prove("a"))?.bases.A.precomputation).toBeUndefined();
   const running = await keys.begin("a");
   await keys.load(running, expect.unreachable);
   await prove("idle");
@@ -95,6 +96,6 @@ test("only the sum that earns a table gets one, no proof waits for it, and it go
   expect(await Promise.race([next, setImmediate("waits")])).toBe("waits");
   keys.end(running);
   const key = await next;
-  expect([key?.terms === loaded.terms, key?.bases.H.table]).toEqual([true, undefined]);
+  expect([key?.terms === loaded.terms, key?.bases.H.precomputation]).toEqual([true, undefined]);
   expect(await prove("idle")).toBeUndefined();
 });

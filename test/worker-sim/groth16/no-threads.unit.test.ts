@@ -8,7 +8,7 @@ import { KeptKeys } from "../../../worker-sim/prover/groth16/kept-keys.ts";
 import { loadKey } from "../../../worker-sim/prover/groth16/key.ts";
 import { WORDS } from "../../../worker-sim/prover/groth16/limbs.ts";
 import { mclReady } from "../../../worker-sim/prover/groth16/mcl.ts";
-import { computeSums, createWork, loadsOf } from "../../../worker-sim/prover/groth16/proof.ts";
+import { computeMsms, createWork, msmSizesOf } from "../../../worker-sim/prover/groth16/proof.ts";
 import { circuitFiles } from "../../circuits/index.ts";
 
 await mclReady;
@@ -50,8 +50,8 @@ test("a proof whose helpers cannot start sums all parts itself", async () => {
   onTestFinished(end);
   const help = helpThrough(link);
   // This thread is also the main thread, which must see the offer while parts are left.
-  help.offer(createWork(loaded, witness, loadsOf(loaded, witness), 2));
+  help.offer(createWork(loaded, witness, msmSizesOf(loaded, witness), 2));
   await expect.poll(() => vi.mocked(Worker).mock.calls.length, { timeout: 60_000 }).toBeGreaterThan(0);
-  const { sums } = computeSums(loaded, witness, help);
-  expect(new Set(sums.map(({ sum }) => sum))).toEqual(new Set("ABCH"));
+  const { msms } = computeMsms(loaded, witness, help);
+  expect(new Set(msms.map(({ msm }) => msm))).toEqual(new Set("ABCH"));
 });

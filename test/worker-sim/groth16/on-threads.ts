@@ -8,7 +8,7 @@ import type { VerifyingKey } from "../../../src/proofs/systems/groth16/key.ts";
 import { readProvingKey } from "../../../worker-sim/prover/binary-files.ts";
 import { enableAvx2 } from "../../../worker-sim/prover/groth16/avx2.ts";
 import { proofOf, unblinded } from "../../../worker-sim/prover/groth16/blinding.ts";
-import { bestWidth, SUMS } from "../../../worker-sim/prover/groth16/costs.ts";
+import { bestWidth, MSMS } from "../../../worker-sim/prover/groth16/costs.ts";
 import { Helpers, helpThrough } from "../../../worker-sim/prover/groth16/helpers.ts";
 import {
   type LoadedKey,
@@ -19,13 +19,13 @@ import {
 import { mclReady } from "../../../worker-sim/prover/groth16/mcl.ts";
 import {
   createWork,
-  loadsOf,
+  msmSizesOf,
   resultsOf,
   stagesOf,
   type Work,
 } from "../../../worker-sim/prover/groth16/proof.ts";
 import { runNextPart } from "../../../worker-sim/prover/groth16/stages.ts";
-import { buildTable } from "../../../worker-sim/prover/groth16/sums.ts";
+import { precompute } from "../../../worker-sim/prover/groth16/msm.ts";
 
 // Helpers end in these tests, so they need the flag of threads.ts too.
 setFlagsFromString("--no-wasm-code-gc");
@@ -36,14 +36,17 @@ const [CLAIMED, FINISHED] = [0, 1];
 
 export function withPrecomputations(key: LoadedKey): LoadedKey {
   const bases = { ...key.bases };
-  for (const sum of SUMS)
-    bases[sum] = { ...bases[sum], table: buildTable(bases[sum], bestWidth(bases[sum].indexes.length, true)) };
+  for (const msm of MSMS)
+    bases[msm] = {
+      ...bases[msm],
+      precomputation: precompute(bases[msm], bestWidth(bases[msm].indexes.length, true)),
+    };
   return { ...key, bases };
 }
 
 /** Begins a proof whose first part is held back. Each helper that joins then claims a part of a later stage, and waits. */
 export function heldProof(helpers: Helpers, key: LoadedKey, witness: Uint32Array, threads: number) {
-  const work: Work = { ...createWork(key, witness, loadsOf(key, witness), threads), threads_max: threads };
+  const work: Work = { ...createWork(key, witness, msmSizesOf(key, witness), threads), threads_max: threads };
   const { counters, parts } = work.progress;
   const stages = stagesOf(work);
   const first_stage = stages[0]?.parts ?? 0;

@@ -1,11 +1,11 @@
-// Turns the sums into a proof that can be shown. All arithmetic here is mcl's, and none of ours.
+// Combines the results of the MSMs into a proof, and makes it zero-knowledge by rerandomising it. All arithmetic here is mcl's.
 //
-// The sums give the proof without blinding: A = alpha + sum A, B = beta + sum B, C = sum C + sum H. It is a function of the witness,
+// The MSMs give the unblinded proof: A = alpha + MSM A, B = beta + MSM B, C = MSM C + MSM H. That proof is a function of the witness,
 // so whoever sees it can test guesses. IT MUST NEVER LEAVE THE PROCESS. With u ≠ 0 and v from the system's random numbers,
 //
 //   A' = A/u,   B' = u·(B + v·delta),   C' = C + v·A
 //
-// holds if (A, B, C) does. A' and B' are then uniform and independent, and they determine C', so the result is distributed like a
+// is a valid proof if (A, B, C) is. A' and B' are then uniform and independent, and they determine C', so the result is distributed like a
 // proof with fresh blinding, whatever our arithmetic did before (Baghery, Kohlweiss, Siim and Volkhov 2021, "Another Look at
 // Extraction and Randomization of Groth's zk-SNARK"). That argument needs a VALID proof: in an invalid one, the amount
 // by which the equation fails is not blinded. So the caller verifies the result before anybody sees it.
@@ -13,10 +13,10 @@
 import { randomBytes } from "node:crypto";
 import type { Fp, Fr, G1, G2 } from "mcl-wasm";
 import type { VerifyingKey } from "../../../src/proofs/systems/groth16/key.ts";
-import type { SumName } from "./costs.ts";
+import type { MsmName } from "./costs.ts";
 import { isBlank, WORDS } from "./limbs.ts";
 import mcl from "./mcl.ts";
-import type { PartialSum } from "./proof.ts";
+import type { PartialMsm } from "./proof.ts";
 
 export interface ProofPoints {
   readonly A: G1;
@@ -59,16 +59,16 @@ function g2([x0 = one(), x1 = one(), y0 = one(), y1 = one()]: readonly Fp[]): G2
   return point;
 }
 
-/** Adds up the terms of these sums by Horner's rule. */
+/** Adds up all parts of the named MSMs, with their powers of 2, by Horner's rule. */
 function total<Point extends G1 | G2>(
-  sums: readonly PartialSum[],
-  names: readonly SumName[],
+  msms: readonly PartialMsm[],
+  names: readonly MsmName[],
   infinity: Point,
   pointOf: (coordinates: readonly Fp[]) => Point,
 ): Point {
   const by_exponent: Point[][] = [];
-  for (const { sum, first_bit, words } of sums.filter(({ sum }) => names.includes(sum))) {
-    const length = sum === "B" ? 4 : 2;
+  for (const { msm, first_bit, words } of msms.filter(({ msm }) => names.includes(msm))) {
+    const length = msm === "B" ? 4 : 2;
     const coordinate = (n: number) => elementOf(new Uint8Array(words.buffer, n * NUMBER_BYTES, NUMBER_BYTES));
     for (let i = 0; i * length * WORDS < words.length; i++) {
       if (isBlank(words, i * length * WORDS, length * WORDS)) continue;
@@ -83,11 +83,11 @@ function total<Point extends G1 | G2>(
   return result;
 }
 
-export function unblinded(sums: readonly PartialSum[], key: VerifyingKey): ProofPoints {
+export function unblinded(msms: readonly PartialMsm[], key: VerifyingKey): ProofPoints {
   return {
-    A: mcl.add(total(sums, ["A"], new mcl.G1(), g1), g1(key.vk_alpha_1.map(elementOf))),
-    B: mcl.add(total(sums, ["B"], new mcl.G2(), g2), g2(key.vk_beta_2.flat().map(elementOf))),
-    C: total(sums, ["C", "H"], new mcl.G1(), g1),
+    A: mcl.add(total(msms, ["A"], new mcl.G1(), g1), g1(key.vk_alpha_1.map(elementOf))),
+    B: mcl.add(total(msms, ["B"], new mcl.G2(), g2), g2(key.vk_beta_2.flat().map(elementOf))),
+    C: total(msms, ["C", "H"], new mcl.G1(), g1),
   };
 }
 
@@ -107,7 +107,7 @@ export function blinded({ A, B, C }: ProofPoints, key: VerifyingKey): ProofPoint
   };
 }
 
-/** The form of snarkjs. mcl writes a point as "1" and its affine coordinates, or as "0" for infinity. */
+/** Returns the proof in the JSON format of snarkjs. mcl writes a point as "1" and its affine coordinates, or as "0" for infinity. */
 export function proofOf({ A, B, C }: ProofPoints): Record<string, unknown> {
   const inG1 = (point: G1) => {
     const [z, x = "0", y = "1"] = point.getStr().split(" ");

@@ -1,5 +1,6 @@
-// Groth16 in a proving thread. No proof leaves this file unless the router's verifier has accepted it: a mistake of our
-// arithmetic then costs time, but no task, and no invalid proof lets others test guesses at the witness (blinding.ts).
+// The entry to the built-in Groth16 prover in a proving thread. It returns a proof only after the router's verifier has accepted it.
+// A fault of our arithmetic therefore costs time but fails no task. An invalid proof, which would let others test guesses at the
+// witness (blinding.ts), never leaves the thread.
 
 import { readFileSync } from "node:fs";
 import { createRequire } from "node:module";
@@ -15,10 +16,10 @@ import { BadFile, isOnBn254, type ProvingKey, type Witness } from "../binary-fil
 import { ProverError } from "../prover-error.ts";
 import type { ThreadProof } from "../thread-job.ts";
 import { blinded, proofOf, unblinded } from "./blinding.ts";
-import type { Loads } from "./costs.ts";
+import type { MsmSizes } from "./costs.ts";
 import { type HelpLink, helpThrough } from "./helpers.ts";
 import { type LoadedKey, loadKey, loadWitness, publicSignalsOf } from "./key.ts";
-import { computeSums } from "./proof.ts";
+import { computeMsms } from "./proof.ts";
 
 const VERIFIERS_MAX = 16;
 
@@ -66,20 +67,20 @@ export async function loadChecked(path: string, header: ProvingKey): Promise<Loa
   });
 }
 
-/** Returns undefined if it has no valid proof. That is its own fault only if snarkjs finds one. @throws {BadFile} */
+/** Returns undefined if the proof is invalid, because the witness is wrong or the prover has a fault. @throws {BadFile} */
 export async function proveBuiltIn(
   key: LoadedKey,
   { file, witness_size }: Witness,
   helpers: HelpLink,
-): Promise<(ThreadProof & { readonly loads: Loads }) | undefined> {
+): Promise<(ThreadProof & { readonly msm_sizes: MsmSizes }) | undefined> {
   const { header } = key;
   const verifying_key = header.verifying_key as unknown as VerifyingKey;
   try {
     const witness = await loadWitness(file, witness_size);
-    const { sums, loads } = computeSums(key, witness, helpThrough(helpers));
-    const proof = proofOf(blinded(unblinded(sums, verifying_key), verifying_key));
+    const { msms, msm_sizes } = computeMsms(key, witness, helpThrough(helpers));
+    const proof = proofOf(blinded(unblinded(msms, verifying_key), verifying_key));
     const made = { proof, public_inputs: publicSignalsOf(witness, verifying_key.nPublic) };
-    if (isValid(header, made)) return { ...made, loads };
+    if (isValid(header, made)) return { ...made, msm_sizes };
   } catch (error) {
     // Any other error is dropped unread, because it could quote a value from before the blinding.
     if (error instanceof BadFile) throw error;

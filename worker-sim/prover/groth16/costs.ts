@@ -1,28 +1,33 @@
-// The four sums of a proof, and how much work each is. The pool's main thread plans with these, and loads no arithmetic.
+// Names the four multi-scalar multiplications (MSMs) of a proof, and estimates their cost in additions of points.
+// This file loads no arithmetic, so the pool's main thread can use it.
 
 import { range } from "./limbs.ts";
 
-/** B comes first, because its parts take longest. H comes last, because it waits for the quotient. */
-export const SUMS = ["B", "A", "C", "H"] as const;
-export type SumName = (typeof SUMS)[number];
+/** The names are those of the key's sections. B is in G2. H has the quotient as its scalars, and the others have the witness. */
+export const MSMS = ["B", "A", "C", "H"] as const;
+export type MsmName = (typeof MSMS)[number];
 
-/** For each sum, the number of scalars of full length that would make as much work. Many circuits have mostly bits. */
-export type Loads = Readonly<Record<SumName, number>>;
+/** The effective size of each MSM: the total bit length of its scalars, divided by BITS. In many circuits most scalars are 0 or 1. */
+export type MsmSizes = Readonly<Record<MsmName, number>>;
 
-/** Scalars are below 2^254, and the last digit needs a 0 above them. */
+/** Scalars are below 2^254, and Booth's recoding needs one more bit, which is 0. */
 export const BITS = 255;
 const WIDTHS = range(14).map((i) => i + 4);
 
 export const windowsOf = (width: number): number => Math.ceil(BITS / width);
 
-/** Estimates the additions of a sum. The sums of the buckets take about two for each, less the one that the first point saved. */
-export function additions(load: number, width: number, has_table: boolean): number {
-  return windowsOf(width) * load + (has_table ? 1 : windowsOf(width)) * 0.75 * 2 ** width;
+/**
+ * Estimates the additions of an MSM. Each window takes one for each point. A set of 2^(width − 1) buckets takes about 1.5 more for each
+ * bucket: its reduction takes two, but the first point of a bucket needs no addition.
+ */
+export function additions(size: number, width: number, is_precomputed: boolean): number {
+  return windowsOf(width) * size + (is_precomputed ? 1 : windowsOf(width)) * 0.75 * 2 ** width;
 }
 
-export function bestWidth(load: number, has_table: boolean): number {
-  const cost = (width: number) => additions(load, width, has_table);
+export function bestWidth(size: number, is_precomputed: boolean): number {
+  const cost = (width: number) => additions(size, width, is_precomputed);
   return WIDTHS.reduce((best, width) => (cost(width) < cost(best) ? width : best));
 }
 
-export const tableAdditions = (points: number): number => BITS * points;
+/** A precomputation doubles each point once for each bit. */
+export const precomputationAdditions = (points: number): number => BITS * points;

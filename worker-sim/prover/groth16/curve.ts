@@ -1,9 +1,9 @@
-// Additions of many pairs of affine points of BN254, in G1 or G2. All slopes share one inversion (Montgomery 1987, section 10.3.1),
-// so an addition in G1 takes six products. In G2, whose coordinates are c0 + c1·u with u² = −1, a slope's denominator becomes its
-// norm, so that the inversion is in the base field there too.
+// Batched affine addition on BN254, in G1 or G2. All slopes of a batch share one field inversion (Montgomery 1987, section 10.3.1), so
+// an addition in G1 takes six multiplications. A coordinate in G2 is c0 + c1·u with u² = −1. There a slope is multiplied above and below
+// by the conjugate of its denominator, so that the inversion is in the base field too.
 //
-// A point is a row of lone numbers in Montgomery's form: x and then y, with `degree` numbers each. All have weight 1 (field.ts).
-// No point is infinity, and none has y = 0, because both curves have an odd order.
+// In memory, a point is x and then y, each with `degree` consecutive field elements in Montgomery form and of weight 1 (field.ts).
+// The point at infinity is never stored. No point has y = 0, because both curves have an odd order.
 
 import { bn254 } from "@noble/curves/bn254.js";
 import { Field, R } from "./field.ts";
@@ -22,10 +22,10 @@ import {
 } from "./limbs.ts";
 import mcl from "./mcl.ts";
 
-/** 1 for G1, and 2 for G2. */
+/** The degree of the coordinates' field over the base field: 1 for G1, and 2 for G2. */
 export type Degree = 1 | 2;
 
-/** So many additions share an inversion, which costs as much as 20 of them. A larger batch would not stay in the cache. */
+/** This many additions share an inversion, which costs as much as 20 additions. A larger batch would not stay in the cache. */
 export const BATCH = 1_024;
 
 const { Fp } = bn254.fields;
@@ -36,16 +36,19 @@ const element = new mcl.Fp();
 const inverted = new Uint32Array(WORDS);
 const inverted_bytes = new Uint8Array(inverted.buffer);
 
-/** The places of the vectors that four additions keep between their two passes. */
+/**
+ * A slot holds the vectors that four additions keep from the pass before the inversion to the pass after it. This returns their offsets.
+ * The slope is `rise` / `run`, and `before` is the product of the denominators of all earlier slots.
+ */
 function slotOf(degree: Degree) {
   const size = degree * V;
   const [x1, y1, x2, rise, run, before] = [0, size, 2 * size, 3 * size, 4 * size, 5 * size];
-  // The denominator is in the base field. The numerator replaces the rise.
+  // The denominator must be in the base field. In G1 it is the run itself, and in G2 it is the norm of the run.
   const denominator = degree === 1 ? run : before + V;
   return { x1, y1, x2, rise, run, before, denominator, bytes: Math.max(before, denominator) + V };
 }
 
-/** Operations on coordinates. `out` is none of the factors. The comments give the largest sum of weights for the factors below. */
+/** Returns the arithmetic on coordinates of one degree. The result of `multiply` must not overwrite one of its factors. */
 function coordinatesOf(field: Field, degree: Degree) {
   const [left, right] = [field.reserve(), field.reserve()];
   const c1 = (coordinate: Address) => plus(coordinate, V);
@@ -86,7 +89,7 @@ function coordinatesOf(field: Field, degree: Degree) {
   };
 }
 
-/** Defines the routines of one group. No sum of weights exceeds 12, that of a tangent's rise times its run in G2. */
+/** Defines the routines of one group. The weights in a multiplication sum to at most 12, which a tangent's rise times its run reaches in G2. */
 function defineGroup(field: Field, degree: Degree, places: Places): void {
   const { inverse, point, firsts, seconds, signs, slots } = places;
   const { generator } = field;
@@ -141,7 +144,8 @@ function defineGroup(field: Field, degree: Degree, places: Places): void {
   generator.define(`accumulateAll ${degree}`, (list_bytes) =>
     generator.loop(0, list_bytes, LIST_STEP, (offset) => accumulate(slotAt(offset))),
   );
-  // Goes from the inverse of the product up to this slot to that of the product before it.
+  // Writes the slot's four sums. Before, `inverse` is the inverse of the product of the denominators up to this slot. Afterwards it
+  // excludes this slot, so the slots are finished from last to first.
   const finish = define("finish", (slot, outs) => {
     const { x1, y1, x2, rise, run, before, denominator } = partsOf(slot);
     field.multiply(factor, [[inverse, before]]);
@@ -170,7 +174,7 @@ function defineGroup(field: Field, degree: Degree, places: Places): void {
       finish(slotAt(offset), plus(firsts, offset));
     }),
   );
-  // Brings `point` from the form of files, x·2^256, into ours. `out` gets y² − x³ − b.
+  // Converts `point` from the Montgomery form of key files, x·2^256, to x·R. `out` gets y² − x³ − b, which is 0 on the curve.
   define("convert", (out) => {
     const twist = bn254.G2.Point.CURVE().b;
     const b = degree === 1 ? [bn254.G1.Point.CURVE().b] : [twist.c0, twist.c1];
@@ -184,7 +188,7 @@ function defineGroup(field: Field, degree: Degree, places: Places): void {
   });
 }
 
-/** The memory and the code for the points of one thread. */
+/** Generates the code for both groups, and allocates one thread's memory, with `cell_bytes` for the caller's points. */
 export function openCurve(cell_bytes: number): Readonly<Record<Degree, Group>> {
   const field = new Field(Fp.ORDER);
   const reserveBytes = (bytes: number) => field.reserve(Math.ceil(bytes / V));
@@ -210,7 +214,7 @@ export function openCurve(cell_bytes: number): Readonly<Record<Degree, Group>> {
     field.multiply(inverse, [[inverse, spare]]);
     field.multiply(spare, [[inverse, a]]);
   });
-  // The inverse of x·R needs the factor R² to have Montgomery's form again.
+  // `spare` now holds the plain inverse of x·R, which needs the factor R² to be in Montgomery form. `inverse` gets each lane's own inverse.
   field.generator.define("split", () => {
     const { inverse, spare } = places;
     field.multiply(spare, [[spare, field.constant(R ** 3n)]]);
@@ -323,7 +327,7 @@ export class Group {
     }
   }
 
-  /** mcl inverts ten times as fast as a power of ours would. */
+  /** Inverts each lane of a vector into `inverse`. mcl does it ten times as fast as an exponentiation in our arithmetic would. */
   #invert(vector: number): void {
     const { spare, modulus } = this.#layout;
     this.#run.merge(vector);
@@ -334,20 +338,23 @@ export class Group {
     this.#run.split();
   }
 
-  /** Two points have the same x. If they are opposite, the tangent only keeps the shared product from becoming 0. */
+  /**
+   * Handles a pair with the same x. Equal points need the slope of the tangent. Opposite points sum to infinity, and get that slope
+   * only so that the product of the denominators is not 0.
+   */
   #useTangent(slot: number, pair: number, lane: number): void {
     const { doubles, degree } = this;
     const { spare } = this.#layout;
     const rise = slot + this.#slot.rise;
-    if (!this.#isNull(rise, lane)) this.vanished[pair + lane] = 1;
+    if (!this.#isZeroModP(rise, lane)) this.vanished[pair + lane] = 1;
     this.#run.tangent(slot, spare);
     for (let i = 0; i < 2 * degree * LIMBS * LANES; i += LANES)
       doubles[laneAt(rise, lane) + i] = doubles[laneAt(spare, lane) + i] ?? 0;
     this.#run.accumulate(slot);
   }
 
-  /** Whether a lane of a coordinate is 0 modulo p. Reduces the coordinate. */
-  #isNull(coordinate: number, lane: number): boolean {
+  /** Whether a lane of a coordinate is 0 modulo p. As a side effect, this reduces the coordinate. */
+  #isZeroModP(coordinate: number, lane: number): boolean {
     for (let part = coordinate; part < coordinate + this.degree * V; part += V) {
       this.#run.multiply(part, part, this.#layout.one);
       if (!isZero(this.doubles, laneAt(part, lane))) return false;
@@ -382,7 +389,7 @@ export class Group {
     return undefined;
   }
 
-  /** Writes the plain coordinates of a point into words that are 0. */
+  /** Writes a point's coordinates, converted out of Montgomery form, into `words`, which must be 0 there. */
   write(cell: number, words: Uint32Array, at: number): void {
     const { doubles } = this;
     const { spare, plain, modulus } = this.#layout;

@@ -1,11 +1,13 @@
+// Forces garbage collections.
+//
 // Shared memory is freed only after each thread that has seen it has collected its garbage. V8 does not count such memory, and an
-// idle thread never collects. So the prover asks for it, or dropped keys and old witnesses would stay beyond MEMORY_GB.
+// idle thread never collects. Without forced collections, dropped keys and old witnesses would stay beyond MEMORY_GB.
 
 import { setFlagsFromString } from "node:v8";
 import { runInNewContext } from "node:vm";
 import { BroadcastChannel } from "node:worker_threads";
 
-/** So many scalars leave about 20 MB of garbage, and their proofs take a hundred times as long as a collection. */
+/** Proofs with this many scalars in all leave about 20 MB of garbage, and take a hundred times as long as a collection. */
 const SCALARS_MAX = 100_000;
 const CHANNEL = "troika: collect garbage";
 
@@ -13,7 +15,7 @@ let gc: (() => void) | undefined;
 let is_due = false;
 let scalars = 0;
 
-/** Waits until the caller has returned, and holds nothing any more. */
+/** Collects after the caller has returned, when its variables no longer keep any buffer alive. */
 function collectSoon(): void {
   if (is_due) return;
   is_due = true;
@@ -26,7 +28,7 @@ function collectSoon(): void {
   });
 }
 
-/** Counts the scalars that this thread has done with. */
+/** Records that this thread no longer needs the buffers for `count` scalars, and collects once enough have accumulated. */
 export function collectAfter(count: number): void {
   scalars += count;
   if (scalars > SCALARS_MAX) collectSoon();

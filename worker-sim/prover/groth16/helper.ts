@@ -9,7 +9,7 @@ import { mclReady } from "./mcl.ts";
 import { stagesOf } from "./proof.ts";
 import { quotientWorkspace } from "./quotient.ts";
 import { runNextPart } from "./stages.ts";
-import { buildTable, type Table } from "./sums.ts";
+import { precompute, type Precomputation } from "./msm.ts";
 
 const { PRIORITY_BELOW_NORMAL, PRIORITY_LOW } = constants.priority;
 
@@ -18,10 +18,10 @@ function lowerPriority(priority: number): void {
   if (process.platform === "linux" && getPriority() < priority) setPriority(priority);
 }
 
-function answer(request: Request): Table | undefined {
-  if (request.type === "table") {
+function answer(request: Request): Precomputation | undefined {
+  if (request.type === "precompute") {
     lowerPriority(PRIORITY_LOW);
-    return buildTable(request.bases, request.width);
+    return precompute(request.bases, request.width);
   }
   if (request.type === "prepare") {
     lowerPriority(PRIORITY_BELOW_NORMAL);

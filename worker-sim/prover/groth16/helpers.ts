@@ -8,7 +8,7 @@ import { MessageChannel, type MessagePort, Worker } from "node:worker_threads";
 import { collectAfter } from "./garbage.ts";
 import type { Help, Work } from "./proof.ts";
 import { abandon, hasUnclaimedParts, isFinished } from "./stages.ts";
-import type { Bases } from "./sums.ts";
+import type { Bases } from "./msm.ts";
 
 /** After a helper has failed to start, no other is started for this long. */
 const START_COOLDOWN_MS = 60_000;
@@ -18,7 +18,7 @@ export type Request =
   /** The helper allocates its memory. If that fails, it ends before any proof depends on it. */
   | { readonly type: "prepare" }
   | { readonly type: "join"; readonly work: Work; readonly recalled: Int32Array }
-  | { readonly type: "table"; readonly bases: Bases; readonly width: number };
+  | { readonly type: "precompute"; readonly bases: Bases; readonly width: number };
 
 /** What a proving thread needs to ask for helpers. The port must be transferred to that thread. */
 export interface HelpLink {

@@ -7,14 +7,22 @@
 
 import { EventEmitter, once } from "node:events";
 import type { Worker } from "node:worker_threads";
-import { additions, bestWidth, type Loads, SUMS, type SumName, tableAdditions, windowsOf } from "./costs.ts";
+import {
+  additions,
+  bestWidth,
+  type MsmSizes,
+  MSMS,
+  type MsmName,
+  precomputationAdditions,
+  windowsOf,
+} from "./costs.ts";
 import { collectEverywhere } from "./garbage.ts";
 import { type Request, startHelper } from "./helpers.ts";
 import type { LoadedKey } from "./key.ts";
-import type { Table } from "./sums.ts";
+import type { Precomputation } from "./msm.ts";
 
 /** Larger tables save little, because their buckets no longer fit the processor's cache. */
-const TABLE_BYTES_MAX = 256e6;
+const PRECOMPUTATION_BYTES_MAX = 256e6;
 /** The start of a thread takes as long as this many additions. */
 const START_ADDITIONS = 500_000;
 
@@ -29,7 +37,7 @@ export interface KeyUse {
 interface Entry {
   key: LoadedKey;
   /** The additions that a table would have saved so far. */
-  readonly savings: Map<SumName, number>;
+  readonly savings: Map<MsmName, number>;
 }
 
 const bytesOf = (arrays: Iterable<ArrayBufferView>): number =>
@@ -37,15 +45,18 @@ const bytesOf = (arrays: Iterable<ArrayBufferView>): number =>
 
 const arraysOf = ({ terms, bases }: LoadedKey): ArrayBufferView[] => [
   terms,
-  ...SUMS.flatMap((sum) => [bases[sum].points, bases[sum].indexes]),
+  ...MSMS.flatMap((msm) => [bases[msm].points, bases[msm].indexes]),
 ];
 
-const tablesOf = (key: LoadedKey | undefined): Float64Array[] =>
-  SUMS.flatMap((sum) => key?.bases[sum].table?.points ?? []);
+const precomputedPointsOf = (key: LoadedKey | undefined): Float64Array[] =>
+  MSMS.flatMap((msm) => key?.bases[msm].precomputation?.points ?? []);
 
-function withTables(key: LoadedKey, tableOf?: (sum: SumName) => Table | undefined): LoadedKey {
+function withPrecomputations(
+  key: LoadedKey,
+  precomputationOf?: (msm: MsmName) => Precomputation | undefined,
+): LoadedKey {
   const bases = { ...key.bases };
-  for (const sum of SUMS) bases[sum] = { ...bases[sum], table: tableOf?.(sum) };
+  for (const msm of MSMS) bases[msm] = { ...bases[msm], precomputation: precomputationOf?.(msm) };
   return { ...key, bases };
 }
 
@@ -68,14 +79,14 @@ export class KeptKeys {
   /** Call it before each job of a thread, and `end` after it. It evicts idle keys and tables whose memory the job has reserved. */
   async begin(path: string | undefined, signal?: AbortSignal): Promise<KeyUse> {
     // A table cannot be freed while a running proof reads it.
-    while (this.#tableBytes() > Math.max(0, this.#spareBytes()))
+    while (this.#precomputedBytes() > Math.max(0, this.#spareBytes()))
       await once(this.#events, "change", { signal });
     const use: KeyUse = { path };
     this.#uses.add(use);
     for (const [other, { key }] of this.#entries) {
       if (this.#room() >= 0) break;
       if (!this.#isInUse(other)) this.forget(other);
-      else if (tablesOf(key).length > 0) this.#keep(other, withTables(key));
+      else if (precomputedPointsOf(key).length > 0) this.#keep(other, withPrecomputations(key));
     }
     if (this.#room() < 0) void this.#building?.helper.terminate();
     return use;
@@ -103,22 +114,23 @@ export class KeptKeys {
   }
 
   /** Records the MSM sizes of a finished proof, and starts to build a table that they justify. */
-  count(path: string, loads: Loads): void {
+  count(path: string, msm_sizes: MsmSizes): void {
     const entry = this.#entries.get(path);
     if (entry === undefined) return;
     this.#entries.delete(path);
     this.#entries.set(path, entry);
-    for (const sum of SUMS) {
-      const [bases, load] = [entry.key.bases[sum], loads[sum]];
-      const width = bestWidth(load, true);
-      const saved = additions(load, bestWidth(load, false), false) - additions(load, width, true);
-      const savings = (entry.savings.get(sum) ?? 0) + saved;
-      entry.savings.set(sum, savings);
+    for (const msm of MSMS) {
+      const [bases, size] = [entry.key.bases[msm], msm_sizes[msm]];
+      const width = bestWidth(size, true);
+      const saved = additions(size, bestWidth(size, false), false) - additions(size, width, true);
+      const savings = (entry.savings.get(msm) ?? 0) + saved;
+      entry.savings.set(msm, savings);
       const bytes = windowsOf(width) * bases.points.byteLength;
       const pays =
-        bases.table === undefined && savings >= START_ADDITIONS + tableAdditions(bases.indexes.length);
-      if (pays && this.#building === undefined && bytes <= Math.min(TABLE_BYTES_MAX, this.#room()))
-        void this.#build(entry, sum, width, bytes);
+        bases.precomputation === undefined &&
+        savings >= START_ADDITIONS + precomputationAdditions(bases.indexes.length);
+      if (pays && this.#building === undefined && bytes <= Math.min(PRECOMPUTATION_BYTES_MAX, this.#room()))
+        void this.#build(entry, msm, width, bytes);
     }
   }
 
@@ -150,28 +162,32 @@ export class KeptKeys {
   }
 
   /** The tables that running proofs read, and those of `keys`. A dropped table stays in memory while it is read. */
-  #tableBytes(keys: readonly LoadedKey[] = []): number {
-    return bytesOf(new Set([...keys, ...Array.from(this.#uses, ({ key }) => key)].flatMap(tablesOf)));
+  #precomputedBytes(keys: readonly LoadedKey[] = []): number {
+    return bytesOf(
+      new Set([...keys, ...Array.from(this.#uses, ({ key }) => key)].flatMap(precomputedPointsOf)),
+    );
   }
 
   /** A reservation covers the key of its proof, but not its tables. */
   #room(): number {
     const idle = [...this.#entries].flatMap(([path, { key }]) => (this.#isInUse(path) ? [] : arraysOf(key)));
-    const tables = this.#tableBytes(Array.from(this.#entries.values(), ({ key }) => key));
-    return Math.max(0, this.#spareBytes()) / 2 - bytesOf(idle) - tables - (this.#building?.bytes ?? 0);
+    const precomputed = this.#precomputedBytes(Array.from(this.#entries.values(), ({ key }) => key));
+    return Math.max(0, this.#spareBytes()) / 2 - bytesOf(idle) - precomputed - (this.#building?.bytes ?? 0);
   }
 
   /** After a failed build, the savings are counted from zero again. */
-  async #build(entry: Entry, sum: SumName, width: number, bytes: number): Promise<void> {
-    entry.savings.delete(sum);
+  async #build(entry: Entry, msm: MsmName, width: number, bytes: number): Promise<void> {
+    entry.savings.delete(msm);
     const helper = startHelper()?.on("error", () => {});
     if (helper === undefined) return;
     this.#building = { helper, bytes };
-    helper.once("message", (table: Table) => {
-      entry.key = withTables(entry.key, (name) => (name === sum ? table : entry.key.bases[name].table));
+    helper.once("message", (precomputation: Precomputation) => {
+      entry.key = withPrecomputations(entry.key, (name) =>
+        name === msm ? precomputation : entry.key.bases[name].precomputation,
+      );
       void helper.terminate();
     });
-    helper.postMessage({ type: "table", bases: entry.key.bases[sum], width } satisfies Request);
+    helper.postMessage({ type: "precompute", bases: entry.key.bases[msm], width } satisfies Request);
     await once(helper, "exit").catch(() => {});
     this.#building = undefined;
     if (![...this.#entries.values()].includes(entry)) collectEverywhere();

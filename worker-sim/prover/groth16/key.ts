@@ -5,17 +5,17 @@ import { bn254 } from "@noble/curves/bn254.js";
 import { bytesToNumberLE, numberToBytesLE } from "@noble/curves/utils.js";
 import { BadFile, GROTH16_SECTION, type ProvingKey, type Sections, withSections } from "../binary-files.ts";
 import { groupOf } from "./buckets.ts";
-import type { SumName } from "./costs.ts";
+import type { MsmName } from "./costs.ts";
 import type { Degree } from "./curve.ts";
 import { isBlank, LIMBS, range, WORDS } from "./limbs.ts";
-import { type Bases, sharedArray } from "./sums.ts";
+import { type Bases, sharedArray } from "./msm.ts";
 import { groupByChunk, TERM_WORDS } from "./terms.ts";
 
 export interface LoadedKey {
   readonly header: ProvingKey;
   /** The terms are grouped by chunk (terms.ts). */
   readonly terms: Uint32Array;
-  readonly bases: Readonly<Record<SumName, Bases>>;
+  readonly bases: Readonly<Record<MsmName, Bases>>;
 }
 
 const POINTS_PER_READ = 16_384;
@@ -25,7 +25,7 @@ const { Fp, Fp2, Fr } = bn254.fields;
 const bytesOf = (words: Uint32Array, at = 0, count = words.length) =>
   new Uint8Array(words.buffer, words.byteOffset + 4 * at, 4 * count);
 
-/** A fault of our arithmetic must not pass for a damaged key, so noble has the last word. */
+/** Checks a rejected point again with the library noble, so that a fault of our arithmetic is not reported as a damaged key. */
 function isOnCurve(words: Uint32Array, index: number, degree: Degree): boolean {
   const [a = 0n, b = 0n, c = 0n, d = 0n] = range(2 * degree).map((n) =>
     Fp.div(bytesToNumberLE(bytesOf(words, (2 * degree * index + n) * WORDS, WORDS)), Fp.create(1n << 256n)),
@@ -35,11 +35,11 @@ function isOnCurve(words: Uint32Array, index: number, degree: Degree): boolean {
   return Fp2.eql(Fp2.sqr({ c0: c, c1: d }), right);
 }
 
-async function readBases(sections: Sections, name: SumName, first_index = 0): Promise<Bases> {
+async function readBases(sections: Sections, name: MsmName, first_index = 0): Promise<Bases> {
   const [id, degree] = [GROTH16_SECTION[name], name === "B" ? 2 : 1] as const;
   const [point_words, point_doubles] = [2 * degree * WORDS, 2 * degree * LIMBS];
   const total = sections.length(id) / (4 * point_words);
-  // The room for points at infinity is never touched, so it takes no memory.
+  // Points at infinity are left out. The unused end of the arrays is never written, so it takes no physical memory.
   const [points, indexes] = [
     sharedArray(Float64Array, total * point_doubles),
     sharedArray(Uint32Array, total),
@@ -88,7 +88,7 @@ export function loadKey(path: string, header: ProvingKey): Promise<LoadedKey> {
   }));
 }
 
-/** Returns the elements of a `.wtns` file, eight words for each. A file from elsewhere may have some that are not reduced. */
+/** Returns the elements of a `.wtns` file, eight words for each. It reduces them, because a user's file may hold larger numbers. */
 export async function loadWitness(file: string | Uint8Array, size: number): Promise<Uint32Array> {
   const words = sharedArray(Uint32Array, size * WORDS);
   // In a calculator's result, the elements come last.

@@ -1,7 +1,8 @@
-// How numbers lie in memory, and their conversion from and to the 32 little-endian bytes of files.
+// The layout of field elements in memory, and their conversion from and to the 32 little-endian bytes of files.
 //
-// A number is six signed limbs of 44 bits, each an integer in a double. A vector is four numbers, its lanes: first the lowest limb
-// of each, then the next. So the limbs of a lone number are 1 double apart, and those of a lane 4. field.ts has the bounds.
+// An element has six signed limbs of 44 bits, and each limb is an integer in a double. A vector holds four elements, which are its lanes.
+// It stores the lowest limbs of all four, then the next limbs, and so on. So the limbs of a lane are 4 doubles apart, while those of an
+// element outside a vector are consecutive. field.ts derives the bounds of the limbs.
 
 export const LIMBS = 6;
 export const LANES = 4;
@@ -9,12 +10,12 @@ export const LIMB_BITS = 44;
 export const RADIX = 2 ** LIMB_BITS;
 export const NUMBER_BYTES = 8 * LIMBS;
 export const VECTOR_BYTES = LANES * NUMBER_BYTES;
-/** A number in a file has so many words of 32 bits. */
+/** An element in a file has this many words of 32 bits. */
 export const WORDS = 8;
 
 export const range = (length: number): number[] => Array.from({ length }, (_, i) => i);
 
-/** Each limb is at most 2^43 in size. */
+/** Each limb is at most 2^43 in magnitude. */
 export function limbsOf(value: bigint): number[] {
   let rest = value;
   return range(LIMBS).map(() => {
@@ -62,7 +63,7 @@ export function unpack(doubles: Float64Array, lane_at: number, words: Uint32Arra
 }
 
 /**
- * Writes the residue from 0 to p − 1 of a lane into words that are 0. The lane must be a product without subtrahends: then it is
+ * Writes the residue from 0 to p − 1 of a lane into `words`, which must be 0 there. The lane must be a product without subtrahends: then it is
  * between −p and p, and has the sign of its highest limb that is not 0.
  */
 export function pack(

@@ -3,17 +3,17 @@
 // Each proof allocates its own buffers, and none is ever reused for another proof. The results of the MSMs reveal the witness, so only
 // blinding.ts may read them.
 
-import type { Loads, SumName } from "./costs.ts";
+import type { MsmSizes, MsmName } from "./costs.ts";
 import { type Matrix, ROW_DOUBLES, shapeOf } from "./fft.ts";
 import type { LoadedKey } from "./key.ts";
 import { WORDS } from "./limbs.ts";
 import { type PlannedPart, planMsms, usefulThreads } from "./plan.ts";
 import { quotientStages } from "./quotient.ts";
 import { createProgress, type Progress, runNextPart, type Stage, waitForParts } from "./stages.ts";
-import { type BitSums, computeMsmPart, emptyBitSums, loadOf, sharedArray } from "./sums.ts";
+import { type BitSums, computeMsmPart, emptyBitSums, msmSizeOf, sharedArray } from "./msm.ts";
 
-export interface PartialSum extends BitSums {
-  readonly sum: SumName;
+export interface PartialMsm extends BitSums {
+  readonly msm: MsmName;
 }
 
 /** Everything that a thread needs to join a proof. All arrays are in shared memory. */
@@ -39,50 +39,50 @@ export function stagesOf({ key, witness, matrix, quotient, parts }: Omit<Work, "
   function run(index: number): void {
     const part = parts[index];
     if (part === undefined) throw new Error(`the plan has no part ${index}`);
-    computeMsmPart(key.bases[part.sum], part.sum === "H" ? quotient : witness, part, part.result);
+    computeMsmPart(key.bases[part.msm], part.msm === "H" ? quotient : witness, part, part.result);
   }
   return [...quotientStages(key.terms, witness, matrix, quotient), { parts: parts.length, run }];
 }
 
-export function loadsOf({ bases }: LoadedKey, witness: Uint32Array): Loads {
-  const load = (sum: SumName) => loadOf(bases[sum], witness);
-  return { A: load("A"), B: load("B"), C: load("C"), H: bases.H.indexes.length };
+export function msmSizesOf({ bases }: LoadedKey, witness: Uint32Array): MsmSizes {
+  const size = (msm: MsmName) => msmSizeOf(bases[msm], witness);
+  return { A: size("A"), B: size("B"), C: size("C"), H: bases.H.indexes.length };
 }
 
 /**
  * @param witness must be in shared memory if helpers are to join
  * @param threads the number of threads for which the MSMs are cut
  */
-export function createWork(key: LoadedKey, witness: Uint32Array, loads: Loads, threads: number): Work {
+export function createWork(key: LoadedKey, witness: Uint32Array, msm_sizes: MsmSizes, threads: number): Work {
   const { header, bases } = key;
-  const parts = planMsms(bases, loads, threads);
+  const parts = planMsms(bases, msm_sizes, threads);
   const shape = shapeOf(header.domain);
   const work = {
     key,
     witness,
     matrix: { ...shape, rows: sharedArray(Float64Array, shape.width * shape.height * ROW_DOUBLES) },
     quotient: sharedArray(Uint32Array, header.domain * WORDS),
-    parts: parts.map((part) => ({ ...part, result: emptyBitSums(bases[part.sum], part) })),
-    threads_max: usefulThreads(bases, loads),
+    parts: parts.map((part) => ({ ...part, result: emptyBitSums(bases[part.msm], part) })),
+    threads_max: usefulThreads(bases, msm_sizes),
   };
   return { ...work, progress: createProgress(stagesOf(work)) };
 }
 
 /** Blocks until all parts have finished. */
-export function resultsOf({ parts, progress }: Work): PartialSum[] {
+export function resultsOf({ parts, progress }: Work): PartialMsm[] {
   if (!waitForParts(progress, progress.parts)) throw new Error("a helper has failed");
-  return parts.map(({ sum, result }) => ({ sum, ...result }));
+  return parts.map(({ msm, result }) => ({ msm, ...result }));
 }
 
 /** The calling thread runs every part that no helper claims, so the proof does not depend on any helper's arrival. */
-export function computeSums(
+export function computeMsms(
   key: LoadedKey,
   witness: Uint32Array,
   help?: Help,
-): { readonly sums: readonly PartialSum[]; readonly loads: Loads } {
-  const loads = loadsOf(key, witness);
-  const threads = Math.min(help?.cores() ?? 1, usefulThreads(key.bases, loads));
-  const work = createWork(key, witness, loads, threads);
+): { readonly msms: readonly PartialMsm[]; readonly msm_sizes: MsmSizes } {
+  const msm_sizes = msmSizesOf(key, witness);
+  const threads = Math.min(help?.cores() ?? 1, usefulThreads(key.bases, msm_sizes));
+  const work = createWork(key, witness, msm_sizes, threads);
   const stages = stagesOf(work);
   // In a full pool the work is never offered, so no other thread sees its buffers or has to collect them.
   let unasked = work.threads_max > 1 ? help : undefined;
@@ -91,5 +91,5 @@ export function computeSums(
     unasked.offer(work);
     unasked = undefined;
   } while (runNextPart(stages, work.progress));
-  return { sums: resultsOf(work), loads };
+  return { msms: resultsOf(work), msm_sizes };
 }

@@ -1,4 +1,5 @@
-// Finds a Node without relaxed SIMD, and a processor whose multiply-add rounds twice. Either makes the built-in prover useless.
+// Checks one field multiplication when the pool starts. The built-in prover needs relaxed SIMD in Node, and a processor whose
+// multiply-add is fused, which means that it rounds only once.
 
 import { setFlagsFromString } from "node:v8";
 import { bn254 } from "@noble/curves/bn254.js";

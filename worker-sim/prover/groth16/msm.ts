@@ -9,12 +9,13 @@ import { BITS, windowsOf } from "./costs.ts";
 import { BATCH, type Degree } from "./curve.ts";
 import { LIMBS, range, WORDS } from "./limbs.ts";
 
-/** Windows without a table are summed together up to so many buckets, because the last batches of each step are nearly empty. */
+/** Narrow windows are processed together, up to this many buckets, because the last batches of each step are nearly empty. */
 const BUCKETS_TOGETHER = 2 ** 14;
 /** A sparse MSM copies this many points with long scalars at a time, and then reads them in order for each window. */
 const SELECTION_MAX = 4_096;
 
-export interface Table {
+/** The points of an MSM, multiplied in advance by 2^(window·width) for each window. */
+export interface Precomputation {
   readonly width: number;
   /** One row of points for each window. */
   readonly points: Float64Array;
@@ -26,7 +27,7 @@ export interface Bases {
   readonly points: Float64Array;
   /** The index of each point's scalar. */
   readonly indexes: Uint32Array;
-  readonly table?: Table | undefined;
+  readonly precomputation?: Precomputation | undefined;
 }
 
 /** The indexes from `first` to before `end`. */
@@ -63,7 +64,8 @@ function bitLength(scalars: Uint32Array, index: number): number {
   return 32 * word + 32 - Math.clz32(scalars[WORDS * index + word] ?? 0);
 }
 
-export function loadOf({ indexes }: Bases, scalars: Uint32Array): number {
+/** Returns the effective size of the MSM (costs.ts). */
+export function msmSizeOf({ indexes }: Bases, scalars: Uint32Array): number {
   let bits = 0;
   for (let i = 0; i < indexes.length; i++) bits += bitLength(scalars, indexes[i] ?? 0);
   return bits / BITS;
@@ -121,10 +123,10 @@ function distribute(
 }
 
 /**
- * Leaves `width` buckets for each set: the sum of all whose digit has this bit. The step between, by the low and by the high half of
- * the digit, makes that two additions for each bucket.
+ * The bucket reduction. It replaces each set of buckets by `width` buckets, of which bucket b is the sum of all whose digit has bit b set.
+ * It first sums the buckets by the low half and by the high half of their digit, so that each bucket takes only two additions.
  */
-function sumByBits(buckets: Buckets, sets: number, width: number): void {
+function reduceBuckets(buckets: Buckets, sets: number, width: number): void {
   const [set_size, low_bits] = [2 ** (width - 1) + 1, width >> 1];
   const lows = 1 << low_bits;
   const halves = lows + (set_size >> low_bits) + 1;
@@ -144,9 +146,13 @@ function sumByBits(buckets: Buckets, sets: number, width: number): void {
 }
 
 /** Returns a span of the points, as they are needed for one window. */
-function basesOf({ degree, indexes, points, table }: Bases, { first, end }: Span, window: number): Bases {
+function basesOf(
+  { degree, indexes, points, precomputation }: Bases,
+  { first, end }: Span,
+  window: number,
+): Bases {
   const size = 2 * degree * LIMBS;
-  const row = table?.points.subarray(window * points.length) ?? points;
+  const row = precomputation?.points.subarray(window * points.length) ?? points;
   return { degree, indexes: indexes.subarray(first, end), points: row.subarray(first * size, end * size) };
 }
 
@@ -172,29 +178,29 @@ function longPositions(indexes: Uint32Array, scalars: Uint32Array, width: number
 }
 
 /** Allocates the result of a part in shared memory. */
-export function emptyBitSums({ degree, table }: Bases, { width, windows }: MsmPart): BitSums {
-  const bits = (table ? 1 : windows.end - windows.first) * width;
+export function emptyBitSums({ degree, precomputation }: Bases, { width, windows }: MsmPart): BitSums {
+  const bits = (precomputation ? 1 : windows.end - windows.first) * width;
   return {
-    first_bit: table ? 0 : windows.first * width,
+    first_bit: precomputation ? 0 : windows.first * width,
     words: sharedArray(Uint32Array, bits * 2 * degree * WORDS),
   };
 }
 
 /** @param scalars each has eight words, and is below 2^254 */
 export function computeMsmPart(bases: Bases, scalars: Uint32Array, part: MsmPart, { words }: BitSums): void {
-  const { degree, table } = bases;
+  const { degree, precomputation } = bases;
   const { width, windows, points } = part;
   const set_size = 2 ** (width - 1) + 1;
-  const together = table ? windows.end - windows.first : Math.ceil(BUCKETS_TOGETHER / set_size);
+  const together = precomputation ? windows.end - windows.first : Math.ceil(BUCKETS_TOGETHER / set_size);
   const long = part.is_sparse
     ? longPositions(basesOf(bases, points, 0).indexes, scalars, width)
     : new Uint32Array();
   for (let first = windows.first; first < windows.end; first += together) {
     const count = Math.min(together, windows.end - first);
-    const sets = table ? 1 : count;
+    const sets = precomputation ? 1 : count;
     const buckets = new Buckets(degree, sets * set_size);
     const add = (slice: Bases, window: number) =>
-      distribute(buckets, table ? 0 : (window - first) * set_size, slice, scalars, window, width);
+      distribute(buckets, precomputation ? 0 : (window - first) * set_size, slice, scalars, window, width);
     const all_windows = range(count).map((i) => first + i);
     const sparse_windows = all_windows.filter((window) => part.is_sparse && window > 0);
     for (const window of all_windows)
@@ -203,12 +209,12 @@ export function computeMsmPart(bases: Bases, scalars: Uint32Array, part: MsmPart
       let selected: Bases | undefined;
       for (const window of sparse_windows) {
         // Precomputed points differ from window to window.
-        if (selected === undefined || table)
+        if (selected === undefined || precomputation)
           selected = select(basesOf(bases, points, window), long.subarray(at, at + SELECTION_MAX));
         add(selected, window);
       }
     }
-    sumByBits(buckets, sets, width);
+    reduceBuckets(buckets, sets, width);
     for (const [bit, cell] of buckets.sums().entries()) {
       const index = (first - windows.first) * width + bit;
       if (cell !== 0) buckets.group.write(cell, words, index * 2 * degree * WORDS);
@@ -216,7 +222,7 @@ export function computeMsmPart(bases: Bases, scalars: Uint32Array, part: MsmPart
   }
 }
 
-export function buildTable({ degree, points }: Bases, width: number): Table {
+export function precompute({ degree, points }: Bases, width: number): Precomputation {
   const group = groupOf(degree);
   const { doubles, cells, point_bytes, firsts, seconds } = group;
   group.signs.fill(1);
