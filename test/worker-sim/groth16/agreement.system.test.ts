@@ -12,6 +12,7 @@ import { supportsAvx2 } from "../../../worker-sim/prover/groth16/avx2.ts";
 import { readProvingKey } from "../../../worker-sim/prover/binary-files.ts";
 import { assertValid } from "../../../worker-sim/prover/groth16/checked.ts";
 import { loadKey, loadWitness } from "../../../worker-sim/prover/groth16/key.ts";
+import { circuitFiles } from "../../circuits/index.ts";
 import { expectAgreement, referenceProof, startSnarkjsWithoutBlinding, WITNESSES } from "./agreement.ts";
 import { closeHelpers, unblindedProof } from "./on-threads.ts";
 
@@ -38,6 +39,19 @@ test("a fitted key with more long scalars than a sparse MSM copies at a time", a
   const made = await unblindedProof(await loadKey(zkey, header), await loadWitness(witness, 20_000), 2);
   const { proof, publicSignals } = JSON.parse(made);
   expect(() => assertValid("fitted", header, { proof, public_inputs: publicSignals })).not.toThrow();
+}, 600_000);
+
+test("terms of more than 4 GiB reach a helper whole", async () => {
+  const { zkey } = circuitFiles("bits");
+  const key = await loadKey(zkey, await readProvingKey(zkey));
+  // The padding is terms for signal 0, which the prover skips if that signal is 0. They are never written, so they take no memory.
+  const padding_bytes = 44 * Math.ceil(2 ** 32 / 44);
+  const terms = new SharedArrayBuffer(padding_bytes + key.terms.byteLength);
+  new Uint8Array(terms, padding_bytes).set(new Uint8Array(key.terms));
+  let signal = 0;
+  const { file, expected } = await referenceProof(zkey, (random) => (signal++ === 0 ? 0n : WITNESSES.random(random)), 1);
+  const witness = await loadWitness(file, key.header.witness_size);
+  expect(await unblindedProof({ ...key, terms }, witness, 2)).toBe(expected);
 }, 600_000);
 
 // V8's flags hold for a whole process. AVX2 needs the optimising compiler, which would otherwise come too late for one proof.

@@ -113,8 +113,8 @@ export class Helpers {
     const stopped = work === undefined || isFinished(work.progress) ? [] : this.#helpersIn(job);
     const endings = stopped.map((helper) => this.#terminate(helper));
     this.#assign();
-    if (work !== undefined) collectAfter(work.key.header.domain + work.key.header.witness_size);
     await Promise.all(endings);
+    if (work !== undefined) collectAfter(work.key.header.domain + work.key.header.witness_size);
   }
 
   #helpersIn(state: Helper["state"]): Helper[] {

@@ -40,10 +40,10 @@ interface Entry {
   readonly savings: Map<MsmName, number>;
 }
 
-const bytesOf = (arrays: Iterable<ArrayBufferView>): number =>
+const bytesOf = (arrays: Iterable<ArrayBufferView | SharedArrayBuffer>): number =>
   [...arrays].reduce((sum, { byteLength }) => sum + byteLength, 0);
 
-const arraysOf = ({ terms, bases }: LoadedKey): ArrayBufferView[] => [
+const arraysOf = ({ terms, bases }: LoadedKey): (ArrayBufferView | SharedArrayBuffer)[] => [
   terms,
   ...MSMS.flatMap((msm) => [bases[msm].points, bases[msm].indexes]),
 ];

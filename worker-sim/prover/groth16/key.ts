@@ -13,8 +13,11 @@ import { groupByChunk, TERM_WORDS } from "./terms.ts";
 
 export interface LoadedKey {
   readonly header: ProvingKey;
-  /** The terms are grouped by chunk (terms.ts). */
-  readonly terms: Uint32Array;
+  /**
+   * The words of the terms, grouped by chunk (terms.ts). This is a bare buffer, because V8 silently cuts the length of a typed array
+   * to 32 bits in a message between threads. limits.ts keeps all other arrays below 4 GiB.
+   */
+  readonly terms: SharedArrayBuffer;
   readonly bases: Readonly<Record<MsmName, Bases>>;
 }
 
@@ -60,9 +63,9 @@ async function readBases(sections: Sections, name: MsmName, first_index = 0): Pr
   return { degree, points: points.subarray(0, count * point_doubles), indexes: indexes.subarray(0, count) };
 }
 
-async function readTerms(sections: Sections, { domain, witness_size }: ProvingKey): Promise<Uint32Array> {
+async function readTerms(sections: Sections, { domain, witness_size }: ProvingKey): Promise<SharedArrayBuffer> {
   // The section begins with the number of terms.
-  const terms = sharedArray(Uint32Array, sections.length(GROTH16_SECTION.terms) / 4 - 1);
+  const terms = new Uint32Array(new SharedArrayBuffer(sections.length(GROTH16_SECTION.terms) - 4));
   await sections.fill(GROTH16_SECTION.terms, 4, bytesOf(terms));
   for (let at = 0; at < terms.length; at += TERM_WORDS) {
     if ((terms[at] ?? 0) > 1 || (terms[at + 1] ?? 0) >= domain || (terms[at + 2] ?? 0) >= witness_size)
@@ -71,7 +74,7 @@ async function readTerms(sections: Sections, { domain, witness_size }: ProvingKe
       );
   }
   groupByChunk(terms, domain);
-  return terms;
+  return terms.buffer;
 }
 
 /** @throws {BadFile} */

@@ -41,7 +41,7 @@ export function stagesOf({ key, witness, matrix, quotient, parts }: Omit<Work, "
     if (part === undefined) throw new Error(`the plan has no part ${index}`);
     computeMsmPart(key.bases[part.msm], part.msm === "H" ? quotient : witness, part, part.result);
   }
-  return [...quotientStages(key.terms, witness, matrix, quotient), { parts: parts.length, run }];
+  return [...quotientStages(new Uint32Array(key.terms), witness, matrix, quotient), { parts: parts.length, run }];
 }
 
 export function msmSizesOf({ bases }: LoadedKey, witness: Uint32Array): MsmSizes {
