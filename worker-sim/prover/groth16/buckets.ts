@@ -57,12 +57,25 @@ export class Buckets {
 
   /** Adds point i of the inbox to the bucket `base` + |digits[i]|, with the sign of that digit. A digit of 0 skips its point. */
   addInbox(count: number, digits: Int32Array, base: number): void {
-    const { cells, point_bytes } = this.group;
-    for (let i = 0; i < count; i++) {
+    const { cells: inbox, point_bytes, firsts, seconds, signs } = this.group;
+    const cells = this.#cells;
+    let pair = this.#pairs;
+    frees_second.fill(0, pair);
+    // This is `#add` with all fields in local variables, because an MSM spends a tenth of its time here.
+    for (let i = 0, point = inbox; i < count; i++, point += point_bytes) {
       const digit = digits[i] ?? 0;
+      if (digit === 0) continue;
       const sign = (digit >> 31) | 1;
-      if (digit !== 0) this.#add(base + Math.imul(digit, sign), cells + i * point_bytes, sign);
+      const bucket = base + Math.imul(digit, sign);
+      const cell = cells[bucket] ?? 0;
+      cells[bucket] = cell === 0 ? this.#copy(point, sign) : 0;
+      if (cell === 0) continue;
+      firsts[pair] = cell;
+      seconds[pair] = point;
+      signs[pair] = sign;
+      targets[pair++] = bucket;
     }
+    this.#pairs = pair;
     // The caller will overwrite the inbox, so no pair may keep pointing into it.
     if (this.#pairs > 0) this.#addPairs();
   }

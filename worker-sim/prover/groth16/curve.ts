@@ -304,12 +304,26 @@ export class Group {
     this.vanished.fill(0, 0, padded);
     doubles.copyWithin((slots + before) / 8, one / 8, (one + V) / 8);
     const end = slots + (padded / LANES) * bytes;
+    this.#prefetch(count);
     chord(4 * padded);
     for (let slot = slots; doubling && slot < end; slot += bytes) tangent(slot, slot + rise);
     accumulateAll(4 * padded);
     if (this.#hasZero(end + before)) this.#replaceVerticalChords(padded);
     this.#invert(end + before);
     finishAll(4 * padded);
+  }
+
+  /** WebAssembly has no prefetch instruction. This short loop has many cache misses in flight at once, which `chord` cannot. */
+  #prefetch(count: number): void {
+    const { doubles, firsts } = this;
+    const last = (this.point_bytes >> 3) - 1;
+    let sum = 0;
+    for (let pair = 0; pair < count; pair++) {
+      const at = (firsts[pair] ?? 0) >> 3;
+      sum += (doubles[at] ?? 0) + (doubles[at + last] ?? 0);
+    }
+    // The sum is stored only so that V8 keeps the loop.
+    doubles[this.#layout.spare >> 3] = sum;
   }
 
   #hasZero(vector: number): boolean {
