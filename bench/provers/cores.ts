@@ -35,7 +35,10 @@ interface Phases {
 
 const total = (values: readonly number[]) => values.reduce((sum, value) => sum + value, 0);
 
-/** The kernel updates a thread's processor time only at ticks, which are longer than many parts. So the clock times the parts, and each stage is scaled to its processor time. */
+/**
+ * The kernel updates a thread's processor time only at its ticks, which are longer than many parts. So this times the parts with the
+ * clock, and scales them to the processor time of their stage.
+ */
 function timeParts(count: number, run: (part: number) => void): number[] {
   const began_ms = threadMs();
   const clock_times = Array.from({ length: count }, (_, part) => {

@@ -29,13 +29,19 @@ const { values, positionals } = parseArgs({
   },
 });
 const [prefix] = positionals;
-const [proofs, cores] = [Number(values.proofs), values.cores === undefined ? undefined : Number(values.cores)];
+const [proofs, cores] = [
+  Number(values.proofs),
+  values.cores === undefined ? undefined : Number(values.cores),
+];
 const files = { zkey: `${prefix}.zkey`, wasm: values.wasm };
 const folder = mkdtempSync(join(tmpdir(), "troika-memory-"));
 
 function wrongWitness(): string {
   const content = readFileSync(`${prefix}.wtns`);
-  writeFileSync(join(folder, "wrong.wtns"), content.fill(7, WITNESS_HEAD_BYTES + 64, WITNESS_HEAD_BYTES + 72));
+  writeFileSync(
+    join(folder, "wrong.wtns"),
+    content.fill(7, WITNESS_HEAD_BYTES + 64, WITNESS_HEAD_BYTES + 72),
+  );
   return join(folder, "wrong.wtns");
 }
 
@@ -67,7 +73,8 @@ async function prove(nth: number): Promise<string> {
   }
 }
 
-const endOf = (error: NodeJS.ErrnoException) => (cancel.signal.aborted ? "cancelled" : (error.code ?? String(error)));
+const endOf = (error: NodeJS.ErrnoException) =>
+  cancel.signal.aborted ? "cancelled" : (error.code ?? String(error));
 const ends = await Promise.all(Array.from({ length: proofs }, (_, nth) => prove(nth).catch(endOf)));
 const peak = 1_024 * process.resourceUsage().maxRSS;
 clearInterval(timer);

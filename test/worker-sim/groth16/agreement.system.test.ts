@@ -7,9 +7,9 @@ import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { promisify } from "node:util";
 import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
+import { readProvingKey } from "../../../worker-sim/prover/binary-files.ts";
 import { zkeyOf } from "../../../worker-sim/prover/built-in-files.ts";
 import { supportsAvx2 } from "../../../worker-sim/prover/groth16/avx2.ts";
-import { readProvingKey } from "../../../worker-sim/prover/binary-files.ts";
 import { assertValid } from "../../../worker-sim/prover/groth16/checked.ts";
 import { loadKey, loadWitness } from "../../../worker-sim/prover/groth16/key.ts";
 import { circuitFiles } from "../../circuits/index.ts";
@@ -49,7 +49,11 @@ test("terms of more than 4 GiB reach a helper whole", async () => {
   const terms = new SharedArrayBuffer(padding_bytes + key.terms.byteLength);
   new Uint8Array(terms, padding_bytes).set(new Uint8Array(key.terms));
   let signal = 0;
-  const { file, expected } = await referenceProof(zkey, (random) => (signal++ === 0 ? 0n : WITNESSES.random(random)), 1);
+  const { file, expected } = await referenceProof(
+    zkey,
+    (random) => (signal++ === 0 ? 0n : WITNESSES.random(random)),
+    1,
+  );
   const witness = await loadWitness(file, key.header.witness_size);
   expect(await unblindedProof({ ...key, terms }, witness, 2)).toBe(expected);
 }, 600_000);

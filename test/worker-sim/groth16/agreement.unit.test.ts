@@ -3,9 +3,9 @@
 import { bn254 } from "@noble/curves/bn254.js";
 import { bytesToNumberLE, numberToBytesLE } from "@noble/curves/utils.js";
 import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
+import { readProvingKey } from "../../../worker-sim/prover/binary-files.ts";
 import { Buckets } from "../../../worker-sim/prover/groth16/buckets.ts";
 import { R } from "../../../worker-sim/prover/groth16/field.ts";
-import { readProvingKey } from "../../../worker-sim/prover/binary-files.ts";
 import { Helpers } from "../../../worker-sim/prover/groth16/helpers.ts";
 import { loadKey, loadWitness } from "../../../worker-sim/prover/groth16/key.ts";
 import { limbsOf, range } from "../../../worker-sim/prover/groth16/limbs.ts";

@@ -80,7 +80,7 @@ test("a key that a proof uses is not loaded a second time after its circuit was 
   expect(await prove("a")).toBe(loaded);
 });
 
-test("only the sum that earns a table gets one, no proof waits for it, and it goes when memory is short", async () => {
+test("only the MSM that would gain from a precomputation gets one, no proof waits for it, and it goes when memory is short", async () => {
   const { keys, memory, prove } = open(Infinity);
   for (let proof = 0; proof < 200; proof++)
     expect((await prove("a"))?.bases.H.precomputation).toBeUndefined();
@@ -91,7 +91,7 @@ test("only the sum that earns a table gets one, no proof waits for it, and it go
   await keys.load(running, expect.unreachable);
   await prove("idle");
   memory.spare_bytes = 2 * KEY_BYTES;
-  // The table's memory is free only once no proof reads it.
+  // The precomputation's memory is free only once no proof reads it.
   const next = prove("a");
   expect(await Promise.race([next, setImmediate("waits")])).toBe("waits");
   keys.end(running);

@@ -77,7 +77,9 @@ test("every task of a mix of keys, wrong witnesses and cancellations ends, withi
   const queue = tasks.values();
   const slots = Array.from({ length: THREADS }, async () => {
     for (const task of queue) {
-      const end = await prove(task).catch((error) => (error.name === "AbortError" ? "cancelled" : error.code));
+      const end = await prove(task).catch((error) =>
+        error.name === "AbortError" ? "cancelled" : error.code,
+      );
       expect(task.cancel_after_ms === undefined ? [task.end] : [task.end, "cancelled"]).toContain(end);
     }
   });

@@ -27,7 +27,7 @@ vi.mock("node:worker_threads", async (original) => ({
 const { zkey } = circuitFiles("bits");
 const loaded = await loadKey(zkey, await readProvingKey(zkey));
 
-test("a table whose thread cannot start does not end the pool, and is tried again later", async () => {
+test("a precomputation whose thread cannot start does not end the pool, and is tried again later", async () => {
   const unhandled = vi.fn();
   process.on("unhandledRejection", unhandled);
   onTestFinished(() => void process.off("unhandledRejection", unhandled));

@@ -17,6 +17,7 @@ import {
   publicSignalsOf,
 } from "../../../worker-sim/prover/groth16/key.ts";
 import { mclReady } from "../../../worker-sim/prover/groth16/mcl.ts";
+import { precompute } from "../../../worker-sim/prover/groth16/msm.ts";
 import {
   createWork,
   msmSizesOf,
@@ -25,7 +26,6 @@ import {
   type Work,
 } from "../../../worker-sim/prover/groth16/proof.ts";
 import { runNextPart } from "../../../worker-sim/prover/groth16/stages.ts";
-import { precompute } from "../../../worker-sim/prover/groth16/msm.ts";
 
 // Helpers end in these tests, so they need the flag of threads.ts too.
 setFlagsFromString("--no-wasm-code-gc");

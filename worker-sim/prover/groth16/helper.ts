@@ -6,10 +6,10 @@ import { groupOf } from "./buckets.ts";
 import { collectAfter, collectWhenAsked } from "./garbage.ts";
 import type { Request } from "./helpers.ts";
 import { mclReady } from "./mcl.ts";
+import { type Precomputation, precompute } from "./msm.ts";
 import { stagesOf } from "./proof.ts";
 import { quotientWorkspace } from "./quotient.ts";
 import { runNextPart } from "./stages.ts";
-import { precompute, type Precomputation } from "./msm.ts";
 
 const { PRIORITY_BELOW_NORMAL, PRIORITY_LOW } = constants.priority;
 

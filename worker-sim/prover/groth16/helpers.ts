@@ -6,9 +6,9 @@
 
 import { MessageChannel, type MessagePort, Worker } from "node:worker_threads";
 import { collectAfter } from "./garbage.ts";
+import type { Bases } from "./msm.ts";
 import type { Help, Work } from "./proof.ts";
 import { abandon, hasUnclaimedParts, isFinished } from "./stages.ts";
-import type { Bases } from "./msm.ts";
 
 /** After a helper has failed to start, no other is started for this long. */
 const START_COOLDOWN_MS = 60_000;

@@ -1,8 +1,8 @@
 // The cache of loaded proving keys, in the pool's main thread. All threads share one copy of a key, and concurrent proofs share one
 // load. A cancelled proof leaves its key loaded.
 //
-// A key that is in use is covered by the reservations of its proofs (pool/machine.ts). Idle keys and precomputed MSM tables may take
-// half of the unreserved memory, and are evicted in LRU order. A table is built once it would have saved as much work as it costs
+// A key that is in use is covered by the reservations of its proofs (pool/machine.ts). Idle keys and precomputed points may take
+// half of the unreserved memory, and are evicted in LRU order. A precomputation is made once it would have saved as much work as it costs
 // (the ski-rental rule). A thread of the lowest priority builds it, and no proof waits for that.
 
 import { EventEmitter, once } from "node:events";
@@ -10,9 +10,9 @@ import type { Worker } from "node:worker_threads";
 import {
   additions,
   bestWidth,
-  type MsmSizes,
   MSMS,
   type MsmName,
+  type MsmSizes,
   precomputationAdditions,
   windowsOf,
 } from "./costs.ts";
@@ -21,7 +21,7 @@ import { type Request, startHelper } from "./helpers.ts";
 import type { LoadedKey } from "./key.ts";
 import type { Precomputation } from "./msm.ts";
 
-/** Larger tables save little, because their buckets no longer fit the processor's cache. */
+/** Larger precomputations save little, because their buckets no longer fit the processor's cache. */
 const PRECOMPUTATION_BYTES_MAX = 256e6;
 /** The start of a thread takes as long as this many additions. */
 const START_ADDITIONS = 500_000;
@@ -36,7 +36,7 @@ export interface KeyUse {
 
 interface Entry {
   key: LoadedKey;
-  /** The additions that a table would have saved so far. */
+  /** The additions that a precomputation would have saved so far. */
   readonly savings: Map<MsmName, number>;
 }
 
@@ -76,9 +76,9 @@ export class KeptKeys {
     this.#spareBytes = spareBytes;
   }
 
-  /** Call it before each job of a thread, and `end` after it. It evicts idle keys and tables whose memory the job has reserved. */
+  /** Call it before each job of a thread, and `end` after it. It evicts idle keys and precomputations whose memory the job has reserved. */
   async begin(path: string | undefined, signal?: AbortSignal): Promise<KeyUse> {
-    // A table cannot be freed while a running proof reads it.
+    // A precomputation cannot be freed while a running proof reads it.
     while (this.#precomputedBytes() > Math.max(0, this.#spareBytes()))
       await once(this.#events, "change", { signal });
     const use: KeyUse = { path };
@@ -113,7 +113,7 @@ export class KeptKeys {
     }
   }
 
-  /** Records the MSM sizes of a finished proof, and starts to build a table that they justify. */
+  /** Records the MSM sizes of a finished proof, and starts a precomputation that they justify. */
   count(path: string, msm_sizes: MsmSizes): void {
     const entry = this.#entries.get(path);
     if (entry === undefined) return;
@@ -137,7 +137,7 @@ export class KeptKeys {
   end(use: KeyUse): void {
     const { path = "", key } = use;
     this.#uses.delete(use);
-    // The key's tables were dropped or changed during the proof.
+    // The key's precomputations were dropped or changed during the proof.
     if (key !== undefined && key !== this.#entries.get(path)?.key) collectEverywhere();
     this.#events.emit("change");
   }
@@ -161,14 +161,14 @@ export class KeptKeys {
     return [...this.#uses].some((use) => use.path === path);
   }
 
-  /** The tables that running proofs read, and those of `keys`. A dropped table stays in memory while it is read. */
+  /** The precomputations that running proofs read, and those of `keys`. A dropped precomputation stays in memory while it is read. */
   #precomputedBytes(keys: readonly LoadedKey[] = []): number {
     return bytesOf(
       new Set([...keys, ...Array.from(this.#uses, ({ key }) => key)].flatMap(precomputedPointsOf)),
     );
   }
 
-  /** A reservation covers the key of its proof, but not its tables. */
+  /** A reservation covers the key of its proof, but not its precomputations. */
   #room(): number {
     const idle = [...this.#entries].flatMap(([path, { key }]) => (this.#isInUse(path) ? [] : arraysOf(key)));
     const precomputed = this.#precomputedBytes(Array.from(this.#entries.values(), ({ key }) => key));

@@ -63,7 +63,10 @@ async function readBases(sections: Sections, name: MsmName, first_index = 0): Pr
   return { degree, points: points.subarray(0, count * point_doubles), indexes: indexes.subarray(0, count) };
 }
 
-async function readTerms(sections: Sections, { domain, witness_size }: ProvingKey): Promise<SharedArrayBuffer> {
+async function readTerms(
+  sections: Sections,
+  { domain, witness_size }: ProvingKey,
+): Promise<SharedArrayBuffer> {
   // The section begins with the number of terms.
   const terms = new Uint32Array(new SharedArrayBuffer(sections.length(GROTH16_SECTION.terms) - 4));
   await sections.fill(GROTH16_SECTION.terms, 4, bytesOf(terms));

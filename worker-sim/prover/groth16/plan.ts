@@ -3,7 +3,7 @@
 // A cut between windows is nearly free, so a large MSM is cut that way even for one thread. Cores that become idle during the proof
 // can then join it. A cut between points makes each slice reduce its own buckets, so it is made only for threads that are idle now.
 
-import { additions, bestWidth, type MsmSizes, MSMS, type MsmName, windowsOf } from "./costs.ts";
+import { additions, bestWidth, MSMS, type MsmName, type MsmSizes, windowsOf } from "./costs.ts";
 import type { LoadedKey } from "./key.ts";
 import { range } from "./limbs.ts";
 import type { Bases, MsmPart } from "./msm.ts";

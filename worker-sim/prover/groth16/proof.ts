@@ -3,14 +3,14 @@
 // Each proof allocates its own buffers, and none is ever reused for another proof. The results of the MSMs reveal the witness, so only
 // blinding.ts may read them.
 
-import type { MsmSizes, MsmName } from "./costs.ts";
+import type { MsmName, MsmSizes } from "./costs.ts";
 import { type Matrix, ROW_DOUBLES, shapeOf } from "./fft.ts";
 import type { LoadedKey } from "./key.ts";
 import { WORDS } from "./limbs.ts";
+import { type BitSums, computeMsmPart, emptyBitSums, msmSizeOf, sharedArray } from "./msm.ts";
 import { type PlannedPart, planMsms, usefulThreads } from "./plan.ts";
 import { quotientStages } from "./quotient.ts";
 import { createProgress, type Progress, runNextPart, type Stage, waitForParts } from "./stages.ts";
-import { type BitSums, computeMsmPart, emptyBitSums, msmSizeOf, sharedArray } from "./msm.ts";
 
 export interface PartialMsm extends BitSums {
   readonly msm: MsmName;
@@ -41,7 +41,10 @@ export function stagesOf({ key, witness, matrix, quotient, parts }: Omit<Work, "
     if (part === undefined) throw new Error(`the plan has no part ${index}`);
     computeMsmPart(key.bases[part.msm], part.msm === "H" ? quotient : witness, part, part.result);
   }
-  return [...quotientStages(new Uint32Array(key.terms), witness, matrix, quotient), { parts: parts.length, run }];
+  return [
+    ...quotientStages(new Uint32Array(key.terms), witness, matrix, quotient),
+    { parts: parts.length, run },
+  ];
 }
 
 export function msmSizesOf({ bases }: LoadedKey, witness: Uint32Array): MsmSizes {
