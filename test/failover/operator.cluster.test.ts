@@ -57,6 +57,8 @@ describe.skipIf(CELLS)("in particular", () => {
     answers("balanced, restarted, cut outgoing, leader, three voters, add", "accepted"));
   test("the leadership moves while a follower cannot be called", () =>
     answers("balanced, proof, cut incoming, follower, with a learner, transfer", "accepted"));
+  test("a repeated transfer avoids a follower that cannot ask for votes", () =>
+    answers("balanced, idle, cut outgoing, follower, with a learner, transfer", "accepted"));
   test("a backup is whole although the leader dies during a snapshot", () =>
     answers("balanced, snapshot, killed, leader, with a learner, backup", "accepted"));
 });

@@ -19,6 +19,8 @@ const CATCH_UP_MS = 1_000;
 const LEARNER_MS = 10_000;
 /** How long a promotion waits for a learner to answer. A new leader has not heard it yet. */
 const SILENT_LEARNER_MS = 500;
+/** For this time after a failed transfer, other voters are preferred to its successor. */
+const AVOID_MS = 60_000;
 
 export type ChangeAnswer = Changed | ChangeRefused | Declined;
 
@@ -34,18 +36,23 @@ export interface LeadershipTransferOptions {
 
 export class LeadershipTransfer {
   readonly #options: LeadershipTransferOptions;
+  /** A voter that stores all entries may still be unable to ask for votes. Only a failed transfer shows that. */
+  #failed: { readonly successor: string; readonly at: number } | undefined;
 
   constructor(options: LeadershipTransferOptions) {
     this.#options = options;
   }
 
-  /** The reachable voter with the longest log. */
+  /** The reachable voter with the longest log, unless a transfer to it has just failed and there is another one. */
   best(candidates: readonly string[]): string | undefined {
-    const { raft, members, id: own } = this.#options;
+    const { raft, members, id: own, now } = this.#options;
     if (raft.status.role !== "leader") return undefined;
+    const failed = this.#failed;
+    const isAvoided = (id: string): number =>
+      Number(id === failed?.successor && now() < failed.at + AVOID_MS);
     return candidates
       .filter((id) => id !== own && members.reaches(id) && !members.states.differs(id))
-      .sort((a, b) => members.storedBy(b) - members.storedBy(a))[0];
+      .sort((a, b) => isAvoided(a) - isAvoided(b) || members.storedBy(b) - members.storedBy(a))[0];
   }
 
   /**
@@ -53,6 +60,12 @@ export class LeadershipTransfer {
    * successor has stored the entry `barrier`.
    */
   async to(successor: string, barrier: number): Promise<ChangeAnswer> {
+    const answer = await this.#transfer(successor, barrier);
+    if (answer.type === "change-refused") this.#failed = { successor, at: this.#options.now() };
+    return answer;
+  }
+
+  async #transfer(successor: string, barrier: number): Promise<ChangeAnswer> {
     const { raft, now, notLeader, adaptiveTimeout } = this.#options;
     const outcome = await this.#begun(successor, barrier);
     if (outcome === undefined) return notLeader();

@@ -201,4 +201,20 @@ export const failover: readonly Mutation[] = [
     after: "",
     killer: table("on Cloudflare a request leaves a silent leader within the platform's six calls"),
   },
+  {
+    id: "failed-successor-chosen-again",
+    fault: "every transfer chooses the same follower, which cannot ask for votes",
+    file: "src/replica/membership/leadership-transfer.ts",
+    before: "isAvoided(a) - isAvoided(b) || ",
+    after: "",
+    killer: operator("a repeated transfer avoids a follower that cannot ask for votes"),
+  },
+  {
+    id: "lone-idle-leader-healthy",
+    fault: "/health answers 200 while both followers of an idle cluster are down",
+    file: "src/router/routes/cluster.ts",
+    before: "found?.minority !== true",
+    after: "true",
+    killer: table("/health of an idle cluster on Cloudflare fails while only its leader answers"),
+  },
 ];
