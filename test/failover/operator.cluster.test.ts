@@ -48,7 +48,7 @@ describe.skipIf(CELLS)("in particular", () => {
   test("a follower that answers and cannot store does not count", () =>
     answers("cloudflare, idle, storage hangs, follower, three voters, remove third", "removal-unsafe"));
   test("an idle group refuses to promote a dead learner", () =>
-    answers("balanced, idle, killed, learner, with a learner, promote", "learner-behind"));
+    answers("balanced, idle, frozen, learner, with a learner, promote", "learner-behind"));
   test("a learner is promoted while a follower is cut off", () =>
     answers("balanced, waits, cut from all, follower, with a learner, promote", "accepted"));
   test("a leader that is cut off is removed", () =>
