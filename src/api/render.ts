@@ -4,6 +4,7 @@ import type { z } from "zod";
 import type * as shown from "../state-machine/views.ts";
 import { type OperationStanding, operationView } from "./operations.ts";
 import { type AttemptView, attemptView, type TaskView, taskView } from "./tasks.ts";
+import { validText } from "./valid-text.ts";
 import { renderWaiting } from "./waiting.ts";
 import { type WorkerView, workerView } from "./workers.ts";
 
@@ -42,6 +43,8 @@ function declared<Schema extends z.ZodObject>(schema: Schema, given: z.output<Sc
 export function renderTask(task: shown.TaskView | shown.TaskSummary): TaskView {
   return declared(taskView, {
     ...task,
+    name: task.name && validText(task.name),
+    error: task.error && validText(task.error),
     public_inputs: [...task.public_inputs],
     tags: task.tags && [...task.tags],
     attempt: task.grants === 0 ? undefined : task.grants,
@@ -57,6 +60,7 @@ export function renderTask(task: shown.TaskView | shown.TaskSummary): TaskView {
 export function renderAttempt(attempt: shown.AttemptView): AttemptView {
   return declared(attemptView, {
     ...attempt,
+    error: attempt.error && validText(attempt.error),
     granted_at: renderTime(attempt.granted_at),
     started_at: timeOf(attempt.started_at),
     proving_at: timeOf(attempt.proving_at),
@@ -64,12 +68,25 @@ export function renderAttempt(attempt: shown.AttemptView): AttemptView {
   });
 }
 
+function withValidError<Failure extends { readonly error?: string }>(failure: Failure): Failure {
+  return failure.error === undefined ? failure : { ...failure, error: validText(failure.error) };
+}
+
+export function renderPipeline({ steps, truncated, first_cause }: shown.Pipeline): shown.Pipeline {
+  return {
+    steps: steps.map((step) => (step.name === undefined ? step : { ...step, name: validText(step.name) })),
+    truncated,
+    ...(first_cause && { first_cause: withValidError(first_cause) }),
+  };
+}
+
 export function renderWorker(worker: shown.WorkerView): WorkerView {
   return declared(workerView, {
     ...worker,
     circuits: [...worker.circuits],
     capabilities: worker.capabilities && [...worker.capabilities],
-    problems: worker.problems && [...worker.problems],
+    problems: worker.problems?.map((problem) => ({ ...problem, reason: validText(problem.reason) })),
+    failing: worker.failing && withValidError(worker.failing),
     leases: [...worker.leases],
     granted: worker.leases_granted ?? 0,
     completed: worker.leases_completed ?? 0,

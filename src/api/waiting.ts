@@ -2,6 +2,7 @@
 import { z } from "zod";
 import { type TaskSummary, WAITS, type Wait } from "../state-machine/views.ts";
 import { time } from "./fields.ts";
+import { validText } from "./valid-text.ts";
 
 export const waiting = z
   .object({
@@ -71,7 +72,7 @@ export function renderWaiting(task: Task, wait: Wait): Waiting {
   const sentences = [
     fault && faultSentence(fault),
     REASONS[wait.for](task, wait),
-    note && `It reports: ${note}`,
+    note && `It reports: ${validText(note)}`,
   ];
   return {
     for: wait.for,

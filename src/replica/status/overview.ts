@@ -1,5 +1,6 @@
 /** What a replica contributes to the overview: itself, and the cluster as it knows it. */
 import { headline } from "../../api/headline.ts";
+import { validText } from "../../api/valid-text.ts";
 import type { CircuitOverview } from "../../api/overview.ts";
 import { digestOfTokens } from "../../config/token-folder.ts";
 import { nameOf } from "../../protocol/replica-id.ts";
@@ -80,7 +81,10 @@ function queueOf(view: ReplicaView, { stateMachine, logClock }: Engine): Omit<Cl
     const since = demand.get(name)?.due_since;
     const waiting_since = since === undefined ? undefined : new Date(since).toISOString();
     const { finish_ms, broken } = workloads.get(name) ?? {};
-    const repair = broken && { worker_id: broken.worker_id, error: broken.error && headline(broken.error) };
+    const repair = broken && {
+      worker_id: broken.worker_id,
+      error: broken.error && validText(headline(broken.error)),
+    };
     return [name, { ...counted, waiting_since, finish_ms, repair }];
   }
   const omitted = circuits.length - CIRCUITS_MAX;

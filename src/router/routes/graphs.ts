@@ -2,7 +2,7 @@
 import { LIST_LIMIT_DEFAULT } from "../../api/fields.ts";
 import { pipeline, relatives, relativesParameters, taskResult } from "../../api/graphs.ts";
 import { problem } from "../../api/problem.ts";
-import { withoutUndefined } from "../../api/render.ts";
+import { renderPipeline, withoutUndefined } from "../../api/render.ts";
 import { json, jsonWithoutId } from "../reply.ts";
 import { createRoute, READ_HEADERS, READ_PROBLEMS, type Route } from "../route.ts";
 import { readHeaders } from "./requests.ts";
@@ -60,7 +60,12 @@ export const graphRoutes: readonly Route[] = [
       const { result } = read.value;
       if (result === null) return problem("task-not-found", "Task not found");
       // A replica with older code answers with nothing.
-      return json(context, 200, result ?? { steps: [], truncated: true }, readHeaders(read.value));
+      return json(
+        context,
+        200,
+        renderPipeline(result ?? { steps: [], truncated: true }),
+        readHeaders(read.value),
+      );
     },
   }),
   createRoute({

@@ -1,0 +1,58 @@
+/** A user's backend stores what the API shows. PostgreSQL refuses NUL, and Python cannot encode a lone surrogate. */
+import { expect, test } from "vitest";
+import { createClient } from "../../src/client/index.ts";
+import { ownCluster } from "./harness.ts";
+
+/** Python reads a byte of Latin-1 in a file's name as a lone surrogate. */
+const GIVEN = "caf\udce9 \0 😀";
+const SHOWN = "caf\ufffd \ufffd 😀";
+
+test("errors, notes and names are shown as valid Unicode without NUL, and the records stay exact", async (context) => {
+  const { url } = await ownCluster(context, { variables: { MACHINE_FAULT_WAIT_MS: "3600000" } });
+  const { circuits, tasks, workers } = createClient({ url });
+  await circuits.put("block", { system: "external" });
+  const { vk_hash } = await circuits.get("block");
+  const [worker_id, boot_id] = ["gpu", "boot"];
+  await workers.register({
+    worker_id,
+    boot_id,
+    max_concurrent_tasks: 1,
+    circuits: [{ name: "block", vk_hash }],
+    capabilities: ["files", "phases"],
+    problems: [{ circuit: "other", reason: GIVEN }],
+  });
+  const { task_id } = await tasks.submit("block", { input: { text: GIVEN }, name: GIVEN });
+  const pull = async () => (await workers.pull(worker_id, { boot_id, max: 1, wait: 20 }))[0];
+  const lease = await pull();
+  const lease_id = String(lease?.lease_id);
+  expect(lease?.input).toEqual({ text: GIVEN });
+
+  await workers.heartbeat(worker_id, { boot_id, leases: [{ lease_id, phase: "fetching", note: GIVEN }] });
+  const waiting = (await tasks.get(task_id)).waiting?.reason;
+  const failure = { worker_id, error_code: "exit-71", message: GIVEN };
+  // After two failures, the overview says that the circuit waits for a repair.
+  const of_machine = { ...failure, retryable: true, cause: "machine" } as const;
+  await workers.fail(lease_id, of_machine);
+  await workers.fail(String((await pull())?.lease_id), of_machine);
+  const worker = await workers.get(worker_id);
+  const overview = await (await fetch(`${url}/api/v1/overview`)).text();
+  await workers.fail(String((await pull())?.lease_id), { ...failure, retryable: false });
+  const [task, pipeline] = [await tasks.get(task_id), await tasks.pipeline(task_id)];
+
+  const texts = {
+    waiting,
+    name: task.name,
+    error: task.error,
+    listed: (await tasks.list()).items[0]?.error,
+    attempt: (await tasks.attempts(task_id)).items[0]?.error,
+    step: pipeline.steps[0]?.name,
+    first_cause: pipeline.first_cause?.error,
+    failing: worker.failing?.error,
+    problem: worker.problems?.[0]?.reason,
+    overview,
+  };
+  for (const [place, text] of Object.entries(texts)) expect.soft(text, place).toContain(SHOWN);
+  const exported = await (await fetch(`${url}/api/v1/cluster/export`)).text();
+  expect(exported).toContain(`"name":${JSON.stringify(GIVEN)}`);
+  expect(exported).not.toContain("\ufffd");
+});
