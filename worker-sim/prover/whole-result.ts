@@ -97,6 +97,14 @@ async function writesTo(pid: number, { ids }: Files): Promise<boolean> {
   return (await Promise.all(Array.from(mapped, isResult))).includes(true);
 }
 
+/** A process of another user hides its open files, and so does one that protects its secrets, as ssh-agent does. */
+function hidesFiles(pid: number): Promise<boolean> {
+  return readdir(`/proc/${pid}/fd`).then(
+    () => false,
+    ({ code }: NodeJS.ErrnoException) => code === "EACCES",
+  );
+}
+
 function unfinished(): ProverError {
   return new ProverError(
     "no-proof",
@@ -121,6 +129,8 @@ export async function evidenceOf(watch: Watch): Promise<Evidence> {
     );
     const pids = processes();
     const open = await Promise.all(pids.map((pid) => writesTo(pid, before)));
+    // Such a process may be a writer that pauses, so it gets the whole grace period to end.
+    const is_hidden = !is_announced && !is_late && (await Promise.all(pids.map(hidesFiles))).includes(true);
     const after = await filesAt(paths);
     const { state } = after;
     const seen = { waited, changed: state !== first.state, state };
@@ -129,7 +139,11 @@ export async function evidenceOf(watch: Watch): Promise<Evidence> {
       quiet_since = performance.now();
     } else if (pids.length === 0 && processes().length === 0) {
       return { ...seen, flaw };
-    } else if (now - quiet_since >= MOMENT_MS && (flaw === undefined || is_announced || is_late)) {
+    } else if (
+      !is_hidden &&
+      now - quiet_since >= MOMENT_MS &&
+      (flaw === undefined || is_announced || is_late)
+    ) {
       return { ...seen, flaw };
     }
     if (isMoot?.()) return { ...seen, flaw: unfinished(), waited: true };

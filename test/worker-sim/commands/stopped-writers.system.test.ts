@@ -1,6 +1,7 @@
 /** Provers are stopped at random moments while they write, in each way in which a result is taken. `SEED` chooses other moments. */
-import { spawnSync } from "node:child_process";
-import { readFileSync, statSync } from "node:fs";
+import { execFileSync, spawnSync } from "node:child_process";
+import { chmodSync, mkdtempSync, readFileSync, rmSync, statSync } from "node:fs";
+import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { describe, expect, test } from "vitest";
 import type { Proved } from "../../../worker-sim/prover/prover.ts";
@@ -102,3 +103,34 @@ if os.fork() == 0:
     ctypes.memmove(at, b"whole", 5)`;
   expect(contentOf(await serve({ run: ["python3", "-c", program, "{output}"] }).prove(TASK))).toBe("whole");
 });
+
+test.runIf(has_python && process.platform === "linux")(
+  "a process that hides its open files is awaited",
+  (context) => {
+    const folder = mkdtempSync(join(tmpdir(), "troika-hidden-"));
+    context.onTestFinished(() => rmSync(folder, { recursive: true }));
+    chmodSync(folder, 0o755);
+    // PR_SET_DUMPABLE is 4. Programs that hold secrets clear it, as ssh-agent does.
+    const writer = `
+import ctypes, sys, time
+ctypes.CDLL(None).prctl(4, 0, 0, 0, 0)
+with open(sys.argv[1], "wb", buffering=0) as file:
+    file.write(b"w"); print(flush=True); time.sleep(2); file.write(b"hole")`;
+    // Root sees all, so another process watches, as a user who is not root.
+    const watcher = `
+    import { spawn } from "node:child_process";
+    import { once } from "node:events";
+    import { statSync } from "node:fs";
+    import { evidenceOf } from ${JSON.stringify(import.meta.resolve("../../../worker-sim/prover/whole-result.ts"))};
+    const [, writer, path] = process.argv;
+    const child = spawn("python3", ["-c", writer, path]);
+    await once(child.stdout, "data");
+    if (process.getuid() === 0) process.setuid(65534);
+    const processes = () => (child.exitCode === null ? [child.pid] : []);
+    const expected = { paths: [path], read: async () => {} };
+    await evidenceOf({ expected, stdout: () => "", processes, grace_ms: 60_000, is_announced: false });
+    process.stdout.write(statSync(path).size + " bytes");`;
+    const args = ["--input-type=module", "-e", watcher, writer, join(folder, "output")];
+    expect(execFileSync(process.execPath, args, { encoding: "utf8" })).toBe("5 bytes");
+  },
+);
