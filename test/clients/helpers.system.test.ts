@@ -9,7 +9,7 @@ import { beforeAll, describe, expect, test } from "vitest";
 import { ProverError } from "../../worker-sim/prover/prover-error.ts";
 import { scriptedProvers, TASK } from "../worker-sim/commands/scripted.ts";
 import { BUILD_MS, hasToolchains, inCheckout } from "./programs.ts";
-import { buildProvers, LANGUAGES, type Language } from "./provers/build.ts";
+import { buildProvers, EXTENSIONS, LANGUAGES, type Language } from "./provers/build.ts";
 
 const NO_MEMORY = "echo 'CUDA error: out of memory in private-kernel' >&2; exit 1";
 
@@ -128,6 +128,27 @@ describe.skipIf(!hasToolchains)("the job helpers", () => {
       execFileSync(program, [...args, "test", directory, key]);
       expect(readFileSync(join(directory, "output"), "utf8")).toBe("a key, a trace");
     });
+  });
+
+  test("the manual's wrappers prove with a child, and pass its words on", { timeout: BUILD_MS }, async () => {
+    const page = readFileSync(inCheckout("docs/loaded-keys.md"), "utf8").split("## Wrap a binary")[1] ?? "";
+    const [source, child] = [join(root, "wrapper"), join(root, "child")];
+    for (const language of LANGUAGES) {
+      const [, program = ""] = new RegExp(`^\`\`\`${language}\n(.*?)^\`\`\``, "ms").exec(page) ?? [];
+      writeFileSync(source + EXTENSIONS[language], program);
+    }
+    writeFileSync(child, `#!/bin/sh\nif grep -q large "$1"; then ${NO_MEMORY}; fi; cp "$1" "$2"`, {
+      mode: 0o755,
+    });
+    for (const command of Object.values(
+      await buildProvers(join(root, "manual"), inCheckout("clients"), source),
+    )) {
+      const prover = serve({ run: [...command, child], job: "{job}" });
+      expect(readFileSync((await prover.prove(TASK)).output ?? "", "utf8")).toBe('{"n":1}');
+      await expect(prover.prove({ ...TASK, input: { large: true } })).rejects.toMatchObject({
+        fault: "machine",
+      });
+    }
   });
 
   test("python: an async prover keeps its subprocess between tasks", async () => {

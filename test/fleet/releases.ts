@@ -1,7 +1,7 @@
 /**
  * `npm run released-pools`: the pool of each release proves for this cluster, and this pool for the cluster of the last release.
  * Each gets a task for its threads, and three for a command that fails once. Then the last release's cluster is upgraded
- * while all these pools fail their tasks. It needs git history.
+ * while all these pools fail their tasks. It needs git history, and Python, Rust and Go for the `job` helpers.
  */
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
@@ -19,6 +19,7 @@ import { COMMITS } from "../release/releases.ts";
 import { checkOut } from "../support/checkout.ts";
 import { directoryEndsWithUs, endsWithUs } from "../support/children.ts";
 import { startWorkerd } from "../support/workerd.ts";
+import { checkHelpers } from "./released-helpers.ts";
 
 const { program_vkey, proof, public_values } = sp1Fixture("6.1");
 
@@ -140,6 +141,7 @@ for (const release of COMMITS) {
   ];
   await proves(ours, worker);
   console.log(`ok: this pool with the cluster of ${release}`);
+  await checkHelpers(checkout, console.log);
   await finishesAfterUpgrade([...checkouts.filter(hasCommands), ours], worker);
   console.log(
     `ok: the cluster of ${release} is upgraded while these pools fail their tasks, and finishes them`,

@@ -5,6 +5,7 @@ import { shell, TOOL_ENV } from "../programs.ts";
 
 export const LANGUAGES = ["python", "rust", "go"] as const;
 export type Language = (typeof LANGUAGES)[number];
+export const EXTENSIONS = { python: ".py", rust: ".rs", go: ".go" } as const;
 
 /**
  * Returns the command that runs each prover.
@@ -36,8 +37,10 @@ export async function buildProvers(
   cpSync(`${source}.rs`, join(crate, "src/main.rs"));
   await shell(crate, "cargo build --quiet");
   cpSync(join(TOOL_ENV.CARGO_TARGET_DIR, "debug", name), join(crate, "prover"));
+  // `python3` can be a version manager's script, which is slow and depends on HOME.
+  const python = (await shell(folder, "python3 -c 'import sys; print(sys.executable)'")).trim();
   return {
-    python: ["env", `PYTHONPATH=${join(clients, "python")}`, "python3", "-B", `${source}.py`],
+    python: ["env", `PYTHONPATH=${join(clients, "python")}`, python, "-B", `${source}.py`],
     rust: [join(crate, "prover")],
     go: [join(module, "prover")],
   };

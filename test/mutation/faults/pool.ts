@@ -164,6 +164,17 @@ export const pool: readonly Mutation[] = [
     ),
   },
   {
+    id: "exit-taken-for-answer",
+    fault: "a job program that exits with 0 during its first job completes the task with half a result",
+    file: "worker-sim/commands/resident-program.ts",
+    before: "!has_answered && !job.must_answer;",
+    after: "!has_answered;",
+    killer: test(
+      "test/worker-sim/commands/whole-result.test.ts",
+      "completes no task by a silent exit, once its entry has answered",
+    ),
+  },
+  {
     id: "gpu-shared",
     fault: "all proofs of a pool run on its first GPU",
     file: "worker-sim/commands/slots.ts",

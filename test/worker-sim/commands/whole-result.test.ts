@@ -218,9 +218,12 @@ describe.runIf(process.platform === "linux").concurrent("a job's program", () =>
   });
 
   test.each([
-    ["in silence", ""],
-    ["after a log line", `echo '{"step":1}'; sleep 1;`],
-  ])("completes no task by an exit %s, once a program of its entry has answered", async (_, log) => {
+    ["completes no task by a silent exit, once its entry has answered", ""],
+    [
+      "completes no task by an exit after a log line, once its entry has answered",
+      `echo '{"step":1}'; sleep 1;`,
+    ],
+  ])("%s", async (_, log) => {
     const cut = `exec 3> "$out"; ${log} printf half >&3; exit`;
     const prover = program(`if [ $id = cut ]; then ${cut}; fi; printf whole > "$out"; echo {}`);
     await resultOf(prover);
