@@ -5,10 +5,11 @@ cd "$(dirname "$0")/.."
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 drivers=$PWD/test/clients/drivers
+provers=$PWD/test/clients/provers
 
 python3 -m venv "$work/python"
 "$work/python/bin/pip" install --quiet ruff==0.17.8 mypy==2.5.0 httpx2==2.14.0 -r examples/service/requirements.txt
-ruff=(--no-cache --config clients/python/pyproject.toml clients/python/troika examples/{python,service}/*.py "$drivers/driver.py")
+ruff=(--no-cache --config clients/python/pyproject.toml clients/python/troika examples/{python,service}/*.py "$drivers/driver.py" "$provers/prover.py")
 "$work/python/bin/ruff" format --check "${ruff[@]}"
 "$work/python/bin/ruff" check "${ruff[@]}"
 export MYPYPATH=clients/python MYPY_CACHE_DIR=$work/mypy
@@ -16,7 +17,7 @@ export MYPYPATH=clients/python MYPY_CACHE_DIR=$work/mypy
 "$work/python/bin/mypy" examples/python
 
 # examples/gnark needs its libraries for `go vet`, so its test runs that.
-gofmt -l clients/go examples/gnark "$drivers" | (! grep .)
+gofmt -l clients/go examples/gnark "$drivers" "$provers" | (! grep .)
 mkdir -p "$work/go/troika"
 cp clients/go/troika.go "$drivers/seam.go" "$work/go/troika" && cp "$drivers/driver.go" "$work/go"
 (cd "$work/go" && go mod init program 2>/dev/null && go vet -trimpath ./...)
@@ -27,7 +28,7 @@ rustfmt --check --edition 2024 examples/sp1/{guest,aggregator,prover}/src/main.r
 
 cd clients/rust
 export CARGO_TARGET_DIR=${CARGO_TARGET_DIR:-${TMPDIR:-/tmp}/troika-cargo-$UID} CARGO_PROFILE_DEV_DEBUG=0
-rustfmt --check --edition 2021 --config-path . src/lib.rs "$drivers/driver.rs"
+rustfmt --check --edition 2021 --config-path . src/lib.rs "$drivers/driver.rs" "$provers/prover.rs"
 cargo clippy --quiet --locked --all-targets -- -D warnings
 cargo clippy --quiet --locked --no-default-features -- -D warnings
 # Clippy checks the crate's own code against `rust-version`, and this checks the locked dependencies.
