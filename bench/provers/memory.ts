@@ -7,7 +7,7 @@
 // `--cpu-seconds` cancels the proofs early: each has allocated all its memory after about a third of its time.
 
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { availableParallelism, tmpdir } from "node:os";
 import { join } from "node:path";
 import { parseArgs } from "node:util";
 import { Machine } from "../../worker-sim/pool/machine.ts";
@@ -29,10 +29,7 @@ const { values, positionals } = parseArgs({
   },
 });
 const [prefix] = positionals;
-const [proofs, cores] = [
-  Number(values.proofs),
-  values.cores === undefined ? undefined : Number(values.cores),
-];
+const [proofs, cores] = [Number(values.proofs), Number(values.cores ?? availableParallelism())];
 const files = { zkey: `${prefix}.zkey`, wasm: values.wasm };
 const folder = mkdtempSync(join(tmpdir(), "troika-memory-"));
 

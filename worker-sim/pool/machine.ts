@@ -25,6 +25,10 @@ export interface MachineLimits {
   readonly address_bytes?: number | undefined;
 }
 
+export function allowedMemory({ memory_gb }: MachineLimits): number {
+  return memory_gb === undefined ? USABLE_SHARE * presentMemory() : memory_gb * 1e9;
+}
+
 /** The memory that one proof needs. */
 export interface Demand {
   /** What the proof shares with no other. */
@@ -76,7 +80,7 @@ export class Machine extends EventEmitter<{ change: [] }> {
     super();
     this.setMaxListeners(0);
     this.max_proofs = max_proofs;
-    const memory_bytes = memory_gb === undefined ? USABLE_SHARE * presentMemory() : memory_gb * 1e9;
+    const memory_bytes = allowedMemory({ memory_gb });
     this.memory_bytes = Math.min(memory_bytes, fixed_bytes + address_bytes);
     this.#setting = this.memory_bytes < memory_bytes ? "ulimit -v" : "MEMORY_GB";
     this.#fixed_bytes = fixed_bytes;

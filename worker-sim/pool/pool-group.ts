@@ -13,8 +13,8 @@ import { killOrphansOfDeadPools } from "../commands/orphans.ts";
 import type { CommandGroup } from "../commands/provers-file.ts";
 import { divideAddresses } from "../prover/address-space.ts";
 import { openCoreSets } from "../prover/core-sets.ts";
-import { estimateOf, fixedBytes } from "../prover/memory-estimate.ts";
 import { MEMORY_PER_ROW } from "../prover/noir/prover.ts";
+import { affordableCores, estimateOf, fixedBytes } from "../prover/memory-estimate.ts";
 import { createProver, type OpenProver, servedCircuits } from "../prover/prover.ts";
 import type { RegisteredCircuit } from "../prover/registered-circuit.ts";
 import { poolIdentities } from "../sealed/unsealing.ts";
@@ -22,7 +22,7 @@ import type { PoolConfiguration } from "./configuration.ts";
 import { deliverSpool } from "./delivery.ts";
 import { drainWhenIdle } from "./idle-exit.ts";
 import type { PoolLog } from "./log.ts";
-import { type Demand, Machine, NO_DEMAND } from "./machine.ts";
+import { allowedMemory, type Demand, Machine, NO_DEMAND } from "./machine.ts";
 import type { PoolMetrics } from "./metrics.ts";
 import { createPool, type Pool } from "./pool.ts";
 import { followCircuits, type Subpool } from "./registered-circuits.ts";
@@ -45,8 +45,8 @@ export async function createPoolGroup(options: PoolGroupOptions): Promise<PoolGr
   const { configuration, client, metrics, log, env, read_every_ms } = options;
   const { worker_id, threads, circuits, provers, drain_ms, idle_exit_ms, prefetch } = configuration;
   const { groups = [], hosts = {} } = provers ?? {};
-  const { proof_cores = availableParallelism() } = configuration;
-  const addresses = divideAddresses(threads, proof_cores);
+  const thread_cores = configuration.proof_cores ?? affordableCores(allowedMemory(configuration));
+  const addresses = divideAddresses(threads, thread_cores);
   const identities = await poolIdentities(configuration.identity_file);
   if (groups.length > 0) {
     const ended = await killOrphansOfDeadPools();
@@ -67,10 +67,7 @@ export async function createPoolGroup(options: PoolGroupOptions): Promise<PoolGr
     capabilities: ["files"],
     spool,
     recovered: deliverSpool({ client, log, signal: over.signal }, spool),
-    machine: new Machine(
-      { ...configuration, address_bytes: addresses?.data_bytes },
-      fixedBytes(threads, proof_cores),
-    ),
+    machine: new Machine({ ...configuration, address_bytes: addresses?.data_bytes }, fixedBytes(threads, thread_cores)),
     client,
     boot_id: randomUUID(),
     metrics,
@@ -92,6 +89,7 @@ export async function createPoolGroup(options: PoolGroupOptions): Promise<PoolGr
   const prover = createProver({
     threads,
     cores,
+    thread_cores,
     circuits: built_in,
     cache,
     rapidsnark,

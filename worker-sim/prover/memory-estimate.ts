@@ -14,6 +14,8 @@ const PROCESS_BYTES = 150e6;
 /** A proving thread keeps its code, its MSM buckets and its recent calculators between proofs. */
 const THREAD_BYTES = 90e6;
 const HELPER_BYTES = 60e6;
+/** Helpers get at most this share of the memory, unless the operator has chosen their number. */
+const HELPERS_SHARE = 0.25;
 
 /** A loaded point has six doubles for each coordinate in the base field, and the index of its scalar. */
 const [G1_BYTES, G2_BYTES] = [100, 196];
@@ -36,8 +38,13 @@ const CALCULATOR_STACK_BYTES = 16e6;
 /** The memory section follows the list of functions, which has about one byte for each. */
 const CALCULATOR_HEAD_BYTES = 1e6;
 
+/** How many cores a proof's threads use by default. A small container on a large host has memory for few helpers. */
+export function affordableCores(memory_bytes: number, cores: number = availableParallelism()): number {
+  return Math.min(cores, 1 + Math.floor((HELPERS_SHARE * memory_bytes) / HELPER_BYTES));
+}
+
 /** What the pool's process takes when all its threads and helpers have worked, and no proof runs. */
-export function fixedBytes(threads: number, cores: number = availableParallelism()): number {
+export function fixedBytes(threads: number, cores: number): number {
   return PROCESS_BYTES + threads * THREAD_BYTES + (cores - 1) * HELPER_BYTES;
 }
 

@@ -77,6 +77,8 @@ export interface ProverOptions {
   readonly threads: number;
   /** The cores that one proof may use while they are idle; all if absent. */
   readonly cores?: number | undefined;
+  /** Replaces `cores` for the built-in prover and snarkjs, whose threads take the memory of this process. */
+  readonly thread_cores?: number | undefined;
   /** Names of the circuits to prove; all if absent. */
   readonly circuits?: readonly string[];
   /** The cache has the files of registered circuits. Without it, none can be added. */
@@ -93,6 +95,7 @@ export const servedCircuits: readonly string[] = [...known.keys()];
 export function createProver({
   threads,
   cores,
+  thread_cores = cores,
   circuits = servedCircuits,
   cache,
   rapidsnark,
@@ -102,7 +105,7 @@ export function createProver({
   if (served.length !== circuits.length) throw new Error(`no such circuit among ${circuits.join(", ")}`);
   const registered = new Map<string, RegisteredCircuit>();
   const zkeys = new Map<string, string>();
-  const { run, triesBuiltIn, forget, close } = startThreads(threads, cores, built_in);
+  const { run, triesBuiltIn, forget, close } = startThreads(threads, thread_cores, built_in);
   const over = new AbortController();
   const programs = new Set<Promise<unknown>>();
   const proveNoir = createNoirProver(run, cores);

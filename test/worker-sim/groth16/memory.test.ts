@@ -7,7 +7,7 @@ import { expect, onTestFinished, test } from "vitest";
 import { type Demand, Machine } from "../../../worker-sim/pool/machine.ts";
 import { builtInFiles } from "../../../worker-sim/prover/built-in-files.ts";
 import { DOMAIN_MAX } from "../../../worker-sim/prover/groth16/limits.ts";
-import { estimateOf } from "../../../worker-sim/prover/memory-estimate.ts";
+import { affordableCores, estimateOf, fixedBytes } from "../../../worker-sim/prover/memory-estimate.ts";
 import { startThreads } from "../../../worker-sim/prover/threads.ts";
 import { CIRCUITS, circuitFiles, SCHEMES } from "../../circuits/index.ts";
 import { Random } from "../../simulation/random.ts";
@@ -89,6 +89,11 @@ test("every task of a mix of keys, wrong witnesses and cancellations ends, withi
   expect(totals.length).toBeGreaterThan(tasks.length);
   expect(Math.max(...totals)).toBeGreaterThan(Math.max(...sizes));
   expect([faults, machine.spare_bytes]).toEqual([[], machine.memory_bytes]);
+});
+
+test("a small container on a large host starts only the helpers that its memory holds", () => {
+  expect(fixedBytes(2, affordableCores(1.6e9, 64))).toBeLessThan(0.8e9);
+  expect([affordableCores(12.8e9, 16), affordableCores(1e6, 16)]).toEqual([16, 1]);
 });
 
 test("a key that the built-in prover does not get is estimated for snarkjs", async () => {
