@@ -222,7 +222,9 @@ describe.concurrent("a task does not pay for a machine's fault", () => {
     );
     const MEMORY_GB = ((fixedBytes(2, 1) + 1.25 * (await preimageBytes())) / 1e9).toFixed(9);
     const machine = (
-      await fleet.machine("", { env: { CIRCUITS: "large", CONCURRENCY: "2", PROOF_CORES: "1", PREFETCH: "0", MEMORY_GB } })
+      await fleet.machine("", {
+        env: { CIRCUITS: "large", CONCURRENCY: "2", PROOF_CORES: "1", PREFETCH: "0", MEMORY_GB },
+      })
     ).start();
     for (const task_id of tasks) expect(await fleet.ended(task_id)).toMatchObject(UNHARMED);
     // A pool with room for both asks for both in one pull.

@@ -27,20 +27,23 @@ async function startPool(gib: number, settings: NodeJS.ProcessEnv) {
   return { coordinator, closed, log: () => log };
 }
 
-test.runIf(process.platform === "linux").each([64, 8])("a pool proves within %i GiB of addresses", async (gib) => {
-  const { coordinator, log } = await startPool(gib, { CONCURRENCY: "2", PROOF_CORES: "2" });
-  const TASKS = 20;
-  for (let nth = 0; nth < TASKS; nth++) {
-    const [task_id, input] = [`task-${nth}`, preimage.input.parse({ preimage: ["1", "2"] })];
-    const { public_inputs } = atOnce(preimage.statement({ task_id, input, blinding: "1" }));
-    const secrets = { blinding: "1", context: public_inputs.at(-1) };
-    coordinator.queue.push({ circuit: "preimage", task_id, input: { ...input, ...secrets } });
-  }
-  const ended = () => coordinator.completed.size === TASKS || coordinator.failed.size > 0;
-  await expect.poll(ended, { timeout: 110_000 }).toBe(true);
-  expect([coordinator.completed.size, coordinator.failed.size], log()).toEqual([TASKS, 0]);
-  expect(log()).not.toContain("built-in prover");
-});
+test.runIf(process.platform === "linux").each([64, 8])(
+  "a pool proves within %i GiB of addresses",
+  async (gib) => {
+    const { coordinator, log } = await startPool(gib, { CONCURRENCY: "2", PROOF_CORES: "2" });
+    const TASKS = 20;
+    for (let nth = 0; nth < TASKS; nth++) {
+      const [task_id, input] = [`task-${nth}`, preimage.input.parse({ preimage: ["1", "2"] })];
+      const { public_inputs } = atOnce(preimage.statement({ task_id, input, blinding: "1" }));
+      const secrets = { blinding: "1", context: public_inputs.at(-1) };
+      coordinator.queue.push({ circuit: "preimage", task_id, input: { ...input, ...secrets } });
+    }
+    const ended = () => coordinator.completed.size === TASKS || coordinator.failed.size > 0;
+    await expect.poll(ended, { timeout: 110_000 }).toBe(true);
+    expect([coordinator.completed.size, coordinator.failed.size], log()).toEqual([TASKS, 0]);
+    expect(log()).not.toContain("built-in prover");
+  },
+);
 
 test.runIf(process.platform === "linux")("a pool names a limit that is too low when it starts", async () => {
   const { closed, log } = await startPool(8, { CONCURRENCY: "16" });

@@ -14,7 +14,9 @@ test("the limit of a cgroup counts", () => {
 test("a large proof waits for memory, runs alone, and is not passed by small ones", async () => {
   const machine = new Machine({ memory_gb: 4 });
   const begun: number[] = [];
-  const proofs = [1, 5, 2].map((gb) => machine.enter({ bytes: gb * GB }, signal).finally(() => begun.push(gb)));
+  const proofs = [1, 5, 2].map((gb) =>
+    machine.enter({ bytes: gb * GB }, signal).finally(() => begun.push(gb)),
+  );
   for (const [index, proof] of proofs.entries()) {
     await setImmediate();
     expect(begun).toEqual([1, 5, 2].slice(0, index + 1));
@@ -33,7 +35,8 @@ function builtIn(zkey: string, key_gb: number, own_gb: number, fallback_gb = 4 *
   return { bytes: own_gb * GB, built_in: { zkey, key_bytes: key_gb * GB, fallback_bytes: fallback_gb * GB } };
 }
 
-const isWaiting = (promise: Promise<unknown>) => Promise.race([promise.then(() => false), setImmediate(true)]);
+const isWaiting = (promise: Promise<unknown>) =>
+  Promise.race([promise.then(() => false), setImmediate(true)]);
 
 test("proofs with one key reserve it once, beside the pool's own memory", async () => {
   const machine = new Machine({ memory_gb: 8 }, 1 * GB);

@@ -67,7 +67,10 @@ export async function createPoolGroup(options: PoolGroupOptions): Promise<PoolGr
     capabilities: ["files"],
     spool,
     recovered: deliverSpool({ client, log, signal: over.signal }, spool),
-    machine: new Machine({ ...configuration, address_bytes: addresses?.data_bytes }, fixedBytes(threads, thread_cores)),
+    machine: new Machine(
+      { ...configuration, address_bytes: addresses?.data_bytes },
+      fixedBytes(threads, thread_cores),
+    ),
     client,
     boot_id: randomUUID(),
     metrics,

@@ -92,7 +92,9 @@ async function proveWithSnarkjs(
   const snarkjs = await loadSnarkjs();
   await useEngine(curve, is_fallback || witness.witness_size < SPREAD_SIGNALS_MIN ? 1 : cores);
   const zkey = files?.zkey ?? (await builtInContent(circuit, "zkey"));
-  const { proof, publicSignals: public_inputs } = await snarkjs[protocol].prove(zkey, witness.file).finally(() => is_fallback && dropEngine(curve));
+  const { proof, publicSignals: public_inputs } = await snarkjs[protocol]
+    .prove(zkey, witness.file)
+    .finally(() => is_fallback && dropEngine(curve));
   // PLONK and FFLONK throw for a witness that does not satisfy the key.
   if (protocol === "groth16") assertValid(circuit, header, { proof, public_inputs });
   return { proof, public_inputs };

@@ -38,7 +38,10 @@ export const memory: readonly Mutation[] = [
     file: "worker-sim/prover/prover.ts",
     before: "files: fetched, beforeSnarkjs",
     after: "files: fetched",
-    killer: test("test/files/pools.test.ts", "a wrong witness fails without snarkjs where that would exceed MEMORY_GB"),
+    killer: test(
+      "test/files/pools.test.ts",
+      "a wrong witness fails without snarkjs where that would exceed MEMORY_GB",
+    ),
   },
   {
     id: "key-loaded-by-each-proof",
@@ -65,7 +68,10 @@ export const memory: readonly Mutation[] = [
     file: CALCULATOR,
     before: "!body.equals(knownExponentiation(imports + i))",
     after: "body.length !== knownExponentiation(imports + i).length",
-    killer: test(FILES_TEST, "leaves a function that differs in one instruction, and any other file, as it is"),
+    killer: test(
+      FILES_TEST,
+      "leaves a function that differs in one instruction, and any other file, as it is",
+    ),
   },
   {
     id: "witness-only-before-its-rules",
