@@ -26,6 +26,8 @@ const BYTES_PER_DOMAIN_ELEMENT = 210;
 
 /** snarkjs takes 2.6 to 4 times the size of the key. */
 const SNARKJS_BYTES_PER_KEY_BYTE = 4;
+/** In a fallback, the thread also loads snarkjs and builds its engine, beside what it keeps of the built-in prover. */
+const FALLBACK_BYTES = 200e6;
 /** rapidsnark's process takes 1.2 to 1.6 times the size of the key, and the thread has the witness. */
 const RAPIDSNARK_BYTES_PER_KEY_BYTE = 2;
 
@@ -88,13 +90,13 @@ export async function estimateOf(
   const calculator = wasm_bytes + code_bytes;
   if (has.rapidsnark && (await suitsRapidsnark(zkey)))
     return { demand: { bytes: calculator + RAPIDSNARK_BYTES_PER_KEY_BYTE * size } };
-  const fallback_bytes = calculator + SNARKJS_BYTES_PER_KEY_BYTE * size;
-  if (header === undefined || !has.built_in) return { demand: { bytes: fallback_bytes } };
-  if (!fits(header)) return { demand: { bytes: fallback_bytes }, warning: sizeWarning(header) };
+  const snarkjs_bytes = calculator + SNARKJS_BYTES_PER_KEY_BYTE * size;
+  if (header === undefined || !has.built_in) return { demand: { bytes: snarkjs_bytes } };
+  if (!fits(header)) return { demand: { bytes: snarkjs_bytes }, warning: sizeWarning(header) };
   const { witness_size, domain } = header;
   const terms_bytes = await withSections(zkey, "zkey", async ({ length }) => length(GROTH16_SECTION.terms));
   // The sections A, B and C have a point for each signal. Points at infinity take no memory, but only a load finds them.
   const key_bytes = terms_bytes + (2 * G1_BYTES + G2_BYTES) * witness_size + G1_BYTES * domain;
   const bytes = calculator + BYTES_PER_SIGNAL * witness_size + BYTES_PER_DOMAIN_ELEMENT * domain;
-  return { demand: { bytes, built_in: { zkey, key_bytes, fallback_bytes } } };
+  return { demand: { bytes, built_in: { zkey, key_bytes, fallback_bytes: snarkjs_bytes + FALLBACK_BYTES } } };
 }

@@ -34,7 +34,13 @@ function needed(running: Iterable<Demand>): number {
 test("every task of a mix of keys, wrong witnesses and cancellations ends, within MEMORY_GB", async () => {
   const random = new Random(Number(process.env.SEED ?? 1));
   const kinds = await Promise.all(
-    KINDS.map(async (kind) => ({ ...kind, ...(await estimateOf(kind.files, BUILT_IN)) })),
+    KINDS.map(async (kind) => {
+      const { demand } = await estimateOf(kind.files, BUILT_IN);
+      // The fixed part of a fallback would dwarf these tiny keys, so it gets the proportion of a large key.
+      const fallback_bytes = 2 * needed([demand]);
+      const built_in = { ...(demand.built_in ?? expect.unreachable()), fallback_bytes };
+      return { ...kind, demand: { ...demand, built_in } };
+    }),
   );
   // The largest proof fits beside one small proof, but not beside two.
   const sizes = kinds.map(({ demand }) => needed([demand]));
