@@ -23,7 +23,9 @@ test.skipIf(!hasToolchains)("the example service loses no proof", { timeout: BUI
 });
 
 test("the manual shows the service's own code", () => {
-  const excerpts = examplesOf("languages").filter(({ text }) => text.startsWith("client = troika.AsyncClient"));
+  const excerpts = examplesOf("languages").filter(({ text }) =>
+    text.startsWith("client = troika.AsyncClient"),
+  );
   expect(excerpts).toHaveLength(1);
   for (const part of excerpts.flatMap(({ text }) => text.split(/\n\n+/)))
     expect(read("service.py")).toContain(part);

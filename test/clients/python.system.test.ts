@@ -68,7 +68,10 @@ describe.skipIf(!hasToolchains)("the client for Python", { timeout: 120_000 }, (
     const PROVERS_FILE = join(folder, "provers.json");
     writeFileSync(join(folder, "prover.py"), PROVER);
     writeFileSync(PROVERS_FILE, JSON.stringify({ circuits: { echo: { run, job: "{job}" } } }));
-    cluster = await startCluster({ pool: { PROVERS_FILE, CIRCUITS: "echo,preimage" }, variables: { REPLICAS: "1" } });
+    cluster = await startCluster({
+      pool: { PROVERS_FILE, CIRCUITS: "echo,preimage" },
+      variables: { REPLICAS: "1" },
+    });
     for (const name of ["echo", "idle"]) await cluster.client.circuits.put(name, { system: "external" });
   }, 180_000);
 
@@ -230,8 +233,10 @@ with socket.create_server(("127.0.0.1", 0)) as silent:
   });
 
   // With https, the connections are still in their handshake.
-  test.for(["http", "https"])("cancelled waits over %s leave no connection and no asyncio task", async (scheme) => {
-    const printed = await python(`${SILENT_HOST}
+  test.for(["http", "https"])(
+    "cancelled waits over %s leave no connection and no asyncio task",
+    async (scheme) => {
+      const printed = await python(`${SILENT_HOST}
 async def main():
     server, url = await silent_url("${scheme}")
     client = troika.AsyncClient(url)
@@ -259,8 +264,9 @@ async def main():
     server.close()
 
 asyncio.run(main())`);
-    expect(printed).toBe("0\n");
-  });
+      expect(printed).toBe("0\n");
+    },
+  );
 
   test("clients work in one event loop after another, without close()", async () => {
     const printed = await python(`
