@@ -61,7 +61,13 @@ test("a log line in JSON is not the answer of a resident program", async () => {
   const options = shell(`while read job; do echo '{"level":"warn","error":"slow"}'; echo "$0"; done`);
   const program = startResident(options, undefined);
   const { stdout } = await program
-    .prove({ ...options, line: "job", onProgress: undefined, expected: { paths: [], read: async () => {} } })
+    .prove({
+      ...options,
+      line: "job",
+      must_answer: false,
+      onProgress: undefined,
+      expected: { paths: [], read: async () => {} },
+    })
     .finally(program.end);
   expect(isValid(await readResult("groth16", none, stdout))).toBe(true);
 });

@@ -49,7 +49,7 @@ test.runIf(process.platform === "linux").each([
     // The clock gains a second whenever the slot hears that its GPU is wanted.
     const clock = vi.spyOn(performance, "now").mockImplementation(() => (now += 1_000));
     onTestFinished(() => clock.mockRestore());
-    const program = { runs: true, prove: vi.fn(), end: vi.fn() };
+    const program = { runs: true, answers_jobs: true, prove: vi.fn(), end: vi.fn() };
     await slots.with({ circuit: "c", signal }, async (slot) => {
       slot.resident = {
         circuit: "c",
