@@ -5,6 +5,7 @@ import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
 import { encode } from "../../src/protocol/json-text.ts";
 import { startAttempt } from "../../src/router/cluster-client/call.ts";
 import { FORWARD_MS } from "../../src/router/cluster-client/cluster-client.ts";
+import { probeLeader } from "../../src/router/cluster-client/find-leader.ts";
 import { forward } from "../../src/router/cluster-client/leader-request.ts";
 import { overloadedError } from "../support/production-rules.ts";
 import {
@@ -14,6 +15,7 @@ import {
   hang,
   later,
   NAMES,
+  type Name,
   noLeader,
   notLeader,
   PROPOSE,
@@ -171,6 +173,20 @@ describe("finding the leader", () => {
     fake.behave("coordinator-3", () => applied(1));
     await fake.forward();
     expect(fake.calls.map(({ body }) => body)).toEqual([PROPOSE, PROPOSE, PROPOSE]);
+  });
+});
+
+describe("a probe during a deployment", () => {
+  it("leaves a new learner out of the majority, although the older leader names no voters", async () => {
+    const fake = fakeGroup();
+    const learner = "coordinator-4" as Name;
+    const idle = { term: 4, leader: "coordinator-1", asleep: true } as const;
+    fake.observed("coordinator-1", { ...idle, leads: true, ready: true });
+    fake.observed("coordinator-2", idle);
+    fake.observed(learner, { ...idle, voters: NAMES, learner: true });
+    const group = { ...fake.group, names: [...NAMES, learner] };
+    const { result } = await timed(probeLeader(group, { request_id: "r", timeout_ms: 300, grace_ms: 50 }));
+    expect(result).toMatchObject({ name: "coordinator-1", ready: true });
   });
 });
 

@@ -60,10 +60,14 @@ function better(a: Leadership, b: Leadership): boolean {
   return a.leads || (!b.leads && b.leader === undefined);
 }
 
-/** What the answers so far say. Only voters count towards a majority. Where an older replica names none, all members count. */
+/**
+ * What the answers so far say. Only voters count towards a majority. Where an older replica names none, every member counts that does
+ * not call itself a learner.
+ */
 function tally(views: readonly Leadership[], names: readonly ReplicaName[]) {
   const best = views.reduce<Leadership | undefined>((a, b) => (a && !better(b, a) ? a : b), undefined);
-  const voters = best?.voters ?? names;
+  const mayVote = (name: ReplicaName): boolean => !views.some((view) => view.name === name && view.learner);
+  const voters = best?.voters ?? names.filter(mayVote);
   const majority = Math.floor(voters.length / 2) + 1;
   const votes = views.filter(({ name, learner }) => voters.includes(name) && learner !== true);
   const hasMajority = votes.length >= majority;

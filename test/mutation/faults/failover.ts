@@ -181,7 +181,7 @@ export const failover: readonly Mutation[] = [
     id: "learners-in-majority",
     fault: "/readyz answers 503 while one voter and a learner are down",
     file: FIND_LEADER,
-    before: "best?.voters ?? names",
+    before: "best?.voters ?? names.filter(mayVote)",
     after: "names",
     killer: table("it is ready without one voter and a learner"),
   },
