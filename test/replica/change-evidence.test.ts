@@ -80,3 +80,23 @@ test("a transfer fails if another replica is elected", async () => {
     detail: expect.stringContaining("was elected instead"),
   });
 });
+
+test("repeated transfers get past two of five voters that cannot ask for votes", async () => {
+  const { platform, time, leader, followers: mute } = group;
+  const healthy = ["coordinator-4", "coordinator-5"];
+  for (const node_id of healthy) {
+    await time.outcome(ask({ change: "add", node_id }));
+    expect(await time.outcome(ask({ change: "promote", node_id }))).toMatchObject({ type: "changed" });
+  }
+  platform.fate = (call) => {
+    const isLost = mute.includes(call.from.name) || (mute.includes(call.to) && call.carries("timeout-now"));
+    return isLost ? "lost" : "arrives";
+  };
+  for (const to of mute)
+    expect(await time.outcome(ask({ change: "transfer", to }))).toMatchObject({ code: "transfer-failed" });
+  expect(group.leader).toBe(leader);
+  expect(await time.outcome(ask({ change: "transfer" }))).toMatchObject({
+    type: "transferred",
+    leader: expect.toBeOneOf(healthy),
+  });
+});

@@ -36,8 +36,8 @@ export interface LeadershipTransferOptions {
 
 export class LeadershipTransfer {
   readonly #options: LeadershipTransferOptions;
-  /** A voter that stores all entries may still be unable to ask for votes. Only a failed transfer shows that. */
-  #failed: { readonly successor: string; readonly at: number } | undefined;
+  /** When the last transfer to each voter failed. A voter that stores all entries may still be unable to ask for votes. */
+  readonly #failedAt = new Map<string, number>();
 
   constructor(options: LeadershipTransferOptions) {
     this.#options = options;
@@ -47,9 +47,8 @@ export class LeadershipTransfer {
   best(candidates: readonly string[]): string | undefined {
     const { raft, members, id: own, now } = this.#options;
     if (raft.status.role !== "leader") return undefined;
-    const failed = this.#failed;
     const isAvoided = (id: string): number =>
-      Number(id === failed?.successor && now() < failed.at + AVOID_MS);
+      Number(now() < (this.#failedAt.get(id) ?? Number.NEGATIVE_INFINITY) + AVOID_MS);
     return candidates
       .filter((id) => id !== own && members.reaches(id) && !members.states.differs(id))
       .sort((a, b) => isAvoided(a) - isAvoided(b) || members.storedBy(b) - members.storedBy(a))[0];
@@ -61,7 +60,7 @@ export class LeadershipTransfer {
    */
   async to(successor: string, barrier: number): Promise<ChangeAnswer> {
     const answer = await this.#transfer(successor, barrier);
-    if (answer.type === "change-refused") this.#failed = { successor, at: this.#options.now() };
+    if (answer.type === "change-refused") this.#failedAt.set(successor, this.#options.now());
     return answer;
   }
 
