@@ -1,6 +1,7 @@
 /** The memory that the proofs of a pool share. */
 import { setImmediate } from "node:timers/promises";
 import { expect, onTestFinished, test, vi } from "vitest";
+import { lockOneOf } from "../../worker-sim/commands/machine-locks.ts";
 import { type Demand, Machine } from "../../worker-sim/pool/machine.ts";
 
 const GB = 1e9;
@@ -88,6 +89,26 @@ test("a cancelled fallback holds up nobody", async () => {
   await later;
   expect(machine.spare_bytes / GB).toBe(2);
 });
+
+// The other pool may have a fallback that waits in the same way, and then neither would ever release its lock.
+test.runIf(process.platform === "linux")(
+  "a fallback does not wait for a proof that waits for another pool",
+  async () => {
+    const machine = new Machine({ memory_gb: 5, max_proofs: 2 });
+    const [demand, abort] = [builtIn("a", 1, 1), new AbortController()];
+    const wrong = await machine.enter(demand, abort.signal);
+    const unlock = await lockOneOf(["proof-0", "proof-1"], signal);
+    onTestFinished(() => abort.abort());
+    const later = machine.enter(demand, abort.signal);
+    const fallback = wrong.fallBack();
+    expect(await isWaiting(fallback).finally(unlock)).toBe(false);
+    expect([await isWaiting(later), machine.spare_bytes / GB]).toEqual([true, 1]);
+    wrong.leave();
+    const { leave } = await later;
+    expect(machine.spare_bytes / GB).toBe(3);
+    leave();
+  },
+);
 
 test("a fallback that can never fit fails its attempt as no-proof", async () => {
   const proof = await new Machine({ memory_gb: 4.5 }, 1 * GB).enter(builtIn("a", 1, 1), signal);

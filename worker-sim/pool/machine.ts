@@ -92,13 +92,14 @@ export class Machine extends EventEmitter<{ change: [] }> {
   }
 
   /** How many more such proofs could start now. */
-  room({ bytes, built_in }: Demand): number {
+  room(demand: Demand): number {
+    return Math.min(this.#fitting(demand), (this.max_proofs ?? Infinity) - this.#proofs);
+  }
+
+  #fitting({ bytes, built_in }: Demand): number {
     const key_bytes = built_in === undefined || this.#keys.has(built_in.zkey) ? 0 : built_in.key_bytes;
     const fitting = bytes === 0 ? Infinity : Math.floor((this.spare_bytes - key_bytes) / bytes);
-    return Math.min(
-      Math.max(fitting, this.#bytes === 0 ? 1 : 0),
-      (this.max_proofs ?? Infinity) - this.#proofs,
-    );
+    return Math.max(fitting, this.#bytes === 0 ? 1 : 0);
   }
 
   /** @throws {ProverError} if such a proof must not be tried: the kernel would kill the whole pool, with its other proofs */
@@ -126,17 +127,19 @@ export class Machine extends EventEmitter<{ change: [] }> {
     };
     this.#waiting.push(ticket);
     try {
-      while (this.#falling_back.length > 0 || this.#waiting[0] !== ticket || this.room(demand) < 1)
-        await once(this, "change", { signal });
-      // The memory is reserved before the wait for the lock, because a fallback could take it meanwhile.
+      while (this.#waiting[0] !== ticket || this.room(demand) < 1) await once(this, "change", { signal });
       this.#proofs++;
+      try {
+        // The lock comes before the memory. Otherwise the fallbacks of two pools could each wait for a proof that needs the other's lock.
+        const locks = Array.from({ length: this.max_proofs ?? 0 }, (_, index) => `proof-${index}`);
+        if (locks.length > 0) unlock = await lockOneOf(locks, signal);
+        while (this.#falling_back.length > 0 || this.#fitting(demand) < 1)
+          await once(this, "change", { signal });
+      } catch (error) {
+        leave();
+        throw error;
+      }
       this.#hold(ticket, demand);
-      const locks = Array.from({ length: this.max_proofs ?? 0 }, (_, index) => `proof-${index}`);
-      if (locks.length > 0)
-        unlock = await lockOneOf(locks, signal).catch((error: unknown) => {
-          leave();
-          throw error;
-        });
       return { leave, fallBack: () => this.#fallBack(ticket, signal) };
     } finally {
       this.#waiting.splice(this.#waiting.indexOf(ticket), 1);
