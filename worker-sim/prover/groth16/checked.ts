@@ -22,6 +22,8 @@ import { type LoadedKey, loadKey, loadWitness, publicSignalsOf } from "./key.ts"
 import { computeMsms } from "./proof.ts";
 
 const VERIFIERS_MAX = 16;
+/** V8 uses these words when the system refuses memory for a buffer or for WebAssembly. */
+const REFUSED_MEMORY = /allocation failed|(?:could not|cannot) allocate/i;
 
 const loader = readFileSync(createRequire(import.meta.url).resolve(MCL_LOADER), "utf8");
 const bn254 = bn254OnMcl(compiled(Buffer.from(moduleIn(loader), "base64")));
@@ -58,16 +60,22 @@ export function assertValid(circuit: string, header: ProvingKey, made: ThreadPro
   );
 }
 
-/** Returns undefined after a fault of the arithmetic. @throws {BadFile} */
-export async function loadChecked(path: string, header: ProvingKey): Promise<LoadedKey | undefined> {
-  verifierOf(header);
-  return loadKey(path, header).catch((error: unknown) => {
-    if (error instanceof BadFile) throw error;
-    return undefined;
-  });
+/** Throws unless the error can be a fault of the arithmetic. The text of such a fault could quote a value from before the blinding. */
+function dropFault(error: unknown): undefined {
+  if (error instanceof BadFile) throw error;
+  // snarkjs would need even more memory.
+  if (error instanceof RangeError && REFUSED_MEMORY.test(error.message))
+    throw new ProverError("out-of-memory", "the system has refused memory to the built-in prover");
+  return undefined;
 }
 
-/** Returns undefined if the proof is invalid, because the witness is wrong or the prover has a fault. @throws {BadFile} */
+/** Returns undefined after a fault of the arithmetic. @throws {BadFile | ProverError} */
+export async function loadChecked(path: string, header: ProvingKey): Promise<LoadedKey | undefined> {
+  verifierOf(header);
+  return loadKey(path, header).catch(dropFault);
+}
+
+/** Returns undefined if the proof is invalid, because the witness is wrong or the prover has a fault. @throws {BadFile | ProverError} */
 export async function proveBuiltIn(
   key: LoadedKey,
   { file, witness_size }: Witness,
@@ -80,10 +88,8 @@ export async function proveBuiltIn(
     const { msms, msm_sizes } = computeMsms(key, witness, helpThrough(helpers));
     const proof = proofOf(blinded(unblinded(msms, verifying_key), verifying_key));
     const made = { proof, public_inputs: publicSignalsOf(witness, verifying_key.nPublic) };
-    if (isValid(header, made)) return { ...made, msm_sizes };
+    return isValid(header, made) ? { ...made, msm_sizes } : undefined;
   } catch (error) {
-    // Any other error is dropped unread, because it could quote a value from before the blinding.
-    if (error instanceof BadFile) throw error;
+    return dropFault(error);
   }
-  return undefined;
 }
