@@ -4,7 +4,7 @@ import { readFileSync } from "node:fs";
 import { describe, expect, test } from "vitest";
 import type { StoredFile } from "../../src/client/index.ts";
 import type { Answer } from "./driver.ts";
-import { buildReleasedDrivers, hasToolchains, HELPERS } from "./programs.ts";
+import { buildReleasedDrivers, HELPERS, hasToolchains } from "./programs.ts";
 import { inTurn } from "./relays.ts";
 import { cluster, connect, each, newPath, SUBMISSION, unique, useCluster, written } from "./suite.ts";
 

@@ -9,7 +9,7 @@ import { type CertificateFiles, ensureCertificate } from "../../cli/local-cluste
 import { startCluster, type TestCluster } from "../../testing/index.ts";
 import { entryOf } from "../support/tokens.ts";
 import { type Request, startDriver } from "./driver.ts";
-import { BUILD_MS, buildDrivers, type Commands, type Language, HELPERS } from "./programs.ts";
+import { BUILD_MS, buildDrivers, type Commands, HELPERS, type Language } from "./programs.ts";
 import { type Reply, startRelays } from "./relays.ts";
 
 export const PART_BYTES = 64 * 1_024;

@@ -80,8 +80,7 @@ export class Router {
     const cluster = this.#cluster;
     const lease = cluster.state.lease(lease_id);
     if (lease === undefined) throw errorOf("lease-unknown", "no such lease", this.#founding_id);
-    if (lease.attempt.worker_id !== worker_id)
-      throw errorOf("lease-superseded", "another worker's lease");
+    if (lease.attempt.worker_id !== worker_id) throw errorOf("lease-superseded", "another worker's lease");
     const pull = next?.boot_id && {
       boot_id: next.boot_id,
       max: next.max ?? 1,

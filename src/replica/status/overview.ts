@@ -1,7 +1,7 @@
 /** What a replica contributes to the overview: itself, and the cluster as it knows it. */
 import { headline } from "../../api/headline.ts";
-import { validText } from "../../api/valid-text.ts";
 import type { CircuitOverview } from "../../api/overview.ts";
+import { validText } from "../../api/valid-text.ts";
 import { digestOfTokens } from "../../config/token-folder.ts";
 import { nameOf } from "../../protocol/replica-id.ts";
 import type { ClusterReport, ReplicaReport } from "../../protocol/rpc.ts";
