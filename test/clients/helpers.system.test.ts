@@ -151,6 +151,24 @@ describe.skipIf(!hasToolchains)("the job helpers", () => {
     }
   });
 
+  test.for(["list", "shell", "timeout", "quoted"])(
+    "python: clients do not see the arguments of a failed child (%s)",
+    async (how) => {
+      const { message } = await start("python").failure({ do: "secret", how });
+      expect(message).toMatch(/exit status 3|timed out/);
+      expect(message).not.toContain("private-witness");
+    },
+  );
+
+  test("python: a child that cannot start is the machine's fault, and a missing file is not", async () => {
+    const { failure } = start("python");
+    const [absent, plain] = [join(root, "absent"), join(root, "not-executable")];
+    writeFileSync(plain, "");
+    for (const path of [absent, plain])
+      expect(await failure({ do: "start", path }), path).toMatchObject({ fault: "machine" });
+    expect(await failure({ do: "read", path: absent })).toMatchObject({ fault: "task" });
+  });
+
   test("python: an async prover keeps its subprocess between tasks", async () => {
     const { result } = start("python");
     const pid = await result({ do: "shell" });

@@ -10,12 +10,12 @@ import os
 import stat
 import sys
 import traceback
-from collections.abc import Awaitable, Callable, Mapping
+from collections.abc import Awaitable, Callable, Iterator, Mapping
 from contextlib import closing, suppress
 from dataclasses import dataclass
 from functools import cached_property
 from pathlib import Path
-from subprocess import CalledProcessError
+from subprocess import CalledProcessError, TimeoutExpired
 from typing import Any
 
 _NO_PROOF = 65
@@ -223,29 +223,35 @@ def _answer(prove: Callable[[Job], object], job: Job, loop: _Loop) -> dict[str, 
     except (KeyboardInterrupt, SystemExit):
         raise
     except NoProof as error:
-        return {"error": _shortened(str(error)) or "the input has no proof", "exit": _NO_PROOF}
+        return {"error": _message(error) or "the input has no proof", "exit": _NO_PROOF}
     except OtherProgram as error:
         return {"error": str(error), "exit": 75, "program_vkey": error.own_key}
     # The panic of a library in Rust is no Exception.
     except BaseException as error:
         traceback.print_exc()
-        child = _failed_child(error)
+        child = next((cause for cause in _chain(error) if isinstance(cause, CalledProcessError)), None)
         # With `capture_output`, only the exception has the words in which the pool looks for a fault of the machine.
         if child and (words := child.stderr):
             print(words.decode(errors="replace") if isinstance(words, bytes) else words, file=sys.stderr, flush=True)
-        return {"error": _shortened(f"{type(error).__name__}: {error}"), "exit": _exit_code(error, child)}
+        return {"error": f"{type(error).__name__}: {_message(error)}", "exit": _exit_code(error, child)}
     return {}
 
 
-def _failed_child(error: BaseException | None) -> CalledProcessError | None:
-    """Finds the failure of a child process in an exception, or among its causes."""
+def _chain(error: BaseException | None, *, suppressed: bool = False) -> Iterator[BaseException]:
+    """Yields an exception and its causes. With `suppressed`, it also yields those that `from None` has hidden."""
     seen = set()
-    while error is not None and not isinstance(error, CalledProcessError):
-        if id(error) in seen:
-            return None
+    while error is not None and id(error) not in seen:
         seen.add(id(error))
-        error = error.__cause__ if error.__suppress_context__ else error.__context__
-    return error
+        yield error
+        error = error.__cause__ or (error.__context__ if suppressed or not error.__suppress_context__ else None)
+
+
+def _is_failed_start(error: BaseException) -> bool:
+    """Only its origin tells a missing program from a missing file of the task."""
+    if not isinstance(error, OSError) or error.errno not in (errno.ENOENT, errno.EACCES, errno.ENOEXEC):
+        return False
+    modules = [frame.f_globals.get("__name__") for frame, _ in traceback.walk_tb(error.__traceback__)]
+    return modules[-1:] == ["subprocess"]
 
 
 def _exit_code(error: BaseException, child: CalledProcessError | None) -> int:
@@ -256,11 +262,18 @@ def _exit_code(error: BaseException, child: CalledProcessError | None) -> int:
         return 71
     if isinstance(error, OSError) and error.errno in (errno.ENOSPC, errno.ENOMEM):
         return 71
+    if any(map(_is_failed_start, _chain(error))):
+        return 127
     # Another program may mean something else by 65, which would fail the task for good.
     return child.returncode if child and child.returncode not in (0, _NO_PROOF) else 1
 
 
-def _shortened(message: str) -> str:
+def _message(error: BaseException) -> str:
+    """What clients may read. The errors of `subprocess` quote a child's arguments, which can be secret."""
+    message = str(error)
+    for cause in _chain(error, suppressed=True):
+        if isinstance(cause, (CalledProcessError, TimeoutExpired)):
+            message = message.replace(f"'{cause.cmd}'", "'…'").replace(repr(cause.cmd), "'…'")
     if len(message) <= 2 * _MESSAGE_END_LENGTH:
         return message
     return f"{message[:_MESSAGE_END_LENGTH]} … {message[-_MESSAGE_END_LENGTH:]}"

@@ -21,6 +21,18 @@ def run_child(script: str, how: str | None) -> None:
         raise RuntimeError("the child has failed") from error
 
 
+def pass_secret(how: str) -> None:
+    """Gives a child a secret that the pool does not know, and so cannot redact."""
+    script = f"{'exec sleep 60' if how == 'timeout' else 'exit 3'} # 'private-witness'"
+    command = script if how == "shell" else ["sh", "-c", script]
+    try:
+        subprocess.run(command, shell=how == "shell", check=True, timeout=0.01 if how == "timeout" else None)
+    except subprocess.CalledProcessError as error:
+        if how == "quoted":
+            raise troika.NoProof(f"{error} {error!r}") from None
+        raise
+
+
 async def ask_shell(job: troika.Job) -> None:
     """Keeps a subprocess between tasks."""
     global shell
@@ -42,6 +54,12 @@ def prove(job: troika.Job) -> object:
             signal.pause()
         case "child":
             run_child(job.input["script"], job.input.get("how"))
+        case "secret":
+            pass_secret(job.input["how"])
+        case "start":
+            subprocess.run([job.input["path"]], check=True)
+        case "read":
+            Path(job.input["path"]).read_bytes()
         case "long":
             raise troika.NoProof(f"first words {'€' * 5_000_000} last words")
         case "other-program":
