@@ -77,6 +77,29 @@ test("fallbacks give up their memory, and run in turn before any new proof", asy
   expect(await waiting()).toEqual([false, false, false]);
 });
 
+test("a proof that waits for the disk lends its memory to a fallback, and gets it back before any new proof", async () => {
+  const machine = new Machine({ memory_gb: 5 });
+  const enter = () => machine.enter(builtIn("a", 1, 1), signal);
+  const [wrong, blocked] = [await enter(), await enter()];
+  const fallback = wrong.fallBack();
+  expect(await isWaiting(fallback)).toBe(true);
+  blocked.suspend();
+  expect(await isWaiting(fallback)).toBe(false);
+  const later = machine.enter(builtIn("b", 2, 2), signal);
+  const resumed = blocked.resume();
+  expect(await isWaiting(resumed)).toBe(true);
+  wrong.leave();
+  expect(await Promise.all([resumed, later].map(isWaiting))).toEqual([false, true]);
+  blocked.leave();
+  await later;
+});
+
+test("a proof is refused if the machine cannot hold it beside the pool itself", () => {
+  const limit = vi.spyOn(process, "constrainedMemory").mockReturnValue(GB);
+  onTestFinished(() => limit.mockRestore());
+  expect(() => new Machine({}, 0.2 * GB).assertFits(builtIn("a", 0.6, 0.3))).toThrow("a proof needs about");
+});
+
 test("a cancelled fallback holds up nobody", async () => {
   const machine = new Machine({ memory_gb: 5 });
   const [demand, abort] = [builtIn("a", 1, 1), new AbortController()];

@@ -240,7 +240,9 @@ export function createJobRunner(options: JobRunnerOptions): JobRunner {
         const disk = disks.get(job);
         await disk?.all.begin(disk.own, job.abort.signal, () => {
           jobs.note(job, "The proof waits until other tasks have left room on the disk.");
+          reservation?.suspend();
         });
+        await reservation?.resume();
         jobs.note(job, undefined);
         jobs.move(job, "starting");
         const held_ms = performance.now() - job.received_at;

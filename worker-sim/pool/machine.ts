@@ -51,6 +51,10 @@ export interface Reservation {
    * @throws {ProverError} if snarkjs can never fit
    */
   fallBack(): Promise<void>;
+  /** Gives up the memory while the proof waits for other proofs, which may themselves wait for memory. */
+  suspend(): void;
+  /** Waits for the memory that `suspend` has given up, if any. */
+  resume(): Promise<void>;
   leave(): void;
 }
 
@@ -72,8 +76,8 @@ export class Machine extends EventEmitter<{ change: [] }> {
   #bytes = 0;
   #proofs = 0;
   readonly #waiting: symbol[] = [];
-  /** These go before `#waiting`, whose first proof may wait for their places under `max_proofs`. */
-  readonly #falling_back: symbol[] = [];
+  /** Admitted proofs that wait for memory again. They go before `#waiting`, whose first proof may wait for their places under `max_proofs`. */
+  readonly #regaining: symbol[] = [];
 
   /** @param fixed_bytes what the process and its threads take without a proof */
   constructor({ max_proofs, memory_gb, address_bytes = Infinity }: MachineLimits = {}, fixed_bytes = 0) {
@@ -107,7 +111,7 @@ export class Machine extends EventEmitter<{ change: [] }> {
     const needed = bytes + (built_in?.key_bytes ?? 0);
     // The estimates for other provers are generous. That of the built-in prover is close, so the memory must really exist.
     const existing = built_in === undefined ? Infinity : Math.max(this.memory_bytes, presentMemory());
-    if (needed <= Math.min(2 * this.memory_bytes, existing)) return;
+    if (needed <= Math.min(2 * this.memory_bytes, existing - this.#fixed_bytes)) return;
     throw new ProverError(
       "out-of-memory",
       `a proof needs about ${size(needed)}, but this pool has ${size(this.memory_bytes)} (${this.#setting})`,
@@ -117,7 +121,8 @@ export class Machine extends EventEmitter<{ change: [] }> {
   /** Waits for room. An abort of `signal` also ends the wait of a later `fallBack`. */
   async enter(demand: Demand, signal: AbortSignal): Promise<Reservation> {
     this.assertFits(demand);
-    if (demand.bytes === 0 && this.max_proofs === undefined) return { async fallBack() {}, leave() {} };
+    if (demand.bytes === 0 && this.max_proofs === undefined)
+      return { async fallBack() {}, suspend() {}, async resume() {}, leave() {} };
     const ticket = Symbol();
     let unlock: (() => void) | undefined;
     const leave = () => {
@@ -133,14 +138,21 @@ export class Machine extends EventEmitter<{ change: [] }> {
         // The lock comes before the memory. Otherwise the fallbacks of two pools could each wait for a proof that needs the other's lock.
         const locks = Array.from({ length: this.max_proofs ?? 0 }, (_, index) => `proof-${index}`);
         if (locks.length > 0) unlock = await lockOneOf(locks, signal);
-        while (this.#falling_back.length > 0 || this.#fitting(demand) < 1)
+        while (this.#regaining.length > 0 || this.#fitting(demand) < 1)
           await once(this, "change", { signal });
       } catch (error) {
         leave();
         throw error;
       }
       this.#hold(ticket, demand);
-      return { leave, fallBack: () => this.#fallBack(ticket, signal) };
+      return {
+        leave,
+        fallBack: () => this.#fallBack(ticket, signal),
+        suspend: () => this.#hold(ticket, undefined),
+        resume: async () => {
+          if (!this.#held.has(ticket)) await this.#regain(ticket, demand, signal);
+        },
+      };
     } finally {
       this.#waiting.splice(this.#waiting.indexOf(ticket), 1);
       this.emit("change");
@@ -157,15 +169,20 @@ export class Machine extends EventEmitter<{ change: [] }> {
         `the built-in prover found no valid proof, so the witness probably does not satisfy the proving key. To confirm that with snarkjs, this pool would need about ${size(this.#fixed_bytes + bytes)}, but it has ${size(this.memory_bytes)} (${this.#setting})`,
       );
     }
-    this.#falling_back.push(ticket);
+    await this.#regain(ticket, { bytes }, signal);
+  }
+
+  /** Replaces the memory of an admitted proof, ahead of all new proofs. */
+  async #regain(ticket: symbol, demand: Demand, signal: AbortSignal): Promise<void> {
+    this.#regaining.push(ticket);
     try {
       // Two fallbacks that kept their memory could wait for each other.
       this.#hold(ticket, undefined);
-      while (this.#falling_back[0] !== ticket || bytes > this.spare_bytes)
+      while (this.#regaining[0] !== ticket || this.#fitting(demand) < 1)
         await once(this, "change", { signal });
-      this.#hold(ticket, { bytes });
+      this.#hold(ticket, demand);
     } finally {
-      this.#falling_back.splice(this.#falling_back.indexOf(ticket), 1);
+      this.#regaining.splice(this.#regaining.indexOf(ticket), 1);
       this.emit("change");
     }
   }

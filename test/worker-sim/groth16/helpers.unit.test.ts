@@ -2,17 +2,23 @@
 
 import { once } from "node:events";
 import { Worker } from "node:worker_threads";
-import { afterAll, expect, onTestFinished, test } from "vitest";
+import { afterAll, expect, onTestFinished, test, vi } from "vitest";
 import { emptyWitness, readProvingKey, WITNESS_HEAD_BYTES } from "../../../worker-sim/prover/binary-files.ts";
 import { supportsAvx2 } from "../../../worker-sim/prover/groth16/avx2.ts";
 import { groupOf } from "../../../worker-sim/prover/groth16/buckets.ts";
 import { Helpers } from "../../../worker-sim/prover/groth16/helpers.ts";
+import { proofOf, unblinded } from "../../../worker-sim/prover/groth16/blinding.ts";
 import { loadKey, loadWitness } from "../../../worker-sim/prover/groth16/key.ts";
 import { WORDS } from "../../../worker-sim/prover/groth16/limbs.ts";
 import { sharedArray } from "../../../worker-sim/prover/groth16/msm.ts";
-import { computeMsms, type Work } from "../../../worker-sim/prover/groth16/proof.ts";
+import { computeMsms, type Help, type Work } from "../../../worker-sim/prover/groth16/proof.ts";
 import { quotientWorkspace } from "../../../worker-sim/prover/groth16/quotient.ts";
-import { createProgress, isFinished, runNextPart } from "../../../worker-sim/prover/groth16/stages.ts";
+import {
+  abandon,
+  createProgress,
+  isFinished,
+  runNextPart,
+} from "../../../worker-sim/prover/groth16/stages.ts";
 import { circuitFiles } from "../../circuits/index.ts";
 import { seeded } from "../../proofs/random.ts";
 import { heldProof, unblindedProof } from "./on-threads.ts";
@@ -86,6 +92,14 @@ test("a helper that dies fails its proof, which does not wait for the lost part"
   expect(proof.work.progress.counters[1]).toBeLessThan(0);
   proof.release();
   expect(proof.finish).toThrow("a helper has failed");
+});
+
+test("a proof that has lost a helper is computed again without helpers", () => {
+  const { verifying_key } = key.header as never;
+  const proofWith = (help?: Help) => proofOf(unblinded(computeMsms(key, first, help).msms, verifying_key));
+  const offer = vi.fn((work: Work) => abandon(work.progress));
+  expect(proofWith({ cores: () => 2, offer })).toEqual(proofWith());
+  expect(offer).toHaveBeenCalledOnce();
 });
 
 test("a part waits until another thread has finished the stage before it", async () => {

@@ -94,5 +94,8 @@ export function computeMsms(
     unasked.offer(work);
     unasked = undefined;
   } while (runNextPart(stages, work.progress));
+  // A helper that dies leaves its part half done. That is no fault of the arithmetic or of the witness.
+  if (help !== undefined && !waitForParts(work.progress, work.progress.parts))
+    return computeMsms(key, witness);
   return { msms: resultsOf(work), msm_sizes };
 }
