@@ -76,7 +76,7 @@ async function observeFound<What extends keyof Observations>(
 async function clusterHealth(cluster: Cluster): Promise<Result<Observations["health"]>> {
   const found = await cluster.leadership();
   const view = await observeFound(cluster, found, "health");
-  if (!view.ok || view.value.raft.asleep !== true || found?.minority !== true) return view;
+  if (!view.ok || found?.minority !== true || view.value.raft.asleep !== true) return view;
   return { ok: true, value: { ...view.value, status: "unhealthy", reason: "no majority can be reached" } };
 }
 
