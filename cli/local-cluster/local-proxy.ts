@@ -22,7 +22,7 @@ import { type Problem, problem, problemReply } from "../../src/api/problem.ts";
 import { LAUNCHER_HEADER } from "../../src/config/configuration.ts";
 import { HOST } from "./layout.ts";
 import { serveLocalFile } from "./local-files.ts";
-import { roomProblem } from "./store-room.ts";
+import { reserveRoom } from "./store-room.ts";
 
 export interface LocalProxy {
   readonly port: number;
@@ -139,7 +139,7 @@ export async function openLocalProxy(options: LocalProxyOptions): Promise<LocalP
 
   const handle = (incoming: IncomingMessage, outgoing: ServerResponse): void => {
     if (options.files !== undefined && serveLocalFile(options.files, incoming, outgoing)) return;
-    const noRoom = options.state === undefined ? undefined : roomProblem(options.state, incoming);
+    const noRoom = options.state === undefined ? undefined : reserveRoom(options.state, incoming, outgoing);
     if (noRoom === undefined) passOn(incoming, outgoing);
     // Some clients read no answer until they have sent their body.
     else incoming.resume().once("end", () => answerProblem(incoming, outgoing, noRoom));

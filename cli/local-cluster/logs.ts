@@ -36,18 +36,32 @@ export function openLogs(directory: string, maxFileBytes = MAX_FILE_BYTES): Logs
   mkdirSync(directory, { recursive: true });
   const waiting = new Map<string, string>();
   const recent = new Map<string, string[]>();
+  /** The lines that could not be written, as on a full disk. They are dropped, and the cluster goes on. */
+  const gaps = new Map<string, { readonly lines: number; readonly reason: string }>();
   let timer: NodeJS.Timeout | undefined;
 
+  const append = (name: string, text: string) => {
+    const path = join(directory, `${name}.log`);
+    const bytes = statSync(path, { throwIfNoEntry: false })?.size;
+    // The user may have deleted the logs while the cluster runs.
+    if (bytes === undefined) mkdirSync(directory, { recursive: true });
+    else if (bytes > maxFileBytes) renameSync(path, `${path}.1`);
+    appendFileSync(path, text);
+  };
   const flush = () => {
     clearTimeout(timer);
     timer = undefined;
     for (const [name, text] of waiting) {
-      const path = join(directory, `${name}.log`);
-      const bytes = statSync(path, { throwIfNoEntry: false })?.size;
-      // The user may have deleted the logs while the cluster runs.
-      if (bytes === undefined) mkdirSync(directory, { recursive: true });
-      else if (bytes > maxFileBytes) renameSync(path, `${path}.1`);
-      appendFileSync(path, text);
+      const gap = gaps.get(name);
+      // The failed write may have ended within a line.
+      const notice = gap === undefined ? "" : `\nThis log lacks up to ${gap.lines} lines: ${gap.reason}\n`;
+      try {
+        append(name, notice + text);
+        gaps.delete(name);
+      } catch (error) {
+        const lines = (gap?.lines ?? 0) + text.split("\n").length - 1;
+        gaps.set(name, { lines, reason: (error as Error).message });
+      }
     }
     waiting.clear();
   };

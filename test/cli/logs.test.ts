@@ -1,5 +1,13 @@
 /** Logs: which file a line goes to, that files stay bounded, and reading their end. */
-import { mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
+import {
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  statSync,
+  symlinkSync,
+  writeFileSync,
+} from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { PassThrough } from "node:stream";
@@ -67,6 +75,24 @@ test("logs that were deleted while the cluster runs begin anew", () => {
   logs.write("router", "second");
   logs.flush();
   expect(contents("router")).toBe("second\n");
+});
+
+test("a full disk does not end the cluster, and the log later says how many lines it lacks", () => {
+  const logs = openLogs(directory);
+  const path = join(directory, "router.log");
+  symlinkSync("/dev/full", path);
+  for (const line of ["first", "second"]) {
+    logs.write("router", line);
+    logs.write("pool", line);
+    logs.flush();
+  }
+  rmSync(path);
+  for (const line of ["third", "fourth"]) {
+    logs.write("router", line);
+    logs.flush();
+  }
+  expect(contents("router")).toMatch(/^\nThis log lacks up to 2 lines: ENOSPC.*\nthird\nfourth\n$/);
+  expect(contents("pool")).toBe("first\nsecond\n");
 });
 
 test("the last lines of a file are read, however many are asked for", () => {

@@ -1,6 +1,6 @@
 /** The file store of a local cluster on a real disk of 20 MB. Mounting the disk needs root. */
 import { execFileSync, spawnSync } from "node:child_process";
-import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { mkdirSync, mkdtempSync, rmSync, statfsSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { describe, expect, type TestContext, test } from "vitest";
@@ -48,6 +48,19 @@ describe.concurrent("an upload fails within 30 s, names the cause, and can be re
       "file-limit",
       makeRoom,
     );
+  });
+
+  test("if each of its parts has room, but not those that are sent together", async (context) => {
+    const { url, disk, makeRoom } = await nearlyFull(context);
+    makeRoom();
+    const runtimePorts = [Number(new URL(url).port)];
+    const proxy = await openLocalProxy({ port: 0, runtimePorts, secret: "unused", state: disk });
+    context.onTestFinished(proxy.close);
+    const client = createClient({ url: `http://127.0.0.1:${proxy.port}`, retry_for_ms: 0 });
+    const upload = client.files.upload(bytesOf("four parts", 32e6), { signal: AbortSignal.timeout(30_000) });
+    await expect(upload).rejects.toMatchObject({ code: "file-limit" });
+    const { bavail, bsize } = statfsSync(disk);
+    expect(bavail * bsize).toBeGreaterThan(2e6);
   });
 
   test("if the disk becomes full while the store writes", async (context) => {
