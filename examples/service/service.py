@@ -25,8 +25,15 @@ async def collect() -> None:
         try:
             waits.add(*(id for (id,) in db.execute("SELECT id FROM proofs WHERE status = 'open'")))
             async for ended in waits:
-                result = await ended.result().read() if ended.status == "completed" else None
-                db.execute("UPDATE proofs SET status = ?, result = ? WHERE id = ?", (ended.status, result, ended.id))
+                status, result = str(ended.status), None
+                try:
+                    result = await ended.result().read() if status == "completed" else None
+                except troika.Refused as error:
+                    # After a restore without its files, no retry brings the result back.
+                    if error.code != "file-lost":
+                        raise
+                    status = "lost"
+                db.execute("UPDATE proofs SET status = ?, result = ? WHERE id = ?", (status, result, ended.id))
         except Exception:
             # The wait outlasts outages by itself. This is for a revoked token or a full disk.
             logging.exception("collecting has failed, and starts again")
