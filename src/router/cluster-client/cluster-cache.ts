@@ -22,6 +22,8 @@ export class ClusterCache {
   readonly observations = new ObservationCache();
   readonly proposals = new ProposalCoalescer();
   readonly #founders: readonly ReplicaName[];
+  /** The replica on this router's host. */
+  readonly #beside: ReplicaName | undefined;
   /** The members, as far as this isolate knows, and the log entry that made them members. */
   #members:
     | {
@@ -35,13 +37,14 @@ export class ClusterCache {
   /** When a request began to create the replicas. If that request is cancelled, a later one begins again. */
   #creatingSince = 0;
 
-  private constructor(founders: readonly ReplicaName[]) {
-    this.#founders = founders;
+  private constructor(configuration: Configuration) {
+    this.#founders = replicaNames(configuration);
+    this.#beside = configuration.hosts?.own;
   }
 
   static of(configuration: Configuration): ClusterCache {
     const { cluster_id } = configuration;
-    const cache = known.get(cluster_id) ?? new ClusterCache(replicaNames(configuration));
+    const cache = known.get(cluster_id) ?? new ClusterCache(configuration);
     known.set(cluster_id, cache);
     return cache;
   }
@@ -49,6 +52,12 @@ export class ClusterCache {
   /** The members: the configured replicas until one of them has answered. */
   get names(): readonly ReplicaName[] {
     return this.#members?.names ?? this.#founders;
+  }
+
+  /** Whom to ask for the leader. The replica of this host may have joined since, and all the known members may have left. */
+  get candidates(): readonly ReplicaName[] {
+    const { names } = this;
+    return this.#beside === undefined || names.includes(this.#beside) ? names : [...names, this.#beside];
   }
 
   /** Returns the recorded address of a member, or undefined if the one in the configuration applies. */
@@ -82,7 +91,7 @@ export class ClusterCache {
   create(ask: (name: ReplicaName, timeout_ms: number) => Promise<Leadership | undefined>): void {
     if (this.#created || isRecent(this.#creatingSince, CREATE_MS)) return;
     this.#creatingSince = Date.now();
-    void Promise.all(this.names.map((name) => ask(name, CREATE_MS))).then((answers) => {
+    void Promise.all(this.candidates.map((name) => ask(name, CREATE_MS))).then((answers) => {
       this.#created = true;
       for (const seen of answers) {
         if (seen === undefined) continue;

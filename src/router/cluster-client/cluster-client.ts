@@ -127,7 +127,7 @@ export class Cluster {
     this.#own = own;
     this.#group = {
       get names() {
-        return cache.names;
+        return cache.candidates;
       },
       transport,
       openProbes: new Map(),
