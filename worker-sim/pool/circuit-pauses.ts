@@ -10,7 +10,10 @@ const ADVICE = "Restart the pool with the right program, or register this one an
 export class CircuitPauses {
   readonly #pauses = new Map<string, { reason: string; until: number; count: number }>();
 
-  /** Starts a pause, unless one is running. Proofs that were already under way report the same mismatch, and must not lengthen the backoff. */
+  /**
+   * Pauses a circuit whose prover runs the wrong program. Calls during a pause are ignored, because proofs that were already under way fail
+   * for the same reason, and must not lengthen the backoff.
+   */
   begin(circuit: string, reason: string): void {
     if (this.has(circuit)) return;
     const count = this.#pauses.get(circuit)?.count ?? 0;

@@ -85,7 +85,7 @@ export function needsRestart(cause: FailureCause, errors_in_a_row: number): bool
 
 const CIRCUIT_PAUSE_MS = { first: 60_000, max: 3_600_000 };
 
-/** How long a circuit is paused whose prover has another program. */
+/** Returns how long to pause a circuit whose prover runs a different program than the registered one. */
 export function circuitPauseMs(earlier_pauses: number): number {
   return Math.min(CIRCUIT_PAUSE_MS.first * 2 ** earlier_pauses, CIRCUIT_PAUSE_MS.max);
 }
@@ -128,8 +128,8 @@ export function afterDirective(
 export const FRESH_MS = 1_000;
 
 /**
- * Whether a lease may start without a heartbeat that lists it as `proving`. A cluster that knows phases takes a lease away
- * while it waits, for an idle worker or because its circuit is paused.
+ * Whether a lease may start without a heartbeat that lists it as `proving`. A cluster that tracks the phases of leases (`phases`) can revoke a
+ * waiting lease, to give its task to an idle worker or because its circuit is paused.
  */
 export function startsUnasked(lease: {
   readonly phases: boolean;
@@ -139,7 +139,7 @@ export function startsUnasked(lease: {
   return !lease.phases || (lease.held_ms < FRESH_MS && !lease.reported_waiting);
 }
 
-/** The time from the end of a proof until its place has a new lease, with a wide margin. */
+/** The time from the end of a proof until the pool has the lease that replaces it, with a wide margin. */
 const TURNAROUND_MS = 1_000;
 const DEPTH_MAX = 6;
 
@@ -173,7 +173,7 @@ export function leasesToPull({ places, placed, held, unstarted, prefetch, room }
   return Math.max(0, Math.min(places - placed, room + prefetch - unstarted, LEASES_MAX - held));
 }
 
-/** How long the proofs of a circuit took: the first one of a program, which loads the key, and later ones. */
+/** The proving times of a circuit. The first proof after the prover's process has started includes the key load, and later proofs do not. */
 export interface Timings {
   readonly first_ms?: number;
   readonly later_ms?: number;

@@ -10,7 +10,7 @@ const FATAL =
   /^(?:panic: |fatal error: |runtime: out of memory|SIG[A-Z]+: |thread '.* panicked at |The application panicked|memory allocation of |terminate called )/i;
 /** On x86 Linux, SP1 shows the lines of its guest only in its debug log, after these words. */
 const SP1_LOG = /^.* CHILD sp1_\S+: /;
-/** SP1 marks each line that its guest prints. RISC Zero marks only the guest's panic, which also follows a lack of its memory. */
+/** SP1 marks each line that its guest prints. RISC Zero marks only the guest's panic, and a guest that runs out of memory panics too. */
 const GUEST_FAILED = /^stderr: (?:thread '.* panicked at |memory allocation of )|Guest panicked: /;
 const NO_REASON = /^std(?:out|err): |warn|fall(?:ing|s)? ?back/i;
 const TRACE_BEGINS =
@@ -31,7 +31,7 @@ const REPORT_LINES_MAX = 20;
 /** A traceback or a panic, which may be a wrapper's report that its child has failed. */
 interface Report {
   readonly is_panic: boolean;
-  /** The value of `blaming` before the report began, which may be the child's last words. */
+  /** The value of `blaming` before the report began, which may be the child's last output. */
   readonly before: string;
   lines: number;
 }
@@ -90,8 +90,8 @@ export class FailureReason {
   }
 
   /**
-   * The texts that can blame the machine, for a program that has answered a job with this error. The program may wrap the real prover, whose last words then come
-   * before the wrapper's own traceback or panic.
+   * Returns the texts to search for signs of a machine fault, after a program has answered a job with this error. The program may wrap the
+   * real prover, whose last output then comes before the wrapper's own traceback or panic.
    */
   blamingWith(error: string): readonly string[] {
     if (this.#of_guest || GUEST_FAILED.test(error)) return [];

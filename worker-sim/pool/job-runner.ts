@@ -28,8 +28,8 @@ import type { Finished, Redelivery, Spool } from "./spool.ts";
 /** A stop signal for a whole service can reach the prover before the pool. The pool waits this long before it reports the prover's end as a failure. */
 const SIGNAL_MS = 1_000;
 /**
- * A task that waits longer than this for a place under `MAX_PROOFS` is given back if the cluster knows no phases. Such a cluster cannot move
- * the task to an idle machine, and already counts its time limit.
+ * A task that waits longer than this for a place under `MAX_PROOFS` is given back if the cluster is too old to track the phases of leases.
+ * Such a cluster cannot move the task to an idle machine, and already counts its time limit.
  */
 const AT_CAPACITY_MS = 2_000;
 /** At most this many downloads wait for a server that is down. Further ones fail at once, and the cluster retries their tasks later. */
@@ -159,7 +159,7 @@ export function createJobRunner(options: JobRunnerOptions): JobRunner {
     track(giveBack(delivery, job.lease));
   }
 
-  /** Pauses a circuit whose prover has another program, and gives back those of its tasks whose proofs would be wasted. */
+  /** Pauses a circuit whose prover runs the wrong program, and gives back those of its tasks whose proofs would be wasted. */
   async function pauseCircuit(circuit: string, reason: string, stops_proofs: boolean): Promise<void> {
     options.pauses.begin(circuit, reason);
     await options.onMachineFault();
@@ -193,7 +193,10 @@ export function createJobRunner(options: JobRunnerOptions): JobRunner {
 
   function turnOf(job: Job): Turn & Pick<Reservation, "fallBack"> {
     let reservation: Reservation | undefined;
-    /** A stalled download does not count towards the prefetch depth, because more prefetching does not help against a full disk or a failing server. */
+    /**
+     * Whether a download has stalled. The download time then counts as 0 for the prefetch depth, because more prefetching does not help
+     * against a full disk or a failing server.
+     */
     let stalled_once = false;
     function endDownloads(): void {
       jobs.note(job, undefined);
@@ -343,7 +346,8 @@ export function createJobRunner(options: JobRunnerOptions): JobRunner {
     const { task_id, lease_id } = lease;
     jobs.move(job, "delivering");
     results.set(job, finished);
-    // Reporting the phase `delivering` frees this lease's place for the next task during the upload. A pool that prefetches deeply has enough places without that.
+    // Reporting the phase `delivering` frees this lease's place for the next task during the upload. A pool that prefetches deeply has enough
+    // places without that.
     if (finished.output !== undefined && options.prefetch() <= 2 * threads()) report();
     const proved_at = Date.now();
     const delivered = await deliverProof(
@@ -393,7 +397,10 @@ export function createJobRunner(options: JobRunnerOptions): JobRunner {
     jobs.remove(job);
   }
 
-  /** Holds the lease of a task whose result is in the spool from an earlier pool, until that result is delivered. Otherwise another worker would prove the task again. */
+  /**
+   * Holds the lease of a task whose result is in the spool from an earlier pool, until that result is delivered. Otherwise another worker
+   * would prove the task again.
+   */
   async function awaitRedelivery(job: Job, { result, completed }: Redelivery): Promise<void> {
     jobs.move(job, "delivering");
     jobs.note(job, "The result of an earlier attempt is not delivered yet.");
@@ -413,7 +420,7 @@ export function createJobRunner(options: JobRunnerOptions): JobRunner {
     const logged = options.unsealing.logs_errors ? text : message;
     log("failed", { task_id, lease_id, code, cause, error: logged, output: output_file }, "error");
     metrics.ended("failed");
-    // Such a program answers its other jobs at once, and stopping one would restart it.
+    // Running proofs are not stopped: the wrong program fails them at once anyway, and stopping one would restart the program.
     if (code === "other-program") await pauseCircuit(lease.circuit, error.message, false);
     if (cause === "machine") await options.onMachineFault();
     await deliverFailure(delivery, lease, {

@@ -15,7 +15,7 @@ const NEXT_STATES = {
   fetching: ["waiting", "delivering", "reporting"],
   /** The job waits for a slot, and then for memory and room on the disk. */
   waiting: ["starting", "reporting"],
-  /** The job has its slot, and waits for the cluster's consent. */
+  /** The job has its slot. If the cluster may have revoked the lease meanwhile, the job waits until a heartbeat's answer confirms it. */
   starting: ["proving", "reporting"],
   proving: ["delivering", "reporting"],
   /** The result exists. Sealing it can still fail. */
@@ -37,7 +37,7 @@ export interface Job {
   stalled?: "server" | "room" | undefined;
   /** Says why the job makes no progress. Only {@link Jobs.note} changes it. */
   readonly note?: string | undefined;
-  /** What the last answered heartbeat said of it. */
+  /** The phase and the note that the pool sent for this job in the last heartbeat that was answered. */
   reported?: { readonly phase: LeasePhase | undefined; readonly note: string | undefined };
   /** A heartbeat has listed it as waiting, so the cluster may have given its task to another worker. */
   reported_waiting?: boolean;
@@ -57,7 +57,7 @@ export interface Job {
   share?: number;
   /** Stops downloads and the proof. */
   readonly abort: AbortController;
-  /** Stops the delivery, because the task can use no result. */
+  /** Stops the delivery when the task no longer needs a result. */
   readonly cancel: AbortController;
 }
 

@@ -119,7 +119,7 @@ export interface PoolOptions extends ClientOptions {
   readonly signal?: AbortSignal;
   /** The time to finish proofs after `signal`; one lease period by default. */
   readonly drain_ms?: number;
-  /** Ends the pool after this long without work, once its spool is empty; never by default. */
+  /** Ends the pool after this long without work; never by default. The pool stays while it is still trying to deliver a result. */
   readonly idle_exit_ms?: number;
   /** Writes to stdout by default. */
   readonly log?: PoolLog;

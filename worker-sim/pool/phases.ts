@@ -1,6 +1,6 @@
 /**
  * Lists the phase of each lease for heartbeats, and sends an extra heartbeat when a phase has lasted about a second. Shorter phases stay
- * unreported, because a lease that was listed as waiting needs the cluster's consent to start.
+ * unreported, because a lease that was listed as waiting may start only after another heartbeat has confirmed it.
  */
 import type { HeartbeatRequest } from "../../src/api/workers.ts";
 import type { LeasePhase } from "../../src/state-machine/records.ts";

@@ -74,7 +74,7 @@ export function createSession(options: SessionOptions): Session {
   let confirmed_at = 0;
   /** The end of the pause that a server has asked for. */
   let quiet_until = 0;
-  /** A failed heartbeat is repeated twice a second, which would flood the log during an outage. */
+  /** Limits how often failed heartbeats are logged. They are retried twice a second, which would flood the log during an outage. */
   let failure_logged_at = -Infinity;
   /** The circuits that the cluster has accepted in any registration. */
   const accepted = new Set<string>();
@@ -125,7 +125,8 @@ export function createSession(options: SessionOptions): Session {
       } catch (error) {
         if (signal.aborted) return undefined;
         if (!(error instanceof ClientError)) throw error;
-        // A refusal does not end the pool while it has proofs to finish. Neither does a 401 after an earlier success, because the token file can be replaced.
+        // A refusal does not end the pool while it has proofs to finish. Neither does a 401 after an earlier success, because the token file
+        // can be replaced.
         const waits = options.holdsLeases() || (lease_ms > 0 && error.status === 401);
         if (isRefusal(error) && !waits) {
           throw new PoolRefused(`The coordinator refuses this pool: ${error.message}.`.replace(/\.\.$/, "."));

@@ -55,7 +55,10 @@ export interface Left extends Finished {
 }
 
 export interface Kept extends Finished {
-  /** When the cluster finished an import that lacked the lease, by `performance.now()`. */
+  /**
+   * When the restored cluster finished importing a backup that lacked this result's lease, by `performance.now()`. An idle pool postpones its
+   * exit for a limited time after that, in case it gets the task again.
+   */
   readonly imported_at?: number | undefined;
 }
 
@@ -84,7 +87,7 @@ export interface Spool {
   /** The results that are there now, oldest first. */
   left(): AsyncIterable<Left>;
   removeOld(): Promise<void>;
-  /** Removes what a crash left half written: now, and from time to time until `signal`. */
+  /** Removes the files that a crash left half written. It runs at once, and repeats until `signal` is aborted. */
   sweep(signal: AbortSignal): Promise<void>;
 }
 

@@ -33,7 +33,7 @@ export interface Group {
   readonly onHost?: boolean;
   /** All requests of the isolate share the hint. */
   readonly hint: LeaderHint;
-  /** What replicas have said of themselves, at most a second ago. All requests of the isolate share it. */
+  /** The status that each replica has reported, at most a second old. All requests of the isolate share it. */
   readonly observations: ObservationCache;
   /** This is called with every answer of a replica to a probe. */
   readonly learn: (seen: Leadership) => void;
@@ -41,7 +41,7 @@ export interface Group {
 }
 
 export interface Found extends Leadership {
-  /** Only a minority of the voters has answered, and no leader that can commit. */
+  /** Set if fewer than a majority of the voters answered, and no answer came from a leader that can commit. */
   readonly minority?: true;
 }
 
@@ -61,8 +61,8 @@ function better(a: Leadership, b: Leadership): boolean {
 }
 
 /**
- * What the answers so far say. Only voters count towards a majority. Where an older replica names none, every member counts that does
- * not call itself a learner.
+ * Combines the answers so far. Only voters count towards a majority. A replica of an older release does not list the voters, and then every
+ * member counts unless it reports that it is a learner.
  */
 function tally(views: readonly Leadership[], names: readonly ReplicaName[]) {
   const best = views.reduce<Leadership | undefined>((a, b) => (a && !better(b, a) ? a : b), undefined);

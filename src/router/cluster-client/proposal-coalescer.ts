@@ -120,7 +120,7 @@ function startNext(waiting: Waiting[]): void {
   next?.resolve("call");
 }
 
-/** Sends `own` with all that wait, and returns the answer to `own`. */
+/** Sends `own` in one batch with the waiting proposals, and returns the answer to `own`. */
 async function call(link: Link, own: Proposal, caller: ProposalCaller): Promise<ProposeAnswer> {
   const others = takeBatch(link);
   const isGone = hasGone(own);

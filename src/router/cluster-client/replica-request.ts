@@ -13,7 +13,7 @@ import type { Transport } from "./transport.ts";
 
 const FAULT_RETRY_PAUSE_MS = 50;
 
-/** What a replica says of itself. Asks once. Never rejects. */
+/** Asks one replica for its own status, without retries. It never rejects. */
 export async function observeOnce<What extends keyof Observations>(
   transport: Transport,
   replica: ReplicaName,
@@ -22,7 +22,7 @@ export async function observeOnce<What extends keyof Observations>(
 ): Promise<AttemptResult<Observations[What]>> {
   const request = encode({ what, ...(doubt && { doubt }) });
   const answer = await startAttempt(transport, replica, "/observe", request, options).result;
-  // The type of the result depends on `what`, which is all that the table of calls cannot say.
+  // The cast is needed because the type of the result depends on `what`, which `ReplicaCalls` cannot express.
   return answer.type === "answer"
     ? { type: "answer", value: answer.value.result as Observations[What] }
     : answer;

@@ -13,9 +13,12 @@ import type { CircuitShare, Instant } from "../records.ts";
 export const PRIORITY_RUN_MS = 1_000;
 /** The most worker time by which a circuit can count as behind the others. It exceeds the largest difference that priorities can make. */
 export const CREDIT_MS_MAX = 300_000;
-/** Between two changes, a circuit goes from ten key loads behind to ten ahead. Key loads therefore take at most a twentieth of a worker's time. */
+/**
+ * A worker changes to a circuit that is behind its fair share by ten key loads, and changes back when that circuit is ahead by ten. Key loads
+ * therefore take at most a twentieth of a worker's time.
+ */
 export const LEAD_FACTOR = 10;
-/** Limits the cost of a change, because a worker can state any cost. */
+/** Limits the time that is assumed for a key load, because a worker can state any cost. */
 export const CHANGE_MS_MAX = 3_600_000;
 /** Assumed run time until the first attempt has ended. */
 const RUN_MS_FIRST = 1_000;
@@ -77,7 +80,8 @@ export class FairShare {
   }
 
   /**
-   * Updates the average of successful proofs. Call it before `recordRun`.
+   * Updates the average of successful proofs. Call it before `recordRun`, because `usualMs` falls back on `run_ms`, which must not include
+   * this attempt yet.
    * @param ms undefined for an attempt that failed or loaded a key, which leaves the average as it is
    */
   recordUsual(circuit: string, ms: number | undefined): void {

@@ -31,9 +31,9 @@ const NO_NEEDS: readonly string[] = [""];
 export class Lanes<Entry> {
   /** An estimate of the memory used, without the entries. */
   bytes = 0;
-  /** Number of tasks that have needs. */
+  /** Number of tasks that require a label or a capability. */
   demanding = 0;
-  /** The lanes by needs, then by tenant. */
+  /** The lanes (queues of tasks), keyed by the labels and capabilities that their tasks need, and then by tenant. */
   readonly #lanes = new Map<string, Map<string, Lane<Entry>>>();
   /** Counts the lanes by each prefix of their sorted needs. The prefixes form a trie, and a worker visits only the branches whose traits it has. */
   readonly #prefixes = new Tally();

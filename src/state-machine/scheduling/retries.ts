@@ -1,7 +1,7 @@
 /**
- * Holds the waiting tasks of one lane from which some workers are excluded after a failure. Tasks with the same exclusions form a group
- * (avoidance.ts). If a worker may take none of the tasks, that result is cached until a task arrives or the set of workers changes, so
- * the worker's next pulls do not search again.
+ * Holds the waiting tasks that some workers may not take after a failure. Each lane, a queue of the tasks with the same circuit, requirements
+ * and tenant, has its own instance. Tasks with the same exclusions form a group (avoidance.ts). If a worker may take none of the tasks, that
+ * result is cached until a task arrives or the set of workers changes, so the worker's next pulls do not search again.
  */
 import type { WorkerRecord } from "../records.ts";
 import { type Avoided, avoidedBy, type Rivals } from "./avoidance.ts";

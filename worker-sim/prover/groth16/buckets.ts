@@ -21,11 +21,11 @@ export function groupOf(degree: Degree): Group {
   return groups[degree];
 }
 
-/** A stack of the cells that can be used again. */
+/** The free list: a stack of the addresses of unused cells. A cell is the memory for one point. */
 const free = new Int32Array(CELLS);
-/** The bucket of each waiting pair. */
+/** For each pair of points in the next batch of additions, the bucket that gets its sum. */
 const targets = new Int32Array(BATCH);
-/** 1 for each waiting pair whose second point has a cell of its own, which is free after the addition. */
+/** For each pair of the next batch, 1 if its second point is an earlier sum, whose cell goes back to `free` after the addition. */
 const frees_second = new Uint8Array(BATCH);
 
 /** All instances of a thread use the same memory, so only the newest one is valid. */

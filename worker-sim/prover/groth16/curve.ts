@@ -214,7 +214,9 @@ export function openCurve(cell_bytes: number): Readonly<Record<Degree, Group>> {
     field.multiply(inverse, [[inverse, spare]]);
     field.multiply(spare, [[inverse, a]]);
   });
-  // `spare` now holds the plain inverse of x·R, which needs the factor R² to be in Montgomery form. `inverse` gets each lane's own inverse.
+  // Runs after `merge` and the inversion. If x is the product of all lanes, `spare` holds 1/(x·R). A multiplication divides by R, so the
+  // factor R³ gives R/x, the Montgomery form of 1/x. Multiplying that by the product of the other lanes leaves each lane's own inverse in
+  // `inverse`.
   field.generator.define("split", () => {
     const { inverse, spare } = places;
     field.multiply(spare, [[spare, field.constant(R ** 3n)]]);
@@ -331,7 +333,10 @@ export class Group {
     return false;
   }
 
-  /** The product of the denominators is 0 if two points of a pair have the same x. This accumulates it again, and mends each such pair. */
+  /**
+   * If both points of a pair have the same x, the denominator of their slope is 0, and so is the product that the batch must invert. This
+   * recomputes the product, with the slope of the tangent for each such pair.
+   */
   #replaceVerticalChords(count: number): void {
     const { bytes, before } = this.#slot;
     for (let pair = 0, slot = this.#layout.slots; pair < count; pair += LANES, slot += bytes) {

@@ -150,7 +150,8 @@ export class CosetFft {
     if (domain !== this.#domain) this.#prepareCrossing(domain);
     this.#read(line, rows, block * width, width);
     this.#transform(line, width, inverse, block);
-    // Row reversed(i) of the line now has the frequency `lowest` + i·height.
+    // The buffer `line` holds this block's rows. The inverse FFT has left them in bit-reversed order, so row reversed(i) has the frequency
+    // `lowest` + i·height.
     const lowest = reversed(block, height);
     this.#copy(factors, first_factors, LANES);
     for (let t = 0; lowest >> t > 0; t++) {

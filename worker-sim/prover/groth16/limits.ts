@@ -2,7 +2,7 @@
 
 import { isOnBn254, type ProvingKey } from "../binary-files.ts";
 
-/** fft.ts explains this bound. */
+/** The FFT reduces its values lazily, so they grow in each round. A larger domain would make its floating-point products inexact (fft.ts). */
 export const DOMAIN_MAX = 2 ** 23;
 /** Such a file has fewer than 2^31 words, so every index into the terms, points and scalars fits a signed 32-bit integer. */
 const FILE_BYTES_MAX = 8e9;

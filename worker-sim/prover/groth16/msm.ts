@@ -45,7 +45,10 @@ export interface MsmPart {
   readonly is_sparse: boolean;
 }
 
-/** The result of a part: the sum of 2^(first_bit + i) times point i. `words` has plain coordinates, which are 0 for infinity. */
+/**
+ * The result of one `MsmPart`, as a list of points. Its value is the sum of 2^(first_bit + i) times point i. `words` holds their affine
+ * coordinates, not in Montgomery form. The point at infinity is all zeros.
+ */
 export interface BitSums {
   readonly first_bit: number;
   readonly words: Uint32Array;
