@@ -30,7 +30,7 @@ export function supportsAvx2({ arch, node_version, cpuinfo }: Machine = thisMach
   );
 }
 
-/** Call it before any of the prover's code is compiled. Returns whether it has set the flag. */
+/** Sets the V8 flag on a supported machine, and returns whether it did. Call this before any WebAssembly of the prover is compiled. */
 export function enableAvx2(): boolean {
   if (!supportsAvx2()) return false;
   setFlagsFromString("--experimental-wasm-revectorize");

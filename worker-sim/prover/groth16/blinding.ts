@@ -24,7 +24,7 @@ export interface ProofPoints {
   readonly C: G1;
 }
 
-/** Twice the size of a scalar, so that the remainder is uniform to within 2^−256. */
+/** A random scalar is reduced from this many bytes, twice its own size, so that the modulo bias is below 2^−256. */
 const RANDOM_BYTES = 64;
 const NUMBER_BYTES = 4 * WORDS;
 
@@ -59,7 +59,10 @@ function g2([x0 = one(), x1 = one(), y0 = one(), y1 = one()]: readonly Fp[]): G2
   return point;
 }
 
-/** Adds up all parts of the named MSMs, with their powers of 2, by Horner's rule. */
+/**
+ * Returns the sum of the named MSMs. Each partial result in `msms` is a list of points, in which point i counts 2^(first_bit + i) times.
+ * The points are grouped by that exponent, and combined by double-and-add.
+ */
 function total<Point extends G1 | G2>(
   msms: readonly PartialMsm[],
   names: readonly MsmName[],

@@ -4,14 +4,18 @@
 // sum is put into the same bucket again. So the pairs of a batch are independent even if all points belong to one bucket, and the
 // points need no sorting.
 //
-// A bucket's point lies in a cell, and a sum overwrites the cell of its pair's first point. A new point is read where it lies, in the
-// inbox or in an old bucket's cell. It is copied into a cell only if its bucket is empty.
+// A cell is the memory for one point. Each bucket that is not empty has a cell, and a sum overwrites the cell of its pair's first point. A
+// new point is read in place, either from the input buffer (the inbox) or, in `regroup`, from the cell of an old bucket. It is copied into
+// a cell only if its bucket is empty.
 
 import { BATCH, type Degree, type Group, openCurve } from "./curve.ts";
 import { NUMBER_BYTES } from "./limbs.ts";
 
 export const BUCKETS_MAX = 2 ** 16 + 1;
-/** There is a cell for each bucket, and two for each waiting pair. The two calls of `regroup` in an MSM make fewer than 4,096 buckets. */
+/**
+ * The number of points that the memory must hold, each in one cell: one for each bucket, and two for each pair of a batch of additions. The
+ * bucket reduction (`regroup`) needs fewer than 4,096 more for its new buckets.
+ */
 const CELLS = BUCKETS_MAX + 2 * BATCH + 4_096;
 
 let groups: ReturnType<typeof openCurve> | undefined;
@@ -28,14 +32,14 @@ const targets = new Int32Array(BATCH);
 /** For each pair of the next batch, 1 if its second point is an earlier sum, whose cell goes back to `free` after the addition. */
 const frees_second = new Uint8Array(BATCH);
 
-/** All instances of a thread use the same memory, so only the newest one is valid. */
+/** The buckets of Pippenger's method. All instances in a thread use the same WebAssembly memory, so only the newest one is valid. */
 export class Buckets {
   readonly group: Group;
-  /** The address of each bucket's point, or 0. */
+  /** For each bucket, the address of its point, or 0 if the bucket is empty. */
   #cells: Int32Array;
   #pairs = 0;
   #freed = 0;
-  /** The address of the first cell that was never used. The inbox lies before the cells. */
+  /** The address from which new cells (memory for one point each) are allocated. The cells follow an input buffer of BATCH points. */
   #unused: number;
 
   constructor(degree: Degree, count: number) {
@@ -44,7 +48,7 @@ export class Buckets {
     this.#unused = this.group.cells + BATCH * this.group.point_bytes;
   }
 
-  /** The number of points that the inbox can take now. It is at least 1. */
+  /** The number of points that `addInbox` can take without overflowing the next batch of additions. It is at least 1. */
   get room(): number {
     return BATCH - this.#pairs;
   }
@@ -55,13 +59,17 @@ export class Buckets {
     return doubles.subarray(cells >> 3, (cells + count * point_bytes) >> 3);
   }
 
-  /** Adds point i of the inbox to the bucket `base` + |digits[i]|, with the sign of that digit. A digit of 0 skips its point. */
+  /**
+   * Adds point i of the input buffer `inbox` to bucket `base` + |digits[i]|, negated if the digit is negative. A digit of 0 skips its
+   * point.
+   */
   addInbox(count: number, digits: Int32Array, base: number): void {
     const { cells: inbox, point_bytes, firsts, seconds, signs } = this.group;
     const cells = this.#cells;
     let pair = this.#pairs;
     frees_second.fill(0, pair);
-    // This is `#add` with all fields in local variables, because an MSM spends a tenth of its time here.
+    // A point is copied into an empty bucket, or else queued for addition to the bucket's point. The loop inlines `#add`, with all fields
+    // in local variables, because an MSM spends a tenth of its time here.
     for (let i = 0, point = inbox; i < count; i++, point += point_bytes) {
       const digit = digits[i] ?? 0;
       if (digit === 0) continue;
@@ -76,17 +84,17 @@ export class Buckets {
       targets[pair++] = bucket;
     }
     this.#pairs = pair;
-    // The caller will overwrite the inbox, so no pair may keep pointing into it.
+    // The queued additions read their second points from the input buffer, so they must run before the caller overwrites that buffer.
     if (this.#pairs > 0) this.#addPairs();
   }
 
-  /** Ends the additions, and returns the address of each bucket's sum, or 0 for infinity. */
+  /** Runs all queued additions, and returns the address of each bucket's sum, or 0 for the point at infinity. */
   sums(): Int32Array {
     while (this.#pairs > 0) this.#addPairs();
     return this.#cells;
   }
 
-  /** Replaces the buckets by `count` new ones. `spread` names those to which the sum of an old bucket is added. */
+  /** Replaces the buckets by `count` new ones. For each old bucket, `spread` calls `addTo` with every new bucket that gets its sum. */
   regroup(count: number, spread: (bucket: number, addTo: (target: number) => void) => void): void {
     const sums = this.sums();
     this.#cells = new Int32Array(count);
@@ -101,7 +109,10 @@ export class Buckets {
     }
   }
 
-  /** Adds a point that stays unchanged at its address until the next batch. */
+  /**
+   * Adds the point at the address `point` to a bucket. The addition may be queued, so the point must not change until the next batch has
+   * run.
+   */
   #add(bucket: number, point: number, sign: number): void {
     if (this.#cells[bucket] === 0) this.#cells[bucket] = this.#copy(point, sign);
     else this.#pair(bucket, point, sign, 0);
@@ -135,14 +146,18 @@ export class Buckets {
     this.#cells[bucket] = 0;
   }
 
-  /** Adds the waiting pairs. Sums that meet another point in their bucket form new pairs, and the batch is never left full. */
+  /**
+   * Runs the queued additions as one batch, and puts each sum back into its bucket. If that bucket holds another point by then, the two are
+   * queued as a new pair. A queue that is full again is run at once, so there is always room for one more pair afterwards.
+   */
   #addPairs(): void {
     const { firsts, seconds, vanished } = this.group;
     const cells = this.#cells;
     const count = this.#pairs;
     this.group.addPairs(count);
     this.#pairs = 0;
-    // Each sum makes at most one new pair, so a new pair overwrites only an entry that was already read.
+    // This loop refills the queue while it reads it. That is safe: each sum queues at most one pair, so only entries already read are
+    // overwritten.
     for (let pair = 0; pair < count; pair++) {
       const sum = firsts[pair] ?? 0;
       const bucket = targets[pair] ?? 0;

@@ -29,7 +29,7 @@ const loader = readFileSync(createRequire(import.meta.url).resolve(MCL_LOADER), 
 const bn254 = bn254OnMcl(compiled(Buffer.from(moduleIn(loader), "base64")));
 const verifiers = new Map<string, KeyVerifier>();
 
-/** @throws {BadFile} */
+/** Returns a cached verifier for the verifying key inside a proving key. @throws {BadFile} if that verifying key is malformed */
 function verifierOf(header: ProvingKey): KeyVerifier {
   const { verifying_key } = header;
   const curve = isOnBn254(header) ? bn254 : curveOf(groth16, verifying_key);
@@ -51,7 +51,7 @@ function isValid(header: ProvingKey, { proof, public_inputs }: ThreadProof): boo
   return atOnce(verifierOf(header)(proof, public_inputs)).valid;
 }
 
-/** @throws {ProverError} unless the proof, which another prover has made, is valid */
+/** Verifies a proof that another prover, such as snarkjs, has made. @throws {ProverError} if the proof is invalid */
 export function assertValid(circuit: string, header: ProvingKey, made: ThreadProof): void {
   if (isValid(header, made)) return;
   throw new ProverError(
@@ -60,16 +60,19 @@ export function assertValid(circuit: string, header: ProvingKey, made: ThreadPro
   );
 }
 
-/** Throws unless the error can be a fault of the arithmetic. The text of such a fault could quote a value from before the blinding. */
+/**
+ * Throws for a damaged file or a lack of memory. Any other error is taken for a bug in our arithmetic and is discarded, because its message
+ * could quote an unblinded value, which would leak information about the witness.
+ */
 function dropFault(error: unknown): undefined {
   if (error instanceof BadFile) throw error;
-  // snarkjs would need even more memory.
+  // A lack of memory fails the proof, because the fallback to snarkjs would need even more memory.
   if (error instanceof RangeError && REFUSED_MEMORY.test(error.message))
     throw new ProverError("out-of-memory", "the system has refused memory to the built-in prover");
   return undefined;
 }
 
-/** Returns undefined after a fault of the arithmetic. @throws {BadFile | ProverError} */
+/** Loads and validates a proving key. Returns undefined if a bug in our arithmetic prevents that. @throws {BadFile | ProverError} */
 export async function loadChecked(path: string, header: ProvingKey): Promise<LoadedKey | undefined> {
   verifierOf(header);
   return loadKey(path, header).catch(dropFault);

@@ -3,11 +3,17 @@
 
 import { range } from "./limbs.ts";
 
-/** The names are those of the key's sections. B is in G2. H has the quotient as its scalars, and the others have the witness. */
+/**
+ * Each MSM is named after the zkey section with its points. Only B is in G2. The scalars of H are the values of the quotient polynomial,
+ * and those of the other MSMs are the witness.
+ */
 export const MSMS = ["B", "A", "C", "H"] as const;
 export type MsmName = (typeof MSMS)[number];
 
-/** The effective size of each MSM: the total bit length of its scalars, divided by BITS. In many circuits most scalars are 0 or 1. */
+/**
+ * The effective size of each MSM, in full-length scalars: the total bit length of its scalars, divided by BITS. It can be far below the
+ * number of points, because in many circuits most scalars are 0 or 1.
+ */
 export type MsmSizes = Readonly<Record<MsmName, number>>;
 
 /** Scalars are below 2^254, and Booth's recoding needs one more bit, which is 0. */
@@ -17,8 +23,9 @@ const WIDTHS = range(14).map((i) => i + 4);
 export const windowsOf = (width: number): number => Math.ceil(BITS / width);
 
 /**
- * Estimates the additions of an MSM. Each window takes one for each point. A set of 2^(width − 1) buckets takes about 1.5 more for each
- * bucket: its reduction takes two, but the first point of a bucket needs no addition.
+ * Estimates the point additions of a Pippenger MSM of `size` points, with windows of `width` bits. Each window takes one addition for each
+ * point. Each of the 2^(width − 1) buckets takes about 1.5 more: two in the bucket reduction, less a saving because its first point is only
+ * copied. With precomputed points, all windows share one set of buckets.
  */
 export function additions(size: number, width: number, is_precomputed: boolean): number {
   return windowsOf(width) * size + (is_precomputed ? 1 : windowsOf(width)) * 0.75 * 2 ** width;
@@ -29,5 +36,5 @@ export function bestWidth(size: number, is_precomputed: boolean): number {
   return WIDTHS.reduce((best, width) => (cost(width) < cost(best) ? width : best));
 }
 
-/** A precomputation doubles each point once for each bit. */
+/** The cost of precomputing the multiples of an MSM's points for all windows: one doubling for each point and each bit of a scalar. */
 export const precomputationAdditions = (points: number): number => BITS * points;

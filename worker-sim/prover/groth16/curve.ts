@@ -1,9 +1,10 @@
-// Batched affine addition on BN254, in G1 or G2. All slopes of a batch share one field inversion (Montgomery 1987, section 10.3.1), so
-// an addition in G1 takes six multiplications. A coordinate in G2 is c0 + c1·u with u² = −1. There a slope is multiplied above and below
-// by the conjugate of its denominator, so that the inversion is in the base field too.
+// Batched affine addition on BN254, in G1 or G2. All slopes of a batch share one field inversion (Montgomery 1987, section 10.3.1), so an
+// addition in G1 takes six multiplications. A coordinate in G2 is c0 + c1·u with u² = −1. There, the numerator and the denominator of a
+// slope are multiplied by the conjugate of the denominator, so that the inversion is in the base field too.
 //
-// In memory, a point is x and then y, each with `degree` consecutive field elements in Montgomery form and of weight 1 (field.ts).
-// The point at infinity is never stored. No point has y = 0, because both curves have an odd order.
+// In memory, a point is x and then y, each with `degree` consecutive field elements. These are in Montgomery form, and are reduced like the
+// result of a multiplication (weight 1 in field.ts). The point at infinity is never stored. No point has y = 0, because both curves have an
+// odd order.
 
 import { bn254 } from "@noble/curves/bn254.js";
 import { Field, R } from "./field.ts";
@@ -30,25 +31,25 @@ export const BATCH = 1_024;
 
 const { Fp } = bn254.fields;
 const V = VECTOR_BYTES;
-/** The addresses of four points take this many bytes in a list. */
+/** The SIMD code handles four points at a time. Their 32-bit addresses take this many bytes in a list of operands. */
 const LIST_STEP = 4 * LANES;
 const element = new mcl.Fp();
 const inverted = new Uint32Array(WORDS);
 const inverted_bytes = new Uint8Array(inverted.buffer);
 
 /**
- * A slot holds the vectors that four additions keep from the pass before the inversion to the pass after it. This returns their offsets.
- * The slope is `rise` / `run`, and `before` is the product of the denominators of all earlier slots.
+ * Returns the byte offsets within a slot. A slot is the scratch memory in which four point additions, one in each SIMD lane, keep their
+ * values across the batch inversion. The slope is `rise` / `run`, and `before` is the product of the denominators of all earlier slots.
  */
 function slotOf(degree: Degree) {
   const size = degree * V;
   const [x1, y1, x2, rise, run, before] = [0, size, 2 * size, 3 * size, 4 * size, 5 * size];
-  // The denominator must be in the base field. In G1 it is the run itself, and in G2 it is the norm of the run.
+  // The batch inversion works in the base field. So the value to invert is `run` (x2 − x1) in G1, and the norm of `run` in G2.
   const denominator = degree === 1 ? run : before + V;
   return { x1, y1, x2, rise, run, before, denominator, bytes: Math.max(before, denominator) + V };
 }
 
-/** Returns the arithmetic on coordinates of one degree. The result of `multiply` must not overwrite one of its factors. */
+/** Returns code generators for arithmetic in Fp (degree 1) or Fp2 (degree 2). The result of `multiply` must not overwrite a factor. */
 function coordinatesOf(field: Field, degree: Degree) {
   const [left, right] = [field.reserve(), field.reserve()];
   const c1 = (coordinate: Address) => plus(coordinate, V);
@@ -89,7 +90,10 @@ function coordinatesOf(field: Field, degree: Degree) {
   };
 }
 
-/** Defines the routines of one group. The weights in a multiplication sum to at most 12, which a tangent's rise times its run reaches in G2. */
+/**
+ * Generates the WebAssembly routines for G1 or G2. Their lazy reduction is safe: field.ts lets the products of a multiplication sum to 88
+ * times a product of reduced elements, and the worst case here is 12 times (3x² times 2y, for a doubling in G2).
+ */
 function defineGroup(field: Field, degree: Degree, places: Places): void {
   const { inverse, point, firsts, seconds, signs, slots } = places;
   const { generator } = field;
@@ -105,11 +109,12 @@ function defineGroup(field: Field, degree: Degree, places: Places): void {
     return { x1, y1, x2, rise, run, before: at("before"), denominator: at("denominator") };
   };
 
-  // `offset` is the place of four pairs in the lists.
+  // Maps the byte offset of four pairs of points in the lists `firsts` and `seconds` to the address of their scratch memory (their slot).
   const slotAt = (offset: Code) =>
     generator.keepAddress(plus(slots, scaled(offset, place.bytes / LIST_STEP)));
 
-  // Fills the slots of all pairs. The loop does little else, so the processor overlaps its cache misses.
+  // Copies each pair of points into scratch memory, and computes the slope's numerator (`rise` = ±y2 − y1) and denominator (`run` = x2 −
+  // x1). The loop does little besides loading, so the processor overlaps its cache misses.
   generator.define(`chord ${degree}`, (list_bytes) =>
     generator.loop(0, list_bytes, LIST_STEP, (offset) => {
       const { x1, y1, x2, rise, run } = partsOf(slotAt(offset));
@@ -122,7 +127,7 @@ function defineGroup(field: Field, degree: Degree, places: Places): void {
       subtract(run, x2, x1);
     }),
   );
-  // Writes the rise and the run of the tangent, one after the other, to `out`.
+  // Writes the numerator 3·x1² and then the denominator 2·y1 of the tangent's slope to `out`, for a point doubling.
   define("tangent", (slot, out) => {
     const { x1, y1 } = partsOf(slot);
     multiply(spare, x1, x1);
@@ -130,7 +135,8 @@ function defineGroup(field: Field, degree: Degree, places: Places): void {
     add(out, out, spare);
     add(plus(out, degree * V), y1, y1);
   });
-  // The next slot gets the product of all denominators so far.
+  // One forward step of the batch inversion. A slot is the scratch memory of four additions. This multiplies the running product `before`
+  // by the slot's denominators, and stores the result as `before` of the next slot.
   const accumulate = define("accumulate", (slot) => {
     const { run, before, denominator } = partsOf(slot);
     const run1 = plus(run, V);
@@ -144,8 +150,9 @@ function defineGroup(field: Field, degree: Degree, places: Places): void {
   generator.define(`accumulateAll ${degree}`, (list_bytes) =>
     generator.loop(0, list_bytes, LIST_STEP, (offset) => accumulate(slotAt(offset))),
   );
-  // Writes the slot's four sums. Before, `inverse` is the inverse of the product of the denominators up to this slot. Afterwards it
-  // excludes this slot, so the slots are finished from last to first.
+  // One backward step of the batch inversion. It completes the four additions whose scratch memory is `slot`, and writes the sums to the
+  // addresses listed at `outs`. On entry, `inverse` is the inverse of the product of all denominators up to and including this slot's. On
+  // return it excludes this slot's, so the slots must be finished from last to first.
   const finish = define("finish", (slot, outs) => {
     const { x1, y1, x2, rise, run, before, denominator } = partsOf(slot);
     field.multiply(factor, [[inverse, before]]);
@@ -203,7 +210,8 @@ export function openCurve(cell_bytes: number): Readonly<Record<Degree, Group>> {
   };
   const [one, plain] = [field.constant(R), field.constant(1n)];
   field.generator.define("multiply", (out, a, b) => field.multiply(out, [[a, b]]));
-  // The four lanes share one inversion too. `inverse` gets the product of the other lanes, and `spare` that of all.
+  // Lets the four SIMD lanes of `a` share one inversion. Each lane of `inverse` gets the product of the other three lanes of `a`, and each
+  // lane of `spare` gets the product of all four, which the caller then inverts.
   field.generator.define("merge", (a) => {
     const { inverse, spare } = places;
     field.rotate(spare, a);
@@ -237,14 +245,14 @@ type Layout = Places &
     readonly modulus: readonly number[];
   };
 
-/** Both groups of a thread have the same memory, so only one can work at a time. */
+/** Batched point addition in G1 or G2. Both groups of a thread use the same WebAssembly memory, so only one can work at a time. */
 export class Group {
   readonly degree: Degree;
   readonly doubles: Float64Array;
   readonly point_bytes: number;
   /** The memory for the caller's points begins here. */
   readonly cells: number;
-  /** The addresses of the points that `addPairs` adds. */
+  /** `addPairs` adds the point at the address `seconds[i]` to the point at the address `firsts[i]`. */
   readonly firsts: Int32Array;
   readonly seconds: Int32Array;
   /** The second point of a pair is added if its entry is 1, and subtracted if it is −1. */
@@ -292,13 +300,16 @@ export class Group {
     };
   }
 
-  /** Adds each of `count` second points to its first, in place. With `doubling`, each pair is one point twice. */
+  /**
+   * For each i below `count`, adds `signs[i]` times the point at `seconds[i]` to the point at `firsts[i]`, in place. With `doubling`, both
+   * points of each pair must be the same, and the slope of the tangent is used.
+   */
   addPairs(count: number, doubling = false): void {
     const { doubles, firsts, seconds, signs } = this;
     const { chord, tangent, accumulateAll, finishAll } = this.#run;
     const { slots, one } = this.#layout;
     const { bytes, before, rise } = this.#slot;
-    // Unused lanes repeat the last pair, and write the same sum.
+    // The SIMD code adds four pairs at a time, so the lists are padded with copies of the last pair, which write the same sum again.
     const padded = LANES * Math.ceil(count / LANES);
     firsts.fill(firsts[count - 1] ?? 0, count, padded);
     seconds.fill(seconds[count - 1] ?? 0, count, padded);
@@ -315,7 +326,10 @@ export class Group {
     finishAll(4 * padded);
   }
 
-  /** WebAssembly has no prefetch instruction. This short loop has many cache misses in flight at once, which `chord` cannot. */
+  /**
+   * Pulls the first point of each pair into the processor's cache by reading it, because WebAssembly has no prefetch instruction. This loop
+   * is short enough to have many cache misses in flight at once, unlike the routine `chord`, which reads the points next.
+   */
   #prefetch(count: number): void {
     const { doubles, firsts } = this;
     const last = (this.point_bytes >> 3) - 1;
@@ -346,7 +360,10 @@ export class Group {
     }
   }
 
-  /** Inverts each lane of a vector into `inverse`. mcl does it ten times as fast as an exponentiation in our arithmetic would. */
+  /**
+   * Writes the inverses of the four field elements of a SIMD vector to `inverse`, with one inversion of their product. The library mcl
+   * inverts ten times as fast as an exponentiation in our arithmetic would.
+   */
   #invert(vector: number): void {
     const { spare, modulus } = this.#layout;
     this.#run.merge(vector);
@@ -358,8 +375,8 @@ export class Group {
   }
 
   /**
-   * Handles a pair with the same x. Equal points need the slope of the tangent. Opposite points sum to infinity, and get that slope
-   * only so that the product of the denominators is not 0.
+   * Handles two points with the same x, whose chord is vertical. Equal points need the slope of the tangent. Opposite points are marked in
+   * `vanished`, because their sum is infinity. They get the tangent's slope too, only so that the batch does not have to invert 0.
    */
   #useTangent(slot: number, pair: number, lane: number): void {
     const { doubles, degree } = this;
@@ -372,7 +389,7 @@ export class Group {
     this.#run.accumulate(slot);
   }
 
-  /** Whether a lane of a coordinate is 0 modulo p. As a side effect, this reduces the coordinate. */
+  /** Whether the coordinate in one SIMD lane is 0 modulo p. The test reduces the coordinate in place, by multiplying it by 1. */
   #isZeroModP(coordinate: number, lane: number): boolean {
     for (let part = coordinate; part < coordinate + this.degree * V; part += V) {
       this.#run.multiply(part, part, this.#layout.one);
@@ -381,7 +398,10 @@ export class Group {
     return true;
   }
 
-  /** Converts the points with these indexes from a key's file into `out`. Returns the index of one that is not on the curve. */
+  /**
+   * Converts the points at `indexes` from the zkey format in `words` to our limbs in `out`. It stops at the first point that is not on the
+   * curve and returns its index, or returns undefined if all points are valid.
+   */
   read(words: Uint32Array, indexes: readonly number[], out: Float64Array): number | undefined {
     const { doubles } = this;
     const { point, spare } = this.#layout;
@@ -408,7 +428,7 @@ export class Group {
     return undefined;
   }
 
-  /** Writes a point's coordinates, converted out of Montgomery form, into `words`, which must be 0 there. */
+  /** Converts the point at the address `cell` out of Montgomery form, and writes it into `words` from index `at`. Those words must be 0. */
   write(cell: number, words: Uint32Array, at: number): void {
     const { doubles } = this;
     const { spare, plain, modulus } = this.#layout;

@@ -1,23 +1,26 @@
 // The coset FFT of three polynomials: from their values at the powers of w, a root of unity of order n, to their values at g times
 // these powers, where g² = w. That is an inverse FFT, a factor g^i for each coefficient, and an FFT (Cooley and Tukey 1965).
 //
-// Lanes. Row s holds the values 4s to 4s + 3 of each polynomial, so the four lanes run four FFTs of length n/4 with the same twiddle
-// factors. One cross-lane step between the two FFTs does the rest. If Y_l[k] is the result of lane l at frequency k, lane j gets
+// SIMD. A vector holds four field elements, its lanes. Row s holds the values 4s to 4s + 3 of each polynomial, one vector for each, so the
+// four lanes run four FFTs of length n/4 with the same twiddle factors. One cross-lane step between the inverse and the forward FFT
+// combines the lanes and applies the coset shift. If Y_l[k] is the result of lane l at frequency k, lane j gets
 //
 //   Z_j[k] = sum over l of c(j − l) · g^(k·e) · Y_l[k],   e = 1 + 2(j − l),   c(j − l) = (sum over t < 4 of g^(e·t·n/4)) / n.
 //
 // A domain of one or two values uses only one or two lanes.
 //
-// Threads. The rows form a matrix in shared memory, as in the four-step FFT (Bailey 1990). Each of three passes copies one line of
-// the matrix at a time into the thread's own memory. Different lines of a pass share no row, so any thread can take any line.
+// Threads. The rows form a matrix in shared memory, as in the four-step FFT (Bailey 1990). Each of three passes copies one line (a column,
+// or a block of consecutive rows) at a time into the thread's own memory. The lines of a pass are disjoint, so any thread can take any
+// line.
 //
 // 1. Each column gets the first rounds of the inverse FFT.
 // 2. Each block of `width` consecutive rows gets the remaining rounds. The block then holds exactly the frequencies that the first
 //    rounds of the forward FFT combine, so it also gets the cross-lane step and those rounds.
 // 3. Each column gets the remaining rounds of the forward FFT.
 //
-// Weights (field.ts). The input has weight 1, and each round of butterflies adds 1. The cross-lane step sums four products, so its
-// input may have weight WEIGHT_MAX / 4 = 22. That allows 21 rounds, 2^21 rows, and so DOMAIN_MAX = 2^23 values.
+// Lazy reduction. An element's weight bounds its size, in multiples of a reduced element (field.ts). The input has weight 1, and each round
+// of butterflies adds 1. The cross-lane step sums four products, so its input may have weight WEIGHT_MAX / 4 = 22. That allows 21 rounds,
+// 2^21 rows, and so DOMAIN_MAX = 2^23 values.
 
 import { bn254 } from "@noble/curves/bn254.js";
 import { type Field, R } from "./field.ts";
@@ -25,7 +28,7 @@ import { type Instance, plus } from "./generator.ts";
 import { LANES, range, VECTOR_BYTES, writeVector } from "./limbs.ts";
 import { DOMAIN_MAX } from "./limits.ts";
 
-/** A row has one vector of each polynomial. */
+/** A row holds four consecutive values (one SIMD vector) of each of the three polynomials A, B and C. */
 export const ROW_BYTES = 3 * VECTOR_BYTES;
 export const ROW_DOUBLES = ROW_BYTES / 8;
 /** The roots of unity in the keys of snarkjs are powers of this number. */
@@ -35,7 +38,10 @@ const { Fr } = bn254.fields;
 const V = VECTOR_BYTES;
 const log2 = (power: number): number => 31 - Math.clz32(power);
 
-/** The matrix of a domain has `height` blocks of `width` rows. Both are powers of 2, and `width` is the larger. */
+/**
+ * The values of the three polynomials, arranged for a four-step FFT. A row holds four consecutive values of each polynomial, and `rows` is
+ * `height` blocks of `width` rows. Both numbers are powers of 2, and `width` is at least `height`.
+ */
 export interface Matrix {
   readonly domain: number;
   readonly width: number;
@@ -62,20 +68,22 @@ function reversed(index: number, count: number): number {
 const rootOfUnity = (order: number): bigint => Fr.pow(NON_RESIDUE, (Fr.ORDER - 1n) / BigInt(order));
 
 /**
- * The twiddle factors of one direction. All butterflies of a block share one factor, and the halves of block b are the blocks 2b and
- * 2b + 1 of the next round. The factor of block b is the product of `roots[k]` over the bits k of b.
+ * The addresses of the twiddle factors of the forward or the inverse FFT. Round r splits the data into 2^r blocks, and all butterflies of a
+ * block share one factor. The halves of block b are the blocks 2b and 2b + 1 of the next round. The factor of block b is the product of
+ * `roots[k]` over the set bits k of b.
  */
 interface Twiddles {
-  /** Vector k is a root of unity of order 2^(k + 2). */
+  /** An array whose entry k is a root of unity of order 2^(k + 2). */
   readonly roots: number;
-  /** Vector b is the factor of block b, for the first LINE_ROWS_MAX / 2 blocks. */
+  /** An array whose entry b is the twiddle factor of block b, for the first LINE_ROWS_MAX / 2 blocks. */
   readonly table: number;
 }
 
 /** Defines the routines of the FFT, and returns the addresses that `CosetFft` uses. */
 export function defineFft(field: Field) {
   const { generator } = field;
-  // In each group of four vectors, vector d belongs to the input that is rotated by d lanes.
+  // Scratch memory for the routine `cross`, which mixes the four SIMD lanes. Entry d of `rotated` is the input vector rotated by d lanes,
+  // and entry d of `factors` is what that rotation is multiplied by.
   const [factors, rotated] = [field.reserve(LANES), field.reserve(LANES)];
   generator.define("multiply", (out, a, b) => field.multiply(out, [[a, b]]));
   generator.define("butterflies", (first, distance, twiddle) =>
@@ -83,7 +91,8 @@ export function defineFft(field: Field) {
       field.butterfly(x, generator.keepAddress(plus(x, distance)), twiddle),
     ),
   );
-  // Does the cross-lane step for one row, and multiplies `factors` by `steps` for the next row.
+  // Each SIMD lane has run its own FFT of a quarter of the values. For one row (one frequency of all three polynomials), this replaces each
+  // lane by a linear combination of all four, with the coefficients `factors`. It then multiplies `factors` by `steps` for the next row.
   generator.define("cross", (out, row, steps) => {
     generator.loop(0, ROW_BYTES, V, (offset) => {
       const input = (d: number) => (d === 0 ? plus(row, offset) : rotated + d * V);
@@ -102,13 +111,16 @@ export function defineFft(field: Field) {
   return {
     one: field.constant(R),
     factors,
-    /** The factors at frequency 0, which are c(j − l). */
+    /**
+     * The value of `factors`, the coefficients with which `cross` mixes the SIMD lanes, at frequency 0.
+     * The file's header calls them c(j − l).
+     */
     first_factors: field.reserve(LANES),
-    /** Group t holds g^(2^t·e), which advances the factors by 2^t frequencies. */
+    /** Entry t has four vectors. Multiplying `factors` by them advances it by 2^t frequencies. The file's header would write them g^(2^t·e). */
     steps: field.reserve(LANES * ROUNDS_MAX),
     inverse: twiddles(),
     forward: twiddles(),
-    /** Vector r is the twiddle factor of a line's first block in round r. */
+    /** Entry r is the twiddle factor of the first butterflies in round r of the sub-FFT that the thread is computing. */
     leading: field.reserve(ROUNDS_MAX),
     twiddle: field.reserve(),
     line: field.reserve(3 * LINE_ROWS_MAX),
@@ -116,7 +128,10 @@ export function defineFft(field: Field) {
   };
 }
 
-/** The three passes, in the memory of one thread. Each pass overwrites its line buffer before it reads it. */
+/**
+ * Runs the three passes of the coset FFT in one thread. Each call copies one column or block of the shared matrix into the thread's buffer
+ * `line` and transforms it there, so no call depends on what an earlier one left in that buffer.
+ */
 export class CosetFft {
   readonly #doubles: Float64Array;
   readonly #at: ReturnType<typeof defineFft>;
@@ -150,8 +165,8 @@ export class CosetFft {
     if (domain !== this.#domain) this.#prepareCrossing(domain);
     this.#read(line, rows, block * width, width);
     this.#transform(line, width, inverse, block);
-    // The buffer `line` holds this block's rows. The inverse FFT has left them in bit-reversed order, so row reversed(i) has the frequency
-    // `lowest` + i·height.
+    // The buffer `line` holds this block's `width` rows, each with one frequency of the inverse FFT. They are in bit-reversed order, so row
+    // reversed(i) has the frequency `lowest` + i·height. `cross` needs `factors` for each of these frequencies, beginning with `lowest`.
     const lowest = reversed(block, height);
     this.#copy(factors, first_factors, LANES);
     for (let t = 0; lowest >> t > 0; t++) {
@@ -165,7 +180,10 @@ export class CosetFft {
     this.#write(crossed_line, rows, block * width, width);
   }
 
-  /** Calls `finish` with the address of each resulting row, and with the index of that row in the natural order. */
+  /**
+   * Runs the last rounds of the forward FFT on one column of the matrix. It calls `finish` with the address of each resulting row (four
+   * values of each polynomial), and with the index of that row in natural, not bit-reversed, order.
+   */
   thirdPass(
     { width, height, rows }: Matrix,
     column: number,
@@ -179,7 +197,10 @@ export class CosetFft {
     for (let i = 0; i < height; i++) finish(line + reversed(i, height) * ROW_BYTES, i * width + offset);
   }
 
-  /** Runs all rounds on `count` rows, which are block `block` of a larger FFT. The result is in bit-reversed order. */
+  /**
+   * Runs a radix-2 FFT in place on `count` rows from the address `first`, and leaves the result in bit-reversed order. The rows are sub-FFT
+   * number `block` of a larger FFT, which determines their twiddle factors.
+   */
   #transform(first: number, count: number, { roots, table }: Twiddles, block: number): void {
     if (count === 1) return;
     const { one, leading, twiddle } = this.#at;

@@ -7,7 +7,10 @@ import { setFlagsFromString } from "node:v8";
 import { runInNewContext } from "node:vm";
 import { BroadcastChannel } from "node:worker_threads";
 
-/** Proofs with this many scalars in all leave about 20 MB of garbage, and take a hundred times as long as a collection. */
+/**
+ * A thread collects its garbage after proofs with this many scalars in total. Such proofs leave about 20 MB of garbage, and take a hundred
+ * times as long as the collection.
+ */
 const SCALARS_MAX = 100_000;
 const CHANNEL = "troika: collect garbage";
 

@@ -13,7 +13,7 @@ import { runNextPart } from "./stages.ts";
 
 const { PRIORITY_BELOW_NORMAL, PRIORITY_LOW } = constants.priority;
 
-/** Only Linux has a priority for each thread. Elsewhere this call would slow the whole process. */
+/** Lowers this thread's scheduling priority on Linux. Other systems have no priority for each thread, so the whole process would slow down. */
 function lowerPriority(priority: number): void {
   if (process.platform === "linux" && getPriority() < priority) setPriority(priority);
 }

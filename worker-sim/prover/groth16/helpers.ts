@@ -10,12 +10,12 @@ import type { Bases } from "./msm.ts";
 import type { Help, Work } from "./proof.ts";
 import { abandon, hasUnclaimedParts, isFinished } from "./stages.ts";
 
-/** After a helper has failed to start, no other is started for this long. */
+/** After a helper thread has exited during its start, no other is started for this long. */
 const START_COOLDOWN_MS = 60_000;
 
 /** A helper answers each request with one message. */
 export type Request =
-  /** The helper allocates its memory. If that fails, it ends before any proof depends on it. */
+  /** Makes a new helper thread allocate its WebAssembly memory. If that fails, the thread exits before any proof depends on it. */
   | { readonly type: "prepare" }
   | { readonly type: "join"; readonly work: Work; readonly recalled: Int32Array }
   | { readonly type: "precompute"; readonly bases: Bases; readonly width: number };
@@ -30,7 +30,10 @@ export interface HelpLink {
 
 export interface HelpedJob {
   readonly link: HelpLink;
-  /** Frees the job's core. If its work is unfinished, this resolves when its helpers have ended. */
+  /**
+   * Frees the job's core. If its proof is unfinished, this terminates the helper threads that work on it, and resolves once they have
+   * exited.
+   */
   end(): Promise<void>;
 }
 
@@ -47,7 +50,7 @@ interface Helper {
 
 const sharedInteger = () => new Int32Array(new SharedArrayBuffer(4));
 
-/** Call this in the proving thread. */
+/** Returns the object through which a proof asks the main thread for helper threads. Call this in the proving thread. */
 export function helpThrough({ port, cores, running }: HelpLink): Help {
   return {
     cores: () => Math.ceil(cores / Math.max(1, Atomics.load(running, 0))),
@@ -55,7 +58,10 @@ export function helpThrough({ port, cores, running }: HelpLink): Help {
   };
 }
 
-/** Returns undefined if the system refuses another thread. No proof needs a helper. */
+/**
+ * Starts a helper thread. Returns undefined if the system refuses another thread, which is harmless because proofs also finish without
+ * helpers.
+ */
 export function startHelper(): Worker | undefined {
   try {
     return new Worker(new URL(import.meta.url.replace(/helpers(?=\.[jt]s$)/, "helper")));
@@ -81,7 +87,7 @@ export class Helpers {
     return this.#jobs.size;
   }
 
-  /** Call this for every job of a proving thread, because a job that uses no helpers also needs a core. */
+  /** Counts a new job as occupying one core. Call this for every job of a proving thread, even one that uses no helper threads. */
   begin(): HelpedJob {
     const job: Job = {};
     const { port1, port2 } = new MessageChannel();
@@ -109,7 +115,8 @@ export class Helpers {
     const { work } = job;
     job.work = undefined;
     this.#jobs.delete(job);
-    // A cancelled proof's helpers are ended, because a part can take seconds, and holds the proof's memory meanwhile.
+    // The helper threads of a cancelled proof are terminated, because their current part could run for seconds and keep the proof's memory
+    // alive.
     const stopped = work === undefined || isFinished(work.progress) ? [] : this.#helpersIn(job);
     const endings = stopped.map((helper) => this.#terminate(helper));
     this.#assign();
@@ -121,7 +128,10 @@ export class Helpers {
     return [...this.#helpers].filter((helper) => helper.state === state);
   }
 
-  /** Recalls, assigns and starts helpers, so that jobs and helpers together use all cores and no more. */
+  /**
+   * Rebalances the helper threads, so that jobs and helpers together use all cores and no more. Surplus helpers are told to leave their
+   * proofs, idle helpers join the oldest proofs that have work left, and missing helpers are started.
+   */
   #assign(): void {
     Atomics.store(this.#running, 0, this.#jobs.size);
     const working = [...this.#jobs]
@@ -162,13 +172,14 @@ export class Helpers {
       if (helper.state !== "ending") helper.state = "idle";
       this.#assign();
     });
-    // The error is dropped, because it could quote a secret. The exit follows it.
+    // The error is ignored, because its message could quote a secret of the witness. The "exit" event follows, and handles the failure.
     worker.on("error", () => {});
     worker.on("exit", () => {
       const { state } = helper;
       this.#helpers.delete(helper);
       if (state === "starting") this.#no_start_before_ms = performance.now() + START_COOLDOWN_MS;
-      // The helper may have claimed a part, which nobody would finish.
+      // The helper may have died in the middle of a part of the proof. The shared work is cancelled, or other threads would wait for that
+      // part forever.
       if (typeof state === "object" && state.work !== undefined) abandon(state.work.progress);
       this.#assign();
     });

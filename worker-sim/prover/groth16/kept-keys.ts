@@ -1,9 +1,9 @@
 // The cache of loaded proving keys, in the pool's main thread. All threads share one copy of a key, and concurrent proofs share one
 // load. A cancelled proof leaves its key loaded.
 //
-// A key that is in use is covered by the reservations of its proofs (pool/machine.ts). Idle keys and precomputed points may take
-// half of the unreserved memory, and are evicted in LRU order. A precomputation is made once it would have saved as much work as it costs
-// (the ski-rental rule). A thread of the lowest priority builds it, and no proof waits for that.
+// Each running proof has reserved memory, which covers its key (pool/machine.ts). Idle keys and precomputed MSM points may take half of the
+// unreserved memory, and are evicted in LRU order. An MSM's points are precomputed once that would have saved as much work as it costs (the
+// ski-rental rule). A thread of the lowest priority computes them, and no proof waits for that.
 
 import { EventEmitter, once } from "node:events";
 import type { Worker } from "node:worker_threads";
@@ -23,20 +23,20 @@ import type { Precomputation } from "./msm.ts";
 
 /** Larger precomputations save little, because their buckets no longer fit the processor's cache. */
 const PRECOMPUTATION_BYTES_MAX = 256e6;
-/** The start of a thread takes as long as this many additions. */
+/** Starting the thread for a precomputation takes as long as this many point additions. */
 const START_ADDITIONS = 500_000;
 
-/** One running job of a thread. */
+/** A running job's use of a proving key, which keeps that key from being evicted. */
 export interface KeyUse {
-  /** Undefined if the job must not use the built-in prover. */
+  /** The path of the zkey file, or undefined if the job does not use the built-in prover. */
   readonly path: string | undefined;
-  /** Set by `load`. */
+  /** The loaded key, once `KeptKeys.load` has returned it. */
   key?: LoadedKey | undefined;
 }
 
 interface Entry {
   key: LoadedKey;
-  /** The additions that a precomputation would have saved so far. */
+  /** For each MSM, the point additions that precomputed points would have saved in this key's proofs so far. */
   readonly savings: Map<MsmName, number>;
 }
 
@@ -60,7 +60,7 @@ function withPrecomputations(
   return { ...key, bases };
 }
 
-/** Keys are known by their paths. Those of registered circuits contain their hashes. */
+/** Caches proving keys by their file paths. The path of a registered circuit's key contains its hash, so a changed key has a new path. */
 export class KeptKeys {
   /** The least recently used key comes first. */
   readonly #entries = new Map<string, Entry>();
@@ -76,9 +76,13 @@ export class KeptKeys {
     this.#spareBytes = spareBytes;
   }
 
-  /** Call it before each job of a thread, and `end` after it. It evicts idle keys and precomputations whose memory the job has reserved. */
+  /**
+   * Call this before each job of a proving thread, and `end` after the job. The job's memory reservation leaves less room for the cache, so
+   * this evicts idle keys and precomputed points until the cache fits again.
+   */
   async begin(path: string | undefined, signal?: AbortSignal): Promise<KeyUse> {
-    // A precomputation cannot be freed while a running proof reads it.
+    // Precomputed points cannot be freed while a running proof reads them. So the new job waits while those points exceed the unreserved
+    // memory.
     while (this.#precomputedBytes() > Math.max(0, this.#spareBytes()))
       await once(this.#events, "change", { signal });
     const use: KeyUse = { path };
@@ -92,7 +96,10 @@ export class KeptKeys {
     return use;
   }
 
-  /** Returns the key of this use. One caller at a time reads a missing key. If it fails or is cancelled, the next one tries. */
+  /**
+   * Returns the key at `use.path` from the cache, or loads it with `read`. Only one caller at a time reads a key, and the others wait for
+   * it. If that read fails or is cancelled, the next caller tries.
+   */
   async load(
     use: KeyUse,
     read: () => Promise<LoadedKey | undefined>,
@@ -113,7 +120,10 @@ export class KeptKeys {
     }
   }
 
-  /** Records the MSM sizes of a finished proof, and starts a precomputation that they justify. */
+  /**
+   * Marks a key as recently used after a proof, and adds up the work that precomputed points would have saved in each of its MSMs. It
+   * starts a precomputation once those savings reach its cost, if the points fit into memory and no other precomputation is running.
+   */
   count(path: string, msm_sizes: MsmSizes): void {
     const entry = this.#entries.get(path);
     if (entry === undefined) return;
@@ -137,12 +147,13 @@ export class KeptKeys {
   end(use: KeyUse): void {
     const { path = "", key } = use;
     this.#uses.delete(use);
-    // The key's precomputations were dropped or changed during the proof.
+    // The cached key's precomputed points changed during the proof. All threads collect their garbage to free the version that the proof
+    // used.
     if (key !== undefined && key !== this.#entries.get(path)?.key) collectEverywhere();
     this.#events.emit("change");
   }
 
-  /** A key that is in use stays, because a further proof would otherwise load a second copy. */
+  /** Evicts a key, unless a running job uses it. Such a key stays in memory anyway, so the next proof would load a second copy. */
   forget(path: string): void {
     if (!this.#isInUse(path) && this.#entries.delete(path)) collectEverywhere();
   }
@@ -161,21 +172,30 @@ export class KeptKeys {
     return [...this.#uses].some((use) => use.path === path);
   }
 
-  /** The precomputations that running proofs read, and those of `keys`. A dropped precomputation stays in memory while it is read. */
+  /**
+   * Returns the bytes of the precomputed points that belong to `keys` or that running proofs read. The latter count even after their
+   * eviction, because they stay in memory until those proofs end.
+   */
   #precomputedBytes(keys: readonly LoadedKey[] = []): number {
     return bytesOf(
       new Set([...keys, ...Array.from(this.#uses, ({ key }) => key)].flatMap(precomputedPointsOf)),
     );
   }
 
-  /** A reservation covers the key of its proof, but not its precomputations. */
+  /**
+   * Returns the bytes by which the cache may still grow, or a negative number if it is too large. Its budget is half of the memory that no
+   * proof has reserved. Keys in use do not count, because the reservations of their proofs cover them, but all precomputed points do.
+   */
   #room(): number {
     const idle = [...this.#entries].flatMap(([path, { key }]) => (this.#isInUse(path) ? [] : arraysOf(key)));
     const precomputed = this.#precomputedBytes(Array.from(this.#entries.values(), ({ key }) => key));
     return Math.max(0, this.#spareBytes()) / 2 - bytesOf(idle) - precomputed - (this.#building?.bytes ?? 0);
   }
 
-  /** After a failed build, the savings are counted from zero again. */
+  /**
+   * Precomputes the points of one MSM in a new thread. It first resets the MSM's recorded savings, so that a failed attempt is repeated
+   * only after further proofs have justified its cost again.
+   */
   async #build(entry: Entry, msm: MsmName, width: number, bytes: number): Promise<void> {
     entry.savings.delete(msm);
     const helper = startHelper()?.on("error", () => {});

@@ -1,5 +1,6 @@
 // Loads a Groth16 key of snarkjs on BN254 into memory that all threads share, and checks each index and each point of it.
-// binary-files.ts has checked the header and the sizes of the sections. The section B1 is not needed (blinding.ts).
+// binary-files.ts has checked the header and the sizes of the sections. The section B1 (B in G1) is not read, because blinding.ts
+// rerandomises a finished proof, which does not need it.
 
 import { bn254 } from "@noble/curves/bn254.js";
 import { bytesToNumberLE, numberToBytesLE } from "@noble/curves/utils.js";
@@ -14,8 +15,8 @@ import { groupByChunk, TERM_WORDS } from "./terms.ts";
 export interface LoadedKey {
   readonly header: ProvingKey;
   /**
-   * The words of the terms, grouped by chunk (terms.ts). This is a bare buffer, because V8 silently cuts the length of a typed array
-   * to 32 bits in a message between threads. limits.ts keeps all other arrays below 4 GiB.
+   * The nonzero entries of the constraint matrices A and B, in the layout of terms.ts. This is a bare buffer, because V8 silently cuts the
+   * length of a typed array to 32 bits in a message between threads. limits.ts keeps all other arrays below 4 GiB.
    */
   readonly terms: SharedArrayBuffer;
   readonly bases: Readonly<Record<MsmName, Bases>>;
@@ -80,7 +81,7 @@ async function readTerms(
   return terms.buffer;
 }
 
-/** @throws {BadFile} */
+/** Reads the constraints and the points of a zkey file into shared memory. @throws {BadFile} if the file is damaged */
 export function loadKey(path: string, header: ProvingKey): Promise<LoadedKey> {
   return withSections(path, "zkey", async (sections) => ({
     header,
@@ -97,7 +98,7 @@ export function loadKey(path: string, header: ProvingKey): Promise<LoadedKey> {
 /** Returns the elements of a `.wtns` file, eight words for each. It reduces them, because a user's file may hold larger numbers. */
 export async function loadWitness(file: string | Uint8Array, size: number): Promise<Uint32Array> {
   const words = sharedArray(Uint32Array, size * WORDS);
-  // In a calculator's result, the elements come last.
+  // A buffer is a `.wtns` file from the witness calculator, which always ends with the elements.
   if (typeof file !== "string") bytesOf(words).set(file.subarray(-words.byteLength));
   else await withSections(file, "wtns", (sections) => sections.fill(2, 0, bytesOf(words)));
   const highest = Number(Fr.ORDER >> 224n);

@@ -15,7 +15,7 @@ export const WORDS = 8;
 
 export const range = (length: number): number[] => Array.from({ length }, (_, i) => i);
 
-/** Each limb is at most 2^43 in magnitude. */
+/** Splits a number into signed limbs of 44 bits, the lowest first. Each limb is at most 2^43 in magnitude. */
 export function limbsOf(value: bigint): number[] {
   let rest = value;
   return range(LIMBS).map(() => {
@@ -25,7 +25,10 @@ export function limbsOf(value: bigint): number[] {
   });
 }
 
-/** The index, among the doubles of the memory, of the lowest limb of a lane. */
+/**
+ * A vector interleaves the limbs of four field elements, its lanes. Given the vector's byte address, this returns the index of one lane's
+ * lowest limb in a Float64Array of the memory.
+ */
 export const laneAt = (vector: number, lane: number): number => (vector >> 3) + lane;
 
 export function writeVector(doubles: Float64Array, vector: number, valueIn: (lane: number) => bigint): void {
@@ -35,19 +38,19 @@ export function writeVector(doubles: Float64Array, vector: number, valueIn: (lan
   }
 }
 
-/** Whether all limbs of a lane are 0. */
+/** Whether all limbs of one field element in a SIMD vector are 0. `lane_at` is the index of its lowest limb. */
 export function isZero(doubles: Float64Array, lane_at: number): boolean {
   for (let i = 0; i < LIMBS; i++) if (doubles[lane_at + LANES * i] !== 0) return false;
   return true;
 }
 
-/** Whether all words of a number, or of several, are 0. */
+/** Whether the `count` words from index `at` are all 0. By default, these are the words of one field element. */
 export function isBlank(words: Uint32Array, at: number, count = WORDS): boolean {
   for (let i = at + count - 1; i >= at; i--) if (words[i] !== 0) return false;
   return true;
 }
 
-/** Reads any 256 bits into a lane, whose limbs are then below 2^44. */
+/** Splits the 256-bit number at `words[at]` into six unsigned limbs of 44 bits, and writes them into one lane of a SIMD vector. */
 export function unpack(doubles: Float64Array, lane_at: number, words: Uint32Array, at: number): void {
   const w1 = words[at + 1] ?? 0;
   const w2 = words[at + 2] ?? 0;
@@ -63,8 +66,8 @@ export function unpack(doubles: Float64Array, lane_at: number, words: Uint32Arra
 }
 
 /**
- * Writes the residue from 0 to p − 1 of a lane into `words`, which must be 0 there. The lane must be a product without subtrahends: then it is
- * between −p and p, and has the sign of its highest limb that is not 0.
+ * Writes one field element of a SIMD vector into `words` as its residue from 0 to p − 1. The target words must be 0. The element must be a
+ * result of `Field.multiply` with no `subtrahends`: only then is it surely between −p and p, with the sign of its highest nonzero limb.
  */
 export function pack(
   words: Uint32Array,
@@ -83,7 +86,7 @@ export function pack(
     const word = at + ((LIMB_BITS * i) >> 5);
     const shift = (LIMB_BITS * i) & 31;
     const above = Math.floor((limb * (1 << shift)) / 2 ** 32);
-    // A word takes the lowest 32 bits of what it is given. Only the third limb reaches into three words.
+    // A store into a Uint32Array keeps only the lowest 32 bits. A limb spans two words, except that the third limb spans three.
     words[word] = (words[word] ?? 0) | (limb << shift);
     words[word + 1] = above;
     if (shift + LIMB_BITS > 64 && i < LIMBS - 1) words[word + 2] = above / 2 ** 32;

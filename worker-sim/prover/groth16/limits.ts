@@ -4,9 +4,12 @@ import { isOnBn254, type ProvingKey } from "../binary-files.ts";
 
 /** The FFT reduces its values lazily, so they grow in each round. A larger domain would make its floating-point products inexact (fft.ts). */
 export const DOMAIN_MAX = 2 ** 23;
-/** Such a file has fewer than 2^31 words, so every index into the terms, points and scalars fits a signed 32-bit integer. */
+/**
+ * A zkey of this size has fewer than 2^31 words of 32 bits, so every index into its constraints, points and scalars fits a signed 32-bit
+ * integer.
+ */
 const FILE_BYTES_MAX = 8e9;
-/** A loaded point of G2 takes 192 bytes, and a typed array must stay below 4 GiB to reach another thread. */
+/** A key has up to one G2 point of 192 bytes for each signal, in one typed array, which must stay below 4 GiB to be sent to another thread. */
 const SIGNALS_MAX = 22e6;
 
 function excessOf({ domain, bytes, witness_size }: ProvingKey): string | undefined {

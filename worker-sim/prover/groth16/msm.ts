@@ -9,15 +9,21 @@ import { BITS, windowsOf } from "./costs.ts";
 import { BATCH, type Degree } from "./curve.ts";
 import { LIMBS, range, WORDS } from "./limbs.ts";
 
-/** Narrow windows are processed together, up to this many buckets, because the last batches of each step are nearly empty. */
+/**
+ * Several narrow windows are processed at once, with about this many buckets in all. Bucket accumulation and reduction both end with nearly
+ * empty batches of additions, each of which costs a field inversion, and windows that are processed at once share those batches.
+ */
 const BUCKETS_TOGETHER = 2 ** 14;
-/** A sparse MSM copies this many points with long scalars at a time, and then reads them in order for each window. */
+/**
+ * If most scalars fit the first window, only the other points matter for the higher windows. They are copied into a contiguous buffer, this
+ * many at a time, so that each window reads them sequentially.
+ */
 const SELECTION_MAX = 4_096;
 
 /** The points of an MSM, multiplied in advance by 2^(window·width) for each window. */
 export interface Precomputation {
   readonly width: number;
-  /** One row of points for each window. */
+  /** The multiples of all points for window 0, then those for window 1, and so on. */
   readonly points: Float64Array;
 }
 
@@ -36,12 +42,15 @@ interface Span {
   readonly end: number;
 }
 
-/** Some windows of some points of an MSM. With precomputed points, `width` must be theirs. */
+/**
+ * A unit of work for one thread: a range of an MSM's Pippenger windows, over a range of its points. `width` is the number of bits in a
+ * window. If the points are precomputed, it must equal the width of the precomputation.
+ */
 export interface MsmPart {
   readonly width: number;
   readonly windows: Span;
   readonly points: Span;
-  /** Whether most scalars are short. This changes only the speed. */
+  /** Whether most scalars are small, such as 0 or 1, so that the higher windows should skip them. This changes only the speed. */
   readonly is_sparse: boolean;
 }
 
@@ -67,14 +76,14 @@ function bitLength(scalars: Uint32Array, index: number): number {
   return 32 * word + 32 - Math.clz32(scalars[WORDS * index + word] ?? 0);
 }
 
-/** Returns the effective size of the MSM (costs.ts). */
+/** Returns the effective size of the MSM: the number of full-length scalars that would have as many bits in all as its scalars have. */
 export function msmSizeOf({ indexes }: Bases, scalars: Uint32Array): number {
   let bits = 0;
   for (let i = 0; i < indexes.length; i++) bits += bitLength(scalars, indexes[i] ?? 0);
   return bits / BITS;
 }
 
-/** The digits of the current batch of points. */
+/** For each point of the current batch, the signed digit of its scalar in the current window. */
 const digits = new Int32Array(BATCH);
 /** Holds copies of up to SELECTION_MAX points of either group, with the indexes of their scalars. */
 const selection = {
@@ -83,8 +92,9 @@ const selection = {
 };
 
 /**
- * Fills `digits` for the scalars at `count` of the `indexes`. A digit is a window's bits, plus the bit below them, less 2^width if the
- * window's highest bit is set. So it lies between −2^(width − 1) and 2^(width − 1).
+ * Writes the signed (Booth) digits of one window into `digits`, for the `count` scalars listed from `indexes[first]`. A digit is the value
+ * of the window's bits, plus the bit below them, less 2^width if the window's highest bit is set. So it lies between −2^(width − 1) and
+ * 2^(width − 1).
  */
 function readDigits(
   scalars: Uint32Array,
@@ -126,8 +136,9 @@ function distribute(
 }
 
 /**
- * The bucket reduction. It replaces each set of buckets by `width` buckets, of which bucket b is the sum of all whose digit has bit b set.
- * It first sums the buckets by the low half and by the high half of their digit, so that each bucket takes only two additions.
+ * The bucket reduction, for `sets` independent sets of Pippenger buckets. It replaces each set by `width` buckets, of which bucket b is the
+ * sum of the old buckets whose digit has bit b set. The result of the set is then the sum of 2^b times bucket b. The old buckets are first
+ * summed by the low half and by the high half of their digit's bits, so that each takes only two additions.
  */
 function reduceBuckets(buckets: Buckets, sets: number, width: number): void {
   const [set_size, low_bits] = [2 ** (width - 1) + 1, width >> 1];
@@ -148,7 +159,7 @@ function reduceBuckets(buckets: Buckets, sets: number, width: number): void {
   });
 }
 
-/** Returns a span of the points, as they are needed for one window. */
+/** Returns the points from `first` to before `end`. If the points are precomputed, it returns their multiples for this window instead. */
 function basesOf(
   { degree, indexes, points, precomputation }: Bases,
   { first, end }: Span,
@@ -171,7 +182,7 @@ function select({ degree, indexes, points }: Bases, positions: Uint32Array): Bas
   return { degree, points: copies, indexes: selection.indexes.subarray(0, positions.length) };
 }
 
-/** The positions of the scalars that have a digit above the first window. */
+/** Returns the positions in `indexes` of the scalars that have a nonzero signed digit above the first window of `width` bits. */
 function longPositions(indexes: Uint32Array, scalars: Uint32Array, width: number): Uint32Array {
   const positions = new Uint32Array(indexes.length);
   let count = 0;
@@ -180,7 +191,10 @@ function longPositions(indexes: Uint32Array, scalars: Uint32Array, width: number
   return positions.subarray(0, count);
 }
 
-/** Allocates the result of a part in shared memory. */
+/**
+ * Allocates shared memory for the result of `computeMsmPart`: one point for each bit of each window that the part covers. With precomputed
+ * points, all windows share the points of one window.
+ */
 export function emptyBitSums({ degree, precomputation }: Bases, { width, windows }: MsmPart): BitSums {
   const bits = (precomputation ? 1 : windows.end - windows.first) * width;
   return {
@@ -189,7 +203,10 @@ export function emptyBitSums({ degree, precomputation }: Bases, { width, windows
   };
 }
 
-/** @param scalars each has eight words, and is below 2^254 */
+/**
+ * Runs Pippenger's method on the windows and points that `part` names, and writes the result into `words`, which must be all zeros.
+ * @param scalars each has eight words of 32 bits, and is below 2^254
+ */
 export function computeMsmPart(bases: Bases, scalars: Uint32Array, part: MsmPart, { words }: BitSums): void {
   const { degree, precomputation } = bases;
   const { width, windows, points } = part;
@@ -211,7 +228,8 @@ export function computeMsmPart(bases: Bases, scalars: Uint32Array, part: MsmPart
     for (let at = 0; at < long.length; at += SELECTION_MAX) {
       let selected: Bases | undefined;
       for (const window of sparse_windows) {
-        // Precomputed points differ from window to window.
+        // The copied points serve all windows, unless the points are precomputed: then each window has its own multiples, which are copied
+        // anew.
         if (selected === undefined || precomputation)
           selected = select(basesOf(bases, points, window), long.subarray(at, at + SELECTION_MAX));
         add(selected, window);

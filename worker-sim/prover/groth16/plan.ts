@@ -1,7 +1,8 @@
 // Cuts the four MSMs of a proof into parts for threads. All costs are counted in additions of points of G1.
 //
-// A cut between windows is nearly free, so a large MSM is cut that way even for one thread. Cores that become idle during the proof
-// can then join it. A cut between points makes each slice reduce its own buckets, so it is made only for threads that are idle now.
+// Splitting an MSM by its Pippenger windows is nearly free, so a large MSM is split that way even for one thread. Cores that become idle
+// during the proof can then join it. Splitting by points makes each slice of points pay for its own bucket reduction, so that is done only
+// for threads that are idle now.
 
 import { additions, bestWidth, MSMS, type MsmName, type MsmSizes, windowsOf } from "./costs.ts";
 import type { LoadedKey } from "./key.ts";
@@ -10,11 +11,11 @@ import type { Bases, MsmPart } from "./msm.ts";
 
 /** An addition in G2 takes as long as this many in G1. */
 const G2_COST = 2.5;
-/** With less work than this for each thread, waking the thread takes longer than the work. */
+/** The least work, in G1 additions, that justifies another thread. Waking a thread takes longer than less work would. */
 const THREAD_COST_MIN = 15_000;
-/** With more parts the threads finish closer together, but each part has some fixed work. */
+/** The MSMs are split into about this many units of work for each thread. More units balance the load better, but each has a fixed overhead. */
 const PARTS_PER_THREAD = 3;
-/** This is about a tenth of a second. A helper gives its core back only between parts. */
+/** The target limit for one unit of work, in G1 additions, which take about 0.1 s. A helper thread can give up its core only between units. */
 const PART_COST_MAX = 500_000;
 
 export interface PlannedPart extends MsmPart {
@@ -29,19 +30,25 @@ function sliceOf({ degree, indexes, precomputation }: Bases, size: number, slice
   return {
     width,
     cost: factor * additions(size / slices, width, precomputation !== undefined),
-    // Short scalars hardly count in `size`, but each needs an addition in the first window unless it is 0. About half are 0.
+    // `size` counts scalars by their bit length, so it nearly ignores small ones such as 0 and 1. Each of these still needs one addition in
+    // the first window unless it is 0, and the estimate assumes that half are 0.
     short_cost: (factor * (indexes.length - size)) / 2 / slices,
   };
 }
 
-/** @param share the largest cost that a part should have, for the threads that are idle now */
+/**
+ * Splits one MSM into parts for threads, by ranges of windows, and also by ranges of points if a single window would cost more than
+ * `share`.
+ * @param share the largest cost, in G1 additions, that a part should have so that all idle threads get work
+ */
 function cut(msm: MsmName, bases: Bases, size: number, share: number): PlannedPart[] {
   const points = bases.indexes.length;
   const whole = sliceOf(bases, size, 1);
   const slices = Math.max(1, Math.ceil((whole.cost / windowsOf(whole.width) + whole.short_cost) / share));
   const { width, cost, short_cost } = sliceOf(bases, size, slices);
   const windows = windowsOf(width);
-  // With precomputed points all windows share their buckets, so a cut between windows is not free.
+  // With precomputed points, all windows share one set of buckets, and each further part repeats the bucket reduction. So such an MSM is
+  // split only for idle threads, and PART_COST_MAX does not apply.
   const cost_max = bases.precomputation === undefined ? Math.min(share, PART_COST_MAX) : share;
   const groups = Math.min(windows, Math.max(1, Math.ceil((cost + short_cost) / cost_max)));
   const span = (i: number, pieces: number, length: number) => ({
@@ -65,12 +72,12 @@ function totalCost(bases: LoadedKey["bases"], msm_sizes: MsmSizes): number {
   return wholes.reduce((total, { cost, short_cost }) => total + cost + short_cost, 0);
 }
 
-/** More threads than this would not make the proof faster. */
+/** Returns the number of threads that the MSMs can keep busy. With more, waking a thread would take longer than its share of the work. */
 export function usefulThreads(bases: LoadedKey["bases"], msm_sizes: MsmSizes): number {
   return Math.ceil(totalCost(bases, msm_sizes) / THREAD_COST_MIN);
 }
 
-/** The most expensive part comes first, so that the cheap ones even out the end (Graham 1969). */
+/** Splits all MSMs into parts for threads. The most expensive part comes first, so that the threads finish close together (Graham 1969). */
 export function planMsms(bases: LoadedKey["bases"], msm_sizes: MsmSizes, threads: number): PlannedPart[] {
   const share = threads === 1 ? Infinity : totalCost(bases, msm_sizes) / (threads * PARTS_PER_THREAD);
   return MSMS.flatMap((msm) => cut(msm, bases[msm], msm_sizes[msm], share)).sort((a, b) => b.cost - a.cost);

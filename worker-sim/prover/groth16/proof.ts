@@ -27,9 +27,9 @@ export interface Work {
   readonly progress: Progress;
 }
 
-/** A proving thread's view of the pool's idle cores. */
+/** Lets a proving thread use the pool's idle cores, on which helper threads compute parts of its proof. */
 export interface Help {
-  /** Returns the number of cores that the proof can expect now, with its own. */
+  /** Returns this proof's current share of the pool's cores, including the core of the calling thread. */
   cores(): number;
   /** Lets helpers join the work, now or whenever cores become idle. */
   offer(work: Work): void;
@@ -53,8 +53,9 @@ export function msmSizesOf({ bases }: LoadedKey, witness: Uint32Array): MsmSizes
 }
 
 /**
- * @param witness must be in shared memory if helpers are to join
- * @param threads the number of threads for which the MSMs are cut
+ * Plans the MSMs of one proof, and allocates the buffers that its threads share.
+ * @param witness must be in shared memory if helper threads are to join
+ * @param threads the number of threads among which the MSMs are split
  */
 export function createWork(key: LoadedKey, witness: Uint32Array, msm_sizes: MsmSizes, threads: number): Work {
   const { header, bases } = key;
@@ -71,13 +72,13 @@ export function createWork(key: LoadedKey, witness: Uint32Array, msm_sizes: MsmS
   return { ...work, progress: createProgress(stagesOf(work)) };
 }
 
-/** Blocks until all parts have finished. */
+/** Blocks until all threads have finished their parts of the proof, and returns the partial results of the MSMs. */
 export function resultsOf({ parts, progress }: Work): PartialMsm[] {
   if (!waitForParts(progress, progress.parts)) throw new Error("a helper has failed");
   return parts.map(({ msm, result }) => ({ msm, ...result }));
 }
 
-/** The calling thread runs every part that no helper claims, so the proof does not depend on any helper's arrival. */
+/** Computes the quotient and the MSMs. The calling thread does all work that no helper thread claims, so it needs no helper to finish. */
 export function computeMsms(
   key: LoadedKey,
   witness: Uint32Array,
@@ -87,14 +88,16 @@ export function computeMsms(
   const threads = Math.min(help?.cores() ?? 1, usefulThreads(key.bases, msm_sizes));
   const work = createWork(key, witness, msm_sizes, threads);
   const stages = stagesOf(work);
-  // In a full pool the work is never offered, so no other thread sees its buffers or has to collect them.
+  // The work is offered to helper threads once, as soon as this proof's share is more than one core. While all cores are busy it is not
+  // offered, so no other thread gets a reference to its buffers, which only a garbage collection in that thread would release.
   let unasked = work.threads_max > 1 ? help : undefined;
   do {
     if (unasked === undefined || unasked.cores() === 1) continue;
     unasked.offer(work);
     unasked = undefined;
   } while (runNextPart(stages, work.progress));
-  // A helper that dies leaves its part half done. That is no fault of the arithmetic or of the witness.
+  // If a helper thread has died, its part of the work is incomplete. Neither the arithmetic nor the witness is at fault, so this thread
+  // computes the proof again without helpers.
   if (help !== undefined && !waitForParts(work.progress, work.progress.parts))
     return computeMsms(key, witness);
   return { msms: resultsOf(work), msm_sizes };

@@ -30,14 +30,17 @@ function createWorkspace() {
   const chunk_rows = field.reserve(3 * CHUNK_ROWS);
   const fft_addresses = defineFft(field);
   const sides = (row: Address) => [row, plus(row, V), plus(row, 2 * V)] as const;
-  // The sums of the terms have the factor 2^512/R = R/2^16. A and C become plain numbers, and B gets Montgomery form.
+  // Prepares the values of A and B at four constraints for the FFT, and computes C = A·B. A zkey stores coefficients times 2^512, so after
+  // one Montgomery multiplication A and B carry the factor 2^512/R = R/2^16. This leaves A and C without a factor, and B in Montgomery
+  // form.
   field.generator.define("begin", (row) => {
     const [a, b, c] = sides(row);
     field.multiply(a, [[a, field.constant(1n << 16n)]]);
     field.multiply(b, [[b, field.constant(R << 16n)]]);
     field.multiply(c, [[a, b]]);
   });
-  // The FFT leaves weights of up to 22, whose product would be too large. So A is reduced first.
+  // Computes A·B − C after the FFT. The FFT reduces lazily, so its results are up to 22 times as large as reduced elements, and a product
+  // of two of them would be inexact. So A is first reduced, by a multiplication by 1.
   field.generator.define("end", (row) => {
     const [a, b, c] = sides(row);
     field.multiply(a, [[a, one]]);
@@ -70,12 +73,18 @@ export function quotientWorkspace(): ReturnType<typeof createWorkspace> {
   return workspace;
 }
 
-/** A target is one side of a constraint in the chunk: twice the constraint, plus the side. */
+/**
+ * For each sum A or B of a constraint in the current chunk, the number of reduced values that have been added up in it (its weight). The
+ * index, called a target, is twice the constraint's position in the chunk, plus 0 for A or 1 for B.
+ */
 const weights = new Uint8Array(2 * CHUNK_CONSTRAINTS);
-/** The targets of the products that wait in the lanes of `left` and `right`. */
+/** For each of the four coefficient-times-signal products that are queued in `left` and `right`, the target to which it will be added. */
 const targets = new Int32Array(LANES);
 
-/** Multiplies the first `count` lanes, and adds each product to its target. No weight exceeds WEIGHT_MAX. */
+/**
+ * Multiplies the first `count` queued coefficients (`left`) by their signals (`right`), and adds each product to its constraint's sum A or
+ * B. A sum of WEIGHT_MAX products is reduced first, because a larger one could not be multiplied exactly.
+ */
 function addProducts(count: number): void {
   const { doubles, multiply, left, right, one, chunk_rows } = quotientWorkspace();
   multiply(left, left, right);
@@ -84,7 +93,7 @@ function addProducts(count: number): void {
     const constraint = target >> 1;
     const vector = chunk_rows + (constraint >> 2) * ROW_BYTES + (target & 1) * V;
     if (weights[target] === WEIGHT_MAX) {
-      // This also reduces the other lanes, whose recorded weights remain upper bounds.
+      // Multiplying by 1 reduces all four sums in the SIMD vector. The counts in `weights` for the other three remain valid upper bounds.
       multiply(vector, vector, one);
       weights[target] = 1;
     }
@@ -96,7 +105,7 @@ function addProducts(count: number): void {
   }
 }
 
-/** Writes the values of A, B and C at the constraints of one chunk into the matrix. */
+/** Evaluates A, B and C = A·B on the witness for one chunk of CHUNK_CONSTRAINTS consecutive constraints, and stores them as FFT input. */
 function evaluateChunk(all_terms: Uint32Array, witness: Uint32Array, { rows }: Matrix, chunk: number): void {
   const { doubles, begin, left, right, chunk_rows } = quotientWorkspace();
   const row_count = Math.min(CHUNK_ROWS, rows.length / ROW_DOUBLES);
@@ -121,8 +130,9 @@ function evaluateChunk(all_terms: Uint32Array, witness: Uint32Array, { rows }: M
 }
 
 /**
- * Returns the stages that fill `scalars`, which must be 0 and has one scalar for each element of the domain.
- * @param terms with checked indexes, and grouped by chunk
+ * Returns the four stages that compute the scalars of the MSM for H. The stages run in order, and threads share the parts of each.
+ * @param terms the nonzero entries of the matrices A and B, with validated indexes, and ordered by `groupByChunk`
+ * @param scalars the output, with one scalar for each element of the domain. It must be all zeros at first.
  */
 export function quotientStages(
   terms: Uint32Array,

@@ -14,14 +14,14 @@ export interface Stage {
   run(part: number): void;
 }
 
-/** The counters are in shared memory. */
+/** The progress of one proof: its total number of parts (units of work), and shared counters of the claimed and the finished parts. */
 export interface Progress {
   readonly parts: number;
   readonly counters: Int32Array;
 }
 
 const [CLAIMED, FINISHED] = [0, 1];
-/** The count of finished parts becomes this when the work is abandoned. Parts that finish later leave it negative. */
+/** The counter FINISHED is set to this value to abandon the work. It is so low that threads which still finish a part leave it negative. */
 const ABANDONED = -(2 ** 30);
 
 export function createProgress(stages: readonly Stage[]): Progress {
@@ -35,7 +35,7 @@ export const isFinished = ({ parts, counters }: Progress): boolean =>
 export const hasUnclaimedParts = ({ parts, counters }: Progress): boolean =>
   Atomics.load(counters, CLAIMED) < parts && Atomics.load(counters, FINISHED) >= 0;
 
-/** Makes all threads stop after their current part. */
+/** Cancels the work. Waiting threads wake up, and each running thread stops after its current part (unit of work). */
 export function abandon({ counters }: Progress): void {
   Atomics.store(counters, FINISHED, ABANDONED);
   Atomics.notify(counters, FINISHED);
@@ -67,7 +67,7 @@ export function runNextPart(stages: readonly Stage[], progress: Progress): boole
       abandon(progress);
       throw error;
     }
-    // Threads wait only for the end of a stage.
+    // Only the last part of a stage to finish wakes the other threads, because they wait only for whole stages.
     if (Atomics.add(counters, FINISHED, 1) + 1 === first + stage.parts) Atomics.notify(counters, FINISHED);
     return true;
   }

@@ -4,7 +4,10 @@
 
 import { WORDS } from "./limbs.ts";
 
-/** The words of a term: its side (0 for A, 1 for B), its constraint, its signal, and its coefficient times 2^512. */
+/**
+ * The offsets of a term's fields, in 32-bit words: its matrix (0 for A, 1 for B), its constraint, its signal, and its coefficient times
+ * 2^512.
+ */
 export const [SIDE, CONSTRAINT, SIGNAL, COEFFICIENT] = [0, 1, 2, 3];
 export const TERM_WORDS = COEFFICIENT + WORDS;
 
@@ -16,7 +19,10 @@ export const chunksOf = (domain: number): number => Math.ceil(domain / CHUNK_CON
 const chunkOf = (terms: Uint32Array, term: number): number =>
   (terms[term * TERM_WORDS + CONSTRAINT] ?? 0) >> CHUNK_BITS;
 
-/** A counting sort in place (McIlroy, Bostic and McIlroy 1993). It moves nothing in a key of snarkjs, whose terms are in order. */
+/**
+ * Sorts the terms by chunk, which is a range of CHUNK_CONSTRAINTS constraints, with an in-place counting sort (McIlroy, Bostic and McIlroy
+ * 1993). It moves nothing in a key made by snarkjs, whose terms are already in order.
+ */
 export function groupByChunk(terms: Uint32Array, domain: number): void {
   const count = terms.length / TERM_WORDS;
   const ends = new Int32Array(chunksOf(domain));
@@ -48,7 +54,7 @@ function swap(terms: Uint32Array, a: number, b: number): void {
   }
 }
 
-/** Returns the terms of one chunk, from terms that were grouped. */
+/** Finds the terms of one chunk of consecutive constraints by binary search. `groupByChunk` must have sorted the terms. */
 export function termsOfChunk(terms: Uint32Array, chunk: number): Uint32Array {
   function startOf(wanted: number): number {
     let [low, high] = [0, terms.length / TERM_WORDS];
