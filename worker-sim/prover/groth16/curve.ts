@@ -113,8 +113,8 @@ function defineGroup(field: Field, degree: Degree, places: Places): void {
   const slotAt = (offset: Code) =>
     generator.keepAddress(plus(slots, scaled(offset, place.bytes / LIST_STEP)));
 
-  // Copies each pair of points into scratch memory, and computes the slope's numerator (`rise` = ±y2 − y1) and denominator (`run` = x2 −
-  // x1). The loop does little besides loading, so the processor overlaps its cache misses.
+  // Copies each pair of points into scratch memory, and computes the slope's numerator (`rise` = ±y2 − y1) and denominator
+  // (`run` = x2 − x1). The loop does little besides loading, so the processor overlaps its cache misses.
   generator.define(`chord ${degree}`, (list_bytes) =>
     generator.loop(0, list_bytes, LIST_STEP, (offset) => {
       const { x1, y1, x2, rise, run } = partsOf(slotAt(offset));
