@@ -24,7 +24,7 @@ export class CircuitPauses {
     return performance.now() < (this.#pauses.get(circuit)?.until ?? 0);
   }
 
-  /** The problems of those among these circuits that are paused now. */
+  /** Returns the reason and the remedy for each of these circuits that is paused now. The pool reports them to the cluster. */
   problemsOf(circuits: readonly { readonly name: string }[]): readonly WorkerProblem[] {
     return circuits
       .filter(({ name }) => this.has(name))

@@ -19,7 +19,7 @@ export interface PoolConfiguration extends MachineLimits {
   readonly worker_id: string;
   /** The number of proofs that run at the same time. */
   readonly threads: number;
-  /** The cores that one proof may use while they are idle; all if absent. */
+  /** The number of idle cores that one proof may use; all if absent. */
   readonly proof_cores?: number | undefined;
   /** Absolute path of the program that proves Groth16 on BN254 in place of the built-in prover. */
   readonly rapidsnark?: string;
@@ -29,13 +29,13 @@ export interface PoolConfiguration extends MachineLimits {
   readonly prefetch?: number | undefined;
   /** Names of the circuits to prove; if absent, all that the pool can prove. */
   readonly circuits?: readonly string[] | undefined;
-  /** Commands and hosts that the operator allows. */
+  /** The content of `PROVERS_FILE`: the prover commands that the pool may run, and the hosts from which it may download. */
   readonly provers?: ProversFile | undefined;
   /** Where the files of registered circuits are kept. */
   readonly artifacts_dir?: string;
   readonly artifacts_gb?: number | undefined;
   readonly spool_dir?: string;
-  /** The file with the keys that open sealed tasks. */
+  /** The file with the private keys that decrypt sealed (end-to-end encrypted) tasks. */
   readonly identity_file?: string;
   readonly log_sealed_errors?: true;
   /** How long the pool waits for its proofs when it is stopped; one lease period if absent. */
@@ -50,9 +50,9 @@ export interface PoolConfiguration extends MachineLimits {
 
 const DEFAULT_URL = "http://localhost:8080";
 const THREADS_MAX = 256;
-/** A drain may take as long as a proof may run. */
+/** The limit for `DRAIN_MS`, the time to finish proofs at shutdown. It is a week, which is the longest that a proof may run. */
 const DRAIN_MS_MAX = 7 * 24 * 3_600_000;
-/** A pool needs about a second to get its first task. A smaller number was probably meant as seconds. */
+/** The lowest `IDLE_EXIT_MS`. A pool needs about a second to get its first task, so a smaller value was probably meant as seconds. */
 const IDLE_EXIT_MS_MIN = 1_000;
 /** A worker may have 32 labels, and the pool adds four. */
 const LABELS_MAX = 28;

@@ -2,7 +2,7 @@
 import type { FailureCause } from "../../src/state-machine/records.ts";
 import { blamingText } from "./failure-reason.ts";
 
-/** The codes of a prover that another process has asked to end. Shells report a signal as 128 plus its number. */
+/** The error codes of a prover that was terminated by SIGTERM, SIGINT or SIGHUP. Shells report a signal as 128 plus its number. */
 export const INTERRUPTED: readonly string[] = [
   "killed-SIGTERM",
   "killed-SIGINT",
@@ -21,7 +21,7 @@ const FINAL: readonly string[] = [
   "result-to-missing",
 ];
 const EX_TEMPFAIL = "exit-75";
-/** SIGKILL is the kernel's answer to a lack of memory. */
+/** These error codes mean a lack of memory. SIGKILL (exit code 137) is included, because the kernel's OOM killer sends it. */
 const OF_MEMORY: readonly string[] = ["out-of-memory", "killed-SIGKILL", "exit-137"];
 const OF_THE_MACHINE: readonly string[] = [
   "unknown-circuit",
@@ -50,7 +50,7 @@ const NO_DISK_OR_GPU =
   /no space left|disk quota exceeded|no CUDA.{0,10}(?:device|GPU)|CUDA_?Error_?No_?Device|no NVIDIA driver|CUDA driver version is insufficient/i;
 
 export interface Blame {
-  /** Only a fault of the task spends one of its attempts. */
+  /** Whose fault the failure is. Only a fault of the task counts against the task's `max_attempts`. */
   readonly cause: FailureCause;
   readonly lacks?: "memory";
   /** Whether the task may succeed elsewhere or later. */
@@ -78,7 +78,10 @@ function causeOf(code: string, shortage: boolean): FailureCause {
 
 const ERRORS_UNTIL_RESTART = 3;
 
-/** Whether a resident program is restarted. A lost GPU context, for example, fails all later proofs. */
+/**
+ * Whether to restart a long-running prover process after an error. Its state may be broken: a lost GPU context, for example, fails all later
+ * proofs.
+ */
 export function needsRestart(cause: FailureCause, errors_in_a_row: number): boolean {
   return cause === "machine" || errors_in_a_row >= ERRORS_UNTIL_RESTART;
 }
@@ -103,8 +106,8 @@ const DEFINITE: ReadonlySet<string> = new Set([
 ]);
 
 /**
- * What becomes of a result after an error. `repeat`: it is sent again. `keep`: the cluster was restored and may yet import
- * the task, so the result stays in the spool without a lease. `drop`: its task cannot use it.
+ * Decides what to do with a result that the cluster has answered with an error. `repeat` sends it again, and `drop` discards it. `keep` leaves
+ * it on disk, because the cluster is being restored from a backup, and may yet import the task.
  * @param same_cluster whether the answer is from the cluster that granted the lease
  */
 export function afterRefusal(code: string, same_cluster: boolean): "repeat" | "keep" | "drop" {
@@ -113,8 +116,9 @@ export function afterRefusal(code: string, same_cluster: boolean): "repeat" | "k
 }
 
 /**
- * Decides what to do about the directive that a heartbeat's answer has for a lease. `stop` ends a running proof, but still delivers a finished
- * result. `drop` also discards the result. A restored cluster calls every lease `lost` until it has imported the backup, so the pool ignores that.
+ * Decides what to do about the cluster's instruction for a lease in a heartbeat's answer. `stop` ends a running proof, but still delivers a
+ * finished result. `drop` also discards the result. `lost` is ignored if it comes from another cluster than the one that granted the lease,
+ * because a cluster that is being restored calls every lease lost until it has imported the backup.
  */
 export function afterDirective(
   directive: "continue" | "cancel" | "lost",
@@ -124,12 +128,16 @@ export function afterDirective(
   return directive === "lost" && same_cluster ? "stop" : "go-on";
 }
 
-/** The pool reports no phase that is shorter than this. It also starts a lease that is younger than this without asking the cluster. */
+/**
+ * The pool sends an extra heartbeat about a lease's phase (such as downloading or waiting) only when the phase has lasted this long. A lease
+ * that is younger than this can also start its proof without the cluster's confirmation.
+ */
 export const FRESH_MS = 1_000;
 
 /**
- * Whether a lease may start without a heartbeat that lists it as `proving`. A cluster that tracks the phases of leases (`phases`) can revoke a
- * waiting lease, to give its task to an idle worker or because its circuit is paused.
+ * Whether a proof may start without a heartbeat that confirms its lease first. Newer clusters (`phases` is true) know which leases are only
+ * prefetched, and can revoke them, to give the task to an idle worker or because its circuit is paused. With such a cluster, only a recent
+ * lease that was never reported as waiting may skip the confirmation.
  */
 export function startsUnasked(lease: {
   readonly phases: boolean;
@@ -144,8 +152,8 @@ const TURNAROUND_MS = 1_000;
 const DEPTH_MAX = 6;
 
 /**
- * Returns how many tasks to prefetch for each slot: enough to keep the slot busy until the next task has arrived with its files. Each
- * change costs a registration, so there is hysteresis: the depth falls only when it is four times too high.
+ * Returns how many tasks to prefetch for each proving slot: enough to keep the slot busy until the next task has arrived with its files. The
+ * worker must register again for each change, so there is hysteresis: the number falls only when it is four times too high.
  */
 export function prefetchDepth(before: number, fetch_ms: number, proof_ms: number): number {
   const needed = (TURNAROUND_MS + fetch_ms) / Math.max(proof_ms, 1);
@@ -155,9 +163,9 @@ export function prefetchDepth(before: number, fetch_ms: number, proof_ms: number
 export const LEASES_MAX = 1_000;
 
 export interface LeaseCounts {
-  /** The number of leases that the worker has registered for: its slots, and its places for prefetching. */
+  /** The number of leases that the worker has registered to hold: one for each proving slot, and those for prefetched tasks. */
   readonly places: number;
-  /** Leases that take one of these places. A result that is in the spool and was reported as `delivering` takes none. */
+  /** The leases that count against `places`. A lease no longer counts once its result is saved on disk and the cluster knows of its delivery. */
   readonly placed: number;
   /** The number of all leases that the pool holds. */
   readonly held: number;
@@ -173,17 +181,20 @@ export function leasesToPull({ places, placed, held, unstarted, prefetch, room }
   return Math.max(0, Math.min(places - placed, room + prefetch - unstarted, LEASES_MAX - held));
 }
 
-/** The proving times of a circuit. The first proof after the prover's process has started includes the key load, and later proofs do not. */
+/**
+ * The proving times of a circuit. `first_ms` is that of a proof for which the prover had to load the proving key, and `later_ms` is that of a
+ * proof with the key already loaded.
+ */
 export interface Timings {
   readonly first_ms?: number;
   readonly later_ms?: number;
 }
 
 /**
- * Estimates the time to load the key of each circuit that is not loaded, as its first proof's time less that of a later proof. Until a later
- * proof is timed, the whole first proof counts as loading. A circuit that was never proved gets the highest estimate. Returns undefined
- * while no proof was timed.
- * @param recent the circuits that are loaded, then those of the leases that wait, in their order
+ * Estimates the time to load the proving key of each circuit that is not loaded: the time of its first proof minus that of a later proof. Until
+ * a later proof is timed, the whole first proof counts as loading. A circuit that was never proved gets the highest estimate. Returns undefined
+ * if no proof has been timed.
+ * @param recent the circuits that are loaded, followed by those of the waiting leases. The last `slots` distinct ones count as loaded
  */
 export function changeCosts(
   timings: ReadonlyMap<string, Timings>,

@@ -16,19 +16,19 @@ import { afterRefusal } from "./decisions.ts";
 import type { PoolLog } from "./log.ts";
 import { type Finished, KEPT_MS, type Left, type Spool } from "./spool.ts";
 
-/** How long the client repeats a request. Then a warning is logged, and the request starts again. */
+/** How long the HTTP client retries a request by itself. After each such round, the pool logs a warning and starts the request again. */
 const ROUND_MS = 30_000;
-/** The first round is longer than an election, and short enough for the task to show soon why it waits. */
+/** The first round of retries is shorter, so that the task's status soon shows why its result is late. It still outlasts a leader election. */
 const FIRST_ROUND_MS = 3_000;
-/** Several results are sent at once, so that one without an answer does not hold up the others. */
+/** This many results that an earlier run has left on disk are sent concurrently, so that one without an answer does not block the others. */
 const SPOOLED_AT_ONCE = 8;
-/** The backoff for asking a restored cluster whether it has imported a lease. */
+/** The backoff for polling a cluster that is being restored from a backup, until it has imported the lease of a finished result. */
 const KEPT_PAUSES = { first_ms: 500, max_ms: 300_000 };
 
 interface Repeating {
-  /** Ends the pause before the next try, and with it the tries. */
+  /** An abort of this signal interrupts the backoff and stops the retries. */
   readonly cancelled?: AbortSignal | undefined;
-  /** Called with the reason whenever a round has failed. */
+  /** Called with the error message after each failed round of retries. */
   readonly onTrouble?: ((reason: string) => void) | undefined;
 }
 
@@ -56,7 +56,7 @@ export async function untilDefinite<Answer>(
 
 export type Delivered =
   | { readonly type: "completed"; readonly answer: Completed }
-  /** A restored cluster does not know the lease. It may still import the lease, so the pool keeps the result. */
+  /** The cluster is being restored from a backup, and does not know the lease. It may still import the lease, so the pool keeps the result. */
   | { readonly type: "kept"; readonly import_age_ms: number | undefined }
   | { readonly type: "refused"; readonly code: string; readonly message: string; readonly sent: boolean };
 
@@ -71,8 +71,8 @@ export interface Delivery {
 type Sender = Pick<Delivery, "client" | "log" | "signal">;
 
 /**
- * Uploads a result that is a file or a folder. All tries use one idempotency key, even after a restart. Repeats therefore add no further
- * holds on the file, which would keep it in the store after its task is deleted.
+ * Uploads a result that is a file or a folder. All tries use the same idempotency key, even after a restart. Otherwise each repeat would add a
+ * hold (a reference that protects an upload from deletion), and the file would stay in the store after its task is deleted.
  * @throws {ClientError}
  */
 async function uploadResult(
@@ -90,7 +90,7 @@ async function uploadResult(
     });
   } catch (cause) {
     if (cause instanceof ClientError || options.signal?.aborted) throw cause;
-    // A pool that shares the spool may have delivered and removed it. Other errors of the disk can pass.
+    // A missing file is final: another pool that shares the directory may have delivered and removed it. Other disk errors may be temporary.
     const retryable = (cause as NodeJS.ErrnoException).code !== "ENOENT";
     const message = `the result cannot be read: ${cause}`;
     throw new ClientError({
@@ -104,7 +104,7 @@ async function uploadResult(
 }
 
 interface Completing extends Repeating {
-  /** The pull that goes with the completion. */
+  /** Returns a request for the next task, which is sent along with the completion to save a round trip. */
   readonly next?: () => CompletionRequest["next"];
   readonly peak_memory_bytes?: number | undefined;
 }
@@ -115,13 +115,14 @@ export async function deliverProof(
   { next, peak_memory_bytes, ...repeating }: Completing = {},
 ): Promise<Delivered> {
   const { cancelled = signal } = repeating;
-  // Programs have no public signals: their output is in the proof.
+  // A zkVM program has no public inputs, because its output is part of the proof. The field is then omitted.
   const completion = { worker_id, proof, duration_ms, ...(public_inputs.length > 0 && { public_inputs }) };
   let tries = 0;
   async function attempt(options: { readonly signal: AbortSignal; readonly retry_for_ms: number }) {
     if (output !== undefined) {
-      // A result from an earlier pool gets no heartbeats, so nothing says when its task has ended. Before each further upload, the pool
-      // therefore sends a completion with a made-up file id. The cluster checks the task first, and refuses for good if it has ended.
+      // No heartbeats cover a result that an earlier run has left on disk, so the pool is not told when its task ends. To avoid useless
+      // uploads, each retry first sends a completion with a made-up file id. The cluster checks the task before the file, so it answers with a
+      // final error if the task has ended.
       if (tries++ > 0 && repeating.cancelled === undefined) {
         const nothing = { worker_id, proof: { file_id: crypto.randomUUID() } };
         await client.workers.complete(lease_id, nothing, options).catch((error: ClientError) => {
@@ -151,8 +152,8 @@ export async function deliverProof(
 }
 
 /**
- * Delivers a result whose lease no pool holds, and returns whether that has completed its task. It never rejects: a result that gets
- * no answer stays for the next start.
+ * Delivers a result from the spool (the directory of undelivered results) whose lease this pool does not hold. Returns whether that has
+ * completed the task. It never rejects: a result that gets no answer stays on disk for the pool's next start.
  */
 async function deliverLeft(sender: Sender, spool: Spool, result: Left): Promise<boolean> {
   const { log, signal } = sender;
@@ -177,7 +178,10 @@ async function deliverLeft(sender: Sender, spool: Spool, result: Left): Promise<
   }
 }
 
-/** Keeps a result until the cluster has imported its lease, or grants this pool its task again. */
+/**
+ * Keeps a result whose lease the cluster does not know, because the cluster is being restored from a backup. The pool polls, and delivers the
+ * result when the cluster has imported the lease or grants this pool the task again.
+ */
 export function keep(sender: Sender, spool: Spool, result: Finished, refusal: Delivered): void {
   const { log, signal } = sender;
   const { task_id, lease_id } = result;
@@ -196,7 +200,7 @@ export function keep(sender: Sender, spool: Spool, result: Finished, refusal: De
       kept.imported_at = importedAt(answer);
       if (!isKnown(answer)) continue;
       spool.kept.delete(task_id);
-      // A registration can return the imported lease meanwhile, and must not start its proof again.
+      // The cluster may now hand the imported lease to this pool. Recording the delivery keeps the pool from proving that task again.
       const redelivery = { result: kept, completed: deliverLeft(sender, spool, kept) };
       spool.redeliveries.set(task_id, redelivery);
       await redelivery.completed;
@@ -206,17 +210,17 @@ export function keep(sender: Sender, spool: Spool, result: Finished, refusal: De
     spool.kept.delete(task_id);
     await spool.remove(kept);
   }
-  // The loop rejects only when the pool ends, and then the next pool finds the result.
+  // `ask` rejects only when the pool shuts down. The result then stays on disk, where the pool's next run finds it.
   ask().catch(() => {});
 }
 
-/** Delivers the results that earlier pools have left, under their worker ids. It never rejects. */
+/** Delivers the results that earlier runs of a pool have left on disk, each under the worker id that proved it. It never rejects. */
 export async function deliverSpool(sender: Sender, spool: Spool): Promise<void> {
   const { signal } = sender;
   const under_way = new Set<Promise<void>>();
   const { redeliveries } = spool;
   await spool.sweep(signal);
-  // All are listed before the first is sent, so that the pool also proves no task whose result waits for its turn.
+  // All results are recorded before the first is sent, so that the pool does not prove a task again whose result is still in this queue.
   const starts: (() => Promise<void>)[] = [];
   for await (const result of spool.left()) {
     const { promise: completed, resolve } = deferred<boolean>();

@@ -3,15 +3,15 @@ import { parseExactJson } from "../../src/api/json-file.ts";
 import { ExactNumber } from "../../src/proofs/exact-numbers.ts";
 import { shortened } from "../../src/state-machine/shortened.ts";
 
-/** Older coordinators cut off the end of a longer message. */
+/** The message is shortened to this length here, because clusters of older releases cut off the end of a longer one. */
 const MESSAGE_LENGTH_MAX = 950;
 const SEARCHED_LENGTH_MAX = 8_000;
 /** Shorter values are not redacted, because they appear in any text by chance. */
 const SECRET_LENGTH_MIN = 8;
-/** A longer value is searched in pieces, because parsers quote only a part of it, and stderr is cut. */
+/** A longer input value is searched for in substrings of this length, because an error message may quote only a part of it. */
 const PIECE_LENGTH = 16;
 
-/** Parsers quote what they cannot read, so values of the input are taken out. */
+/** Returns the shortened message with each value of the task's secret input replaced by `[input]`. Parsers often quote their input in errors. */
 export function failureMessage(message: string, input: object, input_json?: string): string {
   const text = shortened(message, SEARCHED_LENGTH_MAX);
   const places = new Map<string, number[]>();
@@ -34,7 +34,10 @@ export function failureMessage(message: string, input: object, input_json?: stri
   return shortened(shown.join(""), MESSAGE_LENGTH_MAX);
 }
 
-/** Returns the input's values, both plain and as JSON writes them. The name of a file is not secret. */
+/**
+ * Returns the values to redact: all leaves of the input, both plain and JSON-escaped. An input that only refers to a file by URL and hash is
+ * not secret.
+ */
 function valuesOf(input: object, input_json: string | undefined): ReadonlySet<string> {
   const values = new Set<string>();
   const open: unknown[] = "url" in input && "sha256" in input ? [] : [input];

@@ -8,16 +8,19 @@ import { shortened } from "../../src/state-machine/shortened.ts";
 /** How Go, Rust, C++ and Node begin the message with which they end a program. */
 const FATAL =
   /^(?:panic: |fatal error: |runtime: out of memory|SIG[A-Z]+: |thread '.* panicked at |The application panicked|memory allocation of |terminate called )/i;
-/** On x86 Linux, SP1 shows the lines of its guest only in its debug log, after these words. */
+/** On x86 Linux, the zkVM SP1 shows the output of its guest (the program being proved) only in its debug log, after this prefix. */
 const SP1_LOG = /^.* CHILD sp1_\S+: /;
-/** SP1 marks each line that its guest prints. RISC Zero marks only the guest's panic, and a guest that runs out of memory panics too. */
+/**
+ * Matches a panic of a zkVM's guest program. SP1 prefixes the guest's output with `stderr: `, and RISC Zero prints `Guest panicked: `. A guest
+ * that runs out of memory panics too.
+ */
 const GUEST_FAILED = /^stderr: (?:thread '.* panicked at |memory allocation of )|Guest panicked: /;
 const NO_REASON = /^std(?:out|err): |warn|fall(?:ing|s)? ?back/i;
 const TRACE_BEGINS =
   /^(?:goroutine \d|runtime stack:|stack backtrace:|-+ Native stack trace|note: run with|\s+at )/i;
-/** The last three forms are Node's numbered frames, Go's calls, and its registers. */
+/** Matches a line that continues a stack trace. The last three alternatives are Node's numbered frames, Go's calls, and Go's register dump. */
 const TRACE_GOES_ON = /^(?:$|\s|created by |note: |\.\.\.|\d+: |\S+\(.*\)$|\w+ +0x)/;
-/** Rust and C++ give the message on the next line, and its causes after that. */
+/** This many lines of a fatal error are kept, because Rust and C++ print the message on the second line, and its causes after that. */
 const FATAL_LINES = 4;
 const FATAL_LENGTH_MAX = 600;
 const LAST_LINES = 5;
@@ -25,13 +28,13 @@ const LAST_LINES = 5;
 const PYTHON_TRACEBACK = /(?: {2}\+ Exception Group |(?<!\| ))Traceback \(most recent call last\):$/;
 const PYTHON_CHAIN = /^(?:During handling of the above exception|The above exception was the direct cause)/;
 const RUST_PANIC = /^thread '.* panicked at /;
-/** After more lines than this, the program has survived the exception or panic. */
+/** If more unindented lines than this follow a traceback or a panic, the program has survived it, so it does not explain a later failure. */
 const REPORT_LINES_MAX = 20;
 
-/** A traceback or a panic, which may be a wrapper's report that its child has failed. */
+/** A Python traceback or a Rust panic. It may come from a wrapper that only reports the failure of the real prover, its child process. */
 interface Report {
   readonly is_panic: boolean;
-  /** The value of `blaming` before the report began, which may be the child's last output. */
+  /** The fatal error or the last lines that were printed before this traceback or panic. They may be the child's real error. */
   readonly before: string;
   lines: number;
 }
@@ -45,14 +48,14 @@ export class FailureReason {
   #last: string[] = [];
   #report: Report | undefined;
 
-  /** Takes the next line, and says what it belongs to. */
+  /** Consumes the next line of stderr, and returns whether it belongs to a fatal error, to a stack trace, or to neither. */
   add(printed: string): "fatal" | "trace" | "other" {
     const line = stripVTControlCharacters(printed).replace(SP1_LOG, "").trimEnd();
     this.#in_trace = TRACE_BEGINS.test(line) || (this.#in_trace && TRACE_GOES_ON.test(line));
     this.#fatal_goes_on &&= !this.#in_trace && this.#fatal.length < FATAL_LINES;
     if (this.#in_trace) return "trace";
     const is_frame = this.#followReport(line);
-    // Later panics usually follow from the first one.
+    // The first fatal error is kept, because later ones usually follow from it. Only a panic of a zkVM's guest program replaces it.
     const of_guest = !this.#of_guest && GUEST_FAILED.test(line);
     if (of_guest || (this.#fatal.length === 0 && FATAL.test(line))) {
       this.#of_guest = of_guest;
@@ -68,7 +71,7 @@ export class FailureReason {
     if (line !== "" && !NO_REASON.test(line)) this.#last = [...this.#last, line].slice(-LAST_LINES);
   }
 
-  /** Returns whether the line only quotes Python code, or begins such lines. */
+  /** Tracks the latest Python traceback or Rust panic in `#report`. Returns whether the line is the header or a frame of a Python traceback. */
   #followReport(line: string): boolean {
     const traceback = PYTHON_TRACEBACK.exec(line);
     if (traceback !== null) this.#remember(line.slice(0, traceback.index));
@@ -84,7 +87,10 @@ export class FailureReason {
     return shortened(this.#fatal.join("\n"), FATAL_LENGTH_MAX);
   }
 
-  /** The text to search for signs of a machine fault. It is empty if a zkVM guest has failed, because the guest has the same memory on every machine. */
+  /**
+   * The text to search for signs of a machine fault, such as a lack of memory. It is empty if a zkVM's guest program has panicked, because the
+   * guest has the same memory on every machine.
+   */
   get blaming(): string {
     return this.#of_guest ? "" : this.fatal || this.#last.join("\n");
   }

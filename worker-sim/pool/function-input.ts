@@ -3,7 +3,7 @@ import { losesDigits, replaceExactNumbers, withExactNumbers } from "../../src/pr
 import type { ProofJob } from "../prover/witness.ts";
 import type { PoolLog } from "./log.ts";
 
-/** Logs a warning if a number of the result has lost digits. */
+/** Returns the input for the user's proving function. Logs a warning if one of its numbers had to be rounded to a JavaScript number. */
 export function functionInput(
   { task_id, input, input_json }: ProofJob,
   exact_numbers: boolean,

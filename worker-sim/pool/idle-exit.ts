@@ -5,9 +5,12 @@ import type { PoolMetrics } from "./metrics.ts";
 import type { Spool } from "./spool.ts";
 
 const LOOK_EVERY_MS = 100;
-/** A pool has this long to ask for its first task. One that cannot, for example with a wrong address, must not run forever. */
+/** Idle time starts to count at the first answered pull, or after this long. A pool with a wrong address, for example, thus still exits. */
 const START_MS = 60_000;
-/** After a restore, the pool stays this long for a new lease of a task whose result it keeps. After that, the task is not in the backup, or runs elsewhere. */
+/**
+ * If a cluster was restored from a backup that lacks the lease of a finished result, an idle pool stays this long after the import, in case it
+ * gets the task again. After that, the task is presumably not in the backup, or runs elsewhere.
+ */
 const AFTER_IMPORT_MS = 600_000;
 
 export interface IdleExitOptions {

@@ -25,26 +25,32 @@ import { type Listing, reportPhases } from "./phases.ts";
 import { Progress } from "./progress.ts";
 import type { Finished, Redelivery, Spool } from "./spool.ts";
 
-/** A stop signal for a whole service can reach the prover before the pool. The pool waits this long before it reports the prover's end as a failure. */
+/**
+ * A stop signal for a whole service can kill the prover before the pool gets it. The pool waits this long for its own signal before it reports
+ * the prover's death as a failure.
+ */
 const SIGNAL_MS = 1_000;
 /**
- * A task that waits longer than this for a place under `MAX_PROOFS` is given back if the cluster is too old to track the phases of leases.
- * Such a cluster cannot move the task to an idle machine, and already counts its time limit.
+ * With an older cluster, a task is released if the limit `MAX_PROOFS` delays its proof for longer than this. Such a cluster cannot tell waiting
+ * tasks from running ones, so it would not move the task to an idle machine, and already counts the task's time limit.
  */
 const AT_CAPACITY_MS = 2_000;
 /** At most this many downloads wait for a server that is down. Further ones fail at once, and the cluster retries their tasks later. */
 const STALLED_MAX = 16;
 
 export interface JobRunner {
-  /** Takes the new leases among these, and gives back those for which there is no free place. Returns the number of new ones. */
+  /**
+   * Starts a job for each lease that the pool has not seen before, or releases the lease if the pool cannot take it. Returns the number of
+   * unseen leases.
+   */
   take(leases: readonly LeaseOffer[]): number;
-  /** The leases for a heartbeat. */
+  /** Returns the held leases with their status and progress, as a heartbeat lists them. */
   listing(): Listing;
-  /** Follows the coordinator's answer to this listing. */
+  /** Applies the cluster's answer to a heartbeat, for example by stopping cancelled proofs. `listing` is what that heartbeat has sent. */
   follow(answer: HeartbeatAnswer, listing: Listing): void;
   /** Returns how many leases to ask for. `ending` is the number of held leases that the same request ends. */
   wanted(ending?: number): Pick<PullRequest, "change_ms"> & { readonly max: number };
-  /** The number of leases whose download waits for its server. */
+  /** The number of leases whose download is stalled because the file's server is failing. */
   readonly stalled: number;
   /** How many tasks each slot should prefetch. */
   readonly depth: number;
@@ -69,16 +75,19 @@ export interface JobRunnerOptions {
   readonly machine: Machine;
   readonly pauses: CircuitPauses;
   readonly memoryOf: (circuit: string) => Demand;
-  /** Whether the pool was told to end. */
+  /** Whether the pool is shutting down. */
   readonly isEnding: () => boolean;
   readonly knowsPhases: () => boolean;
-  /** Sends a heartbeat now, if the cluster knows phases. */
+  /** Sends a heartbeat now, if the cluster is new enough to track what each lease is doing (downloading, waiting, proving or delivering). */
   readonly report: () => void;
-  /** Called when `stalled` or `depth` may have changed. */
+  /** Called when the number of stalled downloads or of tasks to prefetch may have changed. Both affect how many leases the pool may hold. */
   readonly onResize: () => void;
-  /** Called when a completion was repeated, because the first answer may have carried the next lease. */
+  /** Called when the cluster reports a completion as a duplicate. The answer to the first one was lost, and may have contained a new lease. */
   readonly onLostAnswer: () => void;
-  /** Awaited before the failure is reported, so that a broken machine gets no further task. */
+  /**
+   * Checks the machine after a fault, and withdraws the circuits that it cannot prove. It is awaited before the failure is reported, so that a
+   * broken machine gets no further task.
+   */
   readonly onMachineFault: () => Promise<void>;
   readonly metrics: PoolMetrics;
   /** Called with an unexpected error, after which the pool must end. */
@@ -106,13 +115,13 @@ export function createJobRunner(options: JobRunnerOptions): JobRunner {
   const in_slot = new Set<Job>();
   /** The results of the jobs that are being delivered. */
   const results = new WeakMap<Job, Finished>();
-  /** Where jobs keep their files, until their results are delivered. */
+  /** The working directory of each job, and the manager of all such directories. A job keeps its directory until its result is delivered. */
   const disks = new WeakMap<Job, { readonly own: Workspace; readonly all: Workspaces }>();
   const progress = new Progress();
   let depth = 1;
   let last_proof_ms = Infinity;
   let closed = false;
-  /** Counts the tasks that were released for lack of room, until there is room again. */
+  /** Counts the tasks that were released because `MAX_PROOFS` proofs were running. The pool pulls no tasks until a proof could start again. */
   let released_at_capacity = 0;
   machine.on("change", () => jobs.wake());
 
@@ -126,7 +135,8 @@ export function createJobRunner(options: JobRunnerOptions): JobRunner {
     if (closed || released_at_capacity > 0) return { max: 0 };
     const coming = jobs.all.filter((job) => !hasEnded(job) && job.stalled !== "server");
     const change_ms = prover.changeCosts ? prover.changeCosts(coming.map(({ lease }) => lease.circuit)) : {};
-    // The pool does not prefetch until it has timed a key load. Without that cost, the cluster would give it tasks of any circuit.
+    // `change_ms` tells the cluster how long each circuit's proving key takes to load. Until the pool has measured that, it does not prefetch,
+    // because the cluster would mix circuits as if switching between them were free.
     const prefetch = change_ms === undefined ? 0 : options.prefetch();
     const max = leasesToPull({
       places: jobs.places - (options.prefetch() - prefetch),
@@ -159,7 +169,10 @@ export function createJobRunner(options: JobRunnerOptions): JobRunner {
     track(giveBack(delivery, job.lease));
   }
 
-  /** Pauses a circuit whose prover runs the wrong program, and gives back those of its tasks whose proofs would be wasted. */
+  /**
+   * Pauses a circuit whose prover runs a different program than the registered one, and releases its tasks, whose proofs would be invalid.
+   * Running proofs are stopped only if `stops_proofs` is set.
+   */
   async function pauseCircuit(circuit: string, reason: string, stops_proofs: boolean): Promise<void> {
     options.pauses.begin(circuit, reason);
     await options.onMachineFault();
@@ -194,8 +207,8 @@ export function createJobRunner(options: JobRunnerOptions): JobRunner {
   function turnOf(job: Job): Turn & Pick<Reservation, "fallBack"> {
     let reservation: Reservation | undefined;
     /**
-     * Whether a download has stalled. The download time then counts as 0 for the prefetch depth, because more prefetching does not help
-     * against a full disk or a failing server.
+     * Whether a download of this job has stalled. Its download time then counts as 0 when the pool calculates how many tasks to prefetch,
+     * because more prefetching does not help against a full disk or a failing server.
      */
     let stalled_once = false;
     function endDownloads(): void {
@@ -255,7 +268,8 @@ export function createJobRunner(options: JobRunnerOptions): JobRunner {
           report();
           await until(job, () => job.reported?.phase === "proving");
         } else if (load_allowance_ms !== undefined) {
-          // The cluster must hear of a key load, or it would count the load in the circuit's average proving time.
+          // A heartbeat tells the cluster that the prover loads a proving key first. Otherwise the load would count in the circuit's average
+          // proving time.
           report();
         }
         job.abort.signal.throwIfAborted();
@@ -269,7 +283,8 @@ export function createJobRunner(options: JobRunnerOptions): JobRunner {
       stalled(reason, by) {
         jobs.note(job, reason);
         stalled_once ||= by !== undefined;
-        // The job stays marked as stalled until its downloads end, because its server may fail again and each change costs a registration.
+        // The job stays marked as stalled until its downloads end. Its server may fail again, and each change of the mark changes the number of
+        // leases that the pool may hold, for which the worker must register again.
         if (job.stalled === "server") return;
         if (by === "server" && stalled() >= STALLED_MAX)
           throw new ProverError("files-missing", reason ?? "", { fault: "transient" });
@@ -299,7 +314,7 @@ export function createJobRunner(options: JobRunnerOptions): JobRunner {
     jobs.remove(job);
   }
 
-  /** Returns the result or the failure. After an abort, the failure has no meaning. */
+  /** Runs the prover, and returns its result or its error. If the job was aborted, the caller must not report that error. */
   async function prove(job: Job): Promise<Proved | ProverError> {
     const onProgress = (share: number) => {
       job.share = share;
@@ -314,7 +329,7 @@ export function createJobRunner(options: JobRunnerOptions): JobRunner {
       return proved;
     } catch (cause) {
       jobs.move(job, "reporting");
-      // A full disk, for example, must not end the pool's other proofs.
+      // Any other exception, such as a full disk, becomes a failure of this task, so that it does not end the pool and its other proofs.
       return cause instanceof ProverError
         ? cause
         : new ProverError("prover-crashed", String(cause), { cause });
@@ -328,7 +343,7 @@ export function createJobRunner(options: JobRunnerOptions): JobRunner {
     const { measured: _m, onVerdict: _v, ...proved } = made;
     job.proved = made;
     const { task_id, lease_id } = lease;
-    // The shorter of the last two proofs counts, because a single long one may have included a key load.
+    // The number of tasks to prefetch is based on the shorter of the last two proofs, because a long one may have included loading a key.
     depth = prefetchDepth(depth, fetch_ms, Math.min(last_proof_ms, proved.duration_ms));
     last_proof_ms = proved.duration_ms;
     options.onResize();
@@ -340,14 +355,14 @@ export function createJobRunner(options: JobRunnerOptions): JobRunner {
     return finished;
   }
 
-  /** @param finished may have been made under an earlier lease of the task */
+  /** Sends a result to the cluster, and acts on the answer. The result may have been proved under an earlier lease of the same task. */
   async function deliver(job: Job, finished: Finished): Promise<void> {
     const { lease, founding_id } = job;
     const { task_id, lease_id } = lease;
     jobs.move(job, "delivering");
     results.set(job, finished);
-    // Reporting the phase `delivering` frees this lease's place for the next task during the upload. A pool that prefetches deeply has enough
-    // places without that.
+    // Once a heartbeat has reported the upload, this lease no longer counts against the worker's limit, so the pool can pull the next task. A
+    // pool that prefetches more than two tasks for each slot has enough work without that heartbeat.
     if (finished.output !== undefined && options.prefetch() <= 2 * threads()) report();
     const proved_at = Date.now();
     const delivered = await deliverProof(
@@ -378,7 +393,7 @@ export function createJobRunner(options: JobRunnerOptions): JobRunner {
       await job.proved?.onVerdict?.(true);
       const late = answer.accepted_late === true ? "yes" : undefined;
       log("completed", { task_id, lease_id, delivery_ms: Date.now() - proved_at, late });
-      // Only now is the place free, and the next lease may have it.
+      // The finished job is removed first, because the leases in the answer need its share of the pool's limit on leases.
       jobs.remove(job);
       take(answer.leases);
       return;
@@ -398,8 +413,8 @@ export function createJobRunner(options: JobRunnerOptions): JobRunner {
   }
 
   /**
-   * Holds the lease of a task whose result is in the spool from an earlier pool, until that result is delivered. Otherwise another worker
-   * would prove the task again.
+   * Handles a new lease of a task whose result the pool is already delivering from disk. The pool holds the lease without proving until that
+   * delivery has ended. Otherwise another worker would prove the task again.
    */
   async function awaitRedelivery(job: Job, { result, completed }: Redelivery): Promise<void> {
     jobs.move(job, "delivering");
@@ -420,7 +435,8 @@ export function createJobRunner(options: JobRunnerOptions): JobRunner {
     const logged = options.unsealing.logs_errors ? text : message;
     log("failed", { task_id, lease_id, code, cause, error: logged, output: output_file }, "error");
     metrics.ended("failed");
-    // Running proofs are not stopped: the wrong program fails them at once anyway, and stopping one would restart the program.
+    // The prover runs a different program than the registered one, so its circuit is paused. Running proofs are not stopped: they fail at once
+    // anyway, and stopping one would restart the prover's process.
     if (code === "other-program") await pauseCircuit(lease.circuit, error.message, false);
     if (cause === "machine") await options.onMachineFault();
     await deliverFailure(delivery, lease, {
@@ -492,7 +508,8 @@ export function createJobRunner(options: JobRunnerOptions): JobRunner {
         const verdict = afterDirective(directive, job.founding_id === founding_id);
         if (verdict === "drop") job.cancel.abort();
         if (verdict === "go-on" || hasEnded(job) || job.abort.signal.aborted) continue;
-        // A pull whose answer was lost in an outage may have got a newer lease of this task. The proof then continues under that lease.
+        // `missing` lists this worker's leases that the pool has not reported, for example because a pull's answer was lost. If one is for the
+        // same task, the running proof continues under it.
         const newer = missing.find((id) => id.startsWith(`${task_id}.`) && !jobs.knows(id));
         if (newer !== undefined && jobs.continueUnder({ ...job.lease, lease_id: newer })) continue;
         log("told to stop", { task_id, lease_id, directive });

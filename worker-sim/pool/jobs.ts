@@ -13,12 +13,12 @@ import { FRESH_MS } from "./decisions.ts";
 const NEXT_STATES = {
   /** The prover downloads the task's files. A job whose result exists from an earlier lease goes straight to `delivering`. */
   fetching: ["waiting", "delivering", "reporting"],
-  /** The job waits for a slot, and then for memory and room on the disk. */
+  /** The job waits for a free proving slot, and then for enough memory and disk space. */
   waiting: ["starting", "reporting"],
   /** The job has its slot. If the cluster may have revoked the lease meanwhile, the job waits until a heartbeat's answer confirms it. */
   starting: ["proving", "reporting"],
   proving: ["delivering", "reporting"],
-  /** The result exists. Sealing it can still fail. */
+  /** The result exists, and is being sent to the cluster. The job can still fail if the result cannot be encrypted for a sealed task. */
   delivering: ["reporting"],
   /** The attempt has failed, and the pool tells the cluster. */
   reporting: [],
@@ -27,31 +27,34 @@ export type JobState = keyof typeof NEXT_STATES;
 
 export interface Job {
   lease: Lease;
-  /** When its lease came, by `performance.now()`. */
+  /** When the pool received the lease, by `performance.now()`. */
   readonly received_at: number;
   /** Identifies the cluster that last confirmed the lease. A restored cluster has another id. */
   founding_id: string | undefined;
   /** Only {@link Jobs.move} changes it. */
   readonly state: JobState;
-  /** A download waits for its server, or for room on the disk. */
+  /** Set while a download is stalled: by a failing server (`server`), or by a lack of disk space (`room`). */
   stalled?: "server" | "room" | undefined;
   /** Says why the job makes no progress. Only {@link Jobs.note} changes it. */
   readonly note?: string | undefined;
-  /** The phase and the note that the pool sent for this job in the last heartbeat that was answered. */
+  /** The status (such as `waiting` or `proving`) and the note that the pool sent for this job in the last heartbeat that was answered. */
   reported?: { readonly phase: LeasePhase | undefined; readonly note: string | undefined };
-  /** A heartbeat has listed it as waiting, so the cluster may have given its task to another worker. */
+  /** Set once a heartbeat has listed the job as waiting. From then on, the cluster may have given its task to another worker. */
   reported_waiting?: boolean;
-  /** The job's result is in the spool, and the cluster knows that. The job then no longer takes one of the pool's places for leases. */
+  /**
+   * Set when the job's result is saved on disk and the cluster knows of its delivery. The job then no longer counts against the number of
+   * leases that the worker may hold.
+   */
   placeless?: boolean;
-  /** The job is urgent and has reserved a free slot, so that no later task takes that slot during the job's downloads. */
+  /** Set if the job is urgent and has reserved a free proving slot, so that no later task takes that slot during the job's downloads. */
   keeps_slot: boolean;
   /** The time that its downloads took. */
   fetch_ms?: number;
   /** When the proof began, by `performance.now()`. */
   proving_since?: number;
-  /** The prover must first load a key, so the job's time limit is longer by this much. */
+  /** Set if the prover must load a proving key first. The job's time limit is extended by this much. */
   load_allowance_ms?: number | undefined;
-  /** What the prover has returned beside its result. */
+  /** The prover's measurements, such as peak memory, and its callback for whether the cluster has accepted the proof. */
   proved?: Pick<Proved, "measured" | "onVerdict">;
   /** Share of the proof that is done, if the prover reports it. */
   share?: number;
@@ -64,7 +67,7 @@ export interface Job {
 const FINISHED_KEPT = 1_000;
 
 export class Jobs {
-  /** The number of places that the worker has registered. */
+  /** The number of leases that the worker has registered to hold, for running and for prefetched tasks. */
   places: number;
   /** Identifies the cluster that answered the last heartbeat. */
   founding_id: string | undefined;
@@ -97,7 +100,7 @@ export class Jobs {
     return this.#jobs.has(lease_id) || this.#finished.has(lease_id);
   }
 
-  /** Returns undefined if there is no free place. */
+  /** Creates the job for a lease, ahead of the job that `ahead_of` names or else last. Returns undefined if the pool may hold no more leases. */
   add(lease: LeaseOffer): Job | undefined {
     if (this.free <= 0) return undefined;
     const job: Job = {
@@ -135,9 +138,9 @@ export class Jobs {
   }
 
   /**
-   * Call it when the cluster has refused to start a job, which it does in favour of a more urgent task. The slot is reserved for the next
-   * lease, for up to a second.
-   * @param arrived a job whose lease arrived after the pool asked for the start. It gets the slot
+   * Call it when the cluster has revoked the lease of a job that was about to start, which it does in favour of a more urgent task. The free
+   * proving slot is then reserved for the next lease that arrives, for up to a second.
+   * @param arrived a job whose lease has arrived in the meantime. If there is one, it gets the slot
    */
   refused(arrived: Job | undefined): void {
     this.#stopAwaiting();
@@ -161,7 +164,10 @@ export class Jobs {
     return undefined;
   }
 
-  /** Lets a job go on under a new lease of the same task. Returns false if no job can. */
+  /**
+   * Moves a job to a new lease of the same task, so that its work is not repeated. Returns false if the task has no live job, if the lease is
+   * older than the job's, or if the proof has already exceeded the new lease's time limit.
+   */
   continueUnder(lease: LeaseOffer): boolean {
     const job = this.all.find(
       ({ lease: { task_id }, abort, state }) =>

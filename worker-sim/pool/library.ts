@@ -37,20 +37,21 @@ export { PoolRefused } from "./session.ts";
 export interface ProofRequest {
   readonly circuit: string;
   readonly task_id: string;
-  /** The input as it was submitted. Built-in circuits add `context` and `blinding`. */
+  /** The input as it was submitted. For built-in circuits, the cluster adds `context` and the task's secret random number `blinding`. */
   readonly input: Readonly<Record<string, unknown>>;
   /** The input as JSON text with all digits. Present only if it has a number that a JavaScript number cannot hold. */
   readonly input_json?: string;
   /**
-   * Paths of the task's files by name, if it has any. They are removed when the function ends. Unless the circuit is external, a
-   * function that does not read this property fails the attempt, and copies of the request lack it.
+   * Paths of the task's files by name, if it has any. The files are removed when the function ends. Unless the circuit is external, the attempt
+   * fails if the function never reads this property, because it has ignored a part of the input. That property is not enumerable, so copies
+   * of the request lack it.
    */
   readonly files?: Readonly<Record<string, string>>;
   /** Only for the systems `external` and `sp1-compressed`: the path to which the function writes its result. */
   readonly output?: string;
   /** The public inputs that the proof must have, as decimal strings. Null where the prover determines the value. */
   readonly public_inputs: readonly (string | null)[];
-  /** The value of the signal `from: "context"`, if a registered circuit has one. */
+  /** The value that the proof must have for the public signal that its circuit has registered with `from: "context"`, if there is one. */
   readonly context: string | undefined;
   /** Aborted when the task was cancelled or given to another worker. The result is then ignored. */
   readonly signal: AbortSignal;
@@ -60,30 +61,30 @@ export interface ProofRequest {
 
 export interface Proof {
   readonly proof: Readonly<Record<string, unknown>>;
-  /** The proof's public inputs. They are needed only if the request has a null among its own. */
+  /** The proof's public inputs. They are required only if the request's `public_inputs` contain a null, which the prover must fill in. */
   readonly public_inputs?: readonly string[];
 }
 
 /**
- * Must not block the thread, because heartbeats need it: prove in a worker thread or in another process. If it throws, the
- * task is tried again, unless it throws `InputError`.
+ * A function that proves one task. It must not block the thread, which also sends heartbeats, so it should prove in a worker thread or in
+ * another process. If it throws anything but `InputError`, the task is retried.
  */
 export type Prove = (request: ProofRequest) => Promise<Proof>;
 
-/** Like {@link Prove}, for an external circuit. It writes a file or a folder to the path `output`. */
+/** Like {@link Prove}, for an external circuit, whose results the cluster does not verify. It writes a file or a folder to the path `output`. */
 export type Produce = (request: ProofRequest) => Promise<void>;
 
-/** The input has no proof, so the task fails at once. */
+/** Throw it if the input cannot be proved. The task then fails without a retry. */
 export class InputError extends Error {
   override readonly name = "InputError";
 }
 
-/** This machine cannot prove the task, but another one may. The task waits for it, and spends no attempt. */
+/** Throw it if this machine cannot prove the task, but another one may. The task is retried, and this does not count against `max_attempts`. */
 export class MachineError extends Error {
   override readonly name = "MachineError";
 }
 
-/** The same attempt may succeed later. The task spends no attempt. */
+/** Throw it for a temporary failure. The task is retried, and this does not count against `max_attempts`. */
 export class TransientError extends Error {
   override readonly name = "TransientError";
 }
@@ -91,11 +92,11 @@ export class TransientError extends Error {
 export interface PoolOptions extends ClientOptions {
   /** The function for each circuit, by its name. */
   readonly circuits: Readonly<Record<string, Prove | Produce>>;
-  /** Integers of the input from 2^53 on are `BigInt`. Without it they are rounded, and the pool logs a warning. */
+  /** If it is set, integers of the input from 2^53 on are passed as `BigInt`. Otherwise they are rounded, and the pool logs a warning. */
   readonly exact_numbers?: boolean;
   /** Number of proofs at the same time; 1 by default. */
   readonly slots?: number;
-  /** Number of tasks that are fetched while all slots prove; as many as `slots` by default. */
+  /** The number of tasks that the pool leases in advance while all slots are busy; as many as `slots` by default. */
   readonly prefetch?: number;
   /** Whether the result of an external circuit may have 0 bytes. By default, that is a failure. */
   readonly empty_output?: boolean;
@@ -103,15 +104,15 @@ export interface PoolOptions extends ClientOptions {
   readonly worker_id?: string;
   /** A file with the token, which is read for each request. Without `token`, the default is `TROIKA_TOKEN_FILE`. */
   readonly token_file?: string;
-  /** A file with the keys that open sealed tasks; `TROIKA_IDENTITY_FILE` by default. */
+  /** A file with the private keys that decrypt sealed (end-to-end encrypted) tasks; `TROIKA_IDENTITY_FILE` by default. */
   readonly identity_file?: string;
-  /** Whether the log gets the error text of a sealed task, which can quote its secrets. */
+  /** Whether to log the error text of a sealed (end-to-end encrypted) task. That text can quote the task's secret input. */
   readonly log_sealed_errors?: boolean;
   /** The directory for the pool's files; `ARTIFACTS_DIR` or `~/.cache/troika` by default. */
   readonly artifacts_dir?: string;
   /** The directory for proofs that are not delivered yet; `SPOOL_DIR` or `spool` in `artifacts_dir` by default. */
   readonly spool_dir?: string;
-  /** Limits the proofs at the same time, together with the other pools of this machine that set it. */
+  /** Limits the number of concurrent proofs. The limit is shared with the other pools of this machine that set it. */
   readonly max_proofs?: number;
   /** The labels are shown with the worker, and tasks can require them. */
   readonly labels?: Readonly<Record<string, string>>;

@@ -9,7 +9,7 @@ import { totalmem } from "node:os";
 import { lockOneOf } from "../commands/machine-locks.ts";
 import { ProverError } from "../prover/prover-error.ts";
 
-/** The rest is for the operating system and for commands. */
+/** By default, the pool may use this share of the memory. The rest is for the operating system and for external prover commands. */
 const USABLE_SHARE = 0.8;
 
 /** Returns the machine's memory in bytes, or the cgroup's limit if that is lower. */
@@ -21,7 +21,7 @@ export interface MachineLimits {
   readonly max_proofs?: number | undefined;
   /** The memory for the pool's process. The default is most of what the machine or the cgroup has. */
   readonly memory_gb?: number | undefined;
-  /** What a limit on virtual memory leaves for proofs. */
+  /** The address space that is left for proofs under a limit on virtual memory (`ulimit -v`). */
   readonly address_bytes?: number | undefined;
 }
 
@@ -31,14 +31,14 @@ export function allowedMemory({ memory_gb }: MachineLimits): number {
 
 /** The memory that one proof needs. */
 export interface Demand {
-  /** What the proof shares with no other. */
+  /** The memory that this proof needs for itself, without a proving key that it shares with other proofs. */
   readonly bytes: number;
   /** Set if the built-in prover makes the proof. */
   readonly built_in?: {
     /** Proofs with the same path share one loaded key. */
     readonly zkey: string;
     readonly key_bytes: number;
-    /** What snarkjs needs in place of all this, if it has to repeat the proof. */
+    /** The total memory that snarkjs needs if the built-in prover fails and snarkjs repeats the proof. It replaces `bytes` and `key_bytes`. */
     readonly fallback_bytes: number;
   };
 }
@@ -47,11 +47,11 @@ export const NO_DEMAND: Demand = { bytes: 0 };
 
 export interface Reservation {
   /**
-   * Exchanges the built-in prover's memory for that of snarkjs, and waits for it. Does nothing for another prover's reservation.
-   * @throws {ProverError} if snarkjs can never fit
+   * Releases the built-in prover's memory, and waits for the memory that snarkjs needs to repeat the proof. Does nothing for other provers.
+   * @throws {ProverError} if snarkjs needs more memory than the pool has
    */
   fallBack(): Promise<void>;
-  /** Gives up the memory while the proof waits for other proofs, which may themselves wait for memory. */
+  /** Releases the memory while this proof waits for other proofs. Those may need the memory, so keeping it could deadlock. */
   suspend(): void;
   /** Waits for the memory that `suspend` has given up, if any. */
   resume(): Promise<void>;
@@ -67,7 +67,7 @@ const size = (bytes: number): string => {
 export class Machine extends EventEmitter<{ change: [] }> {
   readonly max_proofs: number | undefined;
   readonly memory_bytes: number;
-  /** What the operator must raise to get more memory. */
+  /** The name of the setting that limits the memory, for error messages. */
   readonly #setting: string;
   readonly #fixed_bytes: number;
   /** The memory that each admitted proof holds now. */
@@ -76,10 +76,13 @@ export class Machine extends EventEmitter<{ change: [] }> {
   #bytes = 0;
   #proofs = 0;
   readonly #waiting: symbol[] = [];
-  /** Admitted proofs that wait for memory again. They go before `#waiting`, whose first proof may wait for their places under `max_proofs`. */
+  /**
+   * Admitted proofs that have released their memory and wait for memory again. They go before the new proofs in `#waiting`, which could
+   * otherwise deadlock: the admitted proofs still count against `max_proofs`.
+   */
   readonly #regaining: symbol[] = [];
 
-  /** @param fixed_bytes what the process and its threads take without a proof */
+  /** @param fixed_bytes the memory that the process and its threads use while no proof runs */
   constructor({ max_proofs, memory_gb, address_bytes = Infinity }: MachineLimits = {}, fixed_bytes = 0) {
     super();
     this.setMaxListeners(0);
@@ -95,7 +98,7 @@ export class Machine extends EventEmitter<{ change: [] }> {
     return this.memory_bytes - this.#fixed_bytes - this.#bytes;
   }
 
-  /** How many more such proofs could start now. */
+  /** Returns how many more proofs with this demand could start now, within the memory and `max_proofs`. */
   room(demand: Demand): number {
     return Math.min(this.#fitting(demand), (this.max_proofs ?? Infinity) - this.#proofs);
   }
@@ -106,10 +109,11 @@ export class Machine extends EventEmitter<{ change: [] }> {
     return Math.max(fitting, this.#bytes === 0 ? 1 : 0);
   }
 
-  /** @throws {ProverError} if such a proof must not be tried: the kernel would kill the whole pool, with its other proofs */
+  /** @throws {ProverError} if the proof needs so much memory that trying it would get the whole pool killed, with its other proofs */
   assertFits({ bytes, built_in }: Demand): void {
     const needed = bytes + (built_in?.key_bytes ?? 0);
-    // The estimates for other provers are generous. That of the built-in prover is close, so the memory must really exist.
+    // The estimates for other provers are generous, so they may be up to twice the limit. The estimate for the built-in prover is accurate, so
+    // it must also fit in the memory that the machine really has.
     const existing = built_in === undefined ? Infinity : Math.max(this.memory_bytes, presentMemory());
     if (needed <= Math.min(2 * this.memory_bytes, existing - this.#fixed_bytes)) return;
     throw new ProverError(
@@ -118,7 +122,7 @@ export class Machine extends EventEmitter<{ change: [] }> {
     );
   }
 
-  /** Waits for room. An abort of `signal` also ends the wait of a later `fallBack`. */
+  /** Waits until the proof may start, and reserves its memory. An abort of `signal` also ends a later wait in `fallBack` or `resume`. */
   async enter(demand: Demand, signal: AbortSignal): Promise<Reservation> {
     this.assertFits(demand);
     if (demand.bytes === 0 && this.max_proofs === undefined)
@@ -135,7 +139,8 @@ export class Machine extends EventEmitter<{ change: [] }> {
       while (this.#waiting[0] !== ticket || this.room(demand) < 1) await once(this, "change", { signal });
       this.#proofs++;
       try {
-        // The lock comes before the memory. Otherwise the fallbacks of two pools could each wait for a proof that needs the other's lock.
+        // Locks enforce `max_proofs` across the pools of this machine. The lock is taken before the memory is reserved. Otherwise two pools
+        // could deadlock: in each, a proof that holds a lock would wait for memory that a proof without a lock has reserved.
         const locks = Array.from({ length: this.max_proofs ?? 0 }, (_, index) => `proof-${index}`);
         if (locks.length > 0) unlock = await lockOneOf(locks, signal);
         while (this.#regaining.length > 0 || this.#fitting(demand) < 1)
@@ -159,7 +164,10 @@ export class Machine extends EventEmitter<{ change: [] }> {
     }
   }
 
-  /** A fallback never exceeds the limit, because any client can cause one with a wrong witness. */
+  /**
+   * Reserves the memory for repeating a proof with snarkjs. Unlike a first try, this may never exceed the memory limit, because any client can
+   * cause such a repeat by submitting a wrong witness.
+   */
   async #fallBack(ticket: symbol, signal: AbortSignal): Promise<void> {
     const bytes = this.#held.get(ticket)?.built_in?.fallback_bytes;
     if (bytes === undefined) return;
@@ -172,11 +180,11 @@ export class Machine extends EventEmitter<{ change: [] }> {
     await this.#regain(ticket, { bytes }, signal);
   }
 
-  /** Replaces the memory of an admitted proof, ahead of all new proofs. */
+  /** Replaces an admitted proof's memory reservation with `demand`. It waits for that memory ahead of all new proofs. */
   async #regain(ticket: symbol, demand: Demand, signal: AbortSignal): Promise<void> {
     this.#regaining.push(ticket);
     try {
-      // Two fallbacks that kept their memory could wait for each other.
+      // The old reservation is released first. Two proofs that each kept their memory while waiting for more could deadlock.
       this.#hold(ticket, undefined);
       while (this.#regaining[0] !== ticket || this.#fitting(demand) < 1)
         await once(this, "change", { signal });

@@ -10,7 +10,7 @@ import { presentMemory } from "./machine.ts";
 export const outcomes = ["taken", "refused", "failed", "returned"] as const;
 export type Outcome = (typeof outcomes)[number];
 
-/** Upper bounds in ms: from the smallest circuit to one that takes a quarter of an hour. */
+/** The upper bounds of the buckets of the histogram of proving times, from 100 ms to a quarter of an hour. */
 const PROVING_BOUNDS_MS = [100, 250, 500, 1_000, 2_500, 5_000, 10_000, 30_000, 60_000, 300_000, 900_000];
 
 export class PoolMetrics {

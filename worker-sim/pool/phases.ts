@@ -1,6 +1,7 @@
 /**
- * Lists the phase of each lease for heartbeats, and sends an extra heartbeat when a phase has lasted about a second. Shorter phases stay
- * unreported, because a lease that was listed as waiting may start only after another heartbeat has confirmed it.
+ * Tells the cluster the phase of each lease: `fetching`, `waiting`, `proving` or `delivering`. Every heartbeat lists the phases, and an extra
+ * heartbeat is sent when a new phase has lasted about a second. Shorter phases cause none, because once a lease was listed as waiting, its
+ * proof may start only after another heartbeat has confirmed the lease.
  */
 import type { HeartbeatRequest } from "../../src/api/workers.ts";
 import type { LeasePhase } from "../../src/state-machine/records.ts";
@@ -8,7 +9,7 @@ import { FRESH_MS } from "./decisions.ts";
 import type { Job, Jobs } from "./jobs.ts";
 import type { Progress } from "./progress.ts";
 
-/** The phases are compared with the last heartbeat this long after a job has changed. */
+/** This long after a job has changed, the pool checks whether the last heartbeat still describes its jobs correctly. */
 const LOOK_MS = FRESH_MS / 4;
 
 export type Listing = HeartbeatRequest["leases"];
@@ -38,7 +39,10 @@ export function reportPhases({ jobs, progress, freeSlots, report, signal }: Phas
     return jobs.all.map((job) => [job, phaseOf(job)]);
   }
 
-  /** The jobs whose phase or note the cluster has not heard, and when each is due for a report. */
+  /**
+   * The jobs whose phase (such as `waiting` or `proving`) or note has changed since the last answered heartbeat, and when each change is due
+   * for an extra heartbeat.
+   */
   let unreported = new Map<
     Job,
     { readonly phase: LeasePhase; readonly since: number; readonly due: number }

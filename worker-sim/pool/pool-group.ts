@@ -1,6 +1,6 @@
 /**
- * All pools of one process: one for the threads, and one for each group of commands. Each has its own slots, so that a long queue
- * for one prover does not block the others. Together they follow the list of registered circuits.
+ * Runs all workers of one process, each as a `Pool`: one for the provers in threads, and one for each group of external prover commands. Each
+ * has its own slots, so that a long queue for one prover does not block the others. They share one watcher of the registered circuits.
  */
 
 import { randomUUID } from "node:crypto";
@@ -33,7 +33,7 @@ export interface PoolGroupOptions {
   readonly client: Client;
   readonly metrics: PoolMetrics;
   readonly log: PoolLog;
-  /** Commands get this environment, and the variables of their lease. */
+  /** External prover commands get this environment without the pool's secrets, plus the variables that describe their task. */
   readonly env: NodeJS.ProcessEnv;
   /** The time between two reads of the list of circuits. */
   readonly read_every_ms?: number;
@@ -177,7 +177,8 @@ export async function createPoolGroup(options: PoolGroupOptions): Promise<PoolGr
   function subpoolOf(circuit: RegisteredCircuit): Subpool | undefined {
     const { name, system, artifacts, rows = 0, abi, witness_only } = circuit;
     if (circuits !== undefined && !circuits.includes(name)) return undefined;
-    // Every prover needs at least the size of the key, so a pool with less need not download it. `onDownloaded` knows more.
+    // The first estimate of a proof's memory is a lower bound from the size of the proving key, so that a pool with too little memory skips the
+    // download. `onDownloaded` refines the estimate.
     if (!demands.has(name))
       demands.set(name, { bytes: (artifacts.zkey?.bytes ?? 0) + MEMORY_PER_ROW * rows });
     if (!isVerified(system)) external.add(name);
@@ -229,7 +230,8 @@ export async function createPoolGroup(options: PoolGroupOptions): Promise<PoolGr
       try {
         await Promise.race([Promise.all(subpools.map(({ pool }) => pool.run())), following]);
       } finally {
-        // If one pool was refused, another process has taken over the others as well, and they must not drain it.
+        // If the cluster has refused one worker because another process took over its id, that process has the other ids too. The workers
+        // therefore stop without a drain request, which would drain the new process.
         for (const { pool } of subpools) pool.stop();
         over.abort();
         for (const { prover } of subpools.toReversed()) await prover.close();
@@ -240,7 +242,10 @@ export async function createPoolGroup(options: PoolGroupOptions): Promise<PoolGr
   };
 }
 
-/** Adds the label from which lists of workers show the GPUs. A worker may have 32 labels of 256 characters, and the user's go first. */
+/**
+ * Adds the label `gpu_devices`, from which lists of workers show the GPUs. It is omitted if the worker already has the maximum of 32 labels,
+ * and is cut to the maximum of 256 characters.
+ */
 function withDevices({ commands }: CommandGroup, labels: Readonly<Record<string, string>>): typeof labels {
   const gpu_devices = Object.values(commands)[0]?.gpus?.join(",").slice(0, 256);
   return gpu_devices === undefined || Object.keys(labels).length >= 32 ? labels : { gpu_devices, ...labels };

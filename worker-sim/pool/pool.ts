@@ -1,10 +1,10 @@
 /**
- * Runs one worker: it registers, pulls leases, has the prover prove them, and delivers the results. Pulls, heartbeats and deliveries run on
- * the main thread, which never proves, so a busy pool still sends heartbeats.
+ * Runs one worker: it registers, pulls leases, has the prover prove them, and delivers the results. Pulls, heartbeats and deliveries run on the
+ * main thread, which never proves, so a busy pool still sends heartbeats.
  *
- * The worker registers more places for leases than it has slots for proofs, and uses the extra places to prefetch. A free slot then gets its
- * next task at once, with its files downloaded, and does not wait until the last proof is verified and committed. Heartbeats tell the cluster
- * which leases are only prefetched, so that the cluster can move their tasks to idle workers.
+ * The worker registers to hold more leases than it has slots for proofs, and uses the extra leases to prefetch. A free slot then gets its next
+ * task at once, with its files downloaded, and does not wait until the last proof is verified and committed. Heartbeats tell the cluster which
+ * leases are only prefetched, so that the cluster can move their tasks to idle workers.
  */
 
 import { setTimeout as sleep } from "node:timers/promises";
@@ -27,18 +27,24 @@ import type { Spool } from "./spool.ts";
 
 const PREFETCH_DEFAULT = 1;
 const PULL_WAIT_S = 20;
-/** The first pull waits up to this long until the results in the spool are delivered. Otherwise the pool could lease those tasks again. */
+/**
+ * The first pull waits up to this long for the delivery of results that an earlier run has left on disk. Otherwise the pool could lease those
+ * tasks again.
+ */
 const RECOVERY_MS = 2_000;
-/** A drain allows this time for its last requests: the proofs that were finished in time, the releases and the worker's removal. */
+/** A graceful shutdown allows this long for each of its last steps: delivering finished proofs and releasing leases, and removing the worker. */
 const CLOSING_MS = 5_000;
-/** A heartbeat's answer can name a lease whose grant is still on its way. The pool waits this long before it takes the grant as lost. */
+/**
+ * A heartbeat's answer can name a lease that the pool has not received yet. The pool waits this long before it assumes that the answer with
+ * that lease was lost.
+ */
 const GRANT_UNDER_WAY_MS = 250;
 
 export interface PoolOptions {
   readonly client: Client;
   readonly prover: Prover;
   readonly worker_id: string;
-  /** Each process has a new boot id. */
+  /** A random id of this run of the process. It lets the cluster tell a restarted worker from its predecessor with the same worker id. */
   readonly boot_id: string;
   readonly threads: number;
   /** Number of leases that wait in the pool for a thread; 1 if absent. */
@@ -56,10 +62,10 @@ export interface PoolOptions {
   /** How long the pool waits for its proofs after `drain`; one lease period if absent. */
   readonly drain_ms?: number;
   readonly capabilities?: readonly string[];
-  /** The keys that open sealed tasks. Without them, the pool gets no sealed tasks. */
+  /** The private keys that decrypt sealed (end-to-end encrypted) tasks. Without them, the pool gets no sealed tasks. */
   readonly unsealing?: Unsealing;
   readonly spool?: Spool;
-  /** Resolves when the results of earlier pools are delivered. */
+  /** Resolves when the results that earlier runs have left on disk are delivered. */
   readonly recovered?: Promise<void>;
   readonly machine?: Machine;
   /** The memory that one proof takes; unknown if absent. */
@@ -71,18 +77,18 @@ export interface PoolOptions {
 export interface Pool {
   /** The socket on which the leader announces tasks and changes of the list of circuits. Undefined before the pool registers. */
   readonly hints: WorkHints | undefined;
-  /** Whether the cluster has accepted a circuit in the last registration. */
+  /** Whether the cluster has accepted at least one of the pool's circuits in the last registration. */
   readonly ready: boolean;
   /** Whether the cluster has answered a request for tasks. */
   readonly pulled: boolean;
-  /** The number of leases that the pool holds. It exceeds `slots` only while finished results wait in the spool. */
+  /** The number of leases that the pool holds. It can exceed `slots` while finished results wait on disk for their delivery. */
   readonly held: number;
   readonly slots: number;
   /** Works until drained. Rejects with `PoolRefused` when the coordinator refuses this pool. */
   run(): Promise<void>;
-  /** Call it when the prover's circuits have changed. A pool without circuits registers when it gets the first one. */
+  /** Registers the worker with its current circuits. Call it when they have changed, or when a pool without circuits gets its first one. */
   announce(): Promise<void>;
-  /** Tells the cluster why a circuit is not announced. The end of a problem is reported with the next `announce`. */
+  /** Tells the cluster why the pool cannot prove a circuit. An undefined `reason` clears the problem, which the next `announce` reports. */
   setProblem(circuit: string, reason: string | undefined): Promise<void>;
   /** Resolves when no proof of this circuit runs or waits. */
   doneWith(circuit: string): Promise<void>;
@@ -105,11 +111,11 @@ export function createPool(options: PoolOptions): Pool {
   const { client, prover, worker_id, boot_id, log, capabilities = [], machine = new Machine() } = options;
   const { unsealing = { identities: new Map(), logs_errors: false, isExternal: () => false } } = options;
   const threads = () => Math.min(options.threads - (prover.resting ?? 0), machine.max_proofs ?? Infinity);
-  /** Whether the cluster knows the phases of leases. */
+  /** Whether the cluster is new enough to track what each lease is doing: downloading, waiting, proving or delivering. */
   let phases = false;
   const jobs = new Jobs(threads() + prefetch());
   const drainAsked = deferred<void>();
-  /** Resolves when there is a circuit to announce, or a reason why there is none. */
+  /** Resolves when the pool has something to register with: a circuit that it can prove, or the reason why it cannot prove one. */
   const hasNews = deferred<void>();
   if (prover.circuits.length > 0) hasNews.resolve();
   const broken = deferred<never>();
@@ -122,11 +128,11 @@ export function createPool(options: PoolOptions): Pool {
   let begun = false;
   let pulled = false;
   let ready = false;
-  /** An answer that could carry a lease was lost. The next heartbeat's answer names such leases. */
+  /** Set when the answer to a pull or a completion was lost, since it may have granted a lease. The next heartbeat's answer names such leases. */
   let may_miss_lease = false;
   /**
-   * Set while the cluster is of a release without phases, to the number of times that the socket had opened then. An upgrade closes the
-   * socket, so the pool registers again when that number has risen.
+   * Set while the cluster runs a release that is too old to track prefetched leases. It holds the number of times that the WebSocket to the
+   * leader had connected by then. An upgrade of the cluster closes that socket, so the pool registers again after each reconnection.
    */
   let outdated_at: number | undefined;
   /** Ends the pull under way. */
@@ -206,12 +212,13 @@ export function createPool(options: PoolOptions): Pool {
       }, GRANT_UNDER_WAY_MS).unref();
     },
     mayRegister: () => !draining || jobs.size > 0,
-    // For a pool without leases, an open socket counts as a heartbeat.
+    // A pool without leases skips its heartbeats while its WebSocket to the leader is open, because the socket shows that it is alive.
     skipsHeartbeat: () => hints?.open === true && jobs.size === 0 && !may_miss_lease,
   });
 
   function prefetch(): number {
-    // A cluster without phases starts a task's time limit at the grant. A prefetched task could then time out before its proof begins.
+    // An older cluster (`phases` is false) starts a task's time limit when it grants the lease, not when the proof begins. A prefetched task
+    // could then time out while it waits.
     const needs_phases = options.prefetch_needs_phases === true || machine.max_proofs !== undefined;
     if (needs_phases && !phases) return 0;
     return (options.prefetch ?? PREFETCH_DEFAULT) * (phases && options.prefetch_adapts ? runner.depth : 1);
@@ -229,7 +236,7 @@ export function createPool(options: PoolOptions): Pool {
   async function announce(): Promise<void> {
     if (draining) return;
     hasNews.resolve();
-    // `work` makes the first registration itself.
+    // Before the pool has `begun`, the function `work` is still going to make the first registration.
     if (begun) await session.announce();
   }
 
@@ -245,7 +252,8 @@ export function createPool(options: PoolOptions): Pool {
       }
       if (draining) return;
       const wanted = runner.wanted();
-      // A pool registers again once it knows that the cluster has phases. Its first pull can then fill all places with one log entry.
+      // The pool waits if it wants no tasks. Before its first pull, it also waits for a pending change of its registered lease limit, so that
+      // one pull, and thus one Raft log entry, can fetch all its tasks.
       if (wanted.max === 0 || (!pulled && places() !== jobs.places)) {
         await jobs.changed();
         continue;
@@ -254,7 +262,7 @@ export function createPool(options: PoolOptions): Pool {
       const listening = hints?.open === true;
       hints?.heard();
       try {
-        // The first pull does not wait, because the timer for `IDLE_EXIT_MS` starts only after its answer.
+        // The first pull is not a long poll, because the timer for `IDLE_EXIT_MS` starts only after its answer.
         const request = { boot_id, ...wanted, wait: listening || !pulled ? 0 : PULL_WAIT_S };
         const leases = await client.workers.pull(worker_id, request, { signal, retry_for_ms: 0 });
         failures = 0;
@@ -268,7 +276,8 @@ export function createPool(options: PoolOptions): Pool {
         if (error.code === "boot-superseded") throw superseded(worker_id);
         if (error.code === "worker-unknown") await session.register();
         else {
-          // The token may be revoked. Its open socket would keep the worker online, and tasks that failed elsewhere would wait for it.
+          // The token may have been revoked, so the WebSocket must authenticate again. An open socket would keep this worker listed as online,
+          // and tasks that have failed on other workers would wait for it.
           if (isRefusal(error)) hints?.reconnect();
           else may_miss_lease = true;
           log("pull failed", { code: error.code, error: error.message }, "warn");
@@ -278,13 +287,14 @@ export function createPool(options: PoolOptions): Pool {
     }
   }
 
-  /** Proofs under way are finished if they end within the time; all other tasks are given back, which does not count as an attempt. */
+  /** Shuts the pool down gracefully. Running proofs get `drain_ms` to finish. All other tasks are released, which does not count as an attempt. */
   async function drainPool(drain_ms: number): Promise<void> {
     log("draining", { held: jobs.size, drain_ms });
     const deadline = sleep(drain_ms, undefined, { signal: ended.signal }).catch(() => {});
-    // An idle pool begins no proof with a lease that is already on its way.
+    // An idle pool stops taking leases at once, so that it starts no proof for a lease that is still in transit.
     if (jobs.size === 0) runner.close();
-    // The drain request comes first: a lease that is granted after the pull was aborted would be lost.
+    // The cluster is told to grant no more leases before the open pull is aborted. Otherwise it could grant a lease that the pool never
+    // receives.
     const drained = client.workers.drain(worker_id, { retry_for_ms: CLOSING_MS, signal: ended.signal });
     await Promise.race([drained.catch(() => {}), deadline]);
     pulling.abort();

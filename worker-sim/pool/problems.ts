@@ -1,9 +1,12 @@
-/** Tracks the reasons why a machine cannot prove, for all circuits or for one. The pool withdraws those circuits from its registration, and sends the reasons instead. */
+/**
+ * Tracks the reasons why a machine cannot prove, for all circuits or for one. The pool withdraws those circuits from its registration, and
+ * sends the reasons instead.
+ */
 import type { PoolLog } from "./log.ts";
 import type { Offer } from "./session.ts";
 
 export type WorkerProblem = NonNullable<Offer["problems"]>[number] & {
-  /** The problem concerns one slot, so the worker keeps its circuits. */
+  /** Set if the problem affects only one proving slot. The worker then keeps offering its circuits. */
   readonly partial?: true;
 };
 

@@ -20,7 +20,7 @@ import type { Pool } from "./pool.ts";
 const READ_EVERY_MS = 10_000;
 /** The backoff after a failed download doubles up to this limit. */
 const RETRY_MS_MAX = 3_600_000;
-/** After a fault of the disk the backoff stays short, because a retry loads no server. */
+/** After a download has failed because of the local disk, the backoff is capped sooner, because a retry puts no load on a server. */
 const DISK_RETRY_MS_MAX = 30_000;
 /** A registration can name this many circuits. */
 const ANNOUNCED_MAX = 100;
@@ -31,7 +31,7 @@ export interface Subpool {
   readonly pool: Pick<Pool, "announce" | "setProblem" | "doneWith">;
   /** Throws if the machine has too little memory for the circuit. */
   readonly assertFits?: (circuit: string) => void;
-  /** Gets the paths of the circuit's files, from which it can correct its estimate of the memory. */
+  /** Called with the paths of the circuit's files after their download, so that the estimate of a proof's memory can be refined. */
   readonly onDownloaded?: (
     circuit: RegisteredCircuit,
     files: Readonly<Record<string, string>>,
@@ -47,9 +47,9 @@ export interface FollowOptions {
   readonly subpoolOf: (circuit: RegisteredCircuit) => Subpool | undefined;
   /** The circuits that the pool has built in or was told to prove. It warns of those that its token excludes. */
   readonly wanted?: readonly string[];
-  /** Counts the coordinator's messages so far. A message comes when the list has changed. */
+  /** Returns the number of WebSocket messages from the cluster so far. The cluster sends one when the list of circuits has changed. */
   readonly messages: () => number;
-  /** Returns undefined while the coordinator cannot send messages. Then the list is polled. */
+  /** Returns a promise for the cluster's next WebSocket message, or undefined while no socket is open. The list of circuits is then polled. */
   readonly nextMessage: () => Promise<void> | undefined;
   /** Holds the circuits whose files are being downloaded. */
   readonly downloading: Set<RegisteredCircuit>;
@@ -58,7 +58,7 @@ export interface FollowOptions {
 }
 
 interface Known {
-  /** The circuit's current definition as JSON, which shows when it changes. */
+  /** The circuit's definition as JSON. It is compared with each new listing to detect changes. */
   text: string;
   subpool: Subpool;
   circuit: RegisteredCircuit;
@@ -106,10 +106,10 @@ export async function followCircuits(options: FollowOptions): Promise<void> {
         { circuit: name, error: message, retry_in_s: Math.ceil(pause_ms / 1_000) },
         "warn",
       );
-      // A pool that the cluster refuses ends through its own requests.
+      // An error is ignored here: if the cluster refuses this worker, the pool's own requests get that refusal too, and end the pool.
       if (known.get(name) === entry) subpool.pool.setProblem(name, message).catch(() => {});
     } finally {
-      // Files that arrived after the circuit was retired would stay until the pool ends.
+      // If the circuit was removed or redefined during the download, its files are released. Otherwise they would stay until the pool ends.
       if (known.get(name) !== entry) await releaseFiles(circuit);
     }
   }
@@ -129,8 +129,8 @@ export async function followCircuits(options: FollowOptions): Promise<void> {
   async function forget(name: string, { circuit, subpool }: Known): Promise<void> {
     known.delete(name);
     subpool.prover.remove(name);
-    // The files stay until the circuit's proofs have ended, because a cluster that awaits its backup lists no circuits. Files that
-    // cannot be released go when the pool ends.
+    // The files stay until the circuit's proofs have ended. Those proofs may still be needed, because a cluster that is being restored lists no
+    // circuits until it has imported its backup. If the release fails, the files stay until the pool ends.
     subpool.pool
       .doneWith(name)
       .then(() => releaseFiles(circuit))
@@ -172,7 +172,7 @@ export async function followCircuits(options: FollowOptions): Promise<void> {
     }
   }
 
-  /** Waits for a change or a due retry, so that an idle group is not woken for the same list. */
+  /** Waits until the cluster signals a change or a failed download is due for a retry. Polling the list would keep waking an idle cluster. */
   async function changed(seen: number): Promise<void> {
     const retry_at = Math.min(
       ...[...known.values()].map(({ state, retry_at }) => (state === "failed" ? retry_at : Infinity)),
@@ -215,7 +215,7 @@ function isOfDisk(error: unknown): boolean {
   return error instanceof Error && error.cause instanceof ArtifactProblem && error.cause.of_disk;
 }
 
-/** The smallest circuits come first, so that most are ready soon although one is large. */
+/** Lists the registered circuits, smallest files first, so that one large download does not delay all the others. */
 async function registeredCircuits(
   client: Client,
   signal: AbortSignal,

@@ -11,7 +11,10 @@ import { createPoolGroup } from "./pool-group.ts";
 import { PoolRefused } from "./session.ts";
 import { spread } from "./spread.ts";
 
-/** Guesses whether the pool runs under `nohup`. Node resets the ignored SIGHUP, so the only sign is that the output goes to a file or to /dev/null. */
+/**
+ * Guesses whether the pool runs under `nohup`. Node resets the ignored SIGHUP, so the only sign is that the output goes to a file or to
+ * /dev/null.
+ */
 function outlivesTerminal(): boolean {
   const output = fstatSync(process.stdout.fd);
   return output.isFile() || (output.isCharacterDevice() && !process.stdout.isTTY);
@@ -22,7 +25,7 @@ function outlivesTerminal(): boolean {
  * @throws {Problem} when the coordinator refuses this pool, or the environment is wrong.
  */
 export async function runPool(env: NodeJS.ProcessEnv): Promise<void> {
-  // Recording which variables the configuration reads gives the names against which misspellings are checked.
+  // The proxy records which variables the configuration reads. Those names are then used to warn about misspelt variables.
   const known: string[] = [];
   const get = (_: unknown, name: string): string | undefined => {
     known.push(name);

@@ -12,7 +12,10 @@ import type { PoolLog } from "./log.ts";
 /** The first failed registrations are not logged, because a cluster that starts together with its pool needs a few seconds. */
 const SILENT_FAILURES = 5;
 const HEARTBEAT_RETRY_MS = 500;
-/** The longest backoff, in lease periods, for offering a circuit again that the cluster has dropped. Each registration wakes an idle cluster. */
+/**
+ * If the cluster stops accepting a circuit, the worker registers again at growing intervals, of at most this many lease periods. The backoff
+ * exists because each registration wakes an idle cluster.
+ */
 const AGAIN_PERIODS_MAX = 4;
 
 /** The coordinator refuses this pool. The message is one sentence. */
@@ -33,11 +36,11 @@ export async function pause(failures: number, signal: AbortSignal, error?: Clien
 }
 
 export interface Session {
-  /** Calls at the same time share one registration. Resolves undefined when `signal` is aborted. */
+  /** Registers the worker, with retries. Concurrent calls share one registration. Resolves with undefined when `signal` is aborted. */
   register(): Promise<Registered | undefined>;
-  /** Registers with the current circuits, after a registration that is under way. */
+  /** Waits for any registration in progress, and then registers again with the current circuits. */
   announce(): Promise<void>;
-  /** Sends a heartbeat if leases may have expired, which resumes them. False if it got no answer. */
+  /** Sends a heartbeat if the held leases may have expired, so that the cluster renews them. Returns false if they remain unconfirmed. */
   confirmLeases(): Promise<boolean>;
   /** Sends a heartbeat now, unless the server has asked for a pause. */
   report(): Promise<void>;
@@ -55,7 +58,7 @@ export interface SessionOptions {
   readonly offer: () => Offer;
   readonly signal: AbortSignal;
   readonly holdsLeases: () => boolean;
-  /** Called once for each heartbeat. */
+  /** Returns the held leases with their status. It is called once for each heartbeat. */
   readonly listing: () => HeartbeatRequest["leases"];
   readonly onRegistered: (registered: Registered, offer: Offer) => void;
   readonly onHeartbeat: (answer: HeartbeatAnswer, listing: HeartbeatRequest["leases"]) => void;
@@ -65,22 +68,22 @@ export interface SessionOptions {
   readonly skipsHeartbeat: () => boolean;
 }
 
-/** Its methods reject with {@link PoolRefused}. */
+/** Creates the registration and heartbeat logic of one worker. The methods reject with {@link PoolRefused} if the cluster refuses the worker. */
 export function createSession(options: SessionOptions): Session {
   const { client, log, registration, signal } = options;
   const { worker_id, boot_id } = registration;
   let heartbeat_interval_ms = 0;
   let lease_ms = 0;
   let confirmed_at = 0;
-  /** The end of the pause that a server has asked for. */
+  /** The end of the pause that the server has asked for with `Retry-After`. Retries and extra heartbeats wait for it. */
   let quiet_until = 0;
   /** Limits how often failed heartbeats are logged. They are retried twice a second, which would flood the log during an outage. */
   let failure_logged_at = -Infinity;
   /** The circuits that the cluster has accepted in any registration. */
   const accepted = new Set<string>();
   /**
-   * When to register again. It is set while the cluster refuses a circuit that it once accepted, because a restored cluster accepts the
-   * circuit again after it has imported its backup.
+   * When to register again. It is set while the cluster refuses a circuit that it once accepted. Such a cluster may be in the middle of a
+   * restore, and then accepts the circuit again after it has imported its backup.
    */
   let again: { readonly at: number; readonly periods: number } | undefined;
   let registering: Promise<Registered | undefined> | undefined;
@@ -113,7 +116,7 @@ export function createSession(options: SessionOptions): Session {
           circuits: circuits.join(","),
         });
         if (circuits.length === 0 && offer.circuits.length > 0) {
-          // Only the cluster knows whether a key differs or a circuit is not registered, as before the import of a backup.
+          // The cluster's own warning is preferred, because the pool cannot tell whether the circuit is unregistered or has another key there.
           const reason =
             registered.warnings?.join(". ") ?? "they are not registered there, or have other keys";
           // This is only a warning, because another worker of the same pool can still get work.
@@ -147,7 +150,10 @@ export function createSession(options: SessionOptions): Session {
     return registering;
   }
 
-  /** Limits the pause that a server may ask for to half the time until the leases expire. After their expiry, a heartbeat can still resume them. */
+  /**
+   * Caps a server's `Retry-After` at half the time until the leases expire. Once they have expired, the cap is one heartbeat interval, because
+   * a heartbeat can still resume them.
+   */
   function longestPause(): number {
     const left_ms = confirmed_at + LEASE_PERIODS_UNTIL_DEAD * lease_ms - Date.now();
     return left_ms > 0 ? left_ms / 2 : heartbeat_interval_ms;
@@ -176,7 +182,10 @@ export function createSession(options: SessionOptions): Session {
     }
   }
 
-  /** Sends one heartbeat at a time, so that the cluster hears phases in their order. Calls during a heartbeat share the next one. */
+  /**
+   * Sends one heartbeat at a time, so that the cluster sees each lease's changes of status in order. All calls that are made while a heartbeat
+   * is in flight share the next one.
+   */
   function beat(): Promise<boolean> {
     if (sending === undefined) {
       sending = sendHeartbeat().finally(() => {
@@ -209,7 +218,7 @@ export function createSession(options: SessionOptions): Session {
       while (!signal.aborted) {
         if (failures.length > 0) throw failures[0];
         const asksAgain = again !== undefined && Date.now() >= again.at && registering === undefined;
-        // A registration is repeated until it is answered, and the leases need their heartbeats meanwhile.
+        // The registration is not awaited, because it retries until it gets an answer, and the leases need their heartbeats meanwhile.
         if (asksAgain && options.mayRegister()) register().catch((error) => failures.push(error));
         const answered = options.skipsHeartbeat() || (await beat());
         const wait_ms = answered

@@ -29,7 +29,7 @@ import type { PoolLog } from "./log.ts";
 
 /** Results that no pool delivers, such as damaged ones and those for other clusters, are deleted after this time. */
 export const KEPT_MS = 30 * 24 * 3_600_000;
-/** A file without its `.json` that has not changed for this long is no longer being written. */
+/** A file of a result whose `.json` is missing counts as left over from a crash once it has not changed for this long. */
 const ABANDONED_MS = 600_000;
 const RETRY_MS_MAX = 30_000;
 const OWN_FILE = /^[0-9a-f]{32}\.(?:json|output|partial)$/;
@@ -56,8 +56,8 @@ export interface Left extends Finished {
 
 export interface Kept extends Finished {
   /**
-   * When the restored cluster finished importing a backup that lacked this result's lease, by `performance.now()`. An idle pool postpones its
-   * exit for a limited time after that, in case it gets the task again.
+   * Set if the cluster was restored from a backup that lacked this result's lease: the time at which that import ended, by `performance.now()`.
+   * An idle pool postpones its exit for a while after that, because it could deliver the result if it got the task again.
    */
   readonly imported_at?: number | undefined;
 }
@@ -75,16 +75,22 @@ export interface Spool {
    * The write is then retried in the background, until `remove` is called or `signal` is aborted.
    */
   put(result: Finished, signal?: AbortSignal): Promise<Finished>;
-  /** Whether a result that was put is on the disk now. */
+  /** Whether a result that was passed to `put` is on disk now. It is false while the write is being retried. */
   isWritten(result: Finished): boolean;
-  /** The results whose lease a restored cluster does not know, by task. A new lease of the task delivers its result. */
+  /**
+   * The results whose lease the cluster does not know since it was restored from a backup, by task id. If the pool gets such a task again, it
+   * delivers this result instead of proving.
+   */
   readonly kept: Map<string, Kept>;
-  /** The redeliveries that have not ended, by task. A new lease of the task waits for its redelivery. */
+  /**
+   * The deliveries of results from disk that are in progress, by task id. If the pool gets such a task again, it waits for that delivery
+   * instead of proving.
+   */
   readonly redeliveries: Map<string, Redelivery>;
-  /** Cuts short the pauses between the tries of `put`, which can outlast a pool that is ending. */
+  /** Retries all failed writes at once. The pool calls it at shutdown, because it could otherwise exit during their backoff. */
   retryNow(): void;
   remove(result: Finished): Promise<void>;
-  /** The results that are there now, oldest first. */
+  /** Yields the undelivered results that are on disk now, oldest first. */
   left(): AsyncIterable<Left>;
   removeOld(): Promise<void>;
   /** Removes the files that a crash left half written. It runs at once, and repeats until `signal` is aborted. */
@@ -93,12 +99,12 @@ export interface Spool {
 
 /** @param urls the addresses of the cluster */
 export function openSpool(directory: string, urls: readonly string[], log: PoolLog): Spool {
-  // The name is a hash, because lease ids are secret and come from outside.
+  // The file name is a hash of the lease id, because the id is secret, and comes from the network, so it is not safe as a path.
   const pathOf = ({ lease_id }: Finished, ending: "json" | "output" | "partial"): string =>
     join(directory, `${createHash("sha256").update(lease_id).digest("hex").slice(0, 32)}.${ending}`);
   let failing = false;
   let pauses = new AbortController();
-  /** For each lease, a function ends the retries and waits for the one under way. */
+  /** For each lease whose result could not be written, a function that stops the retries and waits for the current one to end. */
   const retrying = new Map<string, () => Promise<void>>();
   const unwritten = new Set<string>();
 
@@ -127,7 +133,7 @@ export function openSpool(directory: string, urls: readonly string[], log: PoolL
       if (path !== undefined) await rm(path, { force: true, recursive: true }).catch(warn);
   }
 
-  /** Writes all or nothing. The given file stays, because an upload may be reading it. */
+  /** Writes a result atomically, and returns undefined if that fails. The original `output` file stays, because an upload may be reading it. */
   async function write(given: Finished): Promise<Finished | undefined> {
     const [partial, output] = [pathOf(given, "partial"), pathOf(given, "output")];
     const result = given.output === undefined ? given : { ...given, output };
@@ -219,10 +225,11 @@ export function openSpool(directory: string, urls: readonly string[], log: PoolL
   };
 }
 
-/** Links the files where it can, because a link takes no room, and copies them otherwise. */
+/** Makes a durable copy of a file or a folder. It uses hard links where it can, because they need no disk space. */
 async function preserve(from: string, to: string): Promise<void> {
   if (!(await stat(from)).isDirectory()) {
-    // A hard link has the modification time of its file. The file is touched first, so that the sweep does not delete the link as abandoned.
+    // A hard link shares the modification time of its file. The file is touched first, so that `removeAbandoned` does not take the new link for
+    // an old leftover and delete it.
     await utimes(from, new Date(), new Date())
       .then(() => link(from, to))
       .catch(() => copyFile(from, to));
@@ -238,7 +245,8 @@ async function preserve(from: string, to: string): Promise<void> {
       continue;
     }
     await link(source, target).catch(() => copyFile(source, target));
-    // A change in a subfolder does not update the top folder's time, by which the sweep judges whether it is abandoned.
+    // The top folder is touched after each file, because `removeAbandoned` deletes it if its modification time is old, and a change in a
+    // subfolder does not update that time.
     await utimes(to, new Date(), new Date());
     await flush(target);
   }

@@ -43,7 +43,8 @@ export async function openStorage(
     store: options.store,
     rules: {
       hosts,
-      // Downloads from loopback addresses are allowed only with a local cluster without tokens. With tokens, remote users choose the URLs.
+      // Downloads from loopback addresses are allowed only if the cluster is local and needs no token. Otherwise remote users could submit URLs
+      // that reach this machine's private services (SSRF).
       loopback: token === undefined && urls.every((url) => isLoopback(new URL(url).hostname)),
       proxy: readProxy(env),
     },
@@ -54,7 +55,10 @@ export async function openStorage(
   };
 }
 
-/** Returns `/` for a user without a home directory, as Docker does. Many pools never write to disk, and the others then fail with advice on `ARTIFACTS_DIR`. */
+/**
+ * Returns the home directory, or `/` for a user without one, as Docker does. That is no error yet, because many pools never write to disk. The
+ * others fail later, with advice to set `ARTIFACTS_DIR`.
+ */
 function home(): string {
   try {
     return homedir();

@@ -20,14 +20,14 @@ export function tokenFile(path: string): () => string {
   } catch (error) {
     const { code, message } = error as NodeJS.ErrnoException;
     const remedy = code === "EACCES" ? " Give it to the user of this process with chown." : "";
-    // The value is not shown: it may be the token itself.
+    // The error does not show the path, because the user may have put the token itself into `TROIKA_TOKEN_FILE`.
     throw new UsageProblem(
       `TROIKA_TOKEN_FILE names a file, but ${code ? `it cannot be read (${code})` : message}.${remedy}`,
     );
   }
   return () => {
     try {
-      // A second read of a pipe would block.
+      // Only a regular file is read again. The path may be a pipe, whose second read would block.
       if (statSync(path).isFile()) token = read(path);
     } catch {
       // The last token stays in use, and the next request reads the file again.

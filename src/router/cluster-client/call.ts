@@ -19,7 +19,10 @@ export type AttemptResult<Value> =
 interface Broken {
   readonly type: "broken";
   readonly detail: string;
-  /** The platform asks for fewer calls. `shed`: it dropped this one from the object's queue, so it had no effect. */
+  /**
+   * Set if Cloudflare reports that the replica is overloaded. With `shed`, it dropped the call before delivery, so the call had no effect. With
+   * `failed`, the outcome is unknown.
+   */
   readonly overloaded?: "shed" | "failed";
 }
 
@@ -71,7 +74,7 @@ export function attemptOf<Value>(replica: ReplicaName, answer: Promise<Value | D
   return {
     replica,
     result: answer.then(resultOf).catch((error: unknown) => brokenBy(replica, error)),
-    // Such a call cannot be cancelled. The runtime ends it when the router has answered its request.
+    // A Durable Object's RPC call cannot be cancelled. The runtime ends it when the router has answered its own request.
     abandon: () => {},
   };
 }
@@ -83,7 +86,8 @@ function resultOf<Value>(answer: Value | Declined): AttemptResult<Value> {
 function brokenBy(replica: ReplicaName, error: unknown): Broken {
   const detail = `${replica}: ${error instanceof Error ? error.message : String(error)}`;
   if (!isOverloaded(error)) return { type: "broken", detail };
-  // The platform also sets `overloaded` when it resets an object that has run out of memory or storage time. That object may have written.
+  // Cloudflare also sets `overloaded` when it resets a Durable Object that has run out of memory or storage time. That object may have written,
+  // so only the message below proves that the call had no effect.
   return {
     type: "broken",
     detail,

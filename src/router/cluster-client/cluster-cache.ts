@@ -12,7 +12,7 @@ import { ObservationCache } from "./observation-cache.ts";
 import { ProposalCoalescer } from "./proposal-coalescer.ts";
 
 const CREATE_MS = 1_000;
-/** An unknown name makes the router ask for the members, at most once in this time. */
+/** A request that names an unknown replica makes the router refresh the list of members, at most once in this time. */
 const ASK_AGAIN_MS = 500;
 
 const known = new Map<string, ClusterCache>();
@@ -22,9 +22,9 @@ export class ClusterCache {
   readonly observations = new ObservationCache();
   readonly proposals = new ProposalCoalescer();
   readonly #founders: readonly ReplicaName[];
-  /** The replica on this router's host. */
+  /** The name of the replica that runs on the same host as this router, in a deployment on several hosts. */
   readonly #beside: ReplicaName | undefined;
-  /** The members, as far as this isolate knows, and the log entry that made them members. */
+  /** The cached list of members. `index` is the index of the Raft log entry that set this membership. */
   #members:
     | {
         readonly names: readonly ReplicaName[];
@@ -49,12 +49,15 @@ export class ClusterCache {
     return cache;
   }
 
-  /** The members: the configured replicas until one of them has answered. */
+  /** The names of the group's members. Until a replica has reported them, the configured replicas are assumed. */
   get names(): readonly ReplicaName[] {
     return this.#members?.names ?? this.#founders;
   }
 
-  /** Whom to ask for the leader. The replica of this host may have joined since, and all the known members may have left. */
+  /**
+   * The replicas to ask who leads: the known members, and the replica on this router's host. That replica is included because it may have
+   * joined recently, and all the known members may have left.
+   */
   get candidates(): readonly ReplicaName[] {
     const { names } = this;
     return this.#beside === undefined || names.includes(this.#beside) ? names : [...names, this.#beside];
@@ -70,7 +73,7 @@ export class ClusterCache {
     return this.names.includes(name) || this.#founders.includes(name);
   }
 
-  /** Whether the caller should now ask the group for its members, because this name is unknown. */
+  /** Returns whether the caller may refresh the list of members now, to look for this unknown name. Refreshes are rate-limited. */
   asksAbout(name: string): boolean {
     if (!NODE_ID.test(name) || isRecent(this.#askedAt, ASK_AGAIN_MS)) return false;
     this.#askedAt = Date.now();
@@ -85,8 +88,8 @@ export class ClusterCache {
   }
 
   /**
-   * Calls every replica once. A location hint counts only in the first call that an object ever gets, so the router calls before
-   * the replicas call each other. No request waits for the answers.
+   * Creates the replicas in the background, by calling each once. Cloudflare obeys a location hint (the region for a Durable Object) only in
+   * the first call that the object ever gets, so the router must call before the replicas call each other.
    */
   create(ask: (name: ReplicaName, timeout_ms: number) => Promise<Leadership | undefined>): void {
     if (this.#created || isRecent(this.#creatingSince, CREATE_MS)) return;

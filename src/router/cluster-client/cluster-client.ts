@@ -59,12 +59,15 @@ import type { Transport } from "./transport.ts";
 
 /** Clients wait 5 s, and the remaining 200 ms are for the response to reach them. */
 export const FORWARD_MS = 4_800;
-/** A write that may be answered before it is applied gets that answer this long before the deadline, so that it arrives in time. */
+/** `proposeWithin` stops waiting for a write to be applied this long before the deadline, so that its answer arrives in time. */
 const ANSWER_SLACK_MS = 300;
 const OBSERVE_MS = 2_000;
 /** How long health and metrics wait for a silent replica when a majority has answered. Autoscalers wait three seconds in all. */
 const OBSERVE_GRACE_MS = 1_000;
-/** The least pause between two warnings to a replica that the leader does not hear. It is shorter than the time until a group is idle. */
+/**
+ * The minimum interval between two messages that tell a replica that the leader has not heard from it. It is shorter than the time after which
+ * a group becomes idle.
+ */
 const UNHEARD_MS = 3_000;
 /** The extra time for a membership change. A replica finishes its requests before its removal, and the others must catch up. */
 const CHANGE_MS = 35_000;
@@ -89,7 +92,7 @@ export class Cluster {
   readonly #group: Group;
   readonly #cache: ClusterCache;
   readonly #request_id: string;
-  /** The replica in the path of the request, if any. */
+  /** The replica that the request's URL names (`/replicas/{id}/...`), if any. */
   readonly #own: ReplicaName | undefined;
   /** Whether the HTTP request as a whole only reads. Only then does an error recommend a stale read. */
   readonly #reads: boolean;
@@ -98,7 +101,7 @@ export class Cluster {
   readonly #caller: WithCaller;
   readonly #client: AbortSignal | undefined;
   readonly #waitUntil: ProposalCaller["waitUntil"];
-  /** Whether the replica in the path has been called. */
+  /** Whether this request has called the replica that its URL names. */
   #ownAsked = false;
   #deadline: number | undefined;
 
@@ -112,7 +115,7 @@ export class Cluster {
     /** Aborted when the client has closed its request. */
     readonly client?: AbortSignal;
     readonly waitUntil?: ProposalCaller["waitUntil"];
-    /** The request has no token. Its answer about the replicas may be a second old. */
+    /** Set if the request has no token. The replicas' status then comes from a cache, and may be a second old. */
     readonly anonymous?: boolean;
   }) {
     const { configuration, transport, request_id, own, reads, anonymous, caller, client } = options;
@@ -140,12 +143,12 @@ export class Cluster {
     };
   }
 
-  /** The members: the configured replicas until one of them has answered. */
+  /** The names of the group's members. Until a replica has reported them, the configured replicas are assumed. */
   get names(): readonly ReplicaName[] {
     return this.#cache.names;
   }
 
-  /** Whether there is such a replica. For an unknown name the group is asked. */
+  /** Returns whether a replica of this name exists. If the name is not in the cache, the list of members is refreshed first. */
   async knows(name: ReplicaName): Promise<boolean> {
     if (this.#cache.includes(name)) return true;
     if (!this.#cache.asksAbout(name)) return false;
@@ -218,9 +221,9 @@ export class Cluster {
   }
 
   /**
-   * Tells the replicas that the leader has not heard to check their links. A replica that was cut off from its peers while idle would
-   * otherwise keep its clients' sockets and streams, although the group goes on without it. On Cloudflare only a router can still reach
-   * that replica. On a host, the replica's own periodic check finds the partition.
+   * Tells each replica from which the leader has not heard since the group woke to check its connections. A replica that was partitioned while
+   * idle would otherwise keep its clients' sockets and streams open, although it gets no new entries. On Cloudflare only a router can still
+   * reach that replica. On a self-hosted server, the replica's own periodic check detects the partition.
    */
   #tellUnheard({ unheard = [] }: Applied): void {
     const { transport, observations, onHost } = this.#group;
@@ -248,7 +251,8 @@ export class Cluster {
     const group = this.#group;
     const { by } = this.#caller;
     const path = `/hints?${new URLSearchParams({ ...listener, ...(by && { by: JSON.stringify(by) }) })}`;
-    // A probe finds the leader without waking an idle group. A follower that is asked for the socket would wake it.
+    // An idle group sends no Raft heartbeats. Asking a follower for the socket would wake the group, but a status query finds the leader
+    // without waking it.
     if (group.hint.leader === undefined) await this.leadership();
     const attempt = (replica: ReplicaName) => startSocket(group.transport, replica, path);
     const call = { attempt, request_id: this.#request_id, deadline, writes: false };
@@ -260,10 +264,11 @@ export class Cluster {
     return this.#resultOf(await this.#forward("/heartbeat", () => request, { writes: true }));
   }
 
-  /** The leader changes the members, or hands its leadership over. */
+  /** Asks the leader to change the membership, or to transfer its leadership. */
   async change(change: Change): Promise<Result<Changed>> {
     if (change.change === "add") {
-      // A location hint counts only in the first call that an object ever gets, and the leader would call it without one.
+      // The router creates the new replica, because Cloudflare obeys a location hint (the region for a Durable Object) only in the first call
+      // that the object ever gets. The leader would call it without a hint.
       const { node_id, location_hint, address } = change;
       await this.#observeOnce(node_id, "leadership", { timeout_ms: OBSERVE_MS, location_hint, address });
     }
@@ -298,7 +303,7 @@ export class Cluster {
     return this.#resultOf(read);
   }
 
-  /** Sends an Ephemeral event to the clients that listen. */
+  /** Broadcasts an ephemeral event, which is not stored, to the clients that are listening now. */
   async ephemeral(event: Ephemeral): Promise<Result<Answer>> {
     const request = { ...event, ...this.#caller };
     return this.#resultOf(await this.#forward("/ephemeral", () => request, { writes: false }));
@@ -331,7 +336,7 @@ export class Cluster {
     return this.#stream("/operations", query.consistency, () => ({ ...query, ...this.#caller }));
   }
 
-  /** What one replica says of itself, without waiting for others. */
+  /** Asks one replica for its own status. The replica answers without consulting the others. */
   observe<What extends keyof Observations>(
     replica: ReplicaName,
     what: What,
@@ -369,7 +374,7 @@ export class Cluster {
     return observeOnce(transport, replica, what, { ...options, request_id: this.#request_id });
   }
 
-  /** What each replica says for the overview, or only the replica in the path. Asks each once. */
+  /** Asks each replica once for its status report for the cluster overview. If the request's URL names a replica, only that one is asked. */
   reports(timeout_ms: number): Promise<readonly Reported[]> {
     const began = Date.now();
     if (this.#own !== undefined) this.#ownAsked = true;
@@ -378,7 +383,7 @@ export class Cluster {
       asked.map(async (node_id) => {
         const seen = resultOf(node_id, await this.#observeOnce(node_id, "overview", { timeout_ms }));
         const answered_ms = Date.now() - began;
-        // Older releases answer with something else.
+        // A replica of an older release does not know this query, and its answer lacks `leadership`.
         if (seen.ok && (seen.value as Partial<ReplicaReport> | undefined)?.leadership === undefined) {
           const detail = `${node_id} runs an older release, which reports too little for this`;
           return { node_id, answered_ms, seen: { ok: false, problem: problem("version-unknown", detail) } };
@@ -398,7 +403,7 @@ export class Cluster {
     return taken.ok ? { ok: true, value: taken.value.result } : taken;
   }
 
-  /** The leader of the highest term among the answers. */
+  /** Asks all replicas who leads, and returns the best-informed answer: that of the highest term, preferably from the leader itself. */
   async leadership(): Promise<Found | undefined> {
     const observe = async (): Promise<Found | undefined> => {
       const options = { request_id: this.#request_id, timeout_ms: OBSERVE_MS, grace_ms: OBSERVE_GRACE_MS };
@@ -463,7 +468,8 @@ export class Cluster {
       ...call,
       ...(this.#own === undefined ? {} : { first: this.#own }),
       request_id: this.#request_id,
-      // A request with a long wait may make many calls. None of them gets more time than its own wait and the usual deadline.
+      // A long poll extends the request's deadline, and may then make many calls. Each call is limited to its own wait plus the usual timeout,
+      // so that it cannot use up the whole extension.
       deadline: Math.min(this.deadline, Date.now() + FORWARD_MS + (call.wait_ms ?? 0)),
     });
   }

@@ -14,7 +14,10 @@ export interface LeaderHint {
   leader: ReplicaName | undefined;
   /** The newest term that is known to have had a leader; 0 if none is known. */
   term: number;
-  /** Set while consecutive probes reach no majority: `since` is the time of the first of them, and `at` of the latest. */
+  /**
+   * Set while consecutive probes (status queries to all replicas) reach no majority. `since` is the time of the first such probe, and `at` is
+   * that of the latest.
+   */
   cutOff?: { readonly since: number; readonly at: number } | undefined;
 }
 
@@ -26,12 +29,12 @@ export function knowLeader(hint: LeaderHint, leader: ReplicaName, term: number):
 export interface Group {
   readonly names: readonly ReplicaName[];
   readonly transport: Transport;
-  /** The probes of this request that have no answer yet, by replica. */
+  /** The status queries of this request that have no answer yet, by replica. */
   readonly openProbes: Map<ReplicaName, Promise<AttemptResult<Leadership>>>;
   readonly leader_stickiness_ms: number;
-  /** This router runs on one of several hosts, so its clients have other routers. */
+  /** Set if this router runs on one of several self-hosted servers. Its clients can then fail over to another server's router. */
   readonly onHost?: boolean;
-  /** All requests of the isolate share the hint. */
+  /** The cached leader and term. All requests of the isolate share this object. */
   readonly hint: LeaderHint;
   /** The status that each replica has reported, at most a second old. All requests of the isolate share it. */
   readonly observations: ObservationCache;
@@ -41,20 +44,20 @@ export interface Group {
 }
 
 export interface Found extends Leadership {
-  /** Set if fewer than a majority of the voters answered, and no answer came from a leader that can commit. */
+  /** Set if at most half of the voters answered, and no answer came from a leader that can commit. */
   readonly minority?: true;
 }
 
 export interface ProbeOptions {
   readonly request_id: string;
   readonly timeout_ms: number;
-  /** How long to wait for the others when a majority has answered and no active leader is among it. */
+  /** How long to wait for the remaining replicas when a majority has answered, but no active leader is among them. */
   readonly grace_ms: number;
-  /** Tells the replicas that the leader has not answered, so that they ask it themselves, also if they are idle. */
+  /** Tells the replicas that the leader has not answered the router. They then check the leader themselves, even if they are idle. */
   readonly doubt?: boolean;
 }
 
-/** The higher term wins. Within a term the leader itself wins, then a replica that names the leader. */
+/** Whether answer `a` is more reliable than `b`. The higher term wins. Within a term the leader wins, then a replica that names a leader. */
 function better(a: Leadership, b: Leadership): boolean {
   if (a.term !== b.term) return a.term > b.term;
   return a.leads || (!b.leads && b.leader === undefined);
@@ -71,17 +74,18 @@ function tally(views: readonly Leadership[], names: readonly ReplicaName[]) {
   const majority = Math.floor(voters.length / 2) + 1;
   const votes = views.filter(({ name, learner }) => voters.includes(name) && learner !== true);
   const hasMajority = votes.length >= majority;
-  // A single replica that is idle may just have been restarted. Only a majority can say that the group is idle.
+  // `asleep` means that a replica takes the group for idle. A replica that has just restarted may be wrong about that, so the claim counts only
+  // if a majority makes it.
   const isAlone = best?.asleep === true && votes.filter(({ asleep }) => asleep).length < majority;
   const view = best && isAlone ? { ...best, asleep: false, ready: false } : best;
-  // A leader that can commit reaches a majority, even if this router does not.
+  // A leader that is `ready` to commit is in contact with a majority, even if this router is not.
   const found: Found | undefined = view && !hasMajority && !view.ready ? { ...view, minority: true } : view;
   return { found, hasMajority, isLed: best?.leads === true && best.asleep !== true };
 }
 
 /**
- * Asks one replica who leads, unless this request still waits for that replica's last answer. A call cannot be cancelled, and
- * Cloudflare lets a request wait for only six calls, so repeated calls to a silent replica would keep it from the others.
+ * Asks one replica who leads. If this request still waits for an earlier answer of that replica, that call is reused. A call cannot be
+ * cancelled, and Cloudflare allows a request only six open calls, so repeated calls to a silent replica would block those to the others.
  */
 export async function probeReplica(
   { transport, openProbes }: Pick<Group, "transport" | "openProbes">,

@@ -13,7 +13,7 @@ export type KnownLease = Pick<
   "task_id" | "circuit" | "public_inputs" | "expected_values" | "worker_id"
 >;
 
-/** A lease takes this much memory for each character of its JSON, with the overhead of its objects. */
+/** Estimates the memory of a cached lease from the length of its JSON, including the overhead of its objects. */
 const BYTES_PER_CHARACTER = 2;
 
 export class KnownLeases {
@@ -30,7 +30,7 @@ export class KnownLeases {
     this.#leases.set(lease_id, lease, BYTES_PER_CHARACTER * JSON.stringify(lease).length);
   }
 
-  /** Returns a lease only once. For a repeated completion the group must say what became of the lease. */
+  /** Removes a lease from the cache and returns it. A repeated completion thus misses the cache, and reads the lease's state from the group. */
   take(lease_id: string): KnownLease | undefined {
     return this.#leases.delete(lease_id);
   }

@@ -1,6 +1,6 @@
 /**
- * Brings one request to a replica that can answer it. This file is the loop: it makes the calls and probes, waits for their results
- * and for timers, and passes each event to `decide` in leader-search.ts, which says what to do next.
+ * Forwards one request to a replica that can answer it. This file has the event loop: it calls replicas, probes them (asks all of them who
+ * leads), and waits for results and timers. It passes each event to `decide` in leader-search.ts, which returns the next actions.
  */
 import type { ReplicaName } from "../../protocol/rpc.ts";
 import type { Attempt, AttemptResult } from "./call.ts";
@@ -19,7 +19,7 @@ import type { Observed } from "./observation-cache.ts";
 import type { Unanswered } from "./problems.ts";
 
 const PROBE_MS_MIN = 250;
-/** The pause between probes until there is a leader that can commit. All requests of the isolate share the probes. */
+/** The interval between probes (queries for the leader) while no leader can commit. All requests of the isolate share the probes. */
 const NO_LEADER_PAUSE_MS = 50;
 /**
  * The pause between probes for long polls. There may be thousands of those, and with a shorter pause their timers would use up the
@@ -53,7 +53,7 @@ type Wake<Value> =
   | { readonly type: "probed"; readonly probe: Probed }
   | { readonly type: "timer" };
 
-/** Returns a clock that leaves out steps back of the wall clock, which would otherwise prolong a backoff or a wait. */
+/** Returns a clock that ignores backward jumps of the wall clock, which would otherwise prolong a backoff or a wait. */
 function forwardClock(): () => number {
   let [last, back_ms] = [Date.now(), 0];
   return () => {
@@ -64,7 +64,10 @@ function forwardClock(): () => number {
   };
 }
 
-/** @param seen when the last probe began whose result this request has seen */
+/**
+ * Asks all replicas who leads. Concurrent requests of the isolate share one such probe.
+ * @param seen the start time of the last probe whose result this request has used. Only a newer probe counts
+ */
 function sharedProbe(
   group: Group,
   call: ForwardCall<unknown>,
@@ -77,13 +80,13 @@ function sharedProbe(
   // The leader may be silent, so the probe waits only briefly for it once a majority has answered.
   const grace_ms = leader_stickiness_ms / 6;
   const observe = () => probeLeader(group, { request_id, timeout_ms, grace_ms, doubt: search.probe.doubt });
-  // A long poll without an answer is no sign of a failure, and probes are billed, so its probes are rare.
+  // A long poll is expected to stay unanswered for a while, and each probe is billed, so long polls probe less often.
   return wait_ms > 0 && (!writes || search.failures === 0)
     ? observations.newerThan(seen, "leader", observe, WAITING_PAUSE_MS, WAITING_PAUSE_MS)
     : observations.newerThan(seen, "new leader", observe, NO_LEADER_PAUSE_MS);
 }
 
-/** Waits for the result of an attempt or of the probe, for at most `ms`. */
+/** Waits for the next event: the result of a call to a replica, the result of the query for the leader, or the end of `ms`. */
 async function nextWake<Value>(
   attempts: Iterable<Attempt<Value>>,
   probing: Promise<Probed> | undefined,
@@ -146,7 +149,8 @@ export async function forward<Value>(group: Group, call: ForwardCall<Value>): Pr
         const { replica, result } = wake;
         attempts.delete(replica);
         if (result.type === "answer") {
-          // Only the leader answers a write. That answer also shows that this host is not cut off, whatever its probes have said.
+          // Only the leader answers a write, so this replica is cached as the leader. The answer also proves that this host is not partitioned
+          // from the group, even if earlier status queries reached no majority.
           if (call.writes) Object.assign(hint, { leader: replica, cutOff: undefined });
           return { type: "answer", value: result.value, replica };
         }

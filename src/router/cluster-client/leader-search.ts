@@ -21,9 +21,12 @@ const OVERDUE_SLACK_MS = 100;
 /** No call is repeated when less than this time is left, because it would turn a clear refusal into an unknown outcome. */
 const LAST_CALL_MS = 400;
 const PROBE_PAUSE_MS_MAX = 5_000;
-/** A host that has reached no majority for this time gives a request up after one probe, so that its client tries another host. */
+/**
+ * If this host has reached no majority of the replicas for this long, a request fails after one more query for the leader, so that the client
+ * tries another host.
+ */
 const CUT_OFF_MS = 3_000;
-/** Two failed probes that are further apart than this do not show that the host was cut off between them. */
+/** Two failed queries for the leader that are further apart than this do not count as one continuous partition of this host. */
 const CUT_OFF_KEPT_MS = 10_000;
 const BACKOFF_MS_MIN = 20;
 const BACKOFF_MS_MAX = 80;
@@ -39,11 +42,11 @@ export interface SearchRules {
   readonly deadline: number;
   /** Whether the call may have an effect even if no answer comes. */
   readonly writes: boolean;
-  /** This replica is called first. If it is stopped, that is the answer. */
+  /** This replica is called first. If an operator has stopped it, the request fails with that error instead of trying another replica. */
   readonly first?: ReplicaName;
   /** Only `first` is called. */
   readonly only?: boolean;
-  /** Any replica can answer, also without a majority. */
+  /** Set for a stale read, which any replica can answer without a majority. */
   readonly stale?: boolean;
 }
 
@@ -55,7 +58,7 @@ export interface Situation {
   readonly onHost: boolean;
   /** The request's own clock, which never goes back. */
   readonly now: number;
-  /** The wall clock, for the times in the hint, which all requests share. */
+  /** The wall clock. The timestamps in `hint` use it, because all requests of the isolate share them. */
   readonly wall: number;
   /** A random number from 0 to 1, for the backoff. */
   readonly jitter: number;
@@ -64,16 +67,16 @@ export interface Situation {
 type Unavailable = Extract<Declined, { readonly type: "unavailable" }>;
 type Failure = Exclude<AttemptResult<unknown>, { readonly type: "answer" }>;
 
-/** What the attempts and probes have shown. It decides the error if no replica answers. */
+/** What the calls and the queries for the leader have shown so far. It determines the client's error if no replica answers. */
 interface Evidence {
-  /** An attempt without an answer may have had an effect. */
+  /** Set if a call with an unknown outcome may have had an effect. */
   readonly maybeHappened?: boolean;
-  /** The log entry of the write, if it is known. */
+  /** The position of the write in the Raft log, if a replica has reported it. */
   readonly place?: Extract<Declined, { readonly type: "outcome-unknown" }>["place"];
   readonly declined?: Unavailable;
   /** Why the last call failed, unless a replica has named a leader since. */
   readonly broken?: string | undefined;
-  /** What the last probe with an answer has shown, unless an attempt has failed since. */
+  /** Whether the last answered query for the leader found a working leader. A failed call resets it to undefined. */
   readonly hasLeader?: boolean | undefined;
 }
 
@@ -83,7 +86,7 @@ export interface Search {
   readonly overloaded: readonly ReplicaName[];
   /** The replica that was chosen last, and the newest term that was known to have a leader at that time. */
   readonly last: { readonly replica: ReplicaName; readonly term: number };
-  /** Redirects since the last backoff. Replicas may name each other in circles. */
+  /** The number of redirects since the last backoff. It is limited, because replicas with outdated views can redirect in a cycle. */
   readonly hops: number;
   readonly failures: number;
   /** When the backoff ends. */
@@ -92,7 +95,7 @@ export interface Search {
     readonly at: number;
     readonly pause_ms: number;
     readonly isOpen: boolean;
-    /** The last probe got no answer from a leader. */
+    /** Set if the last probe (a query to all replicas) reached no leader. The next probe then tells the followers to check their leader. */
     readonly doubt: boolean;
   };
   readonly evidence: Evidence;
@@ -108,11 +111,11 @@ export type Action =
   | { readonly type: "probe" }
   | { readonly type: "log"; readonly fields: Readonly<Record<string, string | number | boolean>> };
 
-/** The next state of the search, the next hint, and what the loop must do. */
+/** The next state of the search, the updated cache of the leader (`hint`), and the actions that the caller must carry out. */
 export interface Decision extends Search {
   readonly hint: Readonly<LeaderHint>;
   readonly actions: readonly Action[];
-  /** The search ends with this error. */
+  /** If it is set, the search ends, and the client gets this error. */
   readonly end: Unanswered | undefined;
 }
 
@@ -130,7 +133,7 @@ export function newSearch({ rules, names, hint, now }: Situation, leader_stickin
   };
 }
 
-/** When the search needs the event `timer`. */
+/** Returns when the next `timer` event is due: at the deadline, at the end of the backoff, or at the next query for the leader. */
 export function wakeAt({ retryAt, probe }: Search, { deadline }: SearchRules): number {
   return Math.min(deadline, retryAt, probe.isOpen ? NEVER : probe.at);
 }
@@ -152,7 +155,10 @@ export function decide(search: Search, event: SearchEvent, situation: Situation)
   return { ...next, probe, actions: [...next.actions, { type: "probe" }] };
 }
 
-/** Chooses a replica, and calls it unless its answer is awaited already, it is overloaded, or the deadline is too near. */
+/**
+ * Records `replica` as the target and calls it, unless a call to it is in flight, it is overloaded, or a retry would be too close to the
+ * deadline.
+ */
 function call(search: Decision, replica: ReplicaName, { rules, now }: Situation): Decision {
   const { inFlight, probe, actions } = search;
   const chosen = { ...search, retryAt: NEVER, last: { replica, term: search.hint.term } };
@@ -166,7 +172,7 @@ function call(search: Decision, replica: ReplicaName, { rules, now }: Situation)
   };
 }
 
-/** The last known leader, or else the next replica in turn. */
+/** Chooses the replica for a retry: the cached leader, or else the next replica in round-robin order that has no call in flight. */
 function candidate({ hint, inFlight, last }: Decision, { rules, names }: Situation): ReplicaName {
   if (rules.only === true) return last.replica;
   if (hint.leader !== undefined && !inFlight.includes(hint.leader)) return hint.leader;
@@ -176,8 +182,8 @@ function candidate({ hint, inFlight, last }: Decision, { rules, names }: Situati
 }
 
 /**
- * Schedules the next attempt after an exponential backoff with jitter, also while another attempt is in flight. A probe begins at
- * once, so that a new leader is called before the backoff ends.
+ * Schedules the next attempt after an exponential backoff with jitter, even while another attempt is in flight. All replicas are asked at once
+ * who leads, so that a new leader can be called before the backoff ends.
  */
 function backOff(search: Decision, { now, jitter }: Situation): Decision {
   const factor = Math.min(BACKOFF_GROWTH ** search.failures, BACKOFF_FACTOR_MAX);
@@ -269,7 +275,7 @@ function follow(
   return call(logging({ ...next, hops: next.hops + 1 }, { from, to: leader, term }), leader, situation);
 }
 
-/** Adds a probe to the hint's record of the probes in a row that have reached no majority. */
+/** Updates the record of how long this host has reached no majority of the replicas, after a query to all of them at time `at`. */
 function cutOffAfter({ cutOff }: Readonly<LeaderHint>, isCutOff: boolean, at: number): LeaderHint["cutOff"] {
   if (!isCutOff) return undefined;
   const goesOn = cutOff !== undefined && Math.abs(at - cutOff.at) < CUT_OFF_KEPT_MS;
@@ -282,7 +288,7 @@ function afterProbe(before: Decision, found: Found | undefined, situation: Situa
   const isReady = found?.ready === true;
   const leader = found?.leads === true ? found.name : found?.leader;
   const isAwaited = leader !== undefined && before.inFlight.includes(leader);
-  // While the awaited leader can commit, it is only slow, so the probes become rarer.
+  // If the leader has our call and can still commit, it is only slow, so the interval between these queries doubles.
   const { pause_ms: last_ms } = before.probe;
   const pause_ms = isReady && isAwaited ? Math.min(2 * last_ms, PROBE_PAUSE_MS_MAX) : last_ms;
   const cutOff = onHost ? cutOffAfter(before.hint, isCutOff, wall) : undefined;
@@ -294,10 +300,10 @@ function afterProbe(before: Decision, found: Found | undefined, situation: Situa
   const givesUp = rules.stale !== true && cutOff !== undefined && wall - cutOff.since >= CUT_OFF_MS;
   if (givesUp) return { ...search, end: exhausted(search, rules) };
   if (rules.stale === true && found?.minority === true) return call(search, found.name, situation);
-  // Unless the leader itself has answered, the others may not know yet that it is gone.
+  // With no call in flight, only a leader that has itself confirmed that it can commit is called. Followers may still name a dead one.
   if (leader === undefined || (search.inFlight.length === 0 && !isReady)) return search;
   const next = withLeader(search, leader, found?.term ?? 0);
-  // If this leader has just refused the request, the backoff goes on, unless it was elected again since.
+  // If this leader has just declined the request, the backoff continues, unless the leader has been elected in a newer term since.
   if (isAwaited || (leader === next.last.replica && next.hint.term === next.last.term)) return next;
   return call(logging(next, { from: next.inFlight.join(","), to: leader, overdue: true }), leader, situation);
 }

@@ -55,7 +55,7 @@ export class ObservationCache {
     this.#questions.set(question, known);
     const after = Math.max(seen, Date.now() - period_ms);
     for (;;) {
-      // The host's clock was set back. The answer would count as fresh until the clock has caught up.
+      // A timestamp in the future means that the clock was set back. The entry is dropped, or it would stay fresh until the clock caught up.
       if (Math.max(known.began, known.newest?.began ?? 0) > Date.now() + period_ms) {
         known.began = Number.NEGATIVE_INFINITY;
         delete known.newest;

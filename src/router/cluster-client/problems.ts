@@ -28,7 +28,7 @@ export function unreachableProblem(replica: ReplicaName, detail: string): Proble
   return problem("replica-unreachable", `${replica} does not answer (${detail})`);
 }
 
-/** @param reads whether the client reads: then the problem recommends a stale read */
+/** @param reads whether the request only reads. If so, the error recommends a stale read */
 export function problemOf(forwarded: Unanswered, { reads }: { readonly reads: boolean }): Problem {
   switch (forwarded.type) {
     case "stopped":

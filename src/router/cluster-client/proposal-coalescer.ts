@@ -18,7 +18,10 @@ const BATCH_CHARACTERS_MAX = 1_000_000;
  * only single proposals.
  */
 const UNBATCHED_MS = 10_000;
-/** There is one link for each replica and value of `wait_ms`. Clients choose that value, so the number of links needs a limit. */
+/**
+ * Proposals wait in one queue (a `Link`) for each replica and value of `wait_ms`. Clients choose that value, so the number of queues needs a
+ * limit.
+ */
 const LINKS_MAX = 100;
 
 /** The answer to a proposal that was never sent, because its client had gone. */
@@ -45,7 +48,7 @@ export interface Proposal {
 export interface ProposalCaller {
   readonly transport: Transport;
   readonly options: CallOptions;
-  /** Keeps the invocation alive until the promise settles, also if its client has gone. */
+  /** Cloudflare's `waitUntil`: it keeps the request's invocation alive until the promise settles, even if the client has disconnected. */
   readonly waitUntil: (promise: Promise<unknown>) => void;
 }
 
@@ -57,11 +60,11 @@ interface Waiting extends Proposal {
 /** The queue of proposals for one replica and one value of `wait_ms`. */
 interface Link {
   readonly replica: ReplicaName;
-  /** The newest call, until it ends. */
+  /** A token that identifies the most recent call to the replica, while that call is in flight. */
   call: object | undefined;
   startedAt: number;
   unbatchedSince: number;
-  /** The proposals for the next call. The first one has the timer that ends the wait, and `waitUntil` keeps all their requests running. */
+  /** The proposals for the next call. The request of the first one runs the timer that ends the wait. */
   readonly waiting: Waiting[];
 }
 
@@ -83,7 +86,7 @@ export class ProposalCoalescer {
     if (link === undefined) {
       link = { replica, call: undefined, startedAt: 0, unbatchedSince: 0, waiting: [] };
       this.#links.set(key, link);
-      // Evicting a link loses nothing, because its calls and its waiting proposals still hold a reference to it.
+      // Evicting the oldest queue loses nothing, because its calls and its waiting proposals still hold a reference to it.
       const [oldest] = this.#links.keys();
       if (oldest !== undefined && this.#links.size > LINKS_MAX) this.#links.delete(oldest);
     }
@@ -91,7 +94,7 @@ export class ProposalCoalescer {
   }
 }
 
-/** The answer if another request sends the proposal, or `call` if this request must make the next call. */
+/** Queues a proposal. Resolves with its answer if another request sends it, or with `call` if this request must send the next batch. */
 async function untilNextCall(
   { waiting }: Link,
   proposal: Proposal,
@@ -110,7 +113,7 @@ async function untilNextCall(
   }
 }
 
-/** Lets the oldest waiting request make the next call. One whose client has gone is skipped, since it has nothing to send. */
+/** Tells the oldest waiting request to send the next batch. Requests whose client has disconnected get an error and are skipped. */
 function startNext(waiting: Waiting[]): void {
   let next = waiting.shift();
   while (next !== undefined && hasGone(next)) {

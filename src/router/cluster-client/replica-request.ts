@@ -44,7 +44,10 @@ export function resultOf<Value>(replica: ReplicaName, answer: AttemptResult<Valu
   }
 }
 
-/** Injects a fault, and repeats the call until the replica confirms it. A replica confirms a reset before its instance ends. */
+/**
+ * Injects a fault for testing, and retries until the replica confirms it or the deadline passes. Even a reset can be confirmed, because the
+ * replica answers before its instance ends.
+ */
 export async function setFault(
   transport: Transport,
   replica: ReplicaName,

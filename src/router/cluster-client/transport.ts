@@ -15,7 +15,7 @@ export interface CallOptions {
   readonly address?: string | undefined;
 }
 
-/** Each method makes one call. The outcome of a call that is rejected is unknown. */
+/** Each method makes one call to a replica. If its promise rejects, the call may or may not have had an effect. */
 export interface Transport {
   ask<Path extends keyof ReplicaCalls>(
     replica: ReplicaName,

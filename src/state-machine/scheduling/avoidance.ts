@@ -12,7 +12,7 @@ import { type Avoiding, isWhole, type OpenTask } from "../record-store.ts";
 import { type Failing, type Instant, isDoubted, type WorkerFailure, type WorkerRecord } from "../records.ts";
 import { AvoidedByRules9, avoidingByRules9, type RivalsByRules9 } from "./legacy/avoidance.ts";
 
-/** The workers that serve a task's circuit and meet its needs. One of them may get the task in place of the worker that asks. */
+/** The workers that serve a task's circuit and have the labels and capabilities that it requires. They compete for the task. */
 export interface Rivals extends RivalsByRules9 {
   online(): readonly WorkerRecord[];
 }
@@ -23,17 +23,23 @@ interface Key {
   readonly doubted: boolean;
   /** Workers whose backoff for this task has not ended. */
   readonly backing_off: readonly string[];
-  /** Workers that used up an attempt of a task with one attempt left. Any worker that is not in `spent` or `unable` goes first. */
+  /**
+   * Set when the task has one attempt left: the workers that used up its earlier attempts. They are excluded while a worker is online that is
+   * in neither `spent` nor `unable`.
+   */
   readonly spent: readonly string[];
   /**
-   * Workers that failed the task without using up an attempt. The field is omitted when it is empty, because a key's length counts against
-   * a memory limit, and logs of rules 10 must replay with the same lengths.
+   * Workers that failed the task without using up an attempt. The field is omitted when it is empty, because the length of this object's JSON
+   * counts against a memory limit, and logs from version 10 of the rules must replay with the same lengths.
    */
   readonly unable?: readonly string[];
-  /** Workers that lacked memory, or failed in the last round. Any worker that is not in `failed` goes first. */
+  /** Workers that lacked memory, or failed their final try of the task. They are excluded while a worker is online that is not in `failed`. */
   readonly leaving: readonly string[];
   readonly failed: readonly string[];
-  /** The start of the last round. Workers that joined later do not go first, or a stream of new spot machines would keep the task open for ever. */
+  /**
+   * The start of the last round, in which each worker gets a final try. Workers that joined later exclude nobody, because a stream of new spot
+   * machines would otherwise keep the task open forever.
+   */
   readonly joined_by: Instant | undefined;
 }
 
@@ -46,7 +52,10 @@ export function doubtedFor(worker: WorkerRecord, now: Instant): "withheld" | "la
   return now < (worker.yields_until ?? now) ? "last" : "in-order";
 }
 
-/** Returns the key under which the queue groups this task, and when that key next changes. Returns undefined if the task has never failed. */
+/**
+ * Returns the key that encodes which workers are excluded from this task, and when that key next changes. The queue groups tasks by this key.
+ * Returns undefined if the task has never failed.
+ */
 export function avoidingOf(task: OpenTask): Avoiding | undefined {
   if (!isWhole(task)) return task.avoiding;
   if (task.failing === undefined) return task.avoids && avoidingByRules9(task.avoids);
@@ -81,7 +90,10 @@ export function avoidingOf(task: OpenTask): Avoiding | undefined {
   };
 }
 
-/** Removes the backoffs that have ended. Sets `hurries` once half the time to the task's deadline has passed, which lifts the exclusions. */
+/**
+ * Returns a task's failure state without the backoffs that have ended. Once half the time to the task's deadline has passed, it sets `hurries`,
+ * after which a worker no longer has to leave the task to better workers.
+ */
 export function failingAt({ hurries_at, ...failing }: Failing, now: Instant): Failing {
   const workers = failing.workers.map(({ repeat_at = now, ...one }) =>
     repeat_at > now ? { ...one, repeat_at } : one,
@@ -90,12 +102,15 @@ export function failingAt({ hurries_at, ...failing }: Failing, now: Instant): Fa
   return { ...failing, workers, ...(hurries_at > now ? { hurries_at } : { hurries: true }) };
 }
 
-/** The parsed form of a key of {@link avoidingOf}. */
+/** The workers that are excluded from a group of failed tasks, parsed from a key of {@link avoidingOf}. */
 export interface Avoided {
   readonly doubted: boolean;
-  /** Only keys of rules 9 set this. It says which other workers go first, such as only idle ones. */
+  /** Says to which other workers an excluded worker must leave the task, such as only idle ones. Only version 9 of the rules sets it. */
   readonly awaits?: AvoidedByRules9["awaits"];
-  /** Why the worker does not get the task now; undefined if it does. */
+  /**
+   * Returns why the worker may not take the task now, or undefined if it may. `rest` is a cooldown under version 9 of the rules, and `rival`
+   * means that a better worker is available.
+   */
   obstacle(worker: WorkerRecord, rivals: Rivals, rules: number): "backoff" | "rest" | "rival" | undefined;
 }
 

@@ -9,20 +9,23 @@
 import type { ChangeCosts } from "../commands.ts";
 import type { CircuitShare, Instant } from "../records.ts";
 
-/** Between circuits, one point of priority is worth this much worker time. */
+/** When circuits compete for a worker, each point of a task's priority is subtracted as this much from its circuit's used worker time. */
 export const PRIORITY_RUN_MS = 1_000;
-/** The most worker time by which a circuit can count as behind the others. It exceeds the largest difference that priorities can make. */
+/**
+ * Caps the credit of a circuit that has received less worker time than the others. The cap exceeds the largest difference that priorities can
+ * make.
+ */
 export const CREDIT_MS_MAX = 300_000;
 /**
- * A worker changes to a circuit that is behind its fair share by ten key loads, and changes back when that circuit is ahead by ten. Key loads
- * therefore take at most a twentieth of a worker's time.
+ * A worker switches to a circuit whose proving key it must load only if that circuit is behind its fair share by ten times the load time. It
+ * switches back when that circuit is ahead by as much. Loading keys therefore takes at most a twentieth of a worker's time.
  */
 export const LEAD_FACTOR = 10;
-/** Limits the time that is assumed for a key load, because a worker can state any cost. */
+/** Caps the time that is assumed for loading a proving key, because workers report that time themselves and can state any value. */
 export const CHANGE_MS_MAX = 3_600_000;
 /** Assumed run time until the first attempt has ended. */
 const RUN_MS_FIRST = 1_000;
-/** Weight of the last run in the average. */
+/** The weight of the latest run time in the exponential moving average. */
 const RUN_WEIGHT = 1 / 8;
 
 /** Returns the time that a worker has stated for loading this circuit's key, or 0. */
@@ -66,7 +69,10 @@ export class FairShare {
     return usual_ms ?? undefined;
   }
 
-  /** Call it when a circuit has waiting tasks again. The circuit catches up with the `waiting` ones, so that it earns no credit for its idle time. */
+  /**
+   * Call it when a circuit has waiting tasks again. It raises the circuit's used worker time to the lowest among the other `waiting` circuits,
+   * so that the circuit earns no credit for the time in which it had no tasks.
+   */
   startWaiting(circuit: string, waiting: readonly string[]): void {
     const served = waiting.map((other) => this.servedMs(other));
     const equal = served.length > 0 ? Math.min(...served) : this.#most();
@@ -105,7 +111,7 @@ export class FairShare {
   }
 }
 
-/** Chooses the circuits for the tasks of one grant. Changes the shares only when it is committed. */
+/** Chooses the circuits for the tasks that one pull is granted. It charges worker time to a private copy, which `commit` writes back. */
 export class Round {
   readonly #shares: FairShare;
   readonly #taken = new Map<string, number>();
@@ -124,7 +130,8 @@ export class Round {
     candidates: readonly Each[],
     before: (a: Each, b: Each) => boolean,
   ): Each | undefined {
-    // The limit on credit counts from the start of the leading circuit's last lease. That lease is charged in advance, and has not run yet.
+    // A circuit's credit is capped relative to the circuit that has used the most worker time. That circuit's last lease is subtracted, because
+    // a lease is charged in advance and has not run yet.
     const latest = Math.max(
       ...candidates.map(({ circuit }) => this.#served(circuit) - this.#shares.runMs(circuit)),
     );
@@ -147,7 +154,7 @@ export class Round {
     this.#taken.set(circuit, this.#served(circuit) + this.#shares.runMs(circuit));
   }
 
-  /** Undoes the grant of a task that has gone back to the queue. */
+  /** Takes back the worker time that `grant` has charged to a circuit, for a task that has returned to the queue without running. */
   refund(circuit: string): void {
     this.#taken.set(circuit, Math.max(0, this.#served(circuit) - this.#shares.runMs(circuit)));
   }

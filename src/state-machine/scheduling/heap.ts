@@ -53,7 +53,7 @@ export class Heap<Item> {
     return first;
   }
 
-  /** Visits the items from the top. Visits the items below one only if `descend` returns true for it. */
+  /** Traverses the heap from the root, and skips the subtree of each item for which `descend` returns false. */
   walk(descend: (item: Item) => boolean): void {
     const waiting = [0];
     for (let at = waiting.pop(); at !== undefined; at = waiting.pop()) {

@@ -1,7 +1,7 @@
 /**
- * Splits the waiting tasks of one circuit into lanes. A lane is a queue of the tasks that have the same needs (needs.ts) and the same
- * tenant. A pull reads only the lanes whose needs its worker meets, so any number of other tasks does not slow it down. Tenants are served
- * round-robin.
+ * Splits the waiting tasks of one circuit into lanes. A lane is a queue of the tasks that have the same tenant and the same needs, which are
+ * the labels and capabilities that they require (needs.ts). A pull reads only the lanes whose needs its worker meets, so other tasks do not
+ * slow it down. Tenants are served round-robin.
  */
 
 import { Heap } from "./heap.ts";
@@ -11,9 +11,9 @@ import { Tally } from "./tally.ts";
 
 export interface Lane<Entry> {
   readonly needs: string;
-  /** It is empty for tasks outside the round-robin of separate tenants, which all count as one tenant. */
+  /** The owner of the tasks, if its token is marked as a separate tenant. All other tasks share the empty name, and count as one tenant. */
   readonly tenant: string;
-  /** The tasks that are due. Entries of removed tasks stay until they are skipped. */
+  /** The tasks whose delay is over. Removal is lazy: the entry of a removed task stays until it reaches the top. */
   readonly ready: Heap<Entry>;
   /** The number of tasks, including delayed ones. */
   tasks: number;
@@ -23,7 +23,7 @@ export interface Lane<Entry> {
   retries?: Retries<Entry> | undefined;
 }
 
-/** The memory of a lane with its heap and its map entries, and that of one prefix of its needs without the text. */
+/** The estimated memory of one queue with its heap and map entries, and that of one entry of `#prefixes` without its text. */
 const LANE_BYTES = 600;
 const PREFIX_BYTES = 100;
 const NO_NEEDS: readonly string[] = [""];
@@ -35,13 +35,16 @@ export class Lanes<Entry> {
   demanding = 0;
   /** The lanes (queues of tasks), keyed by the labels and capabilities that their tasks need, and then by tenant. */
   readonly #lanes = new Map<string, Map<string, Lane<Entry>>>();
-  /** Counts the lanes by each prefix of their sorted needs. The prefixes form a trie, and a worker visits only the branches whose traits it has. */
+  /**
+   * A trie over the sorted requirements (labels and capabilities) of the queues, stored as the number of queues for each prefix. A search for a
+   * worker follows only the branches whose requirements that worker meets.
+   */
   readonly #prefixes = new Tally();
-  /** Number of lanes by tenant, in the order of their turns. */
+  /** The number of queues of each tenant. The order of the map's keys is the round-robin order of the tenants. */
   readonly #line: Map<string, number>;
   readonly #before: (a: Entry, b: Entry) => boolean;
 
-  /** @param line the stored order of the tenants whose tasks are about to be added */
+  /** @param line the stored round-robin order of the tenants, when the queue is rebuilt after a restart */
   constructor(before: (a: Entry, b: Entry) => boolean, line: readonly string[] = []) {
     this.#before = before;
     this.#line = new Map(line.map((tenant) => [tenant, 0]));
@@ -70,7 +73,10 @@ export class Lanes<Entry> {
     for (const lanes of this.#lanes.values()) yield* lanes.values();
   }
 
-  /** Returns the needs of all lanes that the worker can serve. The list can also contain prefixes of needs that have no lane. */
+  /**
+   * Returns the sets of required labels and capabilities that this worker meets, as keys of `#lanes`. The list can also contain prefixes of
+   * such keys, for which no queue exists.
+   */
   metBy(worker: Traited): readonly string[] {
     if (this.demanding === 0) return NO_NEEDS;
     const met = [""];
@@ -79,7 +85,7 @@ export class Lanes<Entry> {
     return met;
   }
 
-  /** Counts a task, and returns its lane. */
+  /** Counts a new task, and returns the queue for its requirements and tenant, which is created if necessary. The caller inserts the task. */
   enter(needs: string, tenant: string): Lane<Entry> {
     let lane = this.lane(needs, tenant);
     if (lane === undefined) {

@@ -13,7 +13,10 @@ function sortedTraits({ labels, capabilities = [] }: Traited): readonly string[]
   return traits.map((trait) => `\n${JSON.stringify(trait)}`).sort();
 }
 
-/** Returns the needs of a task, which index entries store. The text is empty if any worker of the circuit can take the task. */
+/**
+ * Returns the labels and capabilities that a task requires, as one text. A task of which only the index entry is in memory has that text
+ * stored. It is empty if any worker of the circuit can take the task.
+ */
 export function needsOf(task: OpenTask): string {
   if (!isWhole(task)) return task.needs ?? "";
   const { requires } = task;
@@ -26,7 +29,7 @@ export function needsOf(task: OpenTask): string {
 
 const known = new WeakMap<Traited, readonly string[]>();
 
-/** Returns the traits of a worker in sorted order. */
+/** Returns a worker's labels and capabilities, each as one line of text, in sorted order. The result is cached. */
 export function traitsOf(worker: Traited): readonly string[] {
   let traits = known.get(worker);
   if (traits === undefined) {

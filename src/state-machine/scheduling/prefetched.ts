@@ -9,7 +9,7 @@ import { needsOf } from "./needs.ts";
 import { Tally } from "./tally.ts";
 import { PRIORITY_STEP_MS } from "./task-queue.ts";
 
-/** The place of a task in the order of the queue; the lowest goes first. */
+/** Returns a task's sort key in the queue: the time at which it was queued, less a bonus for its priority. The lowest goes first. */
 function rank({ failing, created_at, priority }: TaskRecord): number {
   return (failing?.queued_at ?? created_at) - priority * PRIORITY_STEP_MS;
 }
@@ -22,18 +22,21 @@ export function tenantOf({ takes_turns, owner }: TaskRecord): string {
   return (takes_turns && owner) || "";
 }
 
-/** How often the task was given back while it was prefetched. */
+/** Counts how often a lease of the task was released while the task still waited in a worker's prefetch queue. */
 export function moves({ attempts }: TaskRecord): number {
   return attempts.filter(({ outcome, phase }) => outcome === "released" && phase === "waiting").length;
 }
 
-/** Tasks of the same kind share a tree. They agree in these properties, so a condition on them needs to be checked for only one task. */
+/**
+ * Returns the key of the search tree that holds this task. All tasks of one tree agree in these properties, so a condition on them needs to be
+ * checked for only one task.
+ */
 function kindOf(task: TaskRecord): string {
   const failed = task.failing?.workers.map((one) => [one.worker_id, isUnable(one)]);
   return JSON.stringify([needsOf(task), tenantOf(task), moves(task), isDoubted(task), failed]);
 }
 
-/** Summarises a subtree: its first task by rank, its highest priority, and its earliest grant and deadline. */
+/** Summarises a subtree, for pruning: its first task in queue order, its highest priority, and its earliest lease time and deadline. */
 export interface Best {
   readonly task: TaskRecord;
   readonly priority: number;
@@ -41,7 +44,7 @@ export interface Best {
   readonly deadline: Instant;
 }
 
-/** A node of a treap: a search tree by rank that is also a heap by `weight`, which keeps it shallow. */
+/** A node of a treap: a binary search tree in queue order that is also a heap by the pseudo-random `weight`, which keeps it shallow. */
 interface Node {
   readonly own: Best;
   readonly weight: number;
@@ -99,7 +102,7 @@ export function earlier(a: TaskRecord | undefined, b: TaskRecord | undefined): T
 export class Prefetched {
   size = 0;
   readonly by_circuit = new Tally();
-  /** The trees by circuit, then by kind. */
+  /** The search trees by circuit, and then by the key that `kindOf` returns. */
   readonly #trees = new Map<string, Map<string, Node>>();
 
   add(task: TaskRecord, granted_at: Instant): void {
@@ -108,7 +111,7 @@ export class Prefetched {
     this.#replace(task, nodeOf({ own, weight: hash(task_id) }, undefined, undefined));
   }
 
-  /** @param task the record that was passed to `add`, because a newer record can have another rank or kind */
+  /** @param task the record that was passed to `add`, because a newer record of the task may belong in another tree or position */
   remove(task: TaskRecord): void {
     this.#replace(task, undefined);
   }
@@ -126,7 +129,7 @@ export class Prefetched {
     this.by_circuit.add(task.circuit, more);
   }
 
-  /** Returns the matching task with the lowest rank. The result does not depend on the order in which this replica added the tasks. */
+  /** Returns the matching task that is first in queue order. All replicas get the same result, in whatever order they added the tasks. */
   first(circuit: string, search: Search): TaskRecord | undefined {
     let first: TaskRecord | undefined;
     for (const tree of this.#trees.get(circuit)?.values() ?? [])

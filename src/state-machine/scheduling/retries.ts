@@ -10,7 +10,7 @@ import { Heap } from "./heap.ts";
 export interface RetryGroup<Entry> {
   readonly key: string;
   readonly avoided: Avoided;
-  /** The tasks that are due. Entries of removed tasks stay until they are skipped. */
+  /** The tasks whose delay is over. Removal is lazy: the entry of a removed task stays until it reaches the top. */
   readonly ready: Heap<Entry>;
   /** The number of tasks, including delayed ones. */
   tasks: number;
@@ -35,8 +35,8 @@ export class Retries<Entry> {
   readonly #groups = new Map<string, RetryGroup<Entry>>();
   readonly #before: (a: Entry, b: Entry) => boolean;
   /**
-   * The workers for which the last search found nothing. The value says whether it included the doubted tasks. A new task, or a new
-   * `#revision` of workers and rules, clears the map.
+   * A negative cache: the ids of the workers for which the last search found no task. The value says whether that search included tasks that
+   * have failed twice. The cache is cleared when a task is added, or when the workers or the rules change (`#revision`).
    */
   readonly #barred = new Map<string, boolean>();
   #revision = -1;
@@ -49,7 +49,7 @@ export class Retries<Entry> {
     return this.#groups.values();
   }
 
-  /** Counts a task, and returns its group. */
+  /** Counts a new task, and returns the group of tasks with the same excluded workers (`key`), which is created if necessary. */
   enter(key: string): RetryGroup<Entry> {
     let group = this.#groups.get(key);
     if (group === undefined) {
@@ -59,7 +59,7 @@ export class Retries<Entry> {
     }
     group.tasks++;
     this.tasks++;
-    // The index entry of each task can hold its own copy of the key.
+    // Each task's in-memory record can hold its own copy of the key, so the key is also counted once for each task.
     this.bytes += key.length;
     return group;
   }
@@ -93,7 +93,7 @@ export class Retries<Entry> {
     if (barred === true || barred === doubted) return undefined;
     const others = rivals();
     let first: Entry | undefined;
-    // A result that depends on which workers are idle must not be cached, because idleness does not change the revision.
+    // An empty result that depends on which workers are idle must not be cached, because the cache is not cleared when a worker becomes busy.
     let lasts = true;
     for (const { avoided, ready } of this.#groups.values()) {
       const entry = avoided.doubted && !doubted ? undefined : top(ready);

@@ -25,10 +25,10 @@ export interface Waiting {
   readonly sequence: number;
   readonly not_before: Instant;
   readonly deadline: Instant | undefined;
-  /** The time that decides the task's place. It is the submission, but each failure after the second moves the task to the back. */
+  /** The time by which the queue sorts the task. It is the submission time, but each failure after the second moves the task to the back. */
   readonly queued_at: Instant;
   readonly doubted: boolean;
-  /** Undefined if no worker is excluded from the task. */
+  /** The group of failed tasks that exclude the same workers as this one. It is undefined if no worker is excluded. */
   readonly group: RetryGroup<Waiting> | undefined;
   /** Workers that had a lease of the task. Only rules before version 9 need them. */
   readonly tried_by: readonly string[];
@@ -51,7 +51,7 @@ function orderOf(rules: number): (a: Waiting, b: Waiting) => boolean {
   return rules >= RULE.aging ? servedBefore : higherBefore;
 }
 
-/** The ranks are constant, so the order does not change while tasks wait. */
+/** Orders tasks by queue time, less a bonus for priority. Both are constant, so the order does not change while tasks wait. */
 function servedBefore(a: Waiting, b: Waiting): boolean {
   const rank_a = rank(a);
   const rank_b = rank(b);
@@ -97,7 +97,7 @@ type StoredQueue = Pick<MetaRecord, "paused" | "turns">;
 
 export class WaitingQueue {
   readonly #waiting = new Map<string, Waiting>();
-  /** The lanes of each circuit. */
+  /** The queues of each circuit: one for each combination of tenant and required labels and capabilities. */
   readonly #lanes = new Map<string, Lanes<Waiting>>();
   readonly #delayed = new Heap<Waiting>(dueBefore);
   readonly #delayed_by_circuit = new Tally();
@@ -107,7 +107,7 @@ export class WaitingQueue {
   readonly by_circuit = new Tally();
   /** Circuits whose tasks are not handed out. */
   readonly paused: Set<string>;
-  /** Estimates the memory that the exclusions of failed tasks take. */
+  /** The estimated memory for recording which workers are excluded from failed tasks. */
   retry_bytes = 0;
   #stale = 0;
   #bytes = 0;
@@ -136,12 +136,12 @@ export class WaitingQueue {
     };
   }
 
-  /** An estimate of the memory of the lanes. */
+  /** The estimated memory of the per-circuit queues and of the exclusions of failed tasks, without the tasks' own entries. */
   get bytes(): number {
     return this.#bytes + this.retry_bytes;
   }
 
-  /** Reorders the queue by the new rules. */
+  /** Switches to a new version of the state machine's rules, and rebuilds the heaps, because the order of tasks depends on that version. */
   adoptRules(rules: number): void {
     this.#rules = rules;
     this.#before = orderOf(rules);
@@ -239,7 +239,10 @@ export class WaitingQueue {
     return this.by_circuit.names.filter((circuit) => !this.paused.has(circuit));
   }
 
-  /** Returns an upper bound on the due tasks of a circuit that `worker` can take, or any worker if it is absent. 0 means that there is none. */
+  /**
+   * Returns an upper bound on the number of a circuit's due tasks that `worker` can take, or on all of them if `worker` is absent. A result of
+   * 0 is exact.
+   */
   due(circuit: string, now: Instant, worker?: Traited): number {
     this.#promote(now);
     const lanes = this.#lanes.get(circuit);
@@ -300,7 +303,7 @@ export class WaitingQueue {
     this.#lanes.get(circuit)?.served(lane.tenant);
   }
 
-  /** Counts the due tasks of each circuit. It uses stored counts, and visits only tasks whose delay has ended since the last grant. */
+  /** Counts the due tasks of each circuit from running totals. It visits only the tasks that are due but still in the heap of delayed tasks. */
   demand(now: Instant): ReadonlyMap<string, Demand> {
     const fallen_due = new Tally();
     this.#eachFallenDue(now, ({ circuit }) => fallen_due.add(circuit, 1));
@@ -314,7 +317,10 @@ export class WaitingQueue {
     return demands;
   }
 
-  /** Counts the due tasks of each circuit that one of its workers can take. */
+  /**
+   * Counts, by circuit, the due tasks whose requirements at least one worker meets. `doubted` has the tasks that have failed twice, and
+   * `promising` has the others.
+   */
   takeable(now: Instant, workersOf: (circuit: string) => Iterable<Traited>): Record<Standing, Tally> {
     const tasks = { promising: new Tally(), doubted: new Tally() };
     const served = new Set<Lane<Waiting>>();
@@ -332,7 +338,7 @@ export class WaitingQueue {
     return tasks;
   }
 
-  /** Visits the tasks that still count as delayed although they are due. */
+  /** Visits the tasks whose delay has ended, but which have not been moved out of the heap of delayed tasks yet. */
   #eachFallenDue(now: Instant, visit: (entry: Waiting) => void): void {
     this.#delayed.walk((entry) => {
       if (entry.not_before > now) return false;
@@ -341,7 +347,10 @@ export class WaitingQueue {
     });
   }
 
-  /** Returns the needs that at least one of these workers meets, and the number of the circuit's tasks that none of them can take. */
+  /**
+   * Returns the sets of required labels and capabilities (`met`) that at least one live worker of the circuit meets, and the number of the
+   * circuit's waiting tasks whose requirements no such worker meets.
+   */
   matching(
     circuit: string,
     workers: Iterable<WorkerRecord>,
@@ -360,7 +369,7 @@ export class WaitingQueue {
     return { met, unmatched };
   }
 
-  /** Whether a task is served before another, also between circuits. */
+  /** The comparison that orders the queue: whether task `a` is served before task `b`. It also applies to tasks of different circuits. */
   get before(): (a: Waiting, b: Waiting) => boolean {
     return this.#before;
   }
@@ -396,7 +405,7 @@ export class WaitingQueue {
     }
   }
 
-  /** Earliest `not_before` of the tasks that were not due at the last call. */
+  /** The earliest time at which a task in the heap of delayed tasks becomes due. It can be in the past, because that heap is emptied lazily. */
   get nextDue(): Instant | undefined {
     return this.#top(this.#delayed)?.not_before;
   }

@@ -1,12 +1,16 @@
 /**
- * Decides which workers may take a task that failed under rules 9. Old logs need this code to replay. Workers that have not failed the task
- * go first, and then the others take turns. A worker that has restarted or delivered a proof since its failure counts as one that has not failed.
+ * Decides which workers may take a task that failed under version 9 of the state machine's rules. Old logs need this code to replay. Workers
+ * that have not failed the task go first, and then the others take turns. A worker that has restarted or delivered a proof since its failure
+ * counts as one that has not failed.
  */
 import type { Avoiding } from "../../record-store.ts";
 import type { Avoidance, FailedWorker, Instant, WorkerRecord } from "../../records.ts";
 import { RULE } from "../../rules.ts";
 
-/** The turn of a worker at a task that has failed. Workers with a lower number go first. */
+/**
+ * Ranks workers for a retry, lowest first: those that have not failed the task, then those that failed it before another worker failed it a
+ * second time, then the rest.
+ */
 export const TURN = { untried: 0, earlier: 1, latest: 2 } as const;
 type Turn = (typeof TURN)[keyof typeof TURN];
 
@@ -34,7 +38,7 @@ type StoredKey = readonly [
   ])[],
 ];
 
-/** Each turn has two places in the order: one for workers whose last task succeeded, and one for the others. */
+/** The worst ordinary rank of a worker. Each value of `TURN` has two ranks, so that workers whose last task failed can be put after the others. */
 const LAST_PLACE = 2 * TURN.latest + 1;
 
 /** Whether all other workers go first for a task's last attempt: this worker used up an attempt, or is in a cooldown after a machine fault. */
@@ -42,7 +46,7 @@ function comesLast({ cause, rest_until }: FailedWorker): boolean {
   return cause === undefined || (cause === "machine" && rest_until !== undefined);
 }
 
-/** Returns the key under which the queue groups a task with these `avoids`, and when that key next changes. */
+/** Encodes a task's excluded workers (`avoids`) as the key by which the queue groups tasks. Also returns when that key next changes. */
 export function avoidingByRules9(avoids: Avoidance): Avoiding {
   const { workers, backoff_until, awaits = "", awaits_until, queued_at } = avoids;
   const listed = workers.map((one) => [
@@ -62,12 +66,13 @@ export function avoidingByRules9(avoids: Avoidance): Avoiding {
   };
 }
 
-/** Returns `avoids` without the times that have passed. */
+/** Returns a task's exclusions without the backoffs, cooldowns and waits that have ended by `now`. */
 export function avoidanceAt(avoids: Avoidance, now: Instant): Avoidance {
   const { backoff_until = now, awaits, awaits_until, ...lasting } = avoids;
   const workers = avoids.workers.flatMap(({ rest_until = now, ...rested }): FailedWorker[] => {
     if (rest_until > now) return [{ ...rested, rest_until }];
-    // The last round needs a try on this worker. It is dropped from the list and counts as untried, so that new workers cannot starve it.
+    // In the last round, each worker gets a final try before the task fails. A worker that is due for its try is dropped from the list of
+    // failed workers, so that it ranks as untried and new workers cannot keep going first.
     return avoids.last_round && rested.earlier ? [] : [rested];
   });
   return {
@@ -79,7 +84,7 @@ export function avoidanceAt(avoids: Avoidance, now: Instant): Avoidance {
   };
 }
 
-/** The parsed form of a key of {@link avoidingByRules9}. */
+/** The workers that are excluded from a group of failed tasks, parsed from a key of {@link avoidingByRules9}. */
 export class AvoidedByRules9 {
   readonly doubted = false;
   readonly awaits: StoredKey[1];
@@ -102,7 +107,10 @@ export class AvoidedByRules9 {
     }
   }
 
-  /** Says why the worker may not take the task now, if there is a reason. Later rules lift these exclusions, whose cooldowns can last for days. */
+  /**
+   * Returns why the worker may not take the task now, or undefined if it may. Once the cluster runs newer rules, these old exclusions are
+   * ignored, because their cooldowns can last for days.
+   */
   obstacle(
     worker: WorkerRecord,
     rivals: RivalsByRules9,
@@ -120,8 +128,8 @@ export class AvoidedByRules9 {
   }
 
   /**
-   * Ranks a worker for this task; the lowest goes first. A worker in its cooldown ranks last. To keep broken machines from using up a
-   * task's last attempt, a worker then ranks later if its last task failed, and still later if {@link comesLast} holds.
+   * Ranks a worker for a retry of this task; the lowest goes first. A worker in its cooldown ranks last. For a task's last attempt (`trusted`),
+   * a worker ranks later if its last task failed, and later still if {@link comesLast} holds, so that a broken machine does not use it up.
    */
   #placeOf(worker: WorkerRecord): number {
     const failed = this.#failed.get(worker.worker_id);
