@@ -19,7 +19,10 @@ export interface PoolConfiguration extends MachineLimits {
   readonly worker_id: string;
   /** The number of proofs that run at the same time. */
   readonly threads: number;
-  /** The number of idle cores that one proof may use; all if absent. */
+  /**
+   * The number of cores that one proof may use while they are idle. If it is absent, rapidsnark uses all cores, and the built-in prover and
+   * snarkjs use as many as the pool has memory for.
+   */
   readonly proof_cores?: number | undefined;
   /** Absolute path of the program that proves Groth16 on BN254 in place of the built-in prover. */
   readonly rapidsnark?: string;

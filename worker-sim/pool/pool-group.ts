@@ -35,7 +35,7 @@ export interface PoolGroupOptions {
   readonly log: PoolLog;
   /** External prover commands get this environment without the pool's secrets, plus the variables that describe their task. */
   readonly env: NodeJS.ProcessEnv;
-  /** The time between two reads of the list of circuits. */
+  /** The least time between two reads of the cluster's list of circuits. While a WebSocket is open, the pool reads on demand and does not poll. */
   readonly read_every_ms?: number;
 }
 

@@ -92,7 +92,7 @@ export interface Pool {
   setProblem(circuit: string, reason: string | undefined): Promise<void>;
   /** Resolves when no proof of this circuit runs or waits. */
   doneWith(circuit: string): Promise<void>;
-  /** Stops pulling, finishes and delivers the proofs under way, and gives the other tasks back. Then `run` resolves. */
+  /** Stops pulling, delivers the running proofs that finish within `drain_ms`, and gives all other tasks back. Then `run` resolves. */
   drain(): void;
   /** Ends at once, without a request to the coordinator. `run` rejects, unless it has ended. */
   stop(): void;

@@ -62,7 +62,7 @@ export interface Kept extends Finished {
   readonly imported_at?: number | undefined;
 }
 
-/** The delivery of a result that an earlier pool has left. */
+/** The delivery of a result from disk. Either an earlier run left the result, or this run kept it while the cluster was being restored. */
 export interface Redelivery {
   readonly result: Left;
   /** Resolves when the delivery has ended, with true if it has completed the task. */

@@ -65,8 +65,9 @@ const OBSERVE_MS = 2_000;
 /** How long health and metrics wait for a silent replica when a majority has answered. Autoscalers wait three seconds in all. */
 const OBSERVE_GRACE_MS = 1_000;
 /**
- * The minimum interval between two messages that tell a replica that the leader has not heard from it. It is shorter than the time after which
- * a group becomes idle.
+ * When an idle group wakes and the leader does not hear from a replica, the router asks that replica to check whether it is partitioned. The
+ * router asks each replica at most once in this time. By default a group takes longer to become idle again (`SLEEP_AFTER_MS`), so the limit
+ * does not suppress the check after the next wake-up.
  */
 const UNHEARD_MS = 3_000;
 /** The extra time for a membership change. A replica finishes its requests before its removal, and the others must catch up. */
@@ -148,7 +149,7 @@ export class Cluster {
     return this.#cache.names;
   }
 
-  /** Returns whether a replica of this name exists. If the name is not in the cache, the list of members is refreshed first. */
+  /** Returns whether a replica of this name exists. An unknown name first refreshes the cached members, subject to a rate limit. */
   async knows(name: ReplicaName): Promise<boolean> {
     if (this.#cache.includes(name)) return true;
     if (!this.#cache.asksAbout(name)) return false;

@@ -42,7 +42,10 @@ export interface SearchRules {
   readonly deadline: number;
   /** Whether the call may have an effect even if no answer comes. */
   readonly writes: boolean;
-  /** This replica is called first. If an operator has stopped it, the request fails with that error instead of trying another replica. */
+  /**
+   * This replica is called first. If an operator has stopped it, the request fails with that error instead of trying another replica, unless
+   * another call of this request may have had an effect.
+   */
   readonly first?: ReplicaName;
   /** Only `first` is called. */
   readonly only?: boolean;

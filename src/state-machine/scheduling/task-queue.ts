@@ -42,8 +42,8 @@ const NONE: readonly string[] = [];
 const STALE_MAX = 1024;
 
 /**
- * One point of priority is worth this much waiting time. Priorities range from -100 to 100, so a task of the lowest priority is
- * never overtaken by tasks that were created more than 200 minutes later.
+ * One point of priority is worth this much waiting time. Priorities range from -100 to 100, so priority never lets a task overtake one that
+ * was queued more than 200 minutes earlier.
  */
 export const PRIORITY_STEP_MS = 60_000;
 
@@ -349,7 +349,8 @@ export class WaitingQueue {
 
   /**
    * Returns the sets of required labels and capabilities (`met`) that at least one live worker of the circuit meets, and the number of the
-   * circuit's waiting tasks whose requirements no such worker meets.
+   * circuit's waiting tasks whose requirements no such worker meets. Draining workers are ignored. A task that requires nothing always counts
+   * as matched, even if there is no worker.
    */
   matching(
     circuit: string,

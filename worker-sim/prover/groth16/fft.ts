@@ -120,7 +120,10 @@ export function defineFft(field: Field) {
     steps: field.reserve(LANES * ROUNDS_MAX),
     inverse: twiddles(),
     forward: twiddles(),
-    /** Entry r is the twiddle factor of the first butterflies in round r of the sub-FFT that the thread is computing. */
+    /**
+     * Scratch memory for a sub-FFT, whose round r splits its data into 2^r blocks with one twiddle factor each. Entry r is the factor of the
+     * first block. The factor of block i is that entry times entry i of the twiddle `table`, so the table need not cover the whole FFT.
+     */
     leading: field.reserve(ROUNDS_MAX),
     twiddle: field.reserve(),
     line: field.reserve(3 * LINE_ROWS_MAX),

@@ -8,8 +8,9 @@ import type { Avoidance, FailedWorker, Instant, WorkerRecord } from "../../recor
 import { RULE } from "../../rules.ts";
 
 /**
- * Ranks workers for a retry, lowest first: those that have not failed the task, then those that failed it before another worker failed it a
- * second time, then the rest.
+ * Ranks workers for a retry, lowest first, so that they take turns at a failing task in rounds. `untried` workers have not failed the task,
+ * `earlier` ones last failed it in an earlier round, and `latest` ones have failed it in the current round. A new round normally begins when a
+ * worker fails the task twice in one round.
  */
 export const TURN = { untried: 0, earlier: 1, latest: 2 } as const;
 type Turn = (typeof TURN)[keyof typeof TURN];
