@@ -262,3 +262,20 @@ incident("the cluster is upgraded while a bad image fails a backlog", {
   incidents: [{ type: "upgrade", from: 10, at: 30 * MINUTE, ms: 0 }],
   bounds: { done_at: HOUR + 32 * MINUTE, commands: 2_100 },
 });
+
+incident("an urgent task reaches a pool that has prefetched another", {
+  machines: [{ slots: 2 }],
+  tasks: [
+    ...many(3, (nth) => ({ proof_ms: (10 + nth) * MINUTE })),
+    { at: MINUTE, proof_ms: MINUTE, priority: 100 },
+  ],
+  bounds: { done_at: 23 * MINUTE + SECOND, commands: 30 },
+});
+
+incident("a restored cluster gives a pool the task that it is still proving", {
+  machines: [{ from: 2 * SECOND }],
+  tasks: [{ proof_ms: HOUR }],
+  incidents: [{ type: "restore", at: SECOND, ms: MINUTE }],
+  lease_ms: MINUTE,
+  bounds: { done_at: HOUR + MINUTE, commands: 40 },
+});

@@ -32,8 +32,17 @@ test("by rules 9, the simulator finds that urgent tasks wait behind prefetched o
 });
 
 test("by rules 10, the simulator finds a machine that idles beside a prefetched task", async () => {
-  const { violations } = await simulate(scenarioOf(10), { rules: 10 });
-  expect(violations).toMatchObject([{ invariant: "prefetches" }]);
+  // The second machine loses a connection and restarts. Meanwhile the first one prefetches that task behind a long proof.
+  const story = {
+    machines: [{}, { from: 500, ...fault(0, 1_100, "transient") }],
+    tasks: [{ proof_ms: HOUR }, { at: 1_000, proof_ms: MINUTE }],
+    incidents: [{ type: "stop", machine: 1, at: 1_200, ms: MINUTE } as const],
+    lease_ms: MINUTE,
+  };
+  const violationsBy = async (rules: number) =>
+    (await simulate(scenarioFrom(story, true), { rules })).violations;
+  expect((await violationsBy(10))[0]).toMatchObject({ invariant: "prefetches" });
+  expect(await violationsBy(11)).toEqual([]);
 });
 
 test("by rules 10, the simulator finds a machine that leaves a last attempt to a broken one", async () => {

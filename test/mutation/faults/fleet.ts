@@ -2,6 +2,7 @@
 import { type Mutation, test } from "../mutation.ts";
 
 const killer = test("test/fleet-simulation/simulation.test.ts", "the fleet of seed %s keeps the invariants");
+const INCIDENTS = "test/fleet-simulation/incidents.test.ts";
 
 export const fleet: readonly Mutation[] = [
   {
@@ -42,7 +43,7 @@ export const fleet: readonly Mutation[] = [
     file: "worker-sim/pool/job-runner.ts",
     before: "if (jobs.continueUnder(lease)) continue;",
     after: "",
-    killer,
+    killer: test(INCIDENTS, "a restored cluster gives a pool the task that it is still proving"),
   },
   {
     id: "urgent-job-queued-last",
@@ -50,7 +51,7 @@ export const fleet: readonly Mutation[] = [
     file: "worker-sim/pool/jobs.ts",
     before: '[...this.#jobs.keys()].indexOf(lease.ahead_of ?? "");',
     after: "-1;",
-    killer,
+    killer: test(INCIDENTS, "an urgent task reaches a pool that has prefetched another"),
   },
   {
     id: "result-dropped-during-restore",
