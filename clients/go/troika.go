@@ -2035,6 +2035,7 @@ func failedAnswer(failure error) []byte {
 // exitCode is negative for a signal.
 func exitCode(err error) int {
 	var child *exec.ExitError
+	var path *os.PathError
 	switch {
 	case errors.Is(err, ErrNoProof):
 		return 65
@@ -2042,6 +2043,9 @@ func exitCode(err error) int {
 		return 71
 	case errors.Is(err, ErrTransient):
 		return 75
+	case errors.As(err, new(*exec.Error)), errors.As(err, &path) && path.Op == "fork/exec":
+		// A shell gives this code to a program that it cannot start, and the pool blames the machine for it.
+		return 127
 	case errors.As(err, &child) && child.ProcessState != nil:
 		if status, ok := child.Sys().(syscall.WaitStatus); ok && status.Signaled() {
 			return -int(status.Signal())

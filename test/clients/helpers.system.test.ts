@@ -148,6 +148,8 @@ describe.skipIf(!hasToolchains)("the job helpers", () => {
       await expect(prover.prove({ ...TASK, input: { large: true } })).rejects.toMatchObject({
         fault: "machine",
       });
+      const without_child = serve({ run: [...command, `${child}-absent`], job: "{job}" });
+      await expect(without_child.prove(TASK)).rejects.toMatchObject({ fault: "machine" });
     }
   });
 

@@ -322,11 +322,13 @@ impl fmt::Display for Verdict {
 
 impl Error for Verdict {}
 
-/// Fails unless a child process has succeeded: `job::check_exit(Command::new("prover").status()?)?`.
+/// Fails unless a child process has succeeded: `job::check_exit(Command::new("prover").status())?`.
 ///
 /// Let the child inherit stderr, as `status` does. The pool then judges the failure as if it had run that program itself, except
 /// that only [`Failure::no_proof`] fails a task at once.
-pub fn check_exit(status: ExitStatus) -> Result<(), Failure> {
+pub fn check_exit(status: io::Result<ExitStatus>) -> Result<(), Failure> {
+    // A shell gives this code to a program that it cannot start, and the pool blames the machine for it.
+    let status = status.map_err(|error| Failure::new(format!("a child process did not run: {error}"), 127))?;
     if status.success() {
         return Ok(());
     }

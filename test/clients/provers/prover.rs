@@ -33,7 +33,7 @@ fn prove(job: Job<Input>) -> Result<(), Failure> {
             process::exit(0);
         }
         ("child", how) => {
-            let ended = job::check_exit(Command::new("sh").args(["-c", &job.input.script]).status()?);
+            let ended = job::check_exit(Command::new("sh").args(["-c", &job.input.script]).status());
             ended.map_err(|failure| if how == "no-proof" { Failure::no_proof(failure) } else { failure })?;
         }
         ("long", _) => return Err(Failure::no_proof(format!("first words {} last words", "€".repeat(5_000_000)))),
