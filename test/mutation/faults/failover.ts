@@ -186,6 +186,36 @@ export const failover: readonly Mutation[] = [
     killer: table("it is ready without one voter and a learner"),
   },
   {
+    id: "learners-in-majority-during-upgrade",
+    fault: "/readyz answers 503 without one voter and a learner, while the leader is of an older release",
+    file: FIND_LEADER,
+    before: "names.filter(mayVote)",
+    after: "names",
+    killer: test(
+      "test/router/forwarding.test.ts",
+      "leaves a new learner out of the majority, although the older leader names no voters",
+    ),
+  },
+  {
+    id: "failed-successor-forgotten",
+    fault: "transfers go back and forth between two voters that cannot ask for votes",
+    file: "src/replica/membership/leadership-transfer.ts",
+    before: "this.#failedAt.set(successor, this.#options.now());",
+    after: "{ this.#failedAt.clear(); this.#failedAt.set(successor, this.#options.now()); }",
+    killer: test(
+      "test/replica/change-evidence.test.ts",
+      "repeated transfers get past two of five voters that cannot ask for votes",
+    ),
+  },
+  {
+    id: "own-replica-not-asked",
+    fault: "a host answers 503 although it leads, once all founders have left",
+    file: "src/router/cluster-client/cluster-client.ts",
+    before: "return cache.candidates;",
+    after: "return cache.names;",
+    killer: test("test/router/added-host.test.ts", "it finds its own replica when all founders have left"),
+  },
+  {
     id: "learners-vote-for-readiness",
     fault: "/readyz answers 200 while two voters are down",
     file: FIND_LEADER,
