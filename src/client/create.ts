@@ -8,6 +8,7 @@ import { inParts } from "./batch-parts.ts";
 import { type Call, createChannel, deleting } from "./channel.ts";
 import { clearCheck } from "./clear-checks.ts";
 import type { CallOptions, Client, ClientOptions, ReadOptions, TaskFilter, WriteOptions } from "./client.ts";
+import { notSent } from "./encode.ts";
 import { ClientError } from "./errors.ts";
 import { followEvents } from "./event-stream.ts";
 import { fileCalls } from "./files.ts";
@@ -119,7 +120,9 @@ export function createClient(options: ClientOptions): Client {
         ),
       get: getTask,
       list: listTasks,
-      async *listAll(filter) {
+      async *listAll(filter = {}) {
+        // A name that is missing by mistake must not select every task.
+        if ("name" in filter && filter.name === undefined) throw notSent("the name is undefined");
         for await (const { items } of pagesOf((from) => listTasks({ ...filter, ...from }))) yield* items;
       },
       attempts: (task_id, options = {}) =>
