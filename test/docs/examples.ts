@@ -95,6 +95,7 @@ export const NOT_RUN: readonly Exception[] = [
   ["containers", "export TROIKA_URL=", "Docker or Kubernetes"],
   ["hosts", "troika serve", "the hosts of its transcript, whose harness starts the same processes"],
   ["hosts", "troika pool", "the hosts of its transcript, whose harness starts the same processes"],
+  ["hosts", "troika hosts init hosts --name coordinator-2", "a further machine"],
   ["loaded-keys", "troika pool", "the files of its transcript, whose harness starts the same pool"],
   ["noir", "troika submit ledger", "an outside toolchain"],
   ["noir", 'import "troika/worker/noir"', "a Cloudflare account"],
@@ -107,6 +108,7 @@ export const NOT_RUN: readonly Exception[] = [
   ["sp1", "export PARENT_VKEY=", "an outside toolchain"],
   ["sp1", "submit() {", "an outside toolchain"],
   ["your-circuit", "troika circuits add transfer --gnark", "an outside toolchain"],
+  ["your-circuit", "troika circuits add email --zkey", "an outside toolchain"],
 ];
 
 export const isScript = ({ language }: Example): boolean => language === "sh" || language === "bash";
