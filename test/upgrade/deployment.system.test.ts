@@ -5,8 +5,9 @@
 import { expect, test } from "vitest";
 import { checkRunning } from "../../cli/commands/running-versions.ts";
 import { RULES_VERSION } from "../../src/state-machine/index.ts";
+import { RULE } from "../../src/state-machine/rules.ts";
 import { recordsIn } from "../cluster/storage.ts";
-import { COMMITS } from "../release/releases.ts";
+import { COMMITS, RELEASES } from "../release/releases.ts";
 import { Group, REPLICAS } from "../support/group.ts";
 import { pause } from "../support/load/clients.ts";
 import { startLoad } from "../support/load/load.ts";
@@ -55,9 +56,10 @@ test.each(COMMITS)("replicas of commit %s are upgraded one by one while clients 
       const { task_id } = await group.client.tasks.submit("noop", { data: name, name });
       return (await group.client.tasks.get(task_id)).name;
     };
+    const knows_names = RELEASES.some((one) => one.commit === commit && one.rules >= RULE.namesTasks);
     for (const name of REPLICAS) {
-      // While a replica is older, a name is dropped and its task accepted.
-      expect(await named(name)).toBeUndefined();
+      // While a replica knows no names, a name is dropped and its task accepted.
+      expect(await named(name)).toBe(knows_names ? name : undefined);
       if (commit === "b79d78a") {
         // After a call that a reset broke, the router cannot know the outcome. The 202 below shows that there was none.
         const refusals = ["version-unknown", ...(name === REPLICAS[0] ? [] : ["commit-outcome-unknown"])];
