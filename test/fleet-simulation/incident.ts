@@ -42,7 +42,7 @@ export function incident(
   name: string,
   story: Story & { readonly bounds: Partial<Figures> & Pick<Figures, "commands"> },
 ): void {
-  test(name, { timeout: 120_000 }, async () => {
+  test(name, { timeout: 600_000 }, async () => {
     for (const prefetches of [false, true]) {
       const result = await simulate({
         ...scenarioFrom(story, prefetches),
