@@ -142,3 +142,14 @@ test("a fallback that can never fit fails its attempt as no-proof", async () => 
     message: expect.stringContaining("would need about 5 GB, but it has 4.5 GB"),
   });
 });
+
+test("no proof is taken that needs more addresses than ulimit -v leaves", () => {
+  for (const memory_gb of [2, 8]) {
+    const machine = new Machine({ memory_gb, address_bytes: 2 * GB }, 0.5 * GB);
+    machine.assertFits(builtIn("a", 1, 0.4));
+    for (const demand of [builtIn("a", 2, 1), { bytes: 3 * GB }])
+      expect(() => machine.assertFits(demand)).toThrow(
+        "needs about 3 GB, but this pool has 2 GB (ulimit -v)",
+      );
+  }
+});

@@ -70,6 +70,7 @@ export class Machine extends EventEmitter<{ change: [] }> {
   /** The name of the setting that limits the memory, for error messages. */
   readonly #setting: string;
   readonly #fixed_bytes: number;
+  readonly #address_bytes: number;
   /** The memory that each admitted proof holds now. */
   readonly #held = new Map<symbol, Demand>();
   readonly #keys = new Set<string>();
@@ -91,6 +92,7 @@ export class Machine extends EventEmitter<{ change: [] }> {
     this.memory_bytes = Math.min(memory_bytes, fixed_bytes + address_bytes);
     this.#setting = this.memory_bytes < memory_bytes ? "ulimit -v" : "MEMORY_GB";
     this.#fixed_bytes = fixed_bytes;
+    this.#address_bytes = address_bytes;
   }
 
   /** The memory that is not reserved. It is negative while a proof that does not fit runs alone. */
@@ -113,12 +115,14 @@ export class Machine extends EventEmitter<{ change: [] }> {
   assertFits({ bytes, built_in }: Demand): void {
     const needed = bytes + (built_in?.key_bytes ?? 0);
     // The estimates for other provers are generous, so they may be up to twice the limit. The estimate for the built-in prover is accurate, so
-    // it must also fit in the memory that the machine really has.
+    // it must also fit in the memory that the machine really has. No proof can exceed the limit on addresses.
     const existing = built_in === undefined ? Infinity : Math.max(this.memory_bytes, presentMemory());
-    if (needed <= Math.min(2 * this.memory_bytes, existing - this.#fixed_bytes)) return;
+    if (needed <= Math.min(2 * this.memory_bytes, existing - this.#fixed_bytes, this.#address_bytes)) return;
+    const [limit, setting] =
+      needed > this.#address_bytes ? [this.#address_bytes, "ulimit -v"] : [this.memory_bytes, this.#setting];
     throw new ProverError(
       "out-of-memory",
-      `a proof needs about ${size(needed)}, but this pool has ${size(this.memory_bytes)} (${this.#setting})`,
+      `a proof needs about ${size(needed)}, but this pool has ${size(limit)} (${setting})`,
     );
   }
 

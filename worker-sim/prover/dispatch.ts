@@ -41,7 +41,7 @@ export interface Dispatcher {
 export function createDispatcher(runOnThread: RunOnThread, options: DispatchOptions): Dispatcher {
   const keys = new KeptKeys(options.spareBytes ?? (() => Infinity));
   /** The paths of the keys that the built-in prover does not accept, or at which it has failed. */
-  const for_snarkjs = new Set<string>();
+  const for_snarkjs = new Map<string, "unsuited" | "failed">();
   const triesBuiltIn = (zkey: string) => !options.off && !for_snarkjs.has(zkey);
 
   async function ask(...order: Parameters<RunOnThread>): Promise<Exclude<ThreadAnswer, { type: "failed" }>> {
@@ -56,7 +56,7 @@ export function createDispatcher(runOnThread: RunOnThread, options: DispatchOpti
     async function load(): Promise<LoadedKey | undefined> {
       if (!triesBuiltIn(zkey)) return undefined;
       const answer = await ask({ ...job, input: undefined, load_key: true }, undefined, signal);
-      if (answer.type === "unsuited") for_snarkjs.add(zkey);
+      if (answer.type === "unsuited") for_snarkjs.set(zkey, "unsuited");
       return answer.type === "loaded" ? answer.key : undefined;
     }
     const use = await keys.begin(zkey, signal);
@@ -85,12 +85,12 @@ export function createDispatcher(runOnThread: RunOnThread, options: DispatchOpti
       const zkey = zkeyOf(job);
       const proved = triesBuiltIn(zkey) ? await proveBuiltIn(job, signal) : undefined;
       if (proved !== undefined) return proved;
-      const is_fallback = triesBuiltIn(zkey);
+      const is_fallback = triesBuiltIn(zkey) || for_snarkjs.get(zkey) === "failed";
       await beforeSnarkjs?.();
       const made = await runWithoutKey({ ...job, is_fallback }, signal);
       // Of several fallbacks with one key, only the first reports the fault.
       if (triesBuiltIn(zkey)) {
-        for_snarkjs.add(zkey);
+        for_snarkjs.set(zkey, "failed");
         keys.forget(zkey);
         options.onFault?.(job.circuit);
       }

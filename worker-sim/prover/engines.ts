@@ -18,9 +18,12 @@ export async function useEngine(curve: CurveName, cores: number): Promise<void> 
   install(engine);
 }
 
-/** Frees the engine of this thread, whose memory never shrinks after a large proof. */
-export function dropEngine(curve: CurveName): void {
-  engines.delete(`${curve} on 1`);
+/** Frees an engine and ends its threads, because their memory never shrinks after a large proof. */
+export function dropEngine(curve: CurveName, cores: number): void {
+  const name = `${curve} on ${cores}`;
+  // The threads are told at once to end. The promise only waits for a fixed time.
+  void engines.get(name)?.terminate();
+  engines.delete(name);
   Object.assign(globalThis, { [`curve_${curve}`]: null });
 }
 

@@ -35,7 +35,7 @@ export interface ThreadJob extends Pick<ProofJob, "circuit" | "task_id" | "input
   readonly to_verify?: ThreadProof;
   /** If set, the thread only loads the key for the built-in prover. */
   readonly load_key?: true;
-  /** snarkjs repeats a proof of the built-in prover. Its reservation covers no further threads, and nothing that outlasts the proof. */
+  /** snarkjs replaces the built-in prover after a failure. Its reservation covers no further threads, and nothing that outlasts the proof. */
   readonly is_fallback?: boolean;
 }
 

@@ -20,6 +20,8 @@ import type { ThreadAnswer, ThreadOrder, ThreadProof } from "./thread-job.ts";
 const PRIORITY = constants.priority.PRIORITY_BELOW_NORMAL;
 /** For a smaller witness, the messages between threads take longer than the work. */
 const SPREAD_SIGNALS_MIN = 500;
+/** A proof with a larger key leaves much memory in the engine of snarkjs, and takes far longer than building a new engine. */
+const KEPT_ENGINE_KEY_BYTES_MAX = 20e6;
 const POSEIDON = new URL("../../src/proofs/poseidon/poseidon.wasm", import.meta.url);
 
 // snarkjs prints the signals of circom 1, but the log must not contain inputs.
@@ -90,11 +92,13 @@ async function proveWithSnarkjs(
   const { circuit, files, cores, is_fallback } = order;
   const { protocol, curve } = header.verifying_key;
   const snarkjs = await loadSnarkjs();
-  await useEngine(curve, is_fallback || witness.witness_size < SPREAD_SIGNALS_MIN ? 1 : cores);
+  const engine_cores = is_fallback || witness.witness_size < SPREAD_SIGNALS_MIN ? 1 : cores;
+  const drops_engine = is_fallback || header.bytes > KEPT_ENGINE_KEY_BYTES_MAX;
+  await useEngine(curve, engine_cores);
   const zkey = files?.zkey ?? (await builtInContent(circuit, "zkey"));
   const { proof, publicSignals: public_inputs } = await snarkjs[protocol]
     .prove(zkey, witness.file)
-    .finally(() => is_fallback && dropEngine(curve));
+    .finally(() => drops_engine && dropEngine(curve, engine_cores));
   // PLONK and FFLONK throw for a witness that does not satisfy the key.
   if (protocol === "groth16") assertValid(circuit, header, { proof, public_inputs });
   return { proof, public_inputs };

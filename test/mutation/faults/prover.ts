@@ -53,7 +53,7 @@ export const prover: readonly Mutation[] = [
     id: "faulty-key-is-used-again",
     fault: "every proof with a key at which the built-in prover fails is made twice",
     file: DISPATCH,
-    before: "for_snarkjs.add(zkey);\n        keys.forget(zkey);",
+    before: 'for_snarkjs.set(zkey, "failed");\n        keys.forget(zkey);',
     after: "keys.forget(zkey);",
     killer: test(CHECKS, "after one fault of the built-in prover, snarkjs keeps the key"),
   },
