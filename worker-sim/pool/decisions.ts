@@ -35,7 +35,7 @@ const OF_THE_MACHINE: readonly string[] = [
   // The program was built for another processor.
   "killed-SIGILL",
   "exit-132",
-  // These codes stand for EX_OSERR, and for a program or library that is missing.
+  // 71 is EX_OSERR, 126 means that the program cannot be executed, and 127 that the program or a library is missing.
   "exit-71",
   "exit-126",
   "exit-127",

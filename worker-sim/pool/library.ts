@@ -42,9 +42,9 @@ export interface ProofRequest {
   /** The input as JSON text with all digits. Present only if it has a number that a JavaScript number cannot hold. */
   readonly input_json?: string;
   /**
-   * Paths of the task's files by name, if it has any. The files are removed when the function ends. Unless the circuit is external, the attempt
-   * fails if the function never reads this property, because it has ignored a part of the input. That property is not enumerable, so copies
-   * of the request lack it.
+   * Paths of the task's files by name, if it has any. The files are removed when the function ends. Unless the request has `output`, the
+   * attempt fails if the function never reads `files`, because it has ignored a part of the input. Without `output`, `files` is also not
+   * enumerable, so copies of the request lack it.
    */
   readonly files?: Readonly<Record<string, string>>;
   /** Only for the systems `external` and `sp1-compressed`: the path to which the function writes its result. */

@@ -53,7 +53,7 @@ export interface FollowOptions {
   readonly nextMessage: () => Promise<void> | undefined;
   /** Holds the circuits whose files are being downloaded. */
   readonly downloading: Set<RegisteredCircuit>;
-  /** The least time between two reads of the list; 10 s by default. */
+  /** The least time from a successful read of the list to the next read; 10 s by default. A failed read can be retried sooner. */
   readonly read_every_ms?: number;
 }
 

@@ -26,7 +26,7 @@ interface Broken {
   readonly overloaded?: "shed" | "failed";
 }
 
-/** This header marks an answer whose body is streamed to the client unchanged. */
+/** The header of a read's answer that holds the index of the last log entry that the answering replica had applied. */
 export const STREAM_HEADER = "x-raft-applied-index";
 
 const declinedTypes: ReadonlySet<unknown> = new Set([

@@ -37,8 +37,8 @@ interface Key {
   readonly leaving: readonly string[];
   readonly failed: readonly string[];
   /**
-   * The start of the last round, in which each worker gets a final try. Workers that joined later exclude nobody, because a stream of new spot
-   * machines would otherwise keep the task open forever.
+   * The start of the last round, in which each worker gets a final try. For `spent` and `leaving`, only workers that first registered by
+   * this time count as online, because a stream of new spot machines would otherwise keep the task open forever.
    */
   readonly joined_by: Instant | undefined;
 }

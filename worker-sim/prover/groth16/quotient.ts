@@ -74,8 +74,8 @@ export function quotientWorkspace(): ReturnType<typeof createWorkspace> {
 }
 
 /**
- * For each sum A or B of a constraint in the current chunk, the number of reduced values that have been added up in it (its weight). The
- * index, called a target, is twice the constraint's position in the chunk, plus 0 for A or 1 for B.
+ * For each sum A or B of a constraint in the current chunk, an upper bound on its weight: the number of reduced values added up in it.
+ * The index, called a target, is twice the constraint's position in the chunk, plus 0 for A or 1 for B.
  */
 const weights = new Uint8Array(2 * CHUNK_CONSTRAINTS);
 /** For each of the four coefficient-times-signal products that are queued in `left` and `right`, the target to which it will be added. */

@@ -39,7 +39,10 @@ type StoredKey = readonly [
   ])[],
 ];
 
-/** The worst ordinary rank of a worker. Each value of `TURN` has two ranks, so that workers whose last task failed can be put after the others. */
+/**
+ * Workers are ranked for a retry, lowest first. This is the highest rank, except for workers that {@link comesLast} puts after it. Each
+ * value of `TURN` has two ranks, so that workers whose last task failed can be put after the others.
+ */
 const LAST_PLACE = 2 * TURN.latest + 1;
 
 /** Whether all other workers go first for a task's last attempt: this worker used up an attempt, or is in a cooldown after a machine fault. */
