@@ -213,6 +213,40 @@ except TimeoutError as error:
     expect(printed).toBe(`b"{'endless': 1}"\ncancelled\n1 of the tasks are not known to have ended\n`);
   });
 
+  test("an iterator over a wait continues after asyncio.wait_for has timed out", async () => {
+    const code = `
+import asyncio, uuid
+async def main():
+    waits = troika.AsyncClient.from_env().wait_many(forever=True)
+    iterator = aiter(waits)
+    try:
+        await asyncio.wait_for(anext(iterator), 0.05)
+    except asyncio.TimeoutError:
+        waits.add(uuid.uuid4())
+    print((await anext(iterator)).status)
+    waits.close()
+    print(await anext(iterator, "closed"))
+asyncio.run(main())`;
+    expect((await python(code)).trim()).toBe("not-found\nclosed");
+  });
+
+  test("the client for asyncio says why it cannot connect", async () => {
+    const code = `
+import asyncio, resource
+async def main():
+    client = troika.AsyncClient.from_env(retry_for=0)
+    # The first request imports modules, which needs file descriptors.
+    await client.call("GET", "/api/v1/workers", retry_for=60)
+    await client.close()
+    resource.setrlimit(resource.RLIMIT_NOFILE, (3, 3))
+    try:
+        await client.call("GET", "/api/v1/workers")
+    except troika.Unavailable as error:
+        print(error)
+asyncio.run(main())`;
+    expect(await python(code)).toContain("Too many open files");
+  });
+
   test("short waits end on a silent host, and then pass it", async () => {
     const printed = await python(`
 import os, socket, time

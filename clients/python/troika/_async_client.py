@@ -2,16 +2,18 @@
 
 from __future__ import annotations
 
+import asyncio
 import builtins
 import os
 import ssl
-from collections.abc import AsyncIterator, Iterable, Mapping, Sequence
+from collections.abc import AsyncGenerator, AsyncIterator, Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any
 
 from ._addresses import Address
 from ._base import BaseClient, BaseEnded, BaseResult, BaseWaits, all_accepted
 from ._channel import SLOW_ROUTE_S
+from ._errors import Error
 from ._exchange import Http
 from ._many import ManyWaits
 from ._requests import Options, Request, Source, TaskLike, id_of
@@ -55,7 +57,7 @@ class AsyncTask:
         return await self._client._tasks.get(self.id)
 
     async def wait(self, timeout: float | None = None) -> AsyncResult:
-        """AsyncWaits for the result, also through outages. With a timeout of 0, it asks once.
+        """Waits for the result, also through outages. With a timeout of 0, it asks once.
 
         Raises:
             TaskFailed: The task has failed, was cancelled or has expired.
@@ -88,13 +90,33 @@ class AsyncEnded(BaseEnded):
         return AsyncResult(self._client, self._completed())
 
 
+class _ResumingIterator(AsyncIterator[AsyncEnded]):
+    """An exception finishes a generator, which would report the end of the wait after a timeout of `wait_for`."""
+
+    def __init__(self, start: Callable[[], AsyncGenerator[AsyncEnded, None]]) -> None:
+        self._start, self._generator = start, start()
+
+    async def __anext__(self) -> AsyncEnded:
+        try:
+            return await anext(self._generator)
+        except (asyncio.CancelledError, TimeoutError, Error):
+            self._generator = self._start()
+            raise
+
+    async def aclose(self) -> None:
+        await self._generator.aclose()
+
+
 class AsyncWaits(BaseWaits):
     """A wait for many tasks, for one loop at a time. After `break` or an error, a new loop continues with the rest."""
 
     def __init__(self, client: AsyncClient, waits: ManyWaits) -> None:
         self._client, self._waits = client, waits
 
-    async def __aiter__(self) -> AsyncIterator[AsyncEnded]:
+    def __aiter__(self) -> AsyncIterator[AsyncEnded]:
+        return _ResumingIterator(self._loop)
+
+    async def _loop(self) -> AsyncGenerator[AsyncEnded, None]:
         try:
             while task := await self._waits.next():
                 yield AsyncEnded(self._client, task)

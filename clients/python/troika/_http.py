@@ -201,4 +201,14 @@ def _translated_errors() -> Iterator[None]:
                 raise Untrusted(cause.verify_message) from error
             cause = cause.__cause__ or cause.__context__
         kind = NotConnected if isinstance(error, httpx2.ConnectError | httpx2.ConnectTimeout) else NoAnswer
-        raise kind(str(error) or type(error).__name__) from error
+        raise kind(_reason_of(error)) from error
+
+
+def _reason_of(error: BaseException) -> str:
+    """With asyncio, the library has one message for a refused connection, a lack of file descriptors and the like."""
+    while str(error) == "All connection attempts failed" and (cause := error.__cause__ or error.__context__):
+        # A host with several IP addresses gives a group of exceptions.
+        error = getattr(cause, "exceptions", [cause])[-1]
+        if isinstance(error, OSError) and error.errno:
+            return os.strerror(error.errno)
+    return str(error) or type(error).__name__
