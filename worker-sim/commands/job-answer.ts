@@ -23,6 +23,8 @@ const OF_RESULT = ["proof", "seal"];
 const OF_OUTCOME = ["error", "exit", "ok", "success"];
 /** Other languages' names for `error`. Loggers use them too. */
 const LIKE_ERROR = ["err", "errors", "exception"];
+/** Other languages' names for a child's exit code. */
+const LIKE_EXIT = ["exitcode", "exit_code", "returncode"];
 const EMPTY_ERRORS = ["null", "false", "0", '""', "[]"];
 /** Python prints its own notation, and a shell script may not escape the quotes in a message. */
 const ERROR_IN_TEXT =
@@ -52,7 +54,12 @@ export function answerIn(line: string): JobAnswer | undefined {
       failure: { ...failureOf(object, field), ...ownKeyIn(object) },
       may_be_log: has([...LEVELS, "msg"]) && !has(["exit"]),
     };
-  return { undocumented: Object.keys(object).length > 0 && !has([...OF_RESULT, ...OF_OUTCOME]) };
+  const undocumented = Object.keys(object).length > 0 && !has([...OF_RESULT, ...OF_OUTCOME]);
+  const like_exit = LIKE_EXIT.find((name) => Number(object[name]));
+  if (!undocumented || like_exit === undefined) return { undocumented };
+  // A child may mean something else by 65, which would fail the task for good.
+  const exit = Number(object[like_exit]) === 65 ? 1 : object[like_exit];
+  return { failure: failureOf({ ...object, exit }, like_exit), may_be_log: true };
 }
 
 function fails(key: string, value: unknown): boolean {

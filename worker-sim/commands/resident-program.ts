@@ -4,6 +4,7 @@
  */
 
 import { setImmediate as nextTurn, setTimeout as sleep } from "node:timers/promises";
+import { statOf } from "../../process/proc.ts";
 import { ProverError } from "../prover/prover-error.ts";
 import { type ExpectedResult, evidenceOf, MOMENT_MS } from "../prover/whole-result.ts";
 import { type Answered, AnswerReader } from "./answer-reader.ts";
@@ -82,6 +83,8 @@ export function startResident(options: Launch, done: string | undefined): Reside
   let may_lag = false;
   let current: Promise<unknown> | undefined;
   let is_silent = false;
+  /** The processes of the program when the current job began. */
+  let earlier: readonly number[] = [];
   void program.lingering.then(async (lingers) => {
     runs = false;
     if (lingers) {
@@ -133,6 +136,13 @@ export function startResident(options: Launch, done: string | undefined): Reside
     return outcome;
   }
 
+  /** Whether a process of this job has outlived its parent. The program cannot wait for it, so the answer says nothing about it. */
+  function hasNewOrphan(): boolean {
+    const pids = program.processes();
+    const started = pids.filter((pid) => pid !== program.group() && !earlier.includes(pid));
+    return started.some((pid) => !pids.includes(statOf(pid)?.parent ?? 0));
+  }
+
   /** Returns undefined if another answer comes before the evidence, or if the line turns out to be a log line in another way. */
   async function judge(
     { line, undocumented }: Answered,
@@ -143,7 +153,7 @@ export function startResident(options: Launch, done: string | undefined): Reside
     const is_announced = !undocumented && !may_lag;
     const isMoot = () => answers.length > 0;
     const watch = { expected, stdout: () => line, processes, grace_ms, is_announced, isMoot };
-    let evidence = await evidenceOf(watch);
+    let evidence = await evidenceOf({ ...watch, is_announced: is_announced && !hasNewOrphan() });
     if (evidence.writer === "open" && is_announced) {
       // A program that has forgotten to close its result does so at its end, and writes what its buffers hold.
       conduct.left_open = true;
@@ -201,6 +211,7 @@ export function startResident(options: Launch, done: string | undefined): Reside
       tail = createTail(onProgress);
       transcript = new Transcript();
       await program.memory.reset();
+      earlier = program.processes();
       answers = [];
       options.spectator?.asked(line);
       stdin?.write(`${line}\n`);

@@ -95,6 +95,9 @@ describe.runIf(process.platform === "linux").concurrent("a job's program", () =>
       ['{"EXCEPTION":"no leaf"}', "exit-1", "no leaf"],
       ['{"status":"error","msg":"no leaf"}', "exit-1", "no leaf"],
       ['{"Status":"FAILED"}', "exit-1", "FAILED"],
+      ['{"ExitCode":1}', "exit-1", "exitcode"],
+      ['{"exit_code":65}', "exit-1", "65"],
+      ['{"returncode":-9}', "killed-SIGKILL", "returncode"],
       ['{"OK":false}', "exit-1", "false"],
       ['{"ok":0}', "exit-1", "0"],
       ['{"success":"False"}', "exit-1", "False"],
@@ -113,6 +116,8 @@ describe.runIf(process.platform === "linux").concurrent("a job's program", () =>
       '{"Error":"","Exit":0}',
       '{"Ok":null}',
       '{"errors":[],"status":"ok"}',
+      '{"ok":true,"exit_code":10}',
+      '{"ExitCode":0}',
       '{"took":3}',
     ])
       expect(await resultOf(prover, answer)).toBe("whole");
@@ -155,6 +160,11 @@ describe.runIf(process.platform === "linux").concurrent("a job's program", () =>
       more,
     );
     expect(await resultOf(prover, answer)).toBe("whole");
+  });
+
+  test("has a writer awaited that its child has left behind, even if the result is not open yet", async () => {
+    const prover = program(`({ sleep 1; printf whole > "$out"; } &); echo {}`);
+    expect([await resultOf(prover), await resultOf(prover)]).toEqual(["whole", "whole"]);
   });
 
   test("that never closes its result is asked to end, and has then written all of it", async () => {
