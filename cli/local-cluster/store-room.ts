@@ -7,9 +7,12 @@ import type { IncomingMessage, ServerResponse } from "node:http";
 import { type Problem, problem } from "../../src/api/problem.ts";
 import { megabytes } from "../progress.ts";
 
+const OPEN_PATH = /\/api\/v1\/files(?:\?|$)/;
 const PART_PATH = /\/api\/v1\/files\/[^/]+\/parts\/\d+(?:\?|$)/;
 /** This much stays free for the replicas. */
 const RESERVE_BYTES = 2_000_000;
+/** With less room than this, the replicas may fail to commit the log entry that begins an upload. */
+const ENTRY_BYTES = 200_000;
 
 /** For each directory, the bytes of the parts that are under way at any port. Clients send several parts at once. */
 const reserved = new Map<string, number>();
@@ -20,28 +23,35 @@ function reserve(directory: string, bytes: number): void {
 
 /**
  * If the request uploads a part of a file, reserves room on the disk of `directory` until the response closes.
- * Returns a problem if the part does not fit.
+ * Returns a problem if the part does not fit, or if the request begins an upload on a full disk.
  */
 export function reserveRoom(
   directory: string,
   { method, url = "", headers }: IncomingMessage,
   response: ServerResponse,
 ): Problem | undefined {
-  if (method !== "PUT" || !PART_PATH.test(url)) return undefined;
-  let free: number;
+  const opens = method === "POST" && OPEN_PATH.test(url);
+  if (!opens && (method !== "PUT" || !PART_PATH.test(url))) return undefined;
+  let available: number;
   try {
     const { bavail, bsize } = statfsSync(directory);
-    free = Math.max(0, bavail * bsize - (reserved.get(directory) ?? 0));
+    available = bavail * bsize;
   } catch {
     // The runtime creates the directory. If it cannot, it reports that itself.
     return undefined;
   }
+  if (opens) return available < ENTRY_BYTES ? diskFull(directory, available) : undefined;
+  const free = Math.max(0, available - (reserved.get(directory) ?? 0));
   const bytes = Number(headers["content-length"] ?? 0);
   if (free >= bytes + RESERVE_BYTES) {
     reserve(directory, bytes);
     response.once("close", () => reserve(directory, -bytes));
     return undefined;
   }
+  return diskFull(directory, free);
+}
+
+function diskFull(directory: string, free: number): Problem {
   return problem(
     "file-limit",
     `the disk of the local cluster's file store is full (${megabytes(free)} are left in ${directory}): make room, and repeat the upload`,

@@ -1,6 +1,6 @@
 /** The file store of a local cluster on a real disk of 20 MB. Mounting the disk needs root. */
 import { execFileSync, spawnSync } from "node:child_process";
-import { mkdirSync, mkdtempSync, rmSync, statfsSync, writeFileSync } from "node:fs";
+import { appendFileSync, mkdirSync, mkdtempSync, rmSync, statfsSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { describe, expect, type TestContext, test } from "vitest";
@@ -61,6 +61,20 @@ describe.concurrent("an upload fails within 30 s, names the cause, and can be re
     await expect(upload).rejects.toMatchObject({ code: "file-limit" });
     const { bavail, bsize } = statfsSync(disk);
     expect(bavail * bsize).toBeGreaterThan(2e6);
+  });
+
+  test("if the disk has no room even for the log entry that begins it", async (context) => {
+    const { url, disk, makeRoom } = await nearlyFull(context);
+    expect(() => appendFileSync(join(disk, "foreign"), Buffer.alloc(4e6))).toThrow("ENOSPC");
+    const runtimePorts = [Number(new URL(url).port)];
+    const proxy = await openLocalProxy({ port: 0, runtimePorts, secret: "unused", state: disk });
+    context.onTestFinished(proxy.close);
+    const local = `http://127.0.0.1:${proxy.port}`;
+    // Under `troika start` the replicas use this disk too, and could not answer this request.
+    const body = JSON.stringify({ sha256: sha256Of(bytes), bytes: bytes.length });
+    const opened = await fetch(`${local}/api/v1/files`, { method: "POST", body });
+    expect(await opened.json()).toMatchObject({ code: "file-limit" });
+    await expectFailureThenSuccess(createClient({ url: local }), "file-limit", makeRoom);
   });
 
   test("if the disk becomes full while the store writes", async (context) => {
