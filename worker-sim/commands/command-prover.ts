@@ -117,6 +117,8 @@ export function createCommandProver(options: CommandProverOptions): CommandProve
   const warned = new Set<string>();
   /** The circuits whose resident programs have answered a job. */
   const answering = new Set<string>();
+  /** The circuits whose program has reported a success with a documented answer. */
+  const documented = new Set<string>();
   const missing_scripts = new Map<string, string>();
   /** The names of the files that tasks of each circuit have had, among those that its command needs. */
   const seen_files = new Map<string, Set<string>>();
@@ -139,7 +141,7 @@ export function createCommandProver(options: CommandProverOptions): CommandProve
     slot: Slot,
     { circuit, sealed }: ProofJob,
     launch: Omit<Launch, "directory">,
-    asked: Omit<ResidentJob, "must_answer">,
+    asked: Omit<ResidentJob, "must_answer" | "answers_as_documented">,
   ) {
     if (slot.resident === undefined) {
       const directory = await mkdtemp(join(cache.scratch, "program-"));
@@ -154,8 +156,10 @@ export function createCommandProver(options: CommandProverOptions): CommandProve
     const answered = await resident.program.prove({
       ...asked,
       must_answer: is_helper || answering.has(circuit),
+      answers_as_documented: documented.has(circuit),
     });
     if (resident.program.answers_jobs) answering.add(circuit);
+    if (answered.documented) documented.add(circuit);
     for (const conduct of ["undocumented", "left_open", "one_shot"] as const) {
       if (!answered[conduct] || warned.has(`${circuit} ${conduct}`)) continue;
       warned.add(`${circuit} ${conduct}`);

@@ -28,10 +28,14 @@ export interface ResidentJob extends Limits {
   readonly expected: ExpectedResult;
   /** The program is known to answer its jobs, so an exit without an answer is no success. */
   readonly must_answer: boolean;
+  /** The program is known to report a success in a documented way, so an unknown line before an exit is only a log line. */
+  readonly answers_as_documented: boolean;
 }
 
 /** What the pool has noticed about a program during a job. */
 interface Conduct {
+  /** It reported its success with a documented answer. */
+  documented?: boolean;
   /** It gave an answer that is not documented. */
   undocumented?: boolean;
   /** It answered, but closed its result only when it was asked to end. */
@@ -146,7 +150,7 @@ export function startResident(options: Launch, done: string | undefined): Reside
   /** Returns undefined if another answer comes before the evidence, or if the line turns out to be a log line in another way. */
   async function judge(
     { line, undocumented }: Answered,
-    { expected, must_answer }: ResidentJob,
+    { expected, must_answer, answers_as_documented }: ResidentJob,
     conduct: Conduct,
   ): Promise<Concluded | undefined> {
     const { processes, grace_ms } = program;
@@ -164,6 +168,7 @@ export function startResident(options: Launch, done: string | undefined): Reside
     if (waited && isMoot()) return undefined;
     const first = program.group();
     if (first !== undefined && !processes().includes(first)) {
+      if (undocumented && answers_as_documented) return undefined;
       // The program went on writing after this line, and has then ended without its answer.
       if (must_answer && !is_announced && evidence.changed) return undefined;
       // An end closes the result too. A program may crash once it is done, but a stop may have hit its writer.
@@ -189,6 +194,7 @@ export function startResident(options: Launch, done: string | undefined): Reside
         if (found.may_be_log || found.oversized) await end();
         return { ...conduct, ...found.failure, private_words, stdout: found.line };
       }
+      if (!found.undocumented) conduct.documented = true;
       const outcome = await judge(found, job, conduct);
       if (outcome !== undefined) return { ...conduct, ...outcome, stdout: found.line };
     }

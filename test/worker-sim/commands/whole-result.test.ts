@@ -242,6 +242,13 @@ describe.runIf(process.platform === "linux").concurrent("a job's program", () =>
       await expect(resultOf(prover, "cut")).rejects.toMatchObject({ code: "no-proof" });
   });
 
+  test("completes no task by an exit after a log line, even if its half result no longer changes", async () => {
+    const cut = `exec 3> "$out"; printf half >&3; echo '{"step":1}'; exit`;
+    const prover = program(`if [ $id = cut ]; then ${cut}; fi; printf whole > "$out"; echo {}`);
+    await resultOf(prover);
+    await expect(resultOf(prover, "cut")).rejects.toMatchObject({ code: "no-proof" });
+  });
+
   const TRACEBACK =
     'Traceback (most recent call last):\n  File "a.py", line 1\n    run()\n  File "b.py", line 2\n    check()\n';
   const CHAINED = `${TRACEBACK}CalledProcessError: 1\n\nDuring handling of the above exception, another exception occurred:\n\n`;
