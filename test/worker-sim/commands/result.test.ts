@@ -65,6 +65,7 @@ test("a log line in JSON is not the answer of a resident program", async () => {
       ...options,
       line: "job",
       must_answer: false,
+      answers_as_documented: false,
       onProgress: undefined,
       expected: { paths: [], read: async () => {} },
     })
