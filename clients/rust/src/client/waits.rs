@@ -2,8 +2,8 @@
 
 use std::collections::hash_map::{Entry, HashMap};
 use std::collections::VecDeque;
+use std::panic;
 use std::time::Duration;
-use std::{io, panic};
 
 use serde::Deserialize;
 use serde_json::json;
@@ -185,7 +185,7 @@ impl Waits {
                 Some(joined) = self.polls.join_next() => match joined {
                     Ok((poll, outcome)) => self.finish_poll(poll, outcome)?,
                     Err(error) if error.is_panic() => panic::resume_unwind(error.into_panic()),
-                    Err(error) => return Err(io::Error::from(error).into()),
+                    Err(_) => self.restart_polls(),
                 },
                 () = sleep_until(next_poll_at.unwrap_or_else(Instant::now)), if next_poll_at.is_some() => {
                     self.start_poll();
@@ -228,6 +228,13 @@ impl Waits {
             let outcome = poll.send(&client).await;
             (poll, outcome)
         });
+    }
+
+    /// A runtime that shuts down aborts its polls, which then do not return their ids. The wait may outlive it.
+    fn restart_polls(&mut self) {
+        self.polls = JoinSet::new();
+        self.long_polls = 0;
+        self.uncovered = self.awaited.iter().filter(|(_, task)| !task.has_ended).map(|(id, _)| id.clone()).collect();
     }
 
     fn finish_poll(&mut self, poll: Poll, outcome: Result<Polled, Error>) -> Result<(), Error> {
