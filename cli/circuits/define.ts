@@ -145,7 +145,7 @@ async function publicSignals(
   if (unchecked || total === 0) return unnamedSignals(total);
   if (wasm === undefined)
     throw new UsageProblem(
-      "Give the witness calculator in --wasm. Or, if every task brings its witness, name the public inputs, like --public a,b[3]; --sym does not tell them from outputs.",
+      "Give the witness calculator in --wasm. Or, if every task brings its witness, name the public inputs, like --public a,b[3]; --sym does not tell them from outputs. If all public signals are outputs, use --unchecked.",
     );
   if (calculator === undefined)
     throw new Problem(`${wasm} is of circom 1: name its public inputs in --public, or add --unchecked.`);
