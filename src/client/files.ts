@@ -6,6 +6,7 @@ import type { List } from "../api/tasks.ts";
 import { FILE, hashOf, NO_CONTENT } from "./answers.ts";
 import { backoff } from "./backoff.ts";
 import { type Channel, deleting, pause } from "./channel.ts";
+import { notSent } from "./encode.ts";
 import { askedPause, ClientError, reasonOf } from "./errors.ts";
 import { holdsTaken, noteHold } from "./holds.ts";
 import {
@@ -57,7 +58,10 @@ export interface FileCalls {
    * it, so call this once for each task: if the cluster has the bytes, it is one request. `sha256` saves computing the hash.
    * Calls with the same `idempotency_key` hold the file only once.
    */
-  upload(source: string | Uint8Array | FileSource, options?: UploadOptions): Promise<StoredFile>;
+  upload(
+    source: string | Uint8Array | ArrayBuffer | FileSource,
+    options?: UploadOptions,
+  ): Promise<StoredFile>;
   /**
    * Saves a file, in Node. `path` appears only once the hash is right. After a failure, the same call continues. A symbolic link
    * stays, and a pipe or a device gets the bytes.
@@ -94,6 +98,15 @@ const PARTS_AT_ONCE = 4;
 /** The client waits as long as the router waits for a part. A step of the check takes less time. */
 const REQUEST_MS = 15 * 60_000;
 const HASHED_BYTES = 2 ** 20;
+
+/** Copies bytes into a `Blob`. It avoids `instanceof`, which fails for bytes from another realm, such as an iframe or a `vm` context. */
+export function pathOrSource(given: string | Uint8Array | ArrayBuffer | FileSource): string | FileSource {
+  if (typeof given === "string") return given;
+  if (ArrayBuffer.isView(given) || Object.prototype.toString.call(given) === "[object ArrayBuffer]")
+    return new Blob([given as ArrayBuffer]);
+  if (typeof (given as FileSource | undefined)?.size === "number") return given as FileSource;
+  throw notSent("a file must be a Uint8Array, an ArrayBuffer, a Blob or a path");
+}
 
 async function feed(hash: Hash, source: FileSource, { signal, onProgress }: TransferOptions): Promise<Hash> {
   for (let done = 0; done < source.size; done += HASHED_BYTES) {
@@ -221,8 +234,8 @@ export function fileCalls(channel: Channel, default_retry_ms = RETRY_FOR_MS): Fi
     });
   }
 
-  const upload: FileCalls["upload"] = async (source, options = {}) => {
-    if (source instanceof Uint8Array) return upload(new Blob([source as Uint8Array<ArrayBuffer>]), options);
+  const upload: FileCalls["upload"] = async (content_or_path, options = {}) => {
+    const source = pathOrSource(content_or_path);
     if (typeof source === "string") {
       const file = await (ofNode("fs/promises") ?? needsNode()).open(source, "r");
       try {

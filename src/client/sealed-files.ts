@@ -2,7 +2,7 @@
 import type { StoredFile } from "../api/files.ts";
 import { type Bytes, decryptStream, encryptStream, type Identities, newIdentity, streamOf } from "./age.ts";
 import type { Client } from "./client.ts";
-import { sha256Of, type TransferOptions, type UploadOptions } from "./files.ts";
+import { pathOrSource, sha256Of, type TransferOptions, type UploadOptions } from "./files.ts";
 import { type FileSource, needsNode, type OpenFile, ofNode, sourceOf, writeAt } from "./node-files.ts";
 import { save } from "./saving.ts";
 
@@ -54,10 +54,10 @@ async function copyOf(stream: Bytes): Promise<Copy> {
 
 /** Encrypts a file for sealed tasks. A text is a path, in Node. The copy needs the size of the file in the folder for temporary files. */
 export async function sealFile(
-  source: string | Uint8Array | FileSource,
+  content_or_path: string | Uint8Array | ArrayBuffer | FileSource,
   options: Pick<TransferOptions, "signal" | "onProgress"> & { readonly extension?: string } = {},
 ): Promise<SealedFile> {
-  if (source instanceof Uint8Array) return sealFile(new Blob([source as Uint8Array<ArrayBuffer>]), options);
+  const source = pathOrSource(content_or_path);
   if (typeof source === "string") {
     const file = await (ofNode("fs/promises") ?? needsNode()).open(source, "r");
     try {
