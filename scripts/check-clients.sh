@@ -28,7 +28,7 @@ rustfmt --check --edition 2024 examples/sp1/{guest,aggregator,prover}/src/main.r
 
 cd clients/rust
 export CARGO_TARGET_DIR=${CARGO_TARGET_DIR:-${TMPDIR:-/tmp}/troika-cargo-$UID} CARGO_PROFILE_DEV_DEBUG=0
-rustfmt --check --edition 2021 --config-path . src/lib.rs "$drivers/driver.rs" "$provers/prover.rs"
+rustfmt --check --edition 2021 --config-path . src/lib.rs tests/*.rs "$drivers/driver.rs" "$provers/prover.rs"
 cargo clippy --quiet --locked --all-targets -- -D warnings
 cargo clippy --quiet --locked --no-default-features -- -D warnings
 # Clippy checks the crate's own code against `rust-version`, and this checks the locked dependencies.
@@ -38,3 +38,4 @@ needs = {each["name"]: [int(part) for part in (each["rust_version"] or "1").spli
 too_new = [name for name, version in needs.items() if version > needs["troika-client"]]
 sys.exit(f"These crates need a newer Rust than Cargo.toml promises: {too_new}" if too_new else 0)'
 cargo test --quiet --locked --doc
+cargo test --quiet --locked --test runtimes
