@@ -328,6 +328,8 @@ func New(config Config) (*Client, error) {
 		TLSClientConfig:     &tls.Config{RootCAs: authorities},
 		MaxIdleConnsPerHost: 16,
 		IdleConnTimeout:     time.Minute,
+		// Since Go 1.23, a handshake continues after its request has ended.
+		TLSHandshakeTimeout: stallTime,
 	}
 	// A redirect could take the token to another host.
 	stay := func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }
@@ -1677,6 +1679,10 @@ func (c *Client) attempt(ctx context.Context, address string, request *call) (*a
 	got, err := c.exchange(ctx, address, request, func() { idle.Reset(limit) })
 	if context.Cause(ctx) == errStalled {
 		request.stalls++
+	}
+	// A network that has lost one connection has often lost the idle ones too, and each would cost another timeout.
+	if err != nil && (context.Cause(ctx) == errStalled || ctx.Err() == context.DeadlineExceeded) {
+		c.http.CloseIdleConnections()
 	}
 	if untrusted := new(tls.CertificateVerificationError); errors.As(err, &untrusted) {
 		text := fmt.Sprintf("is not trusted (%v): set NODE_EXTRA_CA_CERTS to the file of its authority", untrusted.Err)

@@ -1,0 +1,131 @@
+package troika
+
+import (
+	"context"
+	"errors"
+	"io"
+	"net"
+	"net/http"
+	"net/http/httptest"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+)
+
+func clientOf(t *testing.T, address string) *Client {
+	t.Helper()
+	client, err := New(Config{URLs: []string{address}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return client
+}
+
+// clientWithDeadConnections has idle connections that get no more answers, as after a NAT has forgotten them. New ones work.
+func clientWithDeadConnections(t *testing.T) *Client {
+	const count = 8
+	var dead sync.Map
+	var opened atomic.Int32
+	allOpen := make(chan struct{})
+	server := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Path == taskPath("open") {
+			dead.Store(r.RemoteAddr, true)
+			if opened.Add(1) == count {
+				close(allOpen)
+			}
+			<-allOpen
+		} else if _, isDead := dead.Load(r.RemoteAddr); isDead {
+			<-r.Context().Done()
+			panic(http.ErrAbortHandler)
+		}
+		io.WriteString(w, `{"task_id":"a","status":"pending"}`)
+	}))
+	server.EnableHTTP2 = true
+	server.StartTLS()
+	t.Cleanup(server.Close)
+	client := clientOf(t, server.URL)
+	client.http.Transport.(*http.Transport).TLSClientConfig.RootCAs = server.Client().Transport.(*http.Transport).TLSClientConfig.RootCAs
+	results := make(chan error, count)
+	for range count {
+		go func() { results <- getWithin(time.Minute, client, "open") }()
+	}
+	for range count {
+		if err := <-results; err != nil {
+			t.Fatal(err)
+		}
+	}
+	return client
+}
+
+func getWithin(limit time.Duration, client *Client, id string) error {
+	ctx, cancel := context.WithTimeout(context.Background(), limit)
+	defer cancel()
+	_, err := client.Get(ctx, id)
+	return err
+}
+
+func TestARetryAfterAStallUsesANewConnection(t *testing.T) {
+	t.Parallel()
+	if err := getWithin(2*answerTime, clientWithDeadConnections(t), "a"); err != nil {
+		t.Fatal(err)
+	}
+}
+
+func TestACallAfterAMissedDeadlineUsesANewConnection(t *testing.T) {
+	t.Parallel()
+	client := clientWithDeadConnections(t)
+	if err := getWithin(100*time.Millisecond, client, "a"); !errors.Is(err, context.DeadlineExceeded) {
+		t.Fatalf("the call on a dead connection returned %v", err)
+	}
+	if err := getWithin(answerTime/2, client, "a"); err != nil {
+		t.Fatal(err)
+	}
+}
+
+func TestACancelledCallLeavesNoHandshakeOpen(t *testing.T) {
+	defer func(original time.Duration) { stallTime = original }(stallTime)
+	stallTime = 100 * time.Millisecond
+	silent, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer silent.Close()
+	ctx, cancel := context.WithCancel(context.Background())
+	go clientOf(t, "https://"+silent.Addr().String()).Get(ctx, "a")
+	connection, err := silent.Accept()
+	cancel()
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer connection.Close()
+	connection.SetDeadline(time.Now().Add(2 * answerTime))
+	if _, err := io.Copy(io.Discard, connection); err != nil {
+		t.Fatalf("the client has not closed its connection: %v", err)
+	}
+}
+
+func TestACancelledListEndsWithAnError(t *testing.T) {
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		io.WriteString(w, `{"items":[{"task_id":"a"}],"next_cursor":"b"}`)
+	}))
+	defer server.Close()
+	ctx, cancel := context.WithCancel(context.Background())
+	defer cancel()
+	var last error
+	clientOf(t, server.URL).List(ctx, Filter{})(func(_ *Task, err error) bool {
+		cancel()
+		last = err
+		return true
+	})
+	if !errors.Is(last, context.Canceled) {
+		t.Fatalf("the list ended with %v", last)
+	}
+}
+
+func TestAWrappedDefaultTransportIsIgnored(t *testing.T) {
+	original := http.DefaultTransport
+	defer func() { http.DefaultTransport = original }()
+	http.DefaultTransport = struct{ http.RoundTripper }{original}
+	clientOf(t, "https://localhost")
+}
