@@ -266,6 +266,9 @@ test("a witness-only circuit is proved from witness files, by threads and by com
   await wtns.calculate({ p: 2, s: 3 }, wasm, witness);
   const add = (name: string, ...flags: string[]) => troika("circuits", "add", name, "--zkey", zkey, ...flags);
   await expect(add("forgotten")).rejects.toThrow("Give the witness calculator in --wasm");
+  await expect(add("outputs")).rejects.toThrow("are outputs, use --unchecked");
+  await add("outputs", "--unchecked");
+  expect(await client.circuits.get("outputs")).toMatchObject({ witness_only: true });
   await expect(add("bound", "--public", "p", "--context", "p")).rejects.toThrow("--context needs --wasm");
   const { output: added } = await add("only-threads", "--public", "p", "--try", witness);
   expect(added).toMatch(/was proved and verified.*--file witness=/s);

@@ -2,9 +2,9 @@
 
 import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
-import { fittedKey } from "../../../bench/provers/fitted-key.ts";
-import { startThreads } from "../../../worker-sim/prover/threads.ts";
-import { folder } from "./changed-keys.ts";
+import { folder } from "../../test/worker-sim/groth16/changed-keys.ts";
+import { startThreads } from "../../worker-sim/prover/threads.ts";
+import { fittedKey } from "../provers/fitted-key.ts";
 
 type Report = { readonly workers: readonly Report[] };
 
