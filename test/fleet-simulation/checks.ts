@@ -95,8 +95,21 @@ export class Checks implements Witness {
     this.#pools = new PoolChecks(scenario, agenda, cluster, (text) => this.#violated("pools", text));
   }
 
+  observe(command: CommandBody): (outcome: Outcome) => void {
+    const checkChoice = this.#observeChoice(command);
+    return (outcome) => {
+      checkChoice?.(outcome);
+      // A request can outlive its pool, so a machine may have vanished before its lease is granted.
+      for (const { lease_id } of "leases" in outcome ? outcome.leases : []) {
+        const { worker_id = "", boot_id = "" } = this.#cluster.state.lease(lease_id)?.attempt ?? {};
+        if (!this.machines.some((machine) => machine.runs(worker_id, boot_id)))
+          this.#interrupted.add(lease_id);
+      }
+    };
+  }
+
   /** Watches the commands with which the cluster chooses a task for a free slot. */
-  observe(command: CommandBody): ((outcome: Outcome) => void) | undefined {
+  #observeChoice(command: CommandBody): ((outcome: Outcome) => void) | undefined {
     const { state } = this.#cluster;
     if (command.type === "start-leases" && command.consent !== undefined) {
       const { change_ms } = command.consent;

@@ -64,6 +64,11 @@ export class Machine {
     return this.#cuts > 0;
   }
 
+  /** Whether the pool with these ids is still running. */
+  runs(worker_id: string, boot_id: string): boolean {
+    return this.#process !== undefined && this.worker_id === worker_id && boot_id === `boot-${this.#boots}`;
+  }
+
   /** Whether a pool runs, is not draining, and reaches a leader. */
   get isConnected(): boolean {
     return this.#process?.draining === false && !this.isCut && this.#world.cluster.isUp;

@@ -22,6 +22,13 @@ test.each(SEEDS)("the fleet of seed %s keeps the invariants", async (seed) => {
   expect((await simulate(scenarioOf(seed), { followed: true })).violations).toEqual([]);
 });
 
+test.each([
+  ["a pool that first registers during a restore gets work afterwards", 1252],
+  ["a result whose confirmation is lost just before a restore is kept", 639],
+])("%s", async (_, seed) => {
+  expect((await simulate(scenarioOf(seed))).violations).toEqual([]);
+});
+
 test("by rules 9, the simulator finds that urgent tasks wait behind prefetched ones", async () => {
   let found = false;
   for (const seed of SEEDS)

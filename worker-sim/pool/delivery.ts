@@ -142,11 +142,15 @@ export async function deliverProof(
     };
   } catch (error) {
     signal.throwIfAborted();
+    // A restored cluster can need the result even if the task has ended in the cluster before it.
+    if (
+      error instanceof ClientError &&
+      afterRefusal(error.code, error.founding_id === founding_id) === "keep"
+    )
+      return { type: "kept", import_age_ms: error.import_age_ms };
     if (cancelled.aborted)
       return { type: "refused", code: "lease-superseded", message: "the task has ended", sent: true };
     if (!(error instanceof ClientError)) throw error;
-    if (afterRefusal(error.code, error.founding_id === founding_id) === "keep")
-      return { type: "kept", import_age_ms: error.import_age_ms };
     return { type: "refused", code: error.code, message: error.message, sent: error.status !== 0 };
   }
 }

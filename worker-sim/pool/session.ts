@@ -13,8 +13,8 @@ import type { PoolLog } from "./log.ts";
 const SILENT_FAILURES = 5;
 const HEARTBEAT_RETRY_MS = 500;
 /**
- * If the cluster stops accepting a circuit, the worker registers again at growing intervals, of at most this many lease periods. The backoff
- * exists because each registration wakes an idle cluster.
+ * While the cluster refuses a circuit, the worker registers again with exponential backoff, because each registration wakes an idle cluster.
+ * If the cluster has accepted that circuit before, the interval is at most this many lease periods.
  */
 const AGAIN_PERIODS_MAX = 4;
 
@@ -82,10 +82,10 @@ export function createSession(options: SessionOptions): Session {
   /** The circuits that the cluster has accepted in any registration. */
   const accepted = new Set<string>();
   /**
-   * When to register again. It is set while the cluster refuses a circuit that it once accepted. Such a cluster may be in the middle of a
-   * restore, and then accepts the circuit again after it has imported its backup.
+   * When to register again. It is set while the cluster refuses a circuit. Such a cluster may be in the middle of a restore, and then
+   * accepts the circuit after it has imported its backup.
    */
-  let again: { readonly at: number; readonly periods: number } | undefined;
+  let again: { readonly at: number; readonly since: number } | undefined;
   let registering: Promise<Registered | undefined> | undefined;
   let sending: Promise<boolean> | undefined;
   let following: Promise<boolean> | undefined;
@@ -106,9 +106,13 @@ export function createSession(options: SessionOptions): Session {
         lease_ms = registered.lease_ms;
         for (const circuit of circuits) accepted.add(circuit);
         const offered = offer.circuits.map((one) => (typeof one === "string" ? one : one.name));
-        const periods = Math.min((again?.periods ?? 0) + 1, AGAIN_PERIODS_MAX);
-        const lacks = offered.some((name) => accepted.has(name) && !circuits.includes(name));
-        again = lacks ? { at: Date.now() + periods * lease_ms, periods } : undefined;
+        const lacking = offered.filter((name) => !circuits.includes(name));
+        const [now, since] = [Date.now(), again?.since ?? Date.now()];
+        const longest_ms = lacking.some((name) => accepted.has(name))
+          ? AGAIN_PERIODS_MAX * lease_ms
+          : Infinity;
+        const at = now + Math.min(lease_ms + now - since, longest_ms);
+        again = lacking.length > 0 ? { at, since } : undefined;
         heartbeat_interval_ms = registered.heartbeat_interval_ms;
         log("registered", {
           slots: offer.max_concurrent_tasks,
