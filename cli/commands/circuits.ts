@@ -97,9 +97,10 @@ function describe(circuit: RegisteredCircuit, options: AddFlags): readonly strin
   const remains = free === 1 ? "1 public signal remains" : `${free} public signals remain`;
   const listed = options.gnark === undefined ? options.public : undefined;
   const input = options.noir === undefined ? "@input.json" : "@Prover.toml";
+  const guest_input = "parent_elf" in artifacts ? "--after block-1=TASK_ID" : "'{}' --file data=input.bin";
   const [key, example] =
     "program_vkey" in circuit
-      ? [`program_vkey ${circuit.program_vkey}`, "'{}' --file data=input.bin"]
+      ? [`program_vkey ${circuit.program_vkey}`, guest_input]
       : [`key ${vk_hash.slice(0, 16)}`, input];
   return [
     ...(options.try === undefined ? [] : [`${options.try} was proved and verified on this machine.`]),

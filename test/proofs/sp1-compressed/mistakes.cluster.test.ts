@@ -215,3 +215,10 @@ test("circuits add names the program's key, and its hint makes a task with the f
   expect((await cli(...words)).output).toContain("proof verified");
   expect(await client.tasks.get(jobs()[0]?.task_id ?? "")).toMatchObject({ files: { data: { bytes: 4 } } });
 });
+
+test("the hint of circuits add gives an aggregating guest a parent", async () => {
+  const [file, elf] = [written("lines.json", JSON.stringify(definition)), written("lines.elf", elfFor(243))];
+  const artifacts = ["--artifact", `elf=${elf}`, "--artifact", `parent_elf=${elf}`];
+  const { output } = await cli("circuits", "add", "total", `@${file}`, ...artifacts);
+  expect(output).toContain("submit total --after block-1=TASK_ID");
+});
