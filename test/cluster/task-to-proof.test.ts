@@ -19,6 +19,10 @@ const LEAVES = [
 
 let cluster: Cluster;
 let worker: TestProver;
+/** On a busy machine, a proof can outlast a lease. So the worker sends heartbeats, as a real one does. */
+let heartbeats: NodeJS.Timeout | undefined;
+const lease_ids: string[] = [];
+const sent_heartbeats: Promise<unknown>[] = [];
 
 /** The task that the first test submits and the later tests use. */
 let task_id: string;
@@ -31,7 +35,10 @@ beforeAll(async () => {
   worker = new TestProver(cluster, "prover-1", 2);
   await startSnarkjs();
 });
-afterAll(() => cluster.stop());
+afterAll(async () => {
+  clearInterval(heartbeats);
+  await Promise.all(sent_heartbeats).finally(() => cluster.stop());
+});
 
 describe("from a task to an accepted proof", () => {
   test("a task with two leaves is accepted with 202 and is pending", async () => {
@@ -86,6 +93,8 @@ describe("from a task to an accepted proof", () => {
       { lease_id: offer.lease_id, directive: "continue", expires_at: expect.any(String) },
     ]);
     expect(beaten.body.missing).toEqual([]);
+    lease_ids.push(offer.lease_id);
+    heartbeats = setInterval(() => sent_heartbeats.push(worker.heartbeat(lease_ids)), 10_000);
     await eventually(
       "the task is in progress",
       async () => (await taskOf(cluster, task_id)).status === "in_progress",
@@ -216,6 +225,7 @@ describe("a repeated completion", () => {
 test("a completion with a pull also returns new leases", async () => {
   const first = await submitTask(cluster);
   const lease = await worker.takeOne();
+  lease_ids.push(lease.lease_id);
   expect(lease.task_id).toBe(first);
   const second = await submitTask(cluster);
   const proved = await prove(prover, lease);
