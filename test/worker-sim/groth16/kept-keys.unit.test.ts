@@ -85,7 +85,7 @@ test("only the MSM that would gain from a precomputation gets one, no proof wait
   for (let proof = 0; proof < 200; proof++)
     expect((await prove("a"))?.bases.H.precomputation).toBeUndefined();
   const isPrecomputed = async () => (await prove("a"))?.bases.H.precomputation !== undefined;
-  await expect.poll(isPrecomputed, { timeout: 110_000 }).toBe(true);
+  await expect.poll(isPrecomputed, { timeout: 110_000, interval: 1 }).toBe(true);
   expect((await prove("a"))?.bases.A.precomputation).toBeUndefined();
   const running = await keys.begin("a");
   await keys.load(running, expect.unreachable);
@@ -97,5 +97,6 @@ test("only the MSM that would gain from a precomputation gets one, no proof wait
   keys.end(running);
   const key = await next;
   expect([key?.terms === loaded.terms, key?.bases.H.precomputation]).toEqual([true, undefined]);
-  expect(await prove("idle")).toBeUndefined();
+  // Without the precomputation, the idle key fits.
+  expect((await prove("idle")) === loaded).toBe(true);
 });

@@ -205,6 +205,8 @@ export class KeptKeys {
       entry.key = withPrecomputations(entry.key, (name) =>
         name === msm ? precomputation : entry.key.bases[name].precomputation,
       );
+      // The points now count as part of their key, and must not count twice until the thread has exited.
+      this.#building = { helper, bytes: 0 };
       void helper.terminate();
     });
     helper.postMessage({ type: "precompute", bases: entry.key.bases[msm], width } satisfies Request);
