@@ -4,7 +4,7 @@ import { createRequire } from "node:module";
 import type { AxeResults } from "axe-core";
 import type { Page } from "playwright-core";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
-import { submitTask, TestProver } from "../cluster/provers.ts";
+import { LONG_LEASES, submitTask, TestProver } from "../cluster/provers.ts";
 import { browserMissing, visit } from "./browser.ts";
 import { press } from "./keyboard.ts";
 import { openStage, type Stage } from "./stage.ts";
@@ -24,7 +24,7 @@ describe.skipIf(browserMissing() !== undefined)("the dashboard is accessible", (
 
   beforeAll(async () => {
     [stage, axe] = await Promise.all([
-      openStage({ variables: { SLEEP_AFTER_MS: "0" } }),
+      openStage({ variables: { ...LONG_LEASES, SLEEP_AFTER_MS: "0" } }),
       readFile(AXE, "utf8"),
     ]);
     const { cluster } = stage;

@@ -142,11 +142,15 @@ describe("a replica's own port", () => {
   });
 
   test("avoids a process that left a request without an answer", async () => {
-    const frozen = await listening(createServer(() => {}));
+    const frozen = createServer(() => {});
     const router = await listening(createServer((_, outgoing) => outgoing.end("answered")));
-    const port = await proxyTo([frozen, router]);
+    const port = await proxyTo([await listening(frozen), router]);
     const url = `http://127.0.0.1:${port}/events`;
-    await expect(fetch(url, { signal: AbortSignal.timeout(200) })).rejects.toThrow();
+    const abort = new AbortController();
+    const unanswered = expect(fetch(url, { signal: abort.signal })).rejects.toThrow();
+    const [, outgoing] = await once(frozen, "request");
+    abort.abort();
+    await Promise.all([unanswered, once(outgoing, "close")]);
     expect(await (await fetch(url)).text()).toBe("answered");
   });
 

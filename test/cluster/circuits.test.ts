@@ -13,14 +13,14 @@ import { forgeries } from "../proofs/forged.ts";
 import { sampleOf } from "../proofs/samples.ts";
 import { startSnarkjs } from "../worker-sim/snarkjs.ts";
 import { type Cluster, ready, startCluster } from "./harness.ts";
-import { prove, TestProver, taskOf } from "./provers.ts";
+import { LONG_LEASES, prove, TestProver, taskOf } from "./provers.ts";
 import { prover } from "./shared-prover.ts";
 
 let cluster: Cluster;
 let worker: TestProver;
 
 beforeAll(async () => {
-  cluster = await startCluster();
+  cluster = await startCluster({ variables: LONG_LEASES });
   await ready(cluster);
   await startSnarkjs();
   worker = new TestProver(cluster, "w");

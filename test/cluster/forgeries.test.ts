@@ -8,7 +8,7 @@ import { FIELD_ORDER } from "../../src/proofs/field.ts";
 import type { Proved } from "../../worker-sim/prover/prover.ts";
 import { merkleFixture } from "../proofs/fixture.ts";
 import { allHealthy, type Cluster, ready, startCluster } from "./harness.ts";
-import { attemptsOf, prove, submitTask, TestProver, taskOf } from "./provers.ts";
+import { attemptsOf, LONG_LEASES, prove, submitTask, TestProver, taskOf } from "./provers.ts";
 import { prover } from "./shared-prover.ts";
 
 const SLOTS = 40;
@@ -18,7 +18,7 @@ let forger: TestProver;
 let bystander: TestProver;
 
 beforeAll(async () => {
-  cluster = await startCluster();
+  cluster = await startCluster({ variables: LONG_LEASES });
   await ready(cluster);
   forger = new TestProver(cluster, "forger", SLOTS);
   bystander = new TestProver(cluster, "bystander");

@@ -4,7 +4,7 @@ import { groth16 } from "snarkjs";
 import { afterAll, beforeAll, expect, it } from "vitest";
 import { createProver, type Prover } from "../../worker-sim/prover/prover.ts";
 import { type Cluster, ready, startCluster } from "./harness.ts";
-import { prove, TestProver } from "./provers.ts";
+import { LONG_LEASES, prove, TestProver } from "./provers.ts";
 
 type Call = (
   parameters?: Readonly<Record<string, unknown>> | null,
@@ -14,7 +14,7 @@ type Call = (
 let cluster: Cluster;
 let prover: Prover;
 beforeAll(async () => {
-  cluster = await startCluster();
+  cluster = await startCluster({ variables: LONG_LEASES });
   prover = createProver({ threads: 1 });
   await ready(cluster);
 });

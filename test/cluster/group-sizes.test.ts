@@ -11,7 +11,7 @@ import {
   settled,
   startCluster,
 } from "./harness.ts";
-import { prove, submitTask, TestProver, taskOf } from "./provers.ts";
+import { LONG_LEASES, prove, submitTask, TestProver, taskOf } from "./provers.ts";
 import { prover } from "./shared-prover.ts";
 
 async function eventsAt(cluster: Cluster, prefix = ""): Promise<unknown> {
@@ -29,7 +29,7 @@ function write20(kind: string, cluster: Cluster): Promise<unknown> {
 describe("a single replica", () => {
   let cluster: Cluster;
   beforeAll(async () => {
-    cluster = await startCluster({ variables: { REPLICAS: "1" } });
+    cluster = await startCluster({ variables: { ...LONG_LEASES, REPLICAS: "1" } });
     await ready(cluster);
   });
   afterAll(() => cluster.stop());

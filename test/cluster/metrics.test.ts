@@ -7,7 +7,7 @@ import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { metricsPage } from "../../scripts/make-metrics.ts";
 import { taskStatuses } from "../../src/api/constants.ts";
 import { allHealthy, type Cluster, leaderOf, ready, settled, startCluster } from "./harness.ts";
-import { prove, submitTask, TestProver } from "./provers.ts";
+import { LONG_LEASES, prove, submitTask, TestProver } from "./provers.ts";
 import { prover } from "./shared-prover.ts";
 
 const ALERTS = new URL("../../deploy/alerts.yml", import.meta.url);
@@ -85,7 +85,7 @@ let cluster: Cluster;
 let leaders: ReadonlyMap<string, Family>;
 
 beforeAll(async () => {
-  cluster = await startCluster({ variables: { SLEEP_AFTER_MS: "1000" } });
+  cluster = await startCluster({ variables: { ...LONG_LEASES, SLEEP_AFTER_MS: "1000" } });
   await ready(cluster);
   await allHealthy(cluster);
   const worker = new TestProver(cluster, "measured", 2);

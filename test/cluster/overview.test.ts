@@ -11,11 +11,13 @@ import {
   ready,
   startCluster,
 } from "./harness.ts";
-import { submitTask, TestProver, taskOf } from "./provers.ts";
+import { LONG_LEASES, submitTask, TestProver, taskOf } from "./provers.ts";
 
 let cluster: Cluster;
 beforeAll(async () => {
-  cluster = await startCluster({ variables: { SLEEP_AFTER_MS: "500", LOCATION_HINTS: "weur,eeur,wnam" } });
+  cluster = await startCluster({
+    variables: { ...LONG_LEASES, SLEEP_AFTER_MS: "500", LOCATION_HINTS: "weur,eeur,wnam" },
+  });
   await ready(cluster);
 });
 afterAll(() => cluster.stop());

@@ -14,6 +14,12 @@ import type { Cluster, Reply } from "./harness.ts";
 
 const MERKLE = [{ name: "merkle", vk_hash: circuits.get("merkle")?.vk_hash ?? "" }];
 
+/**
+ * Variables for a cluster whose `TestProver` must stay active. It sends no heartbeats by itself, and on a busy machine a proof or a few
+ * tests can outlast the default lease.
+ */
+export const LONG_LEASES = { LEASE_MS: "3600000" };
+
 /** Field by field: an answer is a success or a problem, and tests look at what they expect. */
 export type Loose<Body> = Partial<Body> & { readonly code?: string; readonly detail?: string };
 

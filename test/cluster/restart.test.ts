@@ -3,14 +3,14 @@ import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import type { History } from "../../src/api/history.ts";
 import type { Proved } from "../../worker-sim/prover/prover.ts";
 import { type Cluster, event, eventually, leaderOf, ready, settled, startCluster } from "./harness.ts";
-import { prove, submitTask, TestProver, taskOf } from "./provers.ts";
+import { LONG_LEASES, prove, submitTask, TestProver, taskOf } from "./provers.ts";
 import { prover } from "./shared-prover.ts";
 
 let cluster: Cluster;
 let worker: TestProver;
 
 beforeAll(async () => {
-  cluster = await startCluster();
+  cluster = await startCluster({ variables: LONG_LEASES });
   await ready(cluster);
 });
 afterAll(() => cluster.stop());

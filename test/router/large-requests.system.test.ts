@@ -1,11 +1,11 @@
 /** Expensive requests to the router must cause no election, although the replicas share its thread here. */
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { allHealthy, type Cluster, ready, startCluster } from "../cluster/harness.ts";
-import { submitTask, TestProver } from "../cluster/provers.ts";
+import { LONG_LEASES, submitTask, TestProver } from "../cluster/provers.ts";
 
 let cluster: Cluster;
 beforeAll(async () => {
-  cluster = await startCluster();
+  cluster = await startCluster({ variables: LONG_LEASES });
   await ready(cluster);
   await allHealthy(cluster);
 });

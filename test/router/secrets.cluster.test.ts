@@ -5,13 +5,13 @@
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { circuits } from "../../src/proofs/index.ts";
 import { allHealthy, type Cluster, eventually, leaderOf, ready, startCluster } from "../cluster/harness.ts";
-import { prove, submitTask, TestProver, taskOf } from "../cluster/provers.ts";
+import { LONG_LEASES, prove, submitTask, TestProver, taskOf } from "../cluster/provers.ts";
 import { prover } from "../cluster/shared-prover.ts";
 import { sampleOf } from "../proofs/samples.ts";
 
 let cluster: Cluster;
 beforeAll(async () => {
-  cluster = await startCluster();
+  cluster = await startCluster({ variables: LONG_LEASES });
   await ready(cluster);
   await allHealthy(cluster);
 });

@@ -71,7 +71,7 @@ test.each(COMMITS)("replicas of commit %s are upgraded one by one while clients 
       await group.ready();
     }
     await pause(BETWEEN_MS);
-    expect((await group.client.status()).versions).toMatchObject({ rules: RULES_VERSION });
+    await expect.poll(() => group.client.status()).toMatchObject({ versions: { rules: RULES_VERSION } });
     expect(await checkRunning(url)).toContain("3 of 3 replicas were checked");
     expect(await named("afterwards")).toBe("afterwards");
     const { broken, events, operations, tasks } = await load.stop();

@@ -39,9 +39,10 @@ describe.runIf(process.platform === "linux").concurrent("a GPU", () => {
 
   test("is not free while a proof on two GPUs uses it", async () => {
     const [one, other, busy] = [gpu(), gpu(), join(root, randomUUID())];
-    const script = `touch ${busy}; sleep 1; rm ${busy}; ${SAYS_GPU}`;
+    const script = `touch ${busy}; until [ -e ${busy}.seen ]; do sleep 0.05; done; sleep 1; rm ${busy}; ${SAYS_GPU}`;
     const both = serve({ run: ["sh", "-c", script, "{output}"], gpus: [`${one},${other}`] }).prove(TASK);
     await until("the proof has begun", () => existsSync(busy));
+    writeFileSync(`${busy}.seen`, "");
     await serve({ run: ["sh", "-c", `[ ! -e ${busy} ] && ${SAYS_GPU}`, "{output}"], gpus: [other] }).prove(
       TASK,
     );
