@@ -27,7 +27,7 @@ interface Broken {
 }
 
 /** The header of a read's answer that holds the index of the last log entry that the answering replica had applied. */
-export const STREAM_HEADER = "x-raft-applied-index";
+export const APPLIED_INDEX_HEADER = "x-raft-applied-index";
 
 const declinedTypes: ReadonlySet<unknown> = new Set([
   "not-leader",

@@ -8,7 +8,7 @@ import type { Answer } from "../../protocol/rpc.ts";
 import type { ClientKey, Command, CommandBody } from "../../state-machine/commands.ts";
 import { commandOf } from "../../state-machine/index.ts";
 import type { Outcome, Refused } from "../../state-machine/outcomes.ts";
-import { STREAM_HEADER } from "../cluster-client/call.ts";
+import { APPLIED_INDEX_HEADER } from "../cluster-client/call.ts";
 import { FORWARD_MS } from "../cluster-client/cluster-client.ts";
 import { sha256Hex } from "../compute/digest.ts";
 import type { RequestContext } from "../route.ts";
@@ -72,7 +72,7 @@ export function replayHeader(replayed: boolean): Readonly<Record<string, string>
 }
 
 export function readHeaders(read: Answer): Readonly<Record<string, string>> {
-  return { [STREAM_HEADER]: String(read.applied_index) };
+  return { [APPLIED_INDEX_HEADER]: String(read.applied_index) };
 }
 
 /** The wait in milliseconds, from `?wait=` or else from the header `Prefer: wait=`; undefined if the request has neither. */
