@@ -99,6 +99,19 @@ export const registration = z.object({
 });
 export type Registration = z.input<typeof registration>;
 
+const startAdvice = {
+  ahead_of: z
+    .string()
+    .optional()
+    .describe("For a worker that prefetches: start this task before that lease and all later ones."),
+  halted: z
+    .literal(true)
+    .optional()
+    .describe(
+      "With the capability `phases`: the circuit is paused, or the worker drains. Release the lease unless its proof has begun.",
+    ),
+};
+
 /** A task that a worker must prove before `expires_at`. The input is secret: only the holder of the lease receives it. */
 const leaseOffer = z
   .object({
@@ -131,10 +144,7 @@ const leaseOffer = z
       .optional()
       .describe("For a registered circuit with a signal from the context: the value of that signal."),
     expires_at: time.describe("Without a heartbeat, the lease ends at this time."),
-    ahead_of: z
-      .string()
-      .optional()
-      .describe("For a worker that prefetches: start this task before that lease and all later ones."),
+    ...startAdvice,
     max_runtime_ms: z.int().optional(),
   })
   .meta({ id: "LeaseOffer" });
@@ -223,6 +233,7 @@ export const heartbeatAnswer = z.object({
         ),
       expires_at: time.optional(),
       max_runtime_ms: z.int().optional().describe("The current time limit. A circuit's can change."),
+      ...startAdvice,
     }),
   ),
   missing: z

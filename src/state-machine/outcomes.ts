@@ -2,8 +2,19 @@
 import type { FileOutcome, LeaseFiles } from "./file-records.ts";
 import type { AttemptRecord, Instant, OperationRecord, TaskRecord, ValuesCondition } from "./records.ts";
 
+/**
+ * Says when a worker should start the proof of a lease. It is not part of the state: the leader adds it to each grant, and to each
+ * answer to a heartbeat, because answers can be lost or overtake each other.
+ */
+export interface StartAdvice {
+  /** The first of the worker's prefetched leases that is less urgent. */
+  readonly ahead_of?: string;
+  /** The circuit is paused or the worker drains, so a proof that has not begun must not begin. */
+  readonly halted?: true;
+}
+
 /** A lease with the data that its worker needs for the proof. */
-export interface LeaseGrant {
+export interface LeaseGrant extends StartAdvice {
   readonly lease_id: string;
   readonly task_id: string;
   /** Counts grants of the task from 1. */
@@ -20,8 +31,6 @@ export interface LeaseGrant {
   readonly granted_at: Instant;
   /** Added by the leader when it answers; not part of the state. */
   readonly expires_at?: Instant;
-  /** Added likewise: the first of the worker's prefetched leases that is less urgent. */
-  readonly ahead_of?: string;
   readonly max_runtime_ms?: number;
 }
 

@@ -106,6 +106,8 @@ export const RULE = {
   verifiedFiles: 11,
 
   // Rules 12, in alphabetical order.
+  /** A worker loads a key for a task that has failed, also if other tasks of its circuit are ahead of it (`apply/key-loads.ts`). */
+  loadsForRetries: 12,
   /** A refused proof can be the fault of its machine, and then spends no attempt. */
   rejectionCauses: 12,
   /** A circuit can have a proving key without a witness calculator. Each of its tasks then brings a witness. */

@@ -2,7 +2,7 @@
 
 import type { ClientKey, TaskAction } from "./commands.ts";
 import type { FileRecord, FileView, StoredReference } from "./file-records.ts";
-import type { BatchOutcome, Outcome, Refused } from "./outcomes.ts";
+import type { BatchOutcome, Outcome, Refused, StartAdvice } from "./outcomes.ts";
 import type { WithCaller } from "./owners.ts";
 import type {
   AttemptOutcome,
@@ -19,13 +19,13 @@ import type {
 } from "./records.ts";
 
 export interface HeartbeatResult {
-  readonly leases: readonly {
+  readonly leases: readonly (StartAdvice & {
     readonly lease_id: string;
     readonly directive: "continue" | "cancel" | "lost";
     /** RFC 3339; absent for `cancel` and `lost`. */
     readonly expires_at?: string;
     readonly max_runtime_ms?: number;
-  }[];
+  })[];
   /** Leases granted to this worker that it did not list. */
   readonly missing: readonly string[];
 }

@@ -13,7 +13,6 @@ import {
   createStateMachine,
   type ExportLine,
   type HeartbeatResult,
-  type LeaseGrant,
   type Outcome,
   type Refused,
   type StateMachine,
@@ -81,15 +80,6 @@ export class Cluster {
   /** A lease id must not be granted again after a restore. */
   nonce(): string {
     return this.#index.toString(16).padStart(16, "0");
-  }
-
-  /** Adds to each lease which of the worker's prefetched tasks should wait for it. */
-  ordered(leases: readonly LeaseGrant[]): readonly LeaseGrant[] {
-    const overtaken = this.state.leases.overtaken(leases.map(({ lease_id }) => lease_id));
-    return leases.map((lease) => {
-      const ahead_of = overtaken.get(lease.lease_id);
-      return ahead_of === undefined ? lease : { ...lease, ahead_of };
-    });
   }
 
   /** A worker has asked for tasks, with a pull or with a completion. */

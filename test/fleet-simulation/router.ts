@@ -125,6 +125,10 @@ export class Router {
   #offers(worker_id: string, outcome: Outcome): readonly LeaseOffer[] {
     const leases: readonly LeaseGrant[] = "leases" in outcome ? outcome.leases : [];
     const configuration = { lease_ms: this.#cluster.lease_ms } as Configuration;
-    return handOutLeases({ caller: undefined, configuration }, worker_id, this.#cluster.ordered(leases));
+    return handOutLeases(
+      { caller: undefined, configuration },
+      worker_id,
+      this.#cluster.state.leases.advised(leases),
+    );
   }
 }

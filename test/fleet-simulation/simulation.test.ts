@@ -25,6 +25,12 @@ test.each(SEEDS)("the fleet of seed %s keeps the invariants", async (seed) => {
 test.each([
   ["a pool that first registers during a restore gets work afterwards", 1252],
   ["a result whose confirmation is lost just before a restore is kept", 639],
+  ["a task whose grant is repeated during a pause does not start", 417],
+  ["a task whose permission to start was lost before a pause does not start", 1025],
+  ["a task whose lease is resumed during a pause does not start", 696],
+  ["an urgent task goes first although the lease that it should overtake is gone", 980],
+  ["a new leader does not take a crashed worker for a slow one", 80],
+  ["an idle machine loads a key for a failed task that is behind others", 1469],
 ])("%s", async (_, seed) => {
   expect((await simulate(scenarioOf(seed))).violations).toEqual([]);
 });

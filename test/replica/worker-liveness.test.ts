@@ -319,9 +319,38 @@ describe("a lease", () => {
     const elected = START + 60_000;
     lead(elected);
     expect(liveness.due(elected)).toEqual([]);
+    beat(elected + 1, ["a.1", "b.1"]);
     expect(liveness.nextDue).toBe(elected + THIRD);
     expect(liveness.due(elected + THIRD - 1)).toEqual([]);
     expect(liveness.due(elected + THIRD)).toEqual([expire("b.1", "timed-out")]);
+  });
+
+  test.each([
+    ["the same leader", START],
+    ["a new leader", START + LEASE_MS],
+  ])("of a crashed worker spends no attempt when its time limit passes under %s", (_, elected) => {
+    machine.submit({ task_id: "b", max_runtime_ms: 1.5 * LEASE_MS, max_attempts: 1 });
+    machine.grant("w", 1);
+    lead(elected);
+    for (let now = elected; now <= elected + 2 * LEASE_MS; now += 100) apply(liveness.due(now), now);
+    expect(machine.task("b")).toMatchObject({ status: "pending", attempts: [{ outcome: "worker-lost" }] });
+  });
+
+  test("that has exceeded its time limit in silence times out when its worker is heard again", () => {
+    machine.submit({ task_id: "b", max_runtime_ms: LEASE_MS });
+    machine.grant("w", 1);
+    const now = START + 1.5 * LEASE_MS;
+    expect(apply(liveness.due(now), now)).toEqual([state("suspect")]);
+    apply(beat(now, ["a.1", "b.1"]).propose, now);
+    expect(liveness.due(now)).toEqual([expire("b.1", "timed-out")]);
+  });
+
+  test("whose timeout was not applied before its worker fell silent does not keep the leader busy", () => {
+    machine.submit({ task_id: "b", max_runtime_ms: 1 });
+    machine.grant("w", 1);
+    expect(liveness.due(START + 1)).toEqual([expire("b.1", "timed-out")]);
+    liveness.due(START + LEASE_MS);
+    expect(liveness.nextDue).toBeGreaterThan(START + LEASE_MS);
   });
 
   test("of a worker that only registers repeatedly ends when it expires", () => {

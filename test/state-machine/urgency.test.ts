@@ -21,17 +21,25 @@ class Fleet extends Machine {
   }
 
   pull(worker_id: string, max: number, change_ms?: ChangeCosts): readonly string[] {
+    return this.offers(worker_id, max, change_ms).map(({ lease_id }) => lease_id);
+  }
+
+  offers(worker_id: string, max: number, change_ms?: ChangeCosts) {
     const asked = { worker_id, boot_id: "boot-1", max, nonce: "", ...(change_ms && { change_ms }) };
     const preview = this.coordinator.grantable(worker_id, "boot-1", max, this.time, change_ms);
     this.#liveness.pulled?.(worker_id, "boot-1", this.time, change_ms);
     const { outcome } = this.apply({ type: "grant-leases", ...asked });
-    const granted = "leases" in outcome ? outcome.leases.map(({ lease_id }) => lease_id) : [];
+    const granted = "leases" in outcome ? this.coordinator.leases.advised(outcome.leases) : [];
     expect(preview === "yes").toBe(granted.length > 0);
     return granted;
   }
 
   /** Returns the directive for the first lease. */
   beat(worker_id: string, phases: Record<string, LeasePhase>): string | undefined {
+    return this.answers(worker_id, phases)[0]?.directive;
+  }
+
+  answers(worker_id: string, phases: Record<string, LeasePhase>) {
     const leases = Object.entries(phases).map(([lease_id, phase]) => ({ lease_id, phase }));
     const heartbeat = { worker_id, boot_id: "boot-1", leases };
     const starts = this.#liveness.starts(heartbeat);
@@ -39,7 +47,7 @@ class Fleet extends Machine {
     const answer = this.#liveness.heartbeat(heartbeat, this.time);
     if ("type" in answer) throw new Error(answer.code);
     for (const command of answer.propose) this.apply(command);
-    return answer.result.leases[0]?.directive;
+    return answer.result.leases;
   }
 
   /** A new worker proves one task, and has prefetched the next. */
@@ -109,10 +117,32 @@ test.each(["merkle", "range"])(
     fleet.pass(1_000);
     fleet.add("urgent", { priority: 50, circuit });
     expect(fleet.beat("w", { "b.1": "proving" })).toBe("lost");
-    expect(fleet.pull("w", 1)).toEqual(["urgent.1"]);
-    expect([...fleet.coordinator.leases.overtaken(["urgent.1"])]).toEqual([["urgent.1", "c.1"]]);
+    expect(fleet.offers("w", 1)).toMatchObject([{ lease_id: "urgent.1", ahead_of: "c.1" }]);
   },
 );
+
+test("a heartbeat's answer corrects the order in which a worker holds its prefetched tasks", () => {
+  const fleet = new Fleet();
+  fleet.join("w", 2);
+  fleet.add("a urgent", { priority: 50 });
+  fleet.add("b");
+  fleet.pull("w", 3);
+  const overtaken = (phases: Record<string, LeasePhase>) =>
+    fleet.answers("w", { "a.1": "proving", ...phases }).map(({ ahead_of }) => ahead_of);
+  expect(overtaken({ "b.1": "waiting", "urgent.1": "waiting" })).toEqual([undefined, undefined, "b.1"]);
+  expect(overtaken({ "urgent.1": "waiting", "b.1": "waiting" })).toEqual([undefined, undefined, undefined]);
+});
+
+test.each([
+  { type: "pause-circuit", name: "merkle", registered: false, paused: true },
+  { type: "drain-worker", worker_id: "w" },
+] as const)("a worker that asks again whether it may start a task learns of $type", (command) => {
+  const fleet = new Fleet();
+  fleet.busy("w", "a", "b");
+  expect(fleet.answers("w", { "b.1": "proving" })[0]).not.toHaveProperty("halted");
+  fleet.apply(command);
+  expect(fleet.answers("w", { "b.1": "proving" })).toMatchObject([{ directive: "continue", halted: true }]);
+});
 
 test("a start is refused while a more urgent lease is on its way to the pool, but not once the pool has it", () => {
   for (const [listed, directive] of [
@@ -240,6 +270,18 @@ test.each([
     expect(fleet.pull("idle", 1, { merkle: load_ms })).toEqual(takes);
   },
 );
+
+test("an idle worker loads a key while a task that has failed waits behind another", () => {
+  const fleet = new Fleet();
+  fleet.measure("merkle", 2_000);
+  fleet.join("loaded", 0);
+  fleet.add("failed");
+  fleet.fail(fleet.pull("loaded", 1)[0] ?? "", "loaded");
+  fleet.add("a b", { priority: 5 });
+  fleet.beat("loaded", { [fleet.pull("loaded", 1)[0] ?? ""]: "proving" });
+  fleet.join("idle");
+  expect(fleet.pull("idle", 1, { merkle: 60_000 })).toEqual(["b.1"]);
+});
 
 // The leader proposes a grant again at once if it was empty although the preview found a task.
 test.each([

@@ -169,6 +169,10 @@ export function createJobRunner(options: JobRunnerOptions): JobRunner {
     track(giveBack(delivery, job.lease));
   }
 
+  function giveUpUnlessBegun(job: Job): void {
+    if (isUnstarted(job) || job.state === "starting") giveUp(job);
+  }
+
   /**
    * Pauses a circuit whose prover runs a different program than the registered one, and releases its tasks, whose proofs would be invalid.
    * Running proofs are stopped only if `stops_proofs` is set.
@@ -467,7 +471,9 @@ export function createJobRunner(options: JobRunnerOptions): JobRunner {
       spool?.kept.delete(task_id);
       const redelivery = spool?.redeliveries.get(task_id);
       if (kept !== undefined) track(deliver(job, kept));
-      else track(redelivery === undefined ? proveAndDeliver(job) : awaitRedelivery(job, redelivery));
+      else if (redelivery !== undefined) track(awaitRedelivery(job, redelivery));
+      else if (lease.halted) giveUp(job);
+      else track(proveAndDeliver(job));
     }
     return fresh;
   }
@@ -491,7 +497,7 @@ export function createJobRunner(options: JobRunnerOptions): JobRunner {
     follow({ leases, missing, founding_id }, listing) {
       jobs.founding_id = founding_id;
       const listed = new Map(listing.map((entry) => [entry.lease_id, entry]));
-      for (const { lease_id, directive, max_runtime_ms } of leases) {
+      for (const { lease_id, directive, max_runtime_ms, ahead_of, halted } of leases) {
         const job = jobs.get(lease_id);
         if (job === undefined) continue;
         const { task_id } = job.lease;
@@ -505,6 +511,8 @@ export function createJobRunner(options: JobRunnerOptions): JobRunner {
           phase === "delivering" &&
           result !== undefined &&
           spool?.isWritten(result) === true;
+        jobs.putAhead(job, ahead_of);
+        if (halted) giveUpUnlessBegun(job);
         const verdict = afterDirective(directive, job.founding_id === founding_id);
         if (verdict === "drop") job.cancel.abort();
         if (verdict === "go-on" || hasEnded(job) || job.abort.signal.aborted) continue;
@@ -522,7 +530,7 @@ export function createJobRunner(options: JobRunnerOptions): JobRunner {
     close() {
       closed = true;
       spool?.retryNow();
-      for (const job of jobs.all) if (isUnstarted(job) || job.state === "starting") giveUp(job);
+      for (const job of jobs.all) giveUpUnlessBegun(job);
     },
     abandon() {
       spool?.retryNow();

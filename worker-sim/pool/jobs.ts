@@ -112,13 +112,21 @@ export class Jobs {
       abort: new AbortController(),
       cancel: new AbortController(),
     };
-    const place = [...this.#jobs.keys()].indexOf(lease.ahead_of ?? "");
-    for (const moved of [job, ...(place < 0 ? [] : this.all.slice(place))]) {
+    this.#jobs.set(lease.lease_id, job);
+    this.putAhead(job, lease.ahead_of);
+    this.#stopAwaiting();
+    return job;
+  }
+
+  /** Moves a job ahead of the job that has this lease, if that one is before it. */
+  putAhead(job: Job, lease_id: string | undefined): void {
+    const other = this.#jobs.get(lease_id ?? "");
+    if (other === undefined) return;
+    const { all } = this;
+    for (const moved of all.slice(all.indexOf(other)).filter((one) => one !== job)) {
       this.#jobs.delete(moved.lease.lease_id);
       this.#jobs.set(moved.lease.lease_id, moved);
     }
-    this.#stopAwaiting();
-    return job;
   }
 
   /** @throws if the table of states does not allow this step, which is a defect of the pool */

@@ -191,17 +191,13 @@ export class Leader {
     return this.#withLeaseExpiry(answer);
   }
 
-  /** Adds to each lease in an answer until when its worker holds it, and which of its prefetched tasks should wait for it. */
+  /** Adds to each lease in an answer until when its worker holds it, and the advice on when to start it. */
   #withLeaseExpiry(answer: ProposeAnswer): ProposeAnswer {
     if (answer.type !== "applied" || !("leases" in answer.outcome)) return answer;
     const now = this.#options.now();
-    const overtaken = this.#stateMachine.leases.overtaken(
-      answer.outcome.leases.map(({ lease_id }) => lease_id),
-    );
-    const leases = answer.outcome.leases.map((lease) => {
+    const leases = this.#stateMachine.leases.advised(answer.outcome.leases).map((lease) => {
       const expires_at = this.#liveness.expiresAt(lease.lease_id, now);
-      const ahead_of = overtaken.get(lease.lease_id);
-      return expires_at === undefined ? lease : { ...lease, expires_at, ...(ahead_of && { ahead_of }) };
+      return expires_at === undefined ? lease : { ...lease, expires_at };
     });
     return { ...answer, outcome: { ...answer.outcome, leases } };
   }

@@ -97,6 +97,12 @@ export class WorkerLiveness {
     const progress = new Map<string, number>();
     const expires_at = new Date(now + this.#dead_ms).toISOString();
     const answers: HeartbeatResult["leases"][number][] = [];
+    const adviceFor = stateMachine.leases.startAdvice(
+      leases.flatMap((one) => {
+        const lease = isPrefetched(one) ? stateMachine.lease(one.lease_id) : undefined;
+        return lease?.current && lease.attempt.worker_id === worker_id ? lease : [];
+      }),
+    );
     for (const one of leases) {
       const { lease_id, progress: done } = one;
       if (listed.has(lease_id)) continue;
@@ -113,6 +119,7 @@ export class WorkerLiveness {
         directive,
         expires_at,
         ...(max_runtime_ms !== undefined && { max_runtime_ms }),
+        ...adviceFor(lease),
       });
       const report = reportOf(lease, one, stateMachine.rules);
       if (report !== undefined) reports.push(report);
@@ -186,15 +193,17 @@ export class WorkerLiveness {
       propose.push(...this.#check(next.watched, now));
     }
     for (const lease_id of this.#stateMachine.leases.deadlines.overdue(now)) {
-      if (this.#timeOutAt(lease_id, now) <= now)
+      if ((this.#timeOutAt(lease_id, now) ?? Infinity) <= now)
         propose.push(...this.#proposeExpiry(lease_id, "timed-out", now));
     }
     if (now >= this.#startedAt + this.#dead_ms) {
       for (const lease_id of this.#stateMachine.leases.imported.overdue(now - this.#dead_ms))
         propose.push(...this.#proposeExpiry(lease_id, "missing", now));
     }
-    for (const lease_id of this.#proposed_leases.keys()) {
-      if (!this.#stateMachine.lease(lease_id)?.current) this.#proposed_leases.delete(lease_id);
+    for (const [lease_id, at] of this.#proposed_leases) {
+      // A proposal that was not repeated in time is no longer wanted, and must not stay due.
+      if (!this.#stateMachine.lease(lease_id)?.current || at + this.#repeat_ms <= now)
+        this.#proposed_leases.delete(lease_id);
     }
     return propose;
   }
@@ -204,7 +213,8 @@ export class WorkerLiveness {
     const stateMachine = this.#stateMachine;
     const times: Instant[] = [];
     for (const lease_id of stateMachine.leases.deadlines.overdue(this.#checkedAt)) {
-      if (!this.#proposed_leases.has(lease_id)) times.push(this.#timeOutAt(lease_id, this.#checkedAt));
+      const at = this.#timeOutAt(lease_id, this.#checkedAt);
+      if (at !== undefined && !this.#proposed_leases.has(lease_id)) times.push(at);
     }
     const overdue = stateMachine.leases.deadlines.nextAfter(this.#checkedAt);
     if (overdue !== undefined) times.push(overdue);
@@ -350,9 +360,15 @@ export class WorkerLiveness {
     return [{ type: "expire-lease", lease_id, reason }];
   }
 
-  /** When a lease that is overdue at `now` may end: a proof that was finished while there was no leader comes first. */
-  #timeOutAt(lease_id: string, now: Instant): Instant {
-    const inherited = (this.#stateMachine.lease(lease_id)?.attempt.granted_at ?? 0) < this.#startedAt;
+  /**
+   * When a lease that is overdue at `now` may time out. A proof that was finished while there was no leader comes first. Undefined unless
+   * this leader has heard the worker within a lease period: a silent worker may have crashed, which must not cost its task an attempt.
+   */
+  #timeOutAt(lease_id: string, now: Instant): Instant | undefined {
+    const { granted_at = 0, worker_id = "" } = this.#stateMachine.lease(lease_id)?.attempt ?? {};
+    const inherited = granted_at < this.#startedAt;
+    const heard_at = this.#watched.get(worker_id)?.heard_at ?? now;
+    if (now >= heard_at + this.#lease_ms || (inherited && heard_at <= this.#startedAt)) return undefined;
     return inherited ? Math.max(now, this.#startedAt + this.#repeat_ms) : now;
   }
 

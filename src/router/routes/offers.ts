@@ -56,6 +56,7 @@ function renderOffer(grant: LeaseGrant, lease_ms: number): LeaseOffer {
       context: grant.context,
       max_runtime_ms,
       ahead_of: grant.ahead_of,
+      halted: grant.halted,
     }),
   };
 }

@@ -34,7 +34,9 @@ export function leavesToLoaded(
   const waiting = state.rules >= RULE.countsPrefetchedForLoads ? prefetched.by_circuit.get(circuit) : 0;
   const ahead = unstarted + Math.max(0, waiting - state.capacity.leases(worker.worker_id).size);
   const may_be_sooner = ahead * usual_ms <= (leased.get(circuit) - waiting) * (own_ms + usual_ms);
-  if (!may_be_sooner || task.failing !== undefined) return false;
+  // The workers that have the key may be unable to prove a task that has failed, wherever in the queue it is.
+  const has_retries = state.rules >= RULE.loadsForRetries && state.tasks.queue.failed.get(circuit) > 0;
+  if (!may_be_sooner || task.failing !== undefined || has_retries) return false;
   const free_in: number[] = [];
   for (const other of state.capacity.serving(circuit, needsOf(task))) {
     if (other.worker_id === worker.worker_id) continue;

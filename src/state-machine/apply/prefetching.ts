@@ -73,12 +73,16 @@ export function recallable(state: State, asking: Asking, max: number): TaskRecor
   return worker.circuits.map((circuit) => prefetched.first(circuit, search)).reduce(earlier, undefined);
 }
 
-/** Puts a task back into the queue if its proof has not begun, and its circuit is paused or its worker drains. */
+/** Whether the task's circuit is paused or the worker drains. */
+export function isHalted(state: State, { circuit }: TaskRecord, worker_id: string): boolean {
+  return state.tasks.queue.paused.has(circuit) || state.workers.get(worker_id)?.draining === true;
+}
+
+/** Puts a halted task back into the queue if its proof has not begun. */
 export function giveBackIfHalted(state: State, task: TaskRecord): void {
   const attempt = currentAttempt(task);
   if (attempt === undefined || !isPrefetched(attempt)) return;
-  if (state.tasks.queue.paused.has(task.circuit) || state.workers.get(attempt.worker_id)?.draining)
-    giveBack(state, task);
+  if (isHalted(state, task, attempt.worker_id)) giveBack(state, task);
 }
 
 export function giveBack(state: State, task: TaskRecord): TaskRecord {

@@ -10,7 +10,7 @@ import { type Best, earlier, moves, ranksBefore, type Search, tenantOf } from ".
 import type { Waiting } from "../scheduling/task-queue.ts";
 import type { State } from "../state/state.ts";
 import { LEASED_STATEMENT_BYTES, statementBytes } from "../state/statement-bytes.ts";
-import { currentAttempt, isPrefetched } from "../state/task-lifecycle.ts";
+import { currentAttempt } from "../state/task-lifecycle.ts";
 import type { LeaseView } from "../views.ts";
 import { type Candidate, Candidates } from "./candidates.ts";
 import { type Asking, leavesToLoaded } from "./key-loads.ts";
@@ -160,29 +160,8 @@ function urgentBehindFirst(state: State, asking: Asking, task: TaskRecord): Task
   return leavesToLoaded(state, asking, urgent, false) ? undefined : urgent;
 }
 
-/** For each of a worker's new leases that should begin before one that it has prefetched: the first such lease. */
-export function overtaken(state: State, lease_ids: readonly string[]): ReadonlyMap<string, string> {
-  const ahead_of = new Map<string, string>();
-  const worker_id = state.lease(lease_ids[0] ?? "")?.attempt.worker_id ?? "";
-  if (!state.workers.get(worker_id)?.prefetch) return ahead_of;
-  const fresh = new Map(lease_ids.map((lease_id, nth) => [lease_id, nth]));
-  const arrival = ({ attempt }: LeaseView): number => fresh.get(attempt.lease_id) ?? -1;
-  const held = state
-    .leasesOf(worker_id)
-    .filter(({ attempt }) => attempt.phase === "granted" || isPrefetched(attempt))
-    .sort((a, b) => arrival(a) - arrival(b));
-  // Earlier leases have overtaken others too, so the pool's order is not that of the grants.
-  const in_pool: LeaseView[] = [];
-  for (const lease of held) {
-    const { task, attempt } = lease;
-    const has_moved = moves(task) > 0 && !isDoubted(task);
-    const first = in_pool.find(
-      ({ task: other }) =>
-        passes(task, other) || (has_moved && task.circuit === other.circuit && ranksBefore(task, other)),
-    );
-    in_pool.splice(first === undefined ? in_pool.length : in_pool.indexOf(first), 0, lease);
-    if (first !== undefined && fresh.has(attempt.lease_id))
-      ahead_of.set(attempt.lease_id, first.attempt.lease_id);
-  }
-  return ahead_of;
+/** Whether a worker that holds both tasks should start `task` before `other`, although it has received `other` first. */
+export function overtakes(task: TaskRecord, other: TaskRecord): boolean {
+  if (passes(task, other)) return true;
+  return task.circuit === other.circuit && ranksBefore(task, other) && moves(task) > 0 && !isDoubted(task);
 }

@@ -1,9 +1,11 @@
 /** What the leader needs to know of leases beyond their records. */
 import { takesResult } from "../apply/leases.ts";
-import { overtaken } from "../apply/urgency.ts";
+import type { LeaseGrant, StartAdvice } from "../outcomes.ts";
 import type { Instant, TaskRecord } from "../records.ts";
 import type { Deadlines } from "../scheduling/deadlines.ts";
 import type { State } from "../state/state.ts";
+import type { LeaseView } from "../views.ts";
+import { advised, startAdvice } from "./start-advice.ts";
 
 export interface Running {
   /** When the circuit's oldest current attempt was granted, or began to prove. Absent: there is none. */
@@ -34,8 +36,12 @@ export class LeaseQueries {
     return this.#state.tasks.prefetched.size;
   }
 
-  overtaken(lease_ids: readonly string[]): ReadonlyMap<string, string> {
-    return overtaken(this.#state, lease_ids);
+  advised(grants: readonly LeaseGrant[]): readonly LeaseGrant[] {
+    return advised(this.#state, grants);
+  }
+
+  startAdvice(unstarted: readonly LeaseView[]): (lease: LeaseView) => StartAdvice {
+    return startAdvice(this.#state, unstarted);
   }
 
   limitOf(task: TaskRecord): number | undefined {

@@ -27,6 +27,7 @@ export interface Waiting {
   readonly deadline: Instant | undefined;
   /** The time by which the queue sorts the task. It is the submission time, but each failure after the second moves the task to the back. */
   readonly queued_at: Instant;
+  readonly has_failed: boolean;
   readonly doubted: boolean;
   /** The group of failed tasks that exclude the same workers as this one. It is undefined if no worker is excluded. */
   readonly group: RetryGroup<Waiting> | undefined;
@@ -105,6 +106,8 @@ export class WaitingQueue {
   readonly #by_age = new Map<string, Heap<Waiting>>();
   /** Tasks that wait, by circuit, including delayed ones. */
   readonly by_circuit = new Tally();
+  /** Those of them that have failed before. */
+  readonly failed = new Tally();
   /** Circuits whose tasks are not handed out. */
   readonly paused: Set<string>;
   /** The estimated memory for recording which workers are excluded from failed tasks. */
@@ -168,6 +171,7 @@ export class WaitingQueue {
       not_before,
       deadline,
       queued_at: avoiding?.queued_at ?? created_at,
+      has_failed: avoiding !== undefined,
       doubted: avoiding?.doubted === true,
       group: avoiding?.key ? this.#enterRetries(lane, avoiding.key) : undefined,
       tried_by,
@@ -176,6 +180,7 @@ export class WaitingQueue {
     lane.due[standingOf(entry)]++;
     this.#waiting.set(task_id, entry);
     this.by_circuit.add(circuit, 1);
+    if (entry.has_failed) this.failed.add(circuit, 1);
     const by_age = this.#by_age.get(circuit) ?? new Heap(waitsLonger);
     this.#by_age.set(circuit, by_age);
     by_age.push(entry);
@@ -205,6 +210,7 @@ export class WaitingQueue {
     const { circuit, lane } = entry;
     this.#waiting.delete(task_id);
     this.by_circuit.add(circuit, -1);
+    if (entry.has_failed) this.failed.add(circuit, -1);
     const lanes = this.#lanesOf(circuit);
     const { bytes } = lanes;
     lanes.leave(lane);

@@ -210,7 +210,7 @@ export function withReport(
 }
 
 /** Whether the worker has said that the proof has not begun. */
-export function isPrefetched({ phase }: AttemptRecord): boolean {
+export function isPrefetched({ phase }: Pick<AttemptRecord, "phase">): boolean {
   return phase === "waiting" || phase === "fetching";
 }
 

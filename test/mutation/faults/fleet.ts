@@ -1,7 +1,8 @@
 /** Faults in the order of prefetched tasks, and in the pool's handling of jobs. The fleet simulator alone must find each. */
 import { type Mutation, test } from "../mutation.ts";
 
-const killer = test("test/fleet-simulation/simulation.test.ts", "the fleet of seed %s keeps the invariants");
+const SEEDS = "test/fleet-simulation/simulation.test.ts";
+const killer = test(SEEDS, "the fleet of seed %s keeps the invariants");
 const INCIDENTS = "test/fleet-simulation/incidents.test.ts";
 
 export const fleet: readonly Mutation[] = [
@@ -49,8 +50,8 @@ export const fleet: readonly Mutation[] = [
     id: "urgent-job-queued-last",
     fault: "an urgent task waits behind the tasks that its pool has prefetched",
     file: "worker-sim/pool/jobs.ts",
-    before: '[...this.#jobs.keys()].indexOf(lease.ahead_of ?? "");',
-    after: "-1;",
+    before: "if (other === undefined) return;",
+    after: "return;",
     killer: test(INCIDENTS, "an urgent task reaches a pool that has prefetched another"),
   },
   {
@@ -68,5 +69,46 @@ export const fleet: readonly Mutation[] = [
     before: "!signal.aborted && (await deliverLeft(sender, spool, result))",
     after: "false",
     killer,
+  },
+  {
+    id: "halted-grant-started",
+    fault: "a grant that is repeated during a pause starts its proof",
+    file: "worker-sim/pool/job-runner.ts",
+    before: "else if (lease.halted) giveUp(job);",
+    after: "",
+    killer: test(SEEDS, "a task whose grant is repeated during a pause does not start"),
+  },
+  {
+    id: "halted-lease-started",
+    fault: "a lease that is resumed during a pause starts its proof",
+    file: "worker-sim/pool/job-runner.ts",
+    before: "if (halted) giveUpUnlessBegun(job);",
+    after: "",
+    killer: test(SEEDS, "a task whose lease is resumed during a pause does not start"),
+  },
+  {
+    id: "order-not-corrected",
+    fault: "a pool keeps the wrong order in which its leases have arrived",
+    file: "worker-sim/pool/job-runner.ts",
+    before: "jobs.putAhead(job, ahead_of);",
+    after: "",
+    killer: test(SEEDS, "an urgent task goes first although the lease that it should overtake is gone"),
+  },
+  {
+    id: "crash-taken-for-timeout",
+    fault: "a new leader spends an attempt of a task whose worker has crashed",
+    file: "src/replica/leader/worker-liveness.ts",
+    before: " || (inherited && heard_at <= this.#startedAt)",
+    after: "",
+    killer: test(SEEDS, "a new leader does not take a crashed worker for a slow one"),
+  },
+  {
+    id: "retry-left-to-loaded",
+    fault:
+      "a machine idles beside a failed task, because the task ahead of it is left to a machine with the key",
+    file: "src/state-machine/apply/key-loads.ts",
+    before: " || has_retries",
+    after: "",
+    killer: test(SEEDS, "an idle machine loads a key for a failed task that is behind others"),
   },
 ];

@@ -1,0 +1,48 @@
+/** Advises a worker in which order to start its leases, and which of them not to start. */
+import { isHalted } from "../apply/prefetching.ts";
+import { overtakes } from "../apply/urgency.ts";
+import type { LeaseGrant, StartAdvice } from "../outcomes.ts";
+import type { State } from "../state/state.ts";
+import { isPrefetched } from "../state/task-lifecycle.ts";
+import type { LeaseView } from "../views.ts";
+
+/**
+ * Returns a function that gives the advice for any lease of one worker.
+ * @param unstarted the worker's leases whose proofs have not begun, in the order in which it holds or receives them
+ */
+export function startAdvice(
+  state: State,
+  unstarted: readonly LeaseView[],
+): (lease: LeaseView) => StartAdvice {
+  const overtaken = new Map<string, string>();
+  const order: LeaseView[] = [];
+  for (const lease of unstarted) {
+    const first = order.find(({ task }) => overtakes(lease.task, task));
+    order.splice(first === undefined ? order.length : order.indexOf(first), 0, lease);
+    if (first !== undefined) overtaken.set(lease.attempt.lease_id, first.attempt.lease_id);
+  }
+  return ({ task, attempt }) => {
+    const ahead_of = overtaken.get(attempt.lease_id);
+    // A worker that reports no phases starts each task at once.
+    const halted = attempt.phase !== undefined && isHalted(state, task, attempt.worker_id);
+    return { ...(ahead_of && { ahead_of }), ...(halted && { halted }) };
+  };
+}
+
+/** Adds the advice to the leases of one answer. It assumes that the worker has received all its other leases. */
+export function advised(state: State, grants: readonly LeaseGrant[]): readonly LeaseGrant[] {
+  const first = state.lease(grants[0]?.lease_id ?? "")?.attempt;
+  if (first === undefined) return grants;
+  const fresh = new Map(grants.map(({ lease_id }, nth) => [lease_id, nth]));
+  const arrival = ({ attempt }: LeaseView): number => fresh.get(attempt.lease_id) ?? -1;
+  const held = state.workers.get(first.worker_id)?.prefetch ? state.leasesOf(first.worker_id) : [];
+  const unstarted = held.filter(({ attempt }) => attempt.phase === "granted" || isPrefetched(attempt));
+  const adviceFor = startAdvice(
+    state,
+    unstarted.sort((a, b) => arrival(a) - arrival(b)),
+  );
+  return grants.map((grant) => {
+    const lease = state.lease(grant.lease_id);
+    return { ...grant, ...(lease && adviceFor(lease)) };
+  });
+}
