@@ -26,6 +26,8 @@ export default defineConfig({
     testTimeout: 60_000,
     hookTimeout: 60_000,
     maxWorkers: 1,
+    // One failed test has found the fault.
+    bail: MUTATION === undefined ? 0 : 1,
     // The cache key does not include the fault.
     fsModuleCache: false,
   },
