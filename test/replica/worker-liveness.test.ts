@@ -336,6 +336,16 @@ describe("a lease", () => {
     expect(machine.task("b")).toMatchObject({ status: "pending", attempts: [{ outcome: "worker-lost" }] });
   });
 
+  test("spends no attempt if only the socket of its vanished machine is still open at its time limit", () => {
+    machine.submit({ task_id: "b", max_runtime_ms: 1.5 * LEASE_MS, max_attempts: 1 });
+    machine.grant("w", 1);
+    for (let now = START; now <= START + 2 * LEASE_MS; now += 100) {
+      liveness.heard("w", "boot-1", now);
+      apply(liveness.due(now), now);
+    }
+    expect(machine.task("b")).toMatchObject({ status: "pending", attempts_spent: 0 });
+  });
+
   test("that has exceeded its time limit in silence times out when its worker is heard again", () => {
     machine.submit({ task_id: "b", max_runtime_ms: LEASE_MS });
     machine.grant("w", 1);

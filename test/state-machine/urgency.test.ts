@@ -271,17 +271,22 @@ test.each([
   },
 );
 
-test("an idle worker loads a key while a task that has failed waits behind another", () => {
-  const fleet = new Fleet();
-  fleet.measure("merkle", 2_000);
-  fleet.join("loaded", 0);
-  fleet.add("failed");
-  fleet.fail(fleet.pull("loaded", 1)[0] ?? "", "loaded");
-  fleet.add("a b", { priority: 5 });
-  fleet.beat("loaded", { [fleet.pull("loaded", 1)[0] ?? ""]: "proving" });
-  fleet.join("idle");
-  expect(fleet.pull("idle", 1, { merkle: 60_000 })).toEqual(["b.1"]);
-});
+test.each([
+  { failed_by: "loaded", takes: ["b.1"] },
+  { failed_by: "idle", takes: [] },
+])(
+  "an idle worker loads a key if it can take a failed task that waits behind another: %j",
+  ({ failed_by, takes }) => {
+    const fleet = new Fleet();
+    fleet.measure("merkle", 2_000);
+    for (const worker_id of ["loaded", "idle"]) fleet.join(worker_id, 0);
+    fleet.add("failed");
+    fleet.fail(fleet.pull(failed_by, 1)[0] ?? "", failed_by);
+    fleet.add("a b", { priority: 5 });
+    fleet.beat("loaded", { [fleet.pull("loaded", 1)[0] ?? ""]: "proving" });
+    expect(fleet.pull("idle", 1, { merkle: 60_000 })).toEqual(takes);
+  },
+);
 
 // The leader proposes a grant again at once if it was empty although the preview found a task.
 test.each([

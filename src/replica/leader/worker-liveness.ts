@@ -362,13 +362,15 @@ export class WorkerLiveness {
 
   /**
    * When a lease that is overdue at `now` may time out. A proof that was finished while there was no leader comes first. Undefined unless
-   * this leader has heard the worker within a lease period: a silent worker may have crashed, which must not cost its task an attempt.
+   * this leader has had a heartbeat within a lease period, because a crash must not cost the task an attempt. An open socket does not
+   * count, since it outlasts a machine that has lost power.
    */
   #timeOutAt(lease_id: string, now: Instant): Instant | undefined {
     const { granted_at = 0, worker_id = "" } = this.#stateMachine.lease(lease_id)?.attempt ?? {};
     const inherited = granted_at < this.#startedAt;
-    const heard_at = this.#watched.get(worker_id)?.heard_at ?? now;
-    if (now >= heard_at + this.#lease_ms || (inherited && heard_at <= this.#startedAt)) return undefined;
+    const heartbeat_at = Math.max(granted_at, this.#watched.get(worker_id)?.heartbeat_at ?? 0);
+    if (now >= heartbeat_at + this.#lease_ms || (inherited && heartbeat_at <= this.#startedAt))
+      return undefined;
     return inherited ? Math.max(now, this.#startedAt + this.#repeat_ms) : now;
   }
 

@@ -266,7 +266,7 @@ export const workerRoutes: readonly Route[] = [
     tag: "Provers",
     summary: "Stop assigning tasks to a worker",
     description: "The id of a pool also drains the workers of its commands.",
-    responses: { 200: { description: "The worker finishes the tasks that it has.", body: draining } },
+    responses: { 200: { description: "The worker finishes the proofs that it has begun.", body: draining } },
     problems: ["worker-unknown", "not-owner", ...WRITE_PROBLEMS],
     handle: async (context, { params: { worker_id } }) => {
       const drained = await propose(context, { type: "drain-worker", worker_id }, "done");

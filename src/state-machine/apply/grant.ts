@@ -10,7 +10,7 @@ import type { State } from "../state/state.ts";
 import { assign, currentAttempt, leaseGrant } from "../state/task-lifecycle.ts";
 import type { LeaseView } from "../views.ts";
 import { type Candidate, Candidates } from "./candidates.ts";
-import { type Asking, leavesToLoaded } from "./key-loads.ts";
+import { type Asking, leavesToLoaded, loadsForRetry } from "./key-loads.ts";
 import { giveBack, mayLease, recallable } from "./prefetching.ts";
 import { betterPrefetched } from "./urgency.ts";
 import { assignableSlots, recordGrant } from "./worker-pauses.ts";
@@ -109,7 +109,9 @@ function allowedOf(
 ): readonly Candidate[] {
   const prefetches = taken.length >= state.capacity.idleSlots(asking.worker);
   const mayTake = ({ circuit, task }: Candidate): boolean =>
-    mayLease(state, asking.worker, circuit, taken) && !leavesToLoaded(state, asking, task, prefetches);
+    mayLease(state, asking.worker, circuit, taken) &&
+    (!leavesToLoaded(state, asking, task, prefetches) ||
+      (!prefetches && loadsForRetry(state, asking, circuit)));
   // A free slot takes a doubted task rather than idle. A prefetched one could be refused its start, again and again.
   return prefetches ? candidates.all().filter(mayTake) : candidates.all(mayTake);
 }

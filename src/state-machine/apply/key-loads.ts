@@ -2,6 +2,7 @@
 import type { ChangeCosts } from "../commands.ts";
 import type { Instant, TaskRecord, WorkerRecord } from "../records.ts";
 import { RULE } from "../rules.ts";
+import { doubtedFor } from "../scheduling/avoidance.ts";
 import { changeMs } from "../scheduling/fair-share.ts";
 import { needsOf } from "../scheduling/needs.ts";
 import type { State } from "../state/state.ts";
@@ -34,9 +35,7 @@ export function leavesToLoaded(
   const waiting = state.rules >= RULE.countsPrefetchedForLoads ? prefetched.by_circuit.get(circuit) : 0;
   const ahead = unstarted + Math.max(0, waiting - state.capacity.leases(worker.worker_id).size);
   const may_be_sooner = ahead * usual_ms <= (leased.get(circuit) - waiting) * (own_ms + usual_ms);
-  // The workers that have the key may be unable to prove a task that has failed, wherever in the queue it is.
-  const has_retries = state.rules >= RULE.loadsForRetries && state.tasks.queue.failed.get(circuit) > 0;
-  if (!may_be_sooner || task.failing !== undefined || has_retries) return false;
+  if (!may_be_sooner || task.failing !== undefined) return false;
   const free_in: number[] = [];
   for (const other of state.capacity.serving(circuit, needsOf(task))) {
     if (other.worker_id === worker.worker_id) continue;
@@ -55,6 +54,12 @@ export function leavesToLoaded(
   const [before, slots] = [Math.max(0, unstarted - 1), free_in.length];
   const slot_ms = free_in.sort((a, b) => a - b)[before % slots];
   return slot_ms !== undefined && slot_ms + Math.floor(before / slots) * usual_ms < own_ms;
+}
+
+/** Whether a failed task in the circuit's queue needs this worker to load the key, because the workers that have it may be unable to prove it. */
+export function loadsForRetry(state: State, { worker, now }: Asking, circuit: string): boolean {
+  if (state.rules < RULE.loadsForRetries) return false;
+  return state.tasks.queue.hasRetryFor(circuit, now, worker, doubtedFor(worker, now) !== "withheld");
 }
 
 /** {@link leavesToLoaded} for a free slot and many tasks. Each answer reads the whole fleet, so tasks that are alike share one. */

@@ -2,6 +2,8 @@
 import { isHalted } from "../apply/prefetching.ts";
 import { overtakes } from "../apply/urgency.ts";
 import type { LeaseGrant, StartAdvice } from "../outcomes.ts";
+import type { TaskRecord } from "../records.ts";
+import { ranksBefore } from "../scheduling/prefetched.ts";
 import type { State } from "../state/state.ts";
 import { isPrefetched } from "../state/task-lifecycle.ts";
 import type { LeaseView } from "../views.ts";
@@ -16,8 +18,11 @@ export function startAdvice(
 ): (lease: LeaseView) => StartAdvice {
   const overtaken = new Map<string, string>();
   const order: LeaseView[] = [];
+  // A task that ranks after all earlier ones overtakes none. That is the usual case, and it needs no search.
+  let last: TaskRecord | undefined;
   for (const lease of unstarted) {
-    const first = order.find(({ task }) => overtakes(lease.task, task));
+    if (last === undefined || ranksBefore(last, lease.task)) last = lease.task;
+    const first = last === lease.task ? undefined : order.find(({ task }) => overtakes(lease.task, task));
     order.splice(first === undefined ? order.length : order.indexOf(first), 0, lease);
     if (first !== undefined) overtaken.set(lease.attempt.lease_id, first.attempt.lease_id);
   }

@@ -27,7 +27,6 @@ export interface Waiting {
   readonly deadline: Instant | undefined;
   /** The time by which the queue sorts the task. It is the submission time, but each failure after the second moves the task to the back. */
   readonly queued_at: Instant;
-  readonly has_failed: boolean;
   readonly doubted: boolean;
   /** The group of failed tasks that exclude the same workers as this one. It is undefined if no worker is excluded. */
   readonly group: RetryGroup<Waiting> | undefined;
@@ -106,8 +105,6 @@ export class WaitingQueue {
   readonly #by_age = new Map<string, Heap<Waiting>>();
   /** Tasks that wait, by circuit, including delayed ones. */
   readonly by_circuit = new Tally();
-  /** Those of them that have failed before. */
-  readonly failed = new Tally();
   /** Circuits whose tasks are not handed out. */
   readonly paused: Set<string>;
   /** The estimated memory for recording which workers are excluded from failed tasks. */
@@ -171,7 +168,6 @@ export class WaitingQueue {
       not_before,
       deadline,
       queued_at: avoiding?.queued_at ?? created_at,
-      has_failed: avoiding !== undefined,
       doubted: avoiding?.doubted === true,
       group: avoiding?.key ? this.#enterRetries(lane, avoiding.key) : undefined,
       tried_by,
@@ -180,7 +176,6 @@ export class WaitingQueue {
     lane.due[standingOf(entry)]++;
     this.#waiting.set(task_id, entry);
     this.by_circuit.add(circuit, 1);
-    if (entry.has_failed) this.failed.add(circuit, 1);
     const by_age = this.#by_age.get(circuit) ?? new Heap(waitsLonger);
     this.#by_age.set(circuit, by_age);
     by_age.push(entry);
@@ -210,7 +205,6 @@ export class WaitingQueue {
     const { circuit, lane } = entry;
     this.#waiting.delete(task_id);
     this.by_circuit.add(circuit, -1);
-    if (entry.has_failed) this.failed.add(circuit, -1);
     const lanes = this.#lanesOf(circuit);
     const { bytes } = lanes;
     lanes.leave(lane);
@@ -265,12 +259,23 @@ export class WaitingQueue {
    * @param doubted whether tasks that have failed twice are included
    */
   pop(circuit: string, now: Instant, worker: WorkerRecord, doubted = true): Waiting | undefined {
+    return this.#pop(circuit, now, { worker, doubted, rules: this.#rules }, false);
+  }
+
+  /** Whether the worker can take a due task of the circuit that has failed twice, or from which another worker is excluded. */
+  hasRetryFor(circuit: string, now: Instant, worker: WorkerRecord, doubted: boolean): boolean {
+    const entry = this.#pop(circuit, now, { worker, doubted, rules: this.#rules }, true);
+    if (entry === undefined) return false;
+    this.restore(entry, now);
+    return (entry.deadline ?? Infinity) > now;
+  }
+
+  #pop(circuit: string, now: Instant, asker: Asker, only_retries: boolean): Waiting | undefined {
     this.#promote(now);
     const lanes = this.#lanes.get(circuit);
     if (lanes === undefined || this.paused.has(circuit)) return undefined;
-    const met = lanes.metBy(worker);
     for (;;) {
-      const first = this.#first(circuit, lanes, met, { worker, doubted, rules: this.#rules });
+      const first = this.#first(circuit, lanes, asker, only_retries);
       if (first === undefined) return undefined;
       (first.group ?? first.lane).ready.pop();
       first.queued = false;
@@ -280,7 +285,8 @@ export class WaitingQueue {
     }
   }
 
-  #first(circuit: string, lanes: Lanes<Waiting>, met: readonly string[], asker: Asker): Waiting | undefined {
+  #first(circuit: string, lanes: Lanes<Waiting>, asker: Asker, only_retries: boolean): Waiting | undefined {
+    const met = lanes.metBy(asker.worker);
     const fleet = this.#fleet;
     for (const tenant of lanes.line) {
       let first: Waiting | undefined;
@@ -293,7 +299,8 @@ export class WaitingQueue {
           () => fleet.rivals(circuit, needs),
           this.#topOf,
         );
-        first = this.#earlier(this.#earlier(first, this.#top(lane.ready)), retry);
+        if (!only_retries) first = this.#earlier(first, this.#top(lane.ready));
+        first = this.#earlier(first, retry);
       }
       if (first !== undefined) return first;
     }

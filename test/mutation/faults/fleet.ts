@@ -98,7 +98,7 @@ export const fleet: readonly Mutation[] = [
     id: "crash-taken-for-timeout",
     fault: "a new leader spends an attempt of a task whose worker has crashed",
     file: "src/replica/leader/worker-liveness.ts",
-    before: " || (inherited && heard_at <= this.#startedAt)",
+    before: " || (inherited && heartbeat_at <= this.#startedAt)",
     after: "",
     killer: test(SEEDS, "a new leader does not take a crashed worker for a slow one"),
   },
@@ -107,8 +107,8 @@ export const fleet: readonly Mutation[] = [
     fault:
       "a machine idles beside a failed task, because the task ahead of it is left to a machine with the key",
     file: "src/state-machine/apply/key-loads.ts",
-    before: " || has_retries",
-    after: "",
+    before: "state.rules < RULE.loadsForRetries",
+    after: "true",
     killer: test(SEEDS, "an idle machine loads a key for a failed task that is behind others"),
   },
 ];
