@@ -24,8 +24,12 @@ const [first, last, rules] = [values.seed, values.to ?? values.seed, values.rule
   number,
   number,
 ];
-if (![first, last, rules].every(Number.isInteger))
-  throw new Error("--seed, --to and --rules take whole numbers");
+if (![first, last, rules].every(Number.isInteger) || last < first || rules > RULES_VERSION) {
+  console.error(
+    `--seed, --to and --rules take whole numbers. --to is at least --seed, and --rules at most ${RULES_VERSION}.`,
+  );
+  process.exit(2);
+}
 
 let broken = 0;
 let entries = 0;
