@@ -346,13 +346,14 @@ describe("a lease", () => {
     expect(machine.task("b")).toMatchObject({ status: "pending", attempts_spent: 0 });
   });
 
-  test("that has exceeded its time limit in silence times out when its worker is heard again", () => {
+  test("that has exceeded its time limit in silence lasts one more heartbeat interval when its worker returns", () => {
     machine.submit({ task_id: "b", max_runtime_ms: LEASE_MS });
     machine.grant("w", 1);
     const now = START + 1.5 * LEASE_MS;
     expect(apply(liveness.due(now), now)).toEqual([state("suspect")]);
     apply(beat(now, ["a.1", "b.1"]).propose, now);
-    expect(liveness.due(now)).toEqual([expire("b.1", "timed-out")]);
+    expect(liveness.due(now + THIRD - 1)).toEqual([]);
+    expect(liveness.due(now + THIRD)).toEqual([expire("b.1", "timed-out")]);
   });
 
   test("whose timeout was not applied before its worker fell silent does not keep the leader busy", () => {

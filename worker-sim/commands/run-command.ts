@@ -19,6 +19,8 @@ import { followProcesses } from "./program-processes.ts";
 export const RESULT_BYTES_MAX = 4_000_000;
 const DISK_EVERY_MS = 500;
 const LIMIT_EVERY_MS = 5_000;
+/** A timer that fires this late shows that the pool itself was frozen, for example by swapping. */
+const FROZEN_MS = 1_000;
 /** More files than this count as a full disk: to look at them all takes too long. */
 const FILES_MAX = 100_000;
 /** What a command has written is read to its end, unless a process that cannot be found holds the pipe open. */
@@ -187,12 +189,15 @@ export async function withinLimits<Result>(
   signal.addEventListener("abort", abort, { once: true });
   const began = performance.now();
   let timer: NodeJS.Timeout | undefined;
-  function watchTime(): void {
-    const left_ms = began + (runtimeLimit?.() ?? Infinity) - performance.now();
-    if (left_ms <= 0) stop("timed-out");
-    else timer = setTimeout(watchTime, Math.min(left_ms, LIMIT_EVERY_MS));
+  function watchTime(due_at: number): void {
+    const now = performance.now();
+    const left_ms = began + (runtimeLimit?.() ?? Infinity) - now;
+    // The program may have finished while the pool was frozen, so the pool first gets time to see its result.
+    const wait_ms = now - due_at > FROZEN_MS ? LIMIT_EVERY_MS : Math.min(left_ms, LIMIT_EVERY_MS);
+    if (wait_ms <= 0) stop("timed-out");
+    else timer = setTimeout(watchTime, wait_ms, now + wait_ms);
   }
-  watchTime();
+  watchTime(began);
   const watching = watchDisk(directories, disk_bytes_max, over.signal, () => stop("disk-limit"));
   const peak = program.memory.peakUntil(over.signal);
   const result = await work;

@@ -28,6 +28,8 @@ interface WatchedWorker {
   /** The last sign of life: a heartbeat, a pull or an open socket. */
   heard_at: Instant;
   heartbeat_at: Instant;
+  /** When heartbeats last began again after a gap of a lease period. */
+  returned_at: Instant;
   /** Current leases that heartbeats leave out, and since when. */
   readonly omitted: Map<string, Instant>;
   /** The progress of each lease, as the last heartbeat reported it. */
@@ -87,6 +89,7 @@ export class WorkerLiveness {
     if (worker.boot_id !== boot_id) return bootSuperseded(worker_id);
     const watched = this.#watch(worker, now);
     watched.heard_at = now;
+    if (now >= watched.heartbeat_at + this.#lease_ms) watched.returned_at = now;
     watched.heartbeat_at = now;
 
     const propose: CommandBody[] = [];
@@ -299,6 +302,7 @@ export class WorkerLiveness {
       registered_at,
       heard_at: now,
       heartbeat_at: before?.heartbeat_at ?? now,
+      returned_at: before?.returned_at ?? 0,
       omitted: before?.omitted ?? new Map(),
       progress: before?.progress ?? new Map(),
       change_ms: before?.change_ms,
@@ -361,16 +365,20 @@ export class WorkerLiveness {
   }
 
   /**
-   * When a lease that is overdue at `now` may time out. A proof that was finished while there was no leader comes first. Undefined unless
-   * this leader has had a heartbeat within a lease period, because a crash must not cost the task an attempt. An open socket does not
-   * count, since it outlasts a machine that has lost power.
+   * When a lease that is overdue at `now` may time out. A proof that was finished while there was no leader, or while its worker was
+   * silent, gets a heartbeat interval to arrive. Undefined unless this leader has had a heartbeat within a lease period, because a crash
+   * must not cost the task an attempt. An open socket does not count, since it outlasts a machine that has lost power.
    */
   #timeOutAt(lease_id: string, now: Instant): Instant | undefined {
     const { granted_at = 0, worker_id = "" } = this.#stateMachine.lease(lease_id)?.attempt ?? {};
     const inherited = granted_at < this.#startedAt;
-    const heartbeat_at = Math.max(granted_at, this.#watched.get(worker_id)?.heartbeat_at ?? 0);
-    if (now >= heartbeat_at + this.#lease_ms || (inherited && heartbeat_at <= this.#startedAt))
+    const { heartbeat_at = 0, returned_at = 0 } = this.#watched.get(worker_id) ?? {};
+    if (
+      now >= Math.max(heartbeat_at, granted_at) + this.#lease_ms ||
+      (inherited && heartbeat_at <= this.#startedAt)
+    )
       return undefined;
+    if (returned_at >= granted_at + this.#lease_ms) return Math.max(now, returned_at + this.#repeat_ms);
     return inherited ? Math.max(now, this.#startedAt + this.#repeat_ms) : now;
   }
 

@@ -1,6 +1,6 @@
 /** Scripts that print what real provers print when they fail, and what the pool makes of it. */
 import { randomUUID } from "node:crypto";
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from "vitest";
@@ -228,6 +228,32 @@ test.runIf(process.platform === "linux")(
     expect(await peak("small")).toBeLessThan(2e7);
   },
 );
+
+test("a result that was finished while the pool was frozen is kept, although the time limit has passed since", async () => {
+  const [began, goes_on, done] = ["began", "goes-on", "done"].map((name) => join(root, name)) as [
+    string,
+    string,
+    string,
+  ];
+  const script = 'touch "$1"; until [ -e "$2" ]; do sleep 0.02; done; printf whole > "$0"; touch "$3"';
+  const { prover } = serve({ run: ["sh", "-c", script, "{output}", began, goes_on, done] });
+  const since = performance.now();
+  let frozen_at: number | undefined;
+  const proved = prover.prove({
+    ...{ circuit: "c", task_id: "t", input: {} },
+    // The limit passes during the freeze, however long the command takes to start.
+    get max_runtime_ms() {
+      return (frozen_at ?? performance.now()) - since + 100;
+    },
+  });
+  await expect.poll(() => existsSync(began), { timeout: 30_000 }).toBe(true);
+  frozen_at = performance.now();
+  writeFileSync(goes_on, "");
+  const thaws_at = frozen_at + (frozen_at - since) + 1_500;
+  while (!existsSync(done) || performance.now() < thaws_at)
+    Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 20);
+  expect(readFileSync((await proved).output ?? "", "utf8")).toBe("whole");
+});
 
 test("a script beside the provers file needs {folder}, and no task is taken without it", async () => {
   written("", "prove.sh");
