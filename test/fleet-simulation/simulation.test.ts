@@ -2,7 +2,7 @@
 import { expect, test } from "vitest";
 import { scenarioOf } from "./scenario.ts";
 import { simulate } from "./simulation.ts";
-import { fault, HOUR, MINUTE, many, NEVER, scenarioFrom } from "./stories.ts";
+import { fault, HOUR, LARGE, MINUTE, many, NEVER, scenarioFrom } from "./stories.ts";
 
 const SEEDS = [
   ...Array.from({ length: 30 }, (_, nth) => nth + 1),
@@ -63,6 +63,16 @@ test("by rules 10, the simulator finds a machine that leaves a last attempt to a
   const story = { machines, tasks: [{ proof_ms: MINUTE }], lease_ms: MINUTE, until: HOUR };
   const { violations } = await simulate(scenarioFrom(story), { rules: 10 });
   expect(violations[0]).toMatchObject({ invariant: "works" });
+});
+
+test("a machine that has lacked memory leaves the task to a busy one that has not", async () => {
+  const story = { machines: [{}, { memory: 1 }], tasks: many(3, { proof_ms: HOUR, ...LARGE }) };
+  const { tasks, ends } = await simulate(scenarioFrom(story));
+  const tries = tasks.map(
+    ([, { attempts }]) => attempts.filter(({ worker_id }) => worker_id === "m1").length,
+  );
+  expect(Math.max(...tries)).toBe(1);
+  expect(ends.completed).toBe(3);
 });
 
 test("the same seed gives the same run", async () => {

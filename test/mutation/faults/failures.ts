@@ -61,7 +61,10 @@ export const failures: readonly Mutation[] = [
     file: "src/state-machine/scheduling/avoidance.ts",
     before: "(one.lacks_memory || overdue_at !== undefined)",
     after: "overdue_at !== undefined",
-    killer: incident("the large machine is busy for two days, beside a small one"),
+    killer: test(
+      "test/fleet-simulation/simulation.test.ts",
+      "a machine that has lacked memory leaves the task to a busy one that has not",
+    ),
   },
   {
     id: "round-leaves-nothing",

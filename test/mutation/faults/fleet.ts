@@ -98,8 +98,8 @@ export const fleet: readonly Mutation[] = [
     id: "crash-taken-for-timeout",
     fault: "a new leader spends an attempt of a task whose worker has crashed",
     file: "src/replica/leader/worker-liveness.ts",
-    before: " || (inherited && heartbeat_at <= this.#startedAt)",
-    after: "",
+    before: "inherited && heartbeat_at <= this.#startedAt",
+    after: "false",
     killer: test(SEEDS, "a new leader does not take a crashed worker for a slow one"),
   },
   {
