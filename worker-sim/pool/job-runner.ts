@@ -128,6 +128,7 @@ export function createJobRunner(options: JobRunnerOptions): JobRunner {
   const room = () =>
     Math.min(machine.room(NO_DEMAND), ...prover.circuits.map(({ name }) => machine.room(memoryOf(name))));
   const isUnstarted = ({ state }: Job) => state === "fetching" || state === "waiting";
+  const isBeforeProof = (job: Job) => isUnstarted(job) || job.state === "starting";
   const hasEnded = ({ state }: Job) => state === "delivering" || state === "reporting";
   const stalled = () => jobs.all.filter((job) => job.stalled === "server").length;
 
@@ -169,8 +170,10 @@ export function createJobRunner(options: JobRunnerOptions): JobRunner {
     track(giveBack(delivery, job.lease));
   }
 
-  function giveUpUnlessBegun(job: Job): void {
-    if (isUnstarted(job) || job.state === "starting") giveUp(job);
+  function halt(job: Job): void {
+    const { task_id, lease_id } = job.lease;
+    log("told to stop", { task_id, lease_id, directive: "halted" });
+    giveUp(job);
   }
 
   /**
@@ -472,7 +475,7 @@ export function createJobRunner(options: JobRunnerOptions): JobRunner {
       const redelivery = spool?.redeliveries.get(task_id);
       if (kept !== undefined) track(deliver(job, kept));
       else if (redelivery !== undefined) track(awaitRedelivery(job, redelivery));
-      else if (lease.halted) giveUp(job);
+      else if (lease.halted) halt(job);
       else track(proveAndDeliver(job));
     }
     return fresh;
@@ -512,7 +515,7 @@ export function createJobRunner(options: JobRunnerOptions): JobRunner {
           result !== undefined &&
           spool?.isWritten(result) === true;
         jobs.putAhead(job, ahead_of);
-        if (halted) giveUpUnlessBegun(job);
+        if (halted && isBeforeProof(job)) halt(job);
         const verdict = afterDirective(directive, job.founding_id === founding_id);
         if (verdict === "drop") job.cancel.abort();
         if (verdict === "go-on" || hasEnded(job) || job.abort.signal.aborted) continue;
@@ -530,7 +533,7 @@ export function createJobRunner(options: JobRunnerOptions): JobRunner {
     close() {
       closed = true;
       spool?.retryNow();
-      for (const job of jobs.all) giveUpUnlessBegun(job);
+      for (const job of jobs.all) if (isBeforeProof(job)) giveUp(job);
     },
     abandon() {
       spool?.retryNow();
