@@ -336,6 +336,31 @@ describe("a lease", () => {
     expect(machine.task("b")).toMatchObject({ status: "pending", attempts: [{ outcome: "worker-lost" }] });
   });
 
+  test("of a worker that crashes just before the time limit does not fail the task on its last attempt", () => {
+    machine.submit({ task_id: "b", max_runtime_ms: THIRD + 1, max_attempts: 1 });
+    machine.grant("w", 1);
+    apply(beat(START + THIRD, ["a.1", "b.1"]).propose, START + THIRD);
+    for (let now = START + THIRD; now <= START + 3 * LEASE_MS; now += 100) {
+      apply(liveness.due(now), now);
+      expect(liveness.nextDue ?? Infinity).toBeGreaterThan(now);
+    }
+    expect(machine.task("b")).toMatchObject({ status: "pending", attempts: [{ outcome: "worker-lost" }] });
+  });
+
+  test.each([
+    ["lists it", ["a.1", "b.1"], "failed", "timed-out"],
+    ["has never received it", ["a.1"], "pending", "missing"],
+  ])("for the last attempt ends after its time limit if its worker %s", (_, listed, status, outcome) => {
+    machine.submit({ task_id: "b", max_runtime_ms: 1, max_attempts: 1 });
+    machine.grant("w", 1);
+    for (let now = START + THIRD; now <= START + 2 * LEASE_MS; now += THIRD) {
+      apply(beat(now, listed).propose, now);
+      apply(liveness.due(now), now);
+    }
+    const ended_at = START + THIRD + (outcome === "missing" ? LEASE_MS : 0);
+    expect(machine.task("b")).toMatchObject({ status, attempts: [{ outcome, ended_at }] });
+  });
+
   test("spends no attempt if only the socket of its vanished machine is still open at its time limit", () => {
     machine.submit({ task_id: "b", max_runtime_ms: 1.5 * LEASE_MS, max_attempts: 1 });
     machine.grant("w", 1);

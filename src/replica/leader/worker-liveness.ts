@@ -368,11 +368,18 @@ export class WorkerLiveness {
    * When a lease that is overdue at `now` may time out. A proof that was finished while there was no leader, or while its worker was
    * silent, gets a heartbeat interval to arrive. Undefined unless this leader has had a heartbeat within a lease period, because a crash
    * must not cost the task an attempt. An open socket does not count, since it outlasts a machine that has lost power.
+   * A timeout of the last attempt fails the task, so it needs a heartbeat that has listed the lease after its time limit.
    */
   #timeOutAt(lease_id: string, now: Instant): Instant | undefined {
-    const { granted_at = 0, worker_id = "" } = this.#stateMachine.lease(lease_id)?.attempt ?? {};
+    const lease = this.#stateMachine.lease(lease_id);
+    if (lease === undefined) return undefined;
+    const { granted_at, worker_id } = lease.attempt;
     const inherited = granted_at < this.#startedAt;
-    const { heartbeat_at = 0, returned_at = 0 } = this.#watched.get(worker_id) ?? {};
+    const { heartbeat_at = 0, returned_at = 0, omitted } = this.#watched.get(worker_id) ?? {};
+    const is_last = lease.task.attempts_spent + 1 >= lease.task.max_attempts;
+    const is_confirmed =
+      this.#stateMachine.leases.deadlines.isOverdue(lease_id, heartbeat_at) && !omitted?.has(lease_id);
+    if (is_last && !is_confirmed) return undefined;
     if (
       now >= Math.max(heartbeat_at, granted_at) + this.#lease_ms ||
       (inherited && heartbeat_at <= this.#startedAt)

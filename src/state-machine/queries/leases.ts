@@ -22,7 +22,7 @@ export class LeaseQueries {
   }
 
   /** The current leases by the end of their task's `max_runtime_ms`. */
-  get deadlines(): Pick<Deadlines, "overdue" | "nextAfter"> {
+  get deadlines(): Pick<Deadlines, "overdue" | "isOverdue" | "nextAfter"> {
     return this.#state.tasks.deadlines;
   }
 

@@ -32,6 +32,10 @@ export class Deadlines {
     return this.#heap.peek();
   }
 
+  isOverdue(key: string, now: Instant): boolean {
+    return (this.#at.get(key) ?? Infinity) <= now;
+  }
+
   /** Keys of the deadlines up to `now`, sorted. */
   overdue(now: Instant): readonly string[] {
     const found = new Set<string>();

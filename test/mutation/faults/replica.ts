@@ -109,6 +109,17 @@ export const replica: readonly Mutation[] = [
     ),
   },
   {
+    id: "crash-ends-last-attempt",
+    fault: "a crash just before the time limit fails a task",
+    file: "src/replica/leader/worker-liveness.ts",
+    before: "is_last && !is_confirmed",
+    after: "is_last && !is_confirmed && false",
+    killer: test(
+      "test/replica/worker-liveness.test.ts",
+      "of a worker that crashes just before the time limit does not fail the task on its last attempt",
+    ),
+  },
+  {
     id: "queue-unbounded-bytes",
     fault: "commands that wait fill the memory of the leader",
     file: "src/replica/consensus/proposal-queue.ts",
