@@ -329,7 +329,7 @@ describe("a lease", () => {
     ["the same leader", START],
     ["a new leader", START + LEASE_MS],
   ])("of a crashed worker spends no attempt when its time limit passes under %s", (_, elected) => {
-    machine.submit({ task_id: "b", max_runtime_ms: 1.5 * LEASE_MS, max_attempts: 1 });
+    machine.submit({ task_id: "b", max_runtime_ms: 1.5 * LEASE_MS });
     machine.grant("w", 1);
     lead(elected);
     for (let now = elected; now <= elected + 2 * LEASE_MS; now += 100) apply(liveness.due(now), now);
@@ -362,7 +362,7 @@ describe("a lease", () => {
   });
 
   test("spends no attempt if only the socket of its vanished machine is still open at its time limit", () => {
-    machine.submit({ task_id: "b", max_runtime_ms: 1.5 * LEASE_MS, max_attempts: 1 });
+    machine.submit({ task_id: "b", max_runtime_ms: 1.5 * LEASE_MS });
     machine.grant("w", 1);
     for (let now = START; now <= START + 2 * LEASE_MS; now += 100) {
       liveness.heard("w", "boot-1", now);
