@@ -47,7 +47,9 @@ async function speedRound(
   const sha256 = keys.reduce((hash) => hash.update(part), createHash("sha256")).digest("hex");
   const source: FileSource = {
     size: PART * SPEED_PARTS,
-    slice: () => ({ arrayBuffer: async () => part.buffer }),
+    slice: (start, end) => ({
+      arrayBuffer: async () => part.buffer.slice(start % PART, (start % PART) + end - start),
+    }),
   };
   const left = keys.values();
   const put = async (): Promise<void> => {

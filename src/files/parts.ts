@@ -9,6 +9,8 @@ import { type ByteRange, type Bytes, type FileStore, KEYS_MAX } from "./store.ts
 declare const FixedLengthStream: new (bytes: number) => TransformStream<Uint8Array, Uint8Array>;
 
 const WATCH_MS = 1_000;
+/** The runtime's own chunks are so small that copying them halves the speed. Each part in progress holds two buffers of this size. */
+const COPY_BYTES = 2 ** 16;
 
 export type StoredFile = Pick<FileRecord, "file_id" | "bytes" | "part_bytes" | "parts">;
 
@@ -21,6 +23,16 @@ export function partKey(file_id: string, part: number, tag: string): string {
   return `files/${file_id}/${part}.${tag}`;
 }
 
+/** Unlike `Promise.race` with a long-lived promise, this keeps no memory once `work` has settled. */
+function unlessAborted(work: Promise<void>, signal: AbortSignal): Promise<void> {
+  return new Promise((resolve, reject) => {
+    const abort = (): void => reject(signal.reason);
+    if (signal.aborted) abort();
+    signal.addEventListener("abort", abort);
+    work.then(resolve, reject).finally(() => signal.removeEventListener("abort", abort));
+  });
+}
+
 /** Copies `body`, which must have exactly `bytes` bytes. Each wait for the receiver passes through `awaitStore`. */
 async function copy(
   body: Bytes,
@@ -28,13 +40,14 @@ async function copy(
   bytes: number,
   awaitStore: (step: Promise<void>) => Promise<void>,
 ): Promise<void> {
-  const reader = body.getReader();
+  const reader = body.getReader({ mode: "byob" });
   let left = bytes;
   try {
-    for (let next = await reader.read(); !next.done; next = await reader.read()) {
+    let next = await reader.read(new Uint8Array(COPY_BYTES));
+    for (; !next.done; next = await reader.read(new Uint8Array(next.value.buffer))) {
       left -= next.value.length;
       if (left < 0) break;
-      await awaitStore(writer.write(next.value));
+      await awaitStore(writer.write(next.value.slice()));
     }
   } finally {
     reader.releaseLock();
@@ -56,7 +69,8 @@ export async function putPart(
 ): Promise<void> {
   const { readable, writable } = new FixedLengthStream(bytes);
   const writer = writable.getWriter();
-  const { promise: failed, reject: fail } = Promise.withResolvers<never>();
+  const failure = new AbortController();
+  const fail = (error: unknown): void => failure.abort(error);
   const deadline = Date.now() + ms;
   let waitingSince: number | undefined;
   const watch = (): void => {
@@ -72,12 +86,14 @@ export async function putPart(
   const awaitStore = async (step: Promise<void>): Promise<void> => {
     waitingSince = Date.now();
     // If the store refuses the part, the stream breaks too, but only the store's own error says why.
-    await Promise.race([failed, step.catch((error: unknown) => stored.then(() => Promise.reject(error)))]);
+    const explained = step.catch((error: unknown) => stored.then(() => Promise.reject(error)));
+    await unlessAborted(explained, failure.signal);
     waitingSince = undefined;
   };
   const copied = copy(body, writer, bytes, awaitStore);
   try {
-    await Promise.race([failed, copied.then(() => awaitStore(stored))]);
+    await unlessAborted(copied, failure.signal);
+    await awaitStore(stored);
   } catch (error) {
     // The broken stream keeps the store from storing a part of the bytes.
     writer.abort(error).catch(() => undefined);
