@@ -30,6 +30,7 @@ test.each([
   ["a task whose lease is resumed during a pause does not start", 696],
   ["an urgent task goes first although the lease that it should overtake is gone", 980],
   ["an urgent task that arrives after a refused start takes its place", 7_200_219],
+  ["a machine whose proof has ended takes back a task that it once prefetched", 7_201_581],
   ["a new leader does not take a crashed worker for a slow one", 80],
   ["an idle machine loads a key for a failed task that is behind others", 1469],
 ])("%s", async (_, seed) => {

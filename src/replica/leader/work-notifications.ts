@@ -30,7 +30,8 @@ interface Connection extends Listener {
   notified_at?: number | undefined;
   /** The costs that the worker stated in its last pull. */
   change_ms?: ChangeCosts | undefined;
-  max?: number;
+  /** How many tasks it asked for then; undefined if its leases have changed since, because it may now ask for more. */
+  max?: number | undefined;
 }
 
 export const WORK = JSON.stringify({ type: "work" });
@@ -156,7 +157,7 @@ export class WorkNotifier {
     if (tasks === 0) return;
     for (const { connection, cost_ms } of this.#cheapestFirst(stateMachine, now)) {
       if (tasks <= 0) return;
-      const { worker_id, boot_id, socket, notified_at, max = 1 } = connection;
+      const { worker_id, boot_id, socket, notified_at } = connection;
       const preview = stateMachine.grantable(worker_id, boot_id, 1, now, connection.change_ms);
       if (preview === "no-slot") this.#maybeFree.delete(worker_id);
       else if (notified_at !== undefined) {
@@ -165,6 +166,7 @@ export class WorkNotifier {
         continue;
       }
       // Whether a worker gets a prefetched task back depends on how many tasks it asks for.
+      const { max = 1 + (stateMachine.workerRecord(worker_id)?.prefetch ?? 0) } = connection;
       const recalls =
         preview === "no-task" &&
         max > 1 &&
@@ -204,7 +206,9 @@ export class WorkNotifier {
     this.#maybeFree = new Set(this.#connections.keys());
     this.#unchecked = new Set(this.#maybeFree);
     stateMachine.watchWorkers((worker_id) => {
-      if (!this.#connections.has(worker_id)) return;
+      const connection = this.#connections.get(worker_id);
+      if (connection === undefined) return;
+      connection.max = undefined;
       this.#maybeFree.add(worker_id);
       this.#unchecked.add(worker_id);
     });
