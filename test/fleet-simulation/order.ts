@@ -49,7 +49,11 @@ export function passedOver(
     if (status === "pending" && not_before <= now && deadline > now) return task_id;
     const last = attempts.at(-1);
     if (last?.phase !== "waiting" || last.outcome !== undefined) continue;
-    if (last.worker_id !== machine.worker_id && mayMove(other)) return task_id;
+    if (last.worker_id !== machine.worker_id) {
+      if (mayMove(other)) return task_id;
+      // This pool may still hold the task, until it hears that the task has moved. It cannot start it.
+      continue;
+    }
     const held = machine.attempts.find((attempt) => attempt.task_id === task_id);
     const was_ready = held?.state === "ready" && held.since < choice.asked_at;
     // A pool keeps the order in which it got its tasks, also if a priority is raised later.
