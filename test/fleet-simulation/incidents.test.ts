@@ -94,6 +94,15 @@ incident("the good machine is busy for two days beside a broken one, and then lo
   bounds: { done_at: 49 * HOUR, commands: 8_200 },
 });
 
+incident("small machines make the last round last for days, and then the large one loses connections", {
+  machines: [{ circuits: ["c", "long"] }, ...many(12, (nth) => ({ ...SMALL, from: nth + 1 }))],
+  tasks: [
+    { circuit: "long", proof_ms: 80 * HOUR },
+    { at: MINUTE, proof_ms: 3 * HOUR, share: 1, hiccups: 3, ...LARGE },
+  ],
+  bounds: { done_at: 93 * HOUR, commands: 300 },
+});
+
 incident("ten urgent tasks fail after ten minutes each", {
   machines: [{}],
   tasks: [

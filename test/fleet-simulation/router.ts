@@ -11,6 +11,7 @@ import type {
 } from "../../src/api/workers.ts";
 import { ClientError } from "../../src/client/errors.ts";
 import type { Configuration } from "../../src/config/configuration.ts";
+import { withExtendedWait } from "../../src/replica/leader/fault-wait.ts";
 import { handOutLeases } from "../../src/router/routes/offers.ts";
 import { PARENTS_CAPABILITY } from "../../src/state-machine/graph-records.ts";
 import type { CommandBody, LeaseGrant, Outcome, Refused } from "../../src/state-machine/index.ts";
@@ -97,12 +98,10 @@ export class Router {
   }
 
   fail(lease_id: string, failure: FailureRequest): Outcome {
-    const fault_wait_ms = this.#fault_wait_ms;
+    const report = { lease_id, ...withoutUndefined(failure), fault_wait_ms: this.#fault_wait_ms };
     return this.#apply({
       type: "fail-lease",
-      lease_id,
-      ...withoutUndefined(failure),
-      fault_wait_ms,
+      ...withExtendedWait(report, this.#cluster.state),
     } as CommandBody);
   }
 

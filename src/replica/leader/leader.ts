@@ -33,6 +33,7 @@ import type { Checkpoints } from "../snapshot/checkpoints.ts";
 import type { Store } from "../storage/store.ts";
 import { Admission } from "./admission.ts";
 import type { FailingCommands } from "./failing-commands.ts";
+import { withExtendedWait } from "./fault-wait.ts";
 import { Pulls } from "./pulls.ts";
 import { SLICE_TASKS, TIMED_JOBS, type TimedJob } from "./timed-jobs.ts";
 import type { WorkNotifier } from "./work-notifications.ts";
@@ -172,6 +173,8 @@ export class Leader {
   /** A completion may ask for further tasks. If their inputs do not fit in memory, it is proposed without them, and the worker pulls later. */
   propose(command: Command, timeouts: ProposeTimeouts): Promise<ProposeAnswer> {
     const { proposals } = this.#options;
+    if (command.type === "fail-lease")
+      return proposals.propose(withExtendedWait(command, this.#stateMachine), timeouts);
     if (command.type !== "complete-lease" || command.next === undefined)
       return proposals.propose(command, timeouts);
     if (this.#pulls.isFull)

@@ -211,6 +211,16 @@ export const failures: readonly Mutation[] = [
     killer: incident("the good machine is busy for two days beside a broken one, and then loses connections"),
   },
   {
+    id: "wait-not-extended",
+    fault: "the failures of unfit machines use up the time that a task has for lost connections",
+    file: "src/replica/leader/fault-wait.ts",
+    before: "Math.max(0, other.ended_at - failing.overdue_at)",
+    after: "0",
+    killer: incident(
+      "small machines make the last round last for days, and then the large one loses connections",
+    ),
+  },
+  {
     id: "hiccup-counts-in-round",
     fault: "a task ends on another machine after one lost connection on the only good one",
     file: "src/state-machine/apply/failures.ts",
