@@ -2,7 +2,7 @@
 
 import { hash, randomBytes } from "node:crypto";
 import { existsSync } from "node:fs";
-import { dirname, resolve } from "node:path";
+import { dirname } from "node:path";
 import { parseEnv } from "node:util";
 import { Problem } from "../process/problem.ts";
 import { type Configuration, ConfigurationError, parseConfiguration } from "../src/config/configuration.ts";
@@ -15,8 +15,7 @@ import {
   type TokenEntry,
 } from "../src/config/tokens.ts";
 import { flush } from "../worker-sim/artifacts/room.ts";
-import { lockOneOf } from "../worker-sim/commands/machine-locks.ts";
-import { realPath } from "./install/mounts.ts";
+import { withFolderLock } from "./folder-lock.ts";
 import { readJson, readText } from "./read-json.ts";
 import { writeWhole } from "./write-whole.ts";
 
@@ -68,13 +67,8 @@ export function readTokens(file: string, secrets: Secrets = secretsIn(file)): re
 
 /** Two commands that read and write the file at once would drop a new token, or bring a revoked one back. */
 export async function withTokensLocked<Result>(file: string, change: () => Promise<Result>): Promise<Result> {
-  const signal = AbortSignal.timeout(LOCK_MS);
-  const unlock = await lockOneOf([`tokens-${hash("sha256", realPath(resolve(file)))}`], signal).catch(
-    (error: unknown) => {
-      throw signal.aborted ? new Problem(`Another command is still changing ${file}.`) : error;
-    },
-  );
-  return change().finally(unlock);
+  const busy = `Another command is still changing ${file}.`;
+  return withFolderLock({ folder: dirname(file), name: "tokens", busy, wait_ms: LOCK_MS }, change);
 }
 
 /** Spreads the tokens over as many secrets as they need. Other secrets stay. */

@@ -1,12 +1,15 @@
 /** Downloads the files that a backup lacks through the API. */
 
 import { createHash } from "node:crypto";
+import { createReadStream } from "node:fs";
 import { type FileHandle, mkdir, open, rename, rm } from "node:fs/promises";
 import { join } from "node:path";
 import { type Client, ClientError } from "../../src/client/index.ts";
 import type { FileRecord } from "../../src/state-machine/file-records.ts";
 import { flush } from "../../worker-sim/artifacts/room.ts";
+import { warn } from "../commands/output.ts";
 import { firstGap, partName, transferEach } from "./file-copy.ts";
+import type { RequireRoom } from "./host-room.ts";
 
 /** Why a backup lacks a file: the cluster has deleted it since the export, or the store has lost or changed its bytes. */
 export type Absence = "deleted" | "lost" | "damaged";
@@ -44,33 +47,67 @@ async function writeParts(
   return hash.digest("hex");
 }
 
+async function isIntact(folder: string, file: FileRecord, count: (bytes: number) => void): Promise<boolean> {
+  if ((await firstGap(folder, file)) !== undefined) return false;
+  const hash = createHash("sha256");
+  try {
+    for (const part of file.parts.keys())
+      for await (const chunk of createReadStream(join(folder, file.file_id, partName(file, part)))) {
+        hash.update(chunk);
+        count(chunk.length);
+      }
+  } catch (error) {
+    // A disk reports a bad block in this way.
+    if ((error as NodeJS.ErrnoException).code !== "EIO") throw error;
+  }
+  if (hash.digest("hex") === file.sha256) return true;
+  warn(`the copy of file ${file.file_id} is damaged, so it is downloaded again: check the backup's disk`);
+  return false;
+}
+
+interface Target {
+  readonly folder: string;
+  /** It is on the same file system. */
+  readonly scratch: string;
+  readonly requireRoom: RequireRoom;
+  /** Collects the ids of the files whose hash this run has seen, so that a second export does not have them read again. */
+  readonly intact: Set<string>;
+}
+
 /**
- * A file enters `folder` only with the right hash, because later backups look only at its size.
- * @param scratch is on the same file system
+ * Downloads the files that are missing or damaged in the folder. A file enters it only with the right hash.
  * @returns the files that could not be had, by id
  */
 export async function downloadFiles(
   client: Client,
   files: readonly FileRecord[],
-  folder: string,
-  scratch: string,
+  { folder, scratch, requireRoom, intact }: Target,
 ): Promise<ReadonlyMap<string, Absence>> {
-  const lacking: FileRecord[] = [];
-  for (const file of files)
-    if (file.state === "complete" && (await firstGap(folder, file)) !== undefined) lacking.push(file);
+  const isNeeded = ({ state, file_id }: FileRecord) => state === "complete" && !intact.has(file_id);
+  await transferEach("Checking files", files.filter(isNeeded), async (file, { count }) => {
+    if (await isIntact(folder, file, count)) intact.add(file.file_id);
+  });
+  const lacking = files.filter(isNeeded);
+  // Files that do not all fit would only take the room of uploads.
+  requireRoom(lacking.reduce((sum, { bytes }) => sum + bytes, 0));
   const absent = new Map<string, Absence>();
   await transferEach("Downloading files", lacking, async (file, { count, ...options }) => {
     const { file_id } = file;
     const [partial, whole] = [join(scratch, file_id), join(folder, file_id)];
+    const admit = (bytes: number): void => {
+      requireRoom(bytes);
+      count(bytes);
+    };
     await mkdir(partial, { mode: 0o700 });
     try {
-      if ((await writeParts(partial, file, client.files.read(file_id, options), count)) !== file.sha256) {
+      if ((await writeParts(partial, file, client.files.read(file_id, options), admit)) !== file.sha256) {
         absent.set(file_id, "damaged");
         return;
       }
       await flush(partial);
       await rm(whole, { recursive: true, force: true });
       await rename(partial, whole);
+      intact.add(file_id);
     } catch (error) {
       if (!(error instanceof ClientError && ["file-not-found", "file-lost"].includes(error.code)))
         throw error;

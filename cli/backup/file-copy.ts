@@ -4,12 +4,15 @@ import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { copyFile, link, mkdir, readdir, rm, stat } from "node:fs/promises";
 import { join } from "node:path";
+import { setTimeout as sleep } from "node:timers/promises";
 import { Problem } from "../../process/problem.ts";
 import { type Client, ClientError } from "../../src/client/index.ts";
 import { type FileRecord, partLength } from "../../src/state-machine/file-records.ts";
 import { flush } from "../../worker-sim/artifacts/room.ts";
 import { megabytes, reportingTo, withProgress } from "../progress.ts";
+import type { RequireRoom } from "./host-room.ts";
 
+const ROOM_CHECK_MS = 200;
 const FILES_AT_ONCE = 4;
 const FILE_ID = /^[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}$/;
 
@@ -17,12 +20,19 @@ const FILE_ID = /^[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}$/;
  * rclone prints its own errors. Its exit code decides nothing, because it also fails for an object that the cluster deletes during
  * the copy: {@link goneFiles} judges the result.
  */
-export async function copyFiles(from: string, folder: string): Promise<void> {
-  // Objects never change, so their size tells whether a copy is whole.
+export async function copyFiles(from: string, folder: string, requireRoom: RequireRoom): Promise<void> {
+  // Objects never change, and the backup checks their hashes afterwards.
   const rclone = spawn("rclone", ["copy", "--size-only", "--", from, folder], { stdio: ["ignore", 2, 2] });
-  await once(rclone, "exit").catch((error: Error) => {
+  const ended = once(rclone, "exit").catch((error: Error) => {
     throw new Problem(`--files-from needs the program rclone: ${error.message}.`);
   });
+  try {
+    while (!(await Promise.race([ended, sleep(ROOM_CHECK_MS)]))) requireRoom(0);
+  } catch (error) {
+    rclone.kill();
+    await ended;
+    throw error;
+  }
 }
 
 export function partName({ parts }: FileRecord, part: number): string {

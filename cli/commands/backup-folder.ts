@@ -1,18 +1,18 @@
 /** `backup`: an export and the files that it names, in a folder whose content is replaced only by a complete backup. */
 
-import { hash } from "node:crypto";
 import { existsSync } from "node:fs";
-import { mkdir, readFile, realpath, rename, rm, writeFile } from "node:fs/promises";
+import { mkdir, readFile, rename, rm, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import type { Command } from "commander";
 import { Problem } from "../../process/problem.ts";
 import type { FileRecord } from "../../src/state-machine/file-records.ts";
 import { flush } from "../../worker-sim/artifacts/room.ts";
-import { lockOneOf } from "../../worker-sim/commands/machine-locks.ts";
 import { type Absence, downloadFiles } from "../backup/download.ts";
 import { EXPORT, filesIn, type Head, headOf } from "../backup/export-file.ts";
 import { copyFiles, duplicate, duplicateFiles, goneFiles, removeOtherFiles } from "../backup/file-copy.ts";
+import { roomIn } from "../backup/host-room.ts";
 import { type TargetFlags, withTarget } from "../flags.ts";
+import { withFolderLock } from "../folder-lock.ts";
 import { refuseRootIn } from "../install/ownership.ts";
 import { megabytes } from "../progress.ts";
 import { saveExport } from "./backup.ts";
@@ -23,16 +23,6 @@ type Flags = TargetFlags & { readonly filesFrom?: string };
 
 const FOUNDING = "founding.json";
 const EXPORTS_MAX = 3;
-
-/** Two runs would remove each other's files. Returns the function that releases the lock. */
-async function lock(folder: string): Promise<() => void> {
-  const name = `backup-${hash("sha256", await realpath(folder))}`;
-  return lockOneOf([name], new AbortController().signal, {
-    onWait() {
-      throw new Problem(`Another backup into ${folder} is running.`);
-    },
-  });
-}
 
 /** The file also names its export, so it says nothing about one that a crash, a user or an earlier release has put beside it. */
 async function foundingIn(folder: string, export_id: string): Promise<string | undefined> {
@@ -102,18 +92,21 @@ interface Collected extends Awaited<ReturnType<typeof saveExport>> {
 async function collect(folder: string, scratch: string, flags: Flags): Promise<Collected> {
   const client = clientFor(flags);
   const [next, copy] = [join(scratch, EXPORT), join(folder, "files")];
+  const requireRoom = roomIn(folder);
+  const target = { folder: copy, scratch, requireRoom, intact: new Set<string>() };
   // The first copy gets the files that are deleted during the export, and the second one those that were added.
-  if (flags.filesFrom) await copyFiles(flags.filesFrom, copy);
+  if (flags.filesFrom) await copyFiles(flags.filesFrom, copy, requireRoom);
   for (let round = 1; ; round++) {
-    const saved = await saveExport(next, { ...flags, stale: false });
-    if (flags.filesFrom) await copyFiles(flags.filesFrom, copy);
+    const saved = await saveExport(next, { ...flags, stale: false }, requireRoom);
+    if (flags.filesFrom) await copyFiles(flags.filesFrom, copy, requireRoom);
     const head = await headOf(next);
     const earlier = await requireSuccessor(folder, head, saved.founding_id);
     const files = await filesIn(next);
     await removeLeftovers(folder, files);
-    const absent = flags.filesFrom
-      ? new Map((await goneFiles(client, copy, files)).map((file_id) => [file_id, "lost"] as const))
-      : await downloadFiles(client, files, copy, scratch);
+    const gone = new Set(flags.filesFrom ? await goneFiles(client, copy, files) : []);
+    const wanted = files.filter(({ file_id }) => !gone.has(file_id));
+    const absent = new Map(await downloadFiles(client, wanted, target));
+    for (const file_id of gone) absent.set(file_id, "lost");
     // During a long download, tasks end and lose their inputs. A newer export has their results, and needs few further files.
     const isOutdated = [...absent.values()].includes("deleted");
     if (!isOutdated || round === EXPORTS_MAX) return { ...saved, head, earlier, files, absent };
@@ -121,12 +114,9 @@ async function collect(folder: string, scratch: string, flags: Flags): Promise<C
   }
 }
 
-async function backUp(folder: string, flags: Flags): Promise<void> {
+async function replaceBackup(folder: string, flags: Flags): Promise<void> {
   const [file, copy, scratch] = [join(folder, EXPORT), join(folder, "files"), join(folder, ".incomplete")];
   const next = join(scratch, EXPORT);
-  refuseRootIn(copy);
-  await mkdir(copy, { recursive: true, mode: 0o700 });
-  const unlock = await lock(folder);
   try {
     await rm(scratch, { recursive: true, force: true });
     await mkdir(scratch);
@@ -150,9 +140,17 @@ async function backUp(folder: string, flags: Flags): Promise<void> {
         `${folder} has an export of ${megabytes(bytes)}, and ${count} ${count === 1 ? "file" : "files"}.`,
       );
   } finally {
-    unlock();
     await rm(scratch, { recursive: true, force: true });
   }
+}
+
+async function backUp(folder: string, flags: Flags): Promise<void> {
+  const copy = join(folder, "files");
+  refuseRootIn(copy);
+  await mkdir(copy, { recursive: true, mode: 0o700 });
+  // Two runs would remove each other's files.
+  const busy = `Another backup into ${folder} is running.`;
+  await withFolderLock({ folder, name: "backup", busy }, () => replaceBackup(folder, flags));
 }
 
 export function backupCommand(command: Command): void {

@@ -5,6 +5,7 @@ import { pipeline } from "node:stream/promises";
 import type { Command } from "commander";
 import { UsageProblem } from "../../process/problem.ts";
 import { isPipe } from "../backup/export-file.ts";
+import type { RequireRoom } from "../backup/host-room.ts";
 import { type TargetFlags, withTarget } from "../flags.ts";
 import { megabytes, withProgress } from "../progress.ts";
 import { print, printJson, protectOutput } from "./output.ts";
@@ -31,6 +32,7 @@ type ExportFlags = TargetFlags & { readonly stale: boolean };
 export async function saveExport(
   file: string,
   flags: ExportFlags,
+  requireRoom?: RequireRoom,
 ): Promise<{ readonly lines: number; readonly bytes: number; readonly founding_id: string | undefined }> {
   let founding_id: string | undefined;
   const onAnswer = ({ pathname }: URL, { ok, headers }: Response): void => {
@@ -42,6 +44,7 @@ export async function saveExport(
   let bytes = 0;
   async function* text(report: (state: string) => void): AsyncGenerator<string> {
     for await (const line of cluster.export(flags.stale ? { consistency: "stale" } : {})) {
+      requireRoom?.(line.length);
       lines++;
       bytes += Buffer.byteLength(line) + 1;
       report(megabytes(bytes));

@@ -6,11 +6,14 @@ import type { Command } from "commander";
 import { UsageProblem } from "../../process/problem.ts";
 import { type Channel, createChannel } from "../../src/client/channel.ts";
 import { hasCode } from "../../src/client/errors.ts";
+import type { Client } from "../../src/client/index.ts";
 import type { ExportLine } from "../../src/state-machine/export-format.ts";
 import { countLines, EXPORT, filesIn, headOf, isPipe, linesIn } from "../backup/export-file.ts";
+import { partName } from "../backup/file-copy.ts";
 import { cleanUp, restoreFiles } from "../backup/restore.ts";
 import { unservedFiles } from "../backup/unserved-files.ts";
 import { type TargetFlags, withTarget } from "../flags.ts";
+import { asOwnerOf, isRootAmongOthers, refuseRootIn } from "../install/ownership.ts";
 import { withProgress } from "../progress.ts";
 import { print, printJson, warn } from "./output.ts";
 import { clientFor, clientOptions, orProblem } from "./target.ts";
@@ -19,6 +22,9 @@ import { clientFor, clientOptions, orProblem } from "./target.ts";
 async function importFiles(channel: Channel, folder: string): Promise<boolean> {
   const { export_id } = await headOf(join(folder, EXPORT));
   const files = (await filesIn(join(folder, EXPORT))).filter(({ state }) => state === "complete");
+  for (const file of files)
+    for (const part of file.parts.keys())
+      refuseRootIn(join(folder, "files", file.file_id, partName(file, part)));
   try {
     for (const file_id of await restoreFiles({ channel, export_id, folder: join(folder, "files") }, files))
       warn(`the backup lacks file ${file_id}, so a task or circuit that needs it may fail`);
@@ -37,8 +43,14 @@ function withoutUnfinishedParts(text: string): string {
   return JSON.stringify({ ...line, record: { ...record, parts: record.parts.map(() => "") } });
 }
 
+/** Root reads its token first, and then a service's backup as that service. */
 async function importFrom(path: string, flags: TargetFlags): Promise<void> {
   const [client, channel] = [clientFor(flags), createChannel(clientOptions(flags))];
+  const run = () => importWith(client, channel, path, flags);
+  return path !== "-" && isRootAmongOthers() ? asOwnerOf(join(path, EXPORT), run) : run();
+}
+
+async function importWith(client: Client, channel: Channel, path: string, flags: TargetFlags): Promise<void> {
   const checking = async (): Promise<{ file: string; total: string }> => {
     const isFolder = path !== "-" && statSync(path, { throwIfNoEntry: false })?.isDirectory();
     const file = isFolder ? join(path, EXPORT) : path;

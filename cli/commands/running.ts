@@ -5,11 +5,14 @@ import { getCACertificates, setDefaultCACertificates } from "node:tls";
 import { type Running, runningCluster } from "../../process/lock.ts";
 import { Problem } from "../../process/problem.ts";
 import { isLoopback } from "../../src/api/loopback.ts";
+import { isForeignToRoot } from "../install/ownership.ts";
 import type { ReplicaCount } from "../local-cluster/layout.ts";
 
 function clustersIn(stateRoot: string): readonly { readonly name: string; readonly running: Running }[] {
-  const names = existsSync(stateRoot) ? readdirSync(stateRoot) : [];
+  const names = existsSync(stateRoot) && !isForeignToRoot(stateRoot) ? readdirSync(stateRoot) : [];
   return names.flatMap((name) => {
+    // Another user could lead root's commands, with their secrets, to any address.
+    if (isForeignToRoot(join(stateRoot, name, "lock.json"))) return [];
     const running = runningCluster(join(stateRoot, name));
     return running === undefined ? [] : [{ name, running }];
   });

@@ -73,14 +73,18 @@ function stepsFor(file: string): string {
   // Without --config, wrangler may choose the configuration of another Worker.
   const project = [resolve(dirname(file)), ROOT].find(isConfigured);
   const quoted = shellWord(file);
-  return [
-    "On Cloudflare (add --env or --name if you deploy with one):",
-    `  npx wrangler secret bulk ${quoted} --config ${shellWord(join(project ?? "TROIKA_FOLDER", CONFIGURATION))}`,
+  const cloudflare = [
+    `On Cloudflare${project ? "" : ", in the folder from which you deploy"} (add --env or --name if you deploy with one):`,
+    `  npx wrangler secret bulk ${project ? quoted : shellWord(resolve(file))} --config ${shellWord(join(project ?? "", CONFIGURATION))}`,
+  ];
+  const hosts = [
     "On hosts of your own, without a restart:",
     `  1. ${worded("npm run troika -- hosts init")} hosts --variables ${quoted}    (hosts: the directory of the first call)`,
     "  2. Copy each hosts/NAME/variables.json to the directory of its host, such as /var/lib/troika.",
     "  Each host follows its file within two seconds, and logs that its tokens have changed.",
-  ].join("\n");
+  ];
+  const isForHosts = project === undefined || basename(file) === "variables.json";
+  return (isForHosts ? [...hosts, ...cloudflare] : [...cloudflare, ...hosts]).join("\n");
 }
 
 export function makeToken(options: TokenOptions): Promise<void> {

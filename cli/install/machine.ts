@@ -6,8 +6,8 @@ import { dirname, join } from "node:path";
 import { text } from "node:stream/consumers";
 import { INSTALLATION } from "../../process/installation.ts";
 import { Problem } from "../../process/problem.ts";
-import { lockOneOf } from "../../worker-sim/commands/machine-locks.ts";
 import { print } from "../commands/output.ts";
+import { withFolderLock } from "../folder-lock.ts";
 import { writeWhole } from "../write-whole.ts";
 import { entriesTo, requireProtected } from "./ownership.ts";
 import { PATHS } from "./paths.ts";
@@ -117,17 +117,13 @@ export async function writePrivate(folder: string, files: Readonly<Record<string
 }
 
 export async function perform({ root }: Machine, steps: readonly Step[]): Promise<void> {
-  const unlock = await lockOneOf([`install-${root.slice(-64)}`], new AbortController().signal, {
-    onWait() {
-      throw new Problem("Another installation is running on this machine.");
-    },
-  });
-  try {
+  const folder = join(root, "run");
+  mkdirSync(folder, { recursive: true });
+  const busy = "Another installation is running on this machine.";
+  await withFolderLock({ folder, name: "install", busy }, async () => {
     for (const [description, action] of steps) {
       print(`- ${description}`);
       await action();
     }
-  } finally {
-    unlock();
-  }
+  });
 }

@@ -9,6 +9,8 @@ import { PATHS } from "./paths.ts";
 
 /** `useradd --system` chooses ids below this one. */
 const FIRST_PERSON_UID = 1_000;
+/** Lower ids belong to groups of people, such as `staff` and `users`. */
+const FIRST_SERVICE_GID = 101;
 export const NO_GROUP = 65_534;
 const LINKS_MAX = 40;
 const [STICKY, GROUP_WRITES, OTHERS_WRITE] = [0o1000, 0o020, 0o002];
@@ -16,6 +18,7 @@ const [STICKY, GROUP_WRITES, OTHERS_WRITE] = [0o1000, 0o020, 0o002];
 interface Entry {
   readonly path: string;
   readonly stats: Stats;
+  readonly isTarget: boolean;
 }
 
 /** Yields each existing folder, link and file that the kernel passes on its way to `target`. */
@@ -26,7 +29,7 @@ export function* entriesTo(target: string, links = 0): Generator<Entry> {
     path = join(path, name);
     const stats = lstatSync(path, { throwIfNoEntry: false });
     if (stats === undefined) return;
-    yield { path, stats };
+    yield { path, stats, isTarget: path === resolve(target) };
     if (stats.isSymbolicLink())
       return yield* entriesTo(resolve(dirname(path), readlinkSync(path), relative(path, target)), links + 1);
     if (!stats.isDirectory()) return;
@@ -38,16 +41,53 @@ function isService(uid: number): boolean {
   return uid < FIRST_PERSON_UID || uid === statSync(PATHS.host, { throwIfNoEntry: false })?.uid;
 }
 
-/** If this process is root, returns the first entry on the way to `path` that belongs to a service. */
+function isWritableByService({ mode, gid }: Stats): boolean {
+  if (mode & OTHERS_WRITE) return true;
+  if (!(mode & GROUP_WRITES) || gid < FIRST_SERVICE_GID) return false;
+  return gid < FIRST_PERSON_UID || gid === statSync(PATHS.host, { throwIfNoEntry: false })?.gid;
+}
+
+/** In a container, root may be the only user, whoever owns its volume or can write it. */
+export function isRootAmongOthers(): boolean {
+  if (process.platform !== "linux" || process.geteuid?.() !== 0) return false;
+  return process.env.SUDO_UID !== undefined || existsSync(PATHS.hosts);
+}
+
+/** Whether root must ignore `path`, because someone else than the caller of sudo has put it there, or still could. */
+export function isForeignToRoot(path: string): boolean {
+  if (!isRootAmongOthers()) return false;
+  const own = [0, Number(process.env.SUDO_UID)];
+  return !existsSync(path) || [...entriesTo(path)].some(({ stats }) => !own.includes(stats.uid));
+}
+
+function unreliable(path: string, open: Entry): Problem {
+  return new Problem(
+    `Root cannot rely on ${path}, because a service could change ${open.path}. Use another place, or give that one to root with chown -R and chmod -R go-w.`,
+  );
+}
+
+/**
+ * If this process is root, returns the first entry on the way to `path` that belongs to a service.
+ * @throws {Problem} if there is none, but a service could put one there after this check
+ */
 export function serviceEntryTo(path: string): Stats | undefined {
   if (process.platform !== "linux" || process.geteuid?.() !== 0) return undefined;
-  return [...entriesTo(path)].find(({ stats }) => isService(stats.uid))?.stats;
+  const entries = [...entriesTo(path)];
+  const owner = entries.find(({ stats }) => isService(stats.uid))?.stats;
+  if (owner !== undefined || !isRootAmongOthers()) return owner;
+  // In a folder like /tmp, a service can only add an entry that is missing.
+  const unfinished = entries.at(-1)?.isTarget ? -1 : entries.length - 1;
+  const open = entries.find(
+    ({ stats }, at) =>
+      stats.isDirectory() && isWritableByService(stats) && (at === unfinished || !(stats.mode & STICKY)),
+  );
+  if (open !== undefined) throw unreliable(path, open);
+  return undefined;
 }
 
 /** This is for commands that start other programs, which could take root's rights back from {@link asOwnerOf}. */
 export function refuseRootIn(folder: string): void {
-  // In a container, root may be the only user, whoever owns its volume.
-  if (process.env.SUDO_UID === undefined && !existsSync(PATHS.hosts)) return;
+  if (!isRootAmongOthers()) return;
   const owner = serviceEntryTo(folder);
   if (owner !== undefined)
     throw new Problem(
@@ -82,15 +122,11 @@ export async function asOwnerOf<Result>(
 /** @throws {Problem} if a service could change what root finds at `path` */
 export function requireProtected(path: string): void {
   const entries = [...entriesTo(path)];
-  const hostGroup = statSync(PATHS.host, { throwIfNoEntry: false })?.gid || undefined;
   const open = entries.find(({ stats }, at) => {
     if (isService(stats.uid)) return true;
     // In a folder like /tmp, only its owner can replace an entry that exists.
     if (stats.isSymbolicLink() || (stats.mode & STICKY && at < entries.length - 1)) return false;
-    return stats.mode & OTHERS_WRITE || (stats.mode & GROUP_WRITES && stats.gid === hostGroup);
+    return isWritableByService(stats);
   });
-  if (open !== undefined)
-    throw new Problem(
-      `Root cannot rely on ${path}, because a service could change ${open.path}. Use another place, or give that one to root with chown -R and chmod -R go-w.`,
-    );
+  if (open !== undefined) throw unreliable(path, open);
 }

@@ -5,8 +5,8 @@ import { LAUNCHER } from "../../process/installation.ts";
 import { Problem } from "../../process/problem.ts";
 import { createChannel } from "../../src/client/channel.ts";
 import { json } from "../../src/client/paths.ts";
-import { credentialVariables, readCredentials } from "../credentials.ts";
-import { type HostFiles, publicCertificate, type Texts } from "./host-files.ts";
+import { credentialVariables, readCredentials, trustAuthority } from "../credentials.ts";
+import type { HostFiles, Texts } from "./host-files.ts";
 import { probe } from "./probe.ts";
 
 const BAD_GATEWAY = 502;
@@ -18,7 +18,9 @@ interface OwnServer {
 }
 
 async function clusterAt(url: string, admin: string): Promise<string> {
-  const channel = createChannel({ url, token: readCredentials(admin).token, retry_for_ms: 0 });
+  const credentials = readCredentials(admin);
+  trustAuthority(credentials);
+  const channel = createChannel({ url, token: credentials.token, retry_for_ms: 0 });
   const answer = await channel({ method: "GET", path: "/api/v1/overview", expects: "cluster_id" });
   return (await json<{ readonly cluster_id: string }>(answer)).cluster_id;
 }
@@ -27,8 +29,8 @@ async function isAnotherAt(url: string, own: OwnServer | undefined): Promise<boo
   const answer = await probe(`${url}/livez`).catch(() => undefined);
   if (answer === undefined || answer.status >= BAD_GATEWAY || answer.shows(own?.host.tls["host.pem"]))
     return false;
-  if (own === undefined || !answer.shows(publicCertificate(own.host))) return true;
-  // Both servers have the operator's certificate.
+  if (own === undefined || !url.startsWith("https:")) return true;
+  // The certificate may be a proxy's, or one that both servers have. The token is sent only if a client would accept it.
   return (await clusterAt(url, own.admin).catch(() => undefined)) !== own.host.settings.cluster_id;
 }
 

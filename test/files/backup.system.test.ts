@@ -15,7 +15,7 @@ import {
 } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { parseEnv, promisify } from "node:util";
+import { isDeepStrictEqual, parseEnv, promisify } from "node:util";
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from "vitest";
 import { INSTALLATION as ROOT } from "../../process/installation.ts";
 import { type Client, createClient } from "../../src/client/index.ts";
@@ -110,6 +110,21 @@ describe.runIf(hasS3() && hasRclone)("the backup job", () => {
     for (const { file_id, sha256 } of [key, trace, empty])
       expect(await hashOfStored(restored, file_id)).toBe(sha256);
   });
+
+  test.each(["store:troika/files", ""])(
+    "a damaged copy is repaired, with FILES_FROM=%s",
+    async (FILES_FROM) => {
+      const good = partsIn(folder);
+      const path = join(folder, "files", Object.keys(good).find((name) => good[name] !== "") ?? "");
+      writeFileSync(
+        path,
+        readFileSync(path).map((byte) => byte + 1),
+      );
+      const { stderr } = await job({ FILES_FROM });
+      expect(isDeepStrictEqual(partsIn(folder), good)).toBe(true);
+      expect(stderr).toContain("check the backup's disk");
+    },
+  );
 
   test("the last backup stays if a file is not copied", async () => {
     const last = readFileSync(exported, "utf8");

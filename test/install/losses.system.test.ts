@@ -1,8 +1,8 @@
 /** Full or absent disks, and repeated or simultaneous commands, lose no key, token or backup. No host runs. */
 import { spawnSync } from "node:child_process";
-import { randomUUID } from "node:crypto";
+import { hash, randomUUID } from "node:crypto";
 import { once } from "node:events";
-import {
+import fs, {
   appendFileSync,
   existsSync,
   mkdirSync,
@@ -14,20 +14,24 @@ import {
 } from "node:fs";
 import type { RequestListener } from "node:http";
 import { createServer } from "node:https";
+import { syncBuiltinESMExports } from "node:module";
 import { join } from "node:path";
 import { getCACertificates, setDefaultCACertificates } from "node:tls";
-import { afterEach, beforeEach, expect, onTestFinished, test } from "vitest";
+import { afterEach, beforeEach, expect, onTestFinished, test, vi } from "vitest";
 import { makeToken } from "../../cli/commands/token.ts";
 import { readCredentials, trustAuthority } from "../../cli/credentials.ts";
 import { issueCertificate } from "../../cli/hosts/certificates.ts";
 import { openHostStore } from "../../cli/hosts/host-store.ts";
 import { readSettings } from "../../cli/hosts/settings.ts";
 import { installHost } from "../../cli/install/host.ts";
+import { perform } from "../../cli/install/machine.ts";
+import { PATHS } from "../../cli/install/paths.ts";
 import { type InstallOptions, planInstallation } from "../../cli/install/plan.ts";
 import { updateRecord } from "../../cli/install/record.ts";
 import { completeBackup } from "../../cli/install/server-backup.ts";
 import { readTokens } from "../../cli/secrets-file.ts";
 import { LAUNCHER } from "../../process/installation.ts";
+import { lockOneOf } from "../../worker-sim/commands/machine-locks.ts";
 import { troika } from "../cli/in-process.ts";
 import { freePort } from "../support/ports.ts";
 import { contentsOf, type FolderMachine, folderMachine, printedBy } from "./folder-machine.ts";
@@ -81,6 +85,21 @@ async function withPublicCertificate(listener: RequestListener): Promise<string>
   onTestFinished(() => server.close().closeAllConnections());
   return `https://127.0.0.1:${port}`;
 }
+
+const record = {
+  v: 1,
+  sha256: hash("sha256", "a"),
+  bytes: 1,
+  part_bytes: 1_024,
+  owner: "a",
+  state: "complete",
+  parts: ["a"],
+  revision: 1,
+  holds: 0,
+  references: [],
+  due: 1,
+};
+const file = (file_id: string) => ({ type: "file", record: { ...record, file_id } });
 
 const exporting = (...all: readonly object[]) =>
   withPublicCertificate(({ url }, response) => {
@@ -161,18 +180,74 @@ test("a restore that was interrupted in its first backup can be repeated", async
   await expect(plan()).rejects.toThrow("a restore replaces no data");
 });
 
-test("a restored server tells itself from the old one, although both have the operator's certificate", async () => {
-  let answering = "old";
-  const url = await withPublicCertificate((_, response) => {
-    response
-      .writeHead(200, { "content-type": "application/json" })
-      .end(JSON.stringify({ cluster_id: answering }));
+test.each(["both have", "a proxy has"])(
+  "a restored server tells itself from the old one if %s the operator's certificate",
+  async (who) => {
+    let answering = "old";
+    const url = await withPublicCertificate((_, response) => {
+      response
+        .writeHead(200, { "content-type": "application/json" })
+        .end(JSON.stringify({ cluster_id: answering }));
+    });
+    if (who === "a proxy has") rmSync(join(machine.paths.host, "tls/public.key"));
+    await markRestored([url]);
+    const plan = () => planInstallation(machine.root, { backupTo: machine.disk });
+    await expect(plan()).rejects.toThrow("still answers");
+    answering = cluster_id;
+    expect((await plan()).backup?.folder).toBe(machine.disk);
+  },
+);
+
+test("a backup on the host's disk leaves the room that the log needs", async () => {
+  const large = {
+    type: "file",
+    record: { ...record, file_id: randomUUID(), bytes: 2 ** 20, part_bytes: 2 ** 20 },
+  };
+  const url = await exporting(head(cluster_id, "next"), large);
+  const disk = { ...fs.statfsSync(machine.disk), bsize: 1, blocks: 1e7, bavail: 0 };
+  const spies = [
+    vi.spyOn(fs, "statfsSync").mockReturnValue(disk),
+    vi.spyOn(PATHS, "host", "get").mockReturnValue(machine.paths.host),
+  ];
+  syncBuiltinESMExports();
+  onTestFinished(() => {
+    for (const spy of spies) spy.mockRestore();
+    syncBuiltinESMExports();
   });
-  await markRestored([url]);
-  const plan = () => planInstallation(machine.root, { backupTo: machine.disk });
-  await expect(plan()).rejects.toThrow("still answers");
-  answering = cluster_id;
-  expect((await plan()).backup?.folder).toBe(machine.disk);
+  const last = read(machine.disk, "backup.jsonl");
+  // First the export does not fit, and then its file.
+  for (disk.bavail of [1e6, 2e6])
+    await expect(troika("backup", machine.disk, "--url", url)).rejects.toThrow("room that the host needs");
+  expect(read(machine.disk, "backup.jsonl")).toBe(last);
+});
+
+test("an installation waits for another one, but not for a lock that any user can take", async () => {
+  onTestFinished(await lockOneOf([`install-${machine.root.slice(-64)}`], new AbortController().signal));
+  const second = () => expect(perform(machine, [])).rejects.toThrow("Another installation");
+  await printedBy(() => perform(machine, [["First", second]]));
+});
+
+test("a killed command leaves no lock in the way", async () => {
+  const file = machine.paths.variables;
+  const before = readdirSync(machine.paths.host);
+  const script = `import { withTokensLocked } from "./cli/secrets-file.ts";
+    await withTokensLocked(process.argv[1], () => process.kill(process.pid, "SIGKILL"));`;
+  expect(spawnSync(process.execPath, ["--input-type=module", "-e", script, file]).signal).toBe("SIGKILL");
+  await troika("token", "b", "prover", "--file", file);
+  expect(readdirSync(machine.paths.host)).toEqual(before);
+});
+
+test("the advice for the hosts' variables begins with the hosts", async () => {
+  const options = {
+    name: "a",
+    role: "prover",
+    file: join(machine.root, "variables.json"),
+    json: true,
+  } as const;
+  const output = await printedBy(() =>
+    makeToken(options).then(() => makeToken({ ...options, rotate: true })),
+  );
+  expect(output).toMatch(/On hosts of your own[\s\S]*On Cloudflare/);
 });
 
 test("the id of an export leads to no path outside the backup", async () => {
@@ -183,20 +258,6 @@ test("the id of an export leads to no path outside the backup", async () => {
 
 test("the files of failed backups do not pile up, and those of the last backup stay", async () => {
   const [last, leftover, next] = [randomUUID(), randomUUID(), randomUUID()];
-  const record = {
-    v: 1,
-    sha256: "a".repeat(64),
-    bytes: 1,
-    part_bytes: 1_024,
-    owner: "a",
-    state: "complete",
-    parts: ["a"],
-    revision: 1,
-    holds: 0,
-    references: [],
-    due: 1,
-  };
-  const file = (file_id: string) => ({ type: "file", record: { ...record, file_id } });
   for (const id of [last, leftover]) mkdirSync(join(machine.disk, "files", id), { recursive: true });
   saveExport(head(cluster_id, "own"), file(last));
   const url = await exporting(head(cluster_id, "next"), file(next));

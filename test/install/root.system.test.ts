@@ -1,5 +1,6 @@
 /** Root works in folders that a service can write, and does not lend the service its rights. */
-import { spawnSync } from "node:child_process";
+import { execFile, spawnSync } from "node:child_process";
+import { once } from "node:events";
 import {
   chmodSync,
   chownSync,
@@ -7,15 +8,21 @@ import {
   mkdtempSync,
   readdirSync,
   readFileSync,
+  renameSync,
   rmSync,
   statSync,
   symlinkSync,
   writeFileSync,
 } from "node:fs";
+import { createServer } from "node:http";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { afterEach, beforeEach, describe, expect, test } from "vitest";
+import { promisify } from "node:util";
+import { afterEach, beforeEach, describe, expect, onTestFinished, test, vi } from "vitest";
+import { localClusters } from "../../cli/commands/running.ts";
 import { LAUNCHER } from "../../process/installation.ts";
+import { takeLock } from "../../process/lock.ts";
+import { freePort } from "../support/ports.ts";
 
 const SERVICE = 987;
 
@@ -61,6 +68,55 @@ describe.runIf(process.getuid?.() === 0)("root", () => {
     const { stderr } = troika(line, { SUDO_UID: "1234" });
     expect(stderr).toContain(`sudo -u '#${SERVICE}'`);
     expect(readdirSync(at("service"))).toEqual([]);
+  });
+
+  test.each([
+    ["all users", 0o777, 0],
+    ["a service's group", 0o770, SERVICE],
+    ["all users, like /tmp", 0o1777, 0],
+  ])("creates no file of tokens in a folder that is open to %s", (_, mode, group) => {
+    chownSync(at("service"), 0, group);
+    chmodSync(at("service"), mode);
+    const { stderr } = troika("token a operator --file service/a.json", { SUDO_UID: "1234" });
+    expect(stderr).toContain(`a service could change ${at("service")}.`);
+    expect(readdirSync(at("service"))).toEqual([]);
+  });
+
+  test("imports a service's folder with its own token, but reads nothing through a link there", async () => {
+    const received: unknown[] = [];
+    const server = createServer(({ headers }, response) => {
+      received.push(headers.authorization);
+      response.writeHead(403).end();
+    });
+    const port = await freePort();
+    await once(server.listen(port, "127.0.0.1"), "listening");
+    onTestFinished(() => server.close().closeAllConnections());
+    const env = {
+      SUDO_UID: "1234",
+      TROIKA_URL: `http://127.0.0.1:${port}`,
+      TROIKA_TOKEN_FILE: "private/token",
+    };
+    const importing = () =>
+      promisify(execFile)(process.execPath, [...LAUNCHER, "import", "service"], { cwd, env });
+    writeFileSync(at("private/token"), "secret");
+    writeFileSync(at("private/export"), '{"type":"export","export_id":"a"}\n{"type":"end","lines":2}\n');
+    symlinkSync(at("private/export"), at("service/backup.jsonl"));
+    await expect(importing()).rejects.toThrow("EACCES");
+    expect(received).toEqual([]);
+    renameSync(at("private/export"), at("service/backup.jsonl"));
+    await expect(importing()).rejects.toThrow("403");
+    expect(received).toContain("Bearer secret");
+  });
+
+  test("finds no local cluster that another user has described", () => {
+    vi.stubEnv("SUDO_UID", "1234");
+    onTestFinished(() => void vi.unstubAllEnvs());
+    takeLock(at("service/3"), { router_url: "http://127.0.0.1:1", members: [], log_directory: cwd });
+    const found = [SERVICE, 1235, 1234, 0].map((owner) => {
+      chownSync(at("service"), owner, owner);
+      return localClusters(at("service")).length;
+    });
+    expect(found).toEqual([0, 0, 1, 1]);
   });
 
   test("moves no files through a service's link", () => {
