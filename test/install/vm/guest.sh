@@ -13,7 +13,11 @@ refuses() {
   echo "$output"
   [[ $output == *"$1"* ]]
 }
-get() { curl -fsS --retry 60 --retry-delay 1 --retry-all-errors --cacert /var/lib/troika/tls/ca.pem "https://queue.example.com:8443$1" "${@:2}" 2>/dev/null; }
+get() { curl -sS --fail-with-body --cacert /var/lib/troika/tls/ca.pem "https://queue.example.com:8443$1" "${@:2}"; }
+ready() { get /readyz --retry 60 --retry-delay 2 --retry-all-errors 2>/dev/null; }
+version_of() { sed -n 's/^  "version": \(".*"\),$/\1/p' "$1/package.json" | grep .; }
+troika() { runuser -u person -- sudo troika "$@"; }
+troika-pool() { runuser -u person -- sudo troika-pool "$@"; }
 uploads() { NODE_EXTRA_CA_CERTS=/etc/troika/admin/ca.pem node uploads.mjs "$1"; }
 prove() { troika submit mul "{\"p\":$1,\"s\":11}" --timeout 600; }
 mount_backup() {
@@ -35,6 +39,7 @@ first_day() {
   troika "${install[@]}"
   troika circuits add mul --wasm mul.wasm --zkey mul.groth16.zkey --public p
   troika token gpu-1 prover --file $tokens --out gpu-1
+  runuser -u person -- test -r gpu-1/token
   troika-pool --install gpu-1 --circuits mul --labels 'note=a "$b" c'
   grep -zFx 'LABELS=note=a "$b" c' "/proc/$(systemctl show --value -p MainPID troika-pool)/environ"
   troika circuits add blocks --external
@@ -52,14 +57,14 @@ first_day() {
 }
 
 after_reboot() {
-  get /readyz
+  ready
   systemctl is-active troika-backup.timer
   prove 5
   uploads send
 }
 
 after_kill() {
-  get /readyz
+  ready
   uploads check
   umount /mnt/backup
   refuses failed systemctl restart troika-backup
@@ -67,7 +72,11 @@ after_kill() {
   mount /mnt/backup
   local before saved
   before=$(date +%s)
-  troika hosts install --backup-to /mnt/backup
+  sha256sum $tokens /etc/troika/hosts/authority/* /etc/troika/admin/token >kept
+  cp /var/lib/troika/tls/host.pem earlier.pem
+  troika hosts install --public-name queue.example.com --backup-to /mnt/backup
+  sha256sum --check kept
+  refuses differ cmp earlier.pem /var/lib/troika/tls/host.pem
   saved=$(get /metrics -H @<(echo "Authorization: Bearer $(cat /etc/troika/admin/token)") | grep ^troika_backup_completed_seconds)
   test "${saved##* }" -ge "$before"
   cp -a gpu-1 /mnt/backup
@@ -84,7 +93,7 @@ restore() {
   prove 7
   troika cluster --check
 
-  systemctl disable --now troika-pool troika-backup.timer troika-backup troika
+  for unit in troika-pool troika-backup.timer troika-backup troika; do systemctl disable --now $unit; done
   rm -rf /etc/systemd/system/troika{,-pool,-backup}.* /usr/local/lib/troika
   rm -rf /etc/troika /var/lib/troika /var/lib/troika-pool /var/cache/troika
   userdel troika
@@ -101,22 +110,36 @@ upgrade() {
   cp /var/lib/troika/troika.service /etc/systemd/system/
   systemctl enable --now troika
   echo "Authorization: Bearer $(cat token)" >header
-  get /readyz
-  get /api/v1/tasks/preimage -H @header --json '{"preimage":["7","8"]}'
+  ready
+  get /api/v1/tasks/preimage -H @header --json '{"input":{"preimage":["7","8"]}}'
 
   mount_backup
+  # The disk has the backup of the earlier stages' cluster.
+  rm -rf /mnt/backup/*
   troika hosts install --backup-to /mnt/backup
-  get / | grep -F "\"$(troika --version)\""
+  get / | grep -Ff <(version_of $package)
   get /api/v1/tasks -H @header | grep preimage
 
   mv $package /trial/newer
   ln -s /opt/troika/node_modules/troika $package
   systemctl restart troika
-  get / | grep -F "\"$($old --version)\""
+  ready
+  get / | grep -Ff <(version_of $package)
   get /api/v1/tasks -H @header | grep preimage
-  systemctl restart troika-backup
+
+  # The timer makes up for a missed night, and its job works with the older release too.
+  systemctl stop troika-backup.timer
+  touch -d "2 days ago" /var/lib/systemd/timers/stamp-troika-backup.timer
+  touch rolled-back
+  systemctl start troika-backup.timer
+  timeout 300 bash -c 'until test /mnt/backup/backup.jsonl -nt rolled-back; do sleep 2; done'
+  grep -c preimage /mnt/backup/backup.jsonl
 }
 
+if ! id person &>/dev/null; then
+  useradd person
+  echo "person ALL=(ALL) NOPASSWD: ALL" >/etc/sudoers.d/person
+fi
 "$STAGE"
 echo "PASSED $STAGE"
 sleep 1

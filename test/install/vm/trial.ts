@@ -21,7 +21,7 @@ import { createInterface } from "node:readline";
 import { parseArgs } from "node:util";
 import { INSTALLATION } from "../../../process/installation.ts";
 
-const PACKAGES = "systemd,dbus,udev,libstdc++6,libatomic1,iproute2,curl,ca-certificates";
+const PACKAGES = "systemd,dbus,udev,sudo,libstdc++6,libatomic1,iproute2,curl,ca-certificates";
 const BOOT_MS = 3_600_000;
 const CONFIRMED_BEFORE_KILL = 12;
 const UNIT = `[Unit]
@@ -74,16 +74,17 @@ function buildRoot(): void {
     run(work, "npm", "install", "--prefer-offline", "--no-audit", "--loglevel=error", ...args);
   install("-g", "--prefix", join(root, "usr/local"), ...globSync(join(work, "*.tgz")));
   if (values.old !== undefined) install("--prefix", join(root, "opt/troika"), resolve(values.old));
-  for (const name of ["guest.sh", "uploads.mjs"])
-    cpSync(join(import.meta.dirname, name), join(root, "trial", name));
   for (const name of ["mul.wasm", "mul.groth16.zkey"])
     cpSync(join(INSTALLATION, "test/circuits/made/bn128", name), join(root, "trial", name));
   writeFileSync(join(root, "etc/systemd/system/trial.service"), UNIT);
-  writeFileSync(join(root, "etc/hosts"), "127.0.0.1 localhost\n127.0.0.9 queue.example.com\n");
+  writeFileSync(join(root, "etc/hostname"), "vm\n");
+  writeFileSync(join(root, "etc/hosts"), "127.0.0.1 localhost vm\n127.0.0.9 queue.example.com\n");
   writeFileSync(join(root, "etc/machine-id"), "0123456789abcdef0123456789abcdef\n");
 }
 
 function freshMachine(): void {
+  for (const name of ["guest.sh", "uploads.mjs"])
+    cpSync(join(import.meta.dirname, name), join(root, "trial", name));
   rmSync(join(work, "system.img"), { force: true });
   run(work, "mkfs.ext4", "-q", "-E", "lazy_itable_init=0", "-d", root, "system.img", "20G");
 }
@@ -91,13 +92,14 @@ function freshMachine(): void {
 /** Runs one function of `guest.sh`. The machine is killed when the guest has confirmed enough uploads, and later guests get their list. */
 async function boot(kernel: string, stage: string): Promise<void> {
   console.log(`== ${stage}`);
+  // A kill loses the guest's cache, but never this machine's, so qemu need not sync the images.
   const disks = ["system", "backup", "confirmed"].map(
     (name, at) =>
-      `-drive file=${name}.img,if=none,id=${name},format=raw -device nvme-ns,drive=${name},nsid=${at + 1}`,
+      `-drive file=${name}.img,if=none,id=${name},format=raw,cache=unsafe -device nvme-ns,drive=${name},nsid=${at + 1}`,
   );
   // With -icount, the guest's clock follows its instructions, so nothing times out on a busy machine.
   const flags = `-accel tcg -icount shift=0,sleep=off -cpu Westmere -m 3G -nic none -display none -monitor none -serial stdio -no-reboot -device nvme,serial=1 ${disks.join(" ")}`;
-  const line = `root=/dev/nvme0n1 rw rootwait console=ttyS0 quiet panic=-1 mitigations=off nvme_core.io_timeout=4000 init=/lib/systemd/systemd systemd.mask=serial-getty@ttyS0.service systemd.wants=trial.service systemd.setenv=STAGE=${stage}`;
+  const line = `root=/dev/nvme0n1 rw rootwait console=ttyS0 quiet panic=-1 mitigations=off nvme_core.io_timeout=4000 init=/lib/systemd/systemd systemd.mask=serial-getty@ttyS0.service systemd.mask=e2scrub_reap.service systemd.wants=trial.service systemd.setenv=STAGE=${stage}`;
   const qemu = spawn("qemu-system-x86_64", [...flags.split(" "), "-kernel", kernel, "-append", line], {
     cwd: work,
     stdio: ["ignore", "pipe", "inherit"],
