@@ -25,10 +25,8 @@ test.each(SEEDS)("the fleet of seed %s keeps the invariants", async (seed) => {
 test.each([
   ["a pool that first registers during a restore gets work afterwards", 1252],
   ["a result whose confirmation is lost just before a restore is kept", 639],
-  ["a task whose grant is repeated during a pause does not start", 417],
   ["a task whose permission to start was lost before a pause does not start", 1025],
   ["a task whose lease is resumed during a pause does not start", 696],
-  ["an urgent task goes first although the lease that it should overtake is gone", 980],
   ["an urgent task that arrives after a refused start takes its place", 7_200_219],
   ["a machine whose proof has ended takes back a task that it once prefetched", 7_201_581],
   ["a new leader does not take a crashed worker for a slow one", 80],

@@ -1,8 +1,9 @@
-/** Faults in the order of prefetched tasks, and in the pool's handling of jobs. The fleet simulator alone must find each. */
+/** Faults in the order of prefetched tasks, and in the pool's handling of jobs. */
 import { type Mutation, test } from "../mutation.ts";
 
 const SEEDS = "test/fleet-simulation/simulation.test.ts";
 const killer = test(SEEDS, "the fleet of seed %s keeps the invariants");
+const ADVICE = "test/worker-sim/advice.unit.test.ts";
 const INCIDENTS = "test/fleet-simulation/incidents.test.ts";
 
 export const fleet: readonly Mutation[] = [
@@ -76,7 +77,7 @@ export const fleet: readonly Mutation[] = [
     file: "worker-sim/pool/job-runner.ts",
     before: "else if (lease.halted) halt(job);",
     after: "",
-    killer: test(SEEDS, "a task whose grant is repeated during a pause does not start"),
+    killer: test(ADVICE, "a task whose grant is repeated during a pause does not start"),
   },
   {
     id: "halted-lease-started",
@@ -92,7 +93,7 @@ export const fleet: readonly Mutation[] = [
     file: "worker-sim/pool/job-runner.ts",
     before: "jobs.putAhead(job, ahead_of);",
     after: "",
-    killer: test(SEEDS, "an urgent task goes first although the lease that it should overtake is gone"),
+    killer: test(ADVICE, "an urgent task goes first although the lease that it should overtake is gone"),
   },
   {
     id: "crash-taken-for-timeout",

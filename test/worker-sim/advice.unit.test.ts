@@ -1,0 +1,65 @@
+/** How a pool follows the advice in grants and heartbeat answers. The races that need it are too rare for a fleet's seed to keep. */
+import { expect, onTestFinished, test } from "vitest";
+import type { HeartbeatAnswer, LeaseOffer } from "../../src/api/workers.ts";
+import { CircuitPauses } from "../../worker-sim/pool/circuit-pauses.ts";
+import { createJobRunner, type JobRunnerOptions } from "../../worker-sim/pool/job-runner.ts";
+import { Jobs } from "../../worker-sim/pool/jobs.ts";
+import { Machine, NO_DEMAND } from "../../worker-sim/pool/machine.ts";
+import { PoolMetrics } from "../../worker-sim/pool/metrics.ts";
+
+const leaseOf = (id: string, advice: object = {}) =>
+  ({ task_id: id, lease_id: id, attempt: 1, circuit: "c", ...advice }) as LeaseOffer;
+
+/** A runner with one slot, whose proofs end at once. */
+function recordedRunner() {
+  const proved: string[] = [];
+  const released: string[] = [];
+  const ended = new AbortController();
+  onTestFinished(() => ended.abort());
+  const workers = {
+    release: async (lease_id: string) => released.push(lease_id),
+    complete: async () => ({ leases: [] }),
+  };
+  const runner = createJobRunner({
+    delivery: { client: { workers }, worker_id: "w", boot_id: "b", log() {}, signal: ended.signal },
+    jobs: new Jobs(3),
+    prover: {
+      circuits: [{ name: "c" }],
+      async prove({ task_id }: LeaseOffer) {
+        proved.push(task_id);
+        return { proof: {}, public_inputs: [], duration_ms: 1 };
+      },
+    },
+    unsealing: { identities: new Map() },
+    threads: () => 1,
+    prefetch: () => 2,
+    machine: new Machine(),
+    pauses: new CircuitPauses(),
+    metrics: new PoolMetrics(),
+    memoryOf: () => NO_DEMAND,
+    isEnding: () => false,
+    knowsPhases: () => false,
+    report() {},
+    onResize() {},
+    onError(error: unknown) {
+      throw error;
+    },
+  } as unknown as JobRunnerOptions);
+  return { runner, proved, released };
+}
+
+test("a task whose grant is repeated during a pause does not start", async () => {
+  const { runner, proved, released } = recordedRunner();
+  runner.take([leaseOf("paused", { halted: true }), leaseOf("other")]);
+  await runner.finished();
+  expect({ proved, released }).toEqual({ proved: ["other"], released: ["paused"] });
+});
+
+test("an urgent task goes first although the lease that it should overtake is gone", async () => {
+  const { runner, proved } = recordedRunner();
+  runner.take([leaseOf("running"), leaseOf("usual"), leaseOf("urgent", { ahead_of: "gone" })]);
+  const leases = [{ lease_id: "urgent", directive: "continue", ahead_of: "usual" }];
+  runner.follow({ leases, missing: [] } as unknown as HeartbeatAnswer, runner.listing());
+  await runner.finished();
+  expect(proved).toEqual(["running", "urgent", "usual"]);
+});
