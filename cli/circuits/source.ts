@@ -1,11 +1,13 @@
 /** A file of a circuit, given as a path or a URL. */
 import { createHash, randomUUID } from "node:crypto";
-import { createReadStream, createWriteStream } from "node:fs";
+import { createWriteStream } from "node:fs";
+import { open } from "node:fs/promises";
 import { join } from "node:path";
 import { pipeline } from "node:stream/promises";
 import { Problem } from "../../process/problem.ts";
 import { reasonOf } from "../../src/client/errors.ts";
 import { BadFile } from "../../worker-sim/prover/binary-files.ts";
+import { chunksIn } from "../chunks.ts";
 import { megabytes, withProgress } from "../progress.ts";
 
 export interface Source {
@@ -30,8 +32,16 @@ export async function reading<Content>(given: string, read: () => Promise<Conten
   }
 }
 
+/** Each chunk of a local file is overwritten by the next. */
 export async function* chunksOf(given: string): AsyncGenerator<Uint8Array> {
-  if (!isUrl(given)) return yield* createReadStream(given, { highWaterMark: 2 ** 20 });
+  if (!isUrl(given)) {
+    const file = await open(given);
+    try {
+      return yield* chunksIn(file);
+    } finally {
+      await file.close();
+    }
+  }
   const response = await fetch(given);
   if (!response.ok || response.body === null) throw new Error(`the server answered ${response.status}`);
   yield* response.body;

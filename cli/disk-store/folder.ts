@@ -1,9 +1,11 @@
 /** The objects of a disk store. Each is a file whose path is its key, so the folder has the layout of a bucket. */
-import { randomUUID } from "node:crypto";
+import { createHash, randomUUID } from "node:crypto";
 import { createWriteStream, mkdirSync, renameSync, rmdirSync } from "node:fs";
 import { open, readdir, rm } from "node:fs/promises";
+import type { IncomingMessage } from "node:http";
 import { dirname, join } from "node:path";
-import { pipeline } from "node:stream/promises";
+import { finished } from "node:stream/promises";
+import { chunksIn, pipeAndFree } from "../chunks.ts";
 
 /** No segment of a key begins with a dot, so a key can neither leave the folder nor name the scratch folder. */
 const SEGMENT = /^[\w-][\w.-]*$/;
@@ -41,27 +43,44 @@ function parentsOf(folder: string, key: string): readonly string[] {
 }
 
 /** Resolves when the object would survive a power failure. If `content` fails, nothing is stored. */
-export async function writeObject(
-  folder: string,
-  key: string,
-  content: AsyncIterable<Uint8Array>,
-): Promise<void> {
+export async function writeObject(folder: string, key: string, content: IncomingMessage): Promise<void> {
   const path = objectPath(folder, key);
   const partial = join(scratchFolder(folder), randomUUID());
   const file = createWriteStream(partial, { flags: "wx", mode: 0o600, highWaterMark: WRITE_BYTES });
   const closed = new Promise<void>((resolve) => file.once("close", resolve));
   try {
-    await pipeline(content, file);
+    pipeAndFree(content, file);
+    await Promise.all([finished(content), finished(file)]);
     await sync(partial);
     // These two calls are synchronous, so that no deletion removes the empty directory between them.
     mkdirSync(dirname(path), { recursive: true, mode: 0o700 });
     renameSync(partial, path);
   } catch (error) {
+    file.destroy();
     await closed;
     await rm(partial, { force: true });
     throw error;
   }
   await Promise.all([...parentsOf(folder, key), folder].map(sync));
+}
+
+/** Returns the SHA-256 of these objects, one after the other. */
+export async function hashObjects(
+  folder: string,
+  keys: readonly string[],
+  signal: AbortSignal,
+): Promise<string> {
+  const hash = createHash("sha256");
+  for (const key of keys) {
+    signal.throwIfAborted();
+    const file = await open(objectPath(folder, key));
+    try {
+      for await (const chunk of chunksIn(file)) hash.update(chunk);
+    } finally {
+      await file.close();
+    }
+  }
+  return hash.digest("hex");
 }
 
 /** Also removes the directories that become empty. The deletion is synced, so that a power failure brings no secret input back. */

@@ -6,12 +6,14 @@ import { createServer, type IncomingMessage, type ServerResponse } from "node:ht
 import type { AddressInfo } from "node:net";
 import { dirname } from "node:path";
 import { json } from "node:stream/consumers";
-import { finished, pipeline } from "node:stream/promises";
+import { finished } from "node:stream/promises";
 import { Problem } from "../../process/problem.ts";
 import { type DiskCall, STATUS_FULL } from "../../src/files/disk.ts";
 import { KEYS_MAX, StoreFull } from "../../src/files/store.ts";
+import { chunksIn } from "../chunks.ts";
 import {
   deleteObjects,
+  hashObjects,
   keysIn,
   objectPath,
   scratchFolder,
@@ -23,7 +25,6 @@ import { Room } from "./room.ts";
 
 /** This is the default of `MAX_BACKLOG_BYTES`. */
 const RESERVE_BYTES = 2e9;
-const READ_BYTES = 2 ** 18;
 
 export interface DiskStore {
   /** A Worker with these variables uses the store. They contain its secret. */
@@ -39,12 +40,12 @@ async function sendObject(folder: string, query: URLSearchParams, response: Serv
     const start = Number(query.get("offset"));
     const length = Math.max(0, Math.min(Number(query.get("length") ?? size), size - start));
     response.writeHead(200, { "content-length": length });
-    if (length === 0) response.end();
-    else
-      await pipeline(
-        file.createReadStream({ start, end: start + length - 1, highWaterMark: READ_BYTES }),
-        response,
-      );
+    const closed = finished(response).catch(() => undefined);
+    for await (const chunk of chunksIn(file, start, length)) {
+      await Promise.race([closed, new Promise((resolve) => response.write(chunk, resolve))]);
+      if (response.destroyed) return;
+    }
+    response.end();
   } finally {
     await file.close();
   }
@@ -69,9 +70,13 @@ async function answer(
         if (keys.push(key) === KEYS_MAX) break;
       return void response.end(JSON.stringify(keys));
     }
+    case "hash": {
+      const late = AbortSignal.timeout(Number(query.get("ms")));
+      return void response.end(await hashObjects(folder, (await json(request)) as readonly string[], late));
+    }
     case "put":
       await room.use(Number(request.headers["content-length"]), for_results, () =>
-        writeObject(folder, query.get("key") ?? "", request.iterator({ destroyOnReturn: false })),
+        writeObject(folder, query.get("key") ?? "", request),
       );
       break;
     case "delete":

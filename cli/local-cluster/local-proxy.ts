@@ -20,6 +20,7 @@ import { type AddressInfo, connect } from "node:net";
 import type { Duplex } from "node:stream";
 import { type Problem, problem, problemReply } from "../../src/api/problem.ts";
 import { LAUNCHER_HEADER } from "../../src/config/configuration.ts";
+import { pipeAndFree } from "../chunks.ts";
 import { HOST } from "./layout.ts";
 import { serveLocalFile } from "./local-files.ts";
 import { reserveRoom } from "./store-room.ts";
@@ -111,7 +112,7 @@ export async function openLocalProxy(options: LocalProxyOptions): Promise<LocalP
     let sent = false;
     const send = (): void => {
       sent = true;
-      incoming.pipe(upstream);
+      pipeAndFree(incoming, upstream);
     };
     upstream.on("socket", (socket) => {
       if (socket.connecting) socket.once("connect", send);

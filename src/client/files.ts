@@ -110,10 +110,12 @@ export function pathOrSource(given: string | Uint8Array | ArrayBuffer | FileSour
 }
 
 async function feed(hash: Hash, source: FileSource, { signal, onProgress }: TransferOptions): Promise<Hash> {
+  let block: ArrayBuffer | undefined;
   for (let done = 0; done < source.size; done += HASHED_BYTES) {
     signal?.throwIfAborted();
     onProgress?.({ phase: "hashing", done, total: source.size });
-    hash.update(new Uint8Array(await source.slice(done, done + HASHED_BYTES).arrayBuffer()));
+    block = await source.slice(done, done + HASHED_BYTES).arrayBuffer(block);
+    hash.update(new Uint8Array(block));
   }
   return hash;
 }
@@ -155,9 +157,11 @@ export function fileCalls(channel: Channel, default_retry_ms = RETRY_FOR_MS): Fi
     onProgress?.({ phase: "uploading", done, total });
     const failed = new AbortController();
     const signal = AbortSignal.any([failed.signal, options.signal ?? failed.signal]);
+    // With a new buffer for each read, the garbage collector would take more time than the upload.
+    const spares: ArrayBuffer[] = [];
     const bodyOf = (start: number): PartBody =>
       new PartBody(Math.min(part_bytes, total - start), async (from, to) =>
-        source.slice(start + from, start + to).arrayBuffer(),
+        source.slice(start + from, start + to).arrayBuffer(spares.pop()),
       );
     const left = new Map(missing.map((index) => [index, bodyOf(index * part_bytes)]));
     const send = async ([index, part]: readonly [number, PartBody], retry_for_ms: number): Promise<void> => {
@@ -172,6 +176,7 @@ export function fileCalls(channel: Channel, default_retry_ms = RETRY_FOR_MS): Fi
         retry_for_ms,
         onTrouble,
       });
+      spares.push(...part.takeBuffers());
       left.delete(index);
       done += part.size;
       onProgress?.({ phase: "uploading", done, total });

@@ -3,7 +3,8 @@
 /** Bytes that can be read in pieces, such as a `Blob` or a `File`. */
 export interface FileSource {
   readonly size: number;
-  slice(start: number, end: number): { arrayBuffer(): Promise<ArrayBuffer> };
+  /** `spare` is an earlier result that is no longer in use. The source may fill and return it, to save an allocation. */
+  slice(start: number, end: number): { arrayBuffer(spare?: ArrayBuffer): Promise<ArrayBuffer> };
 }
 
 export interface Hash {
@@ -68,8 +69,9 @@ export function needsNode(): never {
 export async function sourceOf(file: OpenFile, path: string): Promise<FileSource> {
   const stat = await file.stat();
   if (!stat.isFile()) throw new Error(`${path} is not a regular file`);
-  const read = async (start: number, end: number): Promise<ArrayBuffer> => {
-    const bytes = new Uint8Array(Math.min(end, stat.size) - start);
+  const read = async (start: number, end: number, spare?: ArrayBuffer): Promise<ArrayBuffer> => {
+    const length = Math.min(end, stat.size) - start;
+    const bytes = new Uint8Array(spare?.byteLength === length ? spare : new ArrayBuffer(length));
     for (let done = 0; done < bytes.length; ) {
       const { bytesRead } = await file.read(bytes, done, bytes.length - done, start + done);
       if (bytesRead === 0) throw new Error(`${path} has become shorter while it was read`);
@@ -77,7 +79,7 @@ export async function sourceOf(file: OpenFile, path: string): Promise<FileSource
     }
     return bytes.buffer;
   };
-  return { size: stat.size, slice: (start, end) => ({ arrayBuffer: () => read(start, end) }) };
+  return { size: stat.size, slice: (start, end) => ({ arrayBuffer: (spare) => read(start, end, spare) }) };
 }
 
 /** Does not append, because another download may be writing the same bytes to the same file. */

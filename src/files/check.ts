@@ -3,9 +3,9 @@
  * hash is several times faster than one in JavaScript, but its state cannot be saved. So it takes the files that need one step.
  */
 import { _SHA256 } from "@noble/hashes/sha2.js";
-import { bytesToHex } from "@noble/hashes/utils.js";
+import { bytesToHex, hexToBytes } from "@noble/hashes/utils.js";
 import type { CheckProgress, CheckResult, FileRecord } from "../state-machine/file-records.ts";
-import { PartLost, type StoredFile } from "./parts.ts";
+import { PartLost, partKey, type StoredFile } from "./parts.ts";
 import { chunksOf } from "./reading.ts";
 import type { FileStore } from "./store.ts";
 
@@ -43,8 +43,15 @@ class ResumedHash extends _SHA256 {
 
 type Upload = StoredFile & Pick<FileRecord, "sha256" | "checked">;
 
-/** Returns undefined if the store is too slow for one step. */
+/** Returns undefined if the file is too large or the store too slow for one step. */
 async function wholeHash(store: FileStore, file: Upload, now: Clock): Promise<Uint8Array | undefined> {
+  const { file_id, bytes, parts } = file;
+  if (store.hash !== undefined) {
+    const keys = parts.map((tag, part) => partKey(file_id, part, tag));
+    // After a failure, the smaller steps tell a lost part from a store that is slow or absent.
+    return store.hash(keys, STEP_MS).then(hexToBytes, () => undefined);
+  }
+  if (bytes > ONE_STEP.bytes || parts.length > ONE_STEP.parts) return undefined;
   const began = now();
   const hash = new crypto.DigestStream("SHA-256");
   hash.digest.catch(() => undefined);
@@ -92,10 +99,8 @@ async function partialHash(
 }
 
 async function hashStep(store: FileStore, file: Upload, now: Clock): Promise<Uint8Array | CheckProgress> {
-  const { bytes, parts, checked } = file;
   const deadline = now() + STEP_MS;
-  const fits = checked === undefined && bytes <= ONE_STEP.bytes && parts.length <= ONE_STEP.parts;
-  const whole = fits ? await wholeHash(store, file, now) : undefined;
+  const whole = file.checked === undefined ? await wholeHash(store, file, now) : undefined;
   return whole ?? partialHash(store, file, () => now() >= deadline);
 }
 

@@ -6,7 +6,7 @@ import { type Bytes, type FileStore, StoreFull } from "./store.ts";
 const STALL_MS = 120_000;
 export const STATUS_FULL = 507;
 
-export type DiskCall = "put" | "get" | "list" | "delete" | "room";
+export type DiskCall = "put" | "get" | "hash" | "list" | "delete" | "room";
 
 /** @param for_results whether writes may use the room that is kept for the results of tasks */
 export function diskStore({ url, secret, network }: DiskSettings, for_results = false): FileStore {
@@ -40,11 +40,13 @@ export function diskStore({ url, secret, network }: DiskSettings, for_results = 
 
   return {
     stall_ms: STALL_MS,
+    allows_pauses: true,
     async put(key, body) {
       await send("put", { key }, body);
     },
     get: async (key, range) =>
       ((await send("get", { key, ...range }))?.body ?? undefined) as Bytes | undefined,
+    hash: async (keys, ms) => (await (await send("hash", { ms }, JSON.stringify(keys)))?.text()) as string,
     list: async (prefix) => (await (await send("list", { prefix }))?.json()) as readonly string[],
     async delete(keys) {
       await send("delete", {}, JSON.stringify(keys));

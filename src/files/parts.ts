@@ -4,7 +4,7 @@
  */
 import { byteCount } from "../proofs/byte-count.ts";
 import { type FileRecord, PART_MS_MAX, partLength } from "../state-machine/file-records.ts";
-import { type ByteRange, type Bytes, type FileStore, KEYS_MAX, StoreFull } from "./store.ts";
+import { type ByteRange, type Bytes, type FileStore, type FillingReader, KEYS_MAX } from "./store.ts";
 
 /** workerd provides this stream, whose length it knows in advance. It breaks if it gets more or fewer bytes. */
 declare const FixedLengthStream: new (bytes: number) => TransformStream<Uint8Array, Uint8Array>;
@@ -14,6 +14,8 @@ const WATCH_MS = 1_000;
 const PAUSE_MS = 5_000;
 /** The runtime's own chunks are so small that copying them halves the speed. Each part in progress holds two buffers of this size. */
 const COPY_BYTES = 2 ** 16;
+/** A read returns only what has arrived, often 4 KiB. If the store allows it, the copy waits for this many bytes instead. */
+const COLLECTED_BYTES = 2 ** 18;
 
 export type StoredFile = Pick<FileRecord, "file_id" | "bytes" | "part_bytes" | "parts">;
 
@@ -41,19 +43,22 @@ function unlessAborted(work: Promise<void>, signal: AbortSignal): Promise<void> 
 
 /** Copies `body`, which must have exactly `bytes` bytes. Each wait for the receiver passes through `awaitStore`. */
 async function copy(
+  { allows_pauses }: FileStore,
   body: Bytes,
   writer: WritableStreamDefaultWriter<Uint8Array>,
   bytes: number,
   awaitStore: (step: Promise<void>) => Promise<void>,
 ): Promise<void> {
   const reader = body.getReader({ mode: "byob" });
+  const read = (into: Uint8Array<ArrayBuffer>) =>
+    allows_pauses ? (reader as unknown as FillingReader).readAtLeast(into.length, into) : reader.read(into);
   let left = bytes;
   try {
-    let next = await reader.read(new Uint8Array(COPY_BYTES));
-    for (; !next.done; next = await reader.read(new Uint8Array(next.value.buffer))) {
+    let next = await read(new Uint8Array(allows_pauses ? Math.min(COLLECTED_BYTES, bytes + 1) : COPY_BYTES));
+    for (; next.value?.length; next = await read(new Uint8Array(next.value.buffer as ArrayBuffer))) {
       left -= next.value.length;
       if (left < 0) break;
-      await awaitStore(writer.write(next.value.slice()));
+      await awaitStore(writer.write(next.value));
     }
   } finally {
     reader.releaseLock();
@@ -125,7 +130,7 @@ export async function putPart(
   const stored = store.put(key, readable);
   stored.catch((error: unknown) => {
     const { paused_ms } = waits;
-    if (paused_ms === undefined || error instanceof StoreFull) fail(error);
+    if (paused_ms === undefined || store.allows_pauses) fail(error);
     else
       fail(
         new SlowClient(
@@ -140,7 +145,7 @@ export async function putPart(
     await unlessAborted(explained, failure.signal);
     waits.begin("client");
   };
-  const copied = copy(body, writer, bytes, awaitStore);
+  const copied = copy(store, body, writer, bytes, awaitStore);
   try {
     await unlessAborted(copied, failure.signal);
     await awaitStore(stored);

@@ -1,22 +1,12 @@
 /** Reads a range of a file for its check, across errors of the store. */
 import { PartLost, piecesOf, type StoredFile } from "./parts.ts";
-import type { ByteRange, FileStore } from "./store.ts";
+import type { ByteRange, FileStore, Filled, FillingReader } from "./store.ts";
 
 /** On a host, the replica has the same thread, and waits while a chunk is hashed. */
 const CHUNK_BYTES = 2 ** 18;
 /** The pauses before each further try, as long as no byte arrives. */
 const PAUSES_MS = [100, 500, 2_000];
 const CHUNK_MS_MAX = 60_000;
-
-interface Filled {
-  readonly value?: Uint8Array;
-}
-
-/** workerd's readers have this method, which the standard lacks. */
-interface FillingReader {
-  readAtLeast(bytes: number, into: Uint8Array): Promise<Filled>;
-  cancel(): Promise<void>;
-}
 
 function inTime<Value>(work: Promise<Value>): Promise<Value> {
   return new Promise((resolve, reject) => {

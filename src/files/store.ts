@@ -5,6 +5,16 @@
 
 export type Bytes = ReadableStream<Uint8Array>;
 
+export interface Filled {
+  readonly value?: Uint8Array | undefined;
+}
+
+/** workerd's readers have this method, which the standard lacks. */
+export interface FillingReader {
+  readAtLeast(bytes: number, into: Uint8Array): Promise<Filled>;
+  cancel(): Promise<void>;
+}
+
 export interface ByteRange {
   readonly offset: number;
   /** The length is at least 1. */
@@ -15,10 +25,14 @@ export interface ByteRange {
 export interface FileStore {
   /** How long an upload waits for the store to take the next bytes, or to answer after the last ones. */
   readonly stall_ms: number;
+  /** The store never ends a request because of a pause, so an upload may collect large chunks for it. */
+  readonly allows_pauses?: true;
   /** The runtime must know the length of `body`. If the stream breaks, nothing is stored. */
   put(key: string, body: Bytes): Promise<void>;
   /** Returns undefined if there is no such object. */
   get(key: string, range?: ByteRange): Promise<Bytes | undefined>;
+  /** Returns the SHA-256 of these objects in a row, without sending them. Rejects if one is missing, or after about `ms`. */
+  hash?(keys: readonly string[], ms: number): Promise<string>;
   /** Returns up to {@link KEYS_MAX} keys. The list is empty only if no key has the prefix. */
   list(prefix: string): Promise<readonly string[]>;
   /** The objects need not exist. */

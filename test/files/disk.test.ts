@@ -17,10 +17,13 @@ import { join } from "node:path";
 import { afterAll, beforeAll, expect, onTestFinished, test, vi } from "vitest";
 import { scratchFolder } from "../../cli/disk-store/folder.ts";
 import { type DiskStore, serveDiskStore } from "../../cli/disk-store/server.ts";
+import { checkStep } from "../../src/files/check.ts";
+import { diskStore } from "../../src/files/disk.ts";
 import { KEYS_MAX } from "../../src/files/store.ts";
 import { eventually } from "../cluster/harness.ts";
 import { startWorkerd, type Workerd } from "../support/workerd.ts";
 import { callStore, STORE_WORKER, storeSuite } from "./store-suite.ts";
+import { sha256Of } from "./support.ts";
 
 const root = mkdtempSync(join(tmpdir(), "troika disk-"));
 const folder = join(root, "store");
@@ -57,6 +60,20 @@ test("the folder has the layout of a bucket, and a deleted file leaves no direct
   expect(readdirSync(folder)).not.toContain("files");
 });
 
+test("the check of a file notices a part that has changed on the disk, or is lost", async () => {
+  const [url = "", secret = ""] = disk.variables.DISK_STORE.split("#");
+  const store = diskStore({ url, secret, network: undefined, is_shared: false });
+  const sha256 = sha256Of(Buffer.from("abcabc"));
+  const check = () =>
+    checkStep(store, { file_id: "checked", bytes: 6, part_bytes: 3, parts: ["a", "b"], sha256 });
+  for (const part of ["0.a", "1.b"]) await put(`files/checked/${part}`);
+  expect(await check()).toBe("matches");
+  writeFileSync(join(folder, "files/checked/1.b"), "abd");
+  expect(await check()).toBe("differs");
+  rmSync(join(folder, "files"), { recursive: true });
+  expect(await check()).toBe("differs");
+});
+
 async function spyOnSync() {
   const handle = await open(folder);
   await handle.close();
@@ -90,7 +107,7 @@ test("other users of the machine can use neither the folder nor the port", async
   await put("private/0.a");
   expect(statSync(folder).mode & 0o077).toBe(0);
   const { origin } = new URL(disk.variables.DISK_STORE);
-  for (const call of ["get", "put", "list", "delete"])
+  for (const call of ["get", "hash", "put", "list", "delete"])
     for (const headers of [{}, { authorization: "0".repeat(64) }]) {
       const answer = await fetch(`${origin}/${call}?key=private/0.a`, {
         method: "POST",

@@ -1,0 +1,41 @@
+/**
+ * Moves large amounts of bytes without work for the garbage collector. V8 counts dead buffers towards the limit of its heap, so a
+ * new buffer for each chunk causes a full collection every few megabytes, which costs more than the transfer.
+ */
+import type { FileHandle } from "node:fs/promises";
+import type { IncomingMessage } from "node:http";
+import type { Writable } from "node:stream";
+
+const READ_BYTES = 2 ** 19;
+
+/** Yields a range of a file, or else all that is left of a file or a pipe. Each chunk is overwritten by the next. */
+export async function* chunksIn(
+  file: FileHandle,
+  start?: number,
+  length = Number.POSITIVE_INFINITY,
+): AsyncGenerator<Uint8Array> {
+  const buffer = Buffer.allocUnsafe(Math.min(length, READ_BYTES));
+  for (let done = 0; done < length; ) {
+    const position = start === undefined ? null : start + done;
+    const { bytesRead } = await file.read(buffer, 0, Math.min(buffer.length, length - done), position);
+    if (bytesRead === 0 && start === undefined) return;
+    if (bytesRead === 0) throw new Error("the file has become shorter");
+    done += bytesRead;
+    yield buffer.subarray(0, bytesRead);
+  }
+}
+
+/** Works like `body.pipe(target)`, but frees each chunk once it is written. So `body` must have no other reader. */
+export function pipeAndFree(body: IncomingMessage, target: Writable): void {
+  const write = (chunk: Buffer<ArrayBuffer>): void => {
+    const hasRoom = target.write(chunk, (error) => {
+      // A smaller chunk shares its memory with others.
+      if (!error && chunk.length === chunk.buffer.byteLength) chunk.buffer.transfer(0);
+    });
+    if (!hasRoom) body.pause();
+  };
+  const end = (): void => void target.end();
+  if (body.readableEnded) end();
+  else body.on("data", write).once("end", end).resume();
+  target.on("drain", () => body.resume()).once("close", () => body.off("data", write).off("end", end));
+}
