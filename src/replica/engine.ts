@@ -36,6 +36,7 @@ import { Members } from "./membership/members.ts";
 import { Membership } from "./membership/membership-changes.ts";
 import { MovedMembers } from "./membership/moved-members.ts";
 import { StateAgreement } from "./membership/state-agreement.ts";
+import { HAS_GROWN } from "./membership/unshared-files.ts";
 import { Peers, type PeersOptions } from "./peers/peers.ts";
 import { ReadyLoop } from "./ready-loop.ts";
 import { Checkpoints } from "./snapshot/checkpoints.ts";
@@ -313,7 +314,15 @@ export class Engine {
     this.membership.abandon(detail);
   }
 
-  async propose({ command, ...timeouts }: Propose): Promise<ProposeAnswer> {
+  propose(proposal: Propose): Promise<ProposeAnswer> {
+    const { growthLock } = this.membership;
+    if (!growthLock.guards(proposal.command)) return this.#propose(proposal);
+    return growthLock.hold(() =>
+      this.role === "leader" && this.members.ids.length > 1 ? HAS_GROWN : this.#propose(proposal),
+    );
+  }
+
+  async #propose({ command, ...timeouts }: Propose): Promise<ProposeAnswer> {
     if (this.#closed) return { type: "stopped" };
     // The leader of a group of one may have had no event for a long time.
     if (this.#leader && this.invocationTimer.due === undefined) this.#tick();

@@ -91,7 +91,9 @@ const HANDLERS: Handlers = {
     const limited = query.by?.circuits && ({ limited: true } as const);
     if (refusal !== undefined) return refusal;
     const members = query.type === "nameable-files" && {
-      sole_member: soleMember(engine.members.ids, engine.stateMachine),
+      sole_member: await engine.membership.growthLock.hold(() =>
+        soleMember(engine.members.ids, engine.stateMachine),
+      ),
     };
     return { ...answerOf(engine, engine.query(query)), ...founding, ...limited, ...members };
   },

@@ -1,10 +1,14 @@
 /** Files on one host's disk and a second member exclude each other. */
 import { once } from "node:events";
 import { existsSync, mkdirSync, rmSync, writeFileSync } from "node:fs";
+import { request, ServerResponse } from "node:http";
 import { type AddressInfo, connect, createServer } from "node:net";
 import { join } from "node:path";
 import { pipeline } from "node:stream";
-import { expect, onTestFinished, test } from "vitest";
+import { json } from "node:stream/consumers";
+import { setTimeout as sleep } from "node:timers/promises";
+import { expect, onTestFinished, test, vi } from "vitest";
+import { createClient } from "../../src/client/index.ts";
 import { sweep } from "../../src/replica/leader/file-sweep.ts";
 import { soleMember } from "../../src/replica/membership/unshared-files.ts";
 import { SETTLED_AFTER_MS } from "../../src/state-machine/apply/files.ts";
@@ -12,10 +16,11 @@ import type { FileRecord } from "../../src/state-machine/file-records.ts";
 import type { StateMachine } from "../../src/state-machine/index.ts";
 import { troika } from "../cli/in-process.ts";
 import { eventually } from "../cluster/harness.ts";
-import { initHost, runHost } from "./one-host.ts";
+import { initHost, runHost, setVariables } from "./one-host.ts";
 import { bytesOf, hashOfStored, sha256Of } from "./support.ts";
 
 const bytes = bytesOf("growth", 1_000);
+const RESTORED_PART = `/api/v1/cluster/import/files/${crypto.randomUUID()}/0.a?export_id=${crypto.randomUUID()}&sha256=${sha256Of(bytes)}`;
 const WITH_STEPS = { code: "no-file-store", message: expect.stringMatching(/S3_URL.*hosts move-files/) };
 const NOT_ALONE = { code: "no-file-store", message: expect.stringMatching(/no other member.*S3_URL/) };
 
@@ -143,6 +148,53 @@ test("of an upload and an addition that race, exactly one succeeds", async () =>
     }
     expect((await client.files.list()).items).toEqual([]);
   }
+});
+
+test("a restored part that is still arriving when a host is added is not confirmed", async () => {
+  const { client, url, first, second } = await twoHosts();
+  const part = request(url + RESTORED_PART, { method: "PUT", headers: { "content-length": bytes.length } });
+  const answer = once(part, "response").then(([response]) => json(response));
+  part.write(bytes.subarray(0, 1));
+  await eventually("the part is admitted", async () => existsSync(join(first.directory, "store/restoring")));
+  await client.cluster.add(second);
+  part.end(bytes.subarray(1));
+  expect(await answer).toMatchObject({ code: "no-file-store" });
+});
+
+test("no part is restored between the leader's last listing and the addition", async () => {
+  const { client, url, second } = await twoHosts();
+  let outcome: Promise<unknown> | undefined;
+  // The disk store runs in this process, and its next answer after the command to join is that listing.
+  const address = await relayTo(second.address, async () => {
+    const end = vi.spyOn(ServerResponse.prototype, "end");
+    end.mockImplementation(function (this: ServerResponse, listing) {
+      end.mockRestore();
+      outcome ??= fetch(url + RESTORED_PART, { method: "PUT", body: bytes }).then((answer) => answer.json());
+      void Promise.race([outcome, sleep(1_000)]).then(() => this.end(listing));
+      return this;
+    });
+  });
+  await client.cluster.add({ ...second, address });
+  expect(await outcome).toMatchObject({ code: "no-file-store" });
+});
+
+test("after an addition, the leader refuses a circuit with result files that a router has admitted", async () => {
+  const first = await initHost();
+  const { client } = await runHost(first.directory);
+  await client.files.list();
+  const { directory, ...second } = await initHost(2, first.directory);
+  // With a bucket, which it never calls here, this router admits the circuit as the first one did just before the addition.
+  setVariables(directory, {
+    S3_URL: `${second.address}/b`,
+    S3_ACCESS_KEY_ID: "a",
+    S3_SECRET_ACCESS_KEY: "b",
+  });
+  const other = await runHost(directory);
+  await client.cluster.add(second);
+  await other.client.circuits.list();
+  await expect(
+    createClient({ url: other.url, retry_for_ms: 0 }).circuits.put("stark", { system: "external" }),
+  ).rejects.toThrow("its leader has no S3_URL");
 });
 
 test("a host is not alone while an addition or a removal is uncommitted", () => {

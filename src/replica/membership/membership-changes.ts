@@ -38,7 +38,7 @@ import {
   refused,
   untilCaughtUp,
 } from "./leadership-transfer.ts";
-import { growthRefusal, hasUnsharedObjects } from "./unshared-files.ts";
+import { GrowthLock, growthRefusal, hasUnsharedObjects } from "./unshared-files.ts";
 
 /** How long a replica that is to be removed may finish its requests. */
 export const WORK_MS_MAX = 30_000;
@@ -63,6 +63,7 @@ export interface MembershipOptions extends LeadershipTransferOptions {
 }
 
 export class Membership {
+  readonly growthLock: GrowthLock;
   readonly #options: MembershipOptions;
   readonly #leadershipTransfer: LeadershipTransfer;
   /** A change is under way until then at the latest. */
@@ -73,6 +74,7 @@ export class Membership {
 
   constructor(options: MembershipOptions) {
     this.#options = options;
+    this.growthLock = new GrowthLock(options.settings);
     this.#leadershipTransfer = new LeadershipTransfer(options);
   }
 
@@ -216,18 +218,21 @@ export class Membership {
     if ((await this.#command(id, "join", address)) === undefined) {
       return refused("replica-unreachable", `${node_id} does not answer the leader`);
     }
-    has_objects = await hasUnsharedObjects(settings);
-    // An upload or a restore may have begun meanwhile. Nothing may be awaited between this check and the proposal.
-    const late = filesRefusal();
-    if (late !== undefined) {
-      await this.#command(id, "leave", address);
-      return refused("no-file-store", late);
-    }
-    const forgotten = this.#named(node_id).filter((known) => !this.#voters.includes(known));
-    return this.#propose(node_id, [
-      { type: "add-learner", replica: id },
-      ...forgotten.map((replica) => ({ type: "remove", replica }) as const),
-    ]);
+    const { late, answer } = await this.growthLock.hold(async () => {
+      has_objects = await hasUnsharedObjects(settings);
+      // An upload or a restore may have begun meanwhile. Nothing may be awaited between this check and the proposal.
+      const late = filesRefusal();
+      if (late !== undefined) return { late, answer: refused("no-file-store", late) };
+      const forgotten = this.#named(node_id).filter((known) => !this.#voters.includes(known));
+      // The lock is free again once the configuration is appended.
+      const answer = this.#propose(node_id, [
+        { type: "add-learner", replica: id },
+        ...forgotten.map((replica) => ({ type: "remove", replica }) as const),
+      ]);
+      return { late, answer };
+    });
+    if (late !== undefined) await this.#command(id, "leave", address);
+    return answer;
   }
 
   /** Tells a former member to forget the group, and returns its new incarnation. */

@@ -1,19 +1,55 @@
 /**
- * Files on one host's disk and a second member exclude each other. The leader looks for files in the same turn in which it appends the
- * new configuration. A router asks for the sole member after the record of its file is applied, and before it stores a byte. So
- * whichever of the two comes second sees the first, and is refused.
+ * Files on one host's disk and a second member exclude each other. The leader looks for files before it appends the new configuration.
+ * A router asks for the sole member after the record of its file is applied, or after a restored part is stored. These steps and the
+ * registration of circuits take turns in a {@link GrowthLock}. So whichever comes second sees the first, and is refused.
  */
 import type { Configuration } from "../../config/configuration.ts";
 import { isOnOneHost } from "../../config/file-store.ts";
 import { fileStoreOf } from "../../files/index.ts";
 import { hasResultFile } from "../../proofs/systems/catalog.ts";
 import { nameOf } from "../../protocol/replica-id.ts";
-import type { ReplicaName } from "../../protocol/rpc.ts";
+import type { Declined, ReplicaName } from "../../protocol/rpc.ts";
+import type { Command } from "../../state-machine/commands.ts";
 import type { StateMachine } from "../../state-machine/index.ts";
 import type { QueryAnswers } from "../../state-machine/views.ts";
 
 const STEPS =
   "add S3_URL, S3_ACCESS_KEY_ID and S3_SECRET_ACCESS_KEY to its variables.json, stop it, run `troika hosts move-files` with its directory, and start it again. Give the new hosts the same variables (docs/one-server.md#grow-to-three-hosts)";
+
+/** The client repeats its request, and the router then refuses it with `no-file-store`. */
+export const HAS_GROWN: Declined = {
+  type: "unavailable",
+  code: "overloaded",
+  detail:
+    "the results of this circuit are files, but the cluster has several members, and its leader has no S3_URL",
+  retry_after_ms: 1_000,
+};
+
+export class GrowthLock {
+  readonly #isNeeded: boolean;
+  #last: Promise<unknown> = Promise.resolve();
+
+  constructor({ file_store }: Configuration) {
+    this.#isNeeded = isOnOneHost(file_store);
+  }
+
+  /** Whether the command makes the cluster depend on this host's disk although it names no file. */
+  guards(command: Command): boolean {
+    return (
+      this.#isNeeded &&
+      command.type === "put-circuit" &&
+      hasResultFile(command.definition.system as string | undefined)
+    );
+  }
+
+  /** Runs `work` when all earlier work has ended. With any other store than the disk, it runs at once. */
+  async hold<Result>(work: () => Result | Promise<Result>): Promise<Result> {
+    if (!this.#isNeeded) return work();
+    const result = this.#last.then(work);
+    this.#last = result.catch(() => undefined);
+    return result;
+  }
+}
 
 /**
  * Returns the only member if neither the committed configuration nor the newest one has another.

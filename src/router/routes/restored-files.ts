@@ -70,6 +70,9 @@ export const restoredFileRoutes: readonly Route[] = [
         return problem("hash-mismatch", `the store has other bytes in files/${name}: move that object away`);
       if (put.value === "damaged")
         return problem("hash-mismatch", `the bytes of files/${name} do not have the announced SHA-256`);
+      // A host may have been added while the part was arriving. From now on, its object keeps further hosts out.
+      const still = await storeOf(context);
+      if (!still.ok) return still.problem;
       return json(context, 200, { stored: put.value === "stored" });
     },
   }),
