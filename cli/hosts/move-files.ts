@@ -12,7 +12,7 @@ import { s3Store } from "../../src/files/s3.ts";
 import type { FileStore } from "../../src/files/store.ts";
 import { PART_MS_MAX } from "../../src/state-machine/file-records.ts";
 import { keysIn, objectPath, scratchFolder, storeFolder, sync, unlessMissing } from "../disk-store/folder.ts";
-import { requireStoreMounted } from "../install/mounts.ts";
+import { removeStamp, requireSameStore } from "../disk-store/stamp.ts";
 import { NO_GROUP, serviceEntryTo } from "../install/ownership.ts";
 import { portState } from "../local-cluster/ports.ts";
 import { megabytes, withProgress } from "../progress.ts";
@@ -114,6 +114,7 @@ async function removeStore(folder: string): Promise<void> {
   await rename(join(folder, "files"), join(scratch, randomUUID())).catch(unlessMissing);
   await sync(folder);
   await rm(scratch, { recursive: true });
+  await removeStamp(folder);
   // The folder stays if it is a mount point or has other content. The host then ignores it.
   await rmdir(folder).catch(() => undefined);
 }
@@ -125,7 +126,7 @@ export async function moveFiles(directory: string): Promise<string> {
   const bucket = bucketOf(directory);
   await requireStopped(settings);
   const folder = storeFolder(directory);
-  requireStoreMounted("/", folder);
+  await requireSameStore(folder);
   const listKeys = async (): Promise<readonly string[]> => {
     const keys: string[] = [];
     for await (const key of keysIn(folder, "files/")) keys.push(key);

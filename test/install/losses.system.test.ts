@@ -3,7 +3,6 @@ import { spawnSync } from "node:child_process";
 import { hash, randomUUID } from "node:crypto";
 import { once } from "node:events";
 import fs, {
-  appendFileSync,
   existsSync,
   mkdirSync,
   readdirSync,
@@ -21,7 +20,6 @@ import { afterEach, beforeEach, expect, onTestFinished, test, vi } from "vitest"
 import { makeToken } from "../../cli/commands/token.ts";
 import { readCredentials, trustAuthority } from "../../cli/credentials.ts";
 import { issueCertificate } from "../../cli/hosts/certificates.ts";
-import { openHostStore } from "../../cli/hosts/host-store.ts";
 import { readSettings } from "../../cli/hosts/settings.ts";
 import { installHost } from "../../cli/install/host.ts";
 import { perform } from "../../cli/install/machine.ts";
@@ -153,18 +151,6 @@ test.runIf(process.platform === "linux")("tokens that are made at the same time 
       .map(({ name }) => name)
       .sort(),
   ).toEqual(["admin", "b", "c", "d"]);
-});
-
-test("a store whose disk is not mounted does not count as empty", async () => {
-  const { root, paths } = machine;
-  const line = `/dev/c ${join(paths.host, "store").replaceAll(" ", "\\040")} ext4 nofail 0 0\n`;
-  writeFileSync(join(root, "etc/fstab"), line);
-  for (const variables of [{}, { S3_URL: "https://store.example/a" }])
-    await expect(openHostStore(paths.host, variables, root)).rejects.toThrow("is not mounted");
-  appendFileSync(join(root, "proc/self/mounts"), line);
-  const store = await openHostStore(paths.host, {}, root);
-  expect(store).toBeDefined();
-  await store?.close();
 });
 
 test("a restore that was interrupted in its first backup can be repeated", async () => {

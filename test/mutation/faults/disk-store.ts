@@ -59,13 +59,13 @@ export const diskStore: readonly Mutation[] = [
   },
   {
     id: "growth-overtakes-upload",
-    fault: "a host is added although an upload has begun meanwhile",
+    fault: "a host is added although an upload or a restore has begun meanwhile",
     file: "src/replica/membership/membership-changes.ts",
     before: "const late = filesRefusal();",
     after: "const late = undefined;",
     killer: test(
       "test/files/growth.test.ts",
-      "an upload that begins while the leader contacts the new host keeps that host out",
+      "a part that is restored while the leader contacts the new host keeps that host out",
     ),
   },
   {
@@ -119,15 +119,15 @@ export const diskStore: readonly Mutation[] = [
     before: '!(await keysIn(folder, "files/").next()).done',
     after: "false",
     killer: test(
-      "test/files/move-files.system.test.ts",
-      "a killed move loses nothing, keeps the host from starting, and continues",
+      "test/files/store-identity.test.ts",
+      "a bucket is refused while it would hide files on the disk",
     ),
   },
   {
     id: "restore-races-growth",
     fault: "a host is added although a restore has stored a part meanwhile",
     file: "src/replica/membership/membership-changes.ts",
-    before: "has_objects = await hasUnsharedObjects(settings);\n    // An upload",
+    before: "has_objects = await hasUnsharedObjects(settings);\n      // An upload",
     after: "// An upload",
     killer: test(
       "test/files/growth.test.ts",
@@ -143,6 +143,50 @@ export const diskStore: readonly Mutation[] = [
     killer: test(
       "test/files/growth.test.ts",
       "a new leader without a store forgets only the files that the first host has swept",
+    ),
+  },
+  {
+    id: "growth-overtakes-part",
+    fault: "a restored part is confirmed although a host was added while it arrived",
+    file: "src/router/routes/restored-files.ts",
+    before: "if (!still.ok) return still.problem;",
+    after: "",
+    killer: test(
+      "test/files/growth.test.ts",
+      "a restored part that is still arriving when a host is added is not confirmed",
+    ),
+  },
+  {
+    id: "growth-trusts-old-listing",
+    fault: "a restored part is confirmed between the leader's last listing and the addition",
+    file: "src/replica/membership/unshared-files.ts",
+    before: "if (!this.#isNeeded) return work();",
+    after: "return work();",
+    killer: test(
+      "test/files/growth.test.ts",
+      "no part is restored between the leader's last listing and the addition",
+    ),
+  },
+  {
+    id: "growth-overtakes-circuit",
+    fault: "a circuit with result files is registered just after a host was added",
+    file: "src/replica/engine.ts",
+    before: "? HAS_GROWN",
+    after: "? this.#propose(proposal)",
+    killer: test(
+      "test/files/growth.test.ts",
+      "after an addition, the leader refuses a circuit with result files that a router has admitted",
+    ),
+  },
+  {
+    id: "unmounted-store-is-empty",
+    fault: "a host starts without the disk of its store",
+    file: "cli/hosts/host-store.ts",
+    before: "await requireSameStore(folder);",
+    after: "",
+    killer: test(
+      "test/files/store-identity.test.ts",
+      "a store whose disk is absent, or that another disk hides, does not count as empty",
     ),
   },
 ];
