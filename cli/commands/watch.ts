@@ -64,7 +64,7 @@ function describe(task: TaskAnswer): string {
         : `waiting for the next attempt: ${headline(task.error)}`;
     case "assigned":
     case "in_progress": {
-      const done = task.progress === undefined ? "" : `, ${Math.round(100 * task.progress)} % done`;
+      const done = task.progress === undefined ? "" : `, about ${Math.round(100 * task.progress)} % done`;
       const { attempt = 1, attempts_spent, max_attempts } = task;
       const limit =
         attempt > attempts_spent + 1

@@ -58,6 +58,7 @@ function reasonsOf({ worker_id, circuits, problems = [], failing }: WorkerView):
 export function workerTable(workers: readonly WorkerView[]): string {
   const rows = [...byPool(workers)].flatMap(poolRows);
   const listed = table([["POOL", "STATE", "SLOTS", "CIRCUITS", "SINCE"], ...rows]);
-  const reasons = workers.flatMap(reasonsOf).map(printable);
+  const reasons =
+    workers.length === 0 ? ["No pool is connected."] : workers.flatMap(reasonsOf).map(printable);
   return reasons.length === 0 ? listed : [listed, "", ...reasons].join("\n");
 }

@@ -39,7 +39,7 @@ const REASONS: { readonly [For in Wait["for"]]: (task: Task, wait: Wait) => stri
   "start-time": () => "The task waits for the end of its delay.",
   resume: ({ circuit }) => `The circuit ${circuit} is paused. The task waits until an operator resumes it.`,
   worker: ({ circuit }, { unable }) =>
-    `No worker proves ${circuit}.${unable === undefined ? " If pools are running, their tokens or settings may exclude this circuit." : ` The worker ${unable} says why it cannot: see the list of workers.`}`,
+    `No worker proves ${circuit}.${unable === undefined ? " Either no pool is connected, or the pools have no command for this circuit, or their tokens or settings exclude it." : ` The worker ${unable} says why it cannot: see the list of workers, or \`troika workers\`.`}`,
   "matching-worker": ({ circuit, requires, sealed_to }) => {
     const needs = [
       sealed_to && `the key for ${sealed_to} in its TROIKA_IDENTITY_FILE`,

@@ -301,7 +301,12 @@ test("another prover's token that knows the boot_id can deliver a result, but ge
 
 test("a pool names the circuits that its token excludes, and proves what a limited submitter sends", async () => {
   const folder = mkdtempSync(join(tmpdir(), "troika-limited-"));
-  const env = { WORKER_ID: "pool", CONCURRENCY: "1", CIRCUITS: "secret-a,preimage", ARTIFACTS_DIR: folder };
+  const env = {
+    WORKER_ID: "pool",
+    CONCURRENCY: "1",
+    CIRCUITS: "secret-a,preimage,open-typo",
+    ARTIFACTS_DIR: folder,
+  };
   const log = vi.fn();
   const configuration = readPoolConfiguration({ ...env, SPOOL_DIR: join(folder, "spool") });
   const client = as("gpu-limited");
@@ -319,6 +324,10 @@ test("a pool names the circuits that its token excludes, and proves what a limit
       { excluded: "secret-a", limited_to: "open-*,preimage" },
       "warn",
     ]);
+  expect(log.mock.calls).toContainEqual([
+    expect.stringContaining("the cluster does not have"),
+    { unknown: "open-typo" },
+  ]);
   vi.stubEnv("TROIKA_URL", cluster.url).stubEnv("TROIKA_TOKEN", "ann-limited");
   onTestFinished(() => void vi.unstubAllEnvs());
   const { output } = await troika("submit", "preimage", '{"preimage":["1","2"]}', "--json");

@@ -75,7 +75,7 @@ describe("the calls to replicas for one request", () => {
 describe("a refusal", () => {
   it("suggests a stale read for reads, but not for writes", async () => {
     for (const [reads, advice] of [
-      [true, "add ?consistency=stale to read what one replica knows"],
+      [true, "in the API, add ?consistency=stale to read what one replica knows"],
       [false, "nothing was accepted"],
     ] as const) {
       const { result } = await timed(clusterOf(fakeGroup(), { reads }).read(lease, "leader"));

@@ -48,7 +48,7 @@ import { type ResidentJob, startResident } from "./resident-program.ts";
 import { isPrintedResult, readResult } from "./result.ts";
 import { type CommandEnded, type Launch, runCommand, type Spectator } from "./run-command.ts";
 import { createSlots, endResident, type Slot } from "./slots.ts";
-import { notStarted, obstacleTo, pathsWithoutFolder } from "./startable.ts";
+import { pathsWithoutFolder, whyNotStartable } from "./startable.ts";
 import { otherProgramError, statementFields } from "./statement-fields.ts";
 import { calculateWitness, WITNESS_FILE } from "./witness-command.ts";
 
@@ -426,12 +426,11 @@ export function createCommandProver(options: CommandProverOptions): CommandProve
   async function startProblem(circuit: string): Promise<string | undefined> {
     if (missing_scripts.has(circuit)) return missing_scripts.get(circuit);
     for (const field of ["witness", "run", "check"] as const) {
-      const [program] = group.commands[circuit]?.[field] ?? [];
-      const obstacle = program && (await obstacleTo(program, env.PATH));
+      const obstacle = await whyNotStartable(group.commands[circuit]?.[field] ?? [], field, env.PATH);
       if (!obstacle) continue;
       // This obstacle can be checked, so the circuit returns as soon as it is gone.
       not_started.delete(circuit);
-      return notStarted(program, obstacle, field);
+      return obstacle;
     }
     const failed = not_started.get(circuit);
     return failed !== undefined && Date.now() < failed.until ? failed.reason : undefined;

@@ -25,6 +25,13 @@ export function notStarted(program: string, reason: string, field: string): stri
 }
 
 const INTERPRETER = /^(?:python[\d.]*|node|(?:ba|da|z)?sh|ruby|perl|bun)$/;
+/** An absolute path without a placeholder. It needs its extension, because Node would add a missing one. */
+const SCRIPT_PATH = /^\/[^{]*\.(?:py|sh|[cm]?[jt]s|rb|pl)$/;
+
+/** Returns the argument that the program takes as its script, if the program is an interpreter. */
+function scriptOf(program: string, args: readonly string[]): string | undefined {
+  return INTERPRETER.test(basename(program)) ? args.find((argument) => argument !== "-u") : undefined;
+}
 
 /**
  * Finds the arguments that name a file beside the provers file, where a command does not start. An interpreter is `certain` to miss
@@ -34,14 +41,24 @@ export function pathsWithoutFolder(
   [program = "", ...args]: readonly string[],
   folder: string,
 ): readonly { readonly reason: string; readonly certain: boolean }[] {
-  return args.flatMap((path, nth) => {
+  return args.flatMap((path) => {
     if (isAbsolute(path) || !/\w[./]\w|^\.\.?\/\w/.test(path) || !existsSync(join(folder, path))) return [];
     const reason = `A command starts in an empty directory, so ${basename(program)} will not find ${path}. Write "{folder}/${normalize(path)}" in the PROVERS_FILE of the pool.`;
-    return {
-      reason,
-      certain: INTERPRETER.test(basename(program)) && args.slice(0, nth).every((flag) => flag === "-u"),
-    };
+    return { reason, certain: path === scriptOf(program, args) };
   });
+}
+
+/** Says why a command cannot be started, and what to do. An interpreter without its script would exit as if the task were bad. */
+export async function whyNotStartable(
+  [program, ...args]: readonly string[],
+  field: string,
+  PATH: string | undefined,
+): Promise<string | undefined> {
+  if (program === undefined) return undefined;
+  const script = scriptOf(program, args) ?? "";
+  const is_missing = SCRIPT_PATH.test(script) && !existsSync(script);
+  const obstacle = is_missing ? `its script ${script} is missing` : await obstacleTo(program, PATH);
+  return obstacle && notStarted(program, obstacle, field);
 }
 
 /** Why the program cannot be started; undefined if nothing speaks against it. */

@@ -15,7 +15,7 @@ import { measurementsOf, type StepEnded } from "./command-failure.ts";
 import type { CommandProver, CommandProverOptions } from "./command-prover.ts";
 import { assertWitnessFiles } from "./placeholders.ts";
 import type { WitnessEntry } from "./provers-file.ts";
-import { notStarted, obstacleTo, pathsWithoutFolder } from "./startable.ts";
+import { pathsWithoutFolder, whyNotStartable } from "./startable.ts";
 import { calculateWitness } from "./witness-command.ts";
 
 export interface WitnessProverOptions extends Omit<CommandProverOptions, "group" | "threads"> {
@@ -97,10 +97,8 @@ export function createWitnessProver(options: WitnessProverOptions): WitnessProve
   }
 
   async function startProblem({ witness, folder }: WitnessEntry): Promise<string | undefined> {
-    const [program = ""] = witness;
-    const obstacle = await obstacleTo(program, env.PATH);
-    if (obstacle !== undefined) return notStarted(program, obstacle, "witness");
-    return pathsWithoutFolder(witness, folder).find(({ certain }) => certain)?.reason;
+    const obstacle = await whyNotStartable(witness, "witness", env.PATH);
+    return obstacle ?? pathsWithoutFolder(witness, folder).find(({ certain }) => certain)?.reason;
   }
 
   return {

@@ -47,7 +47,7 @@ export interface FollowOptions {
   readonly signal: AbortSignal;
   /** Returns undefined for a circuit that this pool does not prove. */
   readonly subpoolOf: (circuit: RegisteredCircuit) => Subpool | undefined;
-  /** The circuits that the pool has built in or was told to prove. It warns of those that its token excludes. */
+  /** The circuits that the pool has built in or was told to prove. It logs those that its token excludes, or that the cluster lacks. */
   readonly wanted?: readonly string[];
   /** Returns the number of WebSocket messages from the cluster so far. The cluster sends one when the list of circuits has changed. */
   readonly messages: () => number;
@@ -161,12 +161,22 @@ export async function followCircuits(options: FollowOptions): Promise<void> {
     else log("the token excludes circuits that this pool could prove", { excluded, limited_to }, "warn");
   }
 
+  let reported_unknown = "";
+  function reportUnknown(names: ReadonlySet<string>, circuits: readonly string[] | undefined): void {
+    const isAllowed = (name: string): boolean => circuits === undefined || mayUseCircuit(name, { circuits });
+    const unknown = wanted.filter((name) => isAllowed(name) && !names.has(name)).join(",");
+    if (unknown !== "" && unknown !== reported_unknown)
+      log("the pool's settings name circuits that the cluster does not have yet", { unknown });
+    reported_unknown = unknown;
+  }
+
   let is_connected = false;
   async function look(): Promise<void> {
-    const { listed, limited_to } = await registeredCircuits(client, signal);
+    const { listed, limited_to, all_names } = await registeredCircuits(client, signal);
     if (!is_connected) log("connected", { listed: listed.length });
     is_connected = true;
     reportLimit(limited_to);
+    reportUnknown(all_names, limited_to);
     const names = new Set(listed.map(({ name }) => name));
     for (const [name, entry] of known) if (!names.has(name)) await forget(name, entry);
     for (const circuit of listed) {
@@ -234,17 +244,21 @@ async function registeredCircuits(
 ): Promise<{
   readonly listed: readonly RegisteredCircuit[];
   readonly limited_to: readonly string[] | undefined;
+  /** These include the built-in circuits. */
+  readonly all_names: ReadonlySet<string>;
 }> {
+  const all_names = new Set<string>();
   let limited_to: readonly string[] | undefined;
   const found: RegisteredCircuit[] = [];
   const size = ({ artifacts }: RegisteredCircuit) =>
     Object.values(artifacts).reduce((sum, { bytes }) => sum + bytes, 0);
   for await (const page of pagesOf((from) => client.circuits.list({ signal, retry_for_ms: 0, ...from }))) {
     for (const item of page.items) {
+      all_names.add(item.name);
       const parsed = registeredCircuit.safeParse(item);
       if (parsed.success) found.push(parsed.data);
     }
     limited_to = page.limited_to;
   }
-  return { listed: found.sort((a, b) => size(a) - size(b)), limited_to };
+  return { listed: found.sort((a, b) => size(a) - size(b)), limited_to, all_names };
 }

@@ -45,7 +45,9 @@ export function problemOf(forwarded: Unanswered, { reads }: { readonly reads: bo
       const { code, detail, retry_after_ms } = forwarded;
       if (code === "overloaded" || code === "too-large" || code === "import-in-progress")
         return problem(code, detail, { retry_after_ms });
-      const advice = reads ? "add ?consistency=stale to read what one replica knows" : "nothing was accepted";
+      const advice = reads
+        ? "in the API, add ?consistency=stale to read what one replica knows"
+        : "nothing was accepted";
       return problem(code, `${detail}; ${advice}`, { retry_after_ms });
     }
   }

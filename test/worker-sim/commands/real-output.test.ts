@@ -264,3 +264,12 @@ test("a script beside the provers file needs {folder}, and no task is taken with
   expect([mention.logged.length, await mention.prover.findProblems()]).toEqual([1, []]);
   expect(serve({ run: ["sh", "{folder}/prove.sh"], strict: true }).logged).toEqual([]);
 });
+
+test("no task is taken while an interpreter's script is missing", async () => {
+  const { prover } = serve({ run: ["sh", "-u", "{folder}/later.sh", "/nowhere/out.sh"], strict: true });
+  expect(await prover.findProblems()).toEqual([
+    { circuit: "c", reason: expect.stringMatching(/its script .*later\.sh is missing/) },
+  ]);
+  written("", "later.sh");
+  expect(await prover.findProblems()).toEqual([]);
+});
