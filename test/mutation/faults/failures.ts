@@ -221,6 +221,17 @@ export const failures: readonly Mutation[] = [
     ),
   },
   {
+    id: "leader-keeps-short-wait",
+    fault: "the leader proposes a transient failure without extending the wait",
+    file: "src/replica/leader/leader.ts",
+    before: "withExtendedWait(command, this.#stateMachine)",
+    after: "command",
+    killer: test(
+      "test/replica/fault-wait.test.ts",
+      "a task survives a lost connection after a long last round, but not endless ones",
+    ),
+  },
+  {
     id: "hiccup-counts-in-round",
     fault: "a task ends on another machine after one lost connection on the only good one",
     file: "src/state-machine/apply/failures.ts",
