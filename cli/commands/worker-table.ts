@@ -59,6 +59,8 @@ export function workerTable(workers: readonly WorkerView[]): string {
   const rows = [...byPool(workers)].flatMap(poolRows);
   const listed = table([["POOL", "STATE", "SLOTS", "CIRCUITS", "SINCE"], ...rows]);
   const reasons =
-    workers.length === 0 ? ["No pool is connected."] : workers.flatMap(reasonsOf).map(printable);
+    workers.length === 0
+      ? ["No pool is connected, or this token may not see it."]
+      : workers.flatMap(reasonsOf).map(printable);
   return reasons.length === 0 ? listed : [listed, "", ...reasons].join("\n");
 }
