@@ -70,6 +70,10 @@ export function sharedArray<View>(
   return new Type(new SharedArrayBuffer(length * Type.BYTES_PER_ELEMENT));
 }
 
+/** From shared memory, `Buffer.copy` is faster than `set`, which V8 runs as one atomic access for each word. */
+const bufferOf = ({ buffer, byteOffset, byteLength }: Float64Array): Buffer =>
+  Buffer.from(buffer, byteOffset, byteLength);
+
 function bitLength(scalars: Uint32Array, index: number): number {
   let word = WORDS - 1;
   while (word > 0 && scalars[WORDS * index + word] === 0) word--;
@@ -120,16 +124,17 @@ function readDigits(
 function distribute(
   buckets: Buckets,
   base: number,
-  { degree, indexes, points }: Bases,
+  { indexes, points }: Bases,
   scalars: Uint32Array,
   window: number,
   width: number,
 ): void {
-  const size = 2 * degree * LIMBS;
+  const { point_bytes } = buckets.group;
+  const [source, inbox] = [bufferOf(points), bufferOf(buckets.inbox(BATCH))];
   for (let first = 0; first < indexes.length; ) {
     const count = Math.min(buckets.room, indexes.length - first);
     readDigits(scalars, indexes, first, count, window, width);
-    buckets.inbox(count).set(points.subarray(first * size, (first + count) * size));
+    source.copy(inbox, 0, first * point_bytes, (first + count) * point_bytes);
     buckets.addInbox(count, digits, base);
     first += count;
   }
