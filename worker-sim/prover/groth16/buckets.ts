@@ -34,6 +34,11 @@ const frees_second = new Uint8Array(BATCH);
 
 /** The buckets of Pippenger's method. All instances in a thread use the same WebAssembly memory, so only the newest one is valid. */
 export class Buckets {
+  /**
+   * Keeps one instance alive between proofs. Otherwise the collection after each proof (garbage.ts) would free V8's hidden class, and all
+   * methods would be optimised again.
+   */
+  static newest: Buckets | undefined;
   readonly group: Group;
   /** For each bucket, the address of its point, or 0 if the bucket is empty. */
   #cells: Int32Array;
@@ -46,6 +51,7 @@ export class Buckets {
     this.group = groupOf(degree);
     this.#cells = new Int32Array(count);
     this.#unused = this.group.cells + BATCH * this.group.point_bytes;
+    Buckets.newest = this;
   }
 
   /** The number of points that `addInbox` can take without overflowing the next batch of additions. It is at least 1. */

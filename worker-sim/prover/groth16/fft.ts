@@ -39,20 +39,13 @@ const V = VECTOR_BYTES;
 const log2 = (power: number): number => 31 - Math.clz32(power);
 
 /**
- * The values of the three polynomials, arranged for a four-step FFT. A row holds four consecutive values of each polynomial, and `rows` is
- * `height` blocks of `width` rows. Both numbers are powers of 2, and `width` is at least `height`.
+ * Returns the shape of the matrix of a four-step FFT. A row holds four consecutive values of each of the three polynomials, and the rows
+ * form `height` blocks of `width` rows. Both numbers are powers of 2, and `width` is at least `height`.
  */
-export interface Matrix {
-  readonly domain: number;
-  readonly width: number;
-  readonly height: number;
-  readonly rows: Float64Array;
-}
-
-export function shapeOf(domain: number): Omit<Matrix, "rows"> {
+export function shapeOf(domain: number): { readonly width: number; readonly height: number } {
   const count = Math.ceil(domain / LANES);
   const height = 1 << (log2(count) >> 1);
-  return { domain, width: count / height, height };
+  return { width: count / height, height };
 }
 
 const LINE_ROWS_MAX = shapeOf(DOMAIN_MAX).width;
@@ -155,14 +148,16 @@ export class CosetFft {
     this.#fillTwiddles(addresses.inverse, Fr.inv(root));
   }
 
-  firstPass({ width, height, rows }: Matrix, column: number): void {
+  firstPass(rows: Float64Array, domain: number, column: number): void {
+    const { width, height } = shapeOf(domain);
     const { line, inverse } = this.#at;
     for (let i = 0; i < height; i++) this.#read(line + i * ROW_BYTES, rows, i * width + column, 1);
     this.#transform(line, height, inverse, 0);
     for (let i = 0; i < height; i++) this.#write(line + i * ROW_BYTES, rows, i * width + column, 1);
   }
 
-  secondPass({ domain, width, height, rows }: Matrix, block: number): void {
+  secondPass(rows: Float64Array, domain: number, block: number): void {
+    const { width, height } = shapeOf(domain);
     const { line, crossed_line, inverse, forward, factors, first_factors, steps } = this.#at;
     const { multiply, cross } = this.#run;
     if (domain !== this.#domain) this.#prepareCrossing(domain);
@@ -188,10 +183,12 @@ export class CosetFft {
    * values of each polynomial), and with the index of that row in natural, not bit-reversed, order.
    */
   thirdPass(
-    { width, height, rows }: Matrix,
+    rows: Float64Array,
+    domain: number,
     column: number,
     finish: (address: number, row: number) => void,
   ): void {
+    const { width, height } = shapeOf(domain);
     const { line, forward } = this.#at;
     for (let i = 0; i < height; i++)
       this.#read(line + reversed(i, height) * ROW_BYTES, rows, i * width + column, 1);

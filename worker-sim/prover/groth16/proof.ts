@@ -4,7 +4,7 @@
 // blinding.ts may read them.
 
 import type { MsmName, MsmSizes } from "./costs.ts";
-import { type Matrix, ROW_DOUBLES, shapeOf } from "./fft.ts";
+import { ROW_DOUBLES, shapeOf } from "./fft.ts";
 import type { LoadedKey } from "./key.ts";
 import { WORDS } from "./limbs.ts";
 import { type BitSums, computeMsmPart, emptyBitSums, msmSizeOf, sharedArray } from "./msm.ts";
@@ -20,7 +20,8 @@ export interface PartialMsm extends BitSums {
 export interface Work {
   readonly key: LoadedKey;
   readonly witness: Uint32Array;
-  readonly matrix: Matrix;
+  /** The rows of the FFT. They are in no object, whose hidden class V8 would free after each proof, with the code that reads it. */
+  readonly matrix: Float64Array;
   readonly quotient: Uint32Array;
   readonly parts: readonly (PlannedPart & { readonly result: BitSums })[];
   readonly threads_max: number;
@@ -64,7 +65,7 @@ export function createWork(key: LoadedKey, witness: Uint32Array, msm_sizes: MsmS
   const work = {
     key,
     witness,
-    matrix: { ...shape, rows: sharedArray(Float64Array, shape.width * shape.height * ROW_DOUBLES) },
+    matrix: sharedArray(Float64Array, shape.width * shape.height * ROW_DOUBLES),
     quotient: sharedArray(Uint32Array, header.domain * WORDS),
     parts: parts.map((part) => ({ ...part, result: emptyBitSums(bases[part.msm], part) })),
     threads_max: usefulThreads(bases, msm_sizes),

@@ -5,7 +5,7 @@
 // The work has four stages: the evaluation of the constraints, and the three passes of fft.ts.
 
 import { bn254 } from "@noble/curves/bn254.js";
-import { CosetFft, defineFft, type Matrix, ROW_BYTES, ROW_DOUBLES } from "./fft.ts";
+import { CosetFft, defineFft, ROW_BYTES, ROW_DOUBLES, shapeOf } from "./fft.ts";
 import { Field, R, WEIGHT_MAX } from "./field.ts";
 import { type Address, plus } from "./generator.ts";
 import { isBlank, LANES, LIMBS, laneAt, pack, unpack, VECTOR_BYTES, WORDS } from "./limbs.ts";
@@ -106,7 +106,12 @@ function addProducts(count: number): void {
 }
 
 /** Evaluates A, B and C = A·B on the witness for one chunk of CHUNK_CONSTRAINTS consecutive constraints, and stores them as FFT input. */
-function evaluateChunk(all_terms: Uint32Array, witness: Uint32Array, { rows }: Matrix, chunk: number): void {
+function evaluateChunk(
+  all_terms: Uint32Array,
+  witness: Uint32Array,
+  rows: Float64Array,
+  chunk: number,
+): void {
   const { doubles, begin, left, right, chunk_rows } = quotientWorkspace();
   const row_count = Math.min(CHUNK_ROWS, rows.length / ROW_DOUBLES);
   const values = doubles.subarray(chunk_rows / 8, chunk_rows / 8 + row_count * ROW_DOUBLES);
@@ -137,11 +142,12 @@ function evaluateChunk(all_terms: Uint32Array, witness: Uint32Array, { rows }: M
 export function quotientStages(
   terms: Uint32Array,
   witness: Uint32Array,
-  matrix: Matrix,
+  matrix: Float64Array,
   scalars: Uint32Array,
 ): Stage[] {
   const { doubles, end, modulus, fft } = quotientWorkspace();
-  const { domain, width, height } = matrix;
+  const domain = scalars.length / WORDS;
+  const { width, height } = shapeOf(domain);
   function finish(address: number, row: number): void {
     end(address);
     for (let lane = 0; lane < Math.min(LANES, domain); lane++)
@@ -149,8 +155,8 @@ export function quotientStages(
   }
   return [
     { parts: chunksOf(domain), run: (chunk) => evaluateChunk(terms, witness, matrix, chunk) },
-    { parts: width, run: (column) => fft.firstPass(matrix, column) },
-    { parts: height, run: (block) => fft.secondPass(matrix, block) },
-    { parts: width, run: (column) => fft.thirdPass(matrix, column, finish) },
+    { parts: width, run: (column) => fft.firstPass(matrix, domain, column) },
+    { parts: height, run: (block) => fft.secondPass(matrix, domain, block) },
+    { parts: width, run: (column) => fft.thirdPass(matrix, domain, column, finish) },
   ];
 }
