@@ -1,5 +1,5 @@
 // `node bench/circuits.ts [threads] [proofs]` measures proofs without a cluster, and their verification in Node and in
-// workerd. These compare the built-in prover with snarkjs, and with rapidsnark if RAPIDSNARK has the path of its `prover`:
+// workerd. These compare the built-in prover with snarkjs:
 //
 //     node bench/circuits.ts merkle          # through real pools
 //     node bench/circuits.ts sha256 2        # 31,000 constraints for each block; the first run makes the key

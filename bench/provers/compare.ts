@@ -1,16 +1,14 @@
-// The processor time of a proof by the built-in prover, snarkjs and rapidsnark, with all slots busy. The provers take turns in each
+// The processor time of a proof by the built-in prover and by snarkjs, with all slots busy. The provers take turns in each
 // round, so that a ratio compares neighbours in time. The time includes the witness, the check of the proof, and child processes.
 
 import { rejects } from "node:assert/strict";
 import { fork } from "node:child_process";
 import { once } from "node:events";
-import { mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
-import { availableParallelism, tmpdir } from "node:os";
-import { join } from "node:path";
+import { readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
+import { availableParallelism } from "node:os";
 import { createClient } from "../../src/client/index.ts";
 import { checkOut } from "../../test/support/checkout.ts";
 import { startWorkerd } from "../../test/support/workerd.ts";
-import { proveNatively } from "../../worker-sim/prover/rapidsnark.ts";
 import type { ThreadJob } from "../../worker-sim/prover/thread-job.ts";
 import { startThreads, type Threads } from "../../worker-sim/prover/threads.ts";
 import { lineOf } from "../figure.ts";
@@ -19,11 +17,11 @@ import { sha256Job } from "./sha256.ts";
 
 const CORES = availableParallelism();
 export const ROUNDS = Number(process.env.ROUNDS ?? 5);
-const { RAPIDSNARK = "", AGAINST = "" } = process.env;
+const { AGAINST = "" } = process.env;
 export const AVX2 = process.env.GROTH16_PROVER !== "built-in-no-avx2";
 /** With a larger key, snarkjs would take minutes for each round. */
 const SNARKJS_KEY_BYTES_MAX = 200e6;
-const NAMES = ["built-in", "snarkjs", ...(RAPIDSNARK ? ["rapidsnark"] : [])];
+const NAMES = ["built-in", "snarkjs"];
 
 export interface Contender {
   readonly name: string;
@@ -90,7 +88,7 @@ export async function compareOnMerkle(): Promise<void> {
     const pool = startPool(cluster.url, name, CORES, undefined, {
       LABELS: `prover=${name}`,
       GROTH16_PROVER: name === "snarkjs" ? name : (process.env.GROTH16_PROVER ?? ""),
-      RAPIDSNARK: name === "rapidsnark" ? RAPIDSNARK : "",
+      RAPIDSNARK: "",
     });
     async function prove(): Promise<void> {
       const { task_id } = await client.tasks.submitMerkle({
@@ -139,18 +137,6 @@ export function forkedContender(
   return { name, pid: child.pid ?? 0, prove, close };
 }
 
-function rapidsnarkContender(job: ThreadJob): Contender {
-  const threads = startThreads(CORES, 1, { off: true });
-  const scratch = mkdtempSync(join(tmpdir(), "troika-bench-"));
-  const rapidsnark = { program: RAPIDSNARK, scratch, env: process.env };
-  return {
-    name: "rapidsnark",
-    pid: process.pid,
-    prove: () => proveNatively(rapidsnark, threads.run, job, new AbortController().signal),
-    close: () => threads.close().finally(() => rmSync(scratch, { recursive: true })),
-  };
-}
-
 /** The threads of a full pool, without a cluster. AGAINST names a commit whose built-in prover also takes part. */
 export async function compareOnJob(work: string, job: ThreadJob): Promise<void> {
   const own = new URL("../..", import.meta.url);
@@ -160,7 +146,6 @@ export async function compareOnJob(work: string, job: ThreadJob): Promise<void> 
   if (other) contenders.push(forkedContender(AGAINST, other, job, { GROTH16_PROVER: "built-in" }));
   if (bytes <= SNARKJS_KEY_BYTES_MAX && !other)
     contenders.push(forkedContender("snarkjs", own, job, { GROTH16_PROVER: "snarkjs" }));
-  if (RAPIDSNARK) contenders.push(rapidsnarkContender(job));
   try {
     for (const contender of contenders) await proveMany(contender, CORES);
     printComparison(
