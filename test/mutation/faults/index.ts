@@ -26,6 +26,7 @@ import { sp1 } from "./sp1.ts";
 import { stateMachine } from "./state-machine.ts";
 import { strict } from "./strict.ts";
 import { tasks } from "./tasks.ts";
+import { witness } from "./witness.ts";
 
 export const mutations: readonly Mutation[] = [
   ...replication,
@@ -46,6 +47,7 @@ export const mutations: readonly Mutation[] = [
   ...proofs,
   ...sp1,
   ...prover,
+  ...witness,
   ...memory,
   ...client,
   ...fleet,

@@ -1,0 +1,74 @@
+/** What the pool does before and after a witness command. witness-command.system.test.ts has the tests that need circom's calculator. */
+
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { afterAll, beforeAll, expect, test } from "vitest";
+import { FIELD_ORDER } from "../../../src/proofs/field.ts";
+import { calculateWitness } from "../../../worker-sim/commands/witness-command.ts";
+import answer from "../../../worker-sim/prover/thread.ts";
+import type { ThreadJob } from "../../../worker-sim/prover/thread-job.ts";
+import { circuitFiles } from "../../circuits/index.ts";
+
+const folder = mkdtempSync(join(tmpdir(), "troika witness "));
+const at = (name: string) => join(folder, name);
+/** The code of a proving thread runs in this thread, because the faults of `npm run mutate` reach no other. */
+const run = (job: ThreadJob) => answer({ ...job, cores: 1, built_in: undefined });
+const { zkey, wasm } = circuitFiles("mul");
+const JOB = { circuit: "mul", task_id: "a", input: { p: 2, s: 3 }, files: { zkey, wasm } };
+
+beforeAll(async () => void (await run({ ...JOB, witness_file: at("finished") })));
+afterAll(() => rmSync(folder, { recursive: true }));
+
+/** The command keeps a copy of its input, and delivers the witness of 6 = 2·3. */
+function calculate(job: Partial<ThreadJob>): Promise<string> {
+  const script = 'cp "$0" ../seen; cp ../finished "$1"';
+  return calculateWitness({
+    command: { witness: ["sh", "-c", script, "{input}", "{witness}"], grace_s: 1, disk_gb: 1 },
+    job: { ...JOB, ...job },
+    files: JOB.files,
+    threads: { writeWitness: async (order) => void (await run(order)) },
+    launch: {
+      directory: mkdtempSync(at("attempt-")),
+      env: process.env,
+      grace_ms: 1_000,
+      disk_bytes_max: 1e9,
+      signal: new AbortController().signal,
+    },
+    onEnded() {},
+  });
+}
+
+test("a witness command gets reduced decimal strings with every digit", async () => {
+  writeFileSync(at("input.json"), '{"s":9007199254740993}');
+  await calculate({ input: { p: [true, "-3", "0x10"] }, task_files: { input: at("input.json") } });
+  expect(JSON.parse(readFileSync(at("seen"), "utf8"))).toEqual({
+    p: ["1", String(FIELD_ORDER - 3n), "16"],
+    s: "9007199254740993",
+  });
+});
+
+test("a command's witness is refused unless it has the task's public signals", async () => {
+  const stating = (value: string) =>
+    calculate({
+      expected: [
+        { name: "out", value: null },
+        { name: "p", value },
+      ],
+    });
+  expect(readFileSync(await stating("2"))).toEqual(readFileSync(at("finished")));
+  await expect(stating("5")).rejects.toMatchObject({
+    code: "invalid-input",
+    message: expect.stringContaining("the public signal p has another value"),
+  });
+});
+
+test("a wrong witness for PLONK fails as no-proof, and not as a crash", async () => {
+  const content = readFileSync(at("finished"));
+  // The last signal is s, so this claims that 6 = 2·4.
+  content[content.length - 32] = 4;
+  writeFileSync(at("wrong"), content);
+  const files = circuitFiles("mul", { protocol: "plonk", curve: "bn128" });
+  const made = await run({ ...JOB, files, task_files: { witness: at("wrong") } });
+  expect(made).toMatchObject({ type: "failed", code: "no-proof" });
+});
