@@ -4,13 +4,14 @@
  *   node bench/disk-store.ts add OTHER [--mb 600]   processor time of `circuits add` on `troika start`, beside the checkout OTHER
  *   node bench/disk-store.ts memory [--mb 5000]     memory of a host while one file goes in and out
  *
+ * `--runs N` repeats the measurement on new clusters, and gives the median with its range.
  * `add` needs a C compiler for its key, and its target applies to a checkout of release 0.6.0. A missed target gives the exit code 1.
  */
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { createHash, randomBytes } from "node:crypto";
 import { once } from "node:events";
-import { cpSync, mkdtempSync, readdirSync, readFileSync, statSync, symlinkSync } from "node:fs";
+import { cpSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync, symlinkSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join, resolve } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
@@ -19,6 +20,7 @@ import { createClient, type FileSource } from "../src/client/index.ts";
 import { hashOfStored } from "../test/files/support.ts";
 import { directoryEndsWithUs, endsWithUs } from "../test/support/children.ts";
 import { freeClusterPort } from "../test/support/cluster-port.ts";
+import { median, rounded } from "./figure.ts";
 import { fittedKey } from "./provers/fitted-key.ts";
 
 const OWN = join(import.meta.dirname, "..");
@@ -70,6 +72,9 @@ const sum = (numbers: readonly number[]): number => numbers.reduce((total, one) 
 const processorSeconds = (): number =>
   sum(family(process.pid).flatMap((fields) => fields.slice(11, 15))) / TICKS_PER_S;
 
+const summary = (values: readonly number[]): string =>
+  `${rounded(median(values))} (${rounded(Math.min(...values))} to ${rounded(Math.max(...values))})`;
+
 async function settled(url: string): Promise<void> {
   await createClient({ url, retry_for_ms: 120_000 }).circuits.list();
   await sleep(SETTLE_MS);
@@ -93,36 +98,42 @@ async function secondsOfAdd(checkout: string, zkey: string): Promise<number> {
   const seconds = processorSeconds() - before;
   cluster.child.kill();
   await cluster.ended;
+  rmSync(state, { recursive: true });
   return seconds;
 }
 
-async function add(other: string, mb: number): Promise<boolean> {
+async function add(other: string, mb: number, runs: number): Promise<boolean> {
   const { zkey } = fittedKey(join(scratch, "key"), {
     constraints: Math.round((mb * 1e6) / CONSTRAINT_BYTES),
   });
-  const own = await secondsOfAdd(OWN, zkey);
+  const copy = copyOf(other);
+  const ratios: number[] = [];
+  while (ratios.length < runs) {
+    const [own, theirs] = [await secondsOfAdd(OWN, zkey), await secondsOfAdd(copy, zkey)];
+    console.log(
+      `the command and the cluster take ${own.toFixed(1)} s here, and ${theirs.toFixed(1)} s in ${other}`,
+    );
+    ratios.push(own / theirs);
+  }
   console.log(
-    `a key of ${Math.round(statSync(zkey).size / 1e6)} MB takes ${own.toFixed(1)} s in the command and the cluster`,
+    `with a key of ${Math.round(statSync(zkey).size / 1e6)} MB, the ratio is ${summary(ratios)}; the target is ${RATIO_MAX}`,
   );
-  const theirs = await secondsOfAdd(copyOf(other), zkey);
-  console.log(
-    `${other} takes ${theirs.toFixed(1)} s: the ratio is ${(own / theirs).toFixed(2)} (target ${RATIO_MAX})`,
-  );
-  return own / theirs <= RATIO_MAX;
+  return median(ratios) <= RATIO_MAX;
 }
 
-async function memory(mb: number): Promise<boolean> {
+async function growthMb(mb: number): Promise<number> {
+  const hosts = mkdtempSync(join(scratch, "hosts-"));
   const port = await freeClusterPort();
   const url = `http://127.0.0.1:${port}`;
   await troika(
     OWN,
     "hosts",
     "init",
-    scratch,
+    hosts,
     `--public-port=${port}`,
     `--name=coordinator-1=http://127.0.0.1:${port + 10}`,
   ).ended;
-  const host = troika(OWN, "serve", join(scratch, "coordinator-1"));
+  const host = troika(OWN, "serve", join(hosts, "coordinator-1"));
   await settled(url);
   const part = new Uint8Array(randomBytes(PART_BYTES));
   const source: FileSource = {
@@ -150,20 +161,31 @@ async function memory(mb: number): Promise<boolean> {
   );
   assert.equal(await hashOfStored(client, file_id), sha256);
   clearInterval(watching);
-  console.log(`with the way out, its peak is ${peak - idle} MB above idle (target ${GROWTH_MB_MAX})`);
+  console.log(`with the way out, its peak is ${peak - idle} MB above idle`);
   host.child.kill();
   await host.ended;
-  return peak - idle < GROWTH_MB_MAX;
+  rmSync(hosts, { recursive: true });
+  return peak - idle;
 }
 
-const { values, positionals } = parseArgs({ allowPositionals: true, options: { mb: { type: "string" } } });
+async function memory(mb: number, runs: number): Promise<boolean> {
+  const growths: number[] = [];
+  while (growths.length < runs) growths.push(await growthMb(mb));
+  console.log(`the peak is ${summary(growths)} MB above idle; the target is ${GROWTH_MB_MAX}`);
+  return Math.max(...growths) < GROWTH_MB_MAX;
+}
+
+const { values, positionals } = parseArgs({
+  allowPositionals: true,
+  options: { mb: { type: "string" }, runs: { type: "string", default: "1" } },
+});
 const [what, other] = positionals;
 assert(
   what === (other === undefined ? "memory" : "add"),
-  "usage: node bench/disk-store.ts (add OTHER | memory) [--mb N]",
+  "usage: node bench/disk-store.ts (add OTHER | memory) [--mb N] [--runs N]",
 );
 const is_met =
   other === undefined
-    ? await memory(Number(values.mb ?? 5_000))
-    : await add(resolve(other), Number(values.mb ?? 600));
+    ? await memory(Number(values.mb ?? 5_000), Number(values.runs))
+    : await add(resolve(other), Number(values.mb ?? 600), Number(values.runs));
 process.exit(is_met ? 0 : 1);
