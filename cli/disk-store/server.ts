@@ -21,6 +21,7 @@ import {
   unlessMissing,
   writeObject,
 } from "./folder.ts";
+import { HeldParts } from "./held-parts.ts";
 import { Room } from "./room.ts";
 
 /** This is the default of `MAX_BACKLOG_BYTES`. */
@@ -29,6 +30,7 @@ const RESERVE_BYTES = 2e9;
 export interface DiskStore {
   /** A Worker with these variables uses the store. They contain its secret. */
   readonly variables: { readonly DISK_STORE: string };
+  readonly held: HeldParts;
   close(): Promise<void>;
 }
 
@@ -54,10 +56,12 @@ async function sendObject(folder: string, query: URLSearchParams, response: Serv
 async function answer(
   folder: string,
   room: Room,
+  held: HeldParts,
   request: IncomingMessage,
   response: ServerResponse,
 ): Promise<void> {
   const { pathname, searchParams: query } = new URL(request.url ?? "", "http://localhost");
+  held.isStoreUsed = true;
   const for_results = query.get("for_results") === "true";
   // If the store's disk has been unmounted, its objects must count neither as lost nor as deleted.
   await stat(scratchFolder(folder));
@@ -74,11 +78,14 @@ async function answer(
       const late = AbortSignal.timeout(Number(query.get("ms")));
       return void response.end(await hashObjects(folder, (await json(request)) as readonly string[], late));
     }
-    case "put":
-      await room.use(Number(request.headers["content-length"]), for_results, () =>
-        writeObject(folder, query.get("key") ?? "", request),
+    case "put": {
+      const ticket = query.get("ticket");
+      const body = ticket === null ? request : held.take(ticket);
+      await room.use(Number(body.headers["content-length"]), for_results, () =>
+        writeObject(folder, query.get("key") ?? "", body),
       );
       break;
+    }
     case "delete":
       await deleteObjects(folder, (await json(request)) as readonly string[]);
       break;
@@ -127,19 +134,21 @@ export async function serveDiskStore(folder: string, reserve_bytes = RESERVE_BYT
   const secret = randomBytes(32).toString("hex");
   const expected = hash("sha256", secret);
   const room = new Room(folder, reserve_bytes);
+  const held = new HeldParts();
   // The Worker limits the time of a part. It also closes idle connections, so that none closes just as a request enters it.
   const timeouts = { requestTimeout: 0, keepAliveTimeout: 0, headersTimeout: 60_000 };
   const server = createServer(timeouts, (request, response) => {
     if (hash("sha256", request.headers.authorization ?? "") !== expected)
       response.writeHead(401, { connection: "close" }).end("the secret of the disk store is wrong");
     else
-      answer(folder, room, request, response).catch((error: Error) =>
+      answer(folder, room, held, request, response).catch((error: Error) =>
         answerFailure(error, request, response),
       );
   });
   await once(server.listen(0, "127.0.0.1").unref(), "listening");
   return {
     variables: { DISK_STORE: `http://127.0.0.1:${(server.address() as AddressInfo).port}#${secret}` },
+    held,
     close: () =>
       new Promise((resolve) => {
         server.close(() => resolve());

@@ -20,7 +20,9 @@ import { type AddressInfo, connect } from "node:net";
 import type { Duplex } from "node:stream";
 import { type Problem, problem, problemReply } from "../../src/api/problem.ts";
 import { LAUNCHER_HEADER } from "../../src/config/configuration.ts";
+import { HELD_PART_HEADER } from "../../src/files/disk.ts";
 import { pipeAndFree } from "../chunks.ts";
+import type { HeldParts } from "../disk-store/held-parts.ts";
 import { HOST } from "./layout.ts";
 import { serveLocalFile } from "./local-files.ts";
 import { reserveRoom } from "./store-room.ts";
@@ -37,6 +39,8 @@ export interface LocalProxyOptions {
   readonly files?: string;
   /** Directory in which the runtime keeps its state, and with it the file store. */
   readonly state?: string;
+  /** Takes the bodies of parts, if the cluster has a disk store. */
+  readonly held?: HeldParts | undefined;
   /** 0 chooses a free port. */
   readonly port: number;
   /** Ports of the runtime. If one does not answer, the next one is used. */
@@ -108,11 +112,14 @@ export async function openLocalProxy(options: LocalProxyOptions): Promise<LocalP
   const passOn = (incoming: IncomingMessage, outgoing: ServerResponse, attempt = 1): void => {
     const target = passedOn(incoming);
     const isRead = target.method === "GET" || target.method === "HEAD";
-    const upstream = request({ agent, ...target });
+    const ticket = options.held?.hold(incoming, outgoing);
+    const withoutBody = ticket && { "content-length": "0", [HELD_PART_HEADER]: ticket };
+    const upstream = request({ agent, ...target, headers: { ...target.headers, ...withoutBody } });
     let sent = false;
     const send = (): void => {
       sent = true;
-      pipeAndFree(incoming, upstream);
+      if (ticket === undefined) pipeAndFree(incoming, upstream);
+      else upstream.end();
     };
     upstream.on("socket", (socket) => {
       if (socket.connecting) socket.once("connect", send);
@@ -121,7 +128,9 @@ export async function openLocalProxy(options: LocalProxyOptions): Promise<LocalP
     upstream.on("response", (response) => {
       outgoing.writeHead(response.statusCode ?? 502, messageHeaders(response.headers));
       response.on("error", () => outgoing.destroy());
-      response.pipe(outgoing);
+      if (ticket === undefined || incoming.readableEnded) response.pipe(outgoing);
+      // The part was refused, and some clients read no answer until they have sent their body.
+      else incoming.resume().once("end", () => response.pipe(outgoing));
     });
     upstream.on("error", () => {
       avoid(target.port);

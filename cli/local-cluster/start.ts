@@ -155,6 +155,7 @@ async function run(
   parts.ports.push(
     await openLocalProxy({
       port: layout.routerPort,
+      held: parts.store?.held,
       files: localFilesDirectory(layout.directory),
       runtimePorts,
       ...proxied,

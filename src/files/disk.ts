@@ -1,10 +1,12 @@
 /** A folder on this machine. The process that has started the Worker serves it (`cli/disk-store`), because workerd cannot sync files. */
 import type { DiskSettings } from "../config/file-store.ts";
+import { PART_MS_MAX } from "../state-machine/file-records.ts";
 import { type Bytes, type FileStore, StoreFull } from "./store.ts";
 
 /** A sync can wait behind all other writes of a slow disk. */
 const STALL_MS = 120_000;
 export const STATUS_FULL = 507;
+export const HELD_PART_HEADER = "x-launcher-held-part";
 
 export type DiskCall = "put" | "get" | "hash" | "list" | "delete" | "room";
 
@@ -19,9 +21,11 @@ export function diskStore({ url, secret, network }: DiskSettings, for_results = 
       ]),
     );
     const late = new AbortController();
+    const ms = call === "put" ? PART_MS_MAX : STALL_MS;
+    // `putPart` watches the time of a stream.
     const timer = setTimeout(
-      () => call === "put" || late.abort(new Error(`the disk gave no answer within ${STALL_MS} ms`)),
-      STALL_MS,
+      () => typeof body === "object" || late.abort(new Error(`the disk gave no answer within ${ms} ms`)),
+      ms,
     );
     const init = {
       method: "POST",
@@ -43,6 +47,9 @@ export function diskStore({ url, secret, network }: DiskSettings, for_results = 
     allows_pauses: true,
     async put(key, body) {
       await send("put", { key }, body);
+    },
+    async putHeld(key, ticket) {
+      await send("put", { key, ticket });
     },
     get: async (key, range) =>
       ((await send("get", { key, ...range }))?.body ?? undefined) as Bytes | undefined,

@@ -29,6 +29,8 @@ export interface FileStore {
   readonly allows_pauses?: true;
   /** The runtime must know the length of `body`. If the stream breaks, nothing is stored. */
   put(key: string, body: Bytes): Promise<void>;
+  /** Stores a body that the proxy of a local cluster has held back (`cli/disk-store/held-parts.ts`). */
+  putHeld?(key: string, ticket: string): Promise<void>;
   /** Returns undefined if there is no such object. */
   get(key: string, range?: ByteRange): Promise<Bytes | undefined>;
   /** Returns the SHA-256 of these objects in a row, without sending them. Rejects if one is missing, or after about `ms`. */

@@ -12,6 +12,7 @@ import {
 import { type Problem, problem, type Result } from "../../api/problem.ts";
 import { withoutUndefined } from "../../api/render.ts";
 import { checkStep } from "../../files/check.ts";
+import { HELD_PART_HEADER } from "../../files/disk.ts";
 import {
   lacksPart,
   PartLost,
@@ -218,14 +219,17 @@ export const fileRoutes: readonly Route[] = [
         );
       const { body, headers } = context.request;
       const bytes = partLength(file, part);
-      const announced = headers.get("content-length");
-      if (body === null || Number(announced ?? bytes) !== bytes)
+      const ticket = context.configuration.launcher_secret && store.putHeld && headers.get(HELD_PART_HEADER);
+      const announced = ticket ? Number.parseInt(ticket, 10) : headers.get("content-length");
+      if (!(ticket || body) || Number(announced ?? bytes) !== bytes)
         return problem(
           "invalid-request",
           `part ${part} must have ${byteCount(bytes)}, not ${announced ?? 0}`,
         );
       const tag = newNonce();
-      const put = await stored(context, putPart(store, partKey(file_id, part, tag), body as Bytes, bytes));
+      const key = partKey(file_id, part, tag);
+      const held = ticket ? store.putHeld?.(key, ticket) : undefined;
+      const put = await stored(context, held ?? putPart(store, key, body as Bytes, bytes));
       if (!put.ok) return put.problem;
       const noted = await propose(context, { type: "put-file-part", file_id, part, tag }, "file");
       // After any other problem the log may have the tag, so the object stays. It is deleted with the file.
