@@ -1,4 +1,4 @@
-/** Finds the disk of a backup or a store. Without its disk, the folder is one of the system's disk, which is lost with the server. */
+/** Finds the disk of a backup. Without its disk, the folder is one of the system's disk, which is lost with the server. */
 import { existsSync, readFileSync, realpathSync } from "node:fs";
 import { basename, dirname, join } from "node:path";
 import { Problem } from "../../process/problem.ts";
@@ -22,13 +22,6 @@ function mountPointIn(table: string, path: string): string {
 
 export function mountOf(root: string, path: string): string {
   return mountPointIn(join(root, "proc/self/mounts"), realPath(path));
-}
-
-/** Without its own disk, a store would look empty: tasks would fail for their lost files, and the disk would later hide new ones. */
-export function requireStoreMounted(root: string, folder: string): void {
-  const disk = mountPointIn(join(root, "etc/fstab"), realPath(folder));
-  if (!covers(disk, realPath(dirname(folder))) && disk.length > mountOf(root, folder).length)
-    throw new Problem(`The disk of the file store is not mounted: mount ${disk}, which /etc/fstab lists.`);
 }
 
 /** Returns the mount point of `folder`. @throws {Problem} if the folder is meant to be on a disk that is absent */
