@@ -13,7 +13,9 @@ export const LAUNCHER: readonly string[] = ["--no-warnings", resolve(INSTALLATIO
 /** Messages name the commands of a clone. In the package they are called otherwise. */
 export function worded(text: string): string {
   if (!PACKAGED) return text;
+  // On an installed server, only commands with sudo have the operator's token.
+  const hasSudo = process.env.SUDO_USER !== undefined && process.getuid?.() === 0;
   return text
-    .replaceAll("npm run troika -- ", "npx troika ")
+    .replaceAll("npm run troika -- ", hasSudo ? "sudo troika " : "npx troika ")
     .replaceAll(/npm (?:run )?(start|demo|deploy|smoke)\b(?: --(?= ))?/g, "npx troika $1");
 }

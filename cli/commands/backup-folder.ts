@@ -14,7 +14,7 @@ import { roomIn } from "../backup/host-room.ts";
 import { type TargetFlags, withTarget } from "../flags.ts";
 import { withFolderLock } from "../folder-lock.ts";
 import { refuseRootIn } from "../install/ownership.ts";
-import { megabytes } from "../progress.ts";
+import { fileSize } from "../progress.ts";
 import { saveExport } from "./backup.ts";
 import { print, printJson, warn } from "./output.ts";
 import { clientFor, orProblem } from "./target.ts";
@@ -137,7 +137,7 @@ async function replaceBackup(folder: string, flags: Flags): Promise<void> {
     if (flags.json) printJson({ file, lines, bytes, files: count, gone });
     else
       print(
-        `${folder} has an export of ${megabytes(bytes)}, and ${count} ${count === 1 ? "file" : "files"}.`,
+        `${folder} has an export of ${fileSize(bytes)}, and ${count} ${count === 1 ? "file" : "files"}.`,
       );
   } finally {
     await rm(scratch, { recursive: true, force: true });

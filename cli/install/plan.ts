@@ -220,7 +220,7 @@ function restoreWarnings(
   source: Source,
 ): readonly (string | false)[] {
   return [
-    "tokens that were revoked since the backup are valid again, and newer ones are unknown. Check them with `troika token --list`",
+    "tokens that were revoked since the backup are valid again, and newer ones are unknown. Check them with `sudo troika token --list --file /var/lib/troika/variables.json`",
     authority["ca.key"] === undefined &&
       "the backup has no certificate authority, so clients and pools need the new ca.pem, unless you have supplied the old authority",
     Boolean(variables.S3_URL) &&
