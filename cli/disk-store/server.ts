@@ -1,10 +1,10 @@
 /** Serves a disk store to the Worker (`src/files/disk.ts`). Every request needs a secret, because all local users can reach the port. */
 import { hash, randomBytes } from "node:crypto";
 import { once } from "node:events";
-import { chmod, mkdir, open, rm, stat } from "node:fs/promises";
+import { chmod, mkdir, open, readdir, rm, stat } from "node:fs/promises";
 import { createServer, type IncomingMessage, type ServerResponse } from "node:http";
 import type { AddressInfo } from "node:net";
-import { dirname } from "node:path";
+import { dirname, join } from "node:path";
 import { json } from "node:stream/consumers";
 import { finished } from "node:stream/promises";
 import { Problem } from "../../process/problem.ts";
@@ -114,8 +114,11 @@ async function answerFailure(
 async function prepare(folder: string): Promise<void> {
   try {
     await chmod(folder, 0o700);
-    await rm(scratchFolder(folder), { recursive: true, force: true });
-    await mkdir(scratchFolder(folder));
+    // The scratch folder itself stays, because a full disk may refuse a new one.
+    const scratch = scratchFolder(folder);
+    await mkdir(scratch, { recursive: true });
+    await chmod(scratch, 0o700);
+    for (const name of await readdir(scratch)) await rm(join(scratch, name), { recursive: true });
     await sync(dirname(folder));
   } catch (error) {
     const { code } = error as NodeJS.ErrnoException;

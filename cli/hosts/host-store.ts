@@ -15,8 +15,8 @@ export async function openHostStore(
   { S3_URL }: Readonly<Record<string, string>>,
 ): Promise<DiskStore | undefined> {
   const folder = storeFolder(directory);
-  if (lstatSync(folder, { throwIfNoEntry: false }) === undefined) return undefined;
   await requireSameStore(folder);
+  if (lstatSync(folder, { throwIfNoEntry: false }) === undefined) return undefined;
   if (!S3_URL) {
     const store = await serveDiskStore(folder);
     await renewStamp(folder);

@@ -1,9 +1,15 @@
 /** A host starts only with the store that it last used. A rename stands for each mount and unmount. */
-import { mkdirSync, mkdtempSync, renameSync, rmSync, writeFileSync } from "node:fs";
+import { existsSync, mkdirSync, mkdtempSync, readdirSync, renameSync, rmSync, writeFileSync } from "node:fs";
+import { mkdir, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { beforeEach, expect, test } from "vitest";
+import { beforeEach, expect, onTestFinished, test, vi } from "vitest";
 import { openHostStore } from "../../cli/hosts/host-store.ts";
+
+vi.mock(import("node:fs/promises"), async (original) => {
+  const real = await original();
+  return { ...real, mkdir: vi.fn(real.mkdir) as typeof mkdir, writeFile: vi.fn(real.writeFile) };
+});
 
 const REFUSAL = /is not the one that this host last used.*mount.*store\.stamp/;
 const BUCKET = { S3_URL: "https://store.example/a" };
@@ -41,4 +47,29 @@ test("a store whose disk is absent, or that another disk hides, does not count a
   await expect(start(BUCKET)).rejects.toThrow(REFUSAL);
   swap("mount point", "disk");
   await start();
+});
+
+test("a store whose mount point has gone with its disk does not count as turned off", async () => {
+  mkdirSync(join(directory, "store"));
+  await start();
+  renameSync(join(directory, "store"), join(directory, "disk"));
+  await expect(start()).rejects.toThrow(REFUSAL);
+  await expect(start(BUCKET)).rejects.toThrow(REFUSAL);
+  rmSync(join(directory, "store.stamp"));
+  expect(await openHostStore(directory, {})).toBeUndefined();
+});
+
+test("a store opens on a disk that takes no new file or folder", async () => {
+  mkdirSync(join(directory, "store"));
+  await start();
+  writeFileSync(join(directory, "store/.partial/left"), "abc");
+  // Deletions free nothing for a user while root is using the reserved blocks. A test cannot set that up without root.
+  const full = Object.assign(new Error("no space left on device"), { code: "ENOSPC" });
+  onTestFinished(() => void vi.resetAllMocks());
+  vi.mocked(writeFile).mockRejectedValue(full);
+  vi.mocked(mkdir).mockImplementation(async (path, options) =>
+    existsSync(path) ? mkdirSync(path, options) : Promise.reject(full),
+  );
+  await start();
+  expect(readdirSync(join(directory, "store/.partial"))).toEqual([]);
 });
