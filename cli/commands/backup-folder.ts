@@ -136,9 +136,7 @@ async function replaceBackup(folder: string, flags: Flags): Promise<void> {
     const count = files.filter(({ state }) => state === "complete").length - gone.length;
     if (flags.json) printJson({ file, lines, bytes, files: count, gone });
     else
-      print(
-        `${folder} has an export of ${fileSize(bytes)}, and ${count} ${count === 1 ? "file" : "files"}.`,
-      );
+      print(`${folder} has an export of ${fileSize(bytes)}, and ${count} ${count === 1 ? "file" : "files"}.`);
   } finally {
     await rm(scratch, { recursive: true, force: true });
   }
