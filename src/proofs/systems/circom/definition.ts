@@ -6,12 +6,14 @@ import { decimalBelow } from "../../elements.ts";
 import { Malformed } from "../../malformed.ts";
 import { utf8Length } from "../../utf8.ts";
 import { SIGNALS_MAX } from "../catalog.ts";
-import { commonFields } from "../fields.ts";
+import { commonFields, isNestedUpTo } from "../fields.ts";
 import { COMMITMENT_HASHES } from "../gnark/hashes.ts";
 import type { Dialect, Fields, Protocol } from "./protocol.ts";
 
 /** A point of BLS12-381 takes 242 bytes. With the signals, a definition stays within one row. */
 const KEY_BYTES_MAX = 1_000_000;
+/** A key needs four levels. Fields that other tools have added may have more, as long as they fit on the stack. */
+const KEY_LEVELS_MAX = 500;
 
 const signal = z.strictObject({
   // A field of a bus is a signal with its full name, such as p[0].x.
@@ -145,10 +147,5 @@ export function checkSignals(signals: readonly SignalDefinition[], count: number
 }
 
 function isJsonUpTo(bytes: number, value: unknown): boolean {
-  try {
-    return utf8Length(JSON.stringify(value) ?? "") <= bytes;
-  } catch {
-    // The value is nested too deeply for the stack.
-    return false;
-  }
+  return isNestedUpTo(KEY_LEVELS_MAX, value) && utf8Length(JSON.stringify(value) ?? "") <= bytes;
 }
