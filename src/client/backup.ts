@@ -2,7 +2,7 @@
 import type { Imported } from "../api/exports.ts";
 import { ofType } from "./answers.ts";
 import type { Channel } from "./channel.ts";
-import type { ClusterCalls } from "./client.ts";
+import type { ClusterCalls, ReadOptions } from "./client.ts";
 import { ClientError, reasonOf } from "./errors.ts";
 import { bodyOf, json, linesOf, query } from "./paths.ts";
 
@@ -11,30 +11,39 @@ const PART_LINES = 1_024;
 const PART_CHARACTERS = 2_000_000;
 const PART_MS = 30_000;
 
+/** Resolves when the cluster has begun to send the export of `resource`. */
+export async function exportedLines(
+  channel: Channel,
+  resource: string,
+  { consistency, signal, retry_for_ms }: ReadOptions = {},
+): Promise<AsyncIterable<string>> {
+  const response = await channel({
+    method: "GET",
+    path: `${resource}/export${query({ consistency })}`,
+    streamed: true,
+    expects: ofType("ndjson"),
+    signal,
+    retry_for_ms,
+  });
+  return linesOf(bodyOf(response));
+}
+
 export function backupCalls(channel: Channel): Pick<ClusterCalls, "export" | "import"> {
   return {
-    async *export({ consistency, signal, retry_for_ms } = {}) {
-      const path = `/api/v1/cluster/export${query({ consistency })}`;
-      const response = await channel({
-        method: "GET",
-        path,
-        streamed: true,
-        expects: ofType("ndjson"),
-        signal,
-        retry_for_ms,
-      });
+    async *export(options) {
+      const lines = await exportedLines(channel, "/api/v1/cluster", options);
       let reason = "its last line is missing";
       try {
-        for await (const line of linesOf(bodyOf(response))) {
+        for await (const line of lines) {
           yield line;
           if (line.startsWith('{"type":"end"')) return;
         }
       } catch (error) {
-        signal?.throwIfAborted();
+        options?.signal?.throwIfAborted();
         reason = reasonOf(error);
       }
       const message = `the export is incomplete: ${reason}`;
-      throw new ClientError({ code: "unexpected-answer", status: response.status, message, retryable: true });
+      throw new ClientError({ code: "unexpected-answer", status: 200, message, retryable: true });
     },
 
     async import(lines, { signal, retry_for_ms } = {}) {

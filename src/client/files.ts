@@ -176,7 +176,7 @@ export function fileCalls(channel: Channel, default_retry_ms = RETRY_FOR_MS): Fi
         retry_for_ms,
         onTrouble,
       });
-      spares.push(...part.takeBuffers());
+      spares.push(...part.buffers.splice(0));
       left.delete(index);
       done += part.size;
       onProgress?.({ phase: "uploading", done, total });

@@ -1,8 +1,8 @@
 /** Submits operations, reads them, and runs handlers for committed operations in log order. */
 import type { OperationAnswer, OperationView } from "../api/operations.ts";
 import type { List } from "../api/tasks.ts";
-import { ofType } from "./answers.ts";
 import { backoff } from "./backoff.ts";
+import { exportedLines } from "./backup.ts";
 import { type Channel, pause, RETRY_FOR_MS } from "./channel.ts";
 import type {
   CallOptions,
@@ -14,7 +14,7 @@ import type {
 } from "./client.ts";
 import { ClientError } from "./errors.ts";
 import { followEvents } from "./event-stream.ts";
-import { at, bodyOf, json, linesOf, query } from "./paths.ts";
+import { at, json, query } from "./paths.ts";
 
 const OPERATIONS = "/api/v1/operations";
 const PAGE = 500;
@@ -109,18 +109,7 @@ function operationOf(event: object): CommittedOperation | undefined {
   return System?.["operation.committed"];
 }
 
-async function* exported(
-  channel: Channel,
-  { consistency, signal, retry_for_ms }: ReadOptions = {},
-): AsyncGenerator<OperationView, void> {
-  const path = `${OPERATIONS}/export${query({ consistency })}`;
-  const response = await channel({
-    method: "GET",
-    path,
-    streamed: true,
-    expects: ofType("ndjson"),
-    signal,
-    retry_for_ms,
-  });
-  for await (const line of linesOf(bodyOf(response))) yield JSON.parse(line) as OperationView;
+async function* exported(channel: Channel, options?: ReadOptions): AsyncGenerator<OperationView, void> {
+  for await (const line of await exportedLines(channel, OPERATIONS, options))
+    yield JSON.parse(line) as OperationView;
 }

@@ -15,7 +15,8 @@ export class PartBody {
   readonly #read: (start: number, end: number) => Promise<ArrayBuffer>;
   /** The buffers of the socket hide the progress of the last bytes. On a very slow link that looks like a stall, so the limit doubles. */
   #limit_ms = stall.ms;
-  readonly #buffers: ArrayBuffer[] = [];
+  /** These were read for the stream. They may be overwritten only after the cluster has confirmed the part. */
+  readonly buffers: ArrayBuffer[] = [];
   /** Why the file could not be read. That is no failure of the connection. */
   failure: { readonly error: unknown } | undefined;
 
@@ -31,11 +32,6 @@ export class PartBody {
   /** For a `fetch` that may not accept a stream. Such a request shows no progress. */
   whole(): Promise<ArrayBuffer> {
     return this.#read(0, this.size);
-  }
-
-  /** Gives up buffers that were read for the stream. They may be overwritten only after the cluster has confirmed the part. */
-  takeBuffers(): readonly ArrayBuffer[] {
-    return this.#buffers.splice(0);
   }
 
   /** Aborts `attempt` if the connection takes no bytes for too long, or if no answer follows the last. It stops watching when `attempt` is aborted. */
@@ -60,7 +56,7 @@ export class PartBody {
         const offset = position % READ_BYTES;
         if (offset === 0) {
           block = new Uint8Array(await this.#read(position, Math.min(position + READ_BYTES, this.size)));
-          if (this.#buffers.length < KEPT_BUFFERS_MAX) this.#buffers.push(block.buffer);
+          if (this.buffers.length < KEPT_BUFFERS_MAX) this.buffers.push(block.buffer);
         }
         position = Math.min(position + STEP_BYTES, this.size);
         controller.enqueue(block.subarray(offset, offset + STEP_BYTES));
