@@ -17,7 +17,7 @@ describe.skipIf(browserMissing() !== undefined)("the dashboard of one replica", 
   test("a task says once that it has no worker, and no page offers another leader", async () => {
     const { page } = await faultlessVisit(stage);
     await page.goto(`/dashboard#/tasks/${task_id}`);
-    await page.getByRole("link", { name: "Connect a worker" }).waitFor();
+    await page.getByRole("link", { name: "Connect a worker", exact: true }).waitFor();
     await page.getByRole("button", { name: "Cancel" }).waitFor();
     expect.soft((await page.locator(".task").allInnerTexts()).join().match(/no worker/gi)).toHaveLength(1);
     for (const [view, last] of [
