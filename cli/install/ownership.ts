@@ -47,7 +47,7 @@ function isWritableByService({ mode, gid }: Stats): boolean {
   return gid < FIRST_PERSON_UID || gid === statSync(PATHS.host, { throwIfNoEntry: false })?.gid;
 }
 
-/** In a container, root may be the only user, whoever owns its volume or can write it. */
+/** In a container, root may be the only user, even if another id owns its volume or can write it. */
 export function isRootAmongOthers(): boolean {
   if (process.platform !== "linux" || process.geteuid?.() !== 0) return false;
   return process.env.SUDO_UID !== undefined || existsSync(PATHS.hosts);

@@ -1,0 +1,25 @@
+/** The lock of a folder in which no file can be created. Mounting such a folder needs root. */
+import { execFileSync, spawnSync } from "node:child_process";
+import { mkdtempSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { expect, type TestContext, test } from "vitest";
+import { withFolderLock } from "../../cli/folder-lock.ts";
+
+function lockOnDisk(context: TestContext, options: string) {
+  const folder = mkdtempSync(join(tmpdir(), "troika-lock-"));
+  context.onTestFinished(() => rmSync(folder, { recursive: true }));
+  const { status } = spawnSync("mount", ["-t", "tmpfs", "-o", `mode=700,${options}`, "none", folder]);
+  context.skip(status !== 0, "this user may not mount a disk");
+  context.onTestFinished(() => void execFileSync("umount", ["--lazy", folder]));
+  return (work = async () => "done") => withFolderLock({ folder, name: "test", busy: "It is busy." }, work);
+}
+
+test.for([
+  ["has room for only one more file", "nr_inodes=2", "no space left"],
+  ["is read-only", "ro", "It is busy."],
+] as const)("two commands never work at once in a folder that %s", async ([, options, reason], context) => {
+  const locked = lockOnDisk(context, options);
+  await expect(locked(locked)).rejects.toThrow(reason);
+  expect(await locked()).toBe("done");
+});
