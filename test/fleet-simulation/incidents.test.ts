@@ -103,6 +103,18 @@ incident("small machines make the last round last for days, and then the large o
   bounds: { done_at: 93 * HOUR, commands: 300 },
 });
 
+incident("a task has more attempts than its record keeps, and the large machine is cut off for an hour", {
+  machines: [
+    { circuits: ["c", "long"], ...fault(HOUR, 61 * HOUR, "transient") },
+    ...many(40, (nth) => ({ ...SMALL, from: nth + 1 })),
+  ],
+  tasks: [
+    { circuit: "long", proof_ms: 60 * HOUR },
+    { at: MINUTE, proof_ms: 40 * MINUTE, share: 1, ...LARGE },
+  ],
+  bounds: { done_at: 62 * HOUR, commands: 1_500 },
+});
+
 incident("ten urgent tasks fail after ten minutes each", {
   machines: [{}],
   tasks: [

@@ -158,6 +158,11 @@ export function afterFailure(
   return { ...rest, status: "failed", ...taskEnd(state), worker_id, error };
 }
 
+/** The most that one failure adds to a task's failing time. A backoff counts in full, or a short wait would take ten of them. */
+export function longestGap(wait_ms: number): number {
+  return Math.max(BACKOFF_MAX_MS, Math.floor(wait_ms / GAPS_PER_WAIT));
+}
+
 /** Adds the gap since the last free failure. When the sum reaches the wait, the last round begins, in which all workers try again. */
 function withFailingTime(state: State, failing: Failing, wait_ms: number): Failing {
   const { now } = state;
@@ -166,8 +171,7 @@ function withFailingTime(state: State, failing: Failing, wait_ms: number): Faili
     const kept = failing.failing_ms && { failing_ms: Math.min(failing.failing_ms, Math.floor(wait_ms / 2)) };
     return { ...failing, failed_at: now, ...kept };
   }
-  // A backoff counts in full, or a short wait would take ten of them.
-  const gap_max_ms = Math.max(BACKOFF_MAX_MS, Math.floor(wait_ms / GAPS_PER_WAIT));
+  const gap_max_ms = longestGap(wait_ms);
   const failing_ms = (failing.failing_ms ?? 0) + Math.min(now - failing.failed_at, gap_max_ms);
   const begins = failing_ms >= wait_ms && failing.overdue_at === undefined;
   const overdue_at = roundStart(state, wait_ms);

@@ -211,11 +211,21 @@ export const failures: readonly Mutation[] = [
     killer: incident("the good machine is busy for two days beside a broken one, and then loses connections"),
   },
   {
+    id: "wait-forgets-attempts",
+    fault: "a task loses its time for lost connections when its record drops the failures of unfit machines",
+    file: "src/replica/leader/fault-wait.ts",
+    before: " + dropped_ms",
+    after: "",
+    killer: incident(
+      "a task has more attempts than its record keeps, and the large machine is cut off for an hour",
+    ),
+  },
+  {
     id: "wait-not-extended",
     fault: "the failures of unfit machines use up the time that a task has for lost connections",
     file: "src/replica/leader/fault-wait.ts",
-    before: "Math.max(0, other.ended_at - failing.overdue_at)",
-    after: "0",
+    before: " + recorded_ms",
+    after: "",
     killer: incident(
       "small machines make the last round last for days, and then the large one loses connections",
     ),
