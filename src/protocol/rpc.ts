@@ -91,6 +91,8 @@ export interface Propose {
   readonly wait_ms?: number;
   /** The router gives up after this time. A command that is not in the log by then is dropped. */
   readonly expires_in_ms?: number;
+  /** The router's file store is the disk of this host. */
+  readonly disk_host?: ReplicaName;
 }
 
 /** The command is in the leader's log. It will be applied, or another leader's entry replaces it. */

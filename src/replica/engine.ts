@@ -316,9 +316,12 @@ export class Engine {
 
   propose(proposal: Propose): Promise<ProposeAnswer> {
     const { growthLock } = this.membership;
-    if (!growthLock.guards(proposal.command)) return this.#propose(proposal);
+    if (!growthLock.guards(proposal)) return this.#propose(proposal);
+    const { disk_host = nameOf(this.id) } = proposal;
     return growthLock.hold(() =>
-      this.role === "leader" && this.members.ids.length > 1 ? HAS_GROWN : this.#propose(proposal),
+      this.role === "leader" && this.members.ids.some((id) => nameOf(id) !== disk_host)
+        ? HAS_GROWN
+        : this.#propose(proposal),
     );
   }
 

@@ -194,7 +194,7 @@ test("after an addition, the leader refuses a circuit with result files that a r
   await other.client.circuits.list();
   await expect(
     createClient({ url: other.url, retry_for_ms: 0 }).circuits.put("stark", { system: "external" }),
-  ).rejects.toThrow("its leader has no S3_URL");
+  ).rejects.toThrow("one of its hosts has no S3_URL");
 });
 
 test("a host is not alone while an addition or a removal is uncommitted", () => {

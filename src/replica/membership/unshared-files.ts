@@ -8,8 +8,7 @@ import { isOnOneHost } from "../../config/file-store.ts";
 import { fileStoreOf } from "../../files/index.ts";
 import { hasResultFile } from "../../proofs/systems/catalog.ts";
 import { nameOf } from "../../protocol/replica-id.ts";
-import type { Declined, ReplicaName } from "../../protocol/rpc.ts";
-import type { Command } from "../../state-machine/commands.ts";
+import type { Declined, Propose, ReplicaName } from "../../protocol/rpc.ts";
 import type { StateMachine } from "../../state-machine/index.ts";
 import type { QueryAnswers } from "../../state-machine/views.ts";
 
@@ -21,7 +20,7 @@ export const HAS_GROWN: Declined = {
   type: "unavailable",
   code: "overloaded",
   detail:
-    "the results of this circuit are files, but the cluster has several members, and its leader has no S3_URL",
+    "the results of this circuit are files, but the cluster has grown, and one of its hosts has no S3_URL",
   retry_after_ms: 1_000,
 };
 
@@ -33,10 +32,10 @@ export class GrowthLock {
     this.#isNeeded = isOnOneHost(file_store);
   }
 
-  /** Whether the command makes the cluster depend on this host's disk although it names no file. */
-  guards(command: Command): boolean {
+  /** Whether the command makes the cluster depend on the disk of this host or of the router's, although it names no file. */
+  guards({ command, disk_host }: Propose): boolean {
     return (
-      this.#isNeeded &&
+      (this.#isNeeded || disk_host !== undefined) &&
       command.type === "put-circuit" &&
       hasResultFile(command.definition.system as string | undefined)
     );

@@ -6,6 +6,7 @@
 
 import { problem, type Result } from "../../api/problem.ts";
 import type { Configuration } from "../../config/configuration.ts";
+import { isOnOneHost } from "../../config/file-store.ts";
 import { encode } from "../../protocol/json-text.ts";
 import type {
   Answer,
@@ -100,6 +101,7 @@ export class Cluster {
   readonly #observations: ObservationCache | undefined;
   /** The identity of the request's token. It is sent with every call whose answer depends on who asks. */
   readonly #caller: WithCaller;
+  readonly #store: Pick<Propose, "disk_host">;
   readonly #client: AbortSignal | undefined;
   readonly #waitUntil: ProposalCaller["waitUntil"];
   /** Whether this request has called the replica that its URL names. */
@@ -123,6 +125,8 @@ export class Cluster {
     this.#waitUntil = options.waitUntil ?? (() => {});
     this.#client = client;
     this.#caller = caller === undefined ? {} : { by: caller };
+    const disk_host = isOnOneHost(configuration.file_store) ? configuration.hosts?.own : undefined;
+    this.#store = disk_host === undefined ? {} : { disk_host };
     this.#reads = reads;
     const cache = ClusterCache.of(configuration);
     this.#observations = anonymous === true ? cache.observations : undefined;
@@ -192,7 +196,7 @@ export class Cluster {
   }
 
   async propose(command: Command): Promise<Result<Applied>> {
-    const request = ({ expires_in_ms }: TimeLeft): Propose => ({ command, expires_in_ms });
+    const request = ({ expires_in_ms }: TimeLeft): Propose => ({ command, expires_in_ms, ...this.#store });
     return this.#resultOf(await this.#propose<Applied>(request));
   }
 

@@ -179,6 +179,17 @@ export const diskStore: readonly Mutation[] = [
     ),
   },
   {
+    id: "new-leader-takes-circuit",
+    fault: "a circuit with result files is registered just after the host with the store stopped leading",
+    file: "src/replica/membership/unshared-files.ts",
+    before: " || disk_host !== undefined",
+    after: "",
+    killer: test(
+      "test/replica/grown-cluster.test.ts",
+      "a new leader refuses a circuit whose results would go to the first host's disk",
+    ),
+  },
+  {
     id: "unmounted-store-is-empty",
     fault: "a host starts without the disk of its store",
     file: "cli/hosts/host-store.ts",
