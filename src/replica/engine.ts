@@ -318,11 +318,10 @@ export class Engine {
     const { growthLock } = this.membership;
     if (!growthLock.guards(proposal)) return this.#propose(proposal);
     const { disk_host = nameOf(this.id) } = proposal;
-    return growthLock.hold(() =>
-      this.role === "leader" && this.members.ids.some((id) => nameOf(id) !== disk_host)
-        ? HAS_GROWN
-        : this.#propose(proposal),
-    );
+    return growthLock.hold(() => {
+      const hasGrown = this.members.ids.length > 1 || nameOf(this.id) !== disk_host;
+      return this.role === "leader" && hasGrown ? HAS_GROWN : this.#propose(proposal);
+    });
   }
 
   async #propose({ command, ...timeouts }: Propose): Promise<ProposeAnswer> {
