@@ -10,6 +10,8 @@ import { type Cluster, eventually, followersOf, leaderOf, ownCluster } from "./h
 const TREE = Number(process.env.TREE ?? 40);
 const EDGES = Number(process.env.EDGES ?? 300);
 const FAN_IN = 3;
+/** Only the second pool has these labels, so the first cannot finish the tree before the export. */
+const RESTORED = { cluster: "restored" };
 const TIMEOUT_MS = 60_000 + 400 * TREE + 40 * EDGES;
 
 async function counts(client: Client): Promise<Readonly<Record<string, number>>> {
@@ -22,7 +24,7 @@ function until(client: Client, status: string, number: number): Promise<boolean>
 }
 
 /** Each task adds its own number to the results of its parents. Returns the function that stops the pool. */
-function startPool({ url }: Cluster): () => Promise<void> {
+function startPool({ url }: Cluster, labels = {}): () => Promise<void> {
   const artifacts_dir = mkdtempSync(join(tmpdir(), "troika graphs "));
   const add: Produce = async ({ input, files = {}, output = "" }) => {
     const parts = Object.values(files).map((path) => Number(readFileSync(path, "utf8")));
@@ -30,7 +32,7 @@ function startPool({ url }: Cluster): () => Promise<void> {
   };
   const over = new AbortController();
   const options = { url, artifacts_dir, slots: 4, signal: over.signal, log: () => undefined };
-  const running = runPool({ ...options, circuits: { add } });
+  const running = runPool({ ...options, labels, circuits: { add } });
   const stop = async () => {
     over.abort();
     await running;
@@ -55,7 +57,8 @@ test("a tree completes without its submitter, through leader failures, a snapsho
   for (let n = TREE - 1; n >= 0; n--) {
     const below = Array.from({ length: FAN_IN }, (_, nth) => [`p${nth}`, ids[FAN_IN * n + nth + 1]]);
     const after = Object.fromEntries(below.filter(([, id]) => id !== undefined));
-    ids[n] = (await client.tasks.submit("add", { input: { n }, after })).task_id;
+    const upper = n < TREE / 4 && { requires: RESTORED };
+    ids[n] = (await client.tasks.submit("add", { input: { n }, after, ...upper })).task_id;
   }
 
   const [late = ""] = await followersOf(first);
@@ -88,7 +91,7 @@ test("a tree completes without its submitter, through leader failures, a snapsho
   await first.stop();
   const restored = createClient({ url: second.url });
   await restored.cluster.import(lines);
-  startPool(second);
+  startPool(second, RESTORED);
   await until(restored, "completed", 0.8 * TREE);
   await second.fault(await leaderOf(second), "stop");
   const root = await restored.tasks.wait(ids[0] ?? "", { timeout_ms: TIMEOUT_MS });

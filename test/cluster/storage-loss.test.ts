@@ -39,6 +39,11 @@ describe.concurrent("a replica that has lost its storage", () => {
       expect(leader).not.toBe("coordinator-2");
       const { body: before } = await cluster.json(`/replicas/${leader}/status`);
       await cluster.fault(leader, "reset");
+      // The replica answers before it resets, so a quick write could still commit in the old term.
+      await eventually("the term has ended", async () => {
+        await cluster.json("/events");
+        return Number((await cluster.json("/status")).body.current_term) > Number(before.current_term);
+      });
       await write(cluster, `Elected${election}`);
       const { body: after } = await cluster.json("/status");
       expect(after.current_term).toBeGreaterThan(Number(before.current_term));
