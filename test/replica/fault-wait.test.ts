@@ -1,5 +1,7 @@
-/** The time that a task has for transient failures in its last round, through real replicas in virtual time. */
+/** The time that a task has for transient failures in its last round. */
 import { expect, onTestFinished, test } from "vitest";
+import { withExtendedWait } from "../../src/replica/leader/fault-wait.ts";
+import { Machine } from "../state-machine/machine.ts";
 import { Group, submission } from "./harness.ts";
 
 const WAIT_MS = 2_000;
@@ -34,4 +36,47 @@ test("a task survives a lost connection after a long last round, but not endless
   expect(await failAfter(6 * WAIT_MS, "large", "transient")).toMatchObject({
     result: { status: "failed", error: expect.stringContaining("no-capable-worker") },
   });
+});
+
+const MINUTE = 60_000;
+const HOUR = 60 * MINUTE;
+const DAY = 24 * HOUR;
+
+/** A task whose last round has just begun, with a wait of one day. Only the worker `large` could prove it. */
+function lastRound(small: number, deadline_ms?: number) {
+  const machine = new Machine();
+  machine.register("large");
+  for (let nth = 0; nth < small; nth++) machine.register(`small-${nth}`);
+  machine.submit({ task_id: "t", ...(deadline_ms && { deadline: machine.time + deadline_ms }) });
+  function failAfter(ms: number, worker_id: string, cause: "machine" | "transient") {
+    machine.pass(ms);
+    const [lease_id] = machine.grant(worker_id, 1);
+    if (lease_id === undefined) throw new Error(`${worker_id} got no task`);
+    const report = { error_code: "prover", message: "failed", retryable: true, fault_wait_ms: DAY };
+    const failure = { type: "fail-lease", lease_id, worker_id, cause, ...report } as const;
+    machine.apply(withExtendedWait(failure, machine.coordinator));
+    return machine.task("t").status;
+  }
+  while (machine.task("t").failing?.overdue_at === undefined) failAfter(HOUR / 2, "small-0", "machine");
+  return failAfter;
+}
+
+test.each([2, 12, 50])(
+  "after days of failures on %i small machines, a task survives more lost connections than it records",
+  (small) => {
+    const failAfter = lastRound(small);
+    for (let nth = 1; nth < small; nth++) failAfter(3 * DAY, `small-${nth}`, "machine");
+    // A gap counts for at most a tenth of the wait, so these count for less than 20 hours.
+    for (const ms of [...Array(7).fill(10 * HOUR), ...Array(120).fill(MINUTE)])
+      expect(failAfter(ms, "large", "transient")).toBe("pending");
+    let status = "pending";
+    for (let day = 0; day < 14 && status === "pending"; day++) status = failAfter(DAY, "large", "transient");
+    expect(status).toBe("failed");
+  },
+);
+
+test("a small machine that tries again before a deadline does not use up the time for lost connections", () => {
+  const failAfter = lastRound(1, 129 * DAY);
+  for (let ms = 64 * DAY; ms >= DAY; ms /= 2) failAfter(ms, "small-0", "machine");
+  for (let nth = 0; nth < 120; nth++) expect(failAfter(10 * MINUTE, "large", "transient")).toBe("pending");
 });

@@ -17,7 +17,7 @@ const BACKOFF_FIRST_MS = 1_000;
 export const BACKOFF_MAX_MS = 60_000;
 const BACKOFF_JITTER = 0.2;
 /** Limit for the attempts in a task's record. `grants` counts all. */
-const ATTEMPTS_MAX = 64;
+export const ATTEMPTS_MAX = 64;
 const ERROR_CHARACTERS_MAX = 1_000;
 
 /** The log entry that is being applied, and the version of the rules. */

@@ -214,7 +214,7 @@ export const failures: readonly Mutation[] = [
     id: "wait-forgets-attempts",
     fault: "a task loses its time for lost connections when its record drops the failures of unfit machines",
     file: "src/replica/leader/fault-wait.ts",
-    before: " + dropped_ms",
+    before: " dropped_by,",
     after: "",
     killer: incident(
       "a task has more attempts than its record keeps, and the large machine is cut off for an hour",
@@ -224,7 +224,7 @@ export const failures: readonly Mutation[] = [
     id: "wait-not-extended",
     fault: "the failures of unfit machines use up the time that a task has for lost connections",
     file: "src/replica/leader/fault-wait.ts",
-    before: " + recorded_ms",
+    before: " + Math.min(by_time_ms, by_count_ms)",
     after: "",
     killer: incident(
       "small machines make the last round last for days, and then the large one loses connections",
