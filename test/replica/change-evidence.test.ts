@@ -100,3 +100,19 @@ test("repeated transfers get past two of five voters that cannot ask for votes",
     leader: expect.toBeOneOf(healthy),
   });
 });
+
+test("a replica that was to be removed serves clients as soon as it is elected instead", async () => {
+  const { platform, time, leader } = group;
+  const [leaving, other] = group.followers;
+  let isRetiring = false;
+  // The leader is cut off once it has told the replica to retire, and only that replica can campaign.
+  platform.fate = ({ from, to, path }) => {
+    const isLost = isRetiring && (from.name === leader || to === leader || from.name === other);
+    isRetiring ||= path === "/peer/member";
+    return isLost ? "kept" : "arrives";
+  };
+  void ask({ change: "remove", node_id: leaving });
+  await time.pass(10_000);
+  expect(group.leader).toBe(leaving);
+  await group.apply(EVENT);
+});
