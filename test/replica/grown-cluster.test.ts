@@ -31,5 +31,9 @@ test("a new leader refuses a circuit whose results would go to the first host's 
   onTestFinished(() => group.release());
   const propose = (proposal: object) => group.time.outcome(group.call(group.leader, "/propose", proposal));
   expect(await propose(forDisk)).toMatchObject({ detail: expect.stringContaining("no S3_URL") });
+  // A leader that has replaced the first host has its name, but not its disk.
+  expect(await propose({ ...forDisk, disk_host: group.leader })).toMatchObject({
+    detail: expect.stringContaining("no S3_URL"),
+  });
   expect(await propose(forBucket)).toMatchObject({ outcome: { type: "circuit-put", created: true } });
 });
