@@ -114,6 +114,7 @@ const STAGES: Readonly<Record<string, Stage>> = {
   files: {
     files: { "signals.json": "{}", "trace.bin": "trace" },
   },
+  "reference/worker-protocol": { files: { "trace.bin": "sent with curl" } },
   // The prover of `blocks` needs the file of files.md.
   "reference/client": { changed: ['"blocks"', '"email"'] },
   autoscaling: { files: { "provers.json": proversFileOf("files"), prove: "", verify: "" } },
