@@ -43,7 +43,7 @@ const HOUR = 60 * MINUTE;
 const DAY = 24 * HOUR;
 
 /** A task whose last round has just begun, with a wait of one day. Only the worker `large` could prove it. */
-function lastRound(small: number, deadline_ms?: number) {
+function lastRound(small: number, deadline_ms?: number, cause: "machine" | "transient" = "machine") {
   const machine = new Machine();
   machine.register("large");
   for (let nth = 0; nth < small; nth++) machine.register(`small-${nth}`);
@@ -57,7 +57,7 @@ function lastRound(small: number, deadline_ms?: number) {
     machine.apply(withExtendedWait(failure, machine.coordinator));
     return machine.task("t").status;
   }
-  while (machine.task("t").failing?.overdue_at === undefined) failAfter(HOUR / 2, "small-0", "machine");
+  while (machine.task("t").failing?.overdue_at === undefined) failAfter(HOUR / 2, "small-0", cause);
   return failAfter;
 }
 
@@ -66,7 +66,7 @@ test.each([2, 12, 50])(
   (small) => {
     const failAfter = lastRound(small);
     for (let nth = 1; nth < small; nth++) failAfter(3 * DAY, `small-${nth}`, "machine");
-    // A gap counts for at most a tenth of the wait, so these count for less than 20 hours.
+    // A gap counts for at most a tenth of the wait, so these count for less than the wait.
     for (const ms of [...Array(7).fill(10 * HOUR), ...Array(120).fill(MINUTE)])
       expect(failAfter(ms, "large", "transient")).toBe("pending");
     let status = "pending";
@@ -77,6 +77,22 @@ test.each([2, 12, 50])(
 
 test("a small machine that tries again before a deadline does not use up the time for lost connections", () => {
   const failAfter = lastRound(1, 129 * DAY);
-  for (let ms = 64 * DAY; ms >= DAY; ms /= 2) failAfter(ms, "small-0", "machine");
+  for (let ms = 64 * DAY; ms > DAY; ms /= 2) failAfter(ms, "small-0", "machine");
+  failAfter(DAY, "small-0", "transient");
+  for (let nth = 0; nth < 120; nth++) expect(failAfter(10 * MINUTE, "large", "transient")).toBe("pending");
+});
+
+test("a task that loses every connection on 50 machines ends after twice the wait", () => {
+  const failAfter = lastRound(49, undefined, "transient");
+  for (let hour = 0; hour < 24; hour++) failAfter(HOUR, "small-0", "transient");
+  for (let nth = 1; nth < 49; nth++) failAfter(MINUTE, `small-${nth}`, "transient");
+  expect(failAfter(MINUTE, "large", "transient")).toBe("failed");
+});
+
+test("a task that has had to forget its small machines still has time for lost connections", () => {
+  const failAfter = lastRound(999);
+  // These fill the task's list of workers, so that each later one replaces the one before it.
+  for (let nth = 1; nth < 130; nth++) failAfter(0, `small-${nth}`, "transient");
+  for (let nth = 990; nth < 999; nth++) failAfter(DAY, `small-${nth}`, "machine");
   for (let nth = 0; nth < 120; nth++) expect(failAfter(10 * MINUTE, "large", "transient")).toBe("pending");
 });

@@ -224,7 +224,7 @@ export const failures: readonly Mutation[] = [
     id: "wait-not-extended",
     fault: "the failures of unfit machines use up the time that a task has for lost connections",
     file: "src/replica/leader/fault-wait.ts",
-    before: " + Math.min(by_time_ms, by_count_ms)",
+    before: " + extension_ms",
     after: "",
     killer: incident(
       "small machines make the last round last for days, and then the large one loses connections",
