@@ -85,12 +85,19 @@ test.each([...histories])("the histories of release %s give the same outcomes an
 test("the histories notice if a released rule begins a version earlier or later", () => {
   const table = RULE as Record<string, number>;
   const released = Object.entries(RULE).filter(([, since]) => since >= OLDEST && since <= RELEASED_RULES);
-  const all = [...histories.values()].flat().toSorted((a, b) => a.log.length - b.log.length);
+  // The releases on both sides of a shift are the most likely to notice it, so the search begins with them.
+  const searchOrder = (versions: number[]) =>
+    [true, false].flatMap((isNear) =>
+      recorded
+        .filter(({ rules }) => versions.includes(rules) === isNear)
+        .flatMap(({ commit }) => histories.get(commit) ?? [])
+        .toSorted((a, b) => a.log.length - b.log.length),
+    );
   const unnoticed = released.flatMap(([name, since]) =>
     [since - 1, since + 1].flatMap((wrong) => {
       table[name] = wrong;
       try {
-        return wrong < OLDEST || all.some(differs) ? [] : `${name} from ${wrong}`;
+        return wrong < OLDEST || searchOrder([since, wrong]).some(differs) ? [] : `${name} from ${wrong}`;
       } finally {
         table[name] = since;
       }
