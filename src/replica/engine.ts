@@ -298,7 +298,7 @@ export class Engine {
     const { role, term } = this.raft.status;
     if (entry.type !== "barrier" || role !== "leader" || term !== entry.term || this.#leader) return;
     this.#options.log(`raft: leadership established term=${term} index=${entry.index}`);
-    // The leader that told this replica to retire is gone, and nobody else would tell it to resume.
+    // The leader that told this replica to retire no longer leads, and may never tell it to resume.
     this.#options.drain(0);
     this.#leader = this.#createLeader();
   }
