@@ -63,6 +63,7 @@ export const problemCodes = [
   "import-in-progress",
   "overloaded",
   "version-unknown",
+  "upgrade-pending",
   "replica-stopped",
   "replica-unreachable",
   "not-configured",

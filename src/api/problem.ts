@@ -78,6 +78,7 @@ const kinds = {
   "transfer-failed": { status: 503, title: "Leadership transfer failed", retryable: true },
   "import-in-progress": { status: 503, title: "Import in progress", retryable: true },
   overloaded: { status: 503, title: "Overloaded", retryable: true },
+  "upgrade-pending": { status: 409, title: "Upgrade pending", retryable: false },
   "version-unknown": { status: 503, title: "Replica runs older code", retryable: true },
   "replica-stopped": { status: 503, title: "Replica stopped", retryable: true },
   "replica-unreachable": { status: 503, title: "Replica unreachable", retryable: true },

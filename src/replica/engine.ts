@@ -9,6 +9,7 @@ import type { Declined, Propose, Query, QueryAnswers } from "../protocol/rpc.ts"
 import type { Raft, StableConfiguration, Status } from "../raft/index.ts";
 import type { Command } from "../state-machine/commands.ts";
 import { commandOf, type StateMachine } from "../state-machine/index.ts";
+import { allowedRules } from "../state-machine/rules.ts";
 import { describeError } from "../telemetry/log.ts";
 import { AdaptiveTimeout } from "./consensus/adaptive-timeout.ts";
 import { WakeAlarm } from "./consensus/alarm.ts";
@@ -194,6 +195,11 @@ export class Engine {
     const { members, agreement } = this;
     const takesPart = members.reachesMajority && !members.stuck && agreement.refusal === undefined;
     return this.#leader !== undefined && takesPart;
+  }
+
+  /** The newest rules that the group may use until an operator finalizes an upgrade. */
+  get allowedRules(): number {
+    return allowedRules(this.#options.founding.rules, this.stateMachine.rules);
   }
 
   /** Whether the group has other members, or has had any in the entries that are applied. */
@@ -498,7 +504,8 @@ export class Engine {
       fail: (error) => this.#fail(error),
       sync: () => this.#readyLoop.sync(),
       awaitsTime: () => !this.logClock.settled && this.#waitsForAnswers,
-      versioned: (command) => versioned(command, this.members.rules, this.stateMachine.rules),
+      versioned: (command) =>
+        versioned(command, this.members.rules, this.stateMachine.rules, this.#options.founding.rules),
     });
   }
 

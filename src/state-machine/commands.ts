@@ -77,6 +77,10 @@ export interface DeleteTask extends CommandBase {
   readonly type: "delete-task";
   readonly task_id: string;
 }
+/** Proposed by the leader to finalize an upgrade. Its only effect is that of its version, which ends the way back to an older release. */
+export interface AdoptRules extends CommandBase {
+  readonly type: "adopt-rules";
+}
 /** Proposed by the leader. Replicas remove their copies of erased inputs: see `state/erasures.ts`. */
 export interface PurgeCopies extends CommandBase {
   readonly type: "purge-copies";
@@ -297,6 +301,7 @@ export type Command =
   | CancelTask
   | RetryTask
   | DeleteTask
+  | AdoptRules
   | PurgeCopies
   | PauseCircuit
   | AdvanceTasks

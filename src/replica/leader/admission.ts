@@ -4,6 +4,7 @@ import type { Configuration } from "../../config/configuration.ts";
 import type { Unavailable } from "../../protocol/rpc.ts";
 import type { Command, CommandBody } from "../../state-machine/commands.ts";
 import { isKnownCommand, type StateMachine } from "../../state-machine/index.ts";
+import { allowedRules } from "../../state-machine/rules.ts";
 import type { Applier } from "../consensus/apply.ts";
 import { type RecordLimits, recordLimits } from "../limits.ts";
 import type { Checkpoints } from "../snapshot/checkpoints.ts";
@@ -23,9 +24,23 @@ export function unknownVersion(command: Command): Unavailable | undefined {
  *
  * @param known by all replicas, as far as this one has heard
  * @param applied the newest rules of an entry that was applied: a replica that does not know them has stopped already
+ * @param founded the rules of the code that founded the group
  */
-export function versioned(command: Command, known: number, applied: number): Command | Unavailable {
-  if (command.v < known) return { ...command, v: known };
+export function versioned(
+  command: Command,
+  known: number,
+  applied: number,
+  founded?: number,
+): Command | Unavailable {
+  // The leader has just asked every member (`membership/finalize.ts`).
+  if (command.type === "adopt-rules") return command;
+  const allowed = allowedRules(founded, applied);
+  if (command.v > allowed) {
+    const detail = `this request needs version ${command.v} of the rules, and the cluster keeps version ${allowed} until its upgrade is finalized: run \`troika cluster finalize\``;
+    return { type: "unavailable", code: "upgrade-pending", detail, retry_after_ms: 0 };
+  }
+  const newest = Math.min(known, allowed);
+  if (command.v < newest) return { ...command, v: newest };
   if (command.v <= Math.max(known, applied)) return command;
   const detail = `${command.type} needs version ${command.v} of the rules, and not all replicas are known to run code that has it: try again after the deployment`;
   return { type: "unavailable", code: "version-unknown", detail, retry_after_ms: 1000 };

@@ -228,6 +228,9 @@ function afterFailure(
   return call({ ...next, overloaded: [...next.overloaded, replica] }, candidate(next, situation), situation);
 }
 
+/** With these codes, the leader itself has refused the request. Another attempt would only add to its load. */
+const LEADER_REFUSALS: ReadonlySet<string> = new Set(["overloaded", "too-large", "upgrade-pending"]);
+
 /** The error for the client, if no other attempt should follow this failure. */
 function finalRefusal(
   search: Search,
@@ -239,8 +242,7 @@ function finalRefusal(
   if (failure.type === "stopped")
     return replica === rules.first && isHarmless ? { type: "stopped", replica } : undefined;
   if (failure.type !== "unavailable") return undefined;
-  // The leader itself has refused the request. Another attempt would only add to its load.
-  if ((failure.code === "overloaded" || failure.code === "too-large") && isHarmless) return failure;
+  if (LEADER_REFUSALS.has(failure.code) && isHarmless) return failure;
   return LASTING.has(failure.code) && rules.only === true ? failure : undefined;
 }
 

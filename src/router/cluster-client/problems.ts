@@ -45,6 +45,7 @@ export function problemOf(forwarded: Unanswered, { reads }: { readonly reads: bo
       const { code, detail, retry_after_ms } = forwarded;
       if (code === "overloaded" || code === "too-large" || code === "import-in-progress")
         return problem(code, detail, { retry_after_ms });
+      if (code === "upgrade-pending") return problem(code, detail);
       const advice = reads
         ? "in the API, add ?consistency=stale to read what one replica knows"
         : "nothing was accepted";
