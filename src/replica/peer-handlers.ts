@@ -61,9 +61,10 @@ const ANY_REPLICA: {
     identity.receiveFounding(founding);
     return { v };
   },
-  "/peer/member"(command, { store, memberCommands, identity, now, leave }) {
+  "/peer/member"(command, { store, memberCommands, identity, engine, now, leave }) {
     store.assertCurrentInstance();
-    return memberCommands.apply(command, identity, now, leave);
+    const leads = engine?.raft.status.role === "leader";
+    return memberCommands.apply(command, { identity, leads, now, leave });
   },
 };
 

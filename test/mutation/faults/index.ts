@@ -10,6 +10,7 @@ import { failures } from "./failures.ts";
 import { files } from "./files.ts";
 import { fleet } from "./fleet.ts";
 import { hosts } from "./hosts.ts";
+import { links } from "./links.ts";
 import { membership } from "./membership.ts";
 import { memory } from "./memory.ts";
 import { pool } from "./pool.ts";
@@ -42,6 +43,7 @@ export const mutations: readonly Mutation[] = [
   ...failures,
   ...evidence,
   ...failover,
+  ...links,
   ...replica,
   ...router,
   ...proofs,
