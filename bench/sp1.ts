@@ -7,7 +7,7 @@
 import { mkdtempSync, readFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { writeWorker } from "../cli/project/worker.ts";
+import { writeWorker } from "../cli/worker/worker.ts";
 import { createClient } from "../src/client/index.ts";
 import { definition, recorded } from "../test/proofs/sp1-compressed/recorded.ts";
 import { directoryEndsWithUs } from "../test/support/children.ts";

@@ -3,7 +3,7 @@ import { Command, CommanderError, Option } from "commander";
 import { UsageProblem } from "../process/problem.ts";
 import { nearMiss } from "../src/config/near-miss.ts";
 import { VERSION } from "../src/config/version.ts";
-import { releaseUploads } from "./uploads.ts";
+import { releaseUploads } from "./connection/uploads.ts";
 
 type Definition = (command: Command) => void;
 type Entry = readonly [description: string, load: () => Promise<Definition>];
@@ -114,15 +114,15 @@ const COMMANDS: Readonly<Record<string, Readonly<Record<string, Entry>>>> = {
     ],
     backup: [
       "save an export and its files in a folder; the last backup stays until the new one is complete",
-      async () => (await import("./commands/backup-folder.ts")).backupCommand,
+      async () => (await import("./backup/folder.ts")).backupCommand,
     ],
     export: [
       "save the data of the cluster, with its secret inputs",
-      async () => (await import("./commands/backup.ts")).exportCommand,
+      async () => (await import("./backup/export.ts")).exportCommand,
     ],
     import: [
       "restore a backup or an export in an empty cluster; repeat it to continue after a failure",
-      async () => (await import("./commands/import.ts")).importCommand,
+      async () => (await import("./backup/import.ts")).importCommand,
     ],
   },
 };

@@ -1,8 +1,8 @@
 /** Writes `dist/package`, the programs for Node as JavaScript, and `dist/worker`, the bundled Worker. */
 import { readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { buildHostWorker } from "../cli/hosts/build-worker.ts";
-import { SWITCHES } from "../cli/hosts/switches.ts";
+import { buildHostWorker } from "../cli/worker/build-worker.ts";
+import { SWITCHES } from "../cli/worker/switches.ts";
 import { buildDashboard } from "../src/dashboard/build.ts";
 import { notices } from "./notices.ts";
 import { compile, ROOT } from "./packing.ts";

@@ -1,7 +1,7 @@
 /** `npm run docs`: writes docs/reference/cli.md from the definitions of the commands. */
 import { writeFile } from "node:fs/promises";
 import { Command, Help, type Option } from "commander";
-import { TARGET_HEADING, withTarget } from "../cli/flags.ts";
+import { TARGET_HEADING, withTarget } from "../cli/connection/flags.ts";
 import { createProgram } from "../cli/program.ts";
 
 const help = new Help();

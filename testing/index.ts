@@ -4,7 +4,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
 import { setTimeout as sleep } from "node:timers/promises";
-import { writeWorker } from "../cli/project/worker.ts";
+import { writeWorker } from "../cli/worker/worker.ts";
 import { startGuarded } from "../process/guarded.ts";
 import { LAUNCHER } from "../process/installation.ts";
 import type { RegisteredCircuit } from "../src/api/circuits.ts";

@@ -7,7 +7,7 @@ import { join } from "node:path";
 import { type Client, ClientError } from "../../src/client/index.ts";
 import type { FileRecord } from "../../src/state-machine/file-records.ts";
 import { flush } from "../../worker-sim/artifacts/room.ts";
-import { warn } from "../commands/output.ts";
+import { warn } from "../terminal/output.ts";
 import { firstGap, partName, transferEach } from "./file-copy.ts";
 import type { RequireRoom } from "./host-room.ts";
 

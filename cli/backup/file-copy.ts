@@ -9,7 +9,7 @@ import { Problem } from "../../process/problem.ts";
 import { type Client, ClientError } from "../../src/client/index.ts";
 import { type FileRecord, partLength } from "../../src/state-machine/file-records.ts";
 import { flush } from "../../worker-sim/artifacts/room.ts";
-import { megabytes, reportingTo, withProgress } from "../progress.ts";
+import { megabytes, reportingTo, withProgress } from "../terminal/progress.ts";
 import type { RequireRoom } from "./host-room.ts";
 
 const ROOM_CHECK_MS = 200;

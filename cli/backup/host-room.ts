@@ -3,7 +3,7 @@ import { existsSync, statfsSync } from "node:fs";
 import { Problem } from "../../process/problem.ts";
 import { StoreFull } from "../../src/files/store.ts";
 import { Room } from "../disk-store/room.ts";
-import { PATHS } from "../install/paths.ts";
+import { PATHS } from "../system/paths.ts";
 
 /** A host's disk store keeps as much. */
 const RESERVE_BYTES = 2e9;

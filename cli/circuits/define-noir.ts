@@ -24,10 +24,10 @@ import { type Program, readProgram } from "../../worker-sim/prover/noir/program.
 import { createNoirProver } from "../../worker-sim/prover/noir/prover.ts";
 import { ProverError } from "../../worker-sim/prover/prover-error.ts";
 import { startThreads } from "../../worker-sim/prover/threads.ts";
-import type { Target } from "../commands/target.ts";
-import { withProgress } from "../progress.ts";
-import { readInput } from "../submit/input.ts";
+import type { Target } from "../connection/target.ts";
+import { withProgress } from "../terminal/progress.ts";
 import { checked, type Defined } from "./define.ts";
+import { readInput } from "./input.ts";
 import { openNoirSource } from "./noir-source.ts";
 import { publish } from "./publish.ts";
 import { openSource, reading, type Source } from "./source.ts";

@@ -4,6 +4,7 @@ import { mkdtemp, readFile, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { basename, dirname, join, resolve } from "node:path";
 import { isDeepStrictEqual } from "node:util";
+import { readJson } from "../../process/files/read-json.ts";
 import { Problem, UsageProblem } from "../../process/problem.ts";
 import type { CircuitDefinition } from "../../src/api/circuits.ts";
 import { ignoring } from "../../src/client/errors.ts";
@@ -11,8 +12,7 @@ import { checkDefinition, circuitDefinition } from "../../src/proofs/registered/
 import { misfit, type ProvingKey, readProvingKey } from "../../worker-sim/prover/binary-files.ts";
 import { type Calculator, loadCalculator } from "../../worker-sim/prover/calculator.ts";
 import { sizeWarning } from "../../worker-sim/prover/groth16/limits.ts";
-import { clientFor, orProblem, type Target } from "../commands/target.ts";
-import { readJson } from "../read-json.ts";
+import { clientFor, orProblem, type Target } from "../connection/target.ts";
 import { publish } from "./publish.ts";
 import { listedSignals, type Signal, symbolSignals, unnamedSignals, withWholeLists } from "./signals.ts";
 import { isUrl, openSource, reading } from "./source.ts";

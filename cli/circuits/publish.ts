@@ -5,12 +5,12 @@ import { dirname, join } from "node:path";
 import { addresses } from "../../process/addresses.ts";
 import { Problem } from "../../process/problem.ts";
 import { type Client, ClientError } from "../../src/client/index.ts";
-import { requireRunning, runningAt } from "../commands/running.ts";
-import { clientFor, currentToken, explained, type Target, urlOf } from "../commands/target.ts";
-import { stateRootOf } from "../directories.ts";
-import { extensionField } from "../extensions.ts";
+import { requireRunning, runningAt } from "../connection/running.ts";
+import { clientFor, currentToken, explained, type Target, urlOf } from "../connection/target.ts";
+import { transfer } from "../connection/transfers.ts";
 import { localFilesDirectory, localFileUrl } from "../local-cluster/local-files.ts";
-import { transfer } from "../transfers.ts";
+import { stateRootOf } from "../system/directories.ts";
+import { extensionField } from "./extensions.ts";
 import { isUrl, type Source } from "./source.ts";
 
 /** These codes say that the cluster stores no files. A cluster with older code answers `not-found`. */

@@ -7,8 +7,8 @@ import { pipeline } from "node:stream/promises";
 import { Problem } from "../../process/problem.ts";
 import { reasonOf } from "../../src/client/errors.ts";
 import { BadFile } from "../../worker-sim/prover/binary-files.ts";
-import { chunksIn } from "../chunks.ts";
-import { megabytes, withProgress } from "../progress.ts";
+import { chunksIn } from "../system/chunks.ts";
+import { megabytes, withProgress } from "../terminal/progress.ts";
 
 export interface Source {
   /** The path or URL as the user wrote it. */

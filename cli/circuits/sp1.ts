@@ -1,7 +1,7 @@
 /** What `circuits add` does only for SP1's programs. */
 import { open } from "node:fs/promises";
 import { Problem } from "../../process/problem.ts";
-import type { NamedPaths } from "../transfers.ts";
+import type { NamedPaths } from "../connection/transfers.ts";
 import { reading } from "./source.ts";
 
 const ELF_NAME = /(^|[-_])elf$/;

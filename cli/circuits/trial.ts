@@ -1,4 +1,6 @@
 /** `--try`: proves and verifies one input on this machine, with the steps of a real task. */
+
+import { readJson } from "../../process/files/read-json.ts";
 import { Problem, UsageProblem } from "../../process/problem.ts";
 import { taskContext } from "../../src/proofs/context.ts";
 import {
@@ -12,8 +14,7 @@ import { readWitness } from "../../worker-sim/prover/binary-files.ts";
 import type { CircuitFiles } from "../../worker-sim/prover/built-in-files.ts";
 import { ProverError } from "../../worker-sim/prover/prover-error.ts";
 import { startThreads } from "../../worker-sim/prover/threads.ts";
-import { withProgress } from "../progress.ts";
-import { readJson } from "../read-json.ts";
+import { withProgress } from "../terminal/progress.ts";
 import { type Signal, sizeOf } from "./signals.ts";
 import { reading } from "./source.ts";
 import { registeredSubmission } from "./submission.ts";

@@ -2,6 +2,7 @@
 
 import { createInterface } from "node:readline/promises";
 import { type Command, Option } from "commander";
+import { readJson } from "../../process/files/read-json.ts";
 import { worded } from "../../process/installation.ts";
 import { Problem, UsageProblem } from "../../process/problem.ts";
 import type {
@@ -18,6 +19,7 @@ import { COMMITMENT_HASHES } from "../../src/proofs/systems/gnark/hashes.ts";
 import { TARGET_NAMES } from "../../src/proofs/systems/noir/format.ts";
 import type { Addition, Defined } from "../circuits/define.ts";
 import type { NoirAddition } from "../circuits/define-noir.ts";
+import { withExtensions } from "../circuits/extensions.ts";
 import type { GnarkAddition } from "../circuits/gnark.ts";
 import {
   limitLines,
@@ -26,14 +28,12 @@ import {
   type SettingFlags,
   settingsOf,
 } from "../circuits/settings.ts";
-import { withExtensions } from "../extensions.ts";
-import { required, type TargetFlags, withTarget } from "../flags.ts";
-import { fileSize } from "../progress.ts";
-import { readJson } from "../read-json.ts";
-import { roughly } from "../submit/progress-bar.ts";
-import { type NamedPaths, namedPath, uploadAll } from "../transfers.ts";
-import { print, printJson, table } from "./output.ts";
-import { clientFor, orProblem } from "./target.ts";
+import { required, type TargetFlags, withTarget } from "../connection/flags.ts";
+import { clientFor, orProblem } from "../connection/target.ts";
+import { type NamedPaths, namedPath, uploadAll } from "../connection/transfers.ts";
+import { print, printJson, table } from "../terminal/output.ts";
+import { fileSize } from "../terminal/progress.ts";
+import { roughly } from "../terminal/progress-bar.ts";
 
 interface AddFlags
   extends TargetFlags,

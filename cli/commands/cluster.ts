@@ -5,12 +5,12 @@ import type { ClusterView } from "../../src/api/members.ts";
 import type { Overview } from "../../src/api/overview.ts";
 import type { Client } from "../../src/client/index.ts";
 import { printable } from "../../src/telemetry/printable.ts";
-import { type TargetFlags, withTarget } from "../flags.ts";
-import { type Answered, summaryAt, survey, type View, verdictOf } from "./cluster-survey.ts";
+import { type Answered, summaryAt, survey, type View, verdictOf } from "../cluster/cluster-survey.ts";
+import { roleOf } from "../cluster/replica-role.ts";
+import { type TargetFlags, withTarget } from "../connection/flags.ts";
+import { clientFor, orProblem, urlsOf } from "../connection/target.ts";
+import { print, printJson, table } from "../terminal/output.ts";
 import { addMemberVerbs } from "./members.ts";
-import { print, printJson, table } from "./output.ts";
-import { roleOf } from "./replica-role.ts";
-import { clientFor, orProblem, urlsOf } from "./target.ts";
 
 function groupRows({ members }: ClusterView, views: readonly View[]): readonly (readonly string[])[] {
   const healths = views.flatMap((view) => ("health" in view ? [view.health] : []));

@@ -1,9 +1,9 @@
 /** `events`: prints one event per line, as it was submitted. */
 import type { Command } from "commander";
 import { UsageProblem } from "../../process/problem.ts";
-import { type TargetFlags, wholeNumber, withTarget } from "../flags.ts";
-import { print } from "./output.ts";
-import { clientFor, orProblem } from "./target.ts";
+import { type TargetFlags, wholeNumber, withTarget } from "../connection/flags.ts";
+import { clientFor, orProblem } from "../connection/target.ts";
+import { print } from "../terminal/output.ts";
 
 const EVENTS_PAGE = 1_000;
 

@@ -4,10 +4,10 @@ import type { Command } from "commander";
 import { Problem, UsageProblem } from "../../process/problem.ts";
 import type { FaultAction } from "../../src/api/cluster.ts";
 import { type Client, ClientError, createClient } from "../../src/client/index.ts";
-import { stateRootOf } from "../directories.ts";
-import { type ClusterChoice, withChoice } from "../flags.ts";
-import { printJson } from "./output.ts";
-import { requireRunning } from "./running.ts";
+import { type ClusterChoice, withChoice } from "../connection/flags.ts";
+import { requireRunning } from "../connection/running.ts";
+import { stateRootOf } from "../system/directories.ts";
+import { printJson } from "../terminal/output.ts";
 
 type Action = "stop" | "start" | "restart";
 type FaultFlags = ClusterChoice & { readonly json: boolean };

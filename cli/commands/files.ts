@@ -4,10 +4,10 @@ import { Problem } from "../../process/problem.ts";
 import type { ListedFile } from "../../src/api/files.ts";
 import { ClientError } from "../../src/client/index.ts";
 import { pagesOf } from "../../src/client/pages.ts";
-import { type TargetFlags, withTarget } from "../flags.ts";
-import { megabytes } from "../progress.ts";
-import { print, printJson, table } from "./output.ts";
-import { clientFor, explained, orProblem } from "./target.ts";
+import { type TargetFlags, withTarget } from "../connection/flags.ts";
+import { clientFor, explained, orProblem } from "../connection/target.ts";
+import { print, printJson, table } from "../terminal/output.ts";
+import { megabytes } from "../terminal/progress.ts";
 
 function keptBy({ task_count, tasks, circuits, holds, kept_until }: ListedFile): string {
   const [newest] = tasks.slice(-1);

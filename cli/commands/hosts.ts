@@ -4,11 +4,11 @@ import { resolve } from "node:path";
 import type { Command } from "commander";
 import { UsageProblem } from "../../process/problem.ts";
 import { NODE_ID } from "../../src/api/members.ts";
-import { PORT_MAX, wholeNumber } from "../flags.ts";
+import { PORT_MAX, wholeNumber } from "../connection/flags.ts";
+import { withPublicName } from "../host-settings/public-names.ts";
 import type { InitOptions } from "../hosts/init.ts";
-import { withPublicName } from "../hosts/public-names.ts";
-import { PATHS } from "../install/paths.ts";
 import type { InstallOptions } from "../install/plan.ts";
+import { PATHS } from "../system/paths.ts";
 
 interface InitFlags extends Pick<InitOptions, "publicPort" | "variables" | "from"> {
   readonly name: InitOptions["peers"] | undefined;
@@ -54,7 +54,7 @@ function addInstallVerbs(command: Command): void {
     .action(async (directory: string | undefined, flags: InstallOptions) => {
       const { thisMachine } = await import("../install/machine.ts");
       const { installHost } = await import("../install/host.ts");
-      const { orProblem } = await import("./target.ts");
+      const { orProblem } = await import("../connection/target.ts");
       await orProblem("The installation stopped", installHost(thisMachine(), { ...flags, directory }));
     });
   // Only the unit of the backup job calls this.
@@ -113,7 +113,7 @@ export function serveCommand(command: Command): void {
   command
     .argument("<dir>", "the directory that hosts init wrote for this host")
     .action(async (directory: string) => {
-      const { serve } = await import("../hosts/serve.ts");
+      const { serve } = await import("../server/serve.ts");
       await serve(resolve(directory));
     });
 }

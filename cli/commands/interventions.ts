@@ -3,12 +3,12 @@ import { type Command, Option } from "commander";
 import { UsageProblem } from "../../process/problem.ts";
 import { taskStatuses } from "../../src/api/constants.ts";
 import type { BulkRequest, TaskStatus } from "../../src/api/tasks.ts";
-import { type TargetFlags, wholeNumber, withTarget } from "../flags.ts";
-import { withProgress } from "../progress.ts";
-import { changeAll } from "./change-all.ts";
-import { print, printJson } from "./output.ts";
-import { clientFor, orProblem } from "./target.ts";
-import { wholeId } from "./task-id.ts";
+import { type TargetFlags, wholeNumber, withTarget } from "../connection/flags.ts";
+import { clientFor, orProblem } from "../connection/target.ts";
+import { changeAll } from "../tasks/change-all.ts";
+import { wholeId } from "../tasks/task-id.ts";
+import { print, printJson } from "../terminal/output.ts";
+import { withProgress } from "../terminal/progress.ts";
 
 type Action = BulkRequest["action"];
 

@@ -5,7 +5,7 @@ import type { Command } from "commander";
 import { Problem } from "../../process/problem.ts";
 import { newIdentity } from "../../src/client/age.ts";
 import { readIdentityFile } from "../../worker-sim/sealed/identity-file.ts";
-import { print, printJson } from "./output.ts";
+import { print, printJson } from "../terminal/output.ts";
 
 async function key(file: string, { json }: { readonly json: boolean }): Promise<void> {
   const created = !existsSync(file);

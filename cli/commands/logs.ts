@@ -7,11 +7,11 @@ import { addresses } from "../../process/addresses.ts";
 import { runningCluster } from "../../process/lock.ts";
 import { Problem } from "../../process/problem.ts";
 import { printable } from "../../src/telemetry/printable.ts";
-import { stateRootOf } from "../directories.ts";
-import { type ClusterChoice, wholeNumber, withChoice } from "../flags.ts";
+import { type ClusterChoice, wholeNumber, withChoice } from "../connection/flags.ts";
+import { runningAt } from "../connection/running.ts";
 import type { ReplicaCount } from "../local-cluster/layout.ts";
-import { warn } from "./output.ts";
-import { runningAt } from "./running.ts";
+import { stateRootOf } from "../system/directories.ts";
+import { warn } from "../terminal/output.ts";
 
 interface LogsFlags extends ClusterChoice {
   readonly follow: boolean;

@@ -2,11 +2,11 @@
 import type { Command } from "commander";
 import type { MemberAddition, MemberChanged } from "../../src/api/members.ts";
 import { type Client, ClientError } from "../../src/client/index.ts";
-import { type TargetFlags, withTarget } from "../flags.ts";
-import { withProgress } from "../progress.ts";
+import { type TargetFlags, withTarget } from "../connection/flags.ts";
+import { clientFor, orProblem } from "../connection/target.ts";
+import { print, printJson } from "../terminal/output.ts";
+import { withProgress } from "../terminal/progress.ts";
 import { withPeer } from "./hosts.ts";
-import { print, printJson } from "./output.ts";
-import { clientFor, orProblem } from "./target.ts";
 
 /** A learner may have to download gigabytes. After this time, the operator looks at it and repeats the command. */
 const CATCH_UP_MS = 10 * 60_000;

@@ -34,14 +34,14 @@ import { ProverError } from "../../worker-sim/prover/prover-error.ts";
 import { filesOf, registeredCircuit } from "../../worker-sim/prover/registered-circuit.ts";
 import { OUTPUT_FILE } from "../../worker-sim/prover/task-files.ts";
 import type { ProofJob } from "../../worker-sim/prover/witness.ts";
+import { withExtensions } from "../circuits/extensions.ts";
+import { readInput } from "../circuits/input.ts";
 import { registeredSubmission } from "../circuits/submission.ts";
-import { withExtensions } from "../extensions.ts";
-import { fileSize, withProgress } from "../progress.ts";
+import { orProblem } from "../connection/target.ts";
+import type { NamedPaths } from "../connection/transfers.ts";
 import { checkArgument } from "../submit/bare-input.ts";
-import { readInput } from "../submit/input.ts";
-import type { NamedPaths } from "../transfers.ts";
-import { shellWord, warn } from "./output.ts";
-import { orProblem } from "./target.ts";
+import { shellWord, warn } from "../terminal/output.ts";
+import { fileSize, withProgress } from "../terminal/progress.ts";
 
 export interface Trial {
   readonly circuit: string;

@@ -1,10 +1,10 @@
 /** `pool`: runs a worker pool. Each of its variables has a flag, which takes precedence. */
 import { type Command, Option } from "commander";
 import { UsageProblem } from "../../process/problem.ts";
-import { stateRootOf } from "../directories.ts";
-import { type ClusterChoice, withChoice } from "../flags.ts";
-import { type NamedPaths, namedPath } from "../transfers.ts";
-import { localClusters, requireRunning, trusted } from "./running.ts";
+import { type ClusterChoice, withChoice } from "../connection/flags.ts";
+import { localClusters, requireRunning, trusted } from "../connection/running.ts";
+import { type NamedPaths, namedPath } from "../connection/transfers.ts";
+import { stateRootOf } from "../system/directories.ts";
 
 /** The token itself has no flag, because arguments are visible in the process list. */
 const SETTINGS: readonly (readonly [variable: string, flag: string, meaning: string])[] = [
@@ -63,7 +63,7 @@ type PoolFlags = ClusterChoice & {
 async function install(folder: string, env: NodeJS.ProcessEnv): Promise<void> {
   const { thisMachine } = await import("../install/machine.ts");
   const { installPool } = await import("../install/pool.ts");
-  const { orProblem } = await import("./target.ts");
+  const { orProblem } = await import("../connection/target.ts");
   const settings = SETTINGS.flatMap(([variable]) => (env[variable] ? [[variable, env[variable]]] : []));
   await orProblem(
     "The installation stopped",

@@ -2,12 +2,12 @@
 
 import { type Command, Option } from "commander";
 import { Problem } from "../../process/problem.ts";
-import { type TargetFlags, withTarget } from "../flags.ts";
+import { type TargetFlags, withTarget } from "../connection/flags.ts";
+import { clientFor, orProblem } from "../connection/target.ts";
 import { saveOrExplain } from "../submit/result.ts";
 import { type IdentityFlag, withIdentity } from "../submit/sealing.ts";
-import { print, printJson, warn } from "./output.ts";
-import { clientFor, orProblem } from "./target.ts";
-import { TASK_ARGUMENT, wholeId } from "./task-id.ts";
+import { TASK_ARGUMENT, wholeId } from "../tasks/task-id.ts";
+import { print, printJson, warn } from "../terminal/output.ts";
 
 interface ProofFlags extends TargetFlags, IdentityFlag {
   readonly out?: string;

@@ -16,16 +16,16 @@ import { type Client, ClientError, createClient } from "../../src/client/index.t
 import { json } from "../../src/client/paths.ts";
 import { VERSION } from "../../src/config/version.ts";
 import { printable } from "../../src/telemetry/printable.ts";
-import { required, wholeNumber, withTimeout } from "../flags.ts";
-import { createTerminal } from "../local-cluster/terminal.ts";
-import { withProgress } from "../progress.ts";
+import { splitOf } from "../cluster/cluster-survey.ts";
+import { required, wholeNumber, withTimeout } from "../connection/flags.ts";
+import { currentToken, explained } from "../connection/target.ts";
+import { namedPath } from "../connection/transfers.ts";
+import { type ProofOptions, prove, readProof } from "../smoke/smoke-proof.ts";
+import { commit, type Timings, timingSteps } from "../smoke/smoke-timings.ts";
 import { withSealFlags } from "../submit/sealing.ts";
-import { namedPath } from "../transfers.ts";
-import { splitOf } from "./cluster-survey.ts";
-import { printJson } from "./output.ts";
-import { type ProofOptions, prove, readProof } from "./smoke-proof.ts";
-import { commit, type Timings, timingSteps } from "./smoke-timings.ts";
-import { currentToken, explained } from "./target.ts";
+import { printJson } from "../terminal/output.ts";
+import { withProgress } from "../terminal/progress.ts";
+import { createTerminal } from "../terminal/terminal.ts";
 
 export interface SmokeOptions extends ProofOptions {
   /** Whether to test a proof, which needs a running worker. */

@@ -1,11 +1,11 @@
 /** `start` and `demo`: a cluster with a worker pool on this machine. */
 import type { Command } from "commander";
 import { UsageProblem } from "../../process/problem.ts";
-import { ROOT, stateRootOf } from "../directories.ts";
-import { type ClusterChoice, PORT_MAX, replicaCount, wholeNumber } from "../flags.ts";
+import { type ClusterChoice, PORT_MAX, replicaCount, wholeNumber } from "../connection/flags.ts";
 import { DEFAULT_PORT } from "../local-cluster/layout.ts";
 import type { StartOptions } from "../local-cluster/start.ts";
-import { createTerminal } from "../local-cluster/terminal.ts";
+import { ROOT, stateRootOf } from "../system/directories.ts";
+import { createTerminal } from "../terminal/terminal.ts";
 import { replicaName, setFault } from "./fault.ts";
 
 interface StartFlags

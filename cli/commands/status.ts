@@ -4,13 +4,13 @@ import type { Command } from "commander";
 import type { Health, Status } from "../../src/api/cluster.ts";
 import type { WorkerView } from "../../src/api/workers.ts";
 import { type Client, ClientError } from "../../src/client/index.ts";
-import { stateRootOf } from "../directories.ts";
-import { type TargetFlags, withTarget } from "../flags.ts";
-import { print, printJson, table } from "./output.ts";
-import { roleOf } from "./replica-role.ts";
-import { requireRunning } from "./running.ts";
-import { clientFor, explained, orProblem, urlOf } from "./target.ts";
-import { workerTable } from "./worker-table.ts";
+import { roleOf } from "../cluster/replica-role.ts";
+import { workerTable } from "../cluster/worker-table.ts";
+import { type TargetFlags, withTarget } from "../connection/flags.ts";
+import { requireRunning } from "../connection/running.ts";
+import { clientFor, explained, orProblem, urlOf } from "../connection/target.ts";
+import { stateRootOf } from "../system/directories.ts";
+import { print, printJson, table } from "../terminal/output.ts";
 
 type ReplicaReport =
   | { readonly name: string; readonly url: string; readonly status: Status; readonly health: Health }

@@ -5,15 +5,15 @@ import type { Command } from "commander";
 import { UsageProblem } from "../../process/problem.ts";
 import type { Submission } from "../../src/api/tasks.ts";
 import type { Client } from "../../src/client/index.ts";
-import { required, type TargetFlags, withTarget, withTimeout } from "../flags.ts";
+import { readInput } from "../circuits/input.ts";
+import { required, type TargetFlags, withTarget, withTimeout } from "../connection/flags.ts";
+import { clientFor, orProblem, type Target } from "../connection/target.ts";
+import { uploadAll } from "../connection/transfers.ts";
 import { checkArgument } from "../submit/bare-input.ts";
-import { readInput } from "../submit/input.ts";
 import { examineInputFile } from "../submit/input-file.ts";
 import { requestBody, type TaskFlags, withTaskFlags } from "../submit/request.ts";
 import { type SealFlags, sealingOf, uploadSealed, withSealFlags } from "../submit/sealing.ts";
-import { uploadAll } from "../transfers.ts";
-import { printJson } from "./output.ts";
-import { clientFor, orProblem, type Target } from "./target.ts";
+import { printJson } from "../terminal/output.ts";
 import { follow, waitingClient } from "./watch.ts";
 
 export interface SubmitOptions extends Target, TaskFlags, SealFlags {

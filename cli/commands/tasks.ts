@@ -5,13 +5,13 @@ import { taskStatuses } from "../../src/api/constants.ts";
 import { headline } from "../../src/api/headline.ts";
 import type { List, TaskView } from "../../src/api/tasks.ts";
 import type { Client, TaskFilter } from "../../src/client/client.ts";
-import { type TargetFlags, wholeNumber, withTarget } from "../flags.ts";
-import { fileSize } from "../progress.ts";
-import { linesOf, printJson, table } from "./output.ts";
-import { clientFor, orProblem } from "./target.ts";
-import { errorWithCause } from "./task-error.ts";
-import { TASK_ARGUMENT, wholeId } from "./task-id.ts";
-import { relativesOf, relativesReader, treeRows } from "./task-tree.ts";
+import { type TargetFlags, wholeNumber, withTarget } from "../connection/flags.ts";
+import { clientFor, orProblem } from "../connection/target.ts";
+import { errorWithCause } from "../tasks/task-error.ts";
+import { TASK_ARGUMENT, wholeId } from "../tasks/task-id.ts";
+import { relativesOf, relativesReader, treeRows } from "../tasks/task-tree.ts";
+import { linesOf, printJson, table } from "../terminal/output.ts";
+import { fileSize } from "../terminal/progress.ts";
 
 /** The list cuts errors to this length. `tasks TASK_ID` shows the whole error. */
 const ERROR_LENGTH_MAX = 100;

@@ -15,13 +15,19 @@ import {
   type TokenEntry,
 } from "../../src/config/tokens.ts";
 import { DAY_MS } from "../../src/config/variables.ts";
-import { ROOT } from "../directories.ts";
-import { required } from "../flags.ts";
-import { asOwnerOf } from "../install/ownership.ts";
+import { required } from "../connection/flags.ts";
 import { CONFIGURATION, isConfigured } from "../project/wrangler.ts";
-import { randomToken, readTokens, tokenEntry, withTokensLocked, writeTokens } from "../secrets-file.ts";
-import { print, printJson, protectOutput, shellWord, table } from "./output.ts";
-import { writeTokenFolder } from "./token-out.ts";
+import { ROOT } from "../system/directories.ts";
+import { asOwnerOf } from "../system/ownership.ts";
+import { print, printJson, protectOutput, shellWord, table } from "../terminal/output.ts";
+import {
+  randomToken,
+  readTokens,
+  tokenEntry,
+  withTokensLocked,
+  writeTokens,
+} from "../tokens/secrets-file.ts";
+import { writeTokenFolder } from "../tokens/token-out.ts";
 
 export interface TokenOptions {
   readonly name: string;

@@ -9,14 +9,14 @@ import type { TaskAnswer } from "../../src/api/tasks.ts";
 import { pause, RETRY_FOR_MS } from "../../src/client/channel.ts";
 import { ClientError, isUntrusted } from "../../src/client/errors.ts";
 import type { Client, StoredFile } from "../../src/client/index.ts";
-import { type TargetFlags, withTarget, withTimeout } from "../flags.ts";
-import { fileSize } from "../progress.ts";
+import { type TargetFlags, withTarget, withTimeout } from "../connection/flags.ts";
+import { clientFor, explained, orProblem, type Target } from "../connection/target.ts";
 import { commandFor, type ResultFlags, saveOrExplain } from "../submit/result.ts";
 import { withIdentity } from "../submit/sealing.ts";
-import { linesOf, print, printJson, short } from "./output.ts";
-import { clientFor, explained, orProblem, type Target } from "./target.ts";
-import { errorWithCause } from "./task-error.ts";
-import { TASK_ARGUMENT, titleOf, wholeId } from "./task-id.ts";
+import { errorWithCause } from "../tasks/task-error.ts";
+import { TASK_ARGUMENT, titleOf, wholeId } from "../tasks/task-id.ts";
+import { linesOf, print, printJson, short } from "../terminal/output.ts";
+import { fileSize } from "../terminal/progress.ts";
 
 /** Seconds of one long poll. Changes of the status become visible only between polls. */
 const POLL_S = 0.5;

@@ -3,10 +3,10 @@ import type { WorkerView } from "../../src/api/workers.ts";
 import type { Client } from "../../src/client/index.ts";
 import { pagesOf } from "../../src/client/pages.ts";
 import { byPool } from "../../src/state-machine/pools.ts";
-import { type TargetFlags, withTarget } from "../flags.ts";
-import { print, printJson } from "./output.ts";
-import { clientFor, orProblem } from "./target.ts";
-import { workerTable } from "./worker-table.ts";
+import { workerTable } from "../cluster/worker-table.ts";
+import { type TargetFlags, withTarget } from "../connection/flags.ts";
+import { clientFor, orProblem } from "../connection/target.ts";
+import { print, printJson } from "../terminal/output.ts";
 
 async function allWorkers(client: Client): Promise<readonly WorkerView[]> {
   const workers: WorkerView[] = [];

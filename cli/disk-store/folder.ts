@@ -5,7 +5,7 @@ import { open, readdir, rm } from "node:fs/promises";
 import type { IncomingMessage } from "node:http";
 import { dirname, join } from "node:path";
 import { finished } from "node:stream/promises";
-import { chunksIn, pipeAndFree } from "../chunks.ts";
+import { chunksIn, pipeAndFree } from "../system/chunks.ts";
 
 /** No segment of a key begins with a dot, so a key can neither leave the folder nor name the scratch folder. */
 const SEGMENT = /^[\w-][\w.-]*$/;

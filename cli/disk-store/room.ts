@@ -1,7 +1,7 @@
 /** Keeps uploads from taking the space that the Raft log needs on the same disk. */
 import { statfsSync } from "node:fs";
 import { StoreFull } from "../../src/files/store.ts";
-import { megabytes } from "../progress.ts";
+import { megabytes } from "../terminal/progress.ts";
 
 /** A small disk keeps at most this share of its size for the log. */
 const RESERVE_SHARE_MAX = 0.1;

@@ -10,7 +10,7 @@ import { finished } from "node:stream/promises";
 import { Problem } from "../../process/problem.ts";
 import { type DiskCall, STATUS_FULL } from "../../src/files/disk.ts";
 import { KEYS_MAX, StoreFull } from "../../src/files/store.ts";
-import { chunksIn } from "../chunks.ts";
+import { chunksIn } from "../system/chunks.ts";
 import {
   deleteObjects,
   hashObjects,

@@ -5,8 +5,8 @@
 import { randomUUID } from "node:crypto";
 import { readFile, rm } from "node:fs/promises";
 import { dirname, join } from "node:path";
+import { writeWhole } from "../../process/files/write-whole.ts";
 import { Problem } from "../../process/problem.ts";
-import { writeWhole } from "../write-whole.ts";
 import { sync, unlessMissing } from "./folder.ts";
 
 const inside = (folder: string): string => join(folder, ".stamp");

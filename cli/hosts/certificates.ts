@@ -3,11 +3,11 @@ import { createPrivateKey, X509Certificate } from "node:crypto";
 import { existsSync, mkdirSync } from "node:fs";
 import { isIP } from "node:net";
 import { join } from "node:path";
+import { readText } from "../../process/files/read-json.ts";
+import { writeWhole } from "../../process/files/write-whole.ts";
 import { Problem } from "../../process/problem.ts";
 import { DAY_MS } from "../../src/config/variables.ts";
-import { readText } from "../read-json.ts";
-import { writeWhole } from "../write-whole.ts";
-import { createIdentity, type Identity } from "../x509.ts";
+import { createIdentity, type Identity } from "../system/x509.ts";
 
 const AUTHORITY_DAYS = 3_650;
 const HOST_DAYS = 825;

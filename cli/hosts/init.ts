@@ -3,20 +3,26 @@
 import { randomBytes } from "node:crypto";
 import { copyFileSync, existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join, resolve } from "node:path";
+import { writeWhole } from "../../process/files/write-whole.ts";
 import { Problem, UsageProblem } from "../../process/problem.ts";
 import { isLoopback } from "../../src/api/loopback.ts";
 import { parseConfiguration } from "../../src/config/configuration.ts";
 import { sharedKey } from "../../src/config/shared-key.ts";
 import { bareHost } from "../../worker-sim/artifacts/proxy.ts";
 import { storeFolder } from "../disk-store/folder.ts";
-import { asOwnerOf } from "../install/ownership.ts";
-import { installedHost } from "../install/record.ts";
-import { configurationIn, configurationOr } from "../secrets-file.ts";
-import { writeWhole } from "../write-whole.ts";
+import { listeningHost, urlHost } from "../host-settings/public-names.ts";
+import {
+  type HostSettings,
+  noTokensWarning,
+  readSettings,
+  readVariables,
+  requireSafe,
+} from "../host-settings/settings.ts";
+import { listeningAt } from "../server/host-process.ts";
+import { asOwnerOf } from "../system/ownership.ts";
+import { configurationIn, configurationOr } from "../tokens/secrets-file.ts";
 import { ensureAuthority, issueCertificate } from "./certificates.ts";
-import { listeningAt } from "./host-process.ts";
-import { listeningHost, urlHost } from "./public-names.ts";
-import { type HostSettings, noTokensWarning, readSettings, readVariables, requireSafe } from "./settings.ts";
+import { installedHost } from "./record.ts";
 import { storeWarnings } from "./store-address.ts";
 import { systemdUnit } from "./systemd-unit.ts";
 

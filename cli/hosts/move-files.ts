@@ -13,12 +13,12 @@ import type { FileStore } from "../../src/files/store.ts";
 import { PART_MS_MAX } from "../../src/state-machine/file-records.ts";
 import { keysIn, objectPath, scratchFolder, storeFolder, sync, unlessMissing } from "../disk-store/folder.ts";
 import { removeStamp, requireSameStore } from "../disk-store/stamp.ts";
-import { NO_GROUP, serviceEntryTo } from "../install/ownership.ts";
-import { portState } from "../local-cluster/ports.ts";
-import { megabytes, withProgress } from "../progress.ts";
-import { configurationIn } from "../secrets-file.ts";
-import { listeningAt } from "./host-process.ts";
-import { type HostSettings, readSettings, readVariables } from "./settings.ts";
+import { type HostSettings, readSettings, readVariables } from "../host-settings/settings.ts";
+import { listeningAt } from "../server/host-process.ts";
+import { NO_GROUP, serviceEntryTo } from "../system/ownership.ts";
+import { portState } from "../system/ports.ts";
+import { megabytes, withProgress } from "../terminal/progress.ts";
+import { configurationIn } from "../tokens/secrets-file.ts";
 
 /** Each of these parts is held in memory. */
 const PARTS_AT_ONCE = 4;

@@ -1,14 +1,14 @@
 /** The nightly backup of an installed server. It runs as root, so that no service can read or change the backup, which has the authority's key. */
 import { existsSync, mkdirSync, renameSync } from "node:fs";
 import { join } from "node:path";
+import { readJson } from "../../process/files/read-json.ts";
 import { BACKUP_STATUS_FILE } from "../../src/config/backup-status.ts";
 import { EXPORT } from "../backup/export-file.ts";
-import { credentialVariables } from "../credentials.ts";
-import { readJson } from "../read-json.ts";
+import { type InstallRecord, readRecord, updateRecord } from "../hosts/record.ts";
+import { asOwnerOf } from "../system/ownership.ts";
+import { pathsIn } from "../system/paths.ts";
+import { credentialVariables } from "../tokens/credentials.ts";
 import type { Machine } from "./machine.ts";
-import { asOwnerOf } from "./ownership.ts";
-import { pathsIn } from "./paths.ts";
-import { type InstallRecord, readRecord, updateRecord } from "./record.ts";
 import { exportIn, RESTORED_FILE, reportBackup } from "./server-backup.ts";
 import { failureOf, shippedUnit, troikaCommand, unitWord, writeUnit } from "./systemd.ts";
 

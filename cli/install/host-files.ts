@@ -1,12 +1,12 @@
 /** Reads and writes a host's directory, always as its owner. */
 import { existsSync, mkdirSync } from "node:fs";
 import { join } from "node:path";
+import { readText } from "../../process/files/read-json.ts";
 import { storeFolder } from "../disk-store/folder.ts";
-import { type HostSettings, readSettings, readVariables } from "../hosts/settings.ts";
-import { readText } from "../read-json.ts";
+import { type HostSettings, readSettings, readVariables } from "../host-settings/settings.ts";
+import { jsonText } from "../hosts/record.ts";
+import { asOwnerOf } from "../system/ownership.ts";
 import { writePrivate } from "./machine.ts";
-import { asOwnerOf } from "./ownership.ts";
-import { jsonText } from "./record.ts";
 
 export type Texts = Readonly<Record<string, string>>;
 

@@ -1,14 +1,14 @@
 /** Starts the service of a host, and waits for evidence that this release runs there. */
 import { Problem } from "../../process/problem.ts";
 import { VERSION } from "../../src/config/version.ts";
-import { askOwn } from "../hosts/hand-over.ts";
-import { listeningAt } from "../hosts/host-process.ts";
-import { localUrl } from "../hosts/public-names.ts";
+import { localUrl } from "../host-settings/public-names.ts";
 import { systemdUnit } from "../hosts/systemd-unit.ts";
+import { askOwn } from "../server/hand-over.ts";
+import { listeningAt } from "../server/host-process.ts";
+import { asOwnerOf } from "../system/ownership.ts";
+import { pathsIn } from "../system/paths.ts";
 import { type HostFiles, publicCertificate, readHost } from "./host-files.ts";
 import type { Machine } from "./machine.ts";
-import { asOwnerOf } from "./ownership.ts";
-import { pathsIn } from "./paths.ts";
 import { probe } from "./probe.ts";
 import { restart, troikaCommand, withCommand, writeUnit } from "./systemd.ts";
 

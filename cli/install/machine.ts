@@ -4,13 +4,13 @@ import { once } from "node:events";
 import { existsSync, mkdirSync, readFileSync, realpathSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { text } from "node:stream/consumers";
+import { writeWhole } from "../../process/files/write-whole.ts";
 import { INSTALLATION } from "../../process/installation.ts";
 import { Problem } from "../../process/problem.ts";
-import { print } from "../commands/output.ts";
-import { withFolderLock } from "../folder-lock.ts";
-import { writeWhole } from "../write-whole.ts";
-import { entriesTo, requireProtected } from "./ownership.ts";
-import { PATHS } from "./paths.ts";
+import { withFolderLock } from "../system/folder-lock.ts";
+import { entriesTo, requireProtected } from "../system/ownership.ts";
+import { PATHS } from "../system/paths.ts";
+import { print } from "../terminal/output.ts";
 
 export interface Machine {
   /** The root of the file system. */

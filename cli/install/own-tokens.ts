@@ -1,10 +1,16 @@
 /** The tokens that a server itself uses: one for root's commands, and one for the backup job. */
 import type { Role } from "../../src/config/tokens.ts";
-import { clientUrls, localUrl } from "../hosts/public-names.ts";
-import { randomToken, readTokens, tokenEntry, withTokensLocked, writeTokens } from "../secrets-file.ts";
+import { clientUrls, localUrl } from "../host-settings/public-names.ts";
+import { asOwnerOf } from "../system/ownership.ts";
+import {
+  randomToken,
+  readTokens,
+  tokenEntry,
+  withTokensLocked,
+  writeTokens,
+} from "../tokens/secrets-file.ts";
 import { type HostFiles, publicCertificate, textsIn } from "./host-files.ts";
 import { writePrivate } from "./machine.ts";
-import { asOwnerOf } from "./ownership.ts";
 
 /** Adds a new token to `file`, unless the one in `folder` is valid there. No other token changes. Returns whether it has added one. */
 export async function ensureToken(file: string, folder: string, stem: string, role: Role): Promise<boolean> {

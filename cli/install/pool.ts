@@ -4,21 +4,21 @@ import { chmodSync, existsSync, mkdirSync, rmSync } from "node:fs";
 import { join, resolve } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { parseEnv } from "node:util";
+import { readText } from "../../process/files/read-json.ts";
 import { Problem } from "../../process/problem.ts";
 import { ClientError, createClient } from "../../src/client/index.ts";
 import { readPoolConfiguration } from "../../worker-sim/pool/configuration.ts";
-import { print, warn } from "../commands/output.ts";
+import { asOwnerOf, requireProtected } from "../system/ownership.ts";
+import { pathsIn } from "../system/paths.ts";
+import { print, warn } from "../terminal/output.ts";
 import {
   type Credentials,
   credentialFiles,
   credentialVariables,
   readCredentials,
   trustAuthority,
-} from "../credentials.ts";
-import { readText } from "../read-json.ts";
+} from "../tokens/credentials.ts";
 import { ensureUser, type Machine, perform, provideNode, writePrivate } from "./machine.ts";
-import { asOwnerOf, requireProtected } from "./ownership.ts";
-import { pathsIn } from "./paths.ts";
 import { restart, shippedUnit, troikaCommand, withCommand, writeUnit } from "./systemd.ts";
 
 type Variables = Readonly<Record<string, string>>;

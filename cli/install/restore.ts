@@ -5,7 +5,7 @@ import { LAUNCHER } from "../../process/installation.ts";
 import { Problem } from "../../process/problem.ts";
 import { createChannel } from "../../src/client/channel.ts";
 import { json } from "../../src/client/paths.ts";
-import { credentialVariables, readCredentials, trustAuthority } from "../credentials.ts";
+import { credentialVariables, readCredentials, trustAuthority } from "../tokens/credentials.ts";
 import type { HostFiles, Texts } from "./host-files.ts";
 import { probe } from "./probe.ts";
 

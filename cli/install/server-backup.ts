@@ -2,18 +2,18 @@
 import { existsSync, rmSync, statSync } from "node:fs";
 import { join } from "node:path";
 import { z } from "zod";
+import { readJson } from "../../process/files/read-json.ts";
 import { Problem } from "../../process/problem.ts";
 import { BACKUP_STATUS_FILE } from "../../src/config/backup-status.ts";
 import { flush } from "../../worker-sim/artifacts/room.ts";
 import { EXPORT, type Head, headOf } from "../backup/export-file.ts";
-import { listeningAt } from "../hosts/host-process.ts";
-import { clientUrls } from "../hosts/public-names.ts";
-import { readJson } from "../read-json.ts";
+import { clientUrls } from "../host-settings/public-names.ts";
+import { jsonText, readRecord } from "../hosts/record.ts";
+import { listeningAt } from "../server/host-process.ts";
+import { asOwnerOf, requireProtected } from "../system/ownership.ts";
+import type { Paths } from "../system/paths.ts";
 import { readHost, textsIn } from "./host-files.ts";
 import { writePrivate } from "./machine.ts";
-import { asOwnerOf, requireProtected } from "./ownership.ts";
-import type { Paths } from "./paths.ts";
-import { jsonText, readRecord } from "./record.ts";
 
 const SERVER_FILE = "server.json";
 /** The restored export has this name while the new server makes its first backup into the same folder. */

@@ -2,12 +2,12 @@
 import { copyFileSync, existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
+import { writeWhole } from "../../process/files/write-whole.ts";
 import { INSTALLATION, LAUNCHER } from "../../process/installation.ts";
 import { Problem } from "../../process/problem.ts";
-import { warn } from "../commands/output.ts";
-import { writeWhole } from "../write-whole.ts";
+import { pathsIn } from "../system/paths.ts";
+import { warn } from "../terminal/output.ts";
 import type { Machine } from "./machine.ts";
-import { pathsIn } from "./paths.ts";
 
 const HEADER = "# Troika's installer replaces this file. Make your changes with `systemctl edit`.\n";
 const POLL_MS = 500;

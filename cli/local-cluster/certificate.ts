@@ -5,14 +5,14 @@
 import { X509Certificate } from "node:crypto";
 import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import type { Identity } from "../x509.ts";
+import type { Identity } from "../system/x509.ts";
 
 const DAY_MS = 86_400_000;
 const VALID_DAYS = 365;
 
 /** Without an issuer, this makes the authority. */
 export async function makeCertificate(now: number, issuer?: Identity): Promise<Identity> {
-  const { createIdentity } = await import("../x509.ts");
+  const { createIdentity } = await import("../system/x509.ts");
   return createIdentity({
     // OpenSSL takes a certificate with its issuer's name for a self-signed one.
     name: issuer === undefined ? "localhost" : "troika start",

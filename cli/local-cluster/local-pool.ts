@@ -2,7 +2,7 @@
 
 import { resolve } from "node:path";
 import { LAUNCHER } from "../../process/installation.ts";
-import { type KeptRunning, keepRunning } from "./kept-running.ts";
+import { type KeptRunning, keepRunning } from "../system/kept-running.ts";
 import { HOST, type Layout, routerUrl } from "./layout.ts";
 import type { Logs } from "./logs.ts";
 

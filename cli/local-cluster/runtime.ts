@@ -9,8 +9,8 @@ import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { clusterFetch } from "../../src/client/node-fetch.ts";
 import { wranglerPath, wranglerProgram } from "../project/wrangler.ts";
-import { restartedByClock } from "./clock-watch.ts";
-import { type KeptRunning, keepRunning } from "./kept-running.ts";
+import { restartedByClock } from "../system/clock-watch.ts";
+import { type KeptRunning, keepRunning } from "../system/kept-running.ts";
 import { HOST, type Layout } from "./layout.ts";
 import { type Logs, logOf } from "./logs.ts";
 

@@ -9,10 +9,10 @@ import { Problem } from "../../process/problem.ts";
 import type { TaskAnswer } from "../../src/api/tasks.ts";
 import { type Client, ClientError, createClient } from "../../src/client/index.ts";
 import { hasEnded } from "../../src/state-machine/task-status.ts";
-import { short } from "../commands/output.ts";
+import { short } from "../terminal/output.ts";
+import type { Terminal } from "../terminal/terminal.ts";
 import { type Layout, routerUrl } from "./layout.ts";
 import type { Logs } from "./logs.ts";
-import type { Terminal } from "./terminal.ts";
 
 export const SAMPLE_LEAVES: readonly string[] = [
   "0x1234567890abcdef1234567890abcdef1234567890abcdef1234567890abcdef",

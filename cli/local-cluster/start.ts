@@ -13,20 +13,20 @@ import { listenForStop } from "../../process/stop-signal.ts";
 import { clusterFetch } from "../../src/client/node-fetch.ts";
 import { storeFolder } from "../disk-store/folder.ts";
 import { type DiskStore, serveDiskStore } from "../disk-store/server.ts";
-import { startSeparateProcesses } from "../hosts/separate-processes.ts";
 import { localConfiguration } from "../project/wrangler.ts";
+import type { KeptRunning } from "../system/kept-running.ts";
+import { freePort, requireFreePorts } from "../system/ports.ts";
+import type { Terminal } from "../terminal/terminal.ts";
 import { type CertificateFiles, ensureCertificate } from "./certificate.ts";
-import type { KeptRunning } from "./kept-running.ts";
 import { type Layout, type LayoutOptions, layoutOf, memberUrl, routerUrl } from "./layout.ts";
 import { localFilesDirectory } from "./local-files.ts";
 import { startPool } from "./local-pool.ts";
 import { type LocalProxy, openLocalProxy } from "./local-proxy.ts";
 import { type Logs, openLogs } from "./logs.ts";
-import { freePort, requireFreePorts } from "./ports.ts";
 import { startRuntime } from "./runtime.ts";
 import { showSample } from "./sample.ts";
+import { startSeparateProcesses } from "./separate-processes.ts";
 import { emptyState, openState, requireDirectory } from "./state.ts";
-import type { Terminal } from "./terminal.ts";
 import { tryNext } from "./try-next.ts";
 
 export interface StartOptions extends LayoutOptions {

@@ -1,7 +1,7 @@
 /** Warns of a configuration that wrangler prefers to Troika's when it is run without `--config`. */
 import { existsSync } from "node:fs";
 import { dirname, join } from "node:path";
-import { shellWord, warn } from "../commands/output.ts";
+import { shellWord, warn } from "../terminal/output.ts";
 
 /** Wrangler searches all parent folders for each name before it tries the next. Build tools write the first file, which redirects it. */
 const SEARCHED = [".wrangler/deploy/config.json", "wrangler.json", "wrangler.jsonc", "wrangler.toml"];

@@ -5,7 +5,7 @@ import { delimiter, dirname, join, resolve } from "node:path";
 import { parse, TomlError } from "smol-toml";
 import { INSTALLATION, PACKAGED } from "../../process/installation.ts";
 import { Problem } from "../../process/problem.ts";
-import { SWITCH_MODULES, writeWorker } from "./worker.ts";
+import { SWITCH_MODULES, writeWorker } from "../worker/worker.ts";
 
 export const CONFIGURATION = "wrangler.toml";
 /** The entry has the same path in a clone and in a user's project, so that a configuration can move from one to the other. */

@@ -11,7 +11,7 @@ import { ExactNumber } from "../../src/proofs/exact-numbers.ts";
 import { blankWarnings, rootOf } from "../../src/proofs/signal-input.ts";
 import { factsOf } from "../../src/proofs/systems/catalog.ts";
 import { isSealed, namesFiles, namesParents, registeredSubmission } from "../circuits/submission.ts";
-import { warnOnce } from "../commands/target.ts";
+import { warnOnce } from "../connection/target.ts";
 
 const OUTPUT_CONDITIONS = ["sha256", "prefix", "equals"];
 const named = z.array(z.object({ name: z.string() })).catch([]);

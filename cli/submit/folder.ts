@@ -3,7 +3,7 @@ import { readdir, stat } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { Problem } from "../../process/problem.ts";
 import { openSource, reading } from "../circuits/source.ts";
-import { warn } from "../commands/output.ts";
+import { warn } from "../terminal/output.ts";
 
 /** Windows hides its own files by an attribute, and not by a dot. */
 const HIDDEN = /^(\.|thumbs\.db$|desktop\.ini$)/i;

@@ -11,7 +11,7 @@ import { factsOf } from "../../src/proofs/systems/catalog.ts";
 import { type Abi, RETURN } from "../../src/proofs/systems/noir/abi.ts";
 import { fieldOf, pinnedWords } from "../../src/proofs/systems/noir/values.ts";
 import { InvalidField } from "../../src/proofs/systems/system.ts";
-import { warn } from "../commands/output.ts";
+import { warn } from "../terminal/output.ts";
 
 /** A file is read only for warnings up to this size. */
 const SIGNALS_BYTES_MAX = 16 * 2 ** 20;

@@ -4,7 +4,7 @@ import { readFile, stat } from "node:fs/promises";
 import { basename, join } from "node:path";
 import { Problem, UsageProblem } from "../../process/problem.ts";
 import { encodingOf } from "../../src/api/json-file.ts";
-import { shellWord } from "../commands/output.ts";
+import { shellWord } from "../terminal/output.ts";
 import { visibleIn, warnOfSkipped } from "./folder.ts";
 
 export interface Unparsed {

@@ -13,12 +13,12 @@ import { FILE_NAME } from "../../src/proofs/systems/fields.ts";
 import { type Abi, RETURN } from "../../src/proofs/systems/noir/abi.ts";
 import { fieldOf } from "../../src/proofs/systems/noir/values.ts";
 import { InvalidField } from "../../src/proofs/systems/system.ts";
+import { withExtensions } from "../circuits/extensions.ts";
+import { isProverToml } from "../circuits/input.ts";
 import { isSealed, registeredSubmission } from "../circuits/submission.ts";
-import { wholeId } from "../commands/task-id.ts";
-import { withExtensions } from "../extensions.ts";
-import { repeated, wholeNumber } from "../flags.ts";
-import { type NamedPaths, namedPath } from "../transfers.ts";
-import { isProverToml } from "./input.ts";
+import { repeated, wholeNumber } from "../connection/flags.ts";
+import { type NamedPaths, namedPath } from "../connection/transfers.ts";
+import { wholeId } from "../tasks/task-id.ts";
 import { withReturn } from "./input-file.ts";
 import { narrowed } from "./public-names.ts";
 

@@ -2,17 +2,17 @@
 
 import { mkdir, rm, stat } from "node:fs/promises";
 import { dirname, join } from "node:path";
+import { writeWhole } from "../../process/files/write-whole.ts";
 import { Problem } from "../../process/problem.ts";
 import type { TaskView } from "../../src/api/tasks.ts";
 import { ignoring } from "../../src/client/errors.ts";
 import type { Client, StoredFile } from "../../src/client/index.ts";
 import { openFile } from "../../src/client/sealed-files.ts";
 import { bbFiles } from "../../src/proofs/systems/noir/format.ts";
-import { shellWord, warn } from "../commands/output.ts";
-import { orProblem } from "../commands/target.ts";
-import type { TargetFlags } from "../flags.ts";
-import { DiskProblem, transfer } from "../transfers.ts";
-import { writeWhole } from "../write-whole.ts";
+import type { TargetFlags } from "../connection/flags.ts";
+import { orProblem } from "../connection/target.ts";
+import { DiskProblem, transfer } from "../connection/transfers.ts";
+import { shellWord, warn } from "../terminal/output.ts";
 import { type IdentityFlag, identitiesOf } from "./sealing.ts";
 
 const asJson = (value: unknown): string | undefined =>

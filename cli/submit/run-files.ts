@@ -2,9 +2,9 @@
 import { Problem } from "../../process/problem.ts";
 import { type Client, ClientError, type StoredFile, type UploadOptions } from "../../src/client/index.ts";
 import type { SealedFile } from "../../src/client/sealed.ts";
-import { megabytes, reportingTo } from "../progress.ts";
-import type { NamedPaths } from "../transfers.ts";
-import { noteUpload } from "../uploads.ts";
+import type { NamedPaths } from "../connection/transfers.ts";
+import { noteUpload } from "../connection/uploads.ts";
+import { megabytes, reportingTo } from "../terminal/progress.ts";
 import { type OwnFile, versionOf } from "./folder.ts";
 import { sealFiles } from "./sealing.ts";
 

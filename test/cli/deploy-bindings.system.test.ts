@@ -5,7 +5,7 @@ import { join } from "node:path";
 import { afterEach, beforeEach, expect, test, vi } from "vitest";
 import { experimental_readRawConfig } from "wrangler";
 import { deploy } from "../../cli/commands/deploy.ts";
-import type { Deployed } from "../../cli/rolling/deployed.ts";
+import type { Deployed } from "../../cli/deploy/deployed.ts";
 import { startApi } from "../support/cloudflare-api.ts";
 import { deployedAs } from "../support/deployed.ts";
 

@@ -13,12 +13,7 @@ import { dirname, join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { afterAll, describe, expect, test, vi } from "vitest";
 import { checked, deploy } from "../../cli/commands/deploy.ts";
-import {
-  addressOf,
-  obstacleTo,
-  type RunningVersions,
-  SKIP_FLAG,
-} from "../../cli/commands/running-versions.ts";
+import { addressOf, obstacleTo, type RunningVersions, SKIP_FLAG } from "../../cli/deploy/running-versions.ts";
 import { parseConfiguration } from "../../src/config/configuration.ts";
 import { VERSIONS } from "../../src/protocol/versions.ts";
 import { RULES_VERSION } from "../../src/state-machine/rules.ts";

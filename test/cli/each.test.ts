@@ -7,7 +7,7 @@ import { text as textOf } from "node:stream/consumers";
 import { afterAll, beforeAll, expect, onTestFinished, test, vi } from "vitest";
 import { createProgram, run } from "../../cli/program.ts";
 import { openInputs } from "../../cli/submit/input-set.ts";
-import { progressBar } from "../../cli/submit/progress-bar.ts";
+import { progressBar } from "../../cli/terminal/progress-bar.ts";
 import { LAUNCHER } from "../../process/installation.ts";
 import { Problem } from "../../process/problem.ts";
 import type { LeaseOffer } from "../../src/api/workers.ts";

@@ -1,8 +1,8 @@
 /** The operator's commands claim neither success nor failure without evidence. */
 import type { ServerResponse } from "node:http";
 import { expect, test } from "vitest";
-import { checkRunning } from "../../cli/commands/running-versions.ts";
-import { RunningGroup } from "../../cli/rolling/running-group.ts";
+import { RunningGroup } from "../../cli/deploy/running-group.ts";
+import { checkRunning } from "../../cli/deploy/running-versions.ts";
 import { createClient } from "../../src/client/index.ts";
 import { VERSIONS } from "../../src/protocol/versions.ts";
 import { answering, failing, scriptedServer } from "../client/scripted-server.ts";

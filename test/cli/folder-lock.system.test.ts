@@ -4,7 +4,7 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect, type TestContext, test } from "vitest";
-import { withFolderLock } from "../../cli/folder-lock.ts";
+import { withFolderLock } from "../../cli/system/folder-lock.ts";
 
 function lockOnDisk(context: TestContext, options: string) {
   const folder = mkdtempSync(join(tmpdir(), "troika-lock-"));

@@ -7,8 +7,8 @@ import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { afterEach, beforeEach, describe, expect, test } from "vitest";
 import { makeToken } from "../../cli/commands/token.ts";
-import { listeningAt, writeConfiguration } from "../../cli/hosts/host-process.ts";
-import { readSettings, readVariables } from "../../cli/hosts/settings.ts";
+import { readSettings, readVariables } from "../../cli/host-settings/settings.ts";
+import { listeningAt, writeConfiguration } from "../../cli/server/host-process.ts";
 import { memberAddition } from "../../src/api/members.ts";
 import { troika } from "./in-process.ts";
 

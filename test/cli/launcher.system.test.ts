@@ -11,7 +11,7 @@ import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { fileURLToPath } from "node:url";
 import { afterAll, afterEach, beforeAll, expect, test } from "vitest";
-import { portState } from "../../cli/local-cluster/ports.ts";
+import { portState } from "../../cli/system/ports.ts";
 import { createClient } from "../../src/client/index.ts";
 import { bytesOf, hashOfStored } from "../files/support.ts";
 import { areFree, freeClusterPort } from "../support/cluster-port.ts";

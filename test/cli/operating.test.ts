@@ -2,8 +2,8 @@
 import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, onTestFinished, test, vi } from "vitest";
-import { timingSteps } from "../../cli/commands/smoke-timings.ts";
-import { withProgress } from "../../cli/progress.ts";
+import { timingSteps } from "../../cli/smoke/smoke-timings.ts";
+import { withProgress } from "../../cli/terminal/progress.ts";
 import { type Client, createClient } from "../../src/client/index.ts";
 import { logLine } from "../../src/telemetry/log.ts";
 import { withoutControls } from "../../src/telemetry/printable.ts";

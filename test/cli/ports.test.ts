@@ -6,7 +6,7 @@ import { afterEach, describe, expect, test } from "vitest";
 import { makeCertificate } from "../../cli/local-cluster/certificate.ts";
 import { layoutOf } from "../../cli/local-cluster/layout.ts";
 import { type LocalProxy, openLocalProxy } from "../../cli/local-cluster/local-proxy.ts";
-import { portState, requireFreePorts } from "../../cli/local-cluster/ports.ts";
+import { portState, requireFreePorts } from "../../cli/system/ports.ts";
 
 const servers: Server[] = [];
 const ports: LocalProxy[] = [];

@@ -1,6 +1,6 @@
 /** The role of a replica in the tables of `cluster` and `status`. */
 import { expect, test } from "vitest";
-import { roleOf } from "../../cli/commands/replica-role.ts";
+import { roleOf } from "../../cli/cluster/replica-role.ts";
 import type { Health } from "../../src/api/cluster.ts";
 
 function health(role: string, term: number, leader_id: string): Health {

@@ -1,5 +1,5 @@
 import { expect, test, vi } from "vitest";
-import { relativesReader, treeRows } from "../../cli/commands/task-tree.ts";
+import { relativesReader, treeRows } from "../../cli/tasks/task-tree.ts";
 import type { PipelineStep } from "../../src/api/graphs.ts";
 import type { Client } from "../../src/client/index.ts";
 

@@ -3,7 +3,7 @@ import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterEach, beforeEach, expect, test, vi } from "vitest";
-import { readTokens, requireDeployable } from "../../cli/secrets-file.ts";
+import { readTokens, requireDeployable } from "../../cli/tokens/secrets-file.ts";
 import { createClient } from "../../src/client/index.ts";
 import { tokenFile } from "../../worker-sim/pool/token-file.ts";
 import { type Cluster, ready, startCluster } from "../cluster/harness.ts";

@@ -1,6 +1,6 @@
 /** One machine is one row, and all screens count the same slots. */
 import { expect, test } from "vitest";
-import { workerTable } from "../../cli/commands/worker-table.ts";
+import { workerTable } from "../../cli/cluster/worker-table.ts";
 import { renderWorker } from "../../src/api/render.ts";
 import { countSlots, totalOf } from "../../src/dashboard/model/slots.ts";
 import { Machine } from "../state-machine/machine.ts";

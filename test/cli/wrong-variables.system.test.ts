@@ -4,8 +4,8 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
 import { start } from "../../cli/local-cluster/start.ts";
-import { createTerminal } from "../../cli/local-cluster/terminal.ts";
 import { ENTRY, projectConfiguration } from "../../cli/project/wrangler.ts";
+import { createTerminal } from "../../cli/terminal/terminal.ts";
 import { INSTALLATION } from "../../process/installation.ts";
 import { freeClusterPort } from "../support/cluster-port.ts";
 

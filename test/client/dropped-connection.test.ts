@@ -12,7 +12,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { promisify } from "node:util";
 import { test } from "vitest";
-import { createIdentity } from "../../cli/x509.ts";
+import { createIdentity } from "../../cli/system/x509.ts";
 
 /** The program's own `fetch` has a connection to the same server. A process reads its authorities and its proxy only at its start. */
 const PROGRAM = `

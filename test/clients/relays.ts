@@ -5,7 +5,7 @@ import { createServer } from "node:https";
 import type { AddressInfo } from "node:net";
 import { buffer } from "node:stream/consumers";
 import { setTimeout as sleep } from "node:timers/promises";
-import type { Identity } from "../../cli/x509.ts";
+import type { Identity } from "../../cli/system/x509.ts";
 
 export interface Seen {
   readonly relay: number;

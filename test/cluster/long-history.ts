@@ -6,7 +6,7 @@ import assert from "node:assert/strict";
 import { copyFile, rename } from "node:fs/promises";
 import { DatabaseSync } from "node:sqlite";
 import { setTimeout as sleep } from "node:timers/promises";
-import { changeAll } from "../../cli/commands/change-all.ts";
+import { changeAll } from "../../cli/tasks/change-all.ts";
 import type { BulkDone, BulkRequest } from "../../src/api/tasks.ts";
 import { type Client, createClient, type TaskFilter } from "../../src/client/index.ts";
 import { Store } from "../../src/replica/storage/store.ts";

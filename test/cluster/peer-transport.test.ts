@@ -10,7 +10,7 @@ import { join } from "node:path";
 import { build } from "esbuild";
 import { Miniflare } from "miniflare";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
-import { workerdConfiguration } from "../../cli/hosts/workerd-configuration.ts";
+import { workerdConfiguration } from "../../cli/server/workerd-configuration.ts";
 import { CALLER, CASES } from "../replica/peer-transport.ts";
 import { endsWithUs } from "../support/children.ts";
 import { freePort } from "../support/ports.ts";

@@ -4,7 +4,7 @@ import { mkdir, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { beforeEach, expect, onTestFinished, test, vi } from "vitest";
-import { openHostStore } from "../../cli/hosts/host-store.ts";
+import { openHostStore } from "../../cli/server/host-store.ts";
 
 vi.mock(import("node:fs/promises"), async (original) => {
   const real = await original();

@@ -4,7 +4,7 @@ import { chmodSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from "node
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, type TestContext, test } from "vitest";
-import { workerTable } from "../../cli/commands/worker-table.ts";
+import { workerTable } from "../../cli/cluster/worker-table.ts";
 import { createClient } from "../../src/client/index.ts";
 import { systemCapabilities } from "../../src/proofs/systems/index.ts";
 import { deliverSpool } from "../../worker-sim/pool/delivery.ts";

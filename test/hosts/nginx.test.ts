@@ -8,7 +8,7 @@ import { join } from "node:path";
 import { promisify } from "node:util";
 import { Agent, fetch as fetchWith, WebSocket } from "undici";
 import { afterAll, beforeAll, beforeEach, expect, onTestFinished, test, vi } from "vitest";
-import { createIdentity } from "../../cli/x509.ts";
+import { createIdentity } from "../../cli/system/x509.ts";
 import { LAUNCHER } from "../../process/installation.ts";
 import { listOf, processIds } from "../../process/proc.ts";
 import { type Client, createClient } from "../../src/client/index.ts";

@@ -4,7 +4,7 @@ import { closeSync, mkdirSync, mkdtempSync, openSync, rmSync, writeFileSync } fr
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
-import { createIdentity } from "../../cli/x509.ts";
+import { createIdentity } from "../../cli/system/x509.ts";
 import { troika } from "../cli/in-process.ts";
 import { event, eventually } from "../cluster/harness.ts";
 import { endsWithUs } from "../support/children.ts";

@@ -9,7 +9,7 @@ import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { Agent, fetch } from "undici";
 import { afterAll, beforeAll, expect, test, vi } from "vitest";
-import { createIdentity, type Identity } from "../../cli/x509.ts";
+import { createIdentity, type Identity } from "../../cli/system/x509.ts";
 import { troika } from "../cli/in-process.ts";
 import { endsWithUs } from "../support/children.ts";
 import { copyToMachine } from "../support/machines.ts";

@@ -19,8 +19,8 @@ import { join } from "node:path";
 import { parseEnv } from "node:util";
 import { vi } from "vitest";
 import type { Machine } from "../../cli/install/machine.ts";
-import { type Paths, pathsIn } from "../../cli/install/paths.ts";
 import { completeBackup } from "../../cli/install/server-backup.ts";
+import { type Paths, pathsIn } from "../../cli/system/paths.ts";
 
 export interface FolderMachine extends Machine {
   readonly paths: Paths;

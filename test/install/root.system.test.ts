@@ -19,7 +19,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { promisify } from "node:util";
 import { afterEach, beforeEach, describe, expect, onTestFinished, test, vi } from "vitest";
-import { localClusters } from "../../cli/commands/running.ts";
+import { localClusters } from "../../cli/connection/running.ts";
 import { LAUNCHER } from "../../process/installation.ts";
 import { takeLock } from "../../process/lock.ts";
 import { freePort } from "../support/ports.ts";

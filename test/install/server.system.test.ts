@@ -5,14 +5,14 @@ import { cpSync, existsSync, readdirSync, readFileSync, writeFileSync } from "no
 import { join } from "node:path";
 import { getCACertificates, setDefaultCACertificates } from "node:tls";
 import { afterAll, afterEach, expect, test, vi } from "vitest";
-import { readCredentials, trustAuthority } from "../../cli/credentials.ts";
-import { readSettings } from "../../cli/hosts/settings.ts";
-import { defaultToServer } from "../../cli/install/default-target.ts";
+import { defaultToServer } from "../../cli/connection/default-target.ts";
+import { readSettings } from "../../cli/host-settings/settings.ts";
 import { installHost } from "../../cli/install/host.ts";
 import type { InstallOptions } from "../../cli/install/plan.ts";
 import { installPool } from "../../cli/install/pool.ts";
 import { probe } from "../../cli/install/probe.ts";
 import { exportIn, reportBackup } from "../../cli/install/server-backup.ts";
+import { readCredentials, trustAuthority } from "../../cli/tokens/credentials.ts";
 import { type Client, createClient } from "../../src/client/index.ts";
 import { troika } from "../cli/in-process.ts";
 import { freePort } from "../support/ports.ts";

@@ -1,6 +1,6 @@
 /** `POST /api/v1/tasks/bulk` and the loops of the command line and the dashboard around it, with a history of any length and a fake clock. */
 import { afterEach, beforeEach, expect, it, vi } from "vitest";
-import { changeAll } from "../../cli/commands/change-all.ts";
+import { changeAll } from "../../cli/tasks/change-all.ts";
 import type { BulkDone, BulkRequest } from "../../src/api/tasks.ts";
 import { type Client, ClientError } from "../../src/client/index.ts";
 import { changeExactly, countMatches } from "../../src/dashboard/model/tasks/bulk.ts";

@@ -5,7 +5,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { build, type Format } from "esbuild";
-import { buildWorker, bundling } from "../../cli/hosts/build-worker.ts";
+import { buildWorker, bundling } from "../../cli/worker/build-worker.ts";
 import { readBundle, type WorkerBundle } from "../../testing/bundle.ts";
 import { faultPlugins } from "../mutation/bundled.ts";
 import { BUNDLES } from "./bundles.ts";

@@ -1,6 +1,6 @@
 /** Finds ports for a local cluster, which uses several in a row. */
 
-import { portState } from "../../cli/local-cluster/ports.ts";
+import { portState } from "../../cli/system/ports.ts";
 import { freePort } from "./ports.ts";
 
 /** After the port of the router: the metrics of the pool, and three replicas. */

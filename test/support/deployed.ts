@@ -1,5 +1,5 @@
 import type { Unstable_RawConfig as RawConfig } from "wrangler";
-import type { Deployed } from "../../cli/rolling/deployed.ts";
+import type { Deployed } from "../../cli/deploy/deployed.ts";
 
 /** What Cloudflare reports of a script that was deployed with this configuration. */
 export function deployedAs({ vars, durable_objects }: RawConfig): Deployed {

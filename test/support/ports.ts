@@ -2,7 +2,7 @@
  * Free ports that stay free until they are used: they are below those that the system gives to connections and servers (Linux: from
  * 32768), and test files that run at the same time look for theirs in different places.
  */
-import { portState } from "../../cli/local-cluster/ports.ts";
+import { portState } from "../../cli/system/ports.ts";
 
 const FIRST = 20_000;
 const PLACES = 4;

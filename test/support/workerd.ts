@@ -8,7 +8,7 @@ import { mkdir, mkdtemp, rm, writeFile } from "node:fs/promises";
 import { createRequire } from "node:module";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { workerdConfiguration } from "../../cli/hosts/workerd-configuration.ts";
+import { workerdConfiguration } from "../../cli/server/workerd-configuration.ts";
 import { bundleWorker } from "./bundle.ts";
 import { directoryEndsWithUs, endsWithUs } from "./children.ts";
 import { freePort } from "./ports.ts";

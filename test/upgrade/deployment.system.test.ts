@@ -3,7 +3,7 @@
  * commit until it is reset. The load's ledger says whether what was acknowledged is there, once.
  */
 import { expect, test } from "vitest";
-import { checkRunning } from "../../cli/commands/running-versions.ts";
+import { checkRunning } from "../../cli/deploy/running-versions.ts";
 import { RULES_VERSION } from "../../src/state-machine/index.ts";
 import { RULE } from "../../src/state-machine/rules.ts";
 import { recordsIn } from "../cluster/storage.ts";

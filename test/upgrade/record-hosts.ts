@@ -4,7 +4,7 @@
  */
 import { fileURLToPath } from "node:url";
 import { build, type Plugin } from "esbuild";
-import { bundling } from "../../cli/hosts/build-worker.ts";
+import { bundling } from "../../cli/worker/build-worker.ts";
 import { checkOut } from "../support/checkout.ts";
 import { keep } from "./recorded.ts";
 

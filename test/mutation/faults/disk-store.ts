@@ -115,7 +115,7 @@ export const diskStore: readonly Mutation[] = [
   {
     id: "bucket-hides-disk",
     fault: "a host starts with a bucket that lacks its files",
-    file: "cli/hosts/host-store.ts",
+    file: "cli/server/host-store.ts",
     before: '!(await keysIn(folder, "files/").next()).done',
     after: "false",
     killer: test(
@@ -192,7 +192,7 @@ export const diskStore: readonly Mutation[] = [
   {
     id: "unmounted-store-is-empty",
     fault: "a host starts without the disk of its store",
-    file: "cli/hosts/host-store.ts",
+    file: "cli/server/host-store.ts",
     before: "await requireSameStore(folder);",
     after: "",
     killer: test(

@@ -53,7 +53,7 @@ export const restoring: readonly Mutation[] = [
   {
     id: "check-passes-old-disk",
     fault: "the check passes over two clusters of one founding",
-    file: "cli/commands/cluster-survey.ts",
+    file: "cli/cluster/cluster-survey.ts",
     before: " ?? forkOf(all)",
     after: "",
     killer: OLD_DISK,

@@ -1,0 +1,124 @@
+/** Asks each address of a cluster separately, because a client with failover believes the first that answers. */
+import type { Health } from "../../src/api/cluster.ts";
+import type { ClusterView } from "../../src/api/members.ts";
+import { type Client, ClientError } from "../../src/client/index.ts";
+import { explained } from "../connection/target.ts";
+
+export type View =
+  | { readonly name: string; readonly health: Health }
+  | { readonly name: string; readonly trouble: string };
+
+export interface Answered {
+  readonly url: string;
+  readonly health: Health;
+  readonly group: ClusterView;
+  readonly replicas: readonly View[];
+  readonly error?: undefined;
+}
+
+/** The health needs no token, so an address that refuses the token still tells it. */
+export type Survey =
+  | Answered
+  | { readonly url: string; readonly health: Health | undefined; readonly error: ClientError };
+
+const TROUBLE: Readonly<Record<string, string>> = {
+  "replica-stopped": "stopped",
+  "replica-unreachable": "does not answer",
+};
+
+async function viewOf(client: Client, name: string): Promise<View> {
+  try {
+    return { name, health: await client.health(name) };
+  } catch (error) {
+    if (!(error instanceof ClientError) || error.code === "unreachable") throw error;
+    return { name, trouble: TROUBLE[error.code] ?? error.message };
+  }
+}
+
+/** @param client has only the address `url` */
+export async function survey(url: string, client: Client): Promise<Survey> {
+  const asked = client.health();
+  try {
+    const [health, group] = await Promise.all([asked, client.cluster.get()]);
+    const replicas = await Promise.all(group.members.map(({ node_id }) => viewOf(client, node_id)));
+    return { url, health, group, replicas };
+  } catch (error) {
+    if (!(error instanceof ClientError)) throw error;
+    return { url, health: await asked.catch(() => undefined), error };
+  }
+}
+
+/** Says which addresses lead to which cluster, if there are several clusters. An older release names no founding. */
+export function splitOf(seen: readonly Pick<Survey, "url" | "health">[]): string | undefined {
+  const urls = new Map<string, readonly string[]>();
+  for (const { url, health } of seen) {
+    // If no replica answers, the health has only a status and a reason.
+    const founding = health?.raft?.founding_id;
+    if (founding !== undefined) urls.set(founding, [...(urls.get(founding) ?? []), url]);
+  }
+  if (urls.size < 2) return undefined;
+  const parts = Array.from(urls, ([founding, all]) => `founding ${founding} at ${all.join(" and ")}`);
+  return `the addresses lead to different clusters (${parts.join(", ")}), and each knows only its own tasks`;
+}
+
+/** A host that comes back from an old image of its disk has the right founding, but may lead a cluster of its own. */
+function forkOf(all: readonly Survey[]): string | undefined {
+  const healthy = all
+    .filter((seen) => seen.error === undefined)
+    .filter((seen) => summaryOf(seen) === "healthy");
+  const namesAt = ({ group }: Answered): string =>
+    group.members
+      .map(({ node_id }) => node_id)
+      .sort()
+      .join(", ");
+  if (new Set(healthy.map(namesAt)).size < 2) return undefined;
+  const parts = healthy.map((seen) => `${namesAt(seen)} at ${seen.url}`);
+  return `the addresses lead to clusters with different members (${parts.join("; ")})`;
+}
+
+function statusOf({ status, reason }: Health): string {
+  return typeof reason === "string" ? `${status}: ${reason}` : status;
+}
+
+/** The cluster's health is that of its leader. The summary also names unwell replicas, for an operator who stops one after the other. */
+function summaryOf({ health, group, replicas }: Answered): string {
+  const { degraded, warnings, refusals = [] } = group;
+  if (statusOf(health) !== "healthy") return statusOf(health);
+  if (replicas.length === 0)
+    return `unhealthy: the replica that answered knows no members (${warnings.join("; ")})`;
+  const others = replicas.filter((view) => !("health" in view) || view.health.status !== "healthy");
+  const unwell = `${others.map(({ name }) => name).join(", ")} ${others.length === 1 ? "is" : "are"} not healthy`;
+  if (refusals.length > 0)
+    return `degraded: ${others.length > 0 ? `${unwell}, and ` : ""}new tasks are refused, because ${refusals.join("; and because ")}`;
+  if (others.length > 0) return `degraded: the cluster accepts writes, but ${unwell}`;
+  return degraded === undefined ? "healthy" : `degraded: no further replica may fail, because ${degraded}`;
+}
+
+/** The hosts get a new file of tokens one after the other, so a refused token alone is no failure. */
+export function summaryAt(seen: Survey): string {
+  if (seen.error === undefined) return summaryOf(seen);
+  if (seen.error.code === "unauthorized" && seen.health !== undefined) return statusOf(seen.health);
+  return `not usable: ${explained(seen.error)}`;
+}
+
+/** @param shown the address whose view is printed */
+export function verdictOf(
+  shown: Answered,
+  all: readonly Survey[],
+): { readonly summary: string; readonly warnings: readonly string[] } {
+  const own = summaryAt(shown);
+  const differing = all.filter((seen) => ![own, "healthy"].includes(summaryAt(seen)));
+  const warnings = [
+    ...differing.map((seen) => `at ${seen.url}, the cluster is ${summaryAt(seen)}`),
+    ...all
+      .filter(({ error }) => error?.code === "unauthorized")
+      .map(({ url }) => `${url} refuses this token, which ${shown.url} accepts`),
+  ];
+  // A member's address can lead to another cluster too.
+  const members = shown.replicas.flatMap((view) => ("health" in view ? [{ ...view, url: view.name }] : []));
+  const split = splitOf(all) ?? splitOf(members) ?? forkOf(all);
+  if (split !== undefined) return { summary: `unhealthy: ${split}`, warnings };
+  if (own !== "healthy" || differing.length === 0) return { summary: own, warnings };
+  const urls = differing.map(({ url }) => url).join(" and ");
+  return { summary: `degraded: the replicas are healthy, but the check fails at ${urls}`, warnings };
+}

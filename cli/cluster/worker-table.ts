@@ -1,0 +1,66 @@
+/** The table of `workers` and `status`: a row for each pool, and below it one for each of its workers if it has several. */
+import { failingText, isFlagged } from "../../src/api/failing-worker.ts";
+import type { WorkerView } from "../../src/api/workers.ts";
+import { byPool, slotUse } from "../../src/state-machine/pools.ts";
+import { printable } from "../../src/telemetry/printable.ts";
+import { table } from "../terminal/output.ts";
+
+function stateOf(worker: WorkerView): string {
+  const { state, draining, paused } = worker;
+  return [state, isFlagged(worker) && "failing", draining && "draining", paused && "paused"]
+    .filter(Boolean)
+    .join(", ");
+}
+
+/** Leases that are prefetched or being delivered follow a plus sign. */
+function slotsOf(workers: readonly WorkerView[]): string {
+  let [all, used, more] = [0, 0, 0];
+  for (const worker of workers) {
+    const { busy, slots } = slotUse(worker, worker.leases.length);
+    all += slots;
+    used += busy;
+    more += worker.leases.length - busy;
+  }
+  return more > 0 ? `${used}/${all}+${more}` : `${used}/${all}`;
+}
+
+function rowOf(name: string, worker: WorkerView): readonly string[] {
+  const { circuits, labels, registered_at } = worker;
+  const gpus = labels.gpu_devices === undefined ? "" : ` on GPU ${labels.gpu_devices}`;
+  return [name, stateOf(worker), slotsOf([worker]), circuits.join(",") + gpus, registered_at];
+}
+
+function poolRows([pool_id, workers]: readonly [
+  string,
+  readonly WorkerView[],
+]): readonly (readonly string[])[] {
+  if (workers.length === 1) return workers.map((worker) => rowOf(worker.worker_id, worker));
+  // A dead worker of a living pool is left from a command that the pool no longer has.
+  const living = workers.filter(({ state }) => state !== "dead");
+  const counted = living.length > 0 ? living : workers;
+  const states = [...new Set(counted.flatMap((worker) => stateOf(worker).split(", ")))];
+  return [
+    [pool_id, states.join(", "), slotsOf(counted)],
+    ...workers.map((worker, nth) =>
+      rowOf(`${nth === workers.length - 1 ? "└" : "├"} ${worker.worker_id}`, worker),
+    ),
+  ];
+}
+
+function reasonsOf({ worker_id, circuits, problems = [], failing }: WorkerView): readonly string[] {
+  const reasons = problems.map(({ circuit, reason }) => {
+    if (circuit !== undefined) return `${worker_id} takes no tasks of ${circuit}: ${reason}`;
+    return `${worker_id}${circuits.length === 0 ? " takes no tasks" : ""}: ${reason}`;
+  });
+  return failing === undefined ? reasons : [...reasons, `${worker_id}: ${failingText(failing)}`];
+}
+
+export function workerTable(workers: readonly WorkerView[]): string {
+  const rows = [...byPool(workers)].flatMap(poolRows);
+  const listed = table([["POOL", "STATE", "SLOTS", "CIRCUITS", "SINCE"], ...rows]);
+  const reasons =
+    workers.length === 0
+      ? ["No pool is connected, or this token may not see it."]
+      : workers.flatMap(reasonsOf).map(printable);
+  return reasons.length === 0 ? listed : [listed, "", ...reasons].join("\n");
+}

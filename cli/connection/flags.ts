@@ -1,0 +1,86 @@
+/** Flags that several commands have, and parsers of values. A parser throws a {@link UsageProblem}. */
+import { existsSync } from "node:fs";
+import { join } from "node:path";
+import type { Command } from "commander";
+import { addresses } from "../../process/addresses.ts";
+import { UsageProblem } from "../../process/problem.ts";
+import { REPLICA_COUNTS, type ReplicaCount } from "../local-cluster/layout.ts";
+import { PATHS } from "../system/paths.ts";
+
+/** Selects a local cluster. */
+export interface ClusterChoice {
+  /** The number of replicas selects a cluster if several are running. */
+  readonly replicas: ReplicaCount | undefined;
+  /** Directory of the state of all local clusters; `.troika` in the project if absent. */
+  readonly state: string | undefined;
+}
+
+/** {@link withTarget} adds these flags. */
+export interface TargetFlags extends ClusterChoice {
+  readonly url: string | undefined;
+  readonly json: boolean;
+}
+
+export const PORT_MAX = 65_500;
+export const TARGET_HEADING = "Cluster options:";
+const TIMEOUT_S = 120;
+const TIMEOUT_S_MAX = 86_400;
+
+export function wholeNumber(flag: string, min: number, max: number): (text: string) => number {
+  return (text) => {
+    const value = Number(text);
+    if (/^-?\d+$/.test(text) && value >= min && value <= max) return value;
+    throw new UsageProblem(`--${flag} is "${text}", but it must be a whole number from ${min} to ${max}.`);
+  };
+}
+
+export function replicaCount(text: string): ReplicaCount {
+  const found = REPLICA_COUNTS.find((count) => String(count) === text);
+  if (found === undefined) throw new UsageProblem(`--replicas is "${text}", but it must be 1, 3, 5 or 7.`);
+  return found;
+}
+
+/** Collects the values of a flag that may be given several times. */
+export function repeated(text: string, earlier: readonly string[] = []): readonly string[] {
+  return [...earlier, text];
+}
+
+export function required(value: string | undefined, what: string): string {
+  if (value === undefined) throw new UsageProblem(`The ${what} is missing.`);
+  return value;
+}
+
+/** Adds the flags of {@link ClusterChoice}. */
+export function withChoice(command: Command): Command {
+  return command
+    .option("--replicas <n>", "which local cluster, if several are running", replicaCount)
+    .option("--state <dir>", "directory of the local clusters (default: .troika)");
+}
+
+/** Adds {@link TargetFlags}, for a command that works with any cluster. */
+export function withTarget(command: Command): Command {
+  command
+    .optionsGroup(TARGET_HEADING)
+    .option(
+      "--url <url>",
+      "addresses, separated by commas (default: TROIKA_URL, else the local cluster)",
+      (text) => addresses("--url", text).join(","),
+    )
+    .option("--json", "print JSON")
+    .hook("preAction", async (_, called) => {
+      // Only root sees this file.
+      if (!existsSync(join(PATHS.admin, "url"))) return;
+      (await import("./default-target.ts")).defaultToServer(PATHS.admin, called.opts());
+    });
+  return withChoice(command).optionsGroup("Options:");
+}
+
+/** Adds `timeout`, in seconds. */
+export function withTimeout(command: Command, what = "the result of an accepted task"): Command {
+  return command.option(
+    "--timeout <seconds>",
+    `how long to wait for ${what}`,
+    wholeNumber("timeout", 1, TIMEOUT_S_MAX),
+    TIMEOUT_S,
+  );
+}

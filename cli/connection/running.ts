@@ -1,0 +1,58 @@
+/** Finds the running local cluster. */
+import { existsSync, readdirSync, readFileSync } from "node:fs";
+import { join } from "node:path";
+import { getCACertificates, setDefaultCACertificates } from "node:tls";
+import { type Running, runningCluster } from "../../process/lock.ts";
+import { Problem } from "../../process/problem.ts";
+import { isLoopback } from "../../src/api/loopback.ts";
+import type { ReplicaCount } from "../local-cluster/layout.ts";
+import { isForeignToRoot } from "../system/ownership.ts";
+
+function clustersIn(stateRoot: string): readonly { readonly name: string; readonly running: Running }[] {
+  const names = existsSync(stateRoot) && !isForeignToRoot(stateRoot) ? readdirSync(stateRoot) : [];
+  return names.flatMap((name) => {
+    // Another user could lead root's commands, with their secrets, to any address.
+    if (isForeignToRoot(join(stateRoot, name, "lock.json"))) return [];
+    const running = runningCluster(join(stateRoot, name));
+    return running === undefined ? [] : [{ name, running }];
+  });
+}
+
+export function localClusters(stateRoot: string): readonly Running[] {
+  return clustersIn(stateRoot).map(({ running }) => running);
+}
+
+/** Makes this process trust the certificate of the cluster, if it has one. */
+export function trusted(cluster: Running): Running {
+  if (cluster.certificate !== undefined)
+    setDefaultCACertificates([...getCACertificates("default"), readFileSync(cluster.certificate, "utf8")]);
+  return cluster;
+}
+
+/** The local cluster whose router has one of these addresses. */
+export function runningAt(stateRoot: string, urls: readonly string[]): Running | undefined {
+  const local = urls.map((url) => new URL(url)).filter(({ hostname }) => isLoopback(hostname));
+  const found = clustersIn(stateRoot).find(({ running }) => {
+    const router = new URL(running.router_url);
+    return local.some(({ protocol, port }) => router.protocol === protocol && router.port === port);
+  });
+  return found?.running;
+}
+
+/** @throws {Problem} if no cluster is running, or several are and `replicas` does not select one */
+export function requireRunning(stateRoot: string, replicas: ReplicaCount | undefined): Running {
+  const running = clustersIn(stateRoot)
+    .filter(({ name }) => replicas === undefined || Number.parseInt(name, 10) === replicas)
+    .map((found) => found.running);
+  const [only] = running;
+  if (only === undefined) {
+    const which = replicas === undefined ? "" : ` with --replicas ${replicas}`;
+    throw new Problem(`No local cluster is running${which}: start one with \`npm start\`.`);
+  }
+  if (running.length > 1) {
+    throw new Problem(
+      `Several local clusters are running: select one with --replicas ${running.map(({ members }) => members.length).join(" or ")}.`,
+    );
+  }
+  return trusted(only);
+}

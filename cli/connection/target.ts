@@ -1,0 +1,99 @@
+/** The coordinator that a command uses: `--url`, `TROIKA_URL`, or else the running local cluster. */
+
+import { addresses } from "../../process/addresses.ts";
+import { Problem } from "../../process/problem.ts";
+import { type Client, ClientError, type ClientOptions, createClient } from "../../src/client/index.ts";
+import { clusterFetch } from "../../src/client/node-fetch.ts";
+import { printable } from "../../src/telemetry/printable.ts";
+import { tokenFile } from "../../worker-sim/pool/token-file.ts";
+import { stateRootOf } from "../system/directories.ts";
+import { warn } from "../terminal/output.ts";
+import type { ClusterChoice } from "./flags.ts";
+import { requireRunning } from "./running.ts";
+
+export interface Target extends ClusterChoice {
+  readonly url: string | undefined;
+  /** Gets each answer, whose headers the client does not return. Answers to the client's own probes are among them. */
+  readonly onAnswer?: (url: URL, answer: Response) => void;
+}
+
+/** Returns the addresses, separated by commas, or undefined for the running local cluster. */
+export function urlOf({ url }: Target): string | undefined {
+  if (url !== undefined) return url;
+  const { TROIKA_URL } = process.env;
+  return TROIKA_URL ? addresses("TROIKA_URL", TROIKA_URL).join(",") : undefined;
+}
+
+/** Each warning is shown once, because many inputs can cause the same one. */
+const warned = new Set<string>();
+
+/** @param shown the text with more details than the cluster's */
+export function warnOnce(text: string, shown = text): void {
+  if (!warned.has(text)) warn(shown);
+  warned.add(text);
+}
+
+/** Prints the warnings in answers to POST. In other answers, `warnings` describes a circuit or the cluster, and their commands show it. */
+async function printWarnings(response: Response): Promise<void> {
+  const body = await response
+    .clone()
+    .json()
+    .catch(() => undefined);
+  const { warnings } = (body ?? {}) as { readonly warnings?: unknown };
+  for (const text of Array.isArray(warnings) ? warnings.map(String) : []) warnOnce(text);
+}
+
+/** The message of the client's error, with what the user of a command can do about it. */
+export function explained({ code, message }: ClientError): string {
+  if (code !== "unauthorized") return printable(message);
+  const variable = ["TROIKA_TOKEN_FILE", "TROIKA_TOKEN"].find((name) => process.env[name]);
+  return variable
+    ? `${printable(message)}: check ${variable}`
+    : "the cluster needs a token: set TROIKA_TOKEN";
+}
+
+/** Each token file is opened once, because it may be a pipe. */
+const tokenFiles = new Map<string, () => string>();
+
+/** The token comes only from the environment, because arguments are visible in the process list. */
+export function currentToken(): string | undefined {
+  const { TROIKA_TOKEN, TROIKA_TOKEN_FILE: path } = process.env;
+  if (!path) return TROIKA_TOKEN || undefined;
+  const read = tokenFiles.get(path) ?? tokenFile(path);
+  tokenFiles.set(path, read);
+  return read();
+}
+
+export function urlsOf(target: Target): readonly string[] {
+  return (urlOf(target) ?? requireRunning(stateRootOf(target), target.replicas).router_url).split(",");
+}
+
+export function clientOptions(target: Target, retry_for_ms?: number): ClientOptions {
+  const url = urlsOf(target).join(",");
+  const token = currentToken();
+  return {
+    url,
+    fetch: clusterFetch(async (address, response, init) => {
+      if (init?.method === "POST") await printWarnings(response);
+      target.onAnswer?.(new URL(address), response);
+    }),
+    ...(token === undefined ? {} : { token: () => currentToken() ?? token }),
+    ...(retry_for_ms === undefined ? {} : { retry_for_ms }),
+  };
+}
+
+export function clientFor(target: Target, retry_for_ms?: number): Client {
+  return createClient(clientOptions(target, retry_for_ms));
+}
+
+/** Turns an error of the client or of the file system into the error message of a command. */
+export async function orProblem<Result>(what: string, call: Promise<Result>): Promise<Result> {
+  try {
+    return await call;
+  } catch (error) {
+    if (error instanceof Error && "syscall" in error) throw new Problem(`${what}: ${error.message}.`);
+    if (!(error instanceof ClientError)) throw error;
+    const id = error.request_id === undefined ? "" : `, request ${error.request_id}`;
+    throw new Problem(`${what}: ${explained(error)} (${error.code}${id}).`);
+  }
+}

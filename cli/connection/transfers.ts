@@ -1,0 +1,54 @@
+/** Files on the command line: `name=PATH`, and uploads and downloads that show their progress. */
+import { statSync } from "node:fs";
+import { homedir } from "node:os";
+import { InvalidArgumentError } from "commander";
+import { Problem } from "../../process/problem.ts";
+import { type Client, ClientError, type StoredFile, type UploadOptions } from "../../src/client/index.ts";
+import { FILE_NAME } from "../../src/proofs/systems/fields.ts";
+import { reportingTo, withProgress } from "../terminal/progress.ts";
+import { orProblem } from "./target.ts";
+import { noteUpload } from "./uploads.ts";
+
+export type NamedPaths = Readonly<Record<string, string>>;
+
+/** Parses one `name=PATH` of a flag that can be repeated. A wrong path is refused before any other file is uploaded. */
+export function namedPath(text: string, before: NamedPaths = {}): NamedPaths {
+  const [, name = "", given = ""] = /^([^=]*)=(.+)$/s.exec(text) ?? [];
+  if (!FILE_NAME.test(name))
+    throw new InvalidArgumentError(
+      "It must be name=PATH, with a name of lower-case letters, digits, - or _.",
+    );
+  if (Object.hasOwn(before, name)) throw new InvalidArgumentError(`The name ${name} is given twice.`);
+  // Most shells leave a tilde after "=" as it is.
+  const path = given.replace(/^~(?=\/)/, homedir);
+  if (statSync(path, { throwIfNoEntry: false })?.isFile() !== true)
+    throw new InvalidArgumentError("There is no regular file with this path.");
+  return { ...before, [name]: path };
+}
+
+/** A file on this machine cannot be read or written. */
+export class DiskProblem extends Problem {}
+
+/** @throws {ClientError} or a {@link DiskProblem} */
+export async function transfer(
+  path: string,
+  work: (options: UploadOptions) => Promise<StoredFile>,
+): Promise<StoredFile> {
+  try {
+    const file = await withProgress(path, (report) => work({ keep_ms: 0, ...reportingTo(report) }));
+    noteUpload(file.file_id);
+    return file;
+  } catch (error) {
+    throw error instanceof ClientError ? error : new DiskProblem(`${path}: ${(error as Error).message}.`);
+  }
+}
+
+export async function uploadAll(client: Client, paths: NamedPaths): Promise<Record<string, StoredFile>> {
+  const files: Record<string, StoredFile> = {};
+  for (const [name, path] of Object.entries(paths))
+    files[name] = await orProblem(
+      `${path} cannot be uploaded`,
+      transfer(path, (options) => client.files.upload(path, options)),
+    );
+  return files;
+}

@@ -1,0 +1,157 @@
+/**
+ * Which Worker `wrangler deploy` would change. Wrangler takes the file from a search of all parent folders, and the environment and the
+ * name from flags, variables and `.env` files. The file is always named, and the rest is read here as wrangler reads it, so that the
+ * checks and the upload concern the same Worker.
+ */
+import { resolve } from "node:path";
+import type { Unstable_Config as Config, Unstable_RawConfig as RawConfig } from "wrangler";
+import { Problem, UsageProblem } from "../../process/problem.ts";
+import { prepareProject } from "../project/wrangler.ts";
+
+/** Workers Builds sets the last two. With the first of them, wrangler renames every upload. */
+const VARIABLES = ["CLOUDFLARE_ENV", "WRANGLER_CI_OVERRIDE_NAME", "WRANGLER_CI_MATCH_TAG"] as const;
+const FLAGS = [
+  "config",
+  "cwd",
+  "env",
+  "env-file",
+  "name",
+  "profile",
+  "secrets-file",
+  "var",
+  "dispatch-namespace",
+] as const;
+type Flag = (typeof FLAGS)[number];
+type Flags = Partial<Record<Flag, string[]>>;
+type Variables = Partial<Record<(typeof VARIABLES)[number], string>>;
+const LISTS: readonly Flag[] = ["env-file", "var"];
+const ALIASES: Readonly<Record<string, Flag>> = { c: "config", e: "env" };
+
+export interface DeployTarget {
+  /** The absolute path of the configuration. */
+  readonly path: string;
+  readonly config: Config;
+  readonly raw: RawConfig;
+  /** The variables of the configuration and of `--var`. */
+  readonly vars: Readonly<Record<string, unknown>>;
+  readonly environment: string | undefined;
+  /** The name under which wrangler uploads. */
+  readonly script: string;
+  /** Workers Builds has replaced the name that the user chose. */
+  readonly is_renamed: boolean;
+  readonly secrets_file: string | undefined;
+  /** The flags with which other commands of wrangler use the same configuration and account. */
+  readonly account: readonly string[];
+  /** The arguments for `wrangler deploy`, without `--config`. */
+  readonly args: readonly string[];
+}
+
+/** Takes out the flags that choose the Worker. Wrangler also accepts `--e`, `-e=x` and `--envFile a b`. */
+function splitFlags(args: readonly string[]): { readonly flags: Flags; readonly rest: readonly string[] } {
+  const [unread, rest, flags]: [string[], string[], Flags] = [[...args], [], {}];
+  for (let arg = unread.shift(); arg !== undefined; arg = unread.shift()) {
+    if (/^-(?:[ce][^=]|[a-z]+[ce]\b)|^--$/.test(arg))
+      throw new UsageProblem(`"${arg}" is ambiguous: write each flag in full, like --env staging.`);
+    const [, written = "", inline] = /^--?([\w-]+)(?:=(.*))?$/s.exec(arg) ?? [];
+    const name = ALIASES[written] ?? written.replaceAll(/[A-Z]/g, (letter) => `-${letter.toLowerCase()}`);
+    const flag = FLAGS.find((known) => known === name);
+    if (flag === undefined) {
+      rest.push(arg);
+      continue;
+    }
+    const isList = LISTS.includes(flag);
+    const values = inline === undefined ? [] : [inline];
+    while ((isList || values.length === 0) && unread[0]?.startsWith("-") === false)
+      values.push(...unread.splice(0, 1));
+    if (values.length === 0) throw new UsageProblem(`--${flag} needs a value.`);
+    if (!isList && flag in flags) throw new UsageProblem(`--${flag} is given twice.`);
+    flags[flag] = [...(flags[flag] ?? []), ...values];
+  }
+  return { flags, rest };
+}
+
+/** Wrangler loads `.env` files into its own environment. Only its function for local secrets exposes that loader. */
+async function variablesIn(folder: string, flags: Flags): Promise<Variables> {
+  const { unstable_getVarsForDev } = await import("wrangler");
+  const stems = [".env", ...(flags.env ?? []).map((name) => `.env.${name}`)];
+  const files = (flags["env-file"] ?? stems.flatMap((stem) => [stem, `${stem}.local`])).map((file) =>
+    resolve(folder, file),
+  );
+  const { env } = process;
+  process.env = { ...env, CLOUDFLARE_LOAD_DEV_VARS_FROM_DOT_ENV: "true" };
+  try {
+    const found = unstable_getVarsForDev(undefined, files, {}, undefined, true, { required: [...VARIABLES] });
+    return Object.fromEntries(Object.entries(found).map(([name, { value }]) => [name, value]));
+  } finally {
+    process.env = env;
+  }
+}
+
+/** A rolling deployment gives each script its name and its configuration, so nothing else may choose them. */
+function requireOwnNames(flags: Flags, variables: Variables): void {
+  if ((flags.config ?? flags.env ?? flags.name) !== undefined)
+    throw new UsageProblem("--rolling works only with wrangler.toml, without --config, --env and --name.");
+  const set = VARIABLES.find((name) => variables[name]);
+  if (set === undefined) return;
+  const remedy =
+    set === "CLOUDFLARE_ENV"
+      ? "remove it from the environment and from .env files"
+      : "Workers Builds deploys only one Worker, so deploy from another CI system or from your machine";
+  throw new Problem(
+    `Nothing was deployed, because --rolling names its scripts itself, and ${set} is set: ${remedy}.`,
+  );
+}
+
+async function read(path: string, env = ""): Promise<Pick<DeployTarget, "config" | "raw">> {
+  const { experimental_readRawConfig, unstable_readConfig } = await import("wrangler");
+  try {
+    const config = unstable_readConfig({ config: path, env }, { hideWarnings: true });
+    return { config, raw: experimental_readRawConfig({ config: path }).rawConfig };
+  } catch (error) {
+    throw new Problem(`wrangler cannot use ${path}: ${(error as Error).message}`);
+  }
+}
+
+/** @param root the folder in which wrangler is started */
+export async function deployTarget(
+  root: string,
+  given: readonly string[],
+  rolling: boolean,
+): Promise<DeployTarget> {
+  const { flags, rest } = splitFlags(given);
+  if (flags["dispatch-namespace"])
+    throw new UsageProblem(
+      "--dispatch-namespace is not supported, because a cluster there cannot be checked.",
+    );
+  const folder = resolve(root, ...(flags.cwd ?? []));
+  const variables = await variablesIn(folder, flags);
+  if (rolling) requireOwnNames(flags, variables);
+  const path = flags.config
+    ? resolve(flags.cwd ? folder : ".", ...flags.config)
+    : await prepareProject(folder);
+  const environment = (flags.env?.[0] ?? variables.CLOUDFLARE_ENV) || undefined;
+  const { config, raw } = await read(path, environment);
+  const source = environment === undefined ? path : `the environment ${environment} of ${path}`;
+  if (!config.durable_objects.bindings.some(({ name }: { readonly name: string }) => name === "REPLICA"))
+    throw new Problem(`Nothing was deployed, because ${source} is not Troika's: it has no binding REPLICA.`);
+  const chosen = flags.name?.[0] ?? config.name ?? (rolling ? "troika" : undefined);
+  const script = variables.WRANGLER_CI_OVERRIDE_NAME ?? chosen;
+  if (!script) throw new Problem(`Nothing was deployed, because the Worker of ${source} has no name.`);
+  const written = (names: readonly Flag[]): readonly string[] =>
+    names.flatMap((name) => (flags[name] ?? []).flatMap((value) => [`--${name}`, value]));
+  const pairs = (flags.var ?? [])
+    .map((pair) => pair.split(":"))
+    .map(([name, ...value]) => [name, value.join(":")]);
+  return {
+    path,
+    config,
+    raw,
+    vars: { ...config.vars, ...Object.fromEntries(pairs) },
+    environment,
+    script,
+    is_renamed: script !== chosen,
+    secrets_file: flags["secrets-file"] && resolve(folder, ...flags["secrets-file"]),
+    account: ["--config", path, ...written(["cwd", "env", "env-file", "profile"])],
+    args: [...rest, ...written(FLAGS.filter((name) => name !== "config"))],
+  };
+}

@@ -1,0 +1,121 @@
+/**
+ * Checks before a deployment that the new code can read the data of the running cluster. Otherwise the replicas would not start,
+ * and the whole cluster would stop within minutes.
+ */
+
+import { Problem } from "../../process/problem.ts";
+import type { Status } from "../../src/api/cluster.ts";
+import type { ClusterView } from "../../src/api/members.ts";
+import { ClientError, createClient } from "../../src/client/index.ts";
+import { VERSIONS } from "../../src/protocol/versions.ts";
+import { RULES_VERSION } from "../../src/state-machine/rules.ts";
+import { orProblem } from "../connection/target.ts";
+
+export const SKIP_FLAG = "--skip-version-check";
+/** Flag of wrangler that updates all replicas at the same time. */
+const AT_ONCE = "--durable-objects-code-update-mode immediate";
+const TIMEOUT_MS = 5_000;
+
+export type RunningVersions = Status["versions"];
+type Route = string | { readonly pattern: string };
+
+const MOVE =
+  "export the data from the running cluster, deploy this code with another CLUSTER_ID, and import the data there (docs/operations.md, Backup and restore)";
+const OLD_CHECKOUT = "this checkout is older than the running code; deploy a newer version";
+
+/** The address of the deployment, from `TROIKA_URL` or else from the routes in wrangler's configuration. */
+export function addressOf(url: string | undefined, routes: readonly Route[]): string | undefined {
+  if (url) return url;
+  const hosts = routes.flatMap((route) => {
+    const pattern = typeof route === "string" ? route : route.pattern;
+    return /^(?:https?:\/\/)?([\w.-]+)(?:\/\*?)?$/.exec(pattern)?.[1] ?? [];
+  });
+  return hosts[0] && `https://${hosts[0]}`;
+}
+
+/** The reason why this code cannot replace the running code; undefined if it can. */
+export function obstacleTo(running: RunningVersions, atOnce: boolean): string | undefined {
+  for (const kind of ["tables", "log", "messages"] as const) {
+    const { oldest, newest } = VERSIONS[kind];
+    const version = running[kind];
+    if (version >= oldest && version <= newest) continue;
+    const found = `the version of its ${kind} is ${version}, and this code supports ${oldest} to ${newest}`;
+    if (kind !== "messages") return `${found}: ${version < oldest ? MOVE : OLD_CHECKOUT}`;
+    if (!atOnce)
+      return `${found}, so old and new replicas cannot work together: update all replicas at the same time with ${AT_ONCE}`;
+  }
+  if (running.rules <= RULES_VERSION) return undefined;
+  return `the version of its rules is ${running.rules}, and this code supports up to ${RULES_VERSION}: ${OLD_CHECKOUT}`;
+}
+
+type Members = ClusterView["members"];
+
+/** @throws {Problem} if the replicas are in several scripts. A deployment of one of them alone would separate it from the others */
+function requireOneScript(url: string, members: Members): void {
+  if (members.every(({ address }) => (address ?? "REPLICA") === "REPLICA")) return;
+  throw new Problem(
+    `Nothing was deployed, because the replicas of the cluster at ${url} are in several scripts, and they would lose each other: add --rolling.`,
+  );
+}
+
+/**
+ * Checks the scripts of a cluster whose versions are not compared. There may be no cluster at `url` yet, or it may not answer.
+ * @throws {Problem} if this deployment would separate the replicas
+ */
+export async function checkScripts(url: string, token = ""): Promise<void> {
+  const client = createClient({ url, retry_for_ms: 0, ...(token === "" ? {} : { token }) });
+  try {
+    requireOneScript(url, (await client.cluster.get()).members);
+  } catch (error) {
+    if (!(error instanceof ClientError)) throw error;
+    if (error.code !== "unauthorized") return;
+    throw new Problem(
+      `Nothing was deployed, because there is a cluster at ${url}, and it tells only callers with a token whether its replicas are in several scripts: set TROIKA_TOKEN.`,
+    );
+  }
+}
+
+interface Deployment {
+  /** Arguments for wrangler. */
+  readonly args: readonly string[];
+  /** Whether the deployment gives each replica a script of its own. */
+  readonly rolling: boolean;
+}
+
+/**
+ * Compares the versions of all replicas with this code. Returns the result as a sentence.
+ *
+ * @throws {Problem} if this code cannot replace the running code, or if the versions cannot be read
+ */
+export async function checkRunning(
+  url: string,
+  token = "",
+  { args, rolling }: Deployment = { args: [], rolling: false },
+): Promise<string> {
+  const client = createClient({ url, retry_for_ms: TIMEOUT_MS, ...(token === "" ? {} : { token }) });
+  const asking = `Nothing was deployed, because the versions of the cluster at ${url} could not be read (${SKIP_FLAG} skips this check)`;
+  const { members } = await orProblem(asking, client.cluster.get());
+  if (!rolling) requireOneScript(url, members);
+  const answers = await Promise.allSettled(members.map(({ node_id }) => client.status(node_id)));
+  const statuses = answers.flatMap((answer) => (answer.status === "fulfilled" ? answer.value : []));
+  if (statuses.length === 0) throw new Problem(`${asking}: no replica answers.`);
+  // A minority may have missed the entry that raised the version of the rules.
+  const voters = members.filter(({ role }) => role !== "learner").map(({ node_id }) => node_id);
+  const answered = voters.filter((voter) => statuses.some(({ node_id }) => node_id === voter));
+  if (2 * answered.length <= voters.length)
+    throw new Problem(`${asking}: only ${answered.length} of ${voters.length} voters answered.`);
+  for (const { node_id, versions } of statuses) {
+    // Older code does not report its versions.
+    if ((versions as RunningVersions | undefined) === undefined)
+      throw new Problem(
+        `${asking}: the code of ${node_id} does not report them. If it is from commit d266651 (22 November 2026) or later, ` +
+          `add ${SKIP_FLAG}. If it is older, ${MOVE}.`,
+      );
+    const obstacle = obstacleTo(versions, args.join(" ").includes(AT_ONCE));
+    if (obstacle !== undefined)
+      throw new Problem(
+        `Nothing was deployed, because this code cannot replace the code of ${node_id} at ${url}: ${obstacle}.`,
+      );
+  }
+  return `This code is compatible with the cluster at ${url}: ${statuses.length} of ${members.length} replicas were checked.`;
+}

@@ -1,0 +1,75 @@
+/** Reads the settings of a host from `host.json`, which `troika hosts init` writes. */
+import { existsSync } from "node:fs";
+import { join } from "node:path";
+import { z } from "zod";
+import { readJson } from "../../process/files/read-json.ts";
+import { Problem } from "../../process/problem.ts";
+import { isLoopback } from "../../src/api/loopback.ts";
+
+const address = z.url({ protocol: /^https?$/ });
+
+const settings = z.object({
+  v: z.literal(1),
+  replica: z.string(),
+  cluster_id: z.string(),
+  /** Where clients and workers reach this host. */
+  public: address,
+  /** Further names and addresses by which clients know the cluster. The certificate covers them. */
+  public_names: z.array(z.string()).readonly().optional(),
+  /** Where the hosts reach each other. */
+  peers: z.record(z.string(), address),
+  /** Where all replicas are until they have moved to the hosts. */
+  from: address.optional(),
+  keys: z.record(z.string(), z.string()),
+});
+
+export type HostSettings = z.output<typeof settings>;
+
+/** The host shows this certificate in `tls` to other hosts, and also to clients if there is no {@link PUBLIC_CERTIFICATE}. */
+export const HOST_CERTIFICATE = { key: "host.key", certificate: "host.pem" } as const;
+/** The operator can put a certificate that clients already trust into `tls` under these names. */
+export const PUBLIC_CERTIFICATE = { key: "public.key", certificate: "public.pem" } as const;
+
+/** @throws {Problem} */
+export function readSettings(directory: string): HostSettings {
+  const path = join(directory, "host.json");
+  if (!existsSync(path))
+    throw new Problem(
+      `${directory} is not the directory of a host: \`npm run troika -- hosts init\` creates one.`,
+    );
+  const result = settings.safeParse(readJson(path));
+  if (!result.success) throw new Problem(`${path} is wrong: ${z.prettifyError(result.error)}`);
+  for (const url of [result.data.public, ...Object.values(result.data.peers)]) requireSafe(url);
+  return result.data;
+}
+
+/** Variables of docs/reference/configuration.md, among them the tokens. */
+export function readVariables(path: string): Readonly<Record<string, string>> {
+  if (!existsSync(path)) return {};
+  const result = z.record(z.string(), z.string()).safeParse(readJson(path));
+  if (result.success) return result.data;
+  const names = result.error.issues.flatMap((issue) => issue.path.map(String));
+  throw new Problem(
+    names.length === 0
+      ? `${path} must have a JSON object, like {"LEASE_MS": "30000"}.`
+      : `In ${path}, the value of ${names.join(" and of ")} must be a string in double quotes.`,
+  );
+}
+
+/**
+ * Says what follows from having no tokens.
+ * @param urls the addresses of the host
+ */
+export function noTokensWarning(urls: readonly string[]): string {
+  const consequence = urls.every((url) => isLoopback(new URL(url).hostname))
+    ? "every user and program on this machine can read and change all data"
+    : "all requests are refused";
+  return `there are no tokens, so ${consequence}: see docs/hosts.md#write-a-directory-for-each-host`;
+}
+
+/** Without TLS, keys and tokens would be readable on the way. */
+export function requireSafe(url: string): void {
+  const { protocol, hostname } = new URL(url);
+  if (protocol === "https:" || isLoopback(hostname)) return;
+  throw new Problem(`${url} must begin with https://: only addresses of this machine may do without TLS.`);
+}

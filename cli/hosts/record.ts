@@ -1,0 +1,46 @@
+/** What `hosts install` remembers between its runs. The file lies in root's folder of `hosts init`, where no service can change it. */
+import { existsSync } from "node:fs";
+import { join } from "node:path";
+import { z } from "zod";
+import { readJson } from "../../process/files/read-json.ts";
+import { Problem } from "../../process/problem.ts";
+import { writePrivate } from "../install/machine.ts";
+import { pathsIn } from "../system/paths.ts";
+
+const FILE = "installation.json";
+
+const record = z.looseObject({
+  /** It is set once the host's directory is complete. From then on, that directory has the only file of tokens. */
+  host: z.object({ directory: z.string(), replica: z.string() }).optional(),
+  backup: z.object({ folder: z.string(), mount: z.string() }).optional(),
+  restore: z
+    .object({
+      folder: z.string(),
+      export_id: z.string(),
+      old_urls: z.array(z.string()),
+      is_imported: z.boolean(),
+    })
+    .optional(),
+});
+
+export type InstallRecord = z.output<typeof record>;
+
+export function readRecord(hosts: string): InstallRecord | undefined {
+  const path = join(hosts, FILE);
+  if (!existsSync(path)) return undefined;
+  const result = record.safeParse(readJson(path));
+  if (!result.success) throw new Problem(`${path} is wrong: ${z.prettifyError(result.error)}`);
+  return result.data;
+}
+
+/** Returns undefined for a copy of root's folder, which is an ordinary folder of `hosts init`. */
+export function installedHost(hosts: string): InstallRecord["host"] {
+  const host = readRecord(hosts)?.host;
+  return host?.directory === pathsIn(join(hosts, "../../..")).host ? host : undefined;
+}
+
+export const jsonText = (value: unknown): string => `${JSON.stringify(value, undefined, 2)}\n`;
+
+export function updateRecord(hosts: string, changes: InstallRecord): Promise<void> {
+  return writePrivate(hosts, { [FILE]: jsonText({ ...readRecord(hosts), ...changes }) });
+}

@@ -1,0 +1,66 @@
+/** `npm start -- --apart`: runs each replica of a local cluster in its own process. They reach each other as on several hosts. */
+import { randomBytes } from "node:crypto";
+import { join } from "node:path";
+import { sharedKey } from "../../src/config/shared-key.ts";
+import { startHost } from "../server/host-process.ts";
+import type { KeptRunning } from "../system/kept-running.ts";
+import { freePort } from "../system/ports.ts";
+import { writeWorker } from "../worker/worker.ts";
+import { HOST } from "./layout.ts";
+import { logOf } from "./logs.ts";
+import { localVariables, type RuntimeOptions } from "./runtime.ts";
+
+const GRACE_MS = 3_000;
+
+export interface SeparateProcesses extends Omit<KeptRunning, "ending" | "restart"> {
+  /** Ports of the routers, in the order of the replicas. */
+  readonly ports: readonly number[];
+}
+
+export async function startSeparateProcesses({
+  layout,
+  logs,
+  secrets,
+  say,
+}: Omit<RuntimeOptions, "port" | "config">): Promise<SeparateProcesses> {
+  const names = layout.members.map(({ name }) => name);
+  const url = async () => `http://${HOST}:${await freePort()}`;
+  const peers = Object.fromEntries(await Promise.all(names.map(async (name) => [name, await url()])));
+  const routers = await Promise.all(names.map(url));
+  const worker = join(layout.directory, "worker");
+  const wasm = await writeWorker(worker);
+  const key = randomBytes(32).toString("hex");
+  const hosts = names.map((replica, at) =>
+    startHost({
+      directory: join(layout.persistDirectory, replica),
+      settings: {
+        v: 1,
+        replica,
+        cluster_id: layout.clusterId,
+        public: routers[at] ?? "",
+        peers,
+        keys: Object.fromEntries(names.map((name) => [name, sharedKey(key, replica, name)])),
+      },
+      worker,
+      wasm,
+      variables: { ...localVariables(layout), ...secrets },
+      grace_ms: GRACE_MS,
+      attach({ stdout, stderr }) {
+        const log = (line: string) => (logOf(line) === "wrangler" ? replica : logOf(line));
+        logs.attach(stdout, log);
+        logs.attach(stderr, log);
+      },
+      say,
+    }),
+  );
+  return {
+    ports: routers.map((router) => Number(new URL(router).port)),
+    failed: Promise.race(hosts.map(({ failed }) => failed)),
+    async end() {
+      await Promise.all(hosts.map((host) => host.end()));
+    },
+    kill() {
+      for (const host of hosts) host.kill();
+    },
+  };
+}

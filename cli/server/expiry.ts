@@ -1,0 +1,28 @@
+/** Finds out when the certificates of a host expire. */
+import { X509Certificate } from "node:crypto";
+import { readText } from "../../process/files/read-json.ts";
+import { Problem } from "../../process/problem.ts";
+import { DAY_MS } from "../../src/config/variables.ts";
+
+const WARNING_MS = 30 * DAY_MS;
+
+/** Returns milliseconds since 1970. In a chain, the certificate that expires first counts. */
+export function expiryOf(path: string): number {
+  const chain = readText(path).match(/-----BEGIN CERTIFICATE-----[^-]*-----END CERTIFICATE-----/g) ?? [""];
+  try {
+    return Math.min(...chain.map((pem) => new X509Certificate(pem).validToDate.getTime()));
+  } catch {
+    throw new Problem(`${path} must have certificates in the format PEM.`);
+  }
+}
+
+/** A line for each of these files that has expired, or soon will. */
+export function expiryWarnings(paths: readonly string[], now = Date.now()): readonly string[] {
+  return paths.flatMap((path) => {
+    const end = expiryOf(path);
+    if (end > now + WARNING_MS) return [];
+    const day = new Date(end).toISOString().slice(0, 10);
+    const what = end > now ? `expires on ${day}` : `expired on ${day}, so connections that need it fail`;
+    return [`the certificate ${path} ${what}: see docs/hosts.md#certificates`];
+  });
+}

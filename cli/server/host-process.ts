@@ -1,0 +1,147 @@
+/** The workerd process of one host. It is started again when it ends by itself, or the clock is set back. */
+
+import { existsSync, mkdirSync, writeFileSync } from "node:fs";
+import { createRequire } from "node:module";
+import { isIP } from "node:net";
+import { join, relative } from "node:path";
+import type { Guarded } from "../../process/guarded.ts";
+import { Problem } from "../../process/problem.ts";
+import { isLoopback } from "../../src/api/loopback.ts";
+import { HOST_CERTIFICATE, type HostSettings, PUBLIC_CERTIFICATE } from "../host-settings/settings.ts";
+import { restartedByClock } from "../system/clock-watch.ts";
+import { type KeptRunning, keepRunning } from "../system/kept-running.ts";
+import { peersOf } from "../worker/scripts.ts";
+import { expiryOf } from "./expiry.ts";
+import { requireKeyPair } from "./key-pair.ts";
+import { type TlsFiles, type WorkerdSocket, workerdConfiguration } from "./workerd-configuration.ts";
+
+export interface HostOptions {
+  /** The host's directory. */
+  readonly directory: string;
+  readonly settings: HostSettings;
+  /** Directory of the built Worker. */
+  readonly worker: string;
+  readonly wasm: readonly string[];
+  readonly variables: Readonly<Record<string, string>>;
+  /** The folder into which `watchTokens` writes. Without it, the tokens are those of `variables`. */
+  readonly tokens?: string;
+}
+
+interface HostProcessOptions extends HostOptions {
+  /** The time between asking the process to end and killing it. */
+  readonly grace_ms: number;
+  readonly attach: (process: Guarded) => void;
+  readonly say: (line: string) => void;
+}
+
+/**
+ * The process listens on an IP address if the URL has one, and for `localhost` only on this machine, because the router may then trust
+ * requests without a token. For another name it listens on all addresses, which is `*`: the name may resolve to another address on
+ * this machine.
+ */
+export function listeningAt(url: string): { readonly host: string; readonly port: number } {
+  const { protocol, hostname, port } = new URL(url);
+  const isAddress = hostname.startsWith("[") || isIP(hostname) !== 0;
+  const host = isAddress ? hostname : isLoopback(hostname) ? "localhost" : "*";
+  return { host, port: Number(port || (protocol === "http:" ? "80" : "443")) };
+}
+
+function listeningAddress(url: string): string {
+  const { host, port } = listeningAt(url);
+  return `${host}:${port}`;
+}
+
+/** The certificates for connections between hosts. Undefined if all hosts are on this machine and use http. */
+function peerTls({ settings, directory, worker }: HostOptions): TlsFiles | undefined {
+  if (settings.peers[settings.replica]?.startsWith("https:") !== true) return undefined;
+  const path = (name: string) => relative(worker, join(directory, "tls", name));
+  return { key: path("host.key"), certificate: path("host.pem"), authority: path("ca.pem") };
+}
+
+function publicTls({ settings, directory, worker }: HostOptions): TlsFiles | undefined {
+  if (!settings.public.startsWith("https:")) return undefined;
+  const files = [PUBLIC_CERTIFICATE, HOST_CERTIFICATE].map(({ key, certificate }) => ({
+    key: join(directory, "tls", key),
+    certificate: join(directory, "tls", certificate),
+  }));
+  const { key, certificate } = files.find((pair) => Object.values(pair).every(existsSync)) ?? {};
+  if (key === undefined || certificate === undefined)
+    throw new Problem(`${directory}/tls has no certificate for ${settings.public}.`);
+  return { key: relative(worker, key), certificate: relative(worker, certificate) };
+}
+
+function socketsOf(options: HostOptions): readonly WorkerdSocket[] {
+  const { public: url, peers, replica } = options.settings;
+  const peerAddress = listeningAddress(peers[replica] ?? "");
+  return [
+    { name: "public", address: listeningAddress(url), tls: publicTls(options) },
+    { name: "peers", address: peerAddress, entrypoint: "PeerEntrance", tls: peerTls(options) },
+  ];
+}
+
+/** The paths of the certificates that the host shows or trusts. */
+export function certificatesOf(options: HostOptions): readonly string[] {
+  const used = socketsOf(options).flatMap(({ tls }) => [tls?.certificate ?? [], tls?.authority ?? []].flat());
+  return [...new Set(used)].map((path) => join(options.worker, path));
+}
+
+/** Returns when the host's first certificate expires, in seconds since 1970, or an empty text if it has none. */
+function certificateExpires(options: HostOptions): string {
+  const ends = certificatesOf(options).map(expiryOf);
+  return ends.length === 0 ? "" : String(Math.max(0, Math.floor(Math.min(...ends) / 1_000)));
+}
+
+/** The number of replicas that bootstrap the group. It is odd: with an even number of hosts, one was added later through the API. */
+function initialVoters(members: number): number {
+  return members % 2 === 0 ? members - 1 : members;
+}
+
+/** Returns the path of the file that workerd reads. */
+export function writeConfiguration(options: HostOptions): string {
+  const { directory, settings, worker, wasm, variables } = options;
+  const { replica, cluster_id, peers, keys, from } = settings;
+  const places = Object.entries(peers).map(([name, url]) => [name, from ?? url] as const);
+  const [storage, joined] = [join(directory, "storage"), join(directory, "joined")];
+  for (const folder of [storage, joined]) mkdirSync(folder, { recursive: true });
+  const path = join(worker, `${replica}.capnp`);
+  const configuration = workerdConfiguration({
+    sockets: socketsOf(options),
+    storage,
+    joined,
+    tokens: options.tokens,
+    wasm,
+    variables: {
+      REQUEST_LOG: "failed",
+      ...variables,
+      CLUSTER_ID: cluster_id,
+      REPLICAS: String(initialVoters(Object.keys(peers).length)),
+      HOST_REPLICA: replica,
+      HOST_URL: settings.public,
+      PEERS: peersOf(new Map(places)),
+      PEER_KEYS: peersOf(new Map(Object.entries(keys))),
+      CERTIFICATE_EXPIRES: certificateExpires(options),
+    },
+    hostNetwork: { tls: peerTls(options) },
+  });
+  writeFileSync(path, configuration, { mode: 0o600 });
+  return path;
+}
+
+export function startHost(options: HostProcessOptions): KeptRunning {
+  const { default: workerd } = createRequire(import.meta.url)("workerd") as { readonly default: string };
+  for (const { tls } of socketsOf(options))
+    if (tls) requireKeyPair(join(options.worker, tls.key), join(options.worker, tls.certificate));
+  const kept = keepRunning({
+    title: `workerd of ${options.settings.replica}`,
+    program: {
+      command: workerd,
+      args: ["serve", writeConfiguration(options)],
+      cwd: options.directory,
+      env: process.env,
+      grace_ms: options.grace_ms,
+    },
+    attach: options.attach,
+    say: options.say,
+  });
+  return restartedByClock(kept);
+}

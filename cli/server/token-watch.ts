@@ -1,0 +1,43 @@
+/** Passes the tokens of a host's `variables.json` on to its running router, so that a change of them needs no restart. */
+import { mkdirSync, renameSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { Problem } from "../../process/problem.ts";
+import { TOKENS_FILE } from "../../src/config/token-folder.ts";
+import { readVariables } from "../host-settings/settings.ts";
+import { readTokens } from "../tokens/secrets-file.ts";
+
+const POLL_MS = 500;
+
+/**
+ * Polls the file, because tools replace it in ways that end a watch on it. Returns the function that stops the polling.
+ * @param folder the router reads the tokens from it
+ */
+export function watchTokens(file: string, folder: string, say: (line: string) => void): () => void {
+  const path = join(folder, TOKENS_FILE);
+  let passed: string | undefined;
+  let trouble: string | undefined;
+  function pass(): void {
+    const tokens = readTokens(file, readVariables(file));
+    const text = JSON.stringify(tokens);
+    if (text === passed) return;
+    // Without tokens a host would serve every program on its machine.
+    if (passed !== undefined && tokens.length === 0) throw new Problem(`${file} has no tokens.`);
+    writeFileSync(`${path}.new`, text, { mode: 0o600 });
+    renameSync(`${path}.new`, path);
+    if (passed !== undefined) say(`the tokens of ${file} have changed, and ${tokens.length} are valid now`);
+    passed = text;
+  }
+  mkdirSync(folder, { recursive: true });
+  pass();
+  const timer = setInterval(() => {
+    try {
+      pass();
+      trouble = undefined;
+    } catch (error) {
+      const { message } = error as Error;
+      if (message !== trouble) say(`the tokens stay as they were: ${message}`);
+      trouble = message;
+    }
+  }, POLL_MS).unref();
+  return () => clearInterval(timer);
+}

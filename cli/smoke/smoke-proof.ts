@@ -1,0 +1,110 @@
+/** The step `proof` of `smoke`. It makes one proof, which may take hours, and reads it at every address. */
+import { randomBytes } from "node:crypto";
+import { Problem } from "../../process/problem.ts";
+import { listenForStop } from "../../process/stop-signal.ts";
+import type { Submission, TaskView } from "../../src/api/tasks.ts";
+import { type Client, ClientError, type StoredFile } from "../../src/client/index.ts";
+import { hasEnded } from "../../src/state-machine/task-status.ts";
+import { printable } from "../../src/telemetry/printable.ts";
+import { readInput } from "../circuits/input.ts";
+import { submitInput } from "../commands/submit.ts";
+import type { TaskFlags } from "../submit/request.ts";
+import type { SealFlags } from "../submit/sealing.ts";
+
+export interface ProofOptions extends Pick<TaskFlags, "file">, SealFlags {
+  readonly urls: readonly string[];
+  readonly circuit?: string;
+  /** JSON, `@file` or `-` for standard input. */
+  readonly input?: string;
+  /** Maximum time of each step that waits, for example for the proof. */
+  readonly timeout_ms: number;
+}
+
+const SAMPLE = "merkle";
+const INTERRUPTED = 130;
+
+async function submitSample(client: Client): Promise<Submission> {
+  const { workers } = await client.health();
+  if (workers.active === 0) {
+    throw new Problem(
+      "No worker is active, so no task can be proved: start one with `npm run troika -- pool`, with this TROIKA_URL and a TROIKA_TOKEN that has the role prover, or skip this step with --no-proof.",
+    );
+  }
+  return client.tasks.submit(SAMPLE, { leaves: [`0x${randomBytes(16).toString("hex")}`, "0x01"] });
+}
+
+function whyUnproved(
+  { task_id, status, error, waiting }: TaskView,
+  { circuit, timeout_ms }: ProofOptions,
+): string {
+  const cause = error === undefined ? "." : `: ${error}.`;
+  if (hasEnded(status)) return `Task ${task_id} is ${status}${cause}`;
+  const advice =
+    circuit === undefined && waiting?.for === "worker"
+      ? "Prove a circuit of your own with --circuit and --input."
+      : "To wait longer, raise --timeout.";
+  return [`Task ${task_id} is ${status} after ${timeout_ms / 1_000} s${cause}`, waiting?.reason, advice]
+    .filter(Boolean)
+    .join(" ");
+}
+
+/** Returns the task when it ends or the time is over, or else the reason why the wait has failed. */
+async function awaited(client: Client, task_id: string, timeout_ms: number): Promise<TaskView | string> {
+  const { signal, dispose } = listenForStop("smoke", () => process.exit(INTERRUPTED));
+  try {
+    return await client.tasks.wait(task_id, { timeout_ms, signal });
+  } catch (error) {
+    if (!(error instanceof ClientError) && !signal.aborted) throw error;
+    return `The wait for task ${task_id} has ended: ${(error as Error).message}.`;
+  } finally {
+    dispose();
+  }
+}
+
+/** Returns the id of a task that was proved during this call. */
+export async function prove(client: Client, options: ProofOptions): Promise<string> {
+  const { urls, circuit, input = "{}" } = options;
+  const target = { url: urls.join(","), replicas: undefined, state: undefined };
+  const { task_id, status } = await (circuit === undefined
+    ? submitSample(client)
+    : submitInput(client, readInput(input), { ...options, ...target, circuit, input }));
+  const is_own = status !== "cached";
+  if (!is_own && (await client.tasks.get(task_id)).status === "completed")
+    throw new Problem(
+      `This input was proved before, which does not show that proving works now. Give another input. If nobody needs the old proof, you can also remove it: npm run troika -- delete ${task_id} --url ${target.url}`,
+    );
+  const task = await awaited(client, task_id, options.timeout_ms);
+  if (typeof task !== "string" && task.status === "completed") return task_id;
+  const reason = printable(typeof task === "string" ? task : whyUnproved(task, options));
+  if (typeof task !== "string" && hasEnded(task.status)) throw new Problem(reason);
+  if (!is_own) throw new Problem(`${reason} The task stays, because it was submitted before this test.`);
+  const fate = await client.tasks.cancel(task_id).then(
+    () => "The task was cancelled.",
+    ({ message }: Error) => `The task could not be cancelled: ${printable(message)}.`,
+  );
+  throw new Problem(`${reason} ${fate}`);
+}
+
+/** Each host verifies proofs and reads the store by itself. */
+export async function readProof(client: Client, task_id: string): Promise<string> {
+  const { circuit, proof, public_inputs = [], verified, worker_id } = await client.tasks.get(task_id);
+  const proved = `task ${task_id} was proved by ${printable(worker_id ?? "a worker")}`;
+  if (verified !== undefined) {
+    const { file_id } = proof as Partial<StoredFile>;
+    if (file_id === undefined) throw new Problem(`This token may not read the result of task ${task_id}.`);
+    // A result can have gigabytes, so only its beginning is read.
+    for await (const _ of client.files.read(file_id)) break;
+    return `${proved}, and ${verified ? "the proof is valid" : "its result is stored, which Troika cannot verify"}`;
+  }
+  const inputs = public_inputs.map(String);
+  // A built-in circuit is verified with the key of this checkout, so that the result does not depend on the deployment.
+  const builtIn = (await import("../../src/proofs/index.ts")).circuits.get(circuit);
+  const { valid } =
+    builtIn?.verify(proof, inputs, inputs) ??
+    (await client.circuits.verify({ circuit, proof, public_inputs: inputs }));
+  if (!valid)
+    throw new Problem(
+      `The proof of task ${task_id} is invalid with the verifying key of ${builtIn ? "this checkout" : circuit}.`,
+    );
+  return `${proved}, and the proof is valid`;
+}

@@ -1,0 +1,76 @@
+/**
+ * A lock that only those can hold who can write its folder. Each contender creates a file that names its process, and has the lock if it
+ * then finds no file of another living process. So a crash leaves nothing in the way. Containers and machines do not share the lock.
+ */
+import { hash, randomInt, randomUUID } from "node:crypto";
+import { readdirSync, rmSync, writeFileSync } from "node:fs";
+import { realpath } from "node:fs/promises";
+import { join } from "node:path";
+import { setTimeout as sleep } from "node:timers/promises";
+import { Problem } from "../../process/problem.ts";
+import { hasExited, THIS_PROCESS } from "../../process/proc.ts";
+import { lockOneOf } from "../../worker-sim/commands/machine-locks.ts";
+import { asOwnerOf } from "./ownership.ts";
+
+/** Two contenders that start together both step back, so each tries again after a random pause. */
+const PAUSE_MS_MAX = 100;
+const WAIT_MS = 500;
+const READ_ONLY: readonly unknown[] = ["EACCES", "EPERM", "EROFS"];
+
+interface FolderLock {
+  readonly folder: string;
+  readonly name: string;
+  /** The error's message if another process keeps the lock. */
+  readonly busy: string;
+  readonly wait_ms?: number;
+}
+
+function remove(path: string): void {
+  try {
+    rmSync(path);
+  } catch {
+    // A file that stays no longer counts when its process has ended.
+  }
+}
+
+function take(folder: string, prefix: string, own: string): "taken" | "busy" | "read-only" {
+  try {
+    writeFileSync(join(folder, own), "", { flag: "wx", mode: 0o600 });
+  } catch (error) {
+    const { code, message } = error as NodeJS.ErrnoException;
+    if (READ_ONLY.includes(code)) return "read-only";
+    throw new Problem(`${folder} cannot be written: ${message}.`);
+  }
+  for (const other of readdirSync(folder).filter((name) => name.startsWith(prefix) && name !== own)) {
+    const isAlive = hasExited(other.split("_")[1] ?? "") === false;
+    remove(join(folder, isAlive ? own : other));
+    if (isAlive) return "busy";
+  }
+  return "taken";
+}
+
+/** Returns the function that releases the lock. */
+async function acquire({ folder, name, busy, wait_ms = WAIT_MS }: FolderLock): Promise<() => unknown> {
+  const prefix = `.troika-${name}-lock_`;
+  const own = `${prefix}${THIS_PROCESS}_${randomUUID()}`;
+  const deadline = performance.now() + wait_ms;
+  function onWait(): void {
+    if (performance.now() > deadline) throw new Problem(busy);
+  }
+  for (;;) {
+    const outcome = await asOwnerOf(folder, () => take(folder, prefix, own));
+    if (outcome === "taken") return () => asOwnerOf(folder, () => remove(join(folder, own)));
+    if (outcome === "read-only") {
+      // The work can still change a file that is mounted into this folder. Any local user can hold this kind of lock.
+      const id = hash("sha256", await realpath(folder).catch(() => folder));
+      return lockOneOf([`${name}-${id}`], new AbortController().signal, { onWait });
+    }
+    onWait();
+    await sleep(randomInt(PAUSE_MS_MAX));
+  }
+}
+
+export async function withFolderLock<Result>(lock: FolderLock, work: () => Promise<Result>): Promise<Result> {
+  const release = await acquire(lock);
+  return work().finally(release);
+}

@@ -1,0 +1,41 @@
+/** Finds the task that a short id stands for, as the dashboard shows it. */
+import { Problem } from "../../process/problem.ts";
+import type { Client } from "../../src/client/index.ts";
+import { printable } from "../../src/telemetry/printable.ts";
+import { orProblem } from "../connection/target.ts";
+
+export const TASK_ARGUMENT = "id of the task, its short id, or a part that no other id has";
+const WHOLE_LENGTH = 36;
+const SHOWN_MAX = 5;
+
+/** Names a task in a message. The name is other people's text, so it is made safe to print. */
+export function titleOf({
+  task_id,
+  name,
+}: {
+  readonly task_id: string;
+  readonly name?: string | undefined;
+}): string {
+  return name === undefined ? task_id : `${printable(name)} (${task_id})`;
+}
+
+/** @throws {Problem} unless exactly one task has this id, short id like `019b5f3a…c41d`, or part of an id */
+export async function wholeId(client: Client, id: string): Promise<string> {
+  if (id.length === WHOLE_LENGTH && /^[\w-]+$/.test(id)) return id;
+  const [first = "", last] = id.toLowerCase().split(/…|\.\.\./);
+  // The first release ignores the filter, and would name any task.
+  const fits = (whole: string): boolean =>
+    last === undefined ? whole.includes(first) : whole.startsWith(first) && whole.endsWith(last);
+  const found: string[] = [];
+  let cursor: string | undefined;
+  do {
+    const query = { id, limit: SHOWN_MAX, ...(cursor === undefined ? {} : { cursor }) };
+    const page = await orProblem(`Task ${id} cannot be found`, client.tasks.list(query));
+    found.push(...page.items.map(({ task_id }) => task_id).filter(fits));
+    cursor = page.next_cursor;
+  } while (cursor !== undefined && found.length < 2);
+  const [only] = found;
+  if (only === undefined) throw new Problem(`No task has an id like ${id}.`);
+  if (found.length === 1) return only;
+  throw new Problem(`Several tasks have an id like ${id}, such as ${found.join(", ")}: give more of it.`);
+}

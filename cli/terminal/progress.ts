@@ -1,0 +1,63 @@
+/** Shows on standard error that long work goes on: in one changing line on a terminal, else in a line now and then. */
+import type { TransferOptions } from "../../src/client/files.ts";
+import { printable } from "../../src/telemetry/printable.ts";
+
+const TERMINAL_MS = 200;
+const LOG_MS = 10_000;
+const CLEAR_LINE = "\r\x1b[K";
+
+export function megabytes(bytes: number): string {
+  return `${(bytes / 1e6).toFixed(1)} MB`;
+}
+
+/** Formats a size in the unit that fits. A progress line uses {@link megabytes}, because its unit should not change. */
+export function fileSize(bytes: number): string {
+  if (bytes < 1e3) return `${bytes} B`;
+  if (bytes < 1e6) return `${(bytes / 1e3).toFixed(1)} kB`;
+  return bytes < 1e9 ? megabytes(bytes) : `${(bytes / 1e9).toFixed(1)} GB`;
+}
+
+/** Options that put the state of a transfer into a progress line. */
+export function reportingTo(
+  report: (state: string) => void,
+): Pick<TransferOptions, "onProgress" | "onTrouble"> {
+  return {
+    onProgress: ({ phase, done, total }) => report(`${phase}, ${megabytes(done)} of ${megabytes(total)}`),
+    onTrouble: (reason) => report(`waiting, because ${reason}`),
+  };
+}
+
+/** There is only one progress line, so work inside other work shows nothing. */
+let isShowing = false;
+
+/** Runs `work`, which may report as often as it likes, and note lines that stay. Short work shows nothing else. */
+export async function withProgress<Result>(
+  what: string,
+  work: (report: (state: string) => void, note: (line: string) => void) => Promise<Result>,
+  stream: Pick<NodeJS.WriteStream, "isTTY" | "columns" | "write"> = process.stderr,
+): Promise<Result> {
+  const note = (line: string): void => {
+    if (stream.isTTY) stream.write(CLEAR_LINE);
+    console.error(printable(line));
+  };
+  if (isShowing) return work(() => undefined, note);
+  const began = Date.now();
+  let state = "";
+  let shown = false;
+  const show = (): void => {
+    const line = printable(`${what}${state} (${Math.round((Date.now() - began) / 1_000)} s)`);
+    stream.write(stream.isTTY ? `${CLEAR_LINE}${line.slice(0, (stream.columns || 80) - 1)}` : `${line}\n`);
+    shown = true;
+  };
+  const timer = setInterval(show, stream.isTTY ? TERMINAL_MS : LOG_MS);
+  isShowing = true;
+  try {
+    return await work((reported) => {
+      state = `: ${reported}`;
+    }, note);
+  } finally {
+    isShowing = false;
+    clearInterval(timer);
+    if (shown && stream.isTTY) stream.write(CLEAR_LINE);
+  }
+}

@@ -1,0 +1,61 @@
+/** A folder with all that a machine needs to reach a cluster: `url`, `token` and perhaps `ca.pem`. The Kubernetes secret has the same layout. */
+import { X509Certificate } from "node:crypto";
+import { existsSync } from "node:fs";
+import { join } from "node:path";
+import { getCACertificates, setDefaultCACertificates } from "node:tls";
+import { addresses } from "../../process/addresses.ts";
+import { readText } from "../../process/files/read-json.ts";
+import { Problem } from "../../process/problem.ts";
+
+export interface Credentials {
+  /** The addresses are separated by commas. */
+  readonly url: string;
+  readonly token: string;
+  /** The certificate of the cluster's own authority. */
+  readonly authority: string | undefined;
+}
+
+/** Returns only the certificates of a file, which may also have a key. */
+export function readCertificates(path: string): string {
+  const found = readText(path).match(/-----BEGIN CERTIFICATE-----[^-]*-----END CERTIFICATE-----/g) ?? [""];
+  try {
+    return found.map((pem) => new X509Certificate(pem.replaceAll(/\s*[\r\n]\s*/g, "\n")).toString()).join("");
+  } catch {
+    throw new Problem(`${path} must have certificates in the format PEM.`);
+  }
+}
+
+export function readCredentials(folder: string): Credentials {
+  const [url, token, authority] = [join(folder, "url"), join(folder, "token"), join(folder, "ca.pem")];
+  if (![url, token].every(existsSync))
+    throw new Problem(`${folder} must have the files url and token, which \`troika token --out\` writes.`);
+  const secret = readText(token).trim();
+  if (!/^[!-~]+$/.test(secret)) throw new Problem(`${token} must contain one token and nothing else.`);
+  const urls = readText(url).trim().replaceAll(/\s+/g, ",");
+  // The text is not quoted, because it may be the token.
+  if (!urls.startsWith("http")) throw new Problem(`${url} must contain the cluster's addresses.`);
+  return {
+    url: addresses(url, urls).join(","),
+    token: secret,
+    authority: existsSync(authority) ? readCertificates(authority) : undefined,
+  };
+}
+
+/** The files have no line ends, because Kubernetes would pass those on in variables. */
+export function credentialFiles({ url, token, authority }: Credentials): Readonly<Record<string, string>> {
+  return { url, token, ...(authority !== undefined && { "ca.pem": authority }) };
+}
+
+/** The variables with which a command uses the credentials in `folder`. */
+export function credentialVariables(folder: string): Readonly<Record<string, string>> {
+  const { url, authority } = readCredentials(folder);
+  return {
+    TROIKA_URL: url,
+    TROIKA_TOKEN_FILE: join(folder, "token"),
+    ...(authority !== undefined && { NODE_EXTRA_CA_CERTS: join(folder, "ca.pem") }),
+  };
+}
+
+export function trustAuthority({ authority }: Credentials): void {
+  if (authority !== undefined) setDefaultCACertificates([...getCACertificates("default"), authority]);
+}

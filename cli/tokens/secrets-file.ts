@@ -1,0 +1,118 @@
+/** The JSON file with the secrets of a deployment, among them the hashes of the tokens. */
+
+import { hash, randomBytes } from "node:crypto";
+import { existsSync } from "node:fs";
+import { dirname } from "node:path";
+import { parseEnv } from "node:util";
+import { readJson, readText } from "../../process/files/read-json.ts";
+import { writeWhole } from "../../process/files/write-whole.ts";
+import { Problem } from "../../process/problem.ts";
+import {
+  type Configuration,
+  ConfigurationError,
+  parseConfiguration,
+} from "../../src/config/configuration.ts";
+import {
+  hashedText,
+  hasNewerRights,
+  MORE_TOKENS,
+  type Role,
+  storedRole,
+  type TokenEntry,
+} from "../../src/config/tokens.ts";
+import { flush } from "../../worker-sim/artifacts/room.ts";
+import { withFolderLock } from "../system/folder-lock.ts";
+
+type Secrets = Readonly<Record<string, unknown>>;
+
+const FIRST = "TROIKA_TOKENS";
+/** Cloudflare allows 5 KB for a secret, and 128 secrets and variables for a Worker. */
+const SECRET_BYTES_MAX = 5_120;
+const TOKEN_SECRETS_MAX = 64;
+const TOKEN_BYTES = 32;
+const LOCK_MS = 60_000;
+
+export const randomToken = (): string => randomBytes(TOKEN_BYTES).toString("base64url");
+
+export function tokenEntry(
+  name: string,
+  role: Role,
+  token: string,
+  circuits?: readonly string[],
+): TokenEntry {
+  const rights = { ...storedRole(role), ...(circuits && { circuits }) };
+  return { name, ...rights, sha256: hash("sha256", hashedText(token, hasNewerRights(rights))) };
+}
+
+/** @param problem makes the error from the sentence that names the wrong variable */
+export function configurationOr(variables: Secrets, problem: (sentence: string) => Problem): Configuration {
+  try {
+    return parseConfiguration(variables);
+  } catch (error) {
+    throw error instanceof ConfigurationError ? problem(error.message) : error;
+  }
+}
+
+/** @throws {Problem} that names the file and the wrong variable */
+export function configurationIn(file: string, variables: Secrets): Configuration {
+  return configurationOr(variables, (sentence) => new Problem(`In ${file}: ${sentence}`));
+}
+
+function secretsIn(file: string): Secrets {
+  const value: unknown = existsSync(file) && readText(file).trim() !== "" ? readJson(file) : {};
+  if (typeof value === "object" && value !== null && !Array.isArray(value)) return value as Secrets;
+  throw new Problem(`${file} is not a secrets file: it must have a JSON object like {"${FIRST}": "…"}.`);
+}
+
+export function readTokens(file: string, secrets: Secrets = secretsIn(file)): readonly TokenEntry[] {
+  const own = Object.entries(secrets).filter(([name]) => name === FIRST || MORE_TOKENS.test(name));
+  return configurationIn(file, Object.fromEntries(own)).tokens ?? [];
+}
+
+/** Two commands that read and write the file at once would drop a new token, or bring a revoked one back. */
+export async function withTokensLocked<Result>(file: string, change: () => Promise<Result>): Promise<Result> {
+  const busy = `Another command is still changing ${file}.`;
+  return withFolderLock({ folder: dirname(file), name: "tokens", busy, wait_ms: LOCK_MS }, change);
+}
+
+/** Spreads the tokens over as many secrets as they need. Other secrets stay. */
+export async function writeTokens(file: string, tokens: readonly TokenEntry[]): Promise<void> {
+  const parts: TokenEntry[][] = [];
+  for (const token of tokens) {
+    const last = parts.at(-1);
+    if (last !== undefined && JSON.stringify([...last, token]).length <= SECRET_BYTES_MAX) last.push(token);
+    else parts.push([token]);
+  }
+  if (parts.length > TOKEN_SECRETS_MAX)
+    throw new Problem(`${tokens.length} tokens do not fit into ${TOKEN_SECRETS_MAX} secrets: revoke some.`);
+  const secrets = { ...secretsIn(file) };
+  // An upload leaves secrets alone that the file does not name, so their revoked tokens would stay valid.
+  for (const name of Object.keys(secrets)) if (MORE_TOKENS.test(name)) secrets[name] = "[]";
+  for (const [at, part] of parts.entries())
+    secrets[at === 0 ? FIRST : `${FIRST}_${at + 1}`] = JSON.stringify(part);
+  try {
+    await writeWhole(new Map([[file, `${JSON.stringify(secrets, undefined, 2)}\n`]]), 0o600);
+  } catch (error) {
+    throw new Problem(`${file} cannot be written: ${(error as Error).message}.`);
+  }
+  // Otherwise a power failure could bring the earlier file back. Not every folder can be opened or synced.
+  await flush(dirname(file)).catch(() => {});
+}
+
+/** Wrangler also takes the format of `.env`. @throws {Problem} if Cloudflare or the cluster would refuse the secrets */
+export function requireDeployable(file: string): Secrets {
+  const text = readText(file);
+  const secrets = text.trimStart().startsWith("{") ? secretsIn(file) : parseEnv(text);
+  readTokens(file, secrets);
+  for (const [name, value] of Object.entries(secrets)) {
+    const bytes = Buffer.byteLength(String(value));
+    if (bytes <= SECRET_BYTES_MAX) continue;
+    const advice = name.startsWith(FIRST)
+      ? ": the command token spreads them over several secrets whenever it changes the file"
+      : "";
+    throw new Problem(
+      `In ${file}, ${name} has ${bytes} bytes, and Cloudflare allows ${SECRET_BYTES_MAX}${advice}.`,
+    );
+  }
+  return secrets;
+}

@@ -1,0 +1,66 @@
+/** `token --out`: writes a new token into a folder of credentials. */
+import { existsSync, lchownSync, mkdirSync, rmSync, writeFileSync } from "node:fs";
+import { dirname, join } from "node:path";
+import { addresses } from "../../process/addresses.ts";
+import { Problem, UsageProblem } from "../../process/problem.ts";
+import { clientUrls } from "../host-settings/public-names.ts";
+import { readSettings } from "../host-settings/settings.ts";
+import { asOwnerOf } from "../system/ownership.ts";
+import { type Credentials, credentialFiles, readCertificates } from "./credentials.ts";
+
+type Cluster = Omit<Credentials, "token">;
+
+/** A host's file of tokens lies beside its settings. For any other file, the user says where the cluster is. */
+function clusterOf(file: string, flag: string | undefined): Cluster {
+  const given = flag === undefined ? undefined : addresses("--url", flag).join(",");
+  const directory = dirname(file);
+  if (existsSync(join(directory, "host.json"))) {
+    const path = join(directory, "tls", "ca.pem");
+    const url = given ?? clientUrls(readSettings(directory)).join(",");
+    return { url, authority: existsSync(path) ? readCertificates(path) : undefined };
+  }
+  const { TROIKA_URL, NODE_EXTRA_CA_CERTS } = process.env;
+  const url = given ?? (TROIKA_URL && addresses("TROIKA_URL", TROIKA_URL).join(","));
+  if (!url)
+    throw new UsageProblem(
+      `--out needs the cluster's address, because ${file} is not a host's file: add --url.`,
+    );
+  return { url, authority: NODE_EXTRA_CA_CERTS ? readCertificates(NODE_EXTRA_CA_CERTS) : undefined };
+}
+
+/**
+ * Writes the folder before the token becomes valid, so that a failure loses no token.
+ * @param activate adds the token's hash to `file`
+ */
+export async function writeTokenFolder(
+  { file, out, url }: { readonly file: string; readonly out: string; readonly url: string | undefined },
+  token: string,
+  activate: () => Promise<void>,
+): Promise<void> {
+  const files = credentialFiles({ ...(await asOwnerOf(file, () => clusterOf(file, url))), token });
+  let isCreated = false;
+  try {
+    await asOwnerOf(dirname(out), () => {
+      // The folder must be new, because another user could have prepared one that exists.
+      mkdirSync(out, { mode: 0o700 });
+      isCreated = true;
+      for (const [name, content] of Object.entries(files))
+        writeFileSync(join(out, name), content, { flag: "wx", mode: 0o600, flush: true });
+      const { SUDO_UID, SUDO_GID } = process.env;
+      // The user who called sudo will copy the folder.
+      if (SUDO_UID && SUDO_GID && process.geteuid?.() === 0)
+        for (const name of [...Object.keys(files), ""])
+          lchownSync(join(out, name), Number(SUDO_UID), Number(SUDO_GID));
+    });
+    await activate();
+  } catch (error) {
+    if (isCreated) await asOwnerOf(dirname(out), () => rmSync(out, { recursive: true }));
+    if (error instanceof Problem) throw error;
+    const { code, message } = error as NodeJS.ErrnoException;
+    throw new Problem(
+      code === "EEXIST"
+        ? `${out} exists: name a new folder with --out.`
+        : `${out} cannot be written: ${message}.`,
+    );
+  }
+}

@@ -1,0 +1,21 @@
+import { readFileSync } from "node:fs";
+import { decodeText, parseJson } from "../../src/api/json-file.ts";
+import { Problem } from "../problem.ts";
+
+function read<Content>(file: string, decode: (bytes: Uint8Array) => Content): Content {
+  try {
+    return decode(readFileSync(file));
+  } catch (error) {
+    throw new Problem(`${file} cannot be read: ${error instanceof Error ? error.message : String(error)}.`);
+  }
+}
+
+/** @throws {Problem} if the file cannot be read */
+export function readText(file: string): string {
+  return read(file, decodeText);
+}
+
+/** @throws {Problem} if the file cannot be read or is not JSON */
+export function readJson(file: string) {
+  return read(file, parseJson);
+}
