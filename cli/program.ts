@@ -114,15 +114,15 @@ const COMMANDS: Readonly<Record<string, Readonly<Record<string, Entry>>>> = {
     ],
     backup: [
       "save an export and its files in a folder; the last backup stays until the new one is complete",
-      async () => (await import("./backup/folder.ts")).backupCommand,
+      async () => (await import("./commands/backup.ts")).backupCommand,
     ],
     export: [
       "save the data of the cluster, with its secret inputs",
-      async () => (await import("./backup/export.ts")).exportCommand,
+      async () => (await import("./commands/backup.ts")).exportCommand,
     ],
     import: [
       "restore a backup or an export in an empty cluster; repeat it to continue after a failure",
-      async () => (await import("./backup/import.ts")).importCommand,
+      async () => (await import("./commands/backup.ts")).importCommand,
     ],
   },
 };

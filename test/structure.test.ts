@@ -62,6 +62,22 @@ const STATE_MACHINE_LAYERS = [
   ["index.ts"],
 ];
 
+/** The same rule holds among the folders and files of `cli`. */
+const CLI_LAYERS = [
+  ["terminal", "system", "worker"],
+  ["host-settings", "disk-store", "project"],
+  ["tokens"],
+  ["connection"],
+  ["server", "tasks", "cluster"],
+  ["backup", "deploy", "local-cluster"],
+  ["hosts", "circuits"],
+  ["install", "submit"],
+  ["smoke"],
+  ["commands"],
+  ["program.ts"],
+  ["main.ts"],
+];
+
 type Imports = ReadonlyMap<string, readonly string[]>;
 
 function partOf(file: string): string {
@@ -125,13 +141,16 @@ test("every file is in a layer, and imports only its own part and lower layers",
 test.each([
   ["src/replica", REPLICA_LAYERS],
   ["src/state-machine", STATE_MACHINE_LAYERS],
+  ["cli", CLI_LAYERS],
 ])("the parts of %s import only lower parts", (folder, layers) => {
   const isInside = (file: string) => partOf(file) === folder;
   const inside = new Map(
     [...imports].filter(([file]) => isInside(file)).map(([file, names]) => [file, names.filter(isInside)]),
   );
   expect(inside.size).toBeGreaterThan(50);
-  expect(againstDirection(inside, layers, (file) => file.split("/")[2] ?? "")).toEqual([]);
+  expect(againstDirection(inside, layers, (file) => file.slice(folder.length).split("/")[1] ?? "")).toEqual(
+    [],
+  );
 });
 
 test("there are no import cycles outside the tests", () => {

@@ -2,9 +2,8 @@
 import { randomUUID } from "node:crypto";
 import { createWriteStream, renameSync, rmSync } from "node:fs";
 import { pipeline } from "node:stream/promises";
-import type { Command } from "commander";
 import { UsageProblem } from "../../process/problem.ts";
-import { type TargetFlags, withTarget } from "../connection/flags.ts";
+import type { TargetFlags } from "../connection/flags.ts";
 import { clientFor, orProblem } from "../connection/target.ts";
 import { print, printJson, protectOutput } from "../terminal/output.ts";
 import { megabytes, withProgress } from "../terminal/progress.ts";
@@ -58,18 +57,11 @@ export async function saveExport(
   return { lines, bytes, founding_id };
 }
 
-async function exportTo(file: string, flags: ExportFlags): Promise<void> {
+export async function exportTo(file: string, flags: ExportFlags): Promise<void> {
   if (file === "-" && process.stdout.isTTY)
     throw new UsageProblem("An export has secrets: name a file for it.");
   const { lines, bytes } = await saveExport(file, flags);
   if (isPipe(file)) return;
   if (flags.json) printJson({ file, lines, bytes });
   else print(`${file} has ${lines} lines, ${megabytes(bytes)}.`);
-}
-
-export function exportCommand(command: Command): void {
-  withTarget(command)
-    .argument("[file]", "the file, or - for standard output", "-")
-    .option("--stale", "save what one replica has, also without a majority; end --url with /replicas/NAME")
-    .action(exportTo);
 }

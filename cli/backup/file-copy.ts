@@ -5,10 +5,10 @@ import { once } from "node:events";
 import { copyFile, link, mkdir, readdir, rm, stat } from "node:fs/promises";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
+import { flush } from "../../process/files/flush.ts";
 import { Problem } from "../../process/problem.ts";
 import { type Client, ClientError } from "../../src/client/index.ts";
 import { type FileRecord, partLength } from "../../src/state-machine/file-records.ts";
-import { flush } from "../../worker-sim/artifacts/room.ts";
 import { megabytes, reportingTo, withProgress } from "../terminal/progress.ts";
 import type { RequireRoom } from "./host-room.ts";
 

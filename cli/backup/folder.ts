@@ -3,12 +3,11 @@
 import { existsSync } from "node:fs";
 import { mkdir, readFile, rename, rm, writeFile } from "node:fs/promises";
 import { join } from "node:path";
-import type { Command } from "commander";
+import { flush } from "../../process/files/flush.ts";
 import { Problem } from "../../process/problem.ts";
 import type { FileRecord } from "../../src/state-machine/file-records.ts";
-import { flush } from "../../worker-sim/artifacts/room.ts";
-import { type TargetFlags, withTarget } from "../connection/flags.ts";
-import { clientFor, orProblem } from "../connection/target.ts";
+import type { TargetFlags } from "../connection/flags.ts";
+import { clientFor } from "../connection/target.ts";
 import { withFolderLock } from "../system/folder-lock.ts";
 import { refuseRootIn } from "../system/ownership.ts";
 import { print, printJson, warn } from "../terminal/output.ts";
@@ -19,7 +18,7 @@ import { EXPORT, filesIn, type Head, headOf } from "./export-file.ts";
 import { copyFiles, duplicate, duplicateFiles, goneFiles, removeOtherFiles } from "./file-copy.ts";
 import { roomIn } from "./host-room.ts";
 
-type Flags = TargetFlags & { readonly filesFrom?: string };
+export type BackupFlags = TargetFlags & { readonly filesFrom?: string };
 
 const FOUNDING = "founding.json";
 const EXPORTS_MAX = 3;
@@ -89,7 +88,7 @@ interface Collected extends Awaited<ReturnType<typeof saveExport>> {
 }
 
 /** Saves an export in `scratch`, and adds its files to those of the last backup. */
-async function collect(folder: string, scratch: string, flags: Flags): Promise<Collected> {
+async function collect(folder: string, scratch: string, flags: BackupFlags): Promise<Collected> {
   const client = clientFor(flags);
   const [next, copy] = [join(scratch, EXPORT), join(folder, "files")];
   const requireRoom = roomIn(folder);
@@ -114,7 +113,7 @@ async function collect(folder: string, scratch: string, flags: Flags): Promise<C
   }
 }
 
-async function replaceBackup(folder: string, flags: Flags): Promise<void> {
+async function replaceBackup(folder: string, flags: BackupFlags): Promise<void> {
   const [file, copy, scratch] = [join(folder, EXPORT), join(folder, "files"), join(folder, ".incomplete")];
   const next = join(scratch, EXPORT);
   try {
@@ -142,21 +141,11 @@ async function replaceBackup(folder: string, flags: Flags): Promise<void> {
   }
 }
 
-async function backUp(folder: string, flags: Flags): Promise<void> {
+export async function backUp(folder: string, flags: BackupFlags): Promise<void> {
   const copy = join(folder, "files");
   refuseRootIn(copy);
   await mkdir(copy, { recursive: true, mode: 0o700 });
   // Two runs would remove each other's files.
   const busy = `Another backup into ${folder} is running.`;
   await withFolderLock({ folder, name: "backup", busy }, () => replaceBackup(folder, flags));
-}
-
-export function backupCommand(command: Command): void {
-  withTarget(command)
-    .argument("<folder>", "gets backup.jsonl and files/")
-    .option(
-      "--files-from <path>",
-      "copy a very large store with rclone, from the bucket's folder files, such as store:my-bucket/files",
-    )
-    .action((folder: string, flags: Flags) => orProblem("The backup failed", backUp(folder, flags)));
 }

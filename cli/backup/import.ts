@@ -2,13 +2,11 @@
 
 import { statSync } from "node:fs";
 import { join } from "node:path";
-import type { Command } from "commander";
-import { UsageProblem } from "../../process/problem.ts";
 import { type Channel, createChannel } from "../../src/client/channel.ts";
 import { hasCode } from "../../src/client/errors.ts";
 import type { Client } from "../../src/client/index.ts";
 import type { ExportLine } from "../../src/state-machine/export-format.ts";
-import { type TargetFlags, withTarget } from "../connection/flags.ts";
+import type { TargetFlags } from "../connection/flags.ts";
 import { clientFor, clientOptions, orProblem } from "../connection/target.ts";
 import { asOwnerOf, isRootAmongOthers, refuseRootIn } from "../system/ownership.ts";
 import { print, printJson, warn } from "../terminal/output.ts";
@@ -44,7 +42,7 @@ function withoutUnfinishedParts(text: string): string {
 }
 
 /** Root reads its token first, and then a service's backup as that service. */
-async function importFrom(path: string, flags: TargetFlags): Promise<void> {
+export async function importFrom(path: string, flags: TargetFlags): Promise<void> {
   const [client, channel] = [clientFor(flags), createChannel(clientOptions(flags))];
   const run = () => importWith(client, channel, path, flags);
   return path !== "-" && isRootAmongOthers() ? asOwnerOf(join(path, EXPORT), run) : run();
@@ -82,23 +80,9 @@ async function importWith(client: Client, channel: Channel, path: string, flags:
   await checkFiles().catch((error: Error) => warn(`the files were not checked: ${error.message}`));
 }
 
-async function abandon(flags: TargetFlags): Promise<void> {
+export async function abandon(flags: TargetFlags): Promise<void> {
   const cleaning = withProgress("Cleaning up", () => cleanUp(createChannel(clientOptions(flags))));
   const deleted = await orProblem("The cleanup stopped", cleaning);
   if (flags.json) printJson({ deleted });
   else print(`${deleted} restored ${deleted === 1 ? "part is" : "parts are"} deleted from the store.`);
-}
-
-export function importCommand(command: Command): void {
-  withTarget(command)
-    .argument("[file]", "the folder of a backup, an export alone, or - for standard input")
-    .option(
-      "--abandon",
-      "delete the files that an unfinished import has put into the store and the cluster does not use",
-    )
-    .action((path: string | undefined, flags: TargetFlags & { readonly abandon?: boolean }) => {
-      if (flags.abandon) return abandon(flags);
-      if (path === undefined) throw new UsageProblem("Name the folder of a backup, or an export.");
-      return importFrom(path, flags);
-    });
 }

@@ -8,8 +8,8 @@ import { runningCluster } from "../../process/lock.ts";
 import { Problem } from "../../process/problem.ts";
 import { printable } from "../../src/telemetry/printable.ts";
 import { type ClusterChoice, wholeNumber, withChoice } from "../connection/flags.ts";
+import type { ReplicaCount } from "../connection/running.ts";
 import { runningAt } from "../connection/running.ts";
-import type { ReplicaCount } from "../local-cluster/layout.ts";
 import { stateRootOf } from "../system/directories.ts";
 import { warn } from "../terminal/output.ts";
 

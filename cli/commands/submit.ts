@@ -3,49 +3,19 @@
 import { resolve } from "node:path";
 import type { Command } from "commander";
 import { UsageProblem } from "../../process/problem.ts";
-import type { Submission } from "../../src/api/tasks.ts";
-import type { Client } from "../../src/client/index.ts";
 import { readInput } from "../circuits/input.ts";
 import { required, type TargetFlags, withTarget, withTimeout } from "../connection/flags.ts";
-import { clientFor, orProblem, type Target } from "../connection/target.ts";
-import { uploadAll } from "../connection/transfers.ts";
-import { checkArgument } from "../submit/bare-input.ts";
-import { examineInputFile } from "../submit/input-file.ts";
-import { requestBody, type TaskFlags, withTaskFlags } from "../submit/request.ts";
-import { type SealFlags, sealingOf, uploadSealed, withSealFlags } from "../submit/sealing.ts";
+import { type InputOptions, submitInput } from "../submit/one.ts";
+import { type TaskFlags, withTaskFlags } from "../submit/request.ts";
+import { type SealFlags, withSealFlags } from "../submit/sealing.ts";
 import { printJson } from "../terminal/output.ts";
 import { follow, waitingClient } from "./watch.ts";
 
-export interface SubmitOptions extends Target, TaskFlags, SealFlags {
-  readonly circuit: string;
-  /** JSON, `@file` or `-` for standard input. */
-  readonly input: string;
+export interface SubmitOptions extends InputOptions {
   readonly out?: string;
   readonly wait: boolean;
   readonly json: boolean;
   readonly timeout_ms: number;
-}
-
-/** @param given the input that `options.input` stands for */
-export async function submitInput(
-  client: Client,
-  given: object,
-  options: Omit<SubmitOptions, "wait" | "json" | "timeout_ms">,
-): Promise<Submission> {
-  const circuit = await orProblem("The circuit cannot be read", client.circuits.get(options.circuit));
-  checkArgument(given, circuit);
-  const sealing = await sealingOf(options, circuit);
-  const request = requestBody(given, {
-    circuit,
-    flags: options,
-    sealing,
-    place: options.input,
-    returned: await examineInputFile(options.file?.input, circuit),
-    client: clientFor(options),
-    upload: (paths) => (sealing ? uploadSealed : uploadAll)(clientFor(options), paths),
-  });
-  const body = await orProblem("The task was not accepted", request);
-  return orProblem("The task was not accepted", client.tasks.submit(circuit.name, body));
 }
 
 export async function submit(options: SubmitOptions): Promise<void> {

@@ -13,6 +13,7 @@ import { type TargetFlags, withTarget, withTimeout } from "../connection/flags.t
 import { clientFor, explained, orProblem, type Target } from "../connection/target.ts";
 import { commandFor, type ResultFlags, saveOrExplain } from "../submit/result.ts";
 import { withIdentity } from "../submit/sealing.ts";
+import { missingWorker, WORKER_MISSING_MS } from "../tasks/missing-worker.ts";
 import { errorWithCause } from "../tasks/task-error.ts";
 import { TASK_ARGUMENT, titleOf, wholeId } from "../tasks/task-id.ts";
 import { linesOf, print, printJson, short } from "../terminal/output.ts";
@@ -22,8 +23,6 @@ import { fileSize } from "../terminal/progress.ts";
 const POLL_S = 0.5;
 /** The router answers within this time, also without a majority. */
 const ANSWER_MS = 5_000;
-/** A pool needs up to ten seconds to see a new circuit. */
-export const WORKER_MISSING_MS = 12_000;
 
 export interface WatchOptions extends ResultFlags {
   readonly task_id: string;
@@ -138,21 +137,6 @@ async function conclude(client: Client, task: TaskAnswer, options: WatchOptions)
   if (json) return;
   console.log();
   for (const [name, value] of summary(task, saved)) print(`        ${name.padEnd(14)}${value}`);
-}
-
-/**
- * Returns advice if no worker proves the circuit, and none if the cluster does not say. A circuit without files needs a command, and
- * pools do not log that they lack one.
- */
-export async function missingWorker(client: Client, name: string): Promise<string | undefined> {
-  const [workers, circuit] = await Promise.all([
-    client.workers.list({ circuit: name, state: "active" }),
-    client.circuits.get(name),
-  ]).catch(() => []);
-  if (circuit === undefined || workers?.items.length !== 0) return undefined;
-  const needs_command = circuit.source === "registered" && Object.keys(circuit.artifacts ?? {}).length === 0;
-  const silent = needs_command ? ", unless its PROVERS_FILE has no command for this circuit" : "";
-  return `no active worker proves ${name}: the log of your worker pool says why${silent}; also check that the pool's token allows this circuit`;
 }
 
 type Row = readonly [name: string, value: string];

@@ -4,8 +4,8 @@ import { join } from "node:path";
 import type { Command } from "commander";
 import { addresses } from "../../process/addresses.ts";
 import { UsageProblem } from "../../process/problem.ts";
-import { REPLICA_COUNTS, type ReplicaCount } from "../local-cluster/layout.ts";
 import { PATHS } from "../system/paths.ts";
+import { REPLICA_COUNTS, type ReplicaCount } from "./running.ts";
 
 /** Selects a local cluster. */
 export interface ClusterChoice {

@@ -5,8 +5,10 @@ import { getCACertificates, setDefaultCACertificates } from "node:tls";
 import { type Running, runningCluster } from "../../process/lock.ts";
 import { Problem } from "../../process/problem.ts";
 import { isLoopback } from "../../src/api/loopback.ts";
-import type { ReplicaCount } from "../local-cluster/layout.ts";
 import { isForeignToRoot } from "../system/ownership.ts";
+
+export const REPLICA_COUNTS = [1, 3, 5, 7] as const;
+export type ReplicaCount = (typeof REPLICA_COUNTS)[number];
 
 function clustersIn(stateRoot: string): readonly { readonly name: string; readonly running: Running }[] {
   const names = existsSync(stateRoot) && !isForeignToRoot(stateRoot) ? readdirSync(stateRoot) : [];

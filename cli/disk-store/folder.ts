@@ -1,10 +1,12 @@
 /** The objects of a disk store. Each is a file whose path is its key, so the folder has the layout of a bucket. */
+
 import { createHash, randomUUID } from "node:crypto";
 import { createWriteStream, mkdirSync, renameSync, rmdirSync } from "node:fs";
 import { open, readdir, rm } from "node:fs/promises";
 import type { IncomingMessage } from "node:http";
 import { dirname, join } from "node:path";
 import { finished } from "node:stream/promises";
+import { flush } from "../../process/files/flush.ts";
 import { chunksIn, pipeAndFree } from "../system/chunks.ts";
 
 /** No segment of a key begins with a dot, so a key can neither leave the folder nor name the scratch folder. */
@@ -31,11 +33,6 @@ export function unlessMissing(error: NodeJS.ErrnoException): undefined {
   if (error.code !== "ENOENT") throw error;
 }
 
-export async function sync(path: string): Promise<void> {
-  const handle = await open(path);
-  await handle.sync().finally(() => handle.close());
-}
-
 /** The directories between an object and the store's folder, from the innermost. */
 function parentsOf(folder: string, key: string): readonly string[] {
   const parent = dirname(key);
@@ -51,7 +48,7 @@ export async function writeObject(folder: string, key: string, content: Incoming
   try {
     pipeAndFree(content, file);
     await Promise.all([finished(content), finished(file)]);
-    await sync(partial);
+    await flush(partial);
     // These two calls are synchronous, so that no deletion removes the empty directory between them.
     mkdirSync(dirname(path), { recursive: true, mode: 0o700 });
     renameSync(partial, path);
@@ -61,7 +58,7 @@ export async function writeObject(folder: string, key: string, content: Incoming
     await rm(partial, { force: true });
     throw error;
   }
-  await Promise.all([...parentsOf(folder, key), folder].map(sync));
+  await Promise.all([...parentsOf(folder, key), folder].map(flush));
 }
 
 /** Returns the SHA-256 of these objects, one after the other. */
@@ -88,7 +85,7 @@ export async function deleteObjects(folder: string, keys: readonly string[]): Pr
   for (const key of keys) await rm(objectPath(folder, key), { force: true });
   const parents = [...new Set(keys.flatMap((key) => parentsOf(folder, key)))].sort().reverse();
   for (const parent of parents) {
-    await sync(parent).catch(unlessMissing);
+    await flush(parent).catch(unlessMissing);
     try {
       rmdirSync(parent);
     } catch {

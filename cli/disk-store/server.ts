@@ -1,4 +1,5 @@
 /** Serves a disk store to the Worker (`src/files/disk.ts`). Every request needs a secret, because all local users can reach the port. */
+
 import { hash, randomBytes } from "node:crypto";
 import { once } from "node:events";
 import { chmod, mkdir, open, readdir, rm, stat } from "node:fs/promises";
@@ -7,6 +8,7 @@ import type { AddressInfo } from "node:net";
 import { dirname, join } from "node:path";
 import { json } from "node:stream/consumers";
 import { finished } from "node:stream/promises";
+import { flush } from "../../process/files/flush.ts";
 import { Problem } from "../../process/problem.ts";
 import { type DiskCall, STATUS_FULL } from "../../src/files/disk.ts";
 import { KEYS_MAX, StoreFull } from "../../src/files/store.ts";
@@ -17,7 +19,6 @@ import {
   keysIn,
   objectPath,
   scratchFolder,
-  sync,
   unlessMissing,
   writeObject,
 } from "./folder.ts";
@@ -119,7 +120,7 @@ async function prepare(folder: string): Promise<void> {
     await mkdir(scratch, { recursive: true });
     await chmod(scratch, 0o700);
     for (const name of await readdir(scratch)) await rm(join(scratch, name), { recursive: true });
-    await sync(dirname(folder));
+    await flush(dirname(folder));
   } catch (error) {
     const { code } = error as NodeJS.ErrnoException;
     throw new Problem(

@@ -2,12 +2,14 @@
  * Recognises the store that a host last used, however its disk is mounted. Another folder in its place would look empty, and tasks
  * would fail for their lost files. Each start writes a new stamp into the store and beside it, so an older copy is refused too.
  */
+
 import { randomUUID } from "node:crypto";
 import { readFile, rm } from "node:fs/promises";
 import { dirname, join } from "node:path";
+import { flush } from "../../process/files/flush.ts";
 import { writeWhole } from "../../process/files/write-whole.ts";
 import { Problem } from "../../process/problem.ts";
-import { sync, unlessMissing } from "./folder.ts";
+import { unlessMissing } from "./folder.ts";
 
 const inside = (folder: string): string => join(folder, ".stamp");
 const beside = (folder: string): string => `${folder}.stamp`;
@@ -23,7 +25,7 @@ async function read(path: string): Promise<string> {
 
 async function write(path: string, text: string): Promise<void> {
   await writeWhole(new Map([[path, text]]));
-  await sync(dirname(path));
+  await flush(dirname(path));
 }
 
 /** @throws {Problem} */
@@ -49,6 +51,6 @@ export async function renewStamp(folder: string): Promise<void> {
 
 export async function removeStamp(folder: string): Promise<void> {
   await rm(beside(folder), { force: true });
-  await sync(dirname(folder));
+  await flush(dirname(folder));
   await rm(inside(folder), { force: true });
 }

@@ -2,16 +2,18 @@
  * `hosts move-files`: moves the disk store of a stopped host into its bucket. The disk keeps all files until the bucket has returned
  * each of them unchanged, and then gives them up in one rename. So at any moment, one of the two stores has all files.
  */
+
 import { createHash, hash, randomUUID } from "node:crypto";
 import { mkdir, readFile, rename, rm, rmdir, stat } from "node:fs/promises";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
+import { flush } from "../../process/files/flush.ts";
 import { Problem } from "../../process/problem.ts";
 import type { S3Settings } from "../../src/config/file-store.ts";
 import { s3Store } from "../../src/files/s3.ts";
 import type { FileStore } from "../../src/files/store.ts";
 import { PART_MS_MAX } from "../../src/state-machine/file-records.ts";
-import { keysIn, objectPath, scratchFolder, storeFolder, sync, unlessMissing } from "../disk-store/folder.ts";
+import { keysIn, objectPath, scratchFolder, storeFolder, unlessMissing } from "../disk-store/folder.ts";
 import { removeStamp, requireSameStore } from "../disk-store/stamp.ts";
 import { type HostSettings, readSettings, readVariables } from "../host-settings/settings.ts";
 import { listeningAt } from "../server/host-process.ts";
@@ -112,7 +114,7 @@ async function removeStore(folder: string): Promise<void> {
   const scratch = scratchFolder(folder);
   await mkdir(scratch, { recursive: true });
   await rename(join(folder, "files"), join(scratch, randomUUID())).catch(unlessMissing);
-  await sync(folder);
+  await flush(folder);
   await rm(scratch, { recursive: true });
   await removeStamp(folder);
   // The folder stays if it is a mount point or has other content. The host then ignores it.

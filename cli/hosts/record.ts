@@ -2,9 +2,9 @@
 import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { z } from "zod";
+import { writePrivate } from "../../process/files/private-folder.ts";
 import { readJson } from "../../process/files/read-json.ts";
 import { Problem } from "../../process/problem.ts";
-import { writePrivate } from "../install/machine.ts";
 import { pathsIn } from "../system/paths.ts";
 
 const FILE = "installation.json";

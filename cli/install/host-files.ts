@@ -1,12 +1,12 @@
 /** Reads and writes a host's directory, always as its owner. */
 import { existsSync, mkdirSync } from "node:fs";
 import { join } from "node:path";
+import { writePrivate } from "../../process/files/private-folder.ts";
 import { readText } from "../../process/files/read-json.ts";
 import { storeFolder } from "../disk-store/folder.ts";
 import { type HostSettings, readSettings, readVariables } from "../host-settings/settings.ts";
 import { jsonText } from "../hosts/record.ts";
 import { asOwnerOf } from "../system/ownership.ts";
-import { writePrivate } from "./machine.ts";
 
 export type Texts = Readonly<Record<string, string>>;
 

@@ -1,7 +1,9 @@
 /** `hosts install`: installs, upgrades or restores a host as a service. */
+
 import { randomBytes } from "node:crypto";
 import { chmodSync, mkdirSync, rmSync, statSync } from "node:fs";
 import { dirname, join } from "node:path";
+import { writePrivate } from "../../process/files/private-folder.ts";
 import { VERSION } from "../../src/config/version.ts";
 import { clientUrls } from "../host-settings/public-names.ts";
 import { initHosts } from "../hosts/init.ts";
@@ -12,7 +14,7 @@ import { print, warn } from "../terminal/output.ts";
 import { BACKUP_UNIT, backUpNow, installBackupJob } from "./backup-job.ts";
 import { type HostFiles, readHost, textsIn, writeHost } from "./host-files.ts";
 import { HOST_USER, isAlone, startService } from "./host-service.ts";
-import { ensureUser, type Machine, perform, provideNode, type Step, writePrivate } from "./machine.ts";
+import { ensureUser, type Machine, perform, provideNode, type Step } from "./machine.ts";
 import { realPath } from "./mounts.ts";
 import { ensureToken, writeAddress } from "./own-tokens.ts";
 import { type InstallOptions, type NewCluster, type Plan, planInstallation } from "./plan.ts";

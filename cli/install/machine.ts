@@ -109,13 +109,6 @@ export async function ensureUser({ run }: Machine, name: string): Promise<void> 
   await run("id", name).catch(() => run("useradd", ...options, name));
 }
 
-/** Writes files that only their owner can read, and creates their folders. */
-export async function writePrivate(folder: string, files: Readonly<Record<string, string>>): Promise<void> {
-  const byPath = new Map(Object.entries(files).map(([name, content]) => [join(folder, name), content]));
-  for (const path of byPath.keys()) mkdirSync(dirname(path), { recursive: true, mode: 0o700 });
-  await writeWhole(byPath, 0o600);
-}
-
 export async function perform({ root }: Machine, steps: readonly Step[]): Promise<void> {
   const folder = join(root, "run");
   mkdirSync(folder, { recursive: true });

@@ -1,4 +1,6 @@
 /** The tokens that a server itself uses: one for root's commands, and one for the backup job. */
+
+import { writePrivate } from "../../process/files/private-folder.ts";
 import type { Role } from "../../src/config/tokens.ts";
 import { clientUrls, localUrl } from "../host-settings/public-names.ts";
 import { asOwnerOf } from "../system/ownership.ts";
@@ -10,7 +12,6 @@ import {
   writeTokens,
 } from "../tokens/secrets-file.ts";
 import { type HostFiles, publicCertificate, textsIn } from "./host-files.ts";
-import { writePrivate } from "./machine.ts";
 
 /** Adds a new token to `file`, unless the one in `folder` is valid there. No other token changes. Returns whether it has added one. */
 export async function ensureToken(file: string, folder: string, stem: string, role: Role): Promise<boolean> {

@@ -4,6 +4,7 @@ import { chmodSync, existsSync, mkdirSync, rmSync } from "node:fs";
 import { join, resolve } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { parseEnv } from "node:util";
+import { writePrivate } from "../../process/files/private-folder.ts";
 import { readText } from "../../process/files/read-json.ts";
 import { Problem } from "../../process/problem.ts";
 import { ClientError, createClient } from "../../src/client/index.ts";
@@ -18,7 +19,7 @@ import {
   readCredentials,
   trustAuthority,
 } from "../tokens/credentials.ts";
-import { ensureUser, type Machine, perform, provideNode, writePrivate } from "./machine.ts";
+import { ensureUser, type Machine, perform, provideNode } from "./machine.ts";
 import { restart, shippedUnit, troikaCommand, withCommand, writeUnit } from "./systemd.ts";
 
 type Variables = Readonly<Record<string, string>>;

@@ -2,10 +2,11 @@
 import { existsSync, rmSync, statSync } from "node:fs";
 import { join } from "node:path";
 import { z } from "zod";
+import { flush } from "../../process/files/flush.ts";
+import { writePrivate } from "../../process/files/private-folder.ts";
 import { readJson } from "../../process/files/read-json.ts";
 import { Problem } from "../../process/problem.ts";
 import { BACKUP_STATUS_FILE } from "../../src/config/backup-status.ts";
-import { flush } from "../../worker-sim/artifacts/room.ts";
 import { EXPORT, type Head, headOf } from "../backup/export-file.ts";
 import { clientUrls } from "../host-settings/public-names.ts";
 import { jsonText, readRecord } from "../hosts/record.ts";
@@ -13,7 +14,6 @@ import { listeningAt } from "../server/host-process.ts";
 import { asOwnerOf, requireProtected } from "../system/ownership.ts";
 import type { Paths } from "../system/paths.ts";
 import { readHost, textsIn } from "./host-files.ts";
-import { writePrivate } from "./machine.ts";
 
 const SERVER_FILE = "server.json";
 /** The restored export has this name while the new server makes its first backup into the same folder. */

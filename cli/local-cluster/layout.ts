@@ -2,10 +2,9 @@
  * The ports, names and files of a local cluster. Each number of replicas has its own state directory and cluster id, because
  * the number of replicas of an existing group cannot be changed by configuration.
  */
-import { join } from "node:path";
 
-export const REPLICA_COUNTS = [1, 3, 5, 7] as const;
-export type ReplicaCount = (typeof REPLICA_COUNTS)[number];
+import { join } from "node:path";
+import type { ReplicaCount } from "../connection/running.ts";
 
 export const DEFAULT_PORT = 8080;
 /** Difference between the port of the router and that of the first replica. */

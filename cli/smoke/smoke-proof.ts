@@ -7,7 +7,7 @@ import { type Client, ClientError, type StoredFile } from "../../src/client/inde
 import { hasEnded } from "../../src/state-machine/task-status.ts";
 import { printable } from "../../src/telemetry/printable.ts";
 import { readInput } from "../circuits/input.ts";
-import { submitInput } from "../commands/submit.ts";
+import { submitInput } from "../submit/one.ts";
 import type { TaskFlags } from "../submit/request.ts";
 import type { SealFlags } from "../submit/sealing.ts";
 

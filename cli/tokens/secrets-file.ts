@@ -4,6 +4,7 @@ import { hash, randomBytes } from "node:crypto";
 import { existsSync } from "node:fs";
 import { dirname } from "node:path";
 import { parseEnv } from "node:util";
+import { flush } from "../../process/files/flush.ts";
 import { readJson, readText } from "../../process/files/read-json.ts";
 import { writeWhole } from "../../process/files/write-whole.ts";
 import { Problem } from "../../process/problem.ts";
@@ -20,7 +21,6 @@ import {
   storedRole,
   type TokenEntry,
 } from "../../src/config/tokens.ts";
-import { flush } from "../../worker-sim/artifacts/room.ts";
 import { withFolderLock } from "../system/folder-lock.ts";
 
 type Secrets = Readonly<Record<string, unknown>>;

@@ -4,9 +4,10 @@ import { createServer, type IncomingMessage, type request, type Server } from "n
 import type { AddressInfo } from "node:net";
 import { afterEach, describe, expect, test } from "vitest";
 import { makeCertificate } from "../../cli/local-cluster/certificate.ts";
+import { requireFreePorts } from "../../cli/local-cluster/free-ports.ts";
 import { layoutOf } from "../../cli/local-cluster/layout.ts";
 import { type LocalProxy, openLocalProxy } from "../../cli/local-cluster/local-proxy.ts";
-import { portState, requireFreePorts } from "../../cli/system/ports.ts";
+import { portState } from "../../cli/system/ports.ts";
 
 const servers: Server[] = [];
 const ports: LocalProxy[] = [];

@@ -3,7 +3,7 @@
  * does.
  */
 import type { Stats } from "node:fs";
-import { chmod, lstat, mkdir, open, readdir, rm, stat, statfs } from "node:fs/promises";
+import { chmod, lstat, mkdir, readdir, rm, stat, statfs } from "node:fs/promises";
 import { join } from "node:path";
 import { hasExited } from "../../process/proc.ts";
 import { ArtifactProblem } from "./problem.ts";
@@ -33,11 +33,6 @@ export async function privateDirectory(path: string): Promise<void> {
     // A mounted volume can belong to another user, or have no modes.
     if (error.code !== "EPERM" && error.code !== "ENOTSUP") throw error;
   });
-}
-
-export async function flush(path: string): Promise<void> {
-  const file = await open(path);
-  await file.sync().finally(() => file.close());
 }
 
 export async function entries(directory: string, names?: RegExp): Promise<Entry[]> {

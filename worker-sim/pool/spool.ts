@@ -21,9 +21,10 @@ import {
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { z } from "zod";
+import { flush } from "../../process/files/flush.ts";
 import { backoff } from "../../src/client/backoff.ts";
 import { encodeBody } from "../../src/client/encode.ts";
-import { type Entry, entries, flush } from "../artifacts/room.ts";
+import { type Entry, entries } from "../artifacts/room.ts";
 import { namesIn } from "../prover/tar.ts";
 import type { PoolLog } from "./log.ts";
 

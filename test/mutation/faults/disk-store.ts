@@ -6,7 +6,7 @@ export const diskStore: readonly Mutation[] = [
     id: "disk-object-not-synced",
     fault: "a power failure empties a confirmed part",
     file: "cli/disk-store/folder.ts",
-    before: "await sync(partial);",
+    before: "await flush(partial);",
     after: "",
     killer: test(
       "test/files/disk.test.ts",
@@ -17,7 +17,7 @@ export const diskStore: readonly Mutation[] = [
     id: "disk-name-not-synced",
     fault: "a power failure removes a confirmed part",
     file: "cli/disk-store/folder.ts",
-    before: "await Promise.all([...parentsOf(folder, key), folder].map(sync));",
+    before: "await Promise.all([...parentsOf(folder, key), folder].map(flush));",
     after: "",
     killer: test(
       "test/files/disk.test.ts",

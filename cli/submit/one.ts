@@ -1,0 +1,32 @@
+import type { Submission } from "../../src/api/tasks.ts";
+import type { Client } from "../../src/client/index.ts";
+import { clientFor, orProblem, type Target } from "../connection/target.ts";
+import { uploadAll } from "../connection/transfers.ts";
+import { checkArgument } from "./bare-input.ts";
+import { examineInputFile } from "./input-file.ts";
+import { requestBody, type TaskFlags } from "./request.ts";
+import { type SealFlags, sealingOf, uploadSealed } from "./sealing.ts";
+
+export interface InputOptions extends Target, TaskFlags, SealFlags {
+  readonly circuit: string;
+  /** JSON, `@file` or `-` for standard input. */
+  readonly input: string;
+}
+
+/** @param given the input that `options.input` stands for */
+export async function submitInput(client: Client, given: object, options: InputOptions): Promise<Submission> {
+  const circuit = await orProblem("The circuit cannot be read", client.circuits.get(options.circuit));
+  checkArgument(given, circuit);
+  const sealing = await sealingOf(options, circuit);
+  const request = requestBody(given, {
+    circuit,
+    flags: options,
+    sealing,
+    place: options.input,
+    returned: await examineInputFile(options.file?.input, circuit),
+    client: clientFor(options),
+    upload: (paths) => (sealing ? uploadSealed : uploadAll)(clientFor(options), paths),
+  });
+  const body = await orProblem("The task was not accepted", request);
+  return orProblem("The task was not accepted", client.tasks.submit(circuit.name, body));
+}
