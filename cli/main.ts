@@ -1,7 +1,7 @@
 /** Runs the command line. Expected errors are shown without a stack trace. */
 
 import manifest from "../package.json" with { type: "json" };
-import { INSTALLATION, worded } from "../process/installation.ts";
+import { INSTALLATION } from "../process/installation.ts";
 import { Problem, UsageProblem } from "../process/problem.ts";
 import { printable } from "../src/telemetry/printable.ts";
 import { createPoolProgram, createProgram, run, usageOf } from "./program.ts";
@@ -20,7 +20,7 @@ try {
 } catch (error) {
   if (!(error instanceof Problem)) throw error;
   // Further lines are indented, so that none passes for a message of its own.
-  console.error(`troika: ${worded(error.message).split("\n").map(printable).join("\n  ")}`);
+  console.error(`troika: ${error.message.split("\n").map(printable).join("\n  ")}`);
   if (error instanceof UsageProblem) console.error(`\n${usageOf(program, argv)}`);
   process.exitCode = error.exitCode;
 }

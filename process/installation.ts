@@ -10,12 +10,17 @@ export const INSTALLATION: string = resolve(import.meta.dirname, PACKAGED ? "../
 /** The arguments with which Node runs the command line. */
 export const LAUNCHER: readonly string[] = ["--no-warnings", resolve(INSTALLATION, "cli/troika.js")];
 
-/** Messages name the commands of a clone. In the package they are called otherwise. */
-export function worded(text: string): string {
-  if (!PACKAGED) return text;
+/** In a clone, these commands have scripts of their own. */
+const SCRIPTS: ReadonlyMap<string, string> = new Map([
+  ["start", "npm start"],
+  ["smoke", "npm run smoke --"],
+]);
+
+/** Returns what the user types to run `troika` with these words, in a clone, in a project or on a server. */
+export function commandLine(words: string): string {
+  const script = SCRIPTS.get(words);
+  if (!PACKAGED) return script ?? `npm run troika -- ${words}`;
   // On an installed server, only commands with sudo have the operator's token.
   const hasSudo = process.env.SUDO_USER !== undefined && process.getuid?.() === 0;
-  return text
-    .replaceAll("npm run troika -- ", hasSudo ? "sudo troika " : "npx troika ")
-    .replaceAll(/npm (?:run )?(start|demo|deploy|smoke)\b(?: --(?= ))?/g, "npx troika $1");
+  return `${hasSudo && script === undefined ? "sudo" : "npx"} troika ${words}`;
 }

@@ -3,7 +3,7 @@
 import { createInterface } from "node:readline/promises";
 import { type Command, Option } from "commander";
 import { readJson } from "../../process/files/read-json.ts";
-import { worded } from "../../process/installation.ts";
+import { commandLine } from "../../process/installation.ts";
 import { Problem, UsageProblem } from "../../process/problem.ts";
 import type {
   CircuitAnswer,
@@ -155,9 +155,7 @@ function describe(
     ...warnings.map((warning) => `Warning: ${warning}`),
     options.dryRun
       ? "This was a dry run: nothing was uploaded, and no name was taken."
-      : worded(
-          `Submit a task with: npm run troika -- submit ${name} ${example}${circuit.witness_only ? " --file witness=witness.wtns" : ""}${options.sealedOnly ? " --seal age1…" : ""}`,
-        ),
+      : `Submit a task with: ${commandLine("submit")} ${name} ${example}${circuit.witness_only ? " --file witness=witness.wtns" : ""}${options.sealedOnly ? " --seal age1…" : ""}`,
   ];
 }
 

@@ -9,7 +9,7 @@ import { existsSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { Command } from "commander";
-import { worded } from "../../process/installation.ts";
+import { commandLine } from "../../process/installation.ts";
 import { Problem } from "../../process/problem.ts";
 import { ignoring } from "../../src/client/errors.ts";
 import { type Client, createClient } from "../../src/client/index.ts";
@@ -201,7 +201,7 @@ export async function deploy({
     console.log(`Each of these scripts holds a copy of the data: ${names.join(", ")}.`);
   } else await run(["--config", path]);
   for (const address of urls)
-    console.log(worded(`To check the deployment: TROIKA_TOKEN=… npm run smoke -- ${address}`));
+    console.log(`To check the deployment: TROIKA_TOKEN=… ${commandLine("smoke")} ${address}`);
 }
 
 export function deployCommand(command: Command): void {

@@ -1,8 +1,10 @@
 /** `troika init`: writes the files with which a project of the user's runs and deploys the Worker of the package. */
+
 import { appendFileSync, existsSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { createRequire } from "node:module";
 import { dirname, join, resolve } from "node:path";
 import type { Command } from "commander";
+import { commandLine } from "../../process/installation.ts";
 import { Problem } from "../../process/problem.ts";
 import { warnOfOtherConfiguration } from "../project/other-configuration.ts";
 import {
@@ -75,7 +77,7 @@ function writeProject(root: string): void {
   const obstacle = obstacleIn(root);
   if (obstacle !== undefined)
     throw new Problem(
-      `Nothing was written, because ${obstacle} exists: name a new folder, as in \`npm run troika -- init queue\`.`,
+      `Nothing was written, because ${obstacle} exists: name a new folder, as in \`${commandLine("init queue")}\`.`,
     );
   writeUnlessThere(join(root, CONFIGURATION), projectConfiguration());
   writeUnlessThere(join(root, ENTRY), ENTRY_TEXT);

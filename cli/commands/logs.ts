@@ -1,9 +1,11 @@
 /** `logs`: shows the last lines of a log of a local cluster, and follows it on request. The cluster need not be running. */
+
 import { createReadStream, existsSync, readdirSync, readFileSync, statSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import type { Command } from "commander";
 import { addresses } from "../../process/addresses.ts";
+import { commandLine } from "../../process/installation.ts";
 import { runningCluster } from "../../process/lock.ts";
 import { Problem } from "../../process/problem.ts";
 import { printable } from "../../src/telemetry/printable.ts";
@@ -44,7 +46,8 @@ function logDirectory(stateRoot: string, replicas: ReplicaCount | undefined): st
     }))
     .sort((a, b) => b.rank - a.rank);
   const [first] = candidates;
-  if (first === undefined) throw new Problem("There are no logs yet: start a cluster with `npm start`.");
+  if (first === undefined)
+    throw new Problem(`There are no logs yet: start a cluster with \`${commandLine("start")}\`.`);
   return first.logs;
 }
 

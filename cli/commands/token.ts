@@ -2,7 +2,7 @@
 import { existsSync } from "node:fs";
 import { basename, dirname, join, resolve } from "node:path";
 import { Argument, type Command, Option } from "commander";
-import { worded } from "../../process/installation.ts";
+import { commandLine } from "../../process/installation.ts";
 import { Problem, UsageProblem } from "../../process/problem.ts";
 import {
   CIRCUIT_PATTERN,
@@ -85,7 +85,7 @@ function stepsFor(file: string): string {
   ];
   const hosts = [
     "On hosts of your own, without a restart:",
-    `  1. ${worded("npm run troika -- hosts init")} hosts --variables ${quoted}    (hosts: the directory of the first call)`,
+    `  1. ${commandLine("hosts init")} hosts --variables ${quoted}    (hosts: the directory of the first call)`,
     "  2. Copy each hosts/NAME/variables.json to the directory of its host, such as /var/lib/troika.",
     "  Each host follows its file within two seconds, and logs that its tokens have changed.",
   ];

@@ -1,7 +1,7 @@
 /** `watch`: follows a task until it ends, and prints each change of its status. */
 
 import type { Command } from "commander";
-import { worded } from "../../process/installation.ts";
+import { commandLine } from "../../process/installation.ts";
 import { Problem } from "../../process/problem.ts";
 import { endedStatuses } from "../../src/api/constants.ts";
 import { headline } from "../../src/api/headline.ts";
@@ -148,7 +148,7 @@ function summary(task: TaskAnswer, saved: readonly string[] | undefined): readon
       ["circuit", task.circuit],
       ["result", fileSize((task.proof as StoredFile).bytes)],
       ...(task.public_values === undefined ? [] : [["public_values", short(task.public_values)] as const]),
-      ...(files ?? [["save it", worded(`npm run troika -- proof ${task.task_id} --out result.bin`)]]),
+      ...(files ?? [["save it", commandLine(`proof ${task.task_id} --out result.bin`)]]),
     ];
   }
   const inputs = (task.public_inputs ?? []).map((input) => short(String(input))).join(", ");

@@ -1,7 +1,9 @@
 /** Finds the running local cluster. */
+
 import { existsSync, readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { getCACertificates, setDefaultCACertificates } from "node:tls";
+import { commandLine } from "../../process/installation.ts";
 import { type Running, runningCluster } from "../../process/lock.ts";
 import { Problem } from "../../process/problem.ts";
 import { isLoopback } from "../../src/api/loopback.ts";
@@ -49,7 +51,7 @@ export function requireRunning(stateRoot: string, replicas: ReplicaCount | undef
   const [only] = running;
   if (only === undefined) {
     const which = replicas === undefined ? "" : ` with --replicas ${replicas}`;
-    throw new Problem(`No local cluster is running${which}: start one with \`npm start\`.`);
+    throw new Problem(`No local cluster is running${which}: start one with \`${commandLine("start")}\`.`);
   }
   if (running.length > 1) {
     throw new Problem(

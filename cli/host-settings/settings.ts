@@ -1,8 +1,10 @@
 /** Reads the settings of a host from `host.json`, which `troika hosts init` writes. */
+
 import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { z } from "zod";
 import { readJson } from "../../process/files/read-json.ts";
+import { commandLine } from "../../process/installation.ts";
 import { Problem } from "../../process/problem.ts";
 import { isLoopback } from "../../src/api/loopback.ts";
 
@@ -35,7 +37,7 @@ export function readSettings(directory: string): HostSettings {
   const path = join(directory, "host.json");
   if (!existsSync(path))
     throw new Problem(
-      `${directory} is not the directory of a host: \`npm run troika -- hosts init\` creates one.`,
+      `${directory} is not the directory of a host: \`${commandLine("hosts init")}\` creates one.`,
     );
   const result = settings.safeParse(readJson(path));
   if (!result.success) throw new Problem(`${path} is wrong: ${z.prettifyError(result.error)}`);

@@ -4,6 +4,7 @@ import { randomBytes } from "node:crypto";
 import { copyFileSync, existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join, resolve } from "node:path";
 import { writeWhole } from "../../process/files/write-whole.ts";
+import { commandLine } from "../../process/installation.ts";
 import { Problem, UsageProblem } from "../../process/problem.ts";
 import { isLoopback } from "../../src/api/loopback.ts";
 import { parseConfiguration } from "../../src/config/configuration.ts";
@@ -70,7 +71,7 @@ function checkedVariables(path: string | undefined, loopback: boolean): Readonly
   const variables = path === undefined ? {} : readVariables(path);
   if (configurationIn(path ?? "", variables).tokens === undefined && !loopback)
     throw new Problem(
-      "Clients need tokens: create one with `npm run troika -- token ops operator --file variables.json`, and add --variables variables.json.",
+      `Clients need tokens: create one with \`${commandLine("token ops operator --file variables.json")}\`, and add --variables variables.json.`,
     );
   return variables;
 }

@@ -5,6 +5,7 @@
 
 import { randomBytes } from "node:crypto";
 import { setTimeout as sleep } from "node:timers/promises";
+import { commandLine } from "../../process/installation.ts";
 import { Problem } from "../../process/problem.ts";
 import type { TaskAnswer } from "../../src/api/tasks.ts";
 import { type Client, ClientError, createClient } from "../../src/client/index.ts";
@@ -95,7 +96,7 @@ async function runTask(
       if (hasEnded(task.status)) completed(task);
       if (Date.now() - asked > PROOF_MS) {
         throw new Problem(
-          `The sample task ${task_id} is still ${task.status} after ${PROOF_MS / 1000} s: see the log of the pool with \`npm run troika -- logs pool\`.`,
+          `The sample task ${task_id} is still ${task.status} after ${PROOF_MS / 1000} s: see the log of the pool with \`${commandLine("logs pool")}\`.`,
         );
       }
       await sleep(POLL_MS, undefined, { signal: stopped });

@@ -6,7 +6,7 @@ import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { getCACertificates, setDefaultCACertificates } from "node:tls";
-import { worded } from "../../process/installation.ts";
+import { commandLine } from "../../process/installation.ts";
 import { type Lock, takeLock } from "../../process/lock.ts";
 import { Problem } from "../../process/problem.ts";
 import { listenForStop } from "../../process/stop-signal.ts";
@@ -188,17 +188,14 @@ async function run(
   const stateFlag =
     options.stateRoot === join(options.root, ".troika") ? "" : ` --state ${options.stateRoot}`;
   if (parts.pool === undefined) {
-    terminal.step(
-      "no pool",
-      `tasks wait until you start a pool: ${worded("npm run troika -- pool")}${stateFlag}`,
-    );
+    terminal.step("no pool", `tasks wait until you start a pool: ${commandLine("pool")}${stateFlag}`);
     if (options.demo) throw new Problem("The demo needs a pool: run it without --no-pool.");
   } else {
     await Promise.race([showSample({ layout, terminal, logs, stopped }), failed]);
   }
   if (options.demo) return;
   stopped.throwIfAborted();
-  terminal.text(worded(tryNext(layout, tls?.certificateFile, stateFlag)));
+  terminal.text(tryNext(layout, tls?.certificateFile, stateFlag));
   await Promise.race([failed, once(stopped, "abort")]);
 }
 

@@ -1,4 +1,5 @@
 /** Example commands that are shown when the cluster is ready. */
+import { commandLine } from "../../process/installation.ts";
 import { type Layout, memberUrl, routerUrl } from "./layout.ts";
 import { SAMPLE_LEAVES } from "./sample.ts";
 
@@ -17,10 +18,10 @@ Try next, in another terminal:
   submit a task       ${curl} -X POST ${router}/api/v1/tasks/merkle -d '${body}'
   show the task       ${curl} ${router}/api/v1/tasks/<task_id>
   find the leader     ${curl} ${health}
-  stop a replica      npm run troika -- stop ${last?.name}${choice}
-  show the replicas   npm run troika -- status${choice}
-  start it again      npm run troika -- start ${last?.name}${choice}
-  follow its log      npm run troika -- logs ${last?.name} -f${choice}
+  stop a replica      ${commandLine(`stop ${last?.name}${choice}`)}
+  show the replicas   ${commandLine(`status${choice}`)}
+  start it again      ${commandLine(`start ${last?.name}${choice}`)}
+  follow its log      ${commandLine(`logs ${last?.name} -f${choice}`)}
 
 Ctrl-C stops the cluster. Its state stays in ${layout.directory}.
 `;

@@ -1,9 +1,10 @@
 /** How wrangler is called, and the `wrangler.toml` that it gets. */
+
 import { existsSync, readFileSync, renameSync, writeFileSync } from "node:fs";
 import { createRequire } from "node:module";
 import { delimiter, dirname, join, resolve } from "node:path";
 import { parse, TomlError } from "smol-toml";
-import { INSTALLATION, PACKAGED } from "../../process/installation.ts";
+import { commandLine, INSTALLATION, PACKAGED } from "../../process/installation.ts";
 import { Problem } from "../../process/problem.ts";
 import { SWITCH_MODULES, writeWorker } from "../worker/worker.ts";
 
@@ -62,7 +63,7 @@ export function requireUsable(root: string): void {
       `${path} builds the sources of a clone: remove its [build] section, with the line \`command = "node ${BUILD_SCRIPT}"\`.`,
     );
   if (settings.includes(`"${ENTRY}"`) && lacks(ENTRY))
-    throw new Problem(`${path} names ${ENTRY}, which is missing: \`npm run troika -- init\` writes it.`);
+    throw new Problem(`${path} names ${ENTRY}, which is missing: \`${commandLine("init")}\` writes it.`);
 }
 
 /**
@@ -72,7 +73,7 @@ export function requireUsable(root: string): void {
 export async function prepareProject(root: string): Promise<string> {
   if (!isConfigured(root))
     throw new Problem(
-      `${root} has no ${CONFIGURATION} for Troika: \`npm run troika -- init\` writes one. If you have run it with a folder, change to that folder.`,
+      `${root} has no ${CONFIGURATION} for Troika: \`${commandLine("init")}\` writes one. If you have run it with a folder, change to that folder.`,
     );
   requireToml(join(root, CONFIGURATION));
   if (PACKAGED) requireUsable(root);

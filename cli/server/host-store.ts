@@ -1,6 +1,8 @@
 /** Chooses between the bucket and the disk store of a host. */
+
 import { lstatSync } from "node:fs";
 import { rm } from "node:fs/promises";
+import { commandLine } from "../../process/installation.ts";
 import { Problem } from "../../process/problem.ts";
 import { keysIn, scratchFolder, storeFolder } from "../disk-store/folder.ts";
 import { type DiskStore, serveDiskStore } from "../disk-store/server.ts";
@@ -24,7 +26,7 @@ export async function openHostStore(
   }
   if (!(await keysIn(folder, "files/").next()).done)
     throw new Problem(
-      `S3_URL is set, but this host still has files in ${folder}: move them to the bucket with \`npm run troika -- hosts move-files ${directory}\`, or remove S3_URL.`,
+      `S3_URL is set, but this host still has files in ${folder}: move them to the bucket with \`${commandLine(`hosts move-files ${directory}`)}\`, or remove S3_URL.`,
     );
   await removeStamp(folder);
   await rm(scratchFolder(folder), { recursive: true, force: true });

@@ -1,5 +1,7 @@
 /** The step `proof` of `smoke`. It makes one proof, which may take hours, and reads it at every address. */
+
 import { randomBytes } from "node:crypto";
+import { commandLine } from "../../process/installation.ts";
 import { Problem } from "../../process/problem.ts";
 import { listenForStop } from "../../process/stop-signal.ts";
 import type { Submission, TaskView } from "../../src/api/tasks.ts";
@@ -27,7 +29,7 @@ async function submitSample(client: Client): Promise<Submission> {
   const { workers } = await client.health();
   if (workers.active === 0) {
     throw new Problem(
-      "No worker is active, so no task can be proved: start one with `npm run troika -- pool`, with this TROIKA_URL and a TROIKA_TOKEN that has the role prover, or skip this step with --no-proof.",
+      `No worker is active, so no task can be proved: start one with \`${commandLine("pool")}\`, with this TROIKA_URL and a TROIKA_TOKEN that has the role prover, or skip this step with --no-proof.`,
     );
   }
   return client.tasks.submit(SAMPLE, { leaves: [`0x${randomBytes(16).toString("hex")}`, "0x01"] });
@@ -71,7 +73,7 @@ export async function prove(client: Client, options: ProofOptions): Promise<stri
   const is_own = status !== "cached";
   if (!is_own && (await client.tasks.get(task_id)).status === "completed")
     throw new Problem(
-      `This input was proved before, which does not show that proving works now. Give another input. If nobody needs the old proof, you can also remove it: npm run troika -- delete ${task_id} --url ${target.url}`,
+      `This input was proved before, which does not show that proving works now. Give another input. If nobody needs the old proof, you can also remove it: ${commandLine("delete")} ${task_id} --url ${target.url}`,
     );
   const task = await awaited(client, task_id, options.timeout_ms);
   if (typeof task !== "string" && task.status === "completed") return task_id;

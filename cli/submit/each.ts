@@ -3,7 +3,7 @@
  * others again, to which the cluster answers with the tasks that it has. Sealed tasks are found in the journal instead.
  */
 
-import { worded } from "../../process/installation.ts";
+import { commandLine } from "../../process/installation.ts";
 import { Problem } from "../../process/problem.ts";
 import type { CircuitAnswer } from "../../src/api/circuits.ts";
 import { headline } from "../../src/api/headline.ts";
@@ -388,7 +388,7 @@ function summarize(
 
 function cancelAdvice({ circuit, tag: [tag] = [] }: EachOptions): string {
   const [which, flag] = tag === undefined ? ["", ""] : [" with this tag", ` --tag ${shellWord(tag)}`];
-  return `To cancel all tasks of the circuit${which}: npm run troika -- cancel --circuit ${shellWord(circuit)}${flag}`;
+  return `To cancel all tasks of the circuit${which}: ${commandLine("cancel")} --circuit ${shellWord(circuit)}${flag}`;
 }
 
 export async function submitEach(options: EachOptions): Promise<void> {
@@ -431,7 +431,7 @@ export async function submitEach(options: EachOptions): Promise<void> {
   // Results and journal survive an end at any moment, so the command says its last words and ends by the signal.
   const interrupted = (signal: NodeJS.Signals): void => {
     run.note(`The run was interrupted. ${GOES_ON}`);
-    run.note(worded(cancelAdvice(options)));
+    run.note(cancelAdvice(options));
     summarize(plan, run, options);
     for (const name of SIGNALS) process.off(name, interrupted);
     process.kill(process.pid, signal);

@@ -3,6 +3,7 @@
 import { mkdir, rm, stat } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import { writeWhole } from "../../process/files/write-whole.ts";
+import { commandLine } from "../../process/installation.ts";
 import { Problem } from "../../process/problem.ts";
 import type { TaskView } from "../../src/api/tasks.ts";
 import { ignoring } from "../../src/client/errors.ts";
@@ -86,7 +87,7 @@ export function commandFor(verb: "proof" | "watch", task_id: string, flags: Resu
     const value = flags[name];
     return value === undefined ? [] : [`--${name}`, shellWord(value)];
   });
-  return ["npm run troika --", verb, task_id, ...repeated].join(" ");
+  return [commandLine(verb), task_id, ...repeated].join(" ");
 }
 
 /** Saves like {@link saveResult}. If the disk fails, the error says how to fetch the result again, so that nobody proves it twice. */

@@ -44,7 +44,7 @@ function refusalWithoutTokens(
   if (proxied !== undefined)
     return `the request came through a proxy (it has the header ${proxied}), and no tokens are configured, so every client of the proxy would have full access; set TROIKA_TOKENS, or send requests without the proxy`;
   if (launcher_secret !== undefined && request.headers.get(LAUNCHER_HEADER) !== launcher_secret)
-    return "this is an internal port of the local runtime; use the port that `npm start` shows";
+    return "this is an internal port of the local runtime; use the port that `troika start` shows";
   return undefined;
 }
 
