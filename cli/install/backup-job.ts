@@ -1,4 +1,5 @@
 /** The nightly backup of an installed server. It runs as root, so that no service can read or change the backup, which has the authority's key. */
+
 import { existsSync, mkdirSync, renameSync } from "node:fs";
 import { join } from "node:path";
 import { readJson } from "../../process/files/read-json.ts";
@@ -7,6 +8,7 @@ import { EXPORT } from "../backup/export-file.ts";
 import { type InstallRecord, readRecord, updateRecord } from "../hosts/record.ts";
 import { asOwnerOf } from "../system/ownership.ts";
 import { pathsIn } from "../system/paths.ts";
+import { NEVER_GIVE_UP } from "../system/units.ts";
 import { credentialVariables } from "../tokens/credentials.ts";
 import type { Machine } from "./machine.ts";
 import { exportIn, RESTORED_FILE, reportBackup } from "./server-backup.ts";
@@ -22,6 +24,7 @@ function backupUnit(machine: Machine, { folder, mount }: BackupPlace): string {
   return `[Unit]
 Description=Backup of Troika
 After=troika.service local-fs.target remote-fs.target
+${NEVER_GIVE_UP}
 # No command of the service can check this, because ReadWritePaths makes the folder a mount point for them.
 AssertPathIsMountPoint=${mount.replaceAll("%", "%%")}
 

@@ -1,16 +1,17 @@
 /** Starts the service of a host, and waits for evidence that this release runs there. */
+
 import { Problem } from "../../process/problem.ts";
 import { VERSION } from "../../src/config/version.ts";
 import { localUrl } from "../host-settings/public-names.ts";
-import { systemdUnit } from "../hosts/systemd-unit.ts";
 import { askOwn } from "../server/hand-over.ts";
 import { listeningAt } from "../server/host-process.ts";
 import { asOwnerOf } from "../system/ownership.ts";
 import { pathsIn } from "../system/paths.ts";
+import { hostUnit } from "../system/units.ts";
 import { type HostFiles, publicCertificate, readHost } from "./host-files.ts";
 import type { Machine } from "./machine.ts";
 import { probe } from "./probe.ts";
-import { restart, troikaCommand, withCommand, writeUnit } from "./systemd.ts";
+import { restart, troikaCommand, writeUnit } from "./systemd.ts";
 
 export const HOST_USER = "troika";
 const UNIT = "troika.service";
@@ -45,13 +46,13 @@ async function requireAnswer(directory: string, host: HostFiles): Promise<void> 
 export async function startService(machine: Machine): Promise<void> {
   const directory = pathsIn(machine.root).host;
   const host = await readHost(directory);
-  // The unit has no text from host.json, which the service can write.
-  const unit = withCommand(systemdUnit("host"), HOST_USER, troikaCommand(machine, "serve", directory));
   const isLowPort = listeningAt(host.settings.public).port < FIRST_UNPRIVILEGED_PORT;
-  await writeUnit(
-    machine,
-    UNIT,
-    isLowPort ? unit.replace("[Service]\n", "$&AmbientCapabilities=CAP_NET_BIND_SERVICE\n") : unit,
-  );
+  // The unit has no text from host.json, which the service can write.
+  const unit = hostUnit("host", {
+    user: HOST_USER,
+    command: troikaCommand(machine, "serve", directory),
+    settings: isLowPort ? ["AmbientCapabilities=CAP_NET_BIND_SERVICE"] : [],
+  });
+  await writeUnit(machine, UNIT, unit);
   await restart(machine, UNIT, START_MS, () => requireAnswer(directory, host));
 }

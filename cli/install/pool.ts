@@ -1,4 +1,5 @@
 /** `pool --install`: installs the pool as a service, under a user that has no access to a host's directory. */
+
 import { randomBytes } from "node:crypto";
 import { chmodSync, existsSync, mkdirSync, rmSync } from "node:fs";
 import { join, resolve } from "node:path";
@@ -11,6 +12,7 @@ import { ClientError, createClient } from "../../src/client/index.ts";
 import { readPoolConfiguration } from "../../worker-sim/pool/configuration.ts";
 import { asOwnerOf, requireProtected } from "../system/ownership.ts";
 import { pathsIn } from "../system/paths.ts";
+import { poolUnit } from "../system/units.ts";
 import { print, warn } from "../terminal/output.ts";
 import {
   type Credentials,
@@ -20,7 +22,7 @@ import {
   trustAuthority,
 } from "../tokens/credentials.ts";
 import { ensureUser, type Machine, perform, provideNode } from "./machine.ts";
-import { restart, shippedUnit, troikaCommand, withCommand, writeUnit } from "./systemd.ts";
+import { restart, troikaCommand, writeUnit } from "./systemd.ts";
 
 type Variables = Readonly<Record<string, string>>;
 
@@ -32,7 +34,6 @@ const START_MS = 120_000;
 const REGISTRATION_MS = 5_000;
 /** A host accepts a new token after this time. */
 const NEW_TOKEN_MS = 2_000;
-const DELIVERY_S = 300;
 /** The variables that name paths, with the argument of `test` for the access that the pool needs. */
 const ACCESS: Variables = {
   PROVERS_FILE: "-r",
@@ -90,13 +91,10 @@ async function requireAccess({ run }: Machine, variables: NodeJS.Dict<string>): 
 }
 
 /** The pool gets its own /tmp, because a later `sudo npm` runs compiled code from the shared one. */
-function poolUnit(machine: Machine, drain_ms: number): string {
-  const unit = withCommand(shippedUnit(UNIT), USER, troikaCommand(machine, "pool")).replace(
-    /^EnvironmentFile=.*/m,
-    `EnvironmentFile=${pathsIn(machine.root).poolSettings}\nPrivateTmp=yes`,
-  );
-  if (!(drain_ms > 0)) return unit;
-  return unit.replace(/^TimeoutStopSec=.*/m, `TimeoutStopSec=${Math.ceil(drain_ms / 1_000) + DELIVERY_S}`);
+function unitFor(machine: Machine, drain_ms: number): string {
+  const settings = [`EnvironmentFile=${pathsIn(machine.root).poolSettings}`, "PrivateTmp=yes"];
+  const service = { user: USER, command: troikaCommand(machine, "pool"), settings };
+  return poolUnit(service, drain_ms > 0 ? drain_ms : undefined);
 }
 
 /**
@@ -155,7 +153,7 @@ export async function installPool(machine: Machine, folder: string, given: Varia
   // Several machines may share a token, but not a worker's id.
   const WORKER_ID =
     wanted.WORKER_ID || `${name.replace(/^[\W_]+/, "pool-").slice(0, 32)}-${randomBytes(3).toString("hex")}`;
-  const unit = poolUnit(machine, Number(wanted.DRAIN_MS));
+  const unit = unitFor(machine, Number(wanted.DRAIN_MS));
 
   async function writeSettings(): Promise<void> {
     await requireAccess(machine, { ...wanted, ...(identity && { TROIKA_IDENTITY_FILE: undefined }) });

@@ -30,14 +30,6 @@ export function shippedUnit(path: string): string {
   return readFileSync(join(INSTALLATION, "deploy", path), "utf8");
 }
 
-/** Adapts a unit that was written for an installation by hand in /opt/troika. */
-export function withCommand(unit: string, user: string, command: string): string {
-  return unit
-    .replaceAll(/^(#|Environment=PATH=).*\n/gm, "")
-    .replace(/^User=.*/m, `User=${user}`)
-    .replace(/^ExecStart=.*/m, () => `ExecStart=${command}`);
-}
-
 export function isHandWritten({ root }: Machine, name: string): boolean {
   const path = join(pathsIn(root).units, name);
   return existsSync(path) && !readFileSync(path, "utf8").startsWith(HEADER);

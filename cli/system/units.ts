@@ -1,0 +1,84 @@
+/** The systemd units of a host and of a pool. The values of their options are in systemd's syntax. */
+
+interface Service {
+  readonly user: string;
+  readonly command: string;
+  /** Further settings of the section `Service`, each a line. */
+  readonly settings: readonly string[];
+}
+
+/** An installation by hand has its programs here. */
+export const MANUAL_PATH = "Environment=PATH=/opt/troika/node_modules/.bin:/usr/local/bin:/usr/bin:/bin";
+
+/** Every service of ours has these lines in its section `Unit`. */
+export const NEVER_GIVE_UP = `# By default, systemd gives up after five quick failures, as when an address comes up late.
+StartLimitIntervalSec=0`;
+
+function unit(description: string, { user, command, settings }: Service, fixed: string): string {
+  return `[Unit]
+Description=${description}
+Wants=network-online.target
+After=network-online.target
+${NEVER_GIVE_UP}
+
+[Service]
+${[`User=${user}`, ...settings, `ExecStart=${command}`, fixed].join("\n")}
+
+[Install]
+WantedBy=multi-user.target
+`;
+}
+
+/** The service of a host whose directory is /var/lib/troika. */
+export function hostUnit(name: string, service: Service): string {
+  return unit(
+    `Troika ${name}`,
+    service,
+    `StateDirectory=troika
+StateDirectoryMode=0700
+# For the Node that Troika fetches if that of the system is too old.
+CacheDirectory=troika
+Environment=HOME=/var/cache/troika
+Restart=always
+RestartSec=1
+# The main process hands leadership over before it ends workerd.
+KillMode=mixed
+TimeoutStopSec=15
+LimitNOFILE=65536
+SyslogIdentifier=troika
+NoNewPrivileges=yes
+ProtectSystem=strict
+ProtectHome=yes
+PrivateTmp=yes`,
+  );
+}
+
+const DRAIN_MS = 3_600_000;
+const DELIVERY_S = 300;
+
+/** @param drain_ms the pool's `DRAIN_MS`, if its file of variables sets one */
+export function poolUnit(service: Service, drain_ms = DRAIN_MS): string {
+  return unit(
+    "Troika pool",
+    service,
+    `# CUDA loads the module nvidia-uvm through this setuid program, which NoNewPrivileges prevents. A machine without it starts too.
+ExecStartPre=-+/usr/bin/nvidia-modprobe -c0 -u
+# Downloads, undelivered results, and what provers keep in their home.
+StateDirectory=troika-pool
+StateDirectoryMode=0700
+Environment=HOME=/var/lib/troika-pool
+# Only the pool gets SIGTERM, so that its provers can finish.
+KillMode=mixed
+# For proofs of more than an hour, raise both. The rest of the time is for the delivery.
+Environment=DRAIN_MS=${DRAIN_MS}
+TimeoutStopSec=${Math.ceil(drain_ms / 1_000) + DELIVERY_S}
+# A prover that runs out of memory must not stop the pool and its other proofs.
+OOMPolicy=continue
+# A pool that was drained or idle stays ended.
+Restart=on-failure
+RestartSec=5
+SyslogIdentifier=troika-pool
+NoNewPrivileges=yes
+ProtectSystem=full`,
+  );
+}
