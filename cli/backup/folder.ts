@@ -4,6 +4,7 @@ import { existsSync } from "node:fs";
 import { mkdir, readFile, rename, rm, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { flush } from "../../process/files/flush.ts";
+import { ignoreInGit } from "../../process/files/git-ignore.ts";
 import { Problem } from "../../process/problem.ts";
 import type { FileRecord } from "../../src/state-machine/file-records.ts";
 import type { TargetFlags } from "../connection/flags.ts";
@@ -21,6 +22,14 @@ import { roomIn } from "./host-room.ts";
 export type BackupFlags = TargetFlags & { readonly filesFrom?: string };
 
 const FOUNDING = "founding.json";
+const SECRET_ENTRIES = [
+  `/${EXPORT}`,
+  "/restored.jsonl",
+  "/server.json",
+  "/files/",
+  "/earlier-*/",
+  "/.incomplete/",
+];
 const EXPORTS_MAX = 3;
 
 /** The file also names its export, so it says nothing about one that a crash, a user or an earlier release has put beside it. */
@@ -144,6 +153,8 @@ async function replaceBackup(folder: string, flags: BackupFlags): Promise<void> 
 export async function backUp(folder: string, flags: BackupFlags): Promise<void> {
   const copy = join(folder, "files");
   refuseRootIn(copy);
+  await mkdir(folder, { recursive: true, mode: 0o700 });
+  ignoreInGit(folder, SECRET_ENTRIES);
   await mkdir(copy, { recursive: true, mode: 0o700 });
   // Two runs would remove each other's files.
   const busy = `Another backup into ${folder} is running.`;

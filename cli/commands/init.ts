@@ -1,9 +1,10 @@
 /** `troika init`: writes the files with which a project of the user's runs and deploys the Worker of the package. */
 
-import { appendFileSync, existsSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
+import { existsSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { createRequire } from "node:module";
 import { dirname, join, resolve } from "node:path";
 import type { Command } from "commander";
+import { addIgnored } from "../../process/files/git-ignore.ts";
 import { commandLine } from "../../process/installation.ts";
 import { Problem } from "../../process/problem.ts";
 import { warnOfOtherConfiguration } from "../project/other-configuration.ts";
@@ -54,14 +55,8 @@ function writeUnlessThere(path: string, text: string): void {
 }
 
 function ignoreState(path: string): void {
-  const text = textOf(path);
-  const bare = (line: string): string => line.trim().replace(/\/$/, "");
-  const lines = text.split("\n").map(bare);
-  const missing = IGNORED.filter((line) => !lines.includes(bare(line)));
-  if (missing.length === 0) return;
-  const end = text.includes("\r\n") ? "\r\n" : "\n";
-  appendFileSync(path, (text === "" || text.endsWith("\n") ? "" : end) + missing.join(end) + end);
-  console.log(`${text === "" ? "wrote" : "added to"} ${path}`);
+  const verb = textOf(path) === "" ? "wrote" : "added to";
+  if (addIgnored(path, IGNORED)) console.log(`${verb} ${path}`);
 }
 
 function hasPackage(root: string): boolean {

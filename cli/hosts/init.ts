@@ -3,6 +3,7 @@
 import { randomBytes } from "node:crypto";
 import { copyFileSync, existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join, resolve } from "node:path";
+import { ignoreInGit } from "../../process/files/git-ignore.ts";
 import { writeWhole } from "../../process/files/write-whole.ts";
 import { commandLine } from "../../process/installation.ts";
 import { Problem, UsageProblem } from "../../process/problem.ts";
@@ -139,8 +140,9 @@ export async function initHosts(options: InitOptions): Promise<readonly string[]
     isLoopback,
   );
   const given = await asOwnerOf(file ?? directory, () => checkedVariables(file, isLocal));
+  mkdirSync(directory, { recursive: true, mode: 0o700 });
+  ignoreInGit(directory, ["/authority/", ...names.map((name) => `/${name}/`)]);
   mkdirSync(authority, { recursive: true, mode: 0o700 });
-  writeFileSync(join(directory, ".gitignore"), "*\n");
   const secret = await clusterSecret(authority);
   if (secure) await ensureAuthority(authority, cluster_id);
 
@@ -148,6 +150,8 @@ export async function initHosts(options: InitOptions): Promise<readonly string[]
     const own = join(directory, replica);
     const tls = join(own, "tls");
     mkdirSync(own, { recursive: true, mode: 0o700 });
+    // This directory is copied to another machine.
+    ignoreInGit(own);
     if (earlier.length === 0 && names.length === 1 && from === undefined && !given.S3_URL)
       mkdirSync(storeFolder(own), { recursive: true, mode: 0o700 });
     const { protocol, hostname } = new URL(url);

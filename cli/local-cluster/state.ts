@@ -2,6 +2,7 @@
  * The state directory of a local cluster, with a file that describes the cluster. State that is damaged or belongs to another
  * version or cluster is refused, because a new cluster would overwrite it.
  */
+
 import {
   accessSync,
   constants,
@@ -15,6 +16,7 @@ import {
 } from "node:fs";
 import { join } from "node:path";
 import { z } from "zod";
+import { ignoreInGit } from "../../process/files/git-ignore.ts";
 import { Problem } from "../../process/problem.ts";
 import { VERSIONS } from "../../src/protocol/versions.ts";
 import { storeFolder } from "../disk-store/folder.ts";
@@ -43,6 +45,7 @@ export function requireDirectory(layout: Layout): void {
   try {
     mkdirSync(directory, { recursive: true });
     accessSync(directory, constants.R_OK | constants.W_OK | constants.X_OK);
+    ignoreInGit(directory);
   } catch (error) {
     const code = (error as NodeJS.ErrnoException).code;
     if (code === "EEXIST" || code === "ENOTDIR") {

@@ -2,9 +2,11 @@
  * The folder of `submit --each --out`. A result appears whole or not at all, and the folder remembers which input it belongs to, so
  * that a later run can leave it out, also after the cluster has forgotten the task.
  */
+
 import { hash } from "node:crypto";
 import { mkdir, open, readdir, readFile, rename, stat, writeFile } from "node:fs/promises";
 import { join } from "node:path";
+import { ignoreInGit } from "../../process/files/git-ignore.ts";
 import { unlessMissing } from "../../worker-sim/artifacts/room.ts";
 
 /** Only the user may read this folder, because the hash of a secret input confirms a guess. */
@@ -31,6 +33,7 @@ export class ResultFolder {
   async create(): Promise<void> {
     await mkdir(this.#path, { recursive: true });
     await mkdir(join(this.#path, RECORDS), { recursive: true, mode: 0o700 });
+    ignoreInGit(this.records);
   }
 
   /** Says what lies under this name: nothing, the result of the input with this digest, or something else. */

@@ -1,7 +1,9 @@
 /** `token --out`: writes a new token into a folder of credentials. */
+
 import { existsSync, lchownSync, mkdirSync, rmSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { addresses } from "../../process/addresses.ts";
+import { GITIGNORE, ignoreInGit } from "../../process/files/git-ignore.ts";
 import { Problem, UsageProblem } from "../../process/problem.ts";
 import { clientUrls } from "../host-settings/public-names.ts";
 import { readSettings } from "../host-settings/settings.ts";
@@ -44,12 +46,13 @@ export async function writeTokenFolder(
       // The folder must be new, because another user could have prepared one that exists.
       mkdirSync(out, { mode: 0o700 });
       isCreated = true;
+      ignoreInGit(out);
       for (const [name, content] of Object.entries(files))
         writeFileSync(join(out, name), content, { flag: "wx", mode: 0o600, flush: true });
       const { SUDO_UID, SUDO_GID } = process.env;
       // The user who called sudo will copy the folder.
       if (SUDO_UID && SUDO_GID && process.geteuid?.() === 0)
-        for (const name of [...Object.keys(files), ""])
+        for (const name of [...Object.keys(files), GITIGNORE, ""])
           lchownSync(join(out, name), Number(SUDO_UID), Number(SUDO_GID));
     });
     await activate();

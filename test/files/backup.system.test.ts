@@ -134,7 +134,7 @@ describe.runIf(hasS3() && hasRclone)("the backup job", () => {
       `${lacks} Any errors of rclone`,
     );
     expect(readFileSync(exported, "utf8")).toBe(last);
-    expect(readdirSync(folder).toSorted()).toEqual(["backup.jsonl", "files", "founding.json"]);
+    expect(readdirSync(folder).toSorted()).toEqual([".gitignore", "backup.jsonl", "files", "founding.json"]);
   });
 
   test("a deleted file leaves the backup, and one that the store has lost does not stop it", async () => {

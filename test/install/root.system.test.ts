@@ -61,7 +61,7 @@ describe.runIf(process.getuid?.() === 0)("root", () => {
       1234,
       1234,
     ]);
-    expect(readdirSync(at("a")).sort()).toEqual(["token", "url"]);
+    expect(readdirSync(at("a")).sort()).toEqual([".gitignore", "token", "url"]);
   });
 
   test.each(["serve service", "backup service --state private"])("leaves `%s` to the service", (line) => {

@@ -14,6 +14,7 @@ import { rmSync } from "node:fs";
 import { chmod, cp, link, mkdtemp, rename, rm, truncate, utimes, writeFile } from "node:fs/promises";
 import { join, parse } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
+import { ignoreInGit } from "../../process/files/git-ignore.ts";
 import { hasExited, THIS_PROCESS } from "../../process/proc.ts";
 import { removeAfterExit } from "../../process/remove-after-exit.ts";
 import { type Fetching, unlessCrawling } from "./crawl.ts";
@@ -122,6 +123,11 @@ export async function openArtifactCache(options: ArtifactCacheOptions): Promise<
   /** The directories are made only when they are needed, so that a pool for the built-in circuits runs on a read-only disk. */
   async function makeDirectories(): Promise<void> {
     for (const needed of [files, parts, join(directory, "held"), held]) await privateDirectory(needed);
+    try {
+      ignoreInGit(directory, ["/files/", "/parts/", "/held/"]);
+    } catch {
+      // On a full disk, the cache must still be able to make room.
+    }
   }
 
   /** Downloads that began earlier come first, so that two of them never wait for each other. */
