@@ -1,8 +1,11 @@
 /** The list of commands. Each is defined beside its handler, and only the one that is called is loaded, because loading takes most of a short command's time. */
+import { join } from "node:path";
 import { Command, CommanderError, Option } from "commander";
+import { INSTALLATION } from "../process/installation.ts";
 import { UsageProblem } from "../process/problem.ts";
 import { nearMiss } from "../src/config/near-miss.ts";
 import { VERSION } from "../src/config/version.ts";
+import { EXAMPLES } from "./commands/examples.ts";
 import { releaseUploads } from "./connection/uploads.ts";
 
 type Definition = (command: Command) => void;
@@ -61,7 +64,7 @@ const COMMANDS: Readonly<Record<string, Readonly<Record<string, Entry>>>> = {
       async () => (await import("./commands/interventions.ts")).deleteCommand,
     ],
     circuits: [
-      "show the available circuits",
+      "show the available circuits, or register your own",
       async () => (await import("./commands/circuits.ts")).circuitsCommand,
     ],
     files: [
@@ -139,6 +142,12 @@ function completeSwitches(command: Command): void {
   command.commands.forEach(completeSwitches);
 }
 
+/** @param called how the user calls the command */
+function addExamples(command: Command, called: string, examples: readonly string[] = []): void {
+  if (examples.length === 0) return;
+  command.addHelpText("after", `\nExamples:${examples.map((words) => `\n  ${called} ${words}`).join("")}`);
+}
+
 function emptyProgram(name: string): Command {
   return new Command(name)
     .version(VERSION, "-V, --version", "print the version")
@@ -152,6 +161,7 @@ export async function createPoolProgram(): Promise<Command> {
   const [description, load] = POOL;
   const program = emptyProgram("troika-pool").description(description);
   (await load())(program);
+  addExamples(program, program.name(), EXAMPLES.pool);
   completeSwitches(program);
   return program;
 }
@@ -162,6 +172,7 @@ export async function createProgram(only = ""): Promise<Command> {
     .description("A highly available job queue for zero-knowledge proofs")
     .helpCommand("help [command]", "show the help of a command")
     .configureHelp({ subcommandTerm: (command) => command.name() })
+    .addHelpText("after", `\nThe manual begins at ${join(INSTALLATION, "docs/README.md")}`)
     .enablePositionalOptions();
   const known = Object.values(COMMANDS).some((group) => Object.hasOwn(group, only));
   for (const [heading, group] of Object.entries(COMMANDS)) {
@@ -169,6 +180,7 @@ export async function createProgram(only = ""): Promise<Command> {
       if (known && name !== only) continue;
       const command = program.command(name).helpGroup(heading).description(description);
       if (!OWN_FLAGS.includes(only)) (await load())(command);
+      addExamples(command, `troika ${name}`, EXAMPLES[name]);
     }
   }
   program.commands.forEach(completeSwitches);

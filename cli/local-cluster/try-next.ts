@@ -15,7 +15,8 @@ export function tryNext(layout: Layout, certificateFile: string | undefined, cho
 Try next, in another terminal:
 
   open the dashboard  ${router}/dashboard
-  submit a task       ${curl} -X POST ${router}/api/v1/tasks/merkle -d '${body}'
+  submit a task       ${commandLine(`submit merkle '${body}'${choice}`)}
+  or with curl        ${curl} -X POST ${router}/api/v1/tasks/merkle -d '${body}'
   show the task       ${curl} ${router}/api/v1/tasks/<task_id>
   find the leader     ${curl} ${health}
   stop a replica      ${commandLine(`stop ${last?.name}${choice}`)}
