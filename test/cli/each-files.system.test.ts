@@ -200,7 +200,7 @@ test("a run of release 0.4.0 continues with its saved result and its journal", a
   );
 
   const records = path("released/sealed/.troika-each");
-  const [entry = ""] = readdirSync(records);
+  const [entry = ""] = readdirSync(records).filter((name) => name.endsWith(".sealed"));
   const { body, idempotency_key } = JSON.parse(readFileSync(join(records, entry), "utf8"));
   const { task_id } = await client.tasks.submit("echo", body, { idempotency_key });
   const sealed = [...plain.slice(0, 3), "--out", path("released/sealed"), "--seal", body.sealed.recipient];

@@ -112,12 +112,12 @@ test("at its size limit the cache deletes the least recently used file, never on
   expect(stored()).toHaveLength(3);
 });
 
-/** Lets the cache's directory be a disk of this size. */
+/** Lets the cache's directory be a disk with this much room for downloads. */
 function limitDisk(bytes: number): void {
   const { statfs } = disk;
   vi.spyOn(disk, "statfs").mockImplementation(async () => {
-    const files = readdirSync(directory, { recursive: true, withFileTypes: true }).filter((entry) =>
-      entry.isFile(),
+    const files = readdirSync(directory, { recursive: true, withFileTypes: true }).filter(
+      (entry) => entry.isFile() && entry.name !== ".gitignore",
     );
     const stats = files.flatMap(
       ({ parentPath, name }) => statSync(join(parentPath, name), { throwIfNoEntry: false }) ?? [],
@@ -214,7 +214,7 @@ test("an input is private, and nothing of it is left after the attempt, also of 
   await expect(attempt()).rejects.toMatchObject({ name: "AbortError" });
   expect(
     readdirSync(directory, { recursive: true, withFileTypes: true }).filter((one) => one.isFile()),
-  ).toEqual([]);
+  ).toMatchObject([{ name: ".gitignore" }]);
 });
 
 test("a file that is stored compressed is not taken for a broken connection", async () => {

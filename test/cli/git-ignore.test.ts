@@ -1,0 +1,51 @@
+/** `git add -A` in a project stages no secret that a command has written there, and still stages the user's own files. */
+import { execFileSync } from "node:child_process";
+import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { afterEach, beforeEach, expect, test } from "vitest";
+import { layoutOf } from "../../cli/local-cluster/layout.ts";
+import { openState, requireDirectory } from "../../cli/local-cluster/state.ts";
+import { ready, startCluster } from "../cluster/harness.ts";
+import { troika } from "./in-process.ts";
+
+let project: string;
+const at = (path: string) => join(project, path);
+const git = (...args: readonly string[]) => execFileSync("git", args, { cwd: project, encoding: "utf8" });
+function staged(): readonly string[] {
+  git("add", "-A");
+  return git("ls-files").trim().split("\n");
+}
+
+beforeEach(() => {
+  project = mkdtempSync(join(tmpdir(), "troika-project-"));
+  git("init", "-q");
+  writeFileSync(at("own.txt"), "");
+});
+afterEach(() => rmSync(project, { recursive: true }));
+
+test("the folders of a token, of hosts and of a local cluster", async () => {
+  const flags = ["--file", at("tokens.json"), "--url", "https://troika.example"];
+  await troika("token", "gpu-1", "prover", "--out", at("gpu-1"), ...flags);
+  await troika("hosts", "init", at("hosts"), "--name", "coordinator-1=https://127.0.0.1:9443");
+  const layout = layoutOf({ stateRoot: at("state"), replicas: 1, port: 8080, https: false });
+  requireDirectory(layout);
+  openState(layout);
+  // The file of tokens has only their hashes.
+  expect(staged()).toEqual(["own.txt", "tokens.json"]);
+});
+
+test("hosts in the project's own folder, whose .gitignore keeps its lines", async () => {
+  writeFileSync(at(".gitignore"), "*.log");
+  writeFileSync(at("own.log"), "");
+  await troika("hosts", "init", project, "--name", "coordinator-1=https://127.0.0.1:9443");
+  expect(staged()).toEqual([".gitignore", "own.txt"]);
+});
+
+test("a backup, in a new folder and in the project's own", async ({ onTestFinished }) => {
+  const cluster = await startCluster();
+  onTestFinished(() => cluster.stop());
+  await ready(cluster);
+  for (const folder of [at("nightly"), project]) await troika("backup", folder, "--url", cluster.url);
+  expect(staged().filter((name) => name !== "founding.json")).toEqual([".gitignore", "own.txt"]);
+});
