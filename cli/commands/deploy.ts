@@ -16,6 +16,7 @@ import { type Client, createClient } from "../../src/client/index.ts";
 import type { Configuration } from "../../src/config/configuration.ts";
 import { S3_KEYS } from "../../src/config/file-store.ts";
 import { overlappingHints } from "../../src/config/regions.ts";
+import { remindOfFinalizing } from "../cluster/finalize-reminder.ts";
 import { currentToken, orProblem } from "../connection/target.ts";
 import { deployRolling } from "../deploy/deploy-rolling.ts";
 import { deployTarget } from "../deploy/deploy-target.ts";
@@ -200,6 +201,7 @@ export async function deploy({
     const names = scriptsOf(script, layout.replicas).map(({ name }) => name);
     console.log(`Each of these scripts holds a copy of the data: ${names.join(", ")}.`);
   } else await run(["--config", path]);
+  if (!isNew && url !== undefined) await remindOfFinalizing(createClient({ url }).health());
   for (const address of urls)
     console.log(`To check the deployment: TROIKA_TOKEN=… ${commandLine("smoke")} ${address}`);
 }

@@ -1,4 +1,4 @@
-/** The verbs of `cluster` that change its members and its leader. */
+/** The verbs of `cluster` that change its members, its leader and its rules. */
 import type { Command } from "commander";
 import type { MemberAddition, MemberChanged } from "../../src/api/members.ts";
 import { type Client, ClientError } from "../../src/client/index.ts";
@@ -10,6 +10,8 @@ import { withPeer } from "./hosts.ts";
 
 /** A learner may have to download gigabytes. After this time, the operator looks at it and repeats the command. */
 const CATCH_UP_MS = 10 * 60_000;
+/** This time covers an election. A member that is silent for longer needs the operator. */
+const FINALIZE_MS = 5_000;
 const UNKNOWN_OUTCOMES: ReadonlySet<string> = new Set(["commit-outcome-unknown", "unreachable"]);
 
 interface AddFlags extends TargetFlags {
@@ -93,6 +95,16 @@ async function transfer(to: string | undefined, flags: TargetFlags): Promise<voi
   show(flags, moved, `${moved.leader} leads.`);
 }
 
+async function finalize(flags: TargetFlags): Promise<void> {
+  const finalizing = clientFor(flags, FINALIZE_MS).cluster.finalize();
+  const done = await orFailure("The upgrade was not finalized", finalizing);
+  show(
+    flags,
+    done,
+    `The upgrade is finalized, with version ${done.rules} of the rules. There is no way back to an older release.`,
+  );
+}
+
 export function addMemberVerbs(cluster: Command): void {
   const verb = (name: string, description: string): Command =>
     withTarget(cluster.command(name).description(description));
@@ -111,4 +123,7 @@ export function addMemberVerbs(cluster: Command): void {
   verb("transfer", "move the leadership to another replica")
     .argument("[replica]", "the new leader (default: the replica with the most log entries)")
     .action(transfer);
+  verb("finalize", "start the new rules after an upgrade; there is no way back to an older release").action(
+    finalize,
+  );
 }

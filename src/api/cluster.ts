@@ -22,6 +22,12 @@ export const health = z
         .describe(
           "The same at all replicas of one cluster. Absent before the founding, and up to release 0.6.0.",
         ),
+      rules: z
+        .number()
+        .optional()
+        .describe(
+          "The newest version of the rules that the cluster uses until an upgrade is finalized. Absent up to release 0.7.0.",
+        ),
     }),
     workers: z.object({ total: z.number(), active: z.number(), suspect: z.number(), dead: z.number() }),
     capacity: z.object({ total: z.number(), used: z.number(), available: z.number() }),

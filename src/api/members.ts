@@ -4,6 +4,8 @@ import { ADDRESS, LOCATION_HINTS } from "../config/variables.ts";
 import { degraded, refusals } from "./overview.ts";
 
 export const NODE_ID = /^coordinator-[1-9]\d{0,3}$/;
+export const NOT_FINALIZED =
+  "the upgrade is not finalized, so the cluster can still go back and lacks the newest features: once all replicas run this release, run `troika cluster finalize`";
 const ADDRESS_CHARACTERS_MAX = 256;
 const nodeId = z
   .string({ error: "must be the name of a replica, like coordinator-4" })
@@ -50,6 +52,12 @@ export const leaderTransferred = z.object({
   request_id: z.string(),
 });
 export type LeaderTransferred = z.output<typeof leaderTransferred>;
+
+export const upgradeFinalized = z.object({
+  rules: z.number().describe("The version of the rules that is in force now."),
+  request_id: z.string(),
+});
+export type UpgradeFinalized = z.output<typeof upgradeFinalized>;
 
 export const clusterView = z
   .looseObject({

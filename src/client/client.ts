@@ -21,6 +21,7 @@ import type {
   LeaderTransferred,
   MemberAddition,
   MemberChanged,
+  UpgradeFinalized,
 } from "../api/members.ts";
 import type {
   OperationAnswer,
@@ -288,6 +289,8 @@ export interface ClusterCalls {
   /** Throws `removal-unsafe` if the remaining replicas could not continue without this one. */
   remove(node_id: string, options?: CallOptions): Promise<MemberChanged>;
   transferLeadership(to?: string, options?: CallOptions): Promise<LeaderTransferred>;
+  /** Starts the newest rules after an upgrade. The cluster can then no longer go back to an older release. */
+  finalize(options?: CallOptions): Promise<UpgradeFinalized>;
   /** Every replica writes a checkpoint. */
   checkpoint(options?: CallOptions): Promise<CheckpointsTaken>;
   /** The lines of an export, without line ends. They have secret inputs. Throws if the export is cut off. */

@@ -280,6 +280,7 @@ export function createClient(options: ClientOptions): Client {
       },
       transferLeadership: async (to, options) =>
         postJson("/api/v1/cluster/leader/transfer", to === undefined ? {} : { to }, "leader", options),
+      finalize: async (options) => postJson("/api/v1/cluster/finalize", undefined, "rules", options),
       checkpoint: async (options) =>
         postJson("/api/v1/cluster/checkpoint", undefined, "checkpoints", options),
     },

@@ -107,6 +107,7 @@ async function finishesAfterUpgrade(checkouts: readonly URL[], worker: URL): Pro
     await cluster.install(ZKVM_WORKER);
     await cluster.kill();
     await cluster.start();
+    await client.cluster.finalize();
     await eventually(
       "the new rules apply",
       async () => (await client.status()).versions.rules === RULES_VERSION,

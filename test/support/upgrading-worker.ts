@@ -1,6 +1,6 @@
 /**
  * Today's router, with replicas that run older code until they are upgraded one by one: as during a deployment. Built for
- * tests alone. `POST /upgrade/<replica>` has the next instance of one run today's code.
+ * tests alone. `POST /upgrade/<replica>` has the next instance of one run today's code, and `DELETE` the older code again.
  */
 import { DurableObject } from "cloudflare:workers";
 import worker, { Replica as Current } from "../../src/worker.ts";
@@ -28,7 +28,8 @@ export default {
   async fetch(request: Request, env: Env, context: ExecutionContext): Promise<Response> {
     const [, name] = /^\/upgrade\/([\w-]+)$/.exec(new URL(request.url).pathname) ?? [];
     if (name === undefined) return worker.fetch(request, env, context);
-    upgraded.add(name);
+    if (request.method === "DELETE") upgraded.delete(name);
+    else upgraded.add(name);
     return new Response();
   },
 };

@@ -5,7 +5,7 @@
 import { expect, test } from "vitest";
 import { checkRunning } from "../../cli/deploy/running-versions.ts";
 import { RULES_VERSION } from "../../src/state-machine/index.ts";
-import { RULE } from "../../src/state-machine/rules.ts";
+import { AUTOMATIC_RULES, RULE } from "../../src/state-machine/rules.ts";
 import { recordsIn } from "../cluster/storage.ts";
 import { COMMITS, RELEASES } from "../release/releases.ts";
 import { Group, REPLICAS } from "../support/group.ts";
@@ -71,7 +71,10 @@ test.each(COMMITS)("replicas of commit %s are upgraded one by one while clients 
       await group.ready();
     }
     await pause(BETWEEN_MS);
+    await expect.poll(() => group.client.status()).toMatchObject({ versions: { rules: AUTOMATIC_RULES } });
+    await group.client.cluster.finalize();
     await expect.poll(() => group.client.status()).toMatchObject({ versions: { rules: RULES_VERSION } });
+    await pause(BETWEEN_MS);
     expect(await checkRunning(url)).toContain("3 of 3 replicas were checked");
     expect(await named("afterwards")).toBe("afterwards");
     const { broken, events, operations, tasks } = await load.stop();

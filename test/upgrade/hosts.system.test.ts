@@ -6,7 +6,7 @@ import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect, test } from "vitest";
-import { RULES_VERSION } from "../../src/state-machine/index.ts";
+import { AUTOMATIC_RULES } from "../../src/state-machine/rules.ts";
 import { buildHostWorker, type Hosts, startHosts } from "../support/hosts.ts";
 import { rollingUpgrade } from "../support/rolling-upgrade.ts";
 import { unpackHostWorker } from "./recorded.ts";
@@ -37,7 +37,7 @@ test.each(OLDER)(
       const { broken, events, operations, tasks } = await rollingUpgrade(cluster, newer, clients);
       expect(broken).toEqual([]);
       expect(Math.min(events, operations, tasks)).toBeGreaterThan(0);
-      await expect.poll(rules, { timeout: 10_000 }).toBe(RULES_VERSION);
+      await expect.poll(rules, { timeout: 10_000 }).toBe(AUTOMATIC_RULES);
       expect(cluster.logs.filter((line) => /stopping this instance|state: .*differs/.test(line))).toEqual([]);
     } finally {
       await cluster?.close();

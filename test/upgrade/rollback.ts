@@ -1,6 +1,6 @@
 /**
- * `npm run trial -- rollback`: three hosts and two pools of the last release are upgraded one at a time, go back, and are upgraded
- * again, while a client submits tasks. Each runs its version's own command line, in a folder of its own. No task may fail or be
+ * `npm run trial -- rollback`: three hosts and two pools of the last release are upgraded one at a time, go back, are upgraded
+ * again and finalized, while a client submits tasks. Each runs its version's own command line, in a folder of its own. No task may fail or be
  * lost, and the replicas must have the same data after each pass. It needs git history and SeaweedFS (`WEED`).
  */
 import assert from "node:assert/strict";
@@ -187,6 +187,10 @@ try {
   await client.circuits.put("copy", { system: "external" });
   for (const name of POOLS) await restartPool(name, older);
   for (const checkout of [newer, older, newer]) await moveTo(checkout);
+  const { rules } = await client.cluster.finalize();
+  await moveTo(newer);
+  for (const replica of replicas) assert.equal((await replica.status()).versions.rules, rules);
+  console.log(`The upgrade is finalized, with rules ${rules}.`);
   for (const name of [...POOLS, ...REPLICAS]) await stop(name);
 } catch (error) {
   console.error(logs.slice(-5_000));

@@ -1,10 +1,11 @@
 /** The group as one replica knows it: members and their logs, tolerated failures, and warnings for operators. */
 
-import type { ClusterView } from "../../api/members.ts";
+import { type ClusterView, NOT_FINALIZED } from "../../api/members.ts";
 import { replicaNames } from "../../config/configuration.ts";
 import { incarnationOf, nameOf } from "../../protocol/replica-id.ts";
 import type { Leadership } from "../../protocol/rpc.ts";
 import { isVoter, majorityOf, type Progress, votersOf } from "../../raft/index.ts";
+import { RULES_VERSION } from "../../state-machine/rules.ts";
 import type { LogClock } from "../consensus/log-clock.ts";
 import type { Engine } from "../engine.ts";
 import { describeLostEntries } from "../membership/lost-entries.ts";
@@ -67,6 +68,7 @@ export function clusterOf(view: ReplicaView): ClusterView {
       ...fileWarnings(engine.stateMachine.files.usage),
       ...roomWarnings(engine.stateMachine.files.usage, configuration),
       ...[engine.stateMachine.unfinishedImport].filter((warning) => warning !== undefined),
+      ...(engine.allowedRules < RULES_VERSION ? [NOT_FINALIZED] : []),
     ],
   };
 }

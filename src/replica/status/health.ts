@@ -8,6 +8,7 @@ import { type Configuration, replicaNames } from "../../config/configuration.ts"
 import { nameOf } from "../../protocol/replica-id.ts";
 import type { Unavailable } from "../../protocol/rpc.ts";
 import { VERSIONS } from "../../protocol/versions.ts";
+import { RULES_VERSION } from "../../state-machine/rules.ts";
 import type { Engine } from "../engine.ts";
 import { describeLostEntries } from "../membership/lost-entries.ts";
 import type { FaultState, Store } from "../storage/store.ts";
@@ -132,6 +133,7 @@ export function healthOf(view: ReplicaView): Health {
       partition_state: partitionState(view),
       asleep: engine?.quiescence.idle === true,
       founding_id: view.founding_id,
+      rules: engine?.allowedRules ?? RULES_VERSION,
     },
     workers: counts?.workers ?? { total: 0, active: 0, suspect: 0, dead: 0 },
     capacity: counts?.capacity ?? { total: 0, used: 0, available: 0 },

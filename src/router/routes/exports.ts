@@ -147,7 +147,7 @@ export const exportRoutes: readonly Route[] = [
       200: { description: "The import is complete.", body: importAnswer },
       202: { description: "All lines of the body were imported. More lines are needed.", body: importAnswer },
     },
-    problems: ["group-not-empty", "import-gap", "import-invalid", ...WRITE_PROBLEMS],
+    problems: ["group-not-empty", "import-gap", "import-invalid", "upgrade-pending", ...WRITE_PROBLEMS],
     handle: async (context, { query: { from_line, export_id } }) => {
       const progress = new Import(context, from_line, export_id);
       try {

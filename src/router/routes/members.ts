@@ -7,6 +7,7 @@ import {
   memberAddition,
   memberChanged,
   NODE_ID,
+  upgradeFinalized,
 } from "../../api/members.ts";
 import { problem } from "../../api/problem.ts";
 import { withoutUndefined } from "../../api/render.ts";
@@ -45,6 +46,16 @@ async function changeMember(
 ): Promise<HandlerResult> {
   if (!NODE_ID.test(node_id)) return problem("member-unknown", `${node_id} is not a member of this cluster`);
   return changeCluster(context, 200, { change, node_id });
+}
+
+async function finalize(context: RequestContext): Promise<HandlerResult> {
+  // A leader with older code would not answer the change.
+  const health = await observe({ ...context, replica: undefined }, "health");
+  if (!health.ok) return health.problem;
+  const { node_id, rules } = health.value.raft;
+  if (rules === undefined)
+    return problem("upgrade-pending", `${node_id} runs an older release: upgrade it, and repeat this`);
+  return changeCluster(context, 200, { change: "finalize" });
 }
 
 export const memberRoutes: readonly Route[] = [
@@ -94,7 +105,13 @@ export const memberRoutes: readonly Route[] = [
       "A learner receives the log but does not vote until it is promoted. To replace a replica that has lost its storage, add it again under the same name: promoting the new replica removes the old one. A replica that was removed starts with empty storage.",
     body: memberAddition,
     responses: { 201: { description: "The replica is a learner.", body: memberChanged } },
-    problems: ["member-exists", "member-of-another-group", "no-file-store", ...CHANGE_PROBLEMS],
+    problems: [
+      "member-exists",
+      "member-of-another-group",
+      "no-file-store",
+      "upgrade-pending",
+      ...CHANGE_PROBLEMS,
+    ],
     handle: (context, { body: { node_id, location_hint, address } }) =>
       changeCluster(context, 201, {
         change: "add",
@@ -146,6 +163,24 @@ export const memberRoutes: readonly Route[] = [
     problems: ["member-unknown", "not-a-voter", "learner-behind", ...CHANGE_PROBLEMS],
     handle: (context, { body: { to } }) =>
       changeCluster(context, 200, { change: "transfer", ...withoutUndefined({ to }) }),
+  }),
+  createRoute({
+    method: "POST",
+    path: "/api/v1/cluster/finalize",
+    access: "operator",
+    operationId: "finalizeUpgrade",
+    tag: "Cluster",
+    summary: "Finalize an upgrade",
+    description:
+      "Starts the newest rules, after which **the cluster cannot go back to an older release**. Until then, a request that needs them gets 409 `upgrade-pending`. Refused unless every member answers and runs this release.",
+    responses: {
+      200: {
+        description: "The rules are in force. Repeating the request is harmless.",
+        body: upgradeFinalized,
+      },
+    },
+    problems: ["upgrade-pending", "change-in-progress", ...WRITE_PROBLEMS],
+    handle: finalize,
   }),
   createRoute({
     method: "POST",

@@ -8,6 +8,7 @@ import { evidence } from "./evidence.ts";
 import { failover } from "./failover.ts";
 import { failures } from "./failures.ts";
 import { files } from "./files.ts";
+import { finalizing } from "./finalize.ts";
 import { fleet } from "./fleet.ts";
 import { hosts } from "./hosts.ts";
 import { links } from "./links.ts";
@@ -35,6 +36,7 @@ export const mutations: readonly Mutation[] = [
   ...elections,
   ...reads,
   ...membership,
+  ...finalizing,
   ...hosts,
   ...snapshots,
   ...quiescence,

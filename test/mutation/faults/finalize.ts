@@ -1,0 +1,73 @@
+/** Faults in the wait for new rules, and in finalizing an upgrade. */
+import { type Mutation, test } from "../mutation.ts";
+
+const VIRTUAL = "test/replica/finalize.test.ts";
+const WAITS = test(VIRTUAL, "a group founded with rules 12 waits for the operator");
+const BESIDE_OLDER = test(
+  "test/upgrade/finalize.system.test.ts",
+  "a cluster keeps the old rules and can go back until every member has confirmed the new ones",
+);
+const ADMISSION = "src/replica/leader/admission.ts";
+const FINALIZE = "src/replica/membership/finalize.ts";
+
+export const finalizing: readonly Mutation[] = [
+  {
+    id: "new-rules-begin-by-themselves",
+    fault: "the leader raises commands to the newest rules that all replicas know",
+    file: ADMISSION,
+    before: "const newest = Math.min(known, allowed);",
+    after: "const newest = known;",
+    killer: WAITS,
+  },
+  {
+    id: "request-starts-new-rules",
+    fault: "a request that needs the new rules starts them",
+    file: ADMISSION,
+    before: "if (command.v > allowed) {",
+    after: "if (false) {",
+    killer: WAITS,
+  },
+  {
+    id: "new-cluster-waits-for-operator",
+    fault: "a new cluster keeps the rules of the release before",
+    file: "src/state-machine/rules.ts",
+    before: "Math.max(AUTOMATIC_RULES, founded ?? 1, applied)",
+    after: "Math.max(AUTOMATIC_RULES, applied)",
+    killer: test(VIRTUAL, "a new group uses the newest rules, and has nothing to finalize"),
+  },
+  {
+    id: "silence-confirms-rules",
+    fault: "a silent member counts as a confirmation of the new rules",
+    file: FINALIZE,
+    before: 'return refused("replica-unreachable", detail);',
+    after: "return undefined;",
+    killer: test(
+      VIRTUAL,
+      "a silent member keeps the upgrade from being finalized, although it had the new rules",
+    ),
+  },
+  {
+    id: "stranger-confirms-rules",
+    fault: "an empty replica confirms the new rules for the lost member of its name",
+    file: FINALIZE,
+    before: "if (idOf(introduction) === member) return",
+    after: "if (true) return",
+    killer: test(VIRTUAL, "a member that has lost its storage must be replaced first"),
+  },
+  {
+    id: "older-member-confirms-rules",
+    fault: "an upgrade is finalized although a member runs older code",
+    file: FINALIZE,
+    before: "return lackOfRules(introduction, RULES_VERSION);",
+    after: "return undefined;",
+    killer: BESIDE_OLDER,
+  },
+  {
+    id: "older-replica-is-added",
+    fault: "a replica with older code is added to a finalized cluster",
+    file: "src/replica/membership/membership-changes.ts",
+    before: "if (tooOld !== undefined) return tooOld;",
+    after: "",
+    killer: BESIDE_OLDER,
+  },
+];

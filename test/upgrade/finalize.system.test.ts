@@ -1,0 +1,79 @@
+/** Finalizing, with the real replicas of the last release beside today's. */
+import { afterAll, beforeAll, expect, test, vi } from "vitest";
+import { remindOfFinalizing } from "../../cli/cluster/finalize-reminder.ts";
+import { AUTOMATIC_RULES, RULES_VERSION } from "../../src/state-machine/rules.ts";
+import { COMMITS } from "../release/releases.ts";
+import { Group, REPLICAS } from "../support/group.ts";
+import type { Workerd } from "../support/workerd.ts";
+import { startOlder } from "./older-replicas.ts";
+
+let workerd: Workerd;
+let group: Group;
+
+beforeAll(async () => {
+  workerd = await startOlder(COMMITS.at(-1) ?? "");
+  group = new Group(workerd.url);
+  await group.ready();
+});
+afterAll(() => workerd.close());
+
+async function run(code: "old" | "new", ...names: string[]): Promise<void> {
+  for (const name of names) {
+    await fetch(`${workerd.url}/upgrade/${name}`, { method: code === "new" ? "POST" : "DELETE" });
+    await group.fault(name, { action: "reset" });
+    await expect
+      .poll(async () => (await group.client.health(name)).raft.rules === undefined)
+      .toBe(code === "old");
+    await group.ready();
+  }
+}
+
+async function rulesAfterWrite(): Promise<number> {
+  await group.client.events.append({ Critical: { Noted: {} } });
+  return (await group.client.status()).versions.rules;
+}
+
+async function reminder(): Promise<string> {
+  const log = vi.spyOn(console, "log").mockImplementation(() => {});
+  await remindOfFinalizing(group.client.health());
+  const printed = log.mock.calls.join();
+  log.mockRestore();
+  return printed;
+}
+
+const refusalBy = (name: string) => ({
+  code: "upgrade-pending",
+  status: 409,
+  retryable: false,
+  message: expect.stringMatching(new RegExp(`${name} runs an older release.*upgrade it`)),
+});
+
+test("a cluster keeps the old rules and can go back until every member has confirmed the new ones", async () => {
+  const { cluster } = group.client;
+  const leader = await group.leader();
+  await expect(cluster.finalize()).rejects.toMatchObject(refusalBy(leader));
+
+  await run("new", ...REPLICAS);
+  expect(await rulesAfterWrite()).toBe(AUTOMATIC_RULES);
+  expect((await cluster.get()).warnings.join()).toContain("troika cluster finalize");
+  expect((await group.client.overview()).warnings.join()).toContain("troika cluster finalize");
+  expect(await reminder()).toContain("troika cluster finalize");
+  await cluster.checkpoint();
+
+  const [first, , last] = REPLICAS;
+  await run("old", last);
+  await cluster.transferLeadership(first);
+  await expect(cluster.finalize()).rejects.toMatchObject(refusalBy(last));
+  await cluster.transferLeadership(last);
+  expect(await rulesAfterWrite()).toBe(AUTOMATIC_RULES);
+
+  await run("new", last);
+  expect(await cluster.finalize()).toMatchObject({ rules: RULES_VERSION });
+  expect(await cluster.finalize()).toMatchObject({ rules: RULES_VERSION });
+  expect(await rulesAfterWrite()).toBe(RULES_VERSION);
+  expect((await cluster.get()).warnings).toEqual([]);
+  expect(await reminder()).toBe("");
+
+  await expect(cluster.add({ node_id: "coordinator-4" })).rejects.toMatchObject(refusalBy("coordinator-4"));
+  expect(workerd.logs.filter((line) => /stopping this instance|state: .*differs/.test(line))).toEqual([]);
+});
