@@ -325,6 +325,11 @@ export const WORST_CASES: Readonly<Record<Command["type"], Send>> = {
     await client.post("/api/v1/cluster/members", { node_id: "coordinator-2", address: "REPLICA" });
     await submitted(client);
   },
+  // It has no fields, and a new cluster has the newest rules already.
+  "adopt-rules": async (client) => {
+    await client.post("/api/v1/cluster/finalize", {});
+    await submitted(client);
+  },
   // The group is not empty, so the first line of each import is committed and refused.
   "import-line": async (client) => {
     const record = {

@@ -103,6 +103,7 @@ const ROWS: Readonly<Record<string, readonly string[]>> = {
     "POST /api/v1/cluster/members/:id/promote",
     "DELETE /api/v1/cluster/members/:id",
     "POST /api/v1/cluster/leader/transfer",
+    "POST /api/v1/cluster/finalize",
     "POST /api/v1/cluster/checkpoint",
     "POST /api/v1/faults/:replica",
   ],
