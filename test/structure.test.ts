@@ -44,6 +44,7 @@ const STATE_MACHINE_LAYERS = [
     "owners.ts",
     "task-status.ts",
     "graph-records.ts",
+    "token-records.ts",
     "page-builder.ts",
     "shortened.ts",
     "hash.ts",

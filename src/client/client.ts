@@ -45,6 +45,7 @@ import type {
   TaskChanged,
   TaskView,
 } from "../api/tasks.ts";
+import type { TokenPut, TokenRequest, TokenRevoked, TokensListed } from "../api/tokens.ts";
 import type {
   Completed,
   CompletionRequest,
@@ -299,6 +300,15 @@ export interface ClusterCalls {
   import(lines: string | Iterable<string> | AsyncIterable<string>, options?: CallOptions): Promise<Imported>;
 }
 
+/** These calls need an operator's token. */
+export interface TokenCalls {
+  /** One item for each valid secret. */
+  list(options?: CallOptions): Promise<TokensListed>;
+  /** Creates a token, or rotates it if `overlap_ms` is set. The caller makes the secret, and sends only its SHA-256. */
+  put(name: string, token: TokenRequest, options?: CallOptions): Promise<TokenPut>;
+  revoke(name: string, options?: CallOptions): Promise<TokenRevoked>;
+}
+
 /** To use the routes of a single replica, create the client with an address that ends in `/replicas/coordinator-2`. */
 export interface Client {
   readonly tasks: TaskCalls;
@@ -308,6 +318,7 @@ export interface Client {
   readonly operations: OperationCalls;
   readonly circuits: CircuitCalls;
   readonly cluster: ClusterCalls;
+  readonly tokens: TokenCalls;
   service(options?: CallOptions): Promise<Service>;
   /** Replicas, queue and workers in one answer. It wakes no idle cluster, and needs neither a leader nor a majority. */
   overview(options?: CallOptions): Promise<Overview>;

@@ -284,6 +284,13 @@ export function createClient(options: ClientOptions): Client {
       checkpoint: async (options) =>
         postJson("/api/v1/cluster/checkpoint", undefined, "checkpoints", options),
     },
+    tokens: {
+      list: (options) => get("/api/v1/tokens", "items", options),
+      put: async (name, body, options) =>
+        postJson(at`/api/v1/tokens/${name}`, body, "role", options, { method: "PUT" }),
+      revoke: async (name, options) =>
+        postJson(at`/api/v1/tokens/${name}`, undefined, "variable", options, { method: "DELETE" }),
+    },
     service: (options) => get("/", "endpoints", options),
     overview: (options) => get("/api/v1/overview", "request_id", options),
     history: ({ step, from, ...options } = {}) =>

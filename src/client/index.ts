@@ -20,6 +20,7 @@ export type {
   SystemEvent,
   TaskCalls,
   TaskFilter,
+  TokenCalls,
   WorkerCalls,
   WorkerFilter,
   WriteOptions,

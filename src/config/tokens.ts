@@ -4,6 +4,7 @@
  * newer field has a hash that they cannot match.
  */
 import { z } from "zod";
+import { LIMITED_ROLES, type TokenSecret } from "../state-machine/token-records.ts";
 
 /** `viewer` reads what every role may read. `backup` also reads exports and all files. Neither changes anything. */
 export const ROLES = ["submitter", "prover", "viewer", "backup", "operator"] as const;
@@ -14,7 +15,7 @@ export const TOKEN_NAME = /^[A-Za-z0-9._-]{1,64}$/;
 export const CIRCUIT_PATTERN = /^[A-Za-z0-9._:*-]{1,128}$/;
 /** An entry must fit into one secret of Cloudflare. */
 export const PATTERNS_MAX = 32;
-export const LIMITED_ROLES: readonly Role[] = ["submitter", "prover", "viewer"];
+export { LIMITED_ROLES };
 export const tokensAllowed =
   "a JSON list of {name, role, sha256} as `troika token` writes it, with role one of submitter, prover, viewer, operator and sha256 the 64 hex digits of the token's SHA-256";
 
@@ -36,6 +37,13 @@ type Rights = Pick<TokenEntry, "role" | "backup" | "circuits">;
 
 export function roleOf({ role, backup }: Rights): Role {
   return backup ? "backup" : role;
+}
+
+/** An entry in the form in which the cluster stores it. */
+export function secretOf(entry: TokenEntry): TokenSecret {
+  const { name, sha256, circuits, expires } = entry;
+  const expiry = expires === undefined ? {} : { expires_at: Math.max(0, Date.parse(expires)) };
+  return { name, sha256, role: roleOf(entry), ...(circuits && { circuits }), ...expiry };
 }
 
 /** The fields in which an entry stores a role. */

@@ -25,6 +25,7 @@ import { InvocationTimer } from "./consensus/timer.ts";
 import { ClientSlots } from "./events/client-slots.ts";
 import { EventStreams } from "./events/event-streams.ts";
 import { answerWithPending, PendingOperations } from "./events/pending-operations.ts";
+import { PendingTokens } from "./events/pending-tokens.ts";
 import { TaskWaits } from "./events/task-waits.ts";
 import { unknownVersion, versioned } from "./leader/admission.ts";
 import { describeSkipped, FailingCommands } from "./leader/failing-commands.ts";
@@ -97,6 +98,7 @@ export class Engine {
   readonly eventStreams: EventStreams;
   readonly taskWaits: TaskWaits;
   readonly pendingOperations: PendingOperations;
+  readonly pendingTokens: PendingTokens;
   readonly metrics: StoredMetrics;
   readonly #options: EngineOptions;
   readonly #clock: RaftClock;
@@ -169,6 +171,7 @@ export class Engine {
     });
     this.taskWaits = new TaskWaits(slots, () => this.stateMachine);
     this.pendingOperations = new PendingOperations({ id, raft, store, applied: appliedIndex });
+    this.pendingTokens = new PendingTokens(store);
   }
 
   /** Stopped or failed: it does nothing any more. */

@@ -25,6 +25,7 @@ import { clusterOf, leadershipOf } from "./status/cluster-view.ts";
 import { healthOf, type ReplicaView, statusOf } from "./status/health.ts";
 import { metricsOf } from "./status/metrics.ts";
 import { reportOf } from "./status/overview.ts";
+import { tokenTableOf } from "./status/tokens.ts";
 import type { Store } from "./storage/store.ts";
 import { eventsOf, streamExport, streamOperations } from "./streamed-answers.ts";
 
@@ -55,10 +56,10 @@ type Handlers = {
 };
 
 const HANDLERS: Handlers = {
-  "/propose": async (proposal, { engine }) => withReplicated(engine, await engine.propose(proposal)),
-  async "/proposals"({ proposals }, { engine }) {
-    const answers = await engine.proposeAll(proposals);
-    return { type: "answers", answers: answers.map((answer) => withReplicated(engine, answer)) };
+  "/propose": async (proposal, context) => completed(context, await context.engine.propose(proposal)),
+  async "/proposals"({ proposals }, context) {
+    const answers = await context.engine.proposeAll(proposals);
+    return { type: "answers", answers: answers.map((answer) => completed(context, answer)) };
   },
   "/pull": (pull, { engine }) =>
     engine.asLeader(
@@ -95,7 +96,8 @@ const HANDLERS: Handlers = {
         soleMember(engine.members.ids, engine.stateMachine),
       ),
     };
-    return { ...answerOf(engine, engine.query(query)), ...founding, ...limited, ...members };
+    const tokens = consistency === "linearizable" && tokenVersionOf(context);
+    return { ...answerOf(engine, engine.query(query)), ...founding, ...limited, ...members, ...tokens };
   },
   async "/events"(request, context) {
     const answer =
@@ -173,24 +175,40 @@ function withOffset(answer: ProposeAnswer, offset: number): ProposeAnswer {
     : answer;
 }
 
-function withReplicated(engine: Engine, proposed: ProposeAnswer): ProposeAnswer {
+/** With this in the answers that a quorum has confirmed, a busy router needs no call to keep its copy of the tokens valid. */
+function tokenVersionOf({ engine, founding_id }: CallContext): Pick<Answer, "tokens"> {
+  const { index } = engine.stateMachine.tokens;
+  return index === 0 ? {} : { tokens: { founding_id, index } };
+}
+
+/** Adds what the router needs beside the outcome. */
+function completed(context: CallContext, proposed: ProposeAnswer): ProposeAnswer {
+  const { engine } = context;
   const answer = withOffset(proposed, engine.stateMachine.feed.offset);
   if (answer.type === "applied") {
     const { unheard } = engine.members;
-    return unheard.length === 0 ? answer : { ...answer, unheard: unheard.map(nameOf) };
+    return {
+      ...answer,
+      ...tokenVersionOf(context),
+      ...(unheard.length > 0 && { unheard: unheard.map(nameOf) }),
+    };
   }
   if (answer.type !== "appended") return answer;
   return { ...answer, replicated: engine.pendingOperations.replicated(answer.index) };
 }
 
 /** Answers with the outcome of the last line, or of the first one that was refused or declined. */
-async function importLines(engine: Engine, { export_id, first, items }: ImportLines): Promise<ProposeAnswer> {
+async function importLines(
+  engine: Engine,
+  { export_id, first, items, credential }: ImportLines,
+): Promise<ProposeAnswer> {
   const type = "import-line";
   const answers = await Promise.all(
     items.map((item, nth) => {
       const id = crypto.randomUUID();
+      const checked = item.type === "token" && credential && { credential };
       return engine.propose({
-        command: commandOf({ type, export_id, line: first + nth, item }, id),
+        command: commandOf({ type, export_id, line: first + nth, item, ...checked }, id),
       });
     }),
   );
@@ -265,6 +283,7 @@ const OBSERVERS: {
   metrics: metricsOf,
   cluster: clusterOf,
   leadership: leadershipOf,
+  tokens: tokenTableOf,
 };
 
 export async function observe(

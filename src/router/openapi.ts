@@ -4,7 +4,7 @@ import { problemSchema } from "../api/fields.ts";
 import { type ProblemCode, problemStatus, problemTitle } from "../api/problem.ts";
 import { optionsWith } from "../api/task-options.ts";
 import { VERSION } from "../config/version.ts";
-import { rolesFor } from "./middleware/authentication.ts";
+import { rolesFor } from "./middleware/authorization.ts";
 import { type Access, type ResponseDeclaration, type Route, responseHeaders, tags } from "./route.ts";
 
 type Json = Record<string, unknown>;

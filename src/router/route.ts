@@ -6,13 +6,14 @@ import { z } from "zod";
 import { identifier, taskId } from "../api/fields.ts";
 import { operationId } from "../api/operations.ts";
 import type { Problem, ProblemCode, Reply, Result } from "../api/problem.ts";
+import { tokenName } from "../api/tokens.ts";
 import { pathPart, type Repairs, repairFields, validate, validateBody } from "../api/validation.ts";
 import type { Configuration } from "../config/configuration.ts";
 import type { Role } from "../config/tokens.ts";
 import type { RetiredObjects } from "../protocol/retired.ts";
 import type { ReplicaName } from "../protocol/rpc.ts";
 import type { Caller } from "../state-machine/owners.ts";
-import type { Cluster } from "./cluster-client/cluster-client.ts";
+import type { Cluster, Guard as TokenGuard } from "./cluster-client/cluster-client.ts";
 import { type JsonBody, readJson } from "./middleware/request-body.ts";
 import type { Warnings } from "./warnings.ts";
 
@@ -41,6 +42,7 @@ export const tags = {
   Circuits: "The available circuits, and verification of single proofs.",
   Provers: "The protocol between a prover and the coordinator: register, pull, heartbeat, complete.",
   Cluster: "Health, status and metrics of the replicas, and administration of the cluster.",
+  Tokens: "The tokens that the cluster stores.",
   Events: "The replicated, ordered event log.",
   Operations: "Idempotent operations. The client chooses the id.",
 } as const;
@@ -144,6 +146,7 @@ export interface RequestContext {
   readonly role: Role | undefined;
   /** Owner of the records that this request creates; undefined if no tokens are configured. */
   readonly caller: Caller | undefined;
+  readonly guard: TokenGuard;
   readonly pages: Pages;
   readonly retired: RetiredObjects;
   /** What is added here appears in the answer. */
@@ -196,6 +199,7 @@ const pathSchemas: Readonly<Record<string, z.ZodType<string>>> = {
   task_id: taskId,
   worker_id: identifier,
   operation_id: operationId,
+  token: tokenName,
 };
 
 function validatePath(params: RequestContext["params"]): Result<Readonly<Record<string, string>>> {

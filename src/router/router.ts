@@ -12,13 +12,8 @@ import { describeError, log, setLogFormat } from "../telemetry/log.ts";
 import { Cluster } from "./cluster-client/cluster-client.ts";
 import type { Transport } from "./cluster-client/transport.ts";
 import { countRequest, reportSoon } from "./http-metrics.ts";
-import {
-  type Authenticated,
-  authenticate,
-  callerOf,
-  limitProblem,
-  roleProblem,
-} from "./middleware/authentication.ts";
+import { authenticate, seemsAuthenticated, WITHOUT_TOKEN } from "./middleware/authentication.ts";
+import { limitProblem, roleProblem } from "./middleware/authorization.ts";
 import { corsHeaders, originProblem } from "./middleware/cors.ts";
 import { clientNetwork, rateProblem } from "./middleware/rate-limit.ts";
 import { discardBody } from "./middleware/request-body.ts";
@@ -145,37 +140,43 @@ async function dispatch(
   if (match === undefined) return fail(noRoute(request.method, url.pathname, path));
   const { route } = match;
   const name = replica === undefined ? route.path : `/replicas/:id${route.path}`;
-  const authenticated: Authenticated =
-    route.access === "open" ? { ok: true, token: "-" } : await authenticate(request, configuration);
+  const isOpen = route.access === "open";
+  const reads = route.method === "GET";
+  const cluster = new Cluster({
+    configuration,
+    transport: options.transport(configuration),
+    request_id,
+    own: replica,
+    reads,
+    anonymous: isOpen && !(await seemsAuthenticated(request, configuration)),
+    client: request.signal,
+    ...(options.waitUntil === undefined ? {} : { waitUntil: options.waitUntil }),
+  });
+  // The check of the token needs the addresses of the other hosts too.
+  cluster.refresh();
+  const began = Date.now();
+  const authenticated = isOpen
+    ? ({ ok: true, value: WITHOUT_TOKEN } as const)
+    : await authenticate(request, configuration, { questions: cluster.tokens, reads });
   if (!authenticated.ok) return fail(authenticated.problem, name);
-  const { token } = authenticated;
+  const guard = authenticated.value;
+  const { identity, caller } = guard;
+  const { token } = identity;
+  cluster.admit(guard, Date.now() - began);
   const refused =
-    roleProblem(route, authenticated) ??
+    roleProblem(route, identity) ??
     (token === "-" ? undefined : rateProblem({ request, configuration }, "token", token));
   if (refused !== undefined) return fail(refused, name, token);
   const params = path.includes("%") ? decodeParams(match.params) : match.params;
   if (params === undefined)
     return fail(problem("invalid-request", "the path has invalid percent-encoding"), name, token);
 
-  const caller = callerOf(authenticated, configuration);
   const excluded = limitProblem(route, params, caller);
   if (excluded !== undefined) return fail(excluded, name, token);
-  const cluster = new Cluster({
-    configuration,
-    transport: options.transport(configuration),
-    request_id,
-    own: replica,
-    reads: route.method === "GET",
-    anonymous: route.access === "open" && !(await authenticate(request, configuration)).ok,
-    caller,
-    client: request.signal,
-    ...(options.waitUntil === undefined ? {} : { waitUntil: options.waitUntil }),
-  });
   if (replica !== undefined && !(await cluster.knows(replica))) {
     return fail(unknownReplica(cluster, replica));
   }
-  cluster.refresh();
-  if (route.access !== "open") cluster.create();
+  if (!isOpen) cluster.create();
   const context: RequestContext = {
     request,
     request_id,
@@ -185,8 +186,9 @@ async function dispatch(
     params,
     query: url.search === "" ? {} : Object.fromEntries(url.searchParams),
     token,
-    role: authenticated.role,
+    role: identity.role,
     caller,
+    guard,
     pages: options.pages,
     retired: (cluster_id, name) => options.retired?.(configuration)(cluster_id, name) ?? [],
     warnings: new Warnings(),
@@ -243,7 +245,6 @@ function reportCounts(
       request_id,
       own: undefined,
       reads: true,
-      caller: undefined,
     });
     return cluster.addRequests(added);
   });
@@ -275,7 +276,7 @@ export async function route(request: Request, options: RouterOptions): Promise<R
     (error: unknown): Dispatched => ({ result: unexpected(error, request_id), route: "-", token: "-" }),
   );
   const hasAccess = async () =>
-    configuration !== undefined && (await authenticate(request, configuration)).ok;
+    configuration !== undefined && (await seemsAuthenticated(request, configuration));
   await discardBody(request, hasAccess).catch(() => undefined);
   const sent =
     result instanceof Response || "body" in result ? result : problemReply(result, { instance, request_id });

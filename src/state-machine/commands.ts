@@ -18,6 +18,7 @@ import type {
   WorkerRecord,
 } from "./records.ts";
 import type { TaskAction } from "./task-status.ts";
+import type { Credential, TokenSecret } from "./token-records.ts";
 
 export type { TaskAction };
 
@@ -236,6 +237,31 @@ export interface PruneEvents extends CommandBase {
   readonly type: "forget-events";
   readonly retain: number;
 }
+interface TokenCommand extends CommandBase {
+  readonly name: string;
+  /** The secrets of this name in the router's `TROIKA_TOKENS`. */
+  readonly variable: readonly TokenSecret[];
+  readonly credential?: Credential;
+}
+/** Adds a secret. A secret that the token has already changes nothing. */
+export interface PutToken
+  extends TokenCommand,
+    Partial<Pick<TokenSecret, "role" | "circuits" | "expires_at">> {
+  readonly type: "put-token";
+  readonly sha256: string;
+  /** Rotates the token: its other secrets end after this time, and the new one has their rights by default. */
+  readonly overlap_ms?: number;
+  /** The secret is from `TROIKA_TOKENS`, so the name may have others. */
+  readonly moved?: true;
+}
+/** Ends all secrets of a name. */
+export interface RevokeToken extends TokenCommand {
+  readonly type: "revoke-token";
+}
+/** Proposed by the leader when a secret has expired. */
+export interface ExpireTokens extends CommandBase {
+  readonly type: "expire-tokens";
+}
 /** One line of an export of another group. A line that was imported before changes nothing. */
 export interface ImportLine extends CommandBase {
   readonly type: "import-line";
@@ -243,6 +269,8 @@ export interface ImportLine extends CommandBase {
   /** The number of the line, counted from 1. */
   readonly line: number;
   readonly item: ExportLine;
+  /** Only the line of a token has it. */
+  readonly credential?: Credential;
 }
 /** Registers a circuit. A repeat may change the URLs and texts of its definition, and nothing else. */
 export interface PutCircuit extends CommandBase {
@@ -302,6 +330,9 @@ export type Command =
   | RetryTask
   | DeleteTask
   | AdoptRules
+  | PutToken
+  | RevokeToken
+  | ExpireTokens
   | PurgeCopies
   | PauseCircuit
   | AdvanceTasks

@@ -10,6 +10,7 @@ import type {
   TaskRecord,
   WorkerRecord,
 } from "./records.ts";
+import type { TokenRecord } from "./token-records.ts";
 
 /**
  * The records in an export, by the type of their lines. To export another kind, add it here; the compiler then asks how it is
@@ -29,6 +30,7 @@ export interface ExportedRecords {
   /** The `sequence` of the last tasks of a circuit that have failed since its last proof. */
   streak: { readonly v: 1; readonly circuit: string; readonly tasks: readonly number[] };
   task: TaskRecord;
+  token: Omit<TokenRecord, "log_index">;
   worker: WorkerRecord;
 }
 export type RecordType = keyof ExportedRecords;

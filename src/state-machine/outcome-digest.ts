@@ -49,6 +49,10 @@ function mixOutcome(digest: number, outcome: Outcome): number {
       return mix(digest, Number(outcome.created));
     case "file":
       return mixText(mixText(digest, outcome.file_id), outcome.state);
+    case "token-put":
+      return mixText(digest, outcome.role);
+    case "token-revoked":
+      return mix(digest, Number(outcome.variable));
     case "refused":
       return mixText(digest, outcome.code);
     case "done":

@@ -1,6 +1,7 @@
 /** The results of commands. Refusals have the codes of the HTTP API. */
 import type { FileOutcome, LeaseFiles } from "./file-records.ts";
 import type { AttemptRecord, Instant, OperationRecord, TaskRecord, ValuesCondition } from "./records.ts";
+import type { TokenSecret } from "./token-records.ts";
 
 /**
  * Says when a worker should start the proof of a lease. It is not part of the state: the leader adds it to each grant, and to each
@@ -53,6 +54,11 @@ type RefusalCode =
   | "file-complete"
   | "file-limit"
   | "file-in-use"
+  | "token-unknown"
+  | "token-conflict"
+  | "token-limit"
+  | "unauthorized"
+  | "invalid-request"
   | "group-not-empty"
   | "import-gap"
   | "import-invalid"
@@ -130,6 +136,13 @@ export type Outcome =
   /** Number of lines imported so far; `done`: all. */
   | { readonly type: "imported"; readonly lines: number; readonly done: boolean }
   | { readonly type: "circuit-put"; readonly created: boolean }
+  /** After a rotation, `old_expires_at` is when the last of the older secrets ends. */
+  | ({ readonly type: "token-put"; readonly old_expires_at?: Instant } & Pick<
+      TokenSecret,
+      "role" | "circuits"
+    >)
+  /** `variable`: one of the secrets was in `TROIKA_TOKENS` alone. */
+  | { readonly type: "token-revoked"; readonly variable: boolean }
   | { readonly type: "done" }
   | Refused;
 
@@ -143,6 +156,10 @@ export function refused(code: RefusalCode, detail: string): Refused {
 
 export function workerUnknown(worker_id: string): Refused {
   return refused("worker-unknown", `worker ${worker_id} is not registered: register it (again)`);
+}
+
+export function tokenEnded(): Refused {
+  return refused("unauthorized", "the token was revoked, or has expired");
 }
 
 /** The message does not name the owner. @param instead an alternative for the caller */

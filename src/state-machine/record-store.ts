@@ -29,6 +29,7 @@ import type {
   WorkerRecord,
 } from "./records.ts";
 import type { StatusIn } from "./task-status.ts";
+import type { TokenRecord } from "./token-records.ts";
 
 export interface RecordTypes {
   tasks: TaskRecord;
@@ -71,6 +72,8 @@ export interface RecordTypes {
   addresses: AddressRecord;
   /** Location hints by node id. */
   locations: LocationRecord;
+  /** The secrets of tokens, by their hashes. */
+  tokens: TokenRecord;
   /** One record, `meta`. Written by `takeChanges`, not by every command. */
   meta: MetaRecord;
 }
@@ -158,7 +161,7 @@ export interface Records {
   /** The first `limit` keys after `after`; fewer only at the end. */
   keys(table: OrderedTable, after: string, limit: number): readonly string[];
   /**
-   * All records that the state machine reads at its start, in any order: `workers`, `circuits`, `members`, `commands`, and at least the
+   * All records that the state machine reads at its start, in any order: `workers`, `circuits`, `members`, `tokens`, `commands`, and at least the
    * open `tasks`.
    */
   live<T extends Table>(table: T): Iterable<readonly [key: string, record: RecordTypes[T]]>;

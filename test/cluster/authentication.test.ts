@@ -2,7 +2,7 @@
 import { createHash } from "node:crypto";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import type { ProblemBody } from "../../src/api/problem.ts";
-import { mayCall } from "../../src/router/middleware/authentication.ts";
+import { mayCall } from "../../src/router/middleware/authorization.ts";
 import { routes } from "../../src/router/routes/index.ts";
 import { type Cluster, event, eventually, healthyAnswer, ready, startCluster } from "./harness.ts";
 import { raw } from "./raw-request.ts";

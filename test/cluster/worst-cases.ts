@@ -15,6 +15,7 @@ import type { Command } from "../../src/state-machine/commands.ts";
 import { PARTS_MAX } from "../../src/state-machine/file-records.ts";
 import { sha256Of } from "../files/support.ts";
 import { startMemoryBucket } from "../support/memory-bucket.ts";
+import { entryOf } from "../support/tokens.ts";
 import { untilReady } from "../support/troika.ts";
 import { startWorkerd, type Workerd } from "../support/workerd.ts";
 import { longHistory } from "./long-history.ts";
@@ -22,6 +23,7 @@ import { parallelWaits } from "./parallel-waits.ts";
 
 const LIMITED = new URL("../support/limited-worker.ts", import.meta.url);
 const HEAP = ["--max-heap-size=128"];
+const OPERATOR = "o".repeat(64);
 const VARIABLES = {
   BENCH: "on",
   // Writes that create something are refused at 45 % of it, and the database itself is full at the whole.
@@ -33,7 +35,9 @@ const VARIABLES = {
   LEASE_MS: "3000",
   FILE_PART_KIB: "1",
   FILE_HOLD_MS: "20000",
+  TROIKA_TOKENS: JSON.stringify([entryOf(OPERATOR, "operator")]),
 };
+const AUTHORIZED = { authorization: `Bearer ${OPERATOR}` };
 const REPLICAS = ["coordinator-1", "coordinator-2", "coordinator-3"];
 const CLIENTS = 4;
 const CHECKPOINTS = 2;
@@ -76,7 +80,7 @@ class Client {
   ): Promise<Answer> {
     const response = await fetch(`${this.#url}${path}`, {
       method,
-      headers,
+      headers: { ...AUTHORIZED, ...headers },
       ...(body === undefined ? {} : { body: typeof body === "string" ? body : JSON.stringify(body) }),
       signal: AbortSignal.timeout(30_000),
     });
@@ -176,6 +180,21 @@ async function checkedFile(client: Client): Promise<string> {
 }
 
 type Send = (client: Client, nth: number) => Promise<unknown>;
+
+const tokenName = (nth: number): string => name("token", nth).slice(0, 64);
+
+/** The table soon is full. Its refusals go through the log too. */
+function putToken(client: Client, nth: number, more = {}): Promise<Answer> {
+  const circuits = Array.from({ length: 32 }, (_, at) => name("circuit", at));
+  const sha256 = sha256Of(Buffer.from(crypto.randomUUID()));
+  return client.send("PUT", `/api/v1/tokens/${tokenName(nth)}`, {
+    sha256,
+    role: "prover",
+    circuits,
+    moved: nth % 2 === 0,
+    ...more,
+  });
+}
 
 /** What makes a router or a leader propose each command, as large as it can be. */
 export const WORST_CASES: Readonly<Record<Command["type"], Send>> = {
@@ -330,6 +349,13 @@ export const WORST_CASES: Readonly<Record<Command["type"], Send>> = {
     await client.post("/api/v1/cluster/finalize", {});
     await submitted(client);
   },
+  "put-token": (client, nth) => putToken(client, nth),
+  "revoke-token": async (client, nth) => {
+    await putToken(client, nth);
+    await client.send("DELETE", `/api/v1/tokens/${tokenName(nth)}`);
+  },
+  "expire-tokens": (client, nth) =>
+    putToken(client, nth, { expires: new Date(Date.now() + 500).toISOString() }),
   // The group is not empty, so the first line of each import is committed and refused.
   "import-line": async (client) => {
     const record = {
@@ -401,7 +427,9 @@ async function committed(workerd: Workerd): Promise<number> {
 
 /** Open tasks and workers add up from kind to kind. A full group would refuse the next kind, and not apply it. */
 async function isNearlyFull({ url }: Workerd): Promise<boolean> {
-  const metrics = await (await fetch(`${url}/replicas/${REPLICAS[0]}/metrics`)).text();
+  const metrics = await (
+    await fetch(`${url}/replicas/${REPLICAS[0]}/metrics`, { headers: AUTHORIZED })
+  ).text();
   const value = (name: string): number => Number(metrics.match(`\n${name}\\{.*\\} (\\d+)`)?.[1]);
   return ["coordinator_state_bytes", "storage_database_bytes"].some(
     (name) => value(name) > 0.75 * value(`${name}_max`),

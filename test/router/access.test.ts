@@ -3,11 +3,12 @@
  * listed by hand on purpose: a new route or a changed role fails here until it has a row.
  */
 import { readFileSync } from "node:fs";
-import { afterEach, expect, test, vi } from "vitest";
+import { afterAll, afterEach, beforeAll, expect, test, vi } from "vitest";
 import { LIMITED_ROLES, ROLES } from "../../src/config/tokens.ts";
 import { route } from "../../src/router/router.ts";
 import { routes } from "../../src/router/routes/index.ts";
 import { entryOf } from "../support/tokens.ts";
+import { fakeGroup, NAMES } from "./fake-group.ts";
 
 const OPEN = [
   "GET /",
@@ -94,6 +95,11 @@ const ROWS: Readonly<Record<string, readonly string[]>> = {
     "POST /api/v1/circuits/:circuit/pause",
     "POST /api/v1/circuits/:circuit/resume",
   ],
+  "list, create and revoke tokens": [
+    "GET /api/v1/tokens",
+    "PUT /api/v1/tokens/:token",
+    "DELETE /api/v1/tokens/:token",
+  ],
   "import, and change the cluster": [
     "POST /api/v1/cluster/import",
     "PUT /api/v1/cluster/import/files/:file_id/:part",
@@ -136,20 +142,27 @@ const nameOf = ({ method, path }: (typeof routes)[number]) => `${method} ${path}
 
 afterEach(() => void vi.restoreAllMocks());
 
-/** Whether the request gets as far as the replicas; otherwise the status with which it was refused. */
+/** The replicas confirm an empty table of tokens. The clock stands still, so one confirmation lasts. */
+beforeAll(() => void vi.useFakeTimers({ toFake: ["Date"] }));
+afterAll(() => void vi.useRealTimers());
+const fake = fakeGroup();
+for (const name of NAMES) fake.observed(name, { term: 1, voters: NAMES });
+const reached = vi.fn(() => ({ status: 204, headers: {}, body: null }));
+const handlers = routes.map((each) => [each, each.handle] as const);
+beforeAll(() => routes.forEach((each) => void Object.assign(each, { handle: reached })));
+afterAll(() => handlers.forEach(([each, handle]) => void Object.assign(each, { handle })));
+
+/** Whether the request gets as far as its handler; otherwise the status with which it was refused. */
 async function outcomeOf(request: string, token: string | undefined, env: Record<string, unknown>) {
-  let connected = false;
+  reached.mockClear();
   const [method = "", path = ""] = request.split(" ");
   const headers = token === undefined ? {} : { authorization: `Bearer ${token}` };
   const { status } = await route(new Request(`https://troika.example${path}`, { method, headers }), {
     env,
     pages: { viewer: "", dashboard: {} },
-    transport: () => {
-      connected = true;
-      throw new Error("there are no replicas here");
-    },
+    transport: () => fake.group.transport,
   });
-  return connected ? "allowed" : status;
+  return reached.mock.calls.length > 0 ? "allowed" : status;
 }
 
 test("each route has exactly one row, and the rows are those of the manual", () => {

@@ -23,7 +23,6 @@ function clusterOf(fake: FakeGroup, { reads = false, client = new AbortControlle
     own: undefined,
     reads,
     client,
-    caller: undefined,
   });
 }
 

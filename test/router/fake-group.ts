@@ -104,6 +104,7 @@ export function fakeGroup(leader?: Name): FakeGroup {
     hint: { leader, term: 0 },
     observations: new ObservationCache(),
     learn: () => {},
+    tokens: { heard: () => {} },
     log: (event) => logs.push(event),
     transport: {
       open: () => Promise.reject(new Error("there are no sockets here")),

@@ -6,7 +6,7 @@ import type { Answer, ReplicaReport } from "../../src/protocol/rpc.ts";
 import { routerTransport } from "../../src/router/cluster-client/transport.ts";
 import { route } from "../../src/router/router.ts";
 import { answer } from "./answer.ts";
-import { fakeGroup, timed } from "./fake-group.ts";
+import { fakeGroup, NAMES, timed } from "./fake-group.ts";
 
 beforeEach(() => void vi.spyOn(console, "log").mockImplementation(() => undefined));
 afterEach(() => void vi.useRealTimers().restoreAllMocks());
@@ -129,8 +129,10 @@ test("it names hosts with different tokens, shows no digest, and leaves out host
 
 test.each(ROLES)("a %s sees the history only if that may include the tasks of others", async (role) => {
   const fake = fakeGroup();
-  for (const name of ["coordinator-1", "coordinator-2", "coordinator-3"])
+  for (const name of NAMES) {
+    fake.observed(name, { term: 1, voters: NAMES });
     fake.behave(name, () => ({ type: "answer", applied_index: 9, result: { circuits: [] } }));
+  }
   const headers = { authorization: `Bearer ${role}` };
   const read = (env: Record<string, string>) =>
     answer(fake, "/api/v1/history?consistency=stale", { headers }, { TROIKA_TOKENS, ...env });

@@ -4,7 +4,7 @@ import { afterEach, beforeEach, expect, test, vi } from "vitest";
 import { VERSION } from "../../src/config/version.ts";
 import { type RouterOptions, route } from "../../src/router/router.ts";
 import { answer } from "./answer.ts";
-import { fakeGroup } from "./fake-group.ts";
+import { fakeGroup, NAMES } from "./fake-group.ts";
 
 beforeEach(() => void vi.spyOn(console, "log").mockImplementation(() => undefined));
 afterEach(() => void vi.restoreAllMocks());
@@ -19,7 +19,9 @@ const TROIKA_TOKENS = JSON.stringify(
 );
 
 async function session(env: RouterOptions["env"], headers: Record<string, string> = {}): Promise<unknown> {
-  const { status, body } = await answer(fakeGroup(), "/api/v1/session", { headers }, env);
+  const fake = fakeGroup();
+  for (const name of NAMES) fake.observed(name, { term: 1, voters: NAMES });
+  const { status, body } = await answer(fake, "/api/v1/session", { headers }, env);
   const { request_id, ...rest } = body;
   expect([status, typeof request_id]).toEqual([200, "string"]);
   return rest;

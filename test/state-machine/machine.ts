@@ -22,6 +22,7 @@ type PutOperationBody = Extract<CommandBody, { readonly type: "put-operation" }>
 type PutCircuitBody = Extract<CommandBody, { readonly type: "put-circuit" }>;
 
 export const TABLES: readonly Table[] = [
+  "tokens",
   "tasks",
   "inputs",
   "workers",

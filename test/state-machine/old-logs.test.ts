@@ -44,6 +44,7 @@ test("a log of version 3 replays to the records that it had then", () => {
   expect(digests(machine)).toEqual({
     circuit_definitions: empty,
     children: empty,
+    tokens: empty,
     graph_steps: empty,
     circuits: empty,
     file_contents: empty,

@@ -30,6 +30,7 @@ export function createMemoryRecords(): Records {
     members: new Map(),
     addresses: new Map(),
     locations: new Map(),
+    tokens: new Map(),
     meta: new Map(),
   };
   const arrivals: { readonly sequence: number; readonly task_id: string }[] = [];

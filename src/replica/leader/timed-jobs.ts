@@ -54,6 +54,11 @@ export const TIMED_JOBS: readonly TimedJob[] = [
     run: (_, { event_retention }) => ({ type: "forget-events", retain: event_retention ?? NEVER }),
   },
   {
+    type: "expire-tokens",
+    dueAt: ({ tokens: { nextExpiry = NEVER } }) => nextExpiry,
+    run: () => ({ type: "expire-tokens" }),
+  },
+  {
     type: "sweep-files",
     dueAt: ({ files: { nextDue = NEVER } }) => nextDue,
     run: ({ files }, configuration, time) =>

@@ -7,6 +7,7 @@ import {
   bootSuperseded,
   type ChangeCosts,
   type StateMachine,
+  tokenEnded,
   workerUnknown,
 } from "../../state-machine/index.ts";
 import type { Refused } from "../../state-machine/outcomes.ts";
@@ -20,6 +21,8 @@ export interface WorkerSocket {
 export interface Listener {
   readonly worker_id: string;
   readonly boot_id: string;
+  /** The hash of the token that has opened the socket. */
+  readonly token?: string | undefined;
 }
 
 interface Connection extends Listener {
@@ -54,6 +57,7 @@ export class WorkNotifier {
   #maybeFree = new Set<string>();
   /** The workers whose records may have changed since their sockets were last checked. */
   #unchecked = new Set<string>();
+  #tokenIndex = 0;
   #watched: StateMachine | undefined;
   #opened = 0;
 
@@ -81,10 +85,10 @@ export class WorkNotifier {
   }
 
   /** A worker has one socket: a newer one replaces it. */
-  connected({ worker_id, boot_id }: Listener, socket: WorkerSocket): void {
+  connected({ worker_id, boot_id, token }: Listener, socket: WorkerSocket): void {
     const before = this.#connections.get(worker_id);
     if (before) end(before.socket, REPLACED, "another socket of the same worker was opened");
-    this.#connections.set(worker_id, { worker_id, boot_id, socket, number: this.#opened++ });
+    this.#connections.set(worker_id, { worker_id, boot_id, token, socket, number: this.#opened++ });
     this.#maybeFree.add(worker_id);
   }
 
@@ -123,13 +127,15 @@ export class WorkNotifier {
     }
   }
 
-  /** An idle pool makes no request, so only the end of its socket tells it that its worker was removed or replaced. */
+  /** An idle pool makes no request, so only the end of its socket tells it that its worker was removed or replaced, or its token has ended. */
   #closeRefused(stateMachine: StateMachine): void {
+    if (stateMachine.tokens.index !== this.#tokenIndex) this.#unchecked = new Set(this.#connections.keys());
+    this.#tokenIndex = stateMachine.tokens.index;
     for (const worker_id of this.#unchecked) {
       const connection = this.#connections.get(worker_id);
       if (connection === undefined || listenerRefusal(connection, stateMachine) === undefined) continue;
       this.disconnected(worker_id, connection.socket);
-      end(connection.socket, TRY_AGAIN, "this process is not registered");
+      end(connection.socket, TRY_AGAIN, "this process is not registered, or its token has ended");
     }
     this.#unchecked.clear();
   }
@@ -222,11 +228,12 @@ export class WorkNotifier {
   }
 }
 
-/** Why a worker cannot wait for tasks: it has to register (again). */
+/** Why a worker cannot wait for tasks: it has to register (again), or needs another token. */
 export function listenerRefusal(
-  { worker_id, boot_id }: Listener,
+  { worker_id, boot_id, token }: Listener,
   stateMachine: StateMachine,
 ): Refused | undefined {
+  if (token !== undefined && stateMachine.tokens.get(token)?.ended) return tokenEnded();
   const worker = stateMachine.workerRecord(worker_id);
   if (worker === undefined || worker.state === "dead") return workerUnknown(worker_id);
   return worker.boot_id === boot_id ? undefined : bootSuperseded(worker_id);

@@ -12,6 +12,7 @@ import { describeLostEntries } from "../membership/lost-entries.ts";
 import { fileWarnings, roomWarnings } from "./files.ts";
 import { partitionState, type ReplicaView } from "./health.ts";
 import { refusalsOf } from "./refusals.ts";
+import { tokenPositionOf } from "./tokens.ts";
 
 type MemberView = ClusterView["members"][number];
 
@@ -74,7 +75,8 @@ export function clusterOf(view: ReplicaView): ClusterView {
 }
 
 /** Who leads, and whether writes can be committed. */
-export function leadershipOf({ name, engine }: ReplicaView): Leadership {
+export function leadershipOf(view: ReplicaView): Leadership {
+  const { name, engine } = view;
   if (!engine) return { name, term: 0, leads: false, ready: false };
   const { leadership, members, stateMachine, quiescence, raft, role, ready } = engine;
   const { leader } = leadership;
@@ -90,6 +92,7 @@ export function leadershipOf({ name, engine }: ReplicaView): Leadership {
     ...(isVoter(members.configuration, engine.id) ? {} : { learner: true }),
     ...addressesOf(engine),
     ...(quiescence.idle ? { asleep: true } : {}),
+    tokens: tokenPositionOf(view, engine),
   };
 }
 

@@ -36,6 +36,7 @@ export const RECORD_KINDS = {
   members: "pages",
   addresses: "pages",
   locations: "text",
+  tokens: "pages",
   meta: "pages",
 } as const satisfies Readonly<Record<Table, Layout>>;
 

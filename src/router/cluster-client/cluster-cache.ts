@@ -10,6 +10,7 @@ import { isRecent } from "../recent.ts";
 import { knowLeader, type LeaderHint } from "./find-leader.ts";
 import { ObservationCache } from "./observation-cache.ts";
 import { ProposalCoalescer } from "./proposal-coalescer.ts";
+import { TokenCopy } from "./token-copy.ts";
 
 const CREATE_MS = 1_000;
 /** A request that names an unknown replica makes the router refresh the list of members, at most once in this time. */
@@ -21,6 +22,7 @@ export class ClusterCache {
   readonly hint: LeaderHint = { leader: undefined, term: 0 };
   readonly observations = new ObservationCache();
   readonly proposals = new ProposalCoalescer();
+  readonly tokens = new TokenCopy();
   readonly #founders: readonly ReplicaName[];
   /** The name of the replica that runs on the same host as this router, in a deployment on several hosts. */
   readonly #beside: ReplicaName | undefined;

@@ -7,6 +7,7 @@ import type { LogEvent } from "../../telemetry/log.ts";
 import { type AttemptResult, within } from "./call.ts";
 import type { ObservationCache } from "./observation-cache.ts";
 import { observeOnce } from "./replica-request.ts";
+import type { TokenCopy } from "./token-copy.ts";
 import type { Transport } from "./transport.ts";
 
 export interface LeaderHint {
@@ -40,6 +41,8 @@ export interface Group {
   readonly observations: ObservationCache;
   /** This is called with every answer of a replica to a probe. */
   readonly learn: (seen: Leadership) => void;
+  /** Each answer to a probe is also evidence about the table of tokens. */
+  readonly tokens: Pick<TokenCopy, "heard">;
   readonly log: (event: Omit<LogEvent, "replica">) => void;
 }
 
@@ -88,13 +91,18 @@ function tally(views: readonly Leadership[], names: readonly ReplicaName[]) {
  * cancelled, and Cloudflare allows a request only six open calls, so repeated calls to a silent replica would block those to the others.
  */
 export async function probeReplica(
-  { transport, openProbes }: Pick<Group, "transport" | "openProbes">,
+  { transport, openProbes, tokens }: Pick<Group, "transport" | "openProbes" | "tokens">,
   name: ReplicaName,
   { timeout_ms, ...options }: Omit<ProbeOptions, "grace_ms">,
 ): Promise<Leadership | undefined> {
+  const askedAt = Date.now();
   const open =
     openProbes.get(name) ??
-    observeOnce(transport, name, "leadership", options).finally(() => openProbes.delete(name));
+    observeOnce(transport, name, "leadership", options).then((answer) => {
+      openProbes.delete(name);
+      if (answer.type === "answer") tokens.heard(answer.value, askedAt);
+      return answer;
+    });
   openProbes.set(name, open);
   const answer = await within(timeout_ms, name, open);
   return answer.type === "answer" ? answer.value : undefined;
@@ -108,6 +116,7 @@ export async function probeReplica(
 export function probeLeader(
   group: Group,
   { grace_ms, ...options }: ProbeOptions,
+  onAnswer?: () => void,
 ): Promise<Found | undefined> {
   return new Promise((resolve) => {
     const asked = new Set<ReplicaName>();
@@ -122,6 +131,7 @@ export function probeLeader(
         views.push(view);
         group.learn(view);
         askOthers();
+        onAnswer?.();
       }
       const { hasMajority, isLed } = tally(views, group.names);
       if (finished === asked.size || (hasMajority && isLed)) conclude();

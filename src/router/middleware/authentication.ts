@@ -1,178 +1,235 @@
-/** Authentication by bearer tokens. Without configured tokens, only local requests are allowed. */
-import { isLoopback } from "../../api/loopback.ts";
-import { type Problem, problem } from "../../api/problem.ts";
-import { type Configuration, LAUNCHER_HEADER } from "../../config/configuration.ts";
-import {
-  hashedText,
-  hasNewerRights,
-  ROLES,
-  type Role,
-  roleOf,
-  type TokenEntry,
-} from "../../config/tokens.ts";
-import { type Caller, mayUseCircuit } from "../../state-machine/owners.ts";
+/**
+ * Decides whether a request's bearer token is valid. A secret is in `TROIKA_TOKENS`, in the cluster's table, or in both. Then the table
+ * counts. Without the variable there are no tokens, and the table is ignored.
+ *
+ * A token ends everywhere within 40 s: the router's copy of the table is at most 30 s old at a check, a check holds for 5 s, and a call
+ * takes less than 5 s. A longer call is checked again when it ends. While the copy cannot be confirmed, calls that need no quorum are still
+ * allowed: with a secret of the variable alone without a limit, and with a stored one for an hour. All other requests get 503, and not 401.
+ */
+import { type Problem, problem, type Result } from "../../api/problem.ts";
+import type { Configuration } from "../../config/configuration.ts";
+import { hashedText, hasNewerRights, secretOf, type TokenEntry } from "../../config/tokens.ts";
+import { type Credential, isValidAt, type TokenSecret } from "../../state-machine/token-records.ts";
+import { ClusterCache } from "../cluster-client/cluster-cache.ts";
+import type { Guard } from "../cluster-client/cluster-client.ts";
+import type { TokenQuestions } from "../cluster-client/token-questions.ts";
 import { equalDigests, sha256Hex } from "../compute/digest.ts";
-import type { Access, Route } from "../route.ts";
+import { isRecent } from "../recent.ts";
+import { callerOf, type Identity } from "./authorization.ts";
+import { refusalWithoutTokens } from "./without-tokens.ts";
 
-const NOT_VALID = "the token is not valid for this deployment";
+const CHECK_HOLDS_MS = 5_000;
+const WITHOUT_QUORUM_MS = 3_600_000;
 
-interface Identity {
-  /** Name of the token; `-` without a token. */
-  readonly token: string;
-  /** Absent if no tokens are configured. Then all routes may be called. */
-  readonly role?: Role;
-  /** Patterns of the circuits to which the token is limited. */
-  readonly circuits?: readonly string[];
+export function unauthorized(detail: string, challenge = ', error="invalid_token"'): Problem {
+  return problem("unauthorized", detail, {
+    headers: { "www-authenticate": `Bearer realm="troika"${challenge}` },
+  });
 }
 
-export type Authenticated =
-  | ({ readonly ok: true } & Identity)
-  | { readonly ok: false; readonly problem: Problem };
+export const UNCONFIRMED = problem(
+  "no-leader",
+  "the tokens cannot be checked, because no majority of the replicas answers; nothing was accepted. The operator in TROIKA_TOKENS can still read the status, and make stale reads",
+  { retry_after_ms: 1_000 },
+);
+const NOT_VALID = unauthorized("the token is not valid for this deployment");
 
-/** If no tokens are configured: the reason why the request is refused, or undefined if it is allowed. */
-function refusalWithoutTokens(
-  request: Request,
-  { launcher_secret, hosts, addresses }: Pick<Configuration, "launcher_secret" | "hosts" | "addresses">,
-): string | undefined {
-  const address = hosts?.own === undefined ? undefined : addresses.get(hosts.own);
-  // On a host, the hostname of a request is whatever the client says. Cloudflare passes on only hostnames that lead to the Worker.
-  if ([hosts?.url, address].some((url) => url !== undefined && !isLoopback(new URL(url).hostname)))
-    return "this host has no tokens, so it refuses all requests; add TROIKA_TOKENS to its variables";
-  if (!isLoopback(new URL(request.url).hostname))
-    return "this deployment has no tokens, so it refuses all requests; set the secret with `wrangler secret put TROIKA_TOKENS --config wrangler.toml`. In local development, use the address http://localhost instead";
-  const proxied = ["forwarded", "x-forwarded-for"].find((name) => request.headers.has(name));
-  if (proxied !== undefined)
-    return `the request came through a proxy (it has the header ${proxied}), and no tokens are configured, so every client of the proxy would have full access; set TROIKA_TOKENS, or send requests without the proxy`;
-  if (launcher_secret !== undefined && request.headers.get(LAUNCHER_HEADER) !== launcher_secret)
-    return "this is an internal port of the local runtime; use the port that `troika start` shows";
-  return undefined;
+type Lookup =
+  | { readonly type: "valid"; readonly secret: TokenSecret; readonly is_stored: boolean }
+  | { readonly type: "refused"; readonly problem: Problem }
+  | { readonly type: "unknown" };
+
+/** The hashes of the request's secret: as it is, and as an entry with newer rights has it. */
+type Hashes = readonly [plain: string, restricted: string];
+
+/** The entries of `TROIKA_TOKENS`; undefined if there are none. */
+export async function variableTokens({
+  currentTokens,
+  tokens,
+}: Configuration): Promise<readonly TokenEntry[] | undefined> {
+  return currentTokens === undefined ? tokens : currentTokens();
 }
 
-function unauthorized(detail: string, challenge: string): Authenticated {
-  const headers = { "www-authenticate": challenge };
-  return { ok: false, problem: problem("unauthorized", detail, { headers }) };
-}
-
-/** Compares with every entry, so that the time does not depend on which one matches. */
-async function findToken(text: string, entries: readonly TokenEntry[]): Promise<TokenEntry | undefined> {
-  const digest = await sha256Hex(text);
-  let found: TokenEntry | undefined;
-  for (const entry of entries) {
-    if (equalDigests(digest, entry.sha256)) found = entry;
-  }
-  return found;
-}
-
-/** Returns the entry of a valid token, or else the reason why it is not valid. */
-async function entryOf(token: string, entries: readonly TokenEntry[]): Promise<TokenEntry | string> {
-  for (const newer_rights of [false, true]) {
-    const entry = await findToken(hashedText(token, newer_rights), entries);
-    if (entry === undefined) continue;
-    // The command `token` of an older release drops the newer fields of all entries. That must not widen a token's rights.
-    if (hasNewerRights(entry) !== newer_rights)
-      return `the field circuits or backup of the token ${entry.name} was added or removed after its creation; create the token again with troika token`;
-    const expired = entry.expires !== undefined && Date.parse(entry.expires) <= Date.now();
-    return expired ? `the token expired at ${entry.expires}` : entry;
-  }
-  return NOT_VALID;
-}
-
-export async function authenticate(request: Request, configuration: Configuration): Promise<Authenticated> {
-  const { currentTokens } = configuration;
-  const tokens = currentTokens === undefined ? configuration.tokens : await currentTokens();
-  if (tokens === undefined) {
-    const detail = refusalWithoutTokens(request, configuration);
-    if (detail === undefined) return { ok: true, token: "-" };
-    return { ok: false, problem: problem("not-configured", detail) };
-  }
+async function hashesOf(request: Request): Promise<Result<Hashes>> {
   const header = request.headers.get("authorization");
   if (header === null) {
-    return unauthorized(
-      "this route needs a token; send it in the header Authorization: Bearer …, or set TROIKA_TOKEN for a pool",
-      'Bearer realm="troika"',
-    );
+    const detail =
+      "this route needs a token; send it in the header Authorization: Bearer …, or set TROIKA_TOKEN for a pool";
+    return { ok: false, problem: unauthorized(detail, "") };
   }
   const [, token] = /^Bearer +([\x21-\x7e]{1,512}) *$/i.exec(header) ?? [];
-  const entry = token === undefined ? NOT_VALID : await entryOf(token, tokens);
-  if (typeof entry === "string") return unauthorized(entry, 'Bearer realm="troika", error="invalid_token"');
-  const { name, circuits } = entry;
-  return { ok: true, token: name, role: roleOf(entry), ...(circuits && { circuits }) };
+  if (token === undefined) return { ok: false, problem: NOT_VALID };
+  return {
+    ok: true,
+    value: [await sha256Hex(hashedText(token, false)), await sha256Hex(hashedText(token, true))],
+  };
 }
 
-/** Ends an endless answer when its token is revoked. On Cloudflare, the deployment of the new tokens does that. */
-export function whileAuthenticated(
-  response: Response,
+function verdictOf(secret: TokenSecret & { readonly ended?: true }, is_stored: boolean): Lookup {
+  const now = Date.now();
+  if (isValidAt(secret, now)) return { type: "valid", secret, is_stored };
+  const { name, expires_at = Number.POSITIVE_INFINITY } = secret;
+  const detail =
+    expires_at <= now
+      ? `the token expired at ${new Date(expires_at).toISOString()}`
+      : `the token ${name} was revoked`;
+  return { type: "refused", problem: unauthorized(detail) };
+}
+
+function inVariable(hashes: Hashes, entries: readonly TokenEntry[]): Lookup {
+  for (const [form, hash] of hashes.entries()) {
+    // Every entry is compared, so that the time does not depend on which one matches.
+    const entry = entries.filter(({ sha256 }) => equalDigests(hash, sha256)).at(-1);
+    if (entry === undefined) continue;
+    if (hasNewerRights(entry) === (form === 1)) return verdictOf(secretOf(entry), false);
+    // The command `token` of an older release drops the newer fields of all entries. That must not widen a token's rights.
+    const detail = `the field circuits or backup of the token ${entry.name} was added or removed after its creation; create the token again with troika token`;
+    return { type: "refused", problem: unauthorized(detail) };
+  }
+  return { type: "unknown" };
+}
+
+function lookUp(hashes: Hashes, entries: readonly TokenEntry[], configuration: Configuration): Lookup {
+  const { records } = ClusterCache.of(configuration).tokens;
+  const stored = hashes.flatMap((hash) => records.get(hash) ?? []).map((record) => verdictOf(record, true));
+  return stored.find(({ type }) => type === "refused") ?? stored[0] ?? inVariable(hashes, entries);
+}
+
+/** Whether the request has a valid token, as far as this router knows. It asks no replica, so it must only decide on limits. */
+export async function seemsAuthenticated(request: Request, configuration: Configuration): Promise<boolean> {
+  const entries = await variableTokens(configuration);
+  if (entries === undefined) return refusalWithoutTokens(request, configuration) === undefined;
+  const hashes = await hashesOf(request);
+  return hashes.ok && lookUp(hashes.value, entries, configuration).type === "valid";
+}
+
+export interface Authenticated extends Guard {
+  readonly identity: Identity;
+}
+
+export const WITHOUT_TOKEN: Authenticated = {
+  identity: { token: "-" },
+  caller: undefined,
+  credential: undefined,
+  beforeCall: () => undefined,
+  afterAnswer: () => undefined,
+};
+
+type Valid = Extract<Lookup, { readonly type: "valid" }>;
+
+/** The checks of one request's token. */
+class TokenCheck {
+  readonly #hashes: Hashes;
+  readonly #configuration: Configuration;
+  readonly #questions: TokenQuestions;
+  #passed = { at: Number.NEGATIVE_INFINITY, is_confirmed: false };
+
+  constructor(hashes: Hashes, configuration: Configuration, questions: TokenQuestions) {
+    this.#hashes = hashes;
+    this.#configuration = configuration;
+    this.#questions = questions;
+  }
+
+  /** @param mayBeStale tells whether the request can do without a quorum, with such a token */
+  async check(mayBeStale: (valid: Valid) => boolean): Promise<Result<Valid>> {
+    const questions = this.#questions;
+    const entries = (await variableTokens(this.#configuration)) ?? [];
+    const find = (): Lookup => lookUp(this.#hashes, entries, this.#configuration);
+    let found = find();
+    if (found.type !== "unknown" && !questions.isConfirmed) {
+      await questions.renew();
+      found = find();
+    }
+    if (found.type === "unknown") {
+      // The token may have been created a moment ago.
+      const isCurrent = await questions.catchUp(() => find().type !== "unknown");
+      found = find();
+      if (found.type === "unknown" && !isCurrent) return { ok: false, problem: UNCONFIRMED };
+    }
+    const needsQuorum = found.type === "valid" && !(mayBeStale(found) && this.#outlastsQuorum(found));
+    if (needsQuorum && !questions.isConfirmed) {
+      const failure = await questions.askLeader();
+      found = find();
+      if (found.type !== "refused" && !questions.isConfirmed)
+        return { ok: false, problem: failure ?? UNCONFIRMED };
+    }
+    if (found.type !== "valid")
+      return { ok: false, problem: found.type === "refused" ? found.problem : NOT_VALID };
+    this.#passed = { at: Date.now(), is_confirmed: questions.isConfirmed };
+    return { ok: true, value: found };
+  }
+
+  beforeCall(stale: boolean): Promise<Problem | undefined> | undefined {
+    if (isRecent(this.#passed.at, CHECK_HOLDS_MS) && (stale || this.#passed.is_confirmed)) return undefined;
+    return this.check(() => stale).then((checked) => (checked.ok ? undefined : checked.problem));
+  }
+
+  afterAnswer(has_waited: boolean): Promise<Problem | undefined> | undefined {
+    if (!this.#passed.is_confirmed && !this.#questions.copy.isLoaded) return this.#checkAfterSilence();
+    // The call may have had an effect, so only a refusal replaces its answer.
+    const checking = has_waited ? this.beforeCall(true) : undefined;
+    return checking?.then((failure) => (failure?.code === "unauthorized" ? failure : undefined));
+  }
+
+  /** No replica answered the check, but one has answered a stale read now. Its table may have revoked the token. */
+  async #checkAfterSilence(): Promise<Problem | undefined> {
+    const { copy } = this.#questions;
+    await this.#questions.catchUp(() => copy.isLoaded);
+    if (!copy.isLoaded) return UNCONFIRMED;
+    const checked = await this.check(() => true);
+    return checked.ok ? undefined : checked.problem;
+  }
+
+  #outlastsQuorum({ is_stored }: Valid): boolean {
+    return !is_stored || this.#questions.copy.isConfirmedSince(Date.now() - WITHOUT_QUORUM_MS);
+  }
+}
+
+/** @param reads whether the request only reads */
+export async function authenticate(
   request: Request,
   configuration: Configuration,
-): Response {
-  if (configuration.currentTokens === undefined || response.body === null) return response;
+  { questions, reads }: { readonly questions: TokenQuestions; readonly reads: boolean },
+): Promise<Result<Authenticated>> {
+  if ((await variableTokens(configuration)) === undefined) {
+    const detail = refusalWithoutTokens(request, configuration);
+    return detail === undefined
+      ? { ok: true, value: WITHOUT_TOKEN }
+      : { ok: false, problem: problem("not-configured", detail) };
+  }
+  const hashes = await hashesOf(request);
+  if (!hashes.ok) return hashes;
+  const token = new TokenCheck(hashes.value, configuration, questions);
+  // Each call that needs a quorum is checked again.
+  const checked = await token.check(({ is_stored }) => reads || !is_stored);
+  if (!checked.ok) return checked;
+  const { secret, is_stored } = checked.value;
+  const identity = {
+    token: secret.name,
+    role: secret.role,
+    ...(secret.circuits && { circuits: secret.circuits }),
+  };
+  const credential: Credential = { sha256: secret.sha256, is_stored };
+  return {
+    ok: true,
+    value: {
+      identity,
+      caller: callerOf(identity, configuration),
+      credential,
+      beforeCall: (stale) => token.beforeCall(stale),
+      afterAnswer: (has_waited) => token.afterAnswer(has_waited),
+    },
+  };
+}
+
+/** Ends an endless answer when its token ends. Such an answer has a heartbeat every few seconds. */
+export function whileAuthenticated(response: Response, { credential, beforeCall }: Guard): Response {
+  if (credential === undefined || response.body === null) return response;
   const guard = new TransformStream<Uint8Array, Uint8Array>({
     async transform(chunk, stream) {
-      if ((await authenticate(request, configuration)).ok) stream.enqueue(chunk);
+      if ((await beforeCall(true)) === undefined) stream.enqueue(chunk);
       else stream.terminate();
     },
   });
   return new Response(response.body.pipeThrough(guard), response);
-}
-
-/** The caller as the state machine needs it for ownership checks. */
-export function callerOf(
-  { token, role, circuits }: Identity,
-  { tenants }: Configuration,
-): Caller | undefined {
-  if (role === undefined) return undefined;
-  // A backup reads what an operator reads. No route that changes anything accepts its role.
-  if (role === "operator" || role === "backup") return { owner: token, operator: true };
-  return { owner: token, ...(tenants === "separate" && { separate: true }), ...(circuits && { circuits }) };
-}
-
-/** Operators may call every route, because they could create tokens with the other roles anyway. */
-export function mayCall(access: Access, role: Role | undefined): boolean {
-  if (access === "writer" && (role === "submitter" || role === "prover")) return true;
-  return (
-    role === undefined || access === "open" || access === "any" || access === role || role === "operator"
-  );
-}
-
-/** The roles that may call a route, like `prover or operator`. */
-export function rolesFor(access: Access): string {
-  return ROLES.filter((role) => mayCall(access, role))
-    .join(", ")
-    .replace(/, (?=\w+$)/, " or ");
-}
-
-function limitOf({ owner, circuits = [] }: Caller): string {
-  return `the token ${owner} is limited to the circuits ${circuits.join(", ")}`;
-}
-
-export function circuitProblem(circuit: string, caller: Caller | undefined): Problem | undefined {
-  if (caller === undefined || mayUseCircuit(circuit, caller)) return undefined;
-  return problem("circuit-not-allowed", `${limitOf(caller)}, which excludes ${circuit.slice(0, 128)}`);
-}
-
-export function limitProblem(
-  { method, path, limit = "refused" }: Route,
-  { circuit = "" }: Readonly<Record<string, string>>,
-  caller: Caller | undefined,
-): Problem | undefined {
-  if (limit === "totals" && caller?.separate) {
-    const detail = `${method} ${path} covers all tenants, so with TENANTS=separate it needs a token with the role operator`;
-    return problem("role-not-allowed", detail);
-  }
-  if (caller?.circuits === undefined) return undefined;
-  if (limit === "path") return circuitProblem(circuit, caller);
-  if (limit !== "refused" && limit !== "totals") return undefined;
-  return problem(
-    "circuit-not-allowed",
-    `${method} ${path} needs a token for all circuits; ${limitOf(caller)}`,
-  );
-}
-
-export function roleProblem(
-  { method, path, access }: Pick<Route, "method" | "path" | "access">,
-  { token, role }: Identity,
-): Problem | undefined {
-  if (mayCall(access, role)) return undefined;
-  const detail = `${method} ${path} needs a token with the role ${rolesFor(access)}; the token ${token} has the role ${role}`;
-  return problem("role-not-allowed", detail);
 }

@@ -28,7 +28,7 @@ import { proofChecks, statements, tooBusy } from "../compute/concurrency-limiter
 import { sha256Hex } from "../compute/digest.ts";
 import { definitionWithFiles } from "../compute/named-files.ts";
 import { verify } from "../compute/verify-proof.ts";
-import { circuitProblem } from "../middleware/authentication.ts";
+import { circuitProblem } from "../middleware/authorization.ts";
 import { BODY_BYTES_MAX } from "../middleware/request-body.ts";
 import { json, NO_CONTENT } from "../reply.ts";
 import { createRoute, READ_HEADERS, READ_PROBLEMS, type Route, WRITE_PROBLEMS } from "../route.ts";

@@ -127,9 +127,7 @@ With \`Accept: text/event-stream\`, the response is an endless stream of server-
       });
       if (!read.ok) return read.problem;
       if (read.value instanceof Response)
-        return forwardStream(
-          follow ? whileAuthenticated(read.value, context.request, context.configuration) : read.value,
-        );
+        return forwardStream(follow ? whileAuthenticated(read.value, context.guard) : read.value);
       const detail = `some events after position ${after.value} are no longer stored: ${read.value.detail}`;
       return problem("events-compacted", detail);
     },

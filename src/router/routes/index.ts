@@ -18,6 +18,7 @@ import { retiredRoutes } from "./retired.ts";
 import { submissionRoutes } from "./submissions.ts";
 import { taskWaitRoutes } from "./task-waits.ts";
 import { taskRoutes } from "./tasks.ts";
+import { tokenRoutes } from "./tokens.ts";
 import { workerRoutes } from "./workers.ts";
 
 export const routes: readonly Route[] = [
@@ -35,6 +36,7 @@ export const routes: readonly Route[] = [
   ...clusterRoutes,
   ...historyRoutes,
   ...memberRoutes,
+  ...tokenRoutes,
   ...exportRoutes,
   ...restoredFileRoutes,
   ...retiredRoutes,

@@ -11,6 +11,7 @@ import type { Outcome, Refused } from "../../state-machine/outcomes.ts";
 import { APPLIED_INDEX_HEADER } from "../cluster-client/call.ts";
 import { FORWARD_MS } from "../cluster-client/cluster-client.ts";
 import { sha256Hex } from "../compute/digest.ts";
+import { unauthorized } from "../middleware/authentication.ts";
 import type { RequestContext } from "../route.ts";
 
 type OutcomeOf<Type extends Outcome["type"]> = Extract<Outcome, { readonly type: Type }>;
@@ -84,5 +85,6 @@ export function requestedWaitMs(context: RequestContext, parameter: number | und
 }
 
 export function refusal({ code, detail, log_index }: Omit<Refused, "type">): Problem {
+  if (code === "unauthorized") return unauthorized(detail);
   return problem(code, detail, log_index === undefined ? {} : { extra: { log_index } });
 }

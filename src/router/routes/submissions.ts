@@ -40,7 +40,7 @@ import {
   withNameBeside,
 } from "../compute/new-task.ts";
 import { singleTask, taskOfBatch } from "../compute/submitted-task.ts";
-import { circuitProblem } from "../middleware/authentication.ts";
+import { circuitProblem } from "../middleware/authorization.ts";
 import { BODY_BYTES_MAX, ITEM_BYTES_MAX, type JsonBody, readJson } from "../middleware/request-body.ts";
 import { json } from "../reply.ts";
 import { createRoute, type RequestContext, type Route, WRITE_PROBLEMS } from "../route.ts";

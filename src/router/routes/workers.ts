@@ -23,7 +23,7 @@ import { circuitsOf } from "../../proofs/index.ts";
 import { PARENTS_CAPABILITY } from "../../state-machine/graph-records.ts";
 import { mayUseCircuit } from "../../state-machine/owners.ts";
 import { circuitsNamed, type TaskCircuit } from "../compute/circuits.ts";
-import { circuitProblem } from "../middleware/authentication.ts";
+import { circuitProblem } from "../middleware/authorization.ts";
 import { ITEM_BYTES_MAX } from "../middleware/request-body.ts";
 import { json, NO_CONTENT } from "../reply.ts";
 import { createRoute, READ_HEADERS, READ_PROBLEMS, type Route, WRITE_PROBLEMS } from "../route.ts";

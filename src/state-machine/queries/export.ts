@@ -1,5 +1,5 @@
 /**
- * Exports events, operations, tasks with their private inputs, and workers, as of one log entry. The export is read in pieces
+ * Exports tokens, events, operations, tasks with their private inputs, and workers, as of one log entry. The export is read in pieces
  * while the state machine continues. An empty group can import it (`apply/import.ts`). Idempotency keys, counters and members
  * are not included.
  */
@@ -74,6 +74,7 @@ function linesOf(
   const { now, event_count, events_forgotten, last_sequence } = state;
   const workers = state.workers.sorted();
   const circuits = state.circuits.all();
+  const tokens = state.tokens.all().map(({ log_index: _, ...token }) => token);
   const history = Array.from(state.history.pages(now));
   const last_operation = operations.lastIndex;
   const whole = (task: TaskRecord): TaskRecord =>
@@ -114,6 +115,7 @@ function linesOf(
 
   /** The kinds of records stand in the order in which an import needs them. */
   const records: { readonly [Type in RecordType]: Iterable<ExportedRecords[Type]> } = {
+    token: tokens,
     file: filesOf(state, snapshot),
     circuit: wholeCircuits(),
     pause: [...state.tasks.queue.paused].sort().map((circuit) => ({ v: 1, circuit })),

@@ -46,6 +46,7 @@ import { attemptBytes, statementBytes } from "./statement-bytes.ts";
 import { type SystemEvent, taskEvent } from "./system-events.ts";
 import { TaskIndex } from "./task-index.ts";
 import { currentAttempt, findLease, taskOfLease, wasWork } from "./task-lifecycle.ts";
+import { TokenRegister } from "./token-register.ts";
 import { WorkHistory } from "./work-history.ts";
 import { WorkerCapacity } from "./worker-capacity.ts";
 import { Workers } from "./workers.ts";
@@ -61,6 +62,7 @@ export class State {
   readonly circuits: CircuitRegister;
   readonly files: FileRegister;
   readonly graphs: GraphRegister;
+  readonly tokens: TokenRegister;
   readonly history: WorkHistory;
   readonly erasures: Erasures;
   /** The memory of the tasks changed since the last checkpoint. Only its growth during a command is the same on all replicas. */
@@ -107,6 +109,7 @@ export class State {
     if (unknown !== undefined) throw new Error(unknown);
     this.stored = meta;
     this.files = new FileRegister(this, meta.files);
+    this.tokens = new TokenRegister(this, records.live("tokens"));
     this.graphs = new GraphRegister(this, meta.graphs);
     this.#now = meta.applied_time;
     this.history = new WorkHistory(this, this.#now);

@@ -15,7 +15,7 @@ export const router: readonly Mutation[] = [
   {
     id: "limit-not-passed-on",
     fault: "a token that is limited to circuits reads the tasks of all",
-    file: "src/router/middleware/authentication.ts",
+    file: "src/router/middleware/authorization.ts",
     before: "{ separate: true }), ...(circuits && { circuits })",
     after: "{ separate: true }), ...(circuits && {})",
     killer: test(ACCESS, "%s accepts only the roles in the list"),
@@ -24,14 +24,14 @@ export const router: readonly Mutation[] = [
     id: "any-token-passes",
     fault: "any token is accepted",
     file: "src/router/middleware/authentication.ts",
-    before: "if (equalDigests(digest, entry.sha256)) found = entry;",
-    after: "found = entry;",
-    killer: test("test/router/access.test.ts", "%s accepts only the roles in the list"),
+    before: "({ sha256 }) => equalDigests(hash, sha256)",
+    after: "() => form === 0",
+    killer: test(ACCESS, "%s accepts only the roles in the list"),
   },
   {
     id: "proxy-opens-all",
     fault: "a cluster without tokens is open to everybody who reaches its proxy",
-    file: "src/router/middleware/authentication.ts",
+    file: "src/router/middleware/without-tokens.ts",
     before: "if (proxied !== undefined)",
     after: 'if (proxied === "")',
     killer: test(
@@ -42,7 +42,7 @@ export const router: readonly Mutation[] = [
   {
     id: "launcher-port-open",
     fault: "the runtime's own port answers without the launcher's secret",
-    file: "src/router/middleware/authentication.ts",
+    file: "src/router/middleware/without-tokens.ts",
     before: "request.headers.get(LAUNCHER_HEADER) !== launcher_secret)",
     after: "!request.headers.has(LAUNCHER_HEADER))",
     killer: test(

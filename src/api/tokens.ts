@@ -1,0 +1,81 @@
+/** Schemas for the tokens that the cluster stores. */
+import { z } from "zod";
+import { CIRCUIT_PATTERN, PATTERNS_MAX, ROLES, TOKEN_NAME } from "../config/tokens.ts";
+import { DAY_MS } from "../config/variables.ts";
+
+const OVERLAP_MS_MAX = 100_000 * DAY_MS;
+
+export const tokenName = z
+  .string()
+  .regex(TOKEN_NAME, "must be 1 to 64 letters, digits, dots, dashes or underscores");
+export const tokenRole = z.enum(ROLES, { error: `must be one of ${ROLES.join(", ")}` });
+export const tokenHash = z.string().regex(/^[0-9a-f]{64}$/, "must be 64 lower-case hex digits");
+export const tokenCircuits = z
+  .array(z.string().regex(CIRCUIT_PATTERN, "must be the name of a circuit, in which * stands for any text"))
+  .min(1)
+  .max(PATTERNS_MAX)
+  .readonly();
+
+/** A misspelt field could widen the token's rights, so unknown fields are refused. */
+export const tokenRequest = z.strictObject({
+  sha256: tokenHash.describe(
+    "The SHA-256 of the secret. Make the secret from 32 random bytes, and never send it here.",
+  ),
+  role: tokenRole.optional().describe("Required for a new token. A rotation keeps the role by default."),
+  circuits: tokenCircuits
+    .optional()
+    .describe("Limits the token to these circuits. A rotation keeps the limit by default, and `*` lifts it."),
+  overlap_ms: z
+    .number()
+    .int()
+    .min(0)
+    .max(OVERLAP_MS_MAX)
+    .optional()
+    .describe("Rotates the token: its other secrets end after this time."),
+  expires: z.iso.datetime({ offset: true }).optional().describe("When this secret ends. By default, never."),
+  moved: z
+    .boolean()
+    .optional()
+    .describe(
+      "The hash is that of an entry of `TROIKA_TOKENS`. The cluster takes it over, beside the name's other secrets.",
+    ),
+});
+export type TokenRequest = z.input<typeof tokenRequest>;
+
+const rights = {
+  name: z.string(),
+  role: z.enum(ROLES),
+  circuits: z.array(z.string()).readonly().optional().describe("Absent: all circuits."),
+};
+
+export const tokenPut = z.object({
+  ...rights,
+  old_expires: z.string().optional().describe("After a rotation: when the older secrets end."),
+  request_id: z.string(),
+});
+export type TokenPut = z.output<typeof tokenPut>;
+
+export const tokenRevoked = z.object({
+  name: z.string(),
+  variable: z
+    .boolean()
+    .describe(
+      "A secret was in `TROIKA_TOKENS` alone. A host without a majority can accept it for stale reads, until its replica has the revocation.",
+    ),
+  request_id: z.string(),
+});
+export type TokenRevoked = z.output<typeof tokenRevoked>;
+
+const listedToken = z
+  .object({
+    ...rights,
+    expires: z.string().optional(),
+    source: z
+      .enum(["cluster", "variable"])
+      .describe("`variable`: only this router's `TROIKA_TOKENS` has the secret."),
+  })
+  .meta({ id: "Token" });
+export type ListedToken = z.output<typeof listedToken>;
+
+export const tokensListed = z.object({ items: z.array(listedToken), request_id: z.string() });
+export type TokensListed = z.output<typeof tokensListed>;

@@ -1,0 +1,23 @@
+/** What a replica tells routers about its table of tokens. `src/router/cluster-client/token-copy.ts` draws the conclusions. */
+
+import type { Leadership, TokenTable } from "../../protocol/rpc.ts";
+import type { Engine } from "../engine.ts";
+import type { ReplicaView } from "./health.ts";
+
+export function tokenPositionOf(
+  { founding_id, store }: ReplicaView,
+  engine: Engine,
+): Required<Leadership>["tokens"] {
+  // A newer instance of this replica may have stored a revocation.
+  store.assertCurrentInstance();
+  const { index } = engine.stateMachine.tokens;
+  const isUnsure =
+    engine.closed || engine.members.lostEntries.found || engine.agreement.refusal !== undefined;
+  const logged = isUnsure ? null : Math.max(index, engine.pendingTokens.lastAfter(engine.appliedIndex));
+  return { founding_id, index, logged };
+}
+
+export function tokenTableOf({ founding_id, engine }: ReplicaView): TokenTable {
+  const tokens = engine?.stateMachine.tokens;
+  return { founding_id, index: tokens?.index ?? 0, records: tokens?.all() ?? [] };
+}

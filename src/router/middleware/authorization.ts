@@ -1,0 +1,77 @@
+/** What a valid token may do, by its role and its limit to circuits. */
+import { type Problem, problem } from "../../api/problem.ts";
+import type { Configuration } from "../../config/configuration.ts";
+import { ROLES, type Role } from "../../config/tokens.ts";
+import { type Caller, mayUseCircuit } from "../../state-machine/owners.ts";
+import type { Access, Route } from "../route.ts";
+
+export interface Identity {
+  /** Name of the token; `-` without a token. */
+  readonly token: string;
+  /** Absent if no tokens are configured. Then all routes may be called. */
+  readonly role?: Role;
+  /** Patterns of the circuits to which the token is limited. */
+  readonly circuits?: readonly string[];
+}
+
+/** The caller as the state machine needs it for ownership checks. */
+export function callerOf(
+  { token, role, circuits }: Identity,
+  { tenants }: Configuration,
+): Caller | undefined {
+  if (role === undefined) return undefined;
+  // A backup reads what an operator reads. No route that changes anything accepts its role.
+  if (role === "operator" || role === "backup") return { owner: token, operator: true };
+  return { owner: token, ...(tenants === "separate" && { separate: true }), ...(circuits && { circuits }) };
+}
+
+/** Operators may call every route, because they could create tokens with the other roles anyway. */
+export function mayCall(access: Access, role: Role | undefined): boolean {
+  if (access === "writer" && (role === "submitter" || role === "prover")) return true;
+  return (
+    role === undefined || access === "open" || access === "any" || access === role || role === "operator"
+  );
+}
+
+/** The roles that may call a route, like `prover or operator`. */
+export function rolesFor(access: Access): string {
+  return ROLES.filter((role) => mayCall(access, role))
+    .join(", ")
+    .replace(/, (?=\w+$)/, " or ");
+}
+
+function limitOf({ owner, circuits = [] }: Caller): string {
+  return `the token ${owner} is limited to the circuits ${circuits.join(", ")}`;
+}
+
+export function circuitProblem(circuit: string, caller: Caller | undefined): Problem | undefined {
+  if (caller === undefined || mayUseCircuit(circuit, caller)) return undefined;
+  return problem("circuit-not-allowed", `${limitOf(caller)}, which excludes ${circuit.slice(0, 128)}`);
+}
+
+export function limitProblem(
+  { method, path, limit = "refused" }: Route,
+  { circuit = "" }: Readonly<Record<string, string>>,
+  caller: Caller | undefined,
+): Problem | undefined {
+  if (limit === "totals" && caller?.separate) {
+    const detail = `${method} ${path} covers all tenants, so with TENANTS=separate it needs a token with the role operator`;
+    return problem("role-not-allowed", detail);
+  }
+  if (caller?.circuits === undefined) return undefined;
+  if (limit === "path") return circuitProblem(circuit, caller);
+  if (limit !== "refused" && limit !== "totals") return undefined;
+  return problem(
+    "circuit-not-allowed",
+    `${method} ${path} needs a token for all circuits; ${limitOf(caller)}`,
+  );
+}
+
+export function roleProblem(
+  { method, path, access }: Pick<Route, "method" | "path" | "access">,
+  { token, role }: Identity,
+): Problem | undefined {
+  if (mayCall(access, role)) return undefined;
+  const detail = `${method} ${path} needs a token with the role ${rolesFor(access)}; the token ${token} has the role ${role}`;
+  return problem("role-not-allowed", detail);
+}

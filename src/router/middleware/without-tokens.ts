@@ -1,0 +1,22 @@
+/** Without configured tokens, only local requests are allowed. */
+import { isLoopback } from "../../api/loopback.ts";
+import { type Configuration, LAUNCHER_HEADER } from "../../config/configuration.ts";
+
+/** The reason why the request is refused, or undefined if it is allowed. */
+export function refusalWithoutTokens(
+  request: Request,
+  { launcher_secret, hosts, addresses }: Pick<Configuration, "launcher_secret" | "hosts" | "addresses">,
+): string | undefined {
+  const address = hosts?.own === undefined ? undefined : addresses.get(hosts.own);
+  // On a host, the hostname of a request is whatever the client says. Cloudflare passes on only hostnames that lead to the Worker.
+  if ([hosts?.url, address].some((url) => url !== undefined && !isLoopback(new URL(url).hostname)))
+    return "this host has no tokens, so it refuses all requests; add TROIKA_TOKENS to its variables";
+  if (!isLoopback(new URL(request.url).hostname))
+    return "this deployment has no tokens, so it refuses all requests; set the secret with `wrangler secret put TROIKA_TOKENS --config wrangler.toml`. In local development, use the address http://localhost instead";
+  const proxied = ["forwarded", "x-forwarded-for"].find((name) => request.headers.has(name));
+  if (proxied !== undefined)
+    return `the request came through a proxy (it has the header ${proxied}), and no tokens are configured, so every client of the proxy would have full access; set TROIKA_TOKENS, or send requests without the proxy`;
+  if (launcher_secret !== undefined && request.headers.get(LAUNCHER_HEADER) !== launcher_secret)
+    return "this is an internal port of the local runtime; use the port that `troika start` shows";
+  return undefined;
+}

@@ -1,0 +1,176 @@
+/** Creates, rotates, revokes and imports tokens. A secret that has ended never becomes valid again. */
+
+import type { Command, PutToken, RevokeToken } from "../commands.ts";
+import type { ExportedRecords } from "../export-format.ts";
+import { type Outcome, type Refused, refused, tokenEnded } from "../outcomes.ts";
+import type { State } from "../state/state.ts";
+import { bytesOfToken } from "../state/token-register.ts";
+import {
+  type Credential,
+  isValidAt,
+  LIMITED_ROLES,
+  type TokenRecord,
+  type TokenSecret,
+} from "../token-records.ts";
+
+/** The table holds about 10,000 secrets without limits to circuits. Ending a secret is never refused for lack of room. */
+export const TOKEN_BYTES_MAX = 2 * 1024 * 1024;
+
+export function changesTokens(command: Command): boolean {
+  if (command.type === "import-line") return command.item.type === "token";
+  return command.type === "put-token" || command.type === "revoke-token";
+}
+
+/** Without this check, a revoked operator could create a successor before its router learns of the revocation. */
+export function credentialRefusal(state: State, credential: Credential | undefined): Refused | undefined {
+  if (credential === undefined) return undefined;
+  const record = state.tokens.get(credential.sha256);
+  const isOperator =
+    record === undefined ? !credential.is_stored : isValidAt(record, state.now) && record.role === "operator";
+  return isOperator ? undefined : tokenEnded();
+}
+
+/** The valid secrets of a name. Where the table has a secret of the variable too, the table counts. */
+function validSecrets(state: State, { name, variable }: PutToken | RevokeToken): readonly TokenRecord[] {
+  const ofVariable = variable
+    .filter(({ sha256 }) => state.tokens.get(sha256) === undefined)
+    .map((secret): TokenRecord => ({ v: 1, ...secret, origin: "variable", log_index: state.index }));
+  return [...ofVariable, ...state.tokens.all()].filter(
+    (one) => one.name === name && isValidAt(one, state.now),
+  );
+}
+
+function end(state: State, { circuits: _, ...record }: TokenRecord): void {
+  state.tokens.put({ ...record, ended: true, log_index: state.index });
+}
+
+function endBy(state: State, record: TokenRecord, time: number): void {
+  const expires_at = Math.min(time, record.expires_at ?? time);
+  if (expires_at <= state.now) end(state, { ...record, expires_at });
+  else state.tokens.put({ ...record, expires_at, log_index: state.index });
+}
+
+/** Deletes the oldest ended secrets, which are then refused as unknown. Changes nothing unless that gives enough room. */
+function makeRoom({ tokens }: State, bytes: number): boolean {
+  let lacking = tokens.bytes + bytes - TOKEN_BYTES_MAX;
+  const deleted: string[] = [];
+  for (const record of lacking > 0 ? tokens.all() : []) {
+    if (lacking <= 0 || !record.ended || record.origin !== undefined) continue;
+    deleted.push(record.sha256);
+    lacking -= bytesOfToken(record);
+  }
+  if (lacking <= 0) for (const sha256 of deleted) tokens.delete(sha256);
+  return lacking <= 0;
+}
+
+const expiryOf = ({ expires_at = Number.MAX_SAFE_INTEGER }: TokenSecret): number => expires_at;
+
+function limitOf(circuits: readonly string[] | undefined): Pick<TokenSecret, "circuits"> {
+  return circuits === undefined || circuits.includes("*") ? {} : { circuits };
+}
+
+function putOutcome(state: State, { name, sha256, role, circuits }: TokenRecord, rotates: boolean): Outcome {
+  const others = rotates
+    ? state.tokens.all().filter((one) => one.name === name && one.sha256 !== sha256)
+    : [];
+  const ends = others.flatMap(({ expires_at }) => expires_at ?? []);
+  return {
+    type: "token-put",
+    role,
+    ...limitOf(circuits),
+    ...(ends.length > 0 && { old_expires_at: Math.max(...ends) }),
+  };
+}
+
+function repeatedPut(state: State, known: TokenRecord, command: PutToken): Outcome {
+  const { name, role = known.role, circuits = known.circuits, overlap_ms } = command;
+  if (!isValidAt(known, state.now))
+    return refused(
+      "token-conflict",
+      `this secret of the token ${known.name} was revoked or has expired: make a new one`,
+    );
+  if (known.name !== name || known.role !== role || `${known.circuits}` !== `${limitOf(circuits).circuits}`)
+    return refused(
+      "token-conflict",
+      `the token ${known.name} has this secret, with another name or other rights`,
+    );
+  return putOutcome(state, known, overlap_ms !== undefined);
+}
+
+export function putToken(state: State, command: PutToken): Outcome {
+  const { name, sha256, overlap_ms, expires_at, moved, variable, credential } = command;
+  const refusal = credentialRefusal(state, credential);
+  if (refusal !== undefined) return refusal;
+  const known = state.tokens.get(sha256);
+  if (known !== undefined) return repeatedPut(state, known, command);
+  const old = validSecrets(state, command).filter((one) => one.sha256 !== sha256);
+  const rotates = overlap_ms !== undefined;
+  if (rotates && old.length === 0) return refused("token-unknown", `there is no token ${name}`);
+  if (!rotates && !moved && old.length > 0)
+    return refused("token-conflict", `there is a token ${name} already: choose another name, or rotate it`);
+  const newest = rotates ? old.toSorted((a, b) => expiryOf(a) - expiryOf(b)).at(-1) : undefined;
+  const { role = newest?.role, circuits = newest?.circuits } = command;
+  if (role === undefined) return refused("invalid-request", "a new token needs a role");
+  const limit = limitOf(circuits);
+  if (limit.circuits !== undefined && !LIMITED_ROLES.includes(role))
+    return refused(
+      "invalid-request",
+      `a token with the role ${role} cannot be limited to circuits; the pattern * lifts a limit`,
+    );
+  const record: TokenRecord = {
+    v: 1,
+    name,
+    sha256,
+    role,
+    ...limit,
+    ...(expires_at !== undefined && { expires_at }),
+    ...((moved || variable.some((one) => one.sha256 === sha256)) && { origin: "moved" }),
+    log_index: state.index,
+  };
+  if (!makeRoom(state, bytesOfToken(record)))
+    return refused("token-limit", `the tokens take all of their ${TOKEN_BYTES_MAX} bytes: revoke some`);
+  if (rotates) for (const secret of old) endBy(state, secret, state.now + overlap_ms);
+  state.tokens.put(record);
+  return putOutcome(state, record, rotates);
+}
+
+export function revokeToken(state: State, command: RevokeToken): Outcome {
+  const { name, credential } = command;
+  const refusal = credentialRefusal(state, credential);
+  if (refusal !== undefined) return refusal;
+  const valid = validSecrets(state, command);
+  // This rule keeps at least one operator.
+  if (valid.some(({ sha256 }) => sha256 === credential?.sha256))
+    return refused(
+      "token-conflict",
+      `the token ${name} cannot revoke itself: use another operator's token, or rotate it`,
+    );
+  for (const secret of valid) end(state, secret);
+  // A repeated request gets the same answer.
+  const named = state.tokens.all().filter((one) => one.name === name);
+  const last = named.at(-1);
+  if (last === undefined) return refused("token-unknown", `there is no token ${name}`);
+  return {
+    type: "token-revoked",
+    variable: named.some((one) => one.log_index === last.log_index && one.origin === "variable"),
+  };
+}
+
+/** Routers refuse an expired secret by their own clocks. This entry closes its sockets, and keeps a wrong clock from reviving it. */
+export function expireTokens(state: State): Outcome {
+  for (const record of state.tokens.all())
+    if (!record.ended && !isValidAt(record, state.now)) end(state, record);
+  return { type: "done" };
+}
+
+/** Of a secret that this cluster has too, the earlier end counts. Returns the reason if the line cannot be imported. */
+export function restoreToken(state: State, record: ExportedRecords["token"]): string | undefined {
+  const known = state.tokens.get(record.sha256);
+  if (known === undefined) {
+    // The exported table may have been full, beside the tokens that this cluster has made.
+    if (state.tokens.bytes > 2 * TOKEN_BYTES_MAX) return "there is no room for more tokens";
+    state.tokens.put({ ...record, log_index: state.index });
+  } else if (!known.ended && record.ended) end(state, known);
+  else if (!known.ended && record.expires_at !== undefined) endBy(state, known, record.expires_at);
+  return undefined;
+}
