@@ -57,6 +57,11 @@ const TRIALS: Readonly<Record<string, Trial>> = {
     about: "checks how the last release's router reads today's tokens. It needs git history",
     run: ["test/upgrade/released-router.ts"],
   },
+  memory: {
+    about: `looks for leaks in a host and a pool under a week's load: [--minutes 120] [--idle-minutes 5] [--tasks-per-minute 84].
+      It needs Linux`,
+    run: ["test/memory/trial.ts"],
+  },
   "prover-stress": {
     about: `makes 10,000 small Groth16 proofs on several threads, among cancellations, wrong witnesses and PLONK proofs.
       Run it before you allow AVX2 on another version of Node`,

@@ -1,0 +1,87 @@
+/** The clients of the memory trial. Each step completes one task, and abandons one stream or wait. */
+import assert from "node:assert/strict";
+import { randomBytes } from "node:crypto";
+import { setTimeout as sleep } from "node:timers/promises";
+import { connect } from "node:tls";
+import type { Client } from "../../src/client/index.ts";
+
+export const PATIENCE_MS = 300_000;
+/** A silent client reads nothing for this time. Then its connection ends, as when a proxy or the kernel gives up. */
+const SILENT_MS = 60_000;
+const CLOSED_AFTER_MS = 1_000;
+const OPEN_TASKS_MAX = 200;
+const FILE_BYTES = 200_000;
+
+export class Load {
+  readonly counts = { completed: 0, abandoned: 0 };
+  readonly #client: Client;
+  readonly #port: number;
+  readonly #token: string;
+  /** No worker proves this task, so a wait for it lasts. */
+  readonly #unproved: string;
+
+  private constructor(client: Client, port: number, token: string, unproved: string) {
+    this.#client = client;
+    this.#port = port;
+    this.#token = token;
+    this.#unproved = unproved;
+  }
+
+  /** Returns when the pool has completed a task of each kind. */
+  static async prepared(client: Client, port: number, token: string): Promise<Load> {
+    for (const name of ["plain", "copy", "unserved"]) await client.circuits.put(name, { system: "external" });
+    const { task_id } = await client.tasks.submit("unserved", { input: {} });
+    const load = new Load(client, port, token, task_id);
+    for (const nth of [-1, -5, 0]) await load.#complete(nth);
+    return load;
+  }
+
+  /** A busy machine delays steps, and they catch up later. */
+  async run(length_ms: number, gap_ms: number): Promise<void> {
+    const began = performance.now();
+    const open = new Set<Promise<unknown>>();
+    for (let nth = 1; nth * gap_ms <= length_ms && performance.now() < began + length_ms; nth++) {
+      await sleep(Math.max(0, began + nth * gap_ms - performance.now()));
+      while (open.size >= OPEN_TASKS_MAX) await Promise.race(open);
+      this.#abandon(nth);
+      const task: Promise<unknown> = this.#complete(nth).then(() => open.delete(task));
+      open.add(task);
+    }
+    await Promise.all(open);
+  }
+
+  /** One task in 100 is a verified Groth16 proof, and 19 have a file. */
+  async #complete(nth: number): Promise<void> {
+    const { tasks, files, events } = this.#client;
+    const data = nth % 5 === 0 && nth % 100 !== 0 ? await files.upload(randomBytes(FILE_BYTES)) : undefined;
+    const { task_id } = await (nth % 100 === 0
+      ? tasks.submit("preimage", { preimage: ["7", `${nth}`] })
+      : tasks.submit(data ? "copy" : "plain", { input: { nth }, ...(data && { files: { data } }) }));
+    const task = await tasks.wait(task_id, { timeout_ms: PATIENCE_MS });
+    assert.equal(task.status, "completed", JSON.stringify(task));
+    if (nth % 20 === 0) await events.append({ Critical: { Proved: { task_id } } });
+    this.counts.completed++;
+  }
+
+  /** Takes turns among streams and waits, and among clients that close TLS, close only TCP, and fall silent. */
+  #abandon(nth: number): void {
+    const [path, accept] =
+      nth % 2 === 0
+        ? ["/events", "text/event-stream"]
+        : [`/api/v1/tasks/${this.#unproved}?wait=25`, "application/json"];
+    const socket = connect({ host: "127.0.0.1", port: this.#port });
+    socket.write(
+      `GET ${path} HTTP/1.1\r\nhost: 127.0.0.1:${this.#port}\r\naccept: ${accept}\r\nauthorization: Bearer ${this.#token}\r\n\r\n`,
+    );
+    socket.on("error", () => socket.destroy());
+    socket.once("data", (answer: Buffer) => {
+      assert.match(answer.toString(), /^HTTP\/1.1 200/);
+      socket.pause();
+    });
+    socket.once("secureConnect", () => {
+      this.counts.abandoned++;
+      if (nth % 3 === 0) setTimeout(() => socket.destroy(), SILENT_MS);
+      else setTimeout(() => (nth % 3 === 1 ? socket.end().resume() : socket.destroy()), CLOSED_AFTER_MS);
+    });
+  }
+}

@@ -1,0 +1,161 @@
+/**
+ * `npm run trial -- memory`: one host with TLS, tokens and the disk store, and one pool, work under a constant load and then rest.
+ * The trial fails if the heap, the resident memory or the descriptors of a process keep growing. It needs Linux.
+ *
+ * The default load stands for a week of a team with ten machines and ten minutes for a proof: 10,080 tasks, and as many abandoned requests.
+ */
+import assert from "node:assert/strict";
+import { execFileSync, spawn } from "node:child_process";
+import { once } from "node:events";
+import { mkdtempSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
+import { createRequire } from "node:module";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { setTimeout as sleep } from "node:timers/promises";
+import { setDefaultCACertificates } from "node:tls";
+import { fileURLToPath } from "node:url";
+import { parseArgs } from "node:util";
+import { Inspector } from "../../bench/inspector.ts";
+import { processorMs, rssBytes } from "../../bench/vitals.ts";
+import { createClient } from "../../src/client/index.ts";
+import { eventually } from "../cluster/harness.ts";
+import { directoryEndsWithUs, groupEndsWithUs } from "../support/children.ts";
+import { freePort } from "../support/ports.ts";
+import { Load, PATIENCE_MS } from "./load.ts";
+import { leaksOf, type Usage } from "./verdict.ts";
+
+const SAMPLES = 24;
+const MINUTE_MS = 60_000;
+const { values } = parseArgs({
+  options: {
+    minutes: { type: "string", default: "120" },
+    "idle-minutes": { type: "string", default: "5" },
+    "tasks-per-minute": { type: "string", default: "84" },
+  },
+});
+function positive(name: keyof typeof values): number {
+  const value = Number(values[name]);
+  assert.ok(value > 0 && Number.isFinite(value), `--${name} must be a positive number`);
+  return value;
+}
+const load_ms = positive("minutes") * MINUTE_MS;
+const idle_ms = positive("idle-minutes") * MINUTE_MS;
+const gap_ms = MINUTE_MS / positive("tasks-per-minute");
+
+const MAIN = fileURLToPath(new URL("../../cli/main.ts", import.meta.url));
+const { default: WORKERD } = createRequire(import.meta.url)("workerd") as { readonly default: string };
+const root = directoryEndsWithUs(mkdtempSync(join(tmpdir(), "troika-memory-")));
+const troika = (...args: string[]): string =>
+  execFileSync(process.execPath, [MAIN, ...args], { cwd: root, env: {}, encoding: "utf8", stdio: "pipe" });
+const tokenFor = (role: string): string =>
+  JSON.parse(troika("token", role, role, "--file", "variables.json", "--json")).token;
+
+let log = "";
+function fail(reason: unknown): never {
+  console.error(`The end of the logs:\n${log}\nFailed:`, reason);
+  process.exit(1);
+}
+process.on("uncaughtException", fail);
+setTimeout(() => fail("the trial did not end in time"), load_ms + idle_ms + 4 * PATIENCE_MS);
+
+function start(args: readonly string[], variables: Readonly<Record<string, string>>) {
+  const env = { PATH: process.env.PATH, HOME: root, TMPDIR: root, ...variables };
+  const probe = ["--import", new URL("probe.ts", import.meta.url).href];
+  const child = groupEndsWithUs(
+    spawn(process.execPath, [...probe, MAIN, ...args], { cwd: root, env, detached: true }),
+  );
+  for (const output of [child.stdout, child.stderr])
+    output.on("data", (text) => {
+      log = `${log}${text}`.slice(-4_000);
+    });
+  const ended = (): never => fail(`troika ${args[0]} has ended by itself`);
+  child.once("exit", ended);
+  const stop = async (): Promise<void> => {
+    child.off("exit", ended).kill();
+    await once(child, "exit");
+  };
+  return { pid: child.pid ?? 0, stop };
+}
+
+writeFileSync(join(root, "variables.json"), JSON.stringify({ RETENTION_MS: "60000" }));
+const [token, workerToken] = [tokenFor("operator"), tokenFor("prover")];
+const port = await freePort();
+const url = `https://127.0.0.1:${port}`;
+const name = `coordinator-1=https://127.0.0.1:${await freePort()}`;
+troika("hosts", "init", "hosts", "--variables", "variables.json", "--public-port", `${port}`, "--name", name);
+const authority = join(root, "hosts/coordinator-1/tls/ca.pem");
+setDefaultCACertificates([readFileSync(authority, "utf8")]);
+
+const inspectors = { workerd: await freePort(), supervisor: await freePort(), pool: await freePort() };
+const inspected = `#!/bin/sh\necho $$ > "$HOME/workerd.pid"\nexec "$WORKERD" "$@" --inspector-addr=127.0.0.1:${inspectors.workerd}\n`;
+writeFileSync(join(root, "workerd"), inspected, { mode: 0o700 });
+const host = start(["serve", "hosts/coordinator-1"], {
+  WORKERD,
+  PROBE_WORKERD: join(root, "workerd"),
+  PROBE_PORT: `${inspectors.supervisor}`,
+});
+const client = createClient({ url, token, retry_for_ms: PATIENCE_MS });
+await eventually("the host listens", async () => (await fetch(`${url}/livez`)).ok, PATIENCE_MS);
+
+const circuits = {
+  plain: { run: ["/bin/sh", "-c", 'echo 1 > "$0"', "{output}"] },
+  copy: { run: ["/bin/sh", "-c", 'cp "$0/data" "$1"', "{files}", "{output}"] },
+};
+writeFileSync(join(root, "provers.json"), JSON.stringify({ circuits }));
+const pool = start(["pool"], {
+  TROIKA_URL: url,
+  TROIKA_TOKEN: workerToken,
+  NODE_EXTRA_CA_CERTS: authority,
+  CONCURRENCY: "2",
+  CIRCUITS: "plain,copy,preimage",
+  PROVERS_FILE: "provers.json",
+  PROBE_PORT: `${inspectors.pool}`,
+});
+const load = await Load.prepared(client, port, token);
+const pids = {
+  workerd: Number(readFileSync(join(root, "workerd.pid"), "utf8")),
+  supervisor: host.pid,
+  pool: pool.pid,
+};
+const NAMES = ["workerd", "supervisor", "pool"] as const;
+type Name = (typeof NAMES)[number];
+
+const megabytes = (bytes: number): number => Math.round(bytes / 1e5) / 10;
+const began = performance.now();
+
+async function sample(phase: string, name: Name): Promise<Usage> {
+  const pid = pids[name];
+  const inspector = await Inspector.open(inspectors[name]);
+  const read = async (): Promise<Usage> => ({
+    heap_mb: megabytes((await inspector.ask<{ usedSize: number }>("Runtime.getHeapUsage")).usedSize),
+    resident_mb: megabytes(rssBytes(pid)),
+    descriptors: readdirSync(`/proc/${pid}/fd`).length,
+  });
+  const uncollected = await read();
+  await inspector.ask("HeapProfiler.collectGarbage");
+  const usage = await read();
+  inspector.close();
+  const minute = Math.round((performance.now() - began) / 6_000) / 10;
+  const processor_s = processorMs(pid) / 1_000;
+  console.log(JSON.stringify({ minute, phase, name, ...usage, uncollected, processor_s, ...load.counts }));
+  return usage;
+}
+
+for (const name of NAMES) await sample("start", name);
+const loaded: Record<Name, Usage[]> = { workerd: [], supervisor: [], pool: [] };
+const working = load.run(load_ms, gap_ms);
+for (let nth = 1; nth <= SAMPLES; nth++) {
+  await sleep(Math.max(0, began + (nth * load_ms) / SAMPLES - performance.now()));
+  for (const name of NAMES) loaded[name].push(await sample("load", name));
+}
+await working;
+await sleep(idle_ms);
+const failures: string[] = [];
+for (const name of NAMES)
+  failures.push(...leaksOf(loaded[name], await sample("idle", name)).map((leak) => `${name}: ${leak}`));
+if (load.counts.completed < (0.9 * load_ms) / gap_ms)
+  failures.push(`only ${load.counts.completed} of ${Math.round(load_ms / gap_ms)} tasks were completed`);
+await pool.stop();
+await host.stop();
+console.log(failures.length === 0 ? "Passed: nothing kept growing." : `Failed:\n${failures.join("\n")}`);
+process.exit(failures.length === 0 ? 0 : 1);
