@@ -2,6 +2,7 @@ import { describe, expect, test } from "vitest";
 import type { ReplicaOverview } from "../../src/api/overview.ts";
 import type { AttemptView } from "../../src/api/tasks.ts";
 import { replicasWith, ticksOf, timelineOf } from "../../src/dashboard/model/tasks/timeline.ts";
+import { provedMs, waitedMs } from "../../src/dashboard/model/tasks/times.ts";
 
 const START = Date.parse("2027-01-31T12:00:00.000Z");
 const at = (ms: number): string => new Date(START + ms).toISOString();
@@ -29,6 +30,7 @@ describe("the timeline of a task", () => {
       status: "completed",
       created_at: at(0),
       created_index: 48_120,
+      started_at: at(600),
       completed_at: at(1_855),
       ended_index: 48_131,
     } as const;
@@ -52,11 +54,26 @@ describe("the timeline of a task", () => {
     ]);
     expect(rows.map(({ text }) => text)).toEqual([
       "",
-      "210 ms, later 10 ms more",
+      "600 ms, of which 380 ms in earlier attempts",
       "was lost after 380 ms; this costs no attempt",
-      "proved in 1.24 s, of which 1.20 s computing",
+      "proved in 1.25 s, of which 1.20 s computing",
       "17 ms, against the key and the statement of this task",
       "",
+    ]);
+  });
+
+  test("the page has the times of the list, also if the task waited for a slot of its worker", () => {
+    const task = {
+      status: "completed",
+      created_at: at(0),
+      started_at: at(900),
+      completed_at: at(1_855),
+    } as const;
+    const { rows } = timelineOf(task, [{ ...proved, proving_at: at(900), proved_ms: 800 }], START);
+    expect([waitedMs(task, START), provedMs(task)]).toEqual([900, 955]);
+    expect(rows.slice(1, 3).map(({ text }) => text)).toEqual([
+      "900 ms",
+      "proved in 955 ms, of which 800 ms computing",
     ]);
   });
 
@@ -77,7 +94,7 @@ describe("the timeline of a task", () => {
   test("a task that waits again after an attempt", () => {
     const task = { status: "pending", created_at: at(0) } as const;
     const { rows } = timelineOf(task, [lost], START + 1_000);
-    expect(rows[1]).toMatchObject({ open: true, text: "210 ms, later 410 ms more" });
+    expect(rows[1]).toMatchObject({ open: true, text: "1.00 s, of which 380 ms in earlier attempts" });
   });
 
   test("an attempt shows its load and its peak memory", () => {
@@ -86,9 +103,9 @@ describe("the timeline of a task", () => {
     expect(timelineOf(task, [attempt], START).rows[2]?.text).toMatch(/loading the key; peak memory 3.20 GB$/);
   });
 
-  test.each([1_238, 1_237, 1_300])("%i ms of computing are no part of an attempt of 1.24 s", (proved_ms) => {
+  test.each([1_255, 1_254, 1_300])("%i ms of computing are no part of an attempt of 1.25 s", (proved_ms) => {
     const task = { status: "completed", created_at: at(0), completed_at: at(1_855) } as const;
-    expect(timelineOf(task, [{ ...proved, proved_ms }], START).rows[2]?.text).toBe("proved in 1.24 s");
+    expect(timelineOf(task, [{ ...proved, proved_ms }], START).rows[2]?.text).toBe("proved in 1.25 s");
   });
 
   test.each([
@@ -102,7 +119,7 @@ describe("the timeline of a task", () => {
 
   test("an attempt that is resumed after another one keeps its place, and its time is no wait", () => {
     const resumed = { attempt: 1, worker_id: "pool-a", granted_at: at(100) };
-    const task = { status: "in_progress", created_at: at(0) } as const;
+    const task = { status: "in_progress", created_at: at(0), started_at: at(100) } as const;
     const { rows } = timelineOf(task, [{ ...lost, attempt: 2 }, resumed], START + 900);
     expect(rows.slice(1).map(({ title, text }) => `${title}: ${text}`)).toEqual([
       "Waited: 100 ms",

@@ -5,6 +5,7 @@ import type { AttemptOutcome, FailureCause } from "../../../state-machine/record
 import { hasEnded } from "../../../state-machine/task-status.ts";
 import { bytes, duration, plural } from "../format.ts";
 import { endings } from "./phases.ts";
+import { type Timed, waitedMs } from "./times.ts";
 
 interface Bar {
   readonly from_ms: number;
@@ -31,7 +32,7 @@ export interface Timeline {
   readonly rows: readonly TimelineRow[];
 }
 
-type Task = Pick<TaskView, "status" | "created_at" | "created_index" | "completed_at" | "ended_index">;
+type Task = Timed & Pick<TaskView, "created_index" | "ended_index">;
 
 interface Ending {
   /** These words continue a sentence that begins with the prover's name. */
@@ -76,7 +77,7 @@ export function timelineOf(task: Task, recorded: readonly AttemptView[], now_ms:
 
   const rows: TimelineRow[] = [
     { title: "Submitted", tone: "accent", bars: [moment(0)], text: "", entry: task.created_index },
-    waited(attempts, since, end, waits),
+    waited(attempts, since, end, waits, waitedMs(task, start + end)),
   ];
   for (const attempt of attempts) rows.push(...rowsOf(attempt, since, end));
   if (ended !== undefined && hasEnded(task.status))
@@ -88,23 +89,30 @@ function moment(at_ms: number): Bar {
   return { from_ms: at_ms, to_ms: at_ms };
 }
 
-/** The times without a worker: before the first attempt, between attempts, and since the last one. */
+/** The cluster counts the time in which a completed attempt waited for a slot or for files as waiting. */
+function beginOf({ outcome, granted_at, proving_at = granted_at }: AttemptView): string {
+  return outcome === "completed" ? proving_at : granted_at;
+}
+
+/** The bars are the times without a worker: before the first attempt, between attempts, and since the last one. */
 function waited(
   attempts: readonly AttemptView[],
   since: (time: string) => number,
   end_ms: number,
   open: boolean,
+  waited_ms: number,
 ): TimelineRow {
   const bars: Bar[] = [];
   let from_ms = 0;
-  for (const { granted_at, ended_at } of attempts) {
-    bars.push({ from_ms, to_ms: Math.max(from_ms, since(granted_at)) });
+  for (const attempt of attempts) {
+    const { ended_at } = attempt;
+    bars.push({ from_ms, to_ms: Math.max(from_ms, since(beginOf(attempt))) });
     from_ms = ended_at === undefined ? end_ms : Math.max(from_ms, since(ended_at));
   }
   if (open || attempts.length === 0) bars.push({ from_ms, to_ms: Math.max(from_ms, end_ms) });
-  const [first = 0, ...later] = bars.map((bar) => bar.to_ms - bar.from_ms);
-  const again = later.reduce((sum, length) => sum + length, 0);
-  const text = again === 0 ? duration(first) : `${duration(first)}, later ${duration(again)} more`;
+  const tried_ms = bars.reduce((rest, bar) => rest - (bar.to_ms - bar.from_ms), waited_ms);
+  const text =
+    duration(waited_ms) + (tried_ms > 0 ? `, of which ${duration(tried_ms)} in earlier attempts` : "");
   return { title: "Waited", tone: "waiting", bars, text, open };
 }
 
@@ -131,14 +139,14 @@ function rowsOf(attempt: AttemptView, since: (time: string) => number, end: numb
   const { outcome, worker_id, error, verified_ms = 0, peak_memory_bytes, load_allowance_ms } = attempt;
   const load = load_allowance_ms === undefined ? "" : "; this includes loading the key";
   const memory = peak_memory_bytes === undefined ? "" : `; peak memory ${bytes(peak_memory_bytes)}`;
-  const from_ms = since(attempt.granted_at);
+  const from_ms = since(beginOf(attempt));
   const ended_ms = attempt.ended_at === undefined ? Math.max(from_ms, end) : since(attempt.ended_at);
   const to_ms = Math.max(from_ms, ended_ms - verified_ms);
   const row: TimelineRow = {
     title: `Attempt ${attempt.attempt}`,
     tone: toneOf(outcome),
     bars: [{ from_ms, to_ms }],
-    text: endOf(attempt, to_ms - from_ms) + load + memory,
+    text: endOf(attempt, ended_ms - from_ms) + load + memory,
     worker_id,
     // The row's text already names the outcome.
     error: error?.replace(`${outcome}: `, ""),

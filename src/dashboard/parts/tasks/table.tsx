@@ -1,8 +1,9 @@
 import { headline } from "../../../api/headline.ts";
 import type { TaskView } from "../../../api/tasks.ts";
-import { isLeased, isWaiting } from "../../../state-machine/task-status.ts";
+import { isLeased } from "../../../state-machine/task-status.ts";
 import { overview } from "../../live/overview.ts";
 import { duration } from "../../model/format.ts";
+import { provedMs, waitedMs } from "../../model/tasks/times.ts";
 import { href } from "../../routes.ts";
 import { Age, TaskLink } from "../basics.tsx";
 import { Labels } from "../labels.tsx";
@@ -12,16 +13,14 @@ import { Tags } from "../tags.tsx";
 /** A row shows the last tags, which include that of the newest run. The page of the task has all. */
 const TAGS_SHOWN = 3;
 
-/** Returns how long the task waited until its last attempt began, or until now. */
-function waited({ status, created_at, started_at, completed_at }: TaskView): string {
-  const waits = isWaiting(status);
-  const end = waits ? overview.value?.now : (started_at ?? completed_at);
-  return end === undefined ? "–" : duration(Math.max(0, Date.parse(end) - Date.parse(created_at)));
+function waited(task: TaskView): string {
+  const waited_ms = waitedMs(task, Date.parse(overview.value?.now ?? ""));
+  return Number.isNaN(waited_ms) ? "–" : duration(waited_ms);
 }
 
-function proved({ status, started_at, completed_at }: TaskView): string {
-  if (status !== "completed" || started_at === undefined || completed_at === undefined) return "–";
-  return duration(Date.parse(completed_at) - Date.parse(started_at));
+function proved(task: TaskView): string {
+  const proved_ms = provedMs(task);
+  return proved_ms === undefined ? "–" : duration(proved_ms);
 }
 
 /** Lost workers cost no attempt, so this is not the number of the last attempt. */
