@@ -1,5 +1,5 @@
 // Baby Jubjub, the curve whose coordinates are elements of the scalar field (EIP-2494), and EdDSA over it with Poseidon as
-// circomlib has it: S·B = R + 8·h·A with h = Poseidon5(R, A, message). Identities and issuers are points of it.
+// circomlib has it: S·B = R + 8·h·A with h = Poseidon(R, A, message). Identities and issuers are points of it.
 
 import { babyjubjub } from "@noble/curves/misc.js";
 import { poseidon } from "./poseidon/poseidon.ts";

@@ -29,7 +29,7 @@ const input = z
       })
       .meta({ description: "The issuer's EdDSA-Poseidon signature of the credential.", writeOnly: true }),
     secret: fieldElement.meta({
-      description: "Random secret of the holder. The credential has its Poseidon1 hash.",
+      description: "Random secret of the holder. The credential has its Poseidon hash.",
       writeOnly: true,
     }),
     attribute: fieldElement.describe(
@@ -86,7 +86,7 @@ export const credential = groth16Circuit<Input>({
     {
       name: "nullifier",
       meaning:
-        "Poseidon2(scope, secret). All proofs of one holder for the same scope have the same nullifier.",
+        "Poseidon(scope, secret). All proofs of one holder for the same scope have the same nullifier.",
     },
     { name: "issuer_x", meaning: "x coordinate of the public key of the issuer." },
     { name: "issuer_y", meaning: "y coordinate of the public key of the issuer." },

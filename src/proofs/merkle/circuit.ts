@@ -21,7 +21,7 @@ export const merkle = groth16Circuit({
     },
     {
       name: "tag",
-      meaning: "Poseidon5(1, leaf, index, blinding, context): a commitment to the leaf and its index.",
+      meaning: "Poseidon(1, leaf, index, blinding, context): a commitment to the leaf and its index.",
     },
     contextSignal,
   ],

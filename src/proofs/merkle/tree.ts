@@ -97,7 +97,7 @@ function pairsOf(nodes: readonly bigint[], zero: bigint): bigint[][] {
 
 let zeroSubtreesMemo: readonly bigint[] | undefined;
 
-/** `[level]` is the root of an empty subtree of that height: 0, then Poseidon2 of the one below with itself. */
+/** `[level]` is the root of an empty subtree of that height: 0, then Poseidon of the one below with itself. */
 function zeroSubtrees(): readonly bigint[] {
   if (zeroSubtreesMemo !== undefined) return zeroSubtreesMemo;
   const zeros = [0n];

@@ -35,7 +35,7 @@ export const preimage = groth16Circuit({
   description: "The prover knows two numbers with this Poseidon hash.",
   setup: "dev-single-party",
   verifying_key,
-  signals: [{ name: "digest", meaning: "Poseidon2 hash of the two numbers." }, contextSignal],
+  signals: [{ name: "digest", meaning: "Poseidon hash of the two numbers." }, contextSignal],
   input,
 
   statement: ({ input, context }) =>

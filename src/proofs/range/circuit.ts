@@ -43,7 +43,7 @@ export const range = groth16Circuit({
   setup: "dev-single-party",
   verifying_key,
   signals: [
-    { name: "commitment", meaning: "Poseidon2(value, salt)." },
+    { name: "commitment", meaning: "Poseidon(value, salt)." },
     { name: "lo", meaning: "Lower bound." },
     { name: "hi", meaning: "Upper bound." },
     contextSignal,

@@ -86,7 +86,7 @@ export const semaphore = groth16Circuit<Input>({
     {
       name: "nullifier",
       meaning:
-        "Poseidon2(scope, secret). All proofs of one member for the same scope have the same nullifier.",
+        "Poseidon(scope, secret). All proofs of one member for the same scope have the same nullifier.",
     },
     {
       name: "message",

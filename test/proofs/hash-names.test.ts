@@ -1,0 +1,11 @@
+import { readdirSync, readFileSync } from "node:fs";
+import { expect, test } from "vitest";
+
+test("no built-in circuit numbers Poseidon by its inputs, because Poseidon2 is another hash", () => {
+  const circuits = readdirSync("src/proofs", { recursive: true, encoding: "utf8" })
+    .filter((path) => path.endsWith("/circuit.ts"))
+    .map((path) => `src/proofs/${path}`);
+  expect(circuits).toContain("src/proofs/preimage/circuit.ts");
+  for (const path of [...circuits, "docs/reference/circuits.md"])
+    expect(readFileSync(path, "utf8").match(/Poseidon\d/g), path).toBeNull();
+});
