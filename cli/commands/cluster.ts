@@ -28,9 +28,14 @@ function groupRows({ members }: ClusterView, views: readonly View[]): readonly (
 }
 
 /** Says how many more failures the group tolerates now, because the figure for a complete group misleads while a replica is down. */
-function toleranceLine({ voters, quorum, failure_tolerance, failures_tolerated_now }: ClusterView): string {
+export function toleranceLine({
+  voters,
+  quorum,
+  failure_tolerance,
+  failures_tolerated_now,
+}: Pick<ClusterView, "voters" | "quorum" | "failure_tolerance" | "failures_tolerated_now">): string {
   const tolerated = Math.max(0, failures_tolerated_now ?? failure_tolerance ?? 0);
-  return `${voters} voters, quorum ${quorum}, tolerates ${tolerated === 0 ? "no" : tolerated} ${tolerated === 1 ? "failure" : "failures"}${tolerated < (failure_tolerance ?? 0) ? " now" : ""}`;
+  return `${voters} ${voters === 1 ? "voter" : "voters"}, quorum ${quorum}, tolerates ${tolerated === 0 ? "no" : tolerated} ${tolerated === 1 ? "failure" : "failures"}${tolerated < (failure_tolerance ?? 0) ? " now" : ""}`;
 }
 
 async function showCluster({
