@@ -63,7 +63,7 @@ export class Load {
     this.counts.completed++;
   }
 
-  /** Takes turns among streams and waits, and among clients that close TLS, close only TCP, and fall silent. */
+  /** Takes turns among streams and waits, and among clients that fall silent, stop sending, and close. */
   #abandon(nth: number): void {
     const [path, accept] =
       nth % 2 === 0
@@ -80,8 +80,9 @@ export class Load {
     });
     socket.once("secureConnect", () => {
       this.counts.abandoned++;
-      if (nth % 3 === 0) setTimeout(() => socket.destroy(), SILENT_MS);
-      else setTimeout(() => (nth % 3 === 1 ? socket.end().resume() : socket.destroy()), CLOSED_AFTER_MS);
+      if (nth % 3 === 1) setTimeout(() => socket.end().resume(), CLOSED_AFTER_MS);
+      // A client that has only stopped sending still reads, so its stream rightly goes on.
+      setTimeout(() => socket.destroy(), nth % 3 === 2 ? CLOSED_AFTER_MS : SILENT_MS);
     });
   }
 }
