@@ -60,7 +60,7 @@ const TRIALS: Readonly<Record<string, Trial>> = {
   memory: {
     about: `looks for leaks in a host and a pool under a week's load: [--minutes 120] [--idle-minutes 5] [--tasks-per-minute 84].
       It needs Linux`,
-    run: ["test/memory/trial.ts"],
+    run: ["bench/memory/trial.ts"],
   },
   "prover-stress": {
     about: `makes 10,000 small Groth16 proofs on several threads, among cancellations, wrong witnesses and PLONK proofs.

@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import { leaksOf, type Usage } from "./verdict.ts";
+import { leaksOf, type Usage } from "../memory/verdict.ts";
 
 const usage = (heap_mb: number): Usage => ({ heap_mb, resident_mb: 200, descriptors: 30 });
 const samples = (heapAt: (nth: number) => number) =>

@@ -15,12 +15,12 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { setDefaultCACertificates } from "node:tls";
 import { fileURLToPath } from "node:url";
 import { parseArgs } from "node:util";
-import { Inspector } from "../../bench/inspector.ts";
-import { processorMs, rssBytes } from "../../bench/vitals.ts";
 import { createClient } from "../../src/client/index.ts";
-import { eventually } from "../cluster/harness.ts";
-import { directoryEndsWithUs, groupEndsWithUs } from "../support/children.ts";
-import { freePort } from "../support/ports.ts";
+import { eventually } from "../../test/cluster/harness.ts";
+import { directoryEndsWithUs, groupEndsWithUs } from "../../test/support/children.ts";
+import { freePort } from "../../test/support/ports.ts";
+import { Inspector } from "../inspector.ts";
+import { processorMs, rssBytes } from "../vitals.ts";
 import { Load, PATIENCE_MS } from "./load.ts";
 import { leaksOf, type Usage } from "./verdict.ts";
 
