@@ -39,9 +39,14 @@ const TRIALS: Readonly<Record<string, Trial>> = {
   },
   "host-upgrade": { about: "upgrades three hosts in turn", run: ["bench/upgrade.ts"] },
   install: {
-    about: `installs, reboots, kills and restores a server under systemd, in virtual machines: [--old PACKAGE.tgz] [--cache FOLDER].
-      It needs root on Debian 12 for x86-64, with debootstrap, qemu-system-x86 and e2fsprogs`,
-    run: ["test/install/vm/trial.ts"],
+    about: `installs, reboots, restores, upgrades and rolls back servers and pools under systemd, in containers: [--only STORY] [--cache FOLDER].
+      "--machines 3" only starts fresh machines, for work by hand. It needs git history, and root on Debian 12 with systemd, iproute2 and procps`,
+    run: ["test/install/machines/trial.ts"],
+  },
+  power: {
+    about: `cuts the power of an installed server during uploads, in a virtual machine: [--cache FOLDER].
+      It needs root on Debian 12 for x86-64, with qemu-system-x86 and e2fsprogs`,
+    run: ["test/install/machines/power.ts"],
   },
   rollback: {
     about: `upgrades three hosts and two pools of the last release under load, goes back, and upgrades again.

@@ -1,4 +1,4 @@
-// Runs in the guest. `send` uploads files and submits tasks until the machine is killed. `check` looks for all that were confirmed.
+// Runs in the guest. `send COUNT` uploads files and submits tasks. `check FILE` looks for all that `send` has confirmed in that file.
 import assert from "node:assert/strict";
 import { hash, randomBytes } from "node:crypto";
 import { readFileSync } from "node:fs";
@@ -9,18 +9,17 @@ const [url, token] = ["url", "token"].map((name) => readFileSync(`/etc/troika/ad
 const client = createClient({ url, token });
 
 async function send() {
-  for (let count = 0; count < 100; count++) {
+  for (let count = 0; count < Number(process.argv[3]); count++) {
     const bytes = randomBytes(300_000);
     const { file_id } = await client.files.upload(bytes);
     console.log(`CONFIRMED file ${file_id} ${hash("sha256", bytes)}.`);
     const { task_id } = await client.tasks.submit("blocks", { files: { block: { file_id } } });
     console.log(`CONFIRMED task ${task_id} -.`);
   }
-  assert.fail("The machine was not killed.");
 }
 
 async function check() {
-  const lines = [...readFileSync("/dev/nvme0n3", "utf8").matchAll(/^CONFIRMED (\w+) (\S+) (\S+)\./gm)];
+  const lines = [...readFileSync(process.argv[3], "utf8").matchAll(/^CONFIRMED (\w+) (\S+) (\S+)\./gm)];
   assert(lines.length > 0);
   for (const [, kind, id, sha256] of lines) {
     if (kind === "file") assert.equal(hash("sha256", await client.files.bytes(id)), sha256);

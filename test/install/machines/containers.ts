@@ -1,0 +1,153 @@
+/** Machines with a real systemd, on a network of their own that has no way out. They end with this process. */
+import { type ChildProcess, execFile, spawn, spawnSync } from "node:child_process";
+import { randomUUID } from "node:crypto";
+import { once } from "node:events";
+import { existsSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } from "node:fs";
+import { dirname, join } from "node:path";
+import { setTimeout as sleep } from "node:timers/promises";
+import { promisify } from "node:util";
+import { endsWithUs, undoneWithUs } from "../../support/children.ts";
+import { addGuest, type Layers, run } from "./layers.ts";
+
+export interface Container {
+  /** The machine number N is `machine-N` at 10.0.0.N. */
+  readonly name: string;
+  /** The path of a program that runs its arguments on the machine, or else a shell. */
+  readonly enter: string;
+  reboot(): Promise<void>;
+  /** Kills all processes of the machine. What they have written stays, unlike after a loss of power. */
+  crash(): Promise<void>;
+  /** Resolves when systemd has started all services of the stopped machine. */
+  boot(): Promise<void>;
+}
+
+const BOOT_MS = 300_000;
+const POLL_MS = 200;
+/** systemd-nspawn ends with this code if the machine has asked for a reboot. */
+const REBOOT = 133;
+const MACHINES_MAX = 20;
+
+/** A mount replaces the packages as `npm install -g` would: at the same path, and under running services. */
+const USE_PACKAGES = `#!/bin/sh -e
+test -d "/opt/packages/$1/lib"
+modules=/usr/local/lib/node_modules
+mkdir -p $modules
+if mountpoint -q $modules; then umount --lazy $modules; fi
+sed -i "\\| $modules |d" /etc/fstab
+echo "/opt/packages/$1/lib/node_modules $modules none bind 0 0" >>/etc/fstab
+systemctl daemon-reload
+mount $modules
+cp -d --remove-destination /opt/packages/"$1"/bin/* /usr/local/bin/
+`;
+
+function write(path: string, text: string, mode = 0o644): void {
+  mkdirSync(dirname(path), { recursive: true });
+  writeFileSync(path, text, { mode });
+}
+
+/** Returns new control groups under those of this process, one in each hierarchy that systemd writes. */
+function createGroups(): readonly string[] {
+  const own = (pattern: RegExp) => pattern.exec(readFileSync("/proc/self/cgroup", "utf8"))?.[1] ?? "";
+  const parents = existsSync("/sys/fs/cgroup/cgroup.procs")
+    ? [own(/^0::(.*)/m)]
+    : [`systemd${own(/:name=systemd:(.*)/)}`, `unified${own(/^0::(.*)/m)}`];
+  const groups = parents.map((parent) => join("/sys/fs/cgroup", parent, `troika-${randomUUID()}`));
+  for (const group of groups) mkdirSync(group);
+  // A group can be removed only when its killed processes have ended.
+  const remove = 'for _ in $(seq 100); do find "$0" -depth -type d -delete && break; sleep 0.1; done';
+  for (const group of groups) undoneWithUs(() => spawnSync("sh", ["-c", remove, group]));
+  return groups;
+}
+
+/** Returns the arguments that run a program in a new network with a bridge. */
+async function createNetwork(): Promise<readonly string[]> {
+  const script = "ip link add bridge0 up type bridge && echo && exec cat";
+  const holder = endsWithUs(spawn("unshare", ["--net", "sh", "-c", script]));
+  await Promise.race([once(holder.stdout, "data"), once(holder, "exit")]);
+  if (holder.exitCode !== null) throw new Error("A network with a bridge cannot be created.");
+  return [`--net=/proc/${holder.pid}/ns/net`];
+}
+
+/**
+ * Returns a function that starts the next fresh machine. All machines share the folder /disk. If `WEED` is set, they have SeaweedFS.
+ * @param packages by their names. On a machine, `use-packages NAME` installs them.
+ */
+export async function createMachines(
+  layers: Layers,
+  packages: Readonly<Record<string, string>>,
+): Promise<() => Promise<Container>> {
+  const [debian, nspawn] = [await layers.debian(), join(await layers.tools(), "usr/bin/systemd-nspawn")];
+  const work = layers.scratch();
+  const [common, disk] = [join(work, "common"), join(work, "disk")];
+  addGuest(common);
+  mkdirSync(disk);
+  write(join(common, "usr/local/bin/use-packages"), USE_PACKAGES, 0o755);
+  const hosts = Array.from({ length: MACHINES_MAX }, (_, at) => `10.0.0.${at + 1} machine-${at + 1}\n`);
+  write(join(common, "etc/hosts"), `127.0.0.1 localhost\n${hosts.join("")}`);
+  const wants = join(common, "etc/systemd/system/multi-user.target.wants");
+  mkdirSync(wants, { recursive: true });
+  symlinkSync("/lib/systemd/system/systemd-networkd.service", join(wants, "systemd-networkd.service"));
+  const { WEED } = process.env;
+  const binds = [
+    `--bind=${disk}:/disk`,
+    ...Object.entries(packages).map(([name, path]) => `--bind-ro=${path}:/opt/packages/${name}`),
+    ...(WEED ? [`--bind-ro=${WEED}:/usr/local/bin/weed`] : []),
+  ];
+  const network = await createNetwork();
+  let count = 0;
+
+  return async () => {
+    const name = `machine-${++count}`;
+    const [home, enter] = [join(work, `${name}.state`), join(work, name)];
+    for (const folder of ["upper", "work", "root"]) mkdirSync(join(home, folder), { recursive: true });
+    write(join(home, "upper/etc/hostname"), `${name}\n`);
+    write(join(home, "upper/etc/machine-id"), `${randomUUID().replaceAll("-", "")}\n`);
+    const address = `[Match]\nName=host0\n[Network]\nAddress=10.0.0.${count}/24\nLinkLocalAddressing=no\n`;
+    write(join(home, "upper/etc/systemd/network/10-host0.network"), address);
+    const init = `$(pgrep -x systemd -P "$(cat '${home}/pid')")`;
+    const variables = "HOME=/root PATH=/usr/local/bin:/usr/sbin:/usr/bin";
+    write(
+      enter,
+      `#!/bin/sh -e\ninit=${init}\nexec nsenter -a -t "$init" env -i ${variables} "\${@:-bash}"\n`,
+      0o755,
+    );
+    const script = [
+      ...createGroups().map((group) => `mkdir '${group}'/$$ && echo $$ >'${group}'/$$/cgroup.procs`),
+      "echo $$ >pid",
+      "mount -t tmpfs tmpfs /run",
+      `mount -t overlay overlay -o 'lowerdir=${common}:${debian},upperdir=upper,workdir=work' root`,
+      'exec "$@"',
+    ].join("\n");
+    const flags = "--quiet --boot --register=no --keep-unit --console=passive --resolv-conf=off -D root";
+    const command = [nspawn, ...flags.split(" "), `--machine=${name}`, "--network-bridge=bridge0", ...binds];
+    let child: ChildProcess;
+
+    function launch(): void {
+      const args = [...network, "unshare", "--mount", "sh", "-ec", script, "sh", ...command];
+      child = endsWithUs(spawn("nsenter", args, { cwd: home, stdio: ["ignore", "ignore", "inherit"] }));
+      child.once("exit", (code) => code === REBOOT && launch());
+    }
+
+    async function untilBooted(): Promise<void> {
+      for (const deadline = Date.now() + BOOT_MS; Date.now() < deadline; await sleep(POLL_MS)) {
+        if (child.exitCode !== null) throw new Error(`${name} has ended during its start.`);
+        const { stdout } = await promisify(execFile)(enter, ["systemctl", "is-system-running"]).catch(
+          (error) => error,
+        );
+        if (/^(running|degraded)$/m.test(stdout)) return;
+      }
+      throw new Error(`${name} does not finish its start.`);
+    }
+
+    /** Sends a signal to the machine's systemd, and waits for its end. */
+    async function end(signal: NodeJS.Signals): Promise<void> {
+      const ended = once(child, "exit");
+      process.kill(Number(run(home, "sh", "-c", `echo ${init}`)), signal);
+      await ended;
+    }
+
+    const boot = () => Promise.resolve().then(launch).then(untilBooted);
+    await boot();
+    return { name, enter, boot, crash: () => end("SIGKILL"), reboot: () => end("SIGINT").then(untilBooted) };
+  };
+}

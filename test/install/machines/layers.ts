@@ -1,0 +1,118 @@
+/** The folders from which the trials' machines are made. They are built once, and kept in a cache that several runs can share. */
+import { execFileSync } from "node:child_process";
+import { createHash } from "node:crypto";
+import {
+  cpSync,
+  existsSync,
+  globSync,
+  mkdirSync,
+  mkdtempSync,
+  readFileSync,
+  renameSync,
+  rmSync,
+  statSync,
+} from "node:fs";
+import { homedir } from "node:os";
+import { join, resolve } from "node:path";
+import { fileURLToPath } from "node:url";
+import { INSTALLATION } from "../../../process/installation.ts";
+import { DAY_MS } from "../../../src/config/variables.ts";
+import { checkOut } from "../../support/checkout.ts";
+import { directoryEndsWithUs } from "../../support/children.ts";
+
+const PACKAGES = "systemd,dbus,udev,sudo,libstdc++6,libatomic1,iproute2,curl,ca-certificates";
+
+export function run(cwd: string, program: string, ...args: readonly string[]): string {
+  return execFileSync(program, args, { cwd, encoding: "utf8", stdio: ["ignore", "pipe", "inherit"] });
+}
+
+/** Returns a hash of the checkout's files from which the packages are built. */
+function sourcesHash(): string {
+  const list = [
+    "ls-files",
+    "-z",
+    "--cached",
+    "--others",
+    "--exclude-standard",
+    ":!test",
+    ":!bench",
+    ":!*.md",
+  ];
+  const hash = createHash("sha256");
+  for (const name of run(INSTALLATION, "git", ...list)
+    .split("\0")
+    .sort())
+    if (statSync(join(INSTALLATION, name), { throwIfNoEntry: false })?.isFile())
+      hash.update(name).update(readFileSync(join(INSTALLATION, name)));
+  return hash.digest("hex").slice(0, 12);
+}
+
+export class Layers {
+  readonly #cache: string;
+
+  constructor(cache = join(homedir(), ".cache", "troika-machines")) {
+    if (process.getuid?.() !== 0) throw new Error("This trial needs root.");
+    this.#cache = resolve(cache);
+    mkdirSync(this.#cache, { recursive: true });
+  }
+
+  /** Returns a new folder, which is removed when this process ends. */
+  scratch(): string {
+    return directoryEndsWithUs(mkdtempSync(join(this.#cache, "run-")));
+  }
+
+  async #cached(name: string, fill: (folder: string, scratch: string) => unknown): Promise<string> {
+    const path = join(this.#cache, name);
+    if (existsSync(path)) return path;
+    console.log(`Building ${path}`);
+    const scratch = this.scratch();
+    await fill(join(scratch, name), scratch);
+    if (!existsSync(path)) renameSync(join(scratch, name), path);
+    return path;
+  }
+
+  /** Unpacks Debian's packages, so that nothing is installed on this machine. */
+  unpacked(name: string, ...packages: readonly string[]): Promise<string> {
+    return this.#cached(name, (folder, scratch) => {
+      run(scratch, "apt-get", "download", ...packages);
+      for (const file of globSync("*.deb", { cwd: scratch })) run(scratch, "dpkg-deb", "-x", file, folder);
+    });
+  }
+
+  tools(): Promise<string> {
+    return this.unpacked("tools", "debootstrap", "systemd-container");
+  }
+
+  async debian(): Promise<string> {
+    const tools = await this.tools();
+    const debootstrap = [`DEBOOTSTRAP_DIR=${tools}/usr/share/debootstrap`, `${tools}/usr/sbin/debootstrap`];
+    return this.#cached("debian", (folder, scratch) =>
+      run(scratch, "env", ...debootstrap, "--variant=minbase", `--include=${PACKAGES}`, "bookworm", folder),
+    );
+  }
+
+  /** Returns what `npm install -g` makes of both packages of this checkout, or of a commit. npm runs here, because the machines have no Internet. */
+  packages(commit?: string): Promise<string> {
+    for (const path of globSync(join(this.#cache, "checkout-*")))
+      if (statSync(path).mtimeMs < Date.now() - DAY_MS) rmSync(path, { recursive: true });
+    return this.#cached(commit ?? `checkout-${sourcesHash()}`, async (folder, scratch) => {
+      const sources =
+        commit === undefined
+          ? INSTALLATION
+          : fileURLToPath(new URL("..", (await checkOut(commit, console.log, true)).entry));
+      run(sources, "npm", "pack", "--silent", "--pack-destination", scratch);
+      run(sources, process.execPath, "scripts/build-pool.ts", scratch);
+      const flags = ["--prefix", folder, "--prefer-offline", "--no-audit", "--loglevel=error"];
+      run(scratch, "npm", "install", "-g", ...flags, ...globSync(join(scratch, "*.tgz")));
+    });
+  }
+}
+
+/** Adds Node and the files of `guest.sh` to the root of a machine. */
+export function addGuest(root: string): void {
+  cpSync(process.execPath, join(root, "usr/local/bin/node"));
+  for (const name of ["guest.sh", "uploads.mjs"])
+    cpSync(join(import.meta.dirname, name), join(root, "trial", name));
+  for (const name of ["mul.wasm", "mul.groth16.zkey"])
+    cpSync(join(INSTALLATION, "test/circuits/made/bn128", name), join(root, "trial", name));
+}

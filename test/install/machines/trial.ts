@@ -1,0 +1,94 @@
+/**
+ * Installs the packed files under a real systemd, in containers. `guest.sh` has the steps and their checks.
+ * Arguments: `--only STORY` runs one story. `--machines N` only starts fresh machines, until this process is ended.
+ * `--cache FOLDER` keeps Debian and the packages between runs.
+ */
+import { spawn } from "node:child_process";
+import { once } from "node:events";
+import { parseArgs } from "node:util";
+import { COMMITS } from "../../release/releases.ts";
+import { endsWithUs } from "../../support/children.ts";
+import { type Container, createMachines } from "./containers.ts";
+import { Layers, run } from "./layers.ts";
+
+const { values } = parseArgs({
+  options: { cache: { type: "string" }, only: { type: "string" }, machines: { type: "string" } },
+});
+
+async function on(machine: Container, ...stage: readonly string[]): Promise<void> {
+  console.log(`== ${machine.name}: ${stage.join(" ")}`);
+  const args = ["bash", "/trial/guest.sh", ...stage];
+  const child = endsWithUs(spawn(machine.enter, args, { stdio: ["ignore", "inherit", "inherit"] }));
+  if ((await once(child, "exit"))[0] !== 0) throw new Error(`${stage[0]} has failed on ${machine.name}.`);
+}
+
+const STORIES: Readonly<Record<string, (fresh: () => Promise<Container>) => Promise<void>>> = {
+  /** A server is installed, reboots, crashes, and is restored on another machine. */
+  async server(fresh) {
+    const first = await fresh();
+    await on(first, "first_day");
+    await first.reboot();
+    await on(first, "after_reboot");
+    await first.crash();
+    await first.boot();
+    await on(first, "after_crash");
+    await first.crash();
+    const second = await fresh();
+    await on(second, "restore");
+    await second.crash();
+  },
+
+  /** A server with a backup and a pool of the last release are upgraded, and rolled back. Both reboot after each change. */
+  async upgrade(fresh) {
+    const [server, prover] = await Promise.all([fresh(), fresh()]);
+    await on(server, "released_server");
+    await on(prover, "released_pool", server.name);
+    await on(server, "works", "released", "3");
+    for (const [packages, input] of [
+      ["current", "5"],
+      ["released", "7"],
+    ] as const) {
+      await on(server, "change_server", packages);
+      await on(prover, "change_pool", packages);
+      await Promise.all([server.reboot(), prover.reboot()]);
+      await on(prover, "pool_runs", packages);
+      await on(server, "works", packages, input);
+    }
+    await Promise.all([server.crash(), prover.crash()]);
+  },
+
+  /** A machine has Node from snap, no CA bundle, and an address that comes up late. */
+  async unusual(fresh) {
+    const machine = await fresh();
+    await on(machine, "unusual_machine");
+    await machine.reboot();
+    await on(machine, "late_address");
+    await machine.crash();
+  },
+
+  /** The installer takes over a host that was installed by hand. */
+  async takeover(fresh) {
+    const machine = await fresh();
+    await on(machine, "takeover");
+    await machine.crash();
+  },
+};
+
+const chosen = Object.entries(STORIES).filter(([name]) => name === (values.only ?? name));
+if (chosen.length === 0) throw new Error(`--only takes one of ${Object.keys(STORIES).join(", ")}.`);
+const layers = new Layers(values.cache);
+const packages = { released: await layers.packages(COMMITS.at(-1)), current: await layers.packages() };
+if (values.machines === undefined) {
+  for (const [name, story] of chosen) {
+    await story(await createMachines(layers, packages));
+    console.log(`The story ${name} has passed.`);
+  }
+  process.exit(0);
+}
+const fresh = await createMachines(layers, packages);
+for (const { enter } of await Promise.all(Array.from({ length: Number(values.machines) }, fresh))) {
+  run("/", enter, "use-packages", "current");
+  console.log(enter);
+}
+console.log(`Each of these programs runs a command or a shell on its machine. machine-N has the address 10.0.0.N, and all share /disk.
+There, \`use-packages released\` installs the last release, and \`systemctl reboot\` works. To remove the machines: kill ${process.pid}`);
