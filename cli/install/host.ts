@@ -17,7 +17,7 @@ import { HOST_USER, isAlone, startService } from "./host-service.ts";
 import { ensureUser, type Machine, perform, provideNode, type Step } from "./machine.ts";
 import { realPath } from "./mounts.ts";
 import { ensureToken, writeAddress } from "./own-tokens.ts";
-import { type InstallOptions, type NewCluster, type Plan, planInstallation } from "./plan.ts";
+import { type InstallOptions, type NewCluster, type Plan, planInstallation, type Restore } from "./plan.ts";
 import { importBackup } from "./restore.ts";
 import { isHandWritten } from "./systemd.ts";
 
@@ -106,7 +106,7 @@ function stepsOf(
   }
 
   /** A client's write would end the import for good. So the host listens where no client looks, even after a reboot. */
-  async function importUnseen({ record, server }: NonNullable<Plan["restore"]>): Promise<void> {
+  async function importUnseen({ record, server }: Restore): Promise<void> {
     const own = join(paths.hosts, replica);
     const host = await readHost(own);
     const settings = { ...host.settings, public: `https://127.0.0.1:${await freePort()}` };

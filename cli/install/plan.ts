@@ -1,17 +1,18 @@
-/** Decides what `hosts install` will do on this machine. Every refusal is here, and nothing here changes the machine. */
+/** Decides what `hosts install` will do on this machine. Nothing here changes the machine. */
+
 import { existsSync, readdirSync, statSync } from "node:fs";
 import { dirname, join, resolve } from "node:path";
 import { Problem, UsageProblem } from "../../process/problem.ts";
 import { bareHost } from "../../worker-sim/artifacts/proxy.ts";
 import { readVariables } from "../host-settings/settings.ts";
 import { PUBLIC_PORT } from "../hosts/init.ts";
-import { type InstallRecord, readRecord } from "../hosts/record.ts";
 import { asOwnerOf, requireProtected } from "../system/ownership.ts";
 import { type Paths, pathsIn } from "../system/paths.ts";
 import { portState } from "../system/ports.ts";
 import { configurationIn } from "../tokens/secrets-file.ts";
 import type { BackupPlace } from "./backup-job.ts";
 import { type HostFiles, readHost, type Texts, textsIn } from "./host-files.ts";
+import { type Found, inspect, type RestoreRecord } from "./inspect.ts";
 import { mountOf, realPath, requireMounted } from "./mounts.ts";
 import { requireOldServerGone, restoredVariables } from "./restore.ts";
 import { exportIn, RESTORED_FILE, readServerBackup, type ServerBackup } from "./server-backup.ts";
@@ -45,70 +46,75 @@ type Source =
   /** The operator keeps the authority elsewhere. */
   | { readonly type: "given"; readonly host: HostFiles };
 
+export interface Restore {
+  readonly record: RestoreRecord;
+  readonly server: ServerBackup;
+}
+
 export interface Plan {
   readonly source: Source;
   /** It is present until the import is complete. */
-  readonly restore:
-    | { readonly record: NonNullable<InstallRecord["restore"]>; readonly server: ServerBackup }
-    | undefined;
+  readonly restore: Restore | undefined;
   readonly backup: BackupPlace | undefined;
   readonly warnings: readonly string[];
-}
-
-interface Found {
-  readonly paths: Paths;
-  readonly record: InstallRecord | undefined;
-  readonly installed: HostFiles | undefined;
 }
 
 /** The port for other hosts lies this far above the one for clients. */
 const PEER_PORT_OFFSET = 1_000;
 
-async function inspect(paths: Paths): Promise<Found> {
-  for (const path of [paths.authority, paths.admin, paths.job]) requireProtected(path);
-  const record = readRecord(paths.hosts);
-  const entries = existsSync(paths.host) ? readdirSync(paths.host) : [];
-  if (entries.includes("host.json")) return { paths, record, installed: await readHost(paths.host) };
-  if (
-    record?.host !== undefined ||
-    (record === undefined && existsSync(join(paths.authority, "cluster.key")))
-  )
-    throw new Problem(
-      `${paths.hosts} belongs to a cluster, but ${paths.host} has no host. Mount its disk. To install another host here, or to restore, move ${paths.hosts} away.`,
-    );
-  if (entries.includes("storage") || (record === undefined && entries.includes("variables.json")))
-    throw new Problem(
-      `${paths.host} has data or tokens, but no host.json. Put that file back, or move the directory away.`,
-    );
-  return { paths, record, installed: undefined };
-}
-
-async function planRestore(
-  { paths, record, installed }: Found,
-  options: InstallOptions,
-): Promise<Plan["restore"]> {
-  const earlier = installed && record?.restore;
-  const given =
-    options.restore ?? (record?.restore?.is_imported === false ? record.restore.folder : undefined);
-  if (given === undefined) return undefined;
+async function readRestore(given: string): Promise<Restore> {
   const folder = realPath(resolve(given));
-  // Only the first backup into this folder was interrupted.
-  if (earlier?.is_imported && earlier.export_id === (await exportIn(folder, [RESTORED_FILE]))?.export_id)
-    return undefined;
   const server = readServerBackup(folder);
   const { export_id = "" } = (await exportIn(folder)) ?? {};
-  if (installed !== undefined && earlier?.export_id !== export_id)
-    throw new Problem(
-      `This machine has a server already, and a restore replaces no data. To restore ${folder} here, stop troika.service, and move ${paths.host} and ${paths.hosts} away. To upgrade the server, leave out --restore.`,
-    );
-  if (earlier?.is_imported) return undefined;
-  const key = textsIn(paths.authority, ["ca.key"])["ca.key"];
-  if (key !== undefined && key !== (server.authority["ca.key"] ?? key))
-    throw new Problem(`${paths.authority} has another authority than the backup: move ${paths.hosts} away.`);
-  const { S3_URL } = server.variables;
-  if (S3_URL && (options.reuseBucket || installed?.variables.S3_URL === S3_URL))
-    await requireOldServerGone(server.urls, "bucket");
   return { record: { folder, export_id, old_urls: server.urls, is_imported: false }, server };
+}
+
+/** A machine with a host accepts only the backup from which that host comes. */
+function requireOwnBackup(found: Exclude<Found, { type: "empty" }>, { record }: Restore): void {
+  if (found.type !== "installed" && found.restore.export_id === record.export_id) return;
+  throw new Problem(
+    `This machine has a server already, and a restore replaces no data. To restore ${record.folder} here, stop troika.service, and move ${found.paths.host} and ${found.paths.hosts} away. To upgrade the server, leave out --restore.`,
+  );
+}
+
+async function requireImportable(paths: Paths, { server }: Restore, usesOldBucket: boolean): Promise<void> {
+  const [key, saved] = [textsIn(paths.authority, ["ca.key"])["ca.key"], server.authority["ca.key"]];
+  const isAnotherAuthority = key !== undefined && saved !== undefined && key !== saved;
+  if (isAnotherAuthority)
+    throw new Problem(`${paths.authority} has another authority than the backup: move ${paths.hosts} away.`);
+  if (server.variables.S3_URL && usesOldBucket) await requireOldServerGone(server.urls, "bucket");
+}
+
+/** Returns undefined if nothing is left to import. */
+async function planRestore(found: Found, options: InstallOptions): Promise<Restore | undefined> {
+  const { restore: given, reuseBucket = false } = options;
+  switch (found.type) {
+    case "empty": {
+      const begun = found.record?.restore;
+      const folder = given ?? (begun?.is_imported === false ? begun.folder : undefined);
+      if (folder === undefined) return undefined;
+      const restore = await readRestore(folder);
+      await requireImportable(found.paths, restore, reuseBucket);
+      return restore;
+    }
+    case "installed":
+      if (given !== undefined) requireOwnBackup(found, await readRestore(given));
+      return undefined;
+    case "restoring": {
+      const restore = await readRestore(given ?? found.restore.folder);
+      requireOwnBackup(found, restore);
+      const hasOldBucket = found.host.variables.S3_URL === restore.server.variables.S3_URL;
+      await requireImportable(found.paths, restore, reuseBucket || hasOldBucket);
+      return restore;
+    }
+    case "restored": {
+      if (given === undefined) return undefined;
+      const renamed = await exportIn(realPath(resolve(given)), [RESTORED_FILE]);
+      const isFirstBackupInterrupted = renamed?.export_id === found.restore.export_id;
+      if (!isFirstBackupInterrupted) requireOwnBackup(found, await readRestore(given));
+      return undefined;
+    }
+  }
 }
 
 async function planNewCluster(options: InstallOptions, old: ServerBackup | undefined): Promise<NewCluster> {
@@ -142,39 +148,19 @@ function requireAuthority({ authority }: Paths, { tls }: HostFiles): void {
     );
 }
 
-async function planSource(
-  { paths, record, installed }: Found,
-  options: InstallOptions,
-  old: ServerBackup | undefined,
-): Promise<Source> {
-  const { directory, publicName, publicPort, variables, restore } = options;
-  const host = directory === undefined ? installed : await readHost(resolve(directory));
-  if (host === undefined) return planNewCluster(options, old);
-  const identity = ({ settings }: HostFiles) => `${settings.replica} of the cluster ${settings.cluster_id}`;
-  const ownKey = ({ settings }: HostFiles) => settings.keys[settings.replica];
-  const isSame = (other: HostFiles) => identity(other) === identity(host) && ownKey(other) === ownKey(host);
-  if (installed !== undefined && !isSame(installed))
-    throw new Problem(
-      `This machine is ${identity(installed)}, and ${directory} belongs to another host or cluster. To replace it, stop troika.service, and move ${paths.host} away.`,
-    );
-  if (installed === undefined && directory !== undefined && existsSync(join(directory, "storage")))
-    throw new Problem(
-      `The host in ${directory} has run, and has data. Stop it, move its directory to ${paths.host}, and repeat the command without a directory.`,
-    );
-  const file = join(installed ? paths.host : (directory ?? ""), "variables.json");
+const identity = ({ settings }: HostFiles) => `${settings.replica} of the cluster ${settings.cluster_id}`;
+const ownKey = ({ settings }: HostFiles) => settings.keys[settings.replica];
+const isSameHost = (one: HostFiles, other: HostFiles) =>
+  identity(one) === identity(other) && ownKey(one) === ownKey(other);
+
+function requireVariables(directory: string, { variables }: HostFiles): void {
+  const file = join(directory, "variables.json");
   if (!existsSync(file))
     throw new Problem(`${file} is missing: put the cluster's newest file of tokens there.`);
-  configurationIn(file, (installed ?? host).variables);
-  // The name comes from root's folder, because the service could put a path into its host.json.
-  const replica = record && readdirSync(paths.hosts).find((name) => name === host.settings.replica);
-  if (
-    installed !== undefined &&
-    replica !== undefined &&
-    isSame(await readHost(join(paths.hosts, replica)))
-  ) {
-    requireAuthority(paths, installed);
-    return { type: "renewed", replica };
-  }
+  configurationIn(file, variables);
+}
+
+function planGiven(host: HostFiles, { publicName, publicPort, variables, restore }: InstallOptions): Source {
   if ((publicName ?? publicPort ?? variables ?? restore) !== undefined)
     throw new UsageProblem(
       "This host's directory comes from `hosts init`, so only --backup-to and --dry-run apply. Give other flags to `hosts init`, and then install the directory that it writes.",
@@ -182,12 +168,49 @@ async function planSource(
   return { type: "given", host };
 }
 
+async function planFirstSource(
+  paths: Paths,
+  options: InstallOptions,
+  old: ServerBackup | undefined,
+): Promise<Source> {
+  const { directory } = options;
+  if (directory === undefined) return planNewCluster(options, old);
+  const host = await readHost(resolve(directory));
+  if (existsSync(join(directory, "storage")))
+    throw new Problem(
+      `The host in ${directory} has run, and has data. Stop it, move its directory to ${paths.host}, and repeat the command without a directory.`,
+    );
+  requireVariables(directory, host);
+  return planGiven(host, options);
+}
+
+async function planUpgradeSource(
+  { paths, record, host: installed }: Exclude<Found, { type: "empty" }>,
+  options: InstallOptions,
+): Promise<Source> {
+  const { directory } = options;
+  const host = directory === undefined ? installed : await readHost(resolve(directory));
+  if (!isSameHost(installed, host))
+    throw new Problem(
+      `This machine is ${identity(installed)}, and ${directory} belongs to another host or cluster. To replace it, stop troika.service, and move ${paths.host} away.`,
+    );
+  requireVariables(paths.host, installed);
+  // The name comes from root's folder, because the service could put a path into its host.json.
+  const replica = record && readdirSync(paths.hosts).find((name) => name === host.settings.replica);
+  if (replica === undefined || !isSameHost(host, await readHost(join(paths.hosts, replica))))
+    return planGiven(host, options);
+  requireAuthority(paths, installed);
+  return { type: "renewed", replica };
+}
+
 async function planBackup(
   root: string,
-  { paths, record, installed }: Found,
+  found: Found,
   given: string,
-  restore: Plan["restore"],
+  restore: Restore | undefined,
 ): Promise<BackupPlace> {
+  const { paths, record } = found;
+  const own = found.type === "empty" ? undefined : { host: found.host, admin: paths.admin };
   const folder = realPath(resolve(given));
   unitWord(folder);
   if (statSync(folder, { throwIfNoEntry: false })?.isDirectory() === false)
@@ -201,17 +224,13 @@ async function planBackup(
     throw new Problem(
       `${folder} has an entry files, whose content a backup would replace: choose another folder.`,
     );
-  if (last === undefined || last.cluster_id === installed?.settings.cluster_id) return { folder, mount };
+  if (last === undefined || last.cluster_id === own?.host.settings.cluster_id) return { folder, mount };
   const restored = restore?.record ?? record?.restore;
   if (restored?.export_id !== last.export_id)
     throw new Problem(
       `${folder} has a backup of another cluster. Choose another folder, or restore that cluster with --restore.`,
     );
-  await requireOldServerGone(
-    restored.old_urls,
-    "backup folder",
-    installed && { host: installed, admin: paths.admin },
-  );
+  await requireOldServerGone(restored.old_urls, "backup folder", own);
   return { folder, mount };
 }
 
@@ -236,9 +255,12 @@ export async function planInstallation(root: string, options: InstallOptions): P
   if ([options.backupTo, options.restore, options.directory].includes(""))
     throw new UsageProblem("The name of a folder is empty.");
   const found = await inspect(pathsIn(root));
-  const { paths, record, installed } = found;
+  const { paths, record } = found;
   const restore = await planRestore(found, options);
-  const source = await planSource(found, options, restore?.server);
+  const source =
+    found.type === "empty"
+      ? await planFirstSource(paths, options, restore?.server)
+      : await planUpgradeSource(found, options);
   const backup =
     options.backupTo === undefined
       ? record?.backup
@@ -246,14 +268,15 @@ export async function planInstallation(root: string, options: InstallOptions): P
   if (
     backup &&
     source.type === "given" &&
-    configurationIn(paths.variables, (installed ?? source.host).variables).tokens === undefined
+    configurationIn(paths.variables, (found.type === "empty" ? source : found).host.variables).tokens ===
+      undefined
   )
     throw new Problem(
       "This host has no tokens, and one for the backup job would lock out its clients. Give them tokens first.",
     );
   const warnings = [
     ...(restore === undefined ? [] : restoreWarnings(restore.server, source)),
-    installed !== undefined &&
+    found.type !== "empty" &&
       options.variables !== undefined &&
       `--variables applies only to a new server, so ${paths.variables} stays as it is`,
     source.type === "given" &&
