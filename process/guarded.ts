@@ -1,5 +1,7 @@
 /** Runs a program with a guard (guard.ts), which ends all processes that the program has started. */
+
 import { type ChildProcess, spawn } from "node:child_process";
+import { existsSync } from "node:fs";
 import type { Readable, Writable } from "node:stream";
 import { fileURLToPath } from "node:url";
 import { COMPILE_CACHE, endGroup, type GuardMessage, type GuardOrder } from "./guard.ts";
@@ -48,9 +50,12 @@ const GUARD_MARGIN_MS = 3_000;
 /** In the package `troika`, the file ends in .js. */
 const GUARD = fileURLToPath(import.meta.url.replace(/guarded(?=\.[jt]s$)/, "guard"));
 
+/** An upgrade can delete the Node of a service that has run for months. Its unit names a path that lasts. */
+const currentNode = (): string => (existsSync(process.execPath) ? process.execPath : process.argv0);
+
 function startGuard(args: readonly string[], { cwd, env, stdin }: Partial<Program>): ChildProcess {
   // The guard is detached, so that Ctrl-C in a terminal reaches only the launcher, which ends its programs in the right order.
-  return spawn(process.execPath, ["--no-warnings", GUARD, ...args], {
+  return spawn(currentNode(), ["--no-warnings", GUARD, ...args], {
     cwd,
     env: { ...(GUARD.endsWith(".ts") && { NODE_COMPILE_CACHE: COMPILE_CACHE }), ...env },
     stdio: [stdin ? "pipe" : "ignore", "pipe", "pipe", "ipc"],

@@ -10,6 +10,7 @@ import { DAY_MS } from "../../src/config/variables.ts";
 import { createIdentity, type Identity } from "../system/x509.ts";
 
 const AUTHORITY_DAYS = 3_650;
+/** Apple's systems refuse a longer period. */
 const HOST_DAYS = 825;
 /** RFC 5280 sets this limit as `ub-common-name`. */
 const NAME_LENGTH_MAX = 64;

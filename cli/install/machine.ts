@@ -52,6 +52,19 @@ function closedOnWayTo(path: string): string | undefined {
     ?.path;
 }
 
+/** Returns a path that still leads to Node after its upgrades. A folder that is named after a version or revision disappears then. */
+export function lastingNode(execPath: string): string {
+  const ofSnap = /^(.*\/snap\/[^/]+)\/x?\d+\/(.+)/.exec(execPath);
+  const links = [
+    "/usr/local/bin/node",
+    "/usr/bin/node",
+    ...(ofSnap ? [join(ofSnap[1] ?? "", "current", ofSnap[2] ?? "")] : []),
+  ];
+  const link = links.find((path) => existsSync(path) && realpathSync(path) === execPath);
+  // A distribution's own program, such as node-24, may need libraries that are upgraded with it.
+  return link ?? (dirname(execPath) === "/usr/bin" ? execPath : PATHS.node);
+}
+
 export interface Facts {
   readonly uid: number | undefined;
   readonly hasSystemd: boolean;
@@ -76,10 +89,7 @@ export function requireInstallable({ uid, hasSystemd, execPath, installation }: 
       `A service cannot run Troika from ${installation}, because it has no access to ${closedPackage}. Install the package with \`sudo npm install -g\`, with a Node for all users and the umask 022.`,
     );
   for (const path of [execPath, join(installation, "cli")]) requireProtected(path);
-  if (closedNode !== undefined) return PATHS.node;
-  // A link in one of these places still works after Node's next upgrade.
-  const usual = ["/usr/local/bin/node", "/usr/bin/node"];
-  return usual.find((path) => existsSync(path) && realpathSync(path) === execPath) ?? execPath;
+  return closedNode === undefined ? lastingNode(execPath) : PATHS.node;
 }
 
 export function thisMachine(): Machine {
@@ -94,7 +104,7 @@ export function thisMachine(): Machine {
   return { root: "/", node, run };
 }
 
-/** A service cannot read npm's cache of root, and may have no registry from which to fetch a Node of its own. */
+/** Copies a Node that has no lasting path, or lies in npm's cache of root. A service may have no registry from which to fetch its own. */
 export function provideNode({ node }: Machine): readonly Step[] {
   if (node !== PATHS.node) return [];
   async function copy(): Promise<void> {

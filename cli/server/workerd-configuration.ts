@@ -75,9 +75,11 @@ export function workerdConfiguration(options: WorkerdOptions): string {
   }
   if (variables.S3_URL || variables.DISK_STORE) {
     // Other requests get a network of their own, because that of the hosts trusts only the cluster's authority.
-    services.push(
-      `( name = "s3", network = ( allow = [ "private", "public" ], tlsOptions = ( trustBrowserCas = true ) ) )`,
-    );
+    // Without the system's CA bundle, workerd does not start with this option.
+    const tls = /^http:/i.test(variables.S3_URL || "http:")
+      ? ""
+      : ", tlsOptions = ( trustBrowserCas = true )";
+    services.push(`( name = "s3", network = ( allow = [ "private", "public" ]${tls} ) )`);
     bindings.push(`( name = "S3_NETWORK", service = "s3" )`);
   }
   const modules = [

@@ -20,8 +20,8 @@ export function pathsIn(root: string) {
     pool: join(etc, "pool"),
     poolSettings: join(etc, "pool.env"),
     units: join(root, "etc/systemd/system"),
-    /** A copy of the Node that Troika fetches if that of the system is too old. */
-    node: join(root, "usr/local/lib/troika/node"),
+    /** The services' own copy of Node. Outside a folder `bin`, SELinux would label it as a library. Units of 0.7.0 name ../node, which therefore stays. */
+    node: join(root, "usr/local/lib/troika/bin/node"),
   } as const;
 }
 

@@ -14,6 +14,7 @@ interface Request {
   readonly name: string;
   /** Names and addresses of a server. */
   readonly hostnames?: readonly string[];
+  /** The whole period of validity, which includes yesterday and the last second. */
   readonly days: number;
   readonly now?: number;
   /** Without an issuer, the certificate signs itself and is an authority. */
@@ -23,6 +24,7 @@ interface Request {
 }
 
 const DAY_MS = 86_400_000;
+const SECOND_MS = 1_000;
 const ECDSA = { name: "ECDSA", namedCurve: "P-256", hash: "SHA-256" };
 
 /** An operator's own authority can have another kind of key. */
@@ -79,7 +81,7 @@ export async function createIdentity({
     issuer: authority?.subjectName ?? subject,
     // The certificate is valid from yesterday, because the clock of another machine may be behind.
     notBefore: new Date(now - DAY_MS),
-    notAfter: new Date(now + days * DAY_MS),
+    notAfter: new Date(now + (days - 1) * DAY_MS - SECOND_MS),
     publicKey,
     extensions,
     ...signerOf(issuer?.key ?? key),

@@ -1,13 +1,13 @@
 /** What the installer refuses, the names in a certificate, and the folders of `token --out`. No server runs. */
 import { X509Certificate } from "node:crypto";
-import { chmodSync, mkdirSync, readFileSync, statSync, writeFileSync } from "node:fs";
-import { join } from "node:path";
+import { chmodSync, mkdirSync, readFileSync, statSync, symlinkSync, writeFileSync } from "node:fs";
+import { dirname, join } from "node:path";
 import { afterEach, beforeEach, expect, test } from "vitest";
 import { withPublicName } from "../../cli/host-settings/public-names.ts";
 import { readSettings } from "../../cli/host-settings/settings.ts";
 import { updateRecord } from "../../cli/hosts/record.ts";
 import { installHost } from "../../cli/install/host.ts";
-import { requireInstallable } from "../../cli/install/machine.ts";
+import { lastingNode, requireInstallable } from "../../cli/install/machine.ts";
 import type { InstallOptions } from "../../cli/install/plan.ts";
 import { listeningAt } from "../../cli/server/host-process.ts";
 import { readCredentials } from "../../cli/tokens/credentials.ts";
@@ -38,6 +38,24 @@ test("without root, without systemd, or with a Node of one user, the installer s
   expect(() => requireInstallable({ ...facts, hasSystemd: false })).toThrow("your own service manager");
   expect(() => requireInstallable({ ...facts, execPath: at(".nvm/node") })).toThrow("not with nvm");
   expect(() => requireInstallable({ ...facts, installation: at("troika") })).toThrow("npm install -g");
+});
+
+test("the services get a path to Node that outlasts its upgrades", () => {
+  const revision = at("snap/node/101/bin/node");
+  mkdirSync(dirname(revision), { recursive: true });
+  writeFileSync(revision, "");
+  symlinkSync("101", at("snap/node/current"));
+  expect(lastingNode(revision)).toBe(at("snap/node/current/bin/node"));
+  expect(lastingNode("/opt/node-v24.5.0-linux-x64/bin/node")).toBe("/usr/local/lib/troika/bin/node");
+  expect(lastingNode("/usr/bin/node-24")).toBe("/usr/bin/node-24");
+});
+
+test("a host's certificate lasts at most the 825 days that Apple allows, with its last second", async () => {
+  await troika("hosts", "init", at("hosts"), "--name", "coordinator-1=https://127.0.0.1:9443");
+  const { validFromDate, validToDate } = new X509Certificate(
+    readFileSync(at("hosts/coordinator-1/tls/host.pem")),
+  );
+  expect((validToDate.getTime() + 1_000 - validFromDate.getTime()) / 86_400_000).toBe(825);
 });
 
 test("--dry-run shows the steps", async () => {
