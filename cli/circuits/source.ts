@@ -1,10 +1,12 @@
 /** A file of a circuit, given as a path or a URL. */
+
 import { createHash, randomUUID } from "node:crypto";
 import { createWriteStream } from "node:fs";
-import { open } from "node:fs/promises";
+import { open, stat } from "node:fs/promises";
 import { join } from "node:path";
 import { pipeline } from "node:stream/promises";
 import { Problem } from "../../process/problem.ts";
+import { FILE_BYTES_MAX } from "../../src/api/constants.ts";
 import { reasonOf } from "../../src/client/errors.ts";
 import { BadFile } from "../../worker-sim/prover/binary-files.ts";
 import { chunksIn } from "../system/chunks.ts";
@@ -51,6 +53,14 @@ export async function* chunksOf(given: string): AsyncGenerator<Uint8Array> {
 export function openSource(given: string, scratch: string): Promise<Source> {
   return reading(given, () =>
     withProgress(`Reading ${given}`, async (report) => {
+      if (
+        !isUrl(given) &&
+        (await stat(given).then(
+          ({ size }) => size,
+          () => 0,
+        )) > FILE_BYTES_MAX
+      )
+        throw new BadFile(`is too large: a file can have at most ${FILE_BYTES_MAX} bytes`);
       const hash = createHash("sha256");
       let bytes = 0;
       async function* hashed(): AsyncGenerator<Uint8Array> {

@@ -1209,6 +1209,8 @@ func (c *Client) submitChunk(ctx context.Context, items []*prepared) (again []*p
 	return again, nil
 }
 
+const fileBytesMax int64 = 64_000_000_000
+
 // source has the bytes of an upload.
 type source struct {
 	path       string
@@ -1220,8 +1222,14 @@ type source struct {
 func (from source) describe() (File, error) {
 	var reader io.Reader = bytes.NewReader(from.content)
 	if !from.isInMemory {
-		if info, err := os.Stat(from.path); err == nil && !info.Mode().IsRegular() {
+		info, err := os.Stat(from.path)
+		if err == nil && !info.Mode().IsRegular() {
 			return File{}, fmt.Errorf("troika: %s is not a regular file", from.path)
+		}
+		// The cluster would refuse the file too, but only after minutes of hashing.
+		if err == nil && info.Size() > fileBytesMax {
+			message := fmt.Sprintf("a file can have at most %d bytes", fileBytesMax)
+			return File{}, &Error{Code: "too-large", Message: message, Status: http.StatusRequestEntityTooLarge}
 		}
 		file, err := os.Open(from.path)
 		if err != nil {

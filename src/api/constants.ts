@@ -7,6 +7,8 @@ export const WAIT_S_MAX = 25;
 /** Number of tasks that one request can wait for. */
 export const WAITED_TASKS_MAX = 5_000;
 
+export const FILE_BYTES_MAX = 64_000_000_000;
+
 /** The `cursor` with which a bulk action in parts begins. */
 export const FIRST_CURSOR = "start";
 

@@ -1,10 +1,11 @@
 /** Schemas for files. */
+
 import { z } from "zod";
 import { fileExtension, namedFiles } from "../proofs/systems/fields.ts";
 import { NAMED_TASKS_MAX, type NamedFiles } from "../state-machine/file-records.ts";
+import { FILE_BYTES_MAX } from "./constants.ts";
 import { consistencyParameter, limitParameter, listOf } from "./fields.ts";
 
-export const FILE_BYTES_MAX = 64_000_000_000;
 /** The URLs of a task's files are part of its record, which is in memory while it is leased. */
 const URL_CHARACTERS_MAX = 8_192;
 

@@ -1,5 +1,6 @@
 /** Uploads and downloads that continue where they broke off, with a few parts in memory at a time. */
 
+import { FILE_BYTES_MAX } from "../api/constants.ts";
 import type { FileCheck, FileUpload, ListedFile, StoredFile } from "../api/files.ts";
 import type { TaskResult } from "../api/graphs.ts";
 import type { List } from "../api/tasks.ts";
@@ -109,6 +110,13 @@ export function pathOrSource(given: string | Uint8Array | ArrayBuffer | FileSour
   throw notSent("a file must be a Uint8Array, an ArrayBuffer, a Blob or a path");
 }
 
+/** Gives the cluster's refusal at once. Hashing or encrypting such a file first would take minutes. */
+export function requireStorable(bytes: number): void {
+  if (bytes <= FILE_BYTES_MAX) return;
+  const message = `a file can have at most ${FILE_BYTES_MAX} bytes`;
+  throw new ClientError({ code: "too-large", status: 413, message, retryable: false });
+}
+
 async function feed(hash: Hash, source: FileSource, { signal, onProgress }: TransferOptions): Promise<Hash> {
   let block: ArrayBuffer | undefined;
   for (let done = 0; done < source.size; done += HASHED_BYTES) {
@@ -122,6 +130,7 @@ async function feed(hash: Hash, source: FileSource, { signal, onProgress }: Tran
 
 /** Browsers can hash only what is in memory as a whole. */
 export async function sha256Of(source: FileSource, options: TransferOptions): Promise<string> {
+  requireStorable(source.size);
   const hash = ofNode("crypto")?.createHash("sha256");
   if (hash !== undefined) return (await feed(hash, source, options)).digest("hex");
   const digest = await crypto.subtle.digest("SHA-256", await source.slice(0, source.size).arrayBuffer());

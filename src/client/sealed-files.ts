@@ -2,7 +2,13 @@
 import type { StoredFile } from "../api/files.ts";
 import { type Bytes, decryptStream, encryptStream, type Identities, newIdentity, streamOf } from "./age.ts";
 import type { Client } from "./client.ts";
-import { pathOrSource, sha256Of, type TransferOptions, type UploadOptions } from "./files.ts";
+import {
+  pathOrSource,
+  requireStorable,
+  sha256Of,
+  type TransferOptions,
+  type UploadOptions,
+} from "./files.ts";
 import { type FileSource, needsNode, type OpenFile, ofNode, sourceOf, writeAt } from "./node-files.ts";
 import { save } from "./saving.ts";
 
@@ -67,6 +73,7 @@ export async function sealFile(
       await file.close();
     }
   }
+  requireStorable(source.size);
   const { signal, onProgress, extension } = options;
   const { identity, recipient } = await newIdentity();
   const plain = streamOf(source, (done) => {

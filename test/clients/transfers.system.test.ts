@@ -1,11 +1,21 @@
 /** Transfers of the four clients that stall, and the places where they can save a result. */
+
 import { execFileSync } from "node:child_process";
 import { randomBytes } from "node:crypto";
-import { chmodSync, lstatSync, readdirSync, readFileSync, statSync, symlinkSync } from "node:fs";
+import {
+  chmodSync,
+  lstatSync,
+  readdirSync,
+  readFileSync,
+  statSync,
+  symlinkSync,
+  truncateSync,
+} from "node:fs";
 import { readFile } from "node:fs/promises";
 import { dirname } from "node:path";
 import { gzipSync } from "node:zlib";
 import { describe, expect } from "vitest";
+import { FILE_BYTES_MAX } from "../../src/api/constants.ts";
 import type { StoredFile } from "../../src/client/index.ts";
 import { ALL, hasToolchains } from "./programs.ts";
 import { inTurn } from "./relays.ts";
@@ -45,6 +55,17 @@ describe.skipIf(!hasToolchains)("the clients", () => {
         }
       },
     );
+
+    each(ALL, "is refused by its size alone if the file is too large", async ({ ask, relays }) => {
+      const path = written(Buffer.alloc(0));
+      truncateSync(path, FILE_BYTES_MAX + 1);
+      const message = expect.stringContaining(`at most ${FILE_BYTES_MAX} bytes`);
+      const error = { code: "too-large", message, retryable: false };
+      expect(await ask({ do: "upload", path })).toMatchObject({ error });
+      const request = { files: { block: path } };
+      expect(await ask({ do: "submit", circuit: "idle", request })).toMatchObject({ error });
+      expect(relays.saw(/POST/)).toEqual([]);
+    });
 
     each(ALL, "continues while it is only slow", async ({ run, relays }) => {
       await run({ do: "stall_after", ms: STALL_MS });

@@ -15,6 +15,7 @@ from ._errors import Error, Refused, Unavailable
 from ._requests import Source, encode, segment_of
 from ._saving import Destination
 
+FILE_BYTES_MAX = 64_000_000_000
 PARTS_AT_ONCE = 4
 RANGE_BYTES = 8 * 2**20
 # One step of the check reads from the store for about a minute.
@@ -33,11 +34,18 @@ def _read_range(source: Source, start: int, count: int) -> bytes:
         return file.read(count)
 
 
+def _require_storable(source: Source) -> None:
+    """Gives the cluster's refusal at once. Hashing such a file first would take minutes."""
+    if (len(source) if isinstance(source, bytes) else os.path.getsize(source)) > FILE_BYTES_MAX:
+        raise Refused("too-large", f"a file can have at most {FILE_BYTES_MAX} bytes", 413)
+
+
 class Files:
     def __init__(self, channel: Channel) -> None:
         self._channel, self._runtime = channel, channel.runtime
 
     async def content_of(self, source: Source) -> dict[str, Any]:
+        await self._runtime.offload(_require_storable, source)
         digest, size = hashlib.sha256(), 0
         while chunk := await self._runtime.offload(_read_range, source, size, RANGE_BYTES):
             await self._runtime.offload(digest.update, chunk)

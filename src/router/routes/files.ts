@@ -1,14 +1,8 @@
 /** Uploads and downloads. The router passes bytes on as they come, and never holds a part in memory. */
 
 import { z } from "zod";
-import {
-  FILE_BYTES_MAX,
-  fileAnnouncement,
-  fileCheck,
-  fileId,
-  fileUpload,
-  partStored,
-} from "../../api/files.ts";
+import { FILE_BYTES_MAX } from "../../api/constants.ts";
+import { fileAnnouncement, fileCheck, fileId, fileUpload, partStored } from "../../api/files.ts";
 import { type Problem, problem, type Result } from "../../api/problem.ts";
 import { withoutUndefined } from "../../api/render.ts";
 import { checkStep } from "../../files/check.ts";

@@ -8,7 +8,9 @@ use bytes::Bytes;
 use ring::digest::{digest, Context, SHA256};
 
 use super::channel::hex;
-use super::File;
+use super::{Error, File, Problem};
+
+const FILE_BYTES_MAX: u64 = 64_000_000_000;
 
 #[derive(Clone)]
 pub(super) enum Source {
@@ -18,12 +20,19 @@ pub(super) enum Source {
 
 impl Source {
     /// Computes the hash and the size.
-    pub async fn describe(&self) -> io::Result<File> {
+    pub async fn describe(&self) -> Result<File, Error> {
         let (hash, bytes) = match self.clone() {
             Self::Memory(content) => {
-                tokio::task::spawn_blocking(move || (digest(&SHA256, &content), content.len() as u64)).await?
+                tokio::task::spawn_blocking(move || (digest(&SHA256, &content), content.len() as u64))
+                    .await
+                    .map_err(io::Error::from)?
             }
             Self::Path(path) => {
+                // The cluster would refuse the file too, but only after minutes of hashing.
+                if reading(&path, |file| file.metadata()).await?.len() > FILE_BYTES_MAX {
+                    let message = format!("a file can have at most {FILE_BYTES_MAX} bytes");
+                    return Err(Error::Refused(Problem::new("too-large", message, 413, false)));
+                }
                 let hash_all = |mut file: fs::File| {
                     let (mut hash, mut buffer, mut bytes) = (Context::new(&SHA256), vec![0; 1 << 20], 0);
                     while let length @ 1.. = file.read(&mut buffer)? {
