@@ -1,12 +1,12 @@
 /** Machines with a real systemd, on a network of their own that has no way out. They end with this process. */
-import { type ChildProcess, execFile, spawn, spawnSync } from "node:child_process";
+import { type ChildProcess, execFile, spawn } from "node:child_process";
 import { randomUUID } from "node:crypto";
 import { once } from "node:events";
-import { existsSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } from "node:fs";
+import { existsSync, mkdirSync, mkdtempSync, readFileSync, symlinkSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { promisify } from "node:util";
-import { endsWithUs, undoneWithUs } from "../../support/children.ts";
+import { endsWithUs } from "../../support/children.ts";
 import { addGuest, type Layers, run } from "./layers.ts";
 
 export interface Container {
@@ -45,18 +45,25 @@ function write(path: string, text: string, mode = 0o644): void {
   writeFileSync(path, text, { mode });
 }
 
-/** Returns new control groups under those of this process, one in each hierarchy that systemd writes. */
+/** Returns new control groups under those of this process, one in each hierarchy that systemd writes. The first has version 2. */
 function createGroups(): readonly string[] {
   const own = (pattern: RegExp) => pattern.exec(readFileSync("/proc/self/cgroup", "utf8"))?.[1] ?? "";
   const parents = existsSync("/sys/fs/cgroup/cgroup.procs")
     ? [own(/^0::(.*)/m)]
-    : [`systemd${own(/:name=systemd:(.*)/)}`, `unified${own(/^0::(.*)/m)}`];
+    : [`unified${own(/^0::(.*)/m)}`, `systemd${own(/:name=systemd:(.*)/)}`];
   const groups = parents.map((parent) => join("/sys/fs/cgroup", parent, `troika-${randomUUID()}`));
   for (const group of groups) mkdirSync(group);
-  // A group can be removed only when its killed processes have ended.
-  const remove = 'for _ in $(seq 100); do find "$0" -depth -type d -delete && break; sleep 0.1; done';
-  for (const group of groups) undoneWithUs(() => spawnSync("sh", ["-c", remove, group]));
   return groups;
+}
+
+/** Removes the machines when this process has ended, also by SIGKILL. A group can be removed only after its processes. */
+function removeAfterUs(work: string, groups: readonly string[]): void {
+  const script = `read _
+echo 1 >"$1/cgroup.kill"
+for _ in $(seq 100); do find "$@" -depth -type d -delete; ls -d "$@" | grep . || break; sleep 0.1; done
+rm -rf "$0"`;
+  const args = ["-c", script, work, ...groups];
+  spawn("sh", args, { detached: true, stdio: ["pipe", "ignore", "ignore"] });
 }
 
 /** Returns the arguments that run a program in a new network with a bridge. */
@@ -77,7 +84,8 @@ export async function createMachines(
   packages: Readonly<Record<string, string>>,
 ): Promise<() => Promise<Container>> {
   const [debian, nspawn] = [await layers.debian(), join(await layers.tools(), "usr/bin/systemd-nspawn")];
-  const work = layers.scratch();
+  const [work, groups] = [mkdtempSync(join(layers.cache, "machines-")), createGroups()];
+  removeAfterUs(work, groups);
   const [common, disk] = [join(work, "common"), join(work, "disk")];
   addGuest(common);
   mkdirSync(disk);
@@ -112,7 +120,7 @@ export async function createMachines(
       0o755,
     );
     const script = [
-      ...createGroups().map((group) => `mkdir '${group}'/$$ && echo $$ >'${group}'/$$/cgroup.procs`),
+      ...groups.map((group) => `mkdir '${group}'/$$ && echo $$ >'${group}'/$$/cgroup.procs`),
       "echo $$ >pid",
       "mount -t tmpfs tmpfs /run",
       `mount -t overlay overlay -o 'lowerdir=${common}:${debian},upperdir=upper,workdir=work' root`,

@@ -48,21 +48,21 @@ function sourcesHash(): string {
 }
 
 export class Layers {
-  readonly #cache: string;
+  readonly cache: string;
 
   constructor(cache = join(homedir(), ".cache", "troika-machines")) {
     if (process.getuid?.() !== 0) throw new Error("This trial needs root.");
-    this.#cache = resolve(cache);
-    mkdirSync(this.#cache, { recursive: true });
+    this.cache = resolve(cache);
+    mkdirSync(this.cache, { recursive: true });
   }
 
   /** Returns a new folder, which is removed when this process ends. */
   scratch(): string {
-    return directoryEndsWithUs(mkdtempSync(join(this.#cache, "run-")));
+    return directoryEndsWithUs(mkdtempSync(join(this.cache, "run-")));
   }
 
   async #cached(name: string, fill: (folder: string, scratch: string) => unknown): Promise<string> {
-    const path = join(this.#cache, name);
+    const path = join(this.cache, name);
     if (existsSync(path)) return path;
     console.log(`Building ${path}`);
     const scratch = this.scratch();
@@ -93,7 +93,7 @@ export class Layers {
 
   /** Returns what `npm install -g` makes of both packages of this checkout, or of a commit. npm runs here, because the machines have no Internet. */
   packages(commit?: string): Promise<string> {
-    for (const path of globSync(join(this.#cache, "checkout-*")))
+    for (const path of globSync(join(this.cache, "checkout-*")))
       if (statSync(path).mtimeMs < Date.now() - DAY_MS) rmSync(path, { recursive: true });
     return this.#cached(commit ?? `checkout-${sourcesHash()}`, async (folder, scratch) => {
       const sources =

@@ -19,7 +19,7 @@ async function send() {
 }
 
 async function check() {
-  const lines = [...readFileSync(process.argv[3], "utf8").matchAll(/^CONFIRMED (\w+) (\S+) (\S+)\./gm)];
+  const lines = [...readFileSync(process.argv[3] ?? "", "utf8").matchAll(/^CONFIRMED (\w+) (\S+) (\S+)\./gm)];
   assert(lines.length > 0);
   for (const [, kind, id, sha256] of lines) {
     if (kind === "file") assert.equal(hash("sha256", await client.files.bytes(id)), sha256);
