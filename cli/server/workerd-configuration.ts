@@ -54,6 +54,8 @@ export function workerdConfiguration(options: WorkerdOptions): string {
   const { sockets, storage, variables, wasm, v8Flags = [], hostNetwork } = options;
   const services = [
     `( name = "troika", worker = .troika )`,
+    // The Worker never uses the global `fetch`. Its default service would need the system's CA bundle.
+    `( name = "internet", network = ( allow = [] ) )`,
     `( name = "storage", disk = ( path = ${text(storage)}, writable = true ) )`,
   ];
   const bindings = [

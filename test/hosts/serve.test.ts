@@ -3,7 +3,7 @@ import { spawn } from "node:child_process";
 import { closeSync, mkdirSync, mkdtempSync, openSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { expect, onTestFinished, test } from "vitest";
+import { expect, onTestFinished, test, vi } from "vitest";
 import { createIdentity } from "../../cli/system/x509.ts";
 import { troika } from "../cli/in-process.ts";
 import { event, eventually } from "../cluster/harness.ts";
@@ -45,6 +45,19 @@ test("a key that does not fit its certificate ends the host, which names both fi
   const host = serve(directory);
   await expect.poll(() => host.exit, PATIENT).toBe(1);
   expect(host.errors).toMatch(/tls\/public\.key .*tls\/public\.pem/);
+});
+
+test("a host without a bucket needs no CA bundle", async () => {
+  const { directory, url } = await newHost("http");
+  onTestFinished(() => void vi.unstubAllEnvs());
+  for (const name of ["SSL_CERT_FILE", "SSL_CERT_DIR"]) vi.stubEnv(name, join(directory, "missing"));
+  const host = serve(directory);
+  const status = () =>
+    fetch(`${url}/readyz`).then(
+      ({ status }) => status,
+      () => host.errors,
+    );
+  await expect.poll(status, PATIENT).toBe(200);
 });
 
 test("the host ends if workerd never starts", async () => {
