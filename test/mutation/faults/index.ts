@@ -1,4 +1,5 @@
 /** All faults that `npm run mutate` puts into the code, one at a time. */
+
 import type { Mutation } from "../mutation.ts";
 import { client } from "./client.ts";
 import { diskStore } from "./disk-store.ts";
@@ -11,6 +12,7 @@ import { files } from "./files.ts";
 import { finalizing } from "./finalize.ts";
 import { fleet } from "./fleet.ts";
 import { hosts } from "./hosts.ts";
+import { install } from "./install.ts";
 import { links } from "./links.ts";
 import { membership } from "./membership.ts";
 import { memory } from "./memory.ts";
@@ -60,6 +62,7 @@ export const mutations: readonly Mutation[] = [
   ...files,
   ...diskStore,
   ...restoring,
+  ...install,
 ];
 
 /** Throws if there is no mutation with this id. */

@@ -1,0 +1,99 @@
+/** Faults in the installers, which run as root. */
+import { type Mutation, test } from "../mutation.ts";
+
+const REFUSALS = "test/install/refusals.test.ts";
+const LOSSES = "test/install/losses.system.test.ts";
+
+export const install: readonly Mutation[] = [
+  {
+    id: "cluster-over-missing-disk",
+    fault: "a new cluster is created while the server's disk is not mounted",
+    file: "cli/install/inspect.ts",
+    before: "record?.host !== undefined ||",
+    after: "false ||",
+    killer: test(REFUSALS, "no new cluster is created over data, or while the server's disk is missing"),
+  },
+  {
+    id: "cluster-over-data",
+    fault: "a new cluster is created over data that has lost its host.json",
+    file: "cli/install/inspect.ts",
+    before: 'entries.includes("storage") ||',
+    after: "false ||",
+    killer: test(REFUSALS, "no new cluster is created over data, or while the server's disk is missing"),
+  },
+  {
+    id: "backup-without-disk",
+    fault: "backups fill the system's disk while their own is not mounted",
+    file: "cli/install/plan.ts",
+    before: "requireMounted(root, folder)",
+    after: "mountOf(root, folder)",
+    killer: test(REFUSALS, "a backup needs its disk, and a folder that is safe to use"),
+  },
+  {
+    id: "backup-open-to-services",
+    fault: "root saves the authority's key in a folder that a service can change",
+    file: "cli/install/plan.ts",
+    before: 'for (const path of [folder, join(folder, "files")]) requireProtected(path);',
+    after: "",
+    killer: test(REFUSALS, "a backup needs its disk, and a folder that is safe to use"),
+  },
+  {
+    id: "unit-takes-any-text",
+    fault: "a folder's name can add lines to a unit that runs as root",
+    file: "cli/install/plan.ts",
+    before: "  unitWord(folder);\n",
+    after: "",
+    killer: test(REFUSALS, "a backup needs its disk, and a folder that is safe to use"),
+  },
+  {
+    id: "dry-run-installs",
+    fault: "--dry-run changes the machine",
+    file: "cli/install/host.ts",
+    before: "if (options.dryRun) {",
+    after: "if (false) {",
+    killer: test(REFUSALS, "--dry-run shows the steps"),
+  },
+  {
+    id: "node-of-one-user",
+    fault: "the units name a Node that no service can run",
+    file: "cli/install/machine.ts",
+    before: "closedNode !== undefined && !FETCHED_NODE.test(execPath)",
+    after: "false",
+    killer: test(
+      REFUSALS,
+      "without root, without systemd, or with a Node of one user, the installer says what to do",
+    ),
+  },
+  {
+    id: "node-of-one-revision",
+    fault: "the units name a Node that its next upgrade deletes",
+    file: "cli/install/machine.ts",
+    before: 'return link ?? (dirname(execPath) === "/usr/bin" ? execPath : PATHS.node);',
+    after: "return execPath;",
+    killer: test(REFUSALS, "the services get a path to Node that outlasts its upgrades"),
+  },
+  {
+    id: "upgrade-makes-new-keys",
+    fault: "an upgrade replaces a lost authority, and locks all clients out",
+    file: "cli/install/plan.ts",
+    before: "  requireAuthority(paths, installed);\n",
+    after: "",
+    killer: test(LOSSES, "an upgrade makes no new keys if %s is missing"),
+  },
+  {
+    id: "restore-over-server",
+    fault: "a restore is accepted on a server that has other data",
+    file: "cli/install/plan.ts",
+    before: 'found.type !== "installed" && found.restore.export_id === record.export_id',
+    after: "true",
+    killer: test(LOSSES, "a restore that was interrupted in its first backup can be repeated"),
+  },
+  {
+    id: "installers-at-once",
+    fault: "two installers change one machine at the same time",
+    file: "cli/install/machine.ts",
+    before: 'await withFolderLock({ folder, name: "install", busy }, async () => {',
+    after: "await Promise.resolve().then(async () => {",
+    killer: test(LOSSES, "an installation waits for another one, but not for a lock that any user can take"),
+  },
+];
