@@ -34,6 +34,6 @@ test("installed from a git URL, the demo shows a verified proof", async () => {
   git("bundle", "create", "--quiet", join(user.home, "sources.bundle"), "--all");
   const project = user.folder("from git");
   await project.run("git clone --quiet --bare ../sources.bundle ../troika.git");
-  await project.run(`npm install 'git+${pathToFileURL(join(user.home, "troika.git"))}'`);
+  await project.run(`npm install --allow-git=root 'git+${pathToFileURL(join(user.home, "troika.git"))}'`);
   await expectDemo(project);
 });
