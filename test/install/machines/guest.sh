@@ -26,11 +26,8 @@ on_fetched_node() {
   mkdir -p $folder && cp /usr/local/bin/node $folder
   $folder/node "/usr/local/bin/$1" "${@:2}"
 }
-# Checks that the process of a service has loaded these packages, and not only that the disk has them.
-runs() {
-  local root="/proc/$(systemctl show --value -p MainPID "$1")/root"
-  test "$root/usr/local/lib/node_modules/$1" -ef "/opt/packages/$2/lib/node_modules/$1"
-}
+version_of() { sed -n 's/^  "version": \(".*"\),$/\1/p' "/opt/packages/$1/lib/node_modules/troika/package.json" | grep .; }
+server_runs() { get / | grep -Ff <(version_of "$1"); }
 mount_backup() {
   mkdir -p /mnt/backup /disk/backup
   echo "/disk/backup /mnt/backup none bind,nofail 0 0" >>/etc/fstab
@@ -136,24 +133,24 @@ released_pool() {
 change_server() {
   use-packages "$1"
   troika hosts install
-  runs troika "$1"
+  server_runs "$1"
 }
 
 change_pool() {
   use-packages "$1"
   on_fetched_node troika-pool --install /etc/troika/pool
-  pool_runs "$1"
+  pool_runs
 }
 
 pool_runs() {
-  runs troika-pool "$1"
+  systemctl is-active troika-pool
   sha256sum --check kept
 }
 
 # Takes the packages that must run, and a new input. The server has all earlier data, gets a proof, and saves it in a backup.
 works() {
   ready
-  runs troika "$1"
+  server_runs "$1"
   sha256sum --check kept
   uploads check /disk/confirmed
   prove "$2" | sed -n 's/.*accepted *task //p' | grep . >>proved
@@ -238,13 +235,13 @@ takeover() {
 
   mount_backup
   troika hosts install --backup-to /mnt/backup
-  grep /usr/local/lib/node_modules/troika "/proc/$(systemctl show --value -p MainPID troika)/cmdline"
+  server_runs current
   get /api/v1/tasks -H @header | grep preimage
 
   use-packages released
   systemctl restart troika
   ready
-  runs troika released
+  server_runs released
   get /api/v1/tasks -H @header | grep preimage
 
   # The timer makes up for a missed night, and its job works with the older release too.

@@ -51,7 +51,7 @@ const STORIES: Readonly<Record<string, (fresh: () => Promise<Container>) => Prom
       await on(server, "change_server", packages);
       await on(prover, "change_pool", packages);
       await Promise.all([server.reboot(), prover.reboot()]);
-      await on(prover, "pool_runs", packages);
+      await on(prover, "pool_runs");
       await on(server, "works", packages, input);
     }
     await Promise.all([server.crash(), prover.crash()]);
