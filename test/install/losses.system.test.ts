@@ -216,7 +216,7 @@ test("an installation waits for another one, but not for a lock that any user ca
 test("a killed command leaves no lock in the way", async () => {
   const file = machine.paths.variables;
   const before = readdirSync(machine.paths.host);
-  const script = `import { withTokensLocked } from "./cli/secrets-file.ts";
+  const script = `import { withTokensLocked } from "./cli/tokens/secrets-file.ts";
     await withTokensLocked(process.argv[1], () => process.kill(process.pid, "SIGKILL"));`;
   expect(spawnSync(process.execPath, ["--input-type=module", "-e", script, file]).signal).toBe("SIGKILL");
   await troika("token", "b", "prover", "--file", file);
