@@ -8,7 +8,7 @@ import { idOf, nameOf } from "../protocol/replica-id.ts";
 import type { Declined, Propose, Query, QueryAnswers } from "../protocol/rpc.ts";
 import type { Raft, StableConfiguration, Status } from "../raft/index.ts";
 import type { Command } from "../state-machine/commands.ts";
-import { commandOf, type StateMachine } from "../state-machine/index.ts";
+import { changesTokens, commandOf, type StateMachine } from "../state-machine/index.ts";
 import { allowedRules } from "../state-machine/rules.ts";
 import { describeError } from "../telemetry/log.ts";
 import { AdaptiveTimeout } from "./consensus/adaptive-timeout.ts";
@@ -304,6 +304,9 @@ export class Engine {
 
   #onApplied(entry: LogEntry): void {
     this.membership.applied(entry);
+    // A host that boots without a majority would otherwise accept a revoked token of its variable again.
+    if (entry.type === "command" && changesTokens(entry.command))
+      this.#options.store.keepCommitted(entry.index);
     const { role, term } = this.raft.status;
     if (entry.type !== "barrier" || role !== "leader" || term !== entry.term || this.#leader) return;
     this.#options.log(`raft: leadership established term=${term} index=${entry.index}`);

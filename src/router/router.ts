@@ -154,15 +154,13 @@ async function dispatch(
   });
   // The check of the token needs the addresses of the other hosts too.
   cluster.refresh();
-  const began = Date.now();
   const authenticated = isOpen
     ? ({ ok: true, value: WITHOUT_TOKEN } as const)
-    : await authenticate(request, configuration, { questions: cluster.tokens, reads });
+    : await cluster.admit((questions) => authenticate(request, configuration, { questions, reads }));
   if (!authenticated.ok) return fail(authenticated.problem, name);
   const guard = authenticated.value;
   const { identity, caller } = guard;
   const { token } = identity;
-  cluster.admit(guard, Date.now() - began);
   const refused =
     roleProblem(route, identity) ??
     (token === "-" ? undefined : rateProblem({ request, configuration }, "token", token));

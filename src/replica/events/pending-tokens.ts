@@ -1,6 +1,6 @@
 /**
  * Finds changes of tokens that are in this replica's log and not applied yet. Such a change may be committed already, so a router must not
- * take this replica's table for the newest. A replica that restarts may even have applied the change before.
+ * take this replica's table for the newest.
  */
 
 import { changesTokens } from "../../state-machine/index.ts";

@@ -98,6 +98,7 @@ interface StateValues {
   };
   requests: { readonly v: number; readonly series: readonly Series[] };
   idle: StoredIdlePosition & { readonly v: number };
+  committed: { readonly v: number; readonly index: number };
   /** Nothing reads this. An idle replica on a host writes it to find out whether its storage still works. */
   checked: { readonly v: number; readonly at: number };
 }
@@ -216,7 +217,10 @@ export class Store {
     const stored = this.state("vote");
     return {
       term: stored?.term ?? 0,
-      commit: this.log.commitHint,
+      commit: Math.max(
+        this.log.commitHint,
+        Math.min(this.state("committed")?.index ?? 0, this.log.lastIndex),
+      ),
       ...(stored?.vote === undefined ? {} : { vote: stored.vote }),
       ...(stored?.leader === undefined ? {} : { leader: stored.leader }),
     };
@@ -225,6 +229,11 @@ export class Store {
   /** The commit index is only a hint, and is stored with the next row of the log. */
   hint(hardState: HardState): void {
     this.log.commitHint = hardState.commit;
+  }
+
+  /** Stores that this entry is committed, so that a restart applies it again even without a leader. */
+  keepCommitted(index: number): void {
+    if (index > (this.state("committed")?.index ?? 0)) this.setState("committed", { index });
   }
 
   /** Writes a batch atomically. */

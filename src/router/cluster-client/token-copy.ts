@@ -8,8 +8,8 @@
  * - A majority of the voters say that their logs have no later change. A committed change is in the logs of a majority, so one of them
  *   would have it. This needs no leader, and wakes no idle group.
  *
- * That a replica leads or has applied an entry is no evidence. An idle leader may have been replaced long ago, and a replica that
- * restarts forgets how much of its log is committed.
+ * That a replica leads is no evidence, because an idle leader may have been replaced long ago. Nor is what a majority has applied,
+ * because followers learn of a commit later.
  */
 import type { Leadership, ReplicaName, TokenTable, TokenVersion } from "../../protocol/rpc.ts";
 import type { TokenRecord } from "../../state-machine/token-records.ts";

@@ -62,7 +62,7 @@ export class TokenQuestions {
       !isRecent(question.failedAt, AFTER_FAILURE_MS) &&
       isRecent(began, timeout_ms)
     ) {
-      if (!question.isOpen || !isRecent(question.beganAt, timeout_ms)) return this.#ask(timeout_ms);
+      if (!question.isOpen || !isRecent(question.beganAt, timeout_ms)) return this.#ask(began, timeout_ms);
       await sleep(POLL_MS);
     }
   }
@@ -72,11 +72,11 @@ export class TokenQuestions {
    * @param isEnough ends the wait early
    */
   async catchUp(isEnough: () => boolean = () => false): Promise<boolean> {
-    const { copy } = this;
+    const { copy, probe } = this.#options;
     const began = Date.now();
     while (!copy.isConfirmedSince(began) && !isEnough() && isRecent(began, UNKNOWN_MS)) {
       if (isRecent(copy.question.beganAt, UNKNOWN_PERIOD_MS)) await sleep(UNKNOWN_POLL_MS);
-      else await this.#ask(began + UNKNOWN_MS - Date.now());
+      else await this.#ask(began, Math.min(probe.timeout_ms, began + UNKNOWN_MS - Date.now()));
     }
     return copy.isConfirmedSince(began);
   }
@@ -89,18 +89,19 @@ export class TokenQuestions {
     return failure;
   }
 
-  async #ask(timeout_ms: number): Promise<void> {
+  /** @param since a distant replica may still answer an earlier question of this request, which counts too */
+  async #ask(since: number, timeout_ms: number): Promise<void> {
     const { copy, group, probe } = this.#options;
     const beganAt = Date.now();
     Object.assign(copy.question, { beganAt, isOpen: true });
     const majority = Promise.withResolvers<void>();
-    const onAnswer = (): void => void (copy.hasMajoritySince(beganAt) && majority.resolve());
+    const onAnswer = (): void => void (copy.hasMajoritySince(since) && majority.resolve());
     const found = probeLeader(group, { ...probe, timeout_ms }, onAnswer);
     this.#probe = { beganAt, found };
     await Promise.race([found, majority.promise]);
-    await this.#load(beganAt);
+    await this.#load(since);
     copy.question.isOpen = false;
-    copy.question.failedAt = copy.isConfirmedSince(beganAt) ? Number.NEGATIVE_INFINITY : Date.now();
+    copy.question.failedAt = copy.isConfirmedSince(since) ? Number.NEGATIVE_INFINITY : Date.now();
   }
 
   /** Also without a majority: a host's own replica may know of a revocation. */

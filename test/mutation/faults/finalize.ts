@@ -2,7 +2,7 @@
 import { type Mutation, test } from "../mutation.ts";
 
 const VIRTUAL = "test/replica/finalize.test.ts";
-const WAITS = test(VIRTUAL, "a group founded with rules 12 waits for the operator");
+const WAITS = test(VIRTUAL, "a group founded with rules %i waits for the operator");
 const BESIDE_OLDER = test(
   "test/upgrade/finalize.system.test.ts",
   "a cluster keeps the old rules and can go back until every member has confirmed the new ones",

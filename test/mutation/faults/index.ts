@@ -30,6 +30,7 @@ import { sp1 } from "./sp1.ts";
 import { stateMachine } from "./state-machine.ts";
 import { strict } from "./strict.ts";
 import { tasks } from "./tasks.ts";
+import { tokens } from "./tokens.ts";
 import { witness } from "./witness.ts";
 
 export const mutations: readonly Mutation[] = [
@@ -50,6 +51,7 @@ export const mutations: readonly Mutation[] = [
   ...links,
   ...replica,
   ...router,
+  ...tokens,
   ...proofs,
   ...sp1,
   ...prover,

@@ -73,8 +73,8 @@ export const router: readonly Mutation[] = [
     id: "overload-asks-on",
     fault: "an overloaded leader is asked again and again by the router",
     file: "src/router/cluster-client/leader-search.ts",
-    before: 'failure.code === "overloaded" || ',
-    after: "",
+    before: 'new Set(["overloaded", "too-large",',
+    after: 'new Set(["too-large",',
     killer: test(
       "test/router/forwarding.test.ts",
       "is 'overloaded' at once if no attempt can have taken effect",

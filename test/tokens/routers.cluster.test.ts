@@ -1,0 +1,327 @@
+/** Who gets in, with real routers and replicas in virtual time. It does not prove what workerd does with streams and sockets. */
+import { afterEach, beforeEach, expect, test } from "vitest";
+import type { ServerSocket } from "../failover/sockets.ts";
+import { NAMES } from "../replica/harness.ts";
+import { EVENT, hashOf, Site, VARIABLE } from "./site.ts";
+
+const BOUND_MS = 40_000;
+const STALE = "GET /api/v1/tasks?consistency=stale";
+const [ONE, TWO, THREE] = NAMES;
+
+let site: Site;
+beforeEach(async () => {
+  site = await Site.start();
+});
+afterEach(() => site.group.release());
+
+const pass = (ms: number) => site.group.time.pass(ms);
+const statusOf = async (host: string, secret: string, request: string, body?: unknown) =>
+  (await site.ask(host, secret, request, body)).status;
+const write = (host: string, secret: string) => statusOf(host, secret, "POST /events", EVENT);
+
+async function create(name: string, role = "submitter", more = {}, secret = name): Promise<void> {
+  const body = { sha256: hashOf(secret), role, ...more };
+  expect(await site.ask(ONE, "root", `PUT /api/v1/tokens/${name}`, body)).toMatchObject({ status: 200 });
+}
+
+async function revoke(name: string, host: string = ONE): Promise<Record<string, unknown>> {
+  const { status, body } = await site.ask(host, "root", `DELETE /api/v1/tokens/${name}`);
+  expect(status).toBe(200);
+  return body;
+}
+
+const wakes = () => site.group.logs.filter((line) => line.includes("raft: woken")).length;
+
+test("a new token works at once at every address, also where it was just refused", async () => {
+  for (const host of NAMES) expect(await write(host, "ann")).toBe(401);
+  await create("ann");
+  for (const host of NAMES) expect(await write(host, "ann")).toBe(200);
+  const { body } = await site.ask(TWO, "root", "GET /api/v1/tokens");
+  expect(body.items).toMatchObject([
+    { name: "alone", source: "variable" },
+    { name: "ann", role: "submitter", source: "cluster" },
+    { name: "limited", circuits: ["merkle"] },
+    { name: "moved" },
+    { name: "root" },
+  ]);
+  expect(JSON.stringify(body)).not.toContain(hashOf("ann"));
+});
+
+test("a token that was revoked while a host was off stays revoked when that host boots", async () => {
+  await create("ann");
+  await create("moved", "submitter", { moved: true });
+  await pass(2_000);
+  site.switchOff(THREE);
+  for (const name of ["ann", "moved"]) expect(await revoke(name)).toMatchObject({ variable: false });
+  expect(await revoke("alone")).toMatchObject({ variable: true });
+
+  site.isolate(THREE);
+  site.switchOn(THREE);
+  for (const request of [STALE, "GET /metrics", "GET /api/v1/session"]) {
+    for (const name of ["ann", "moved"])
+      expect(await statusOf(THREE, name, request), `${name}: ${request}`).toBe(503);
+    expect(await statusOf(THREE, "root", request)).toBe(200);
+  }
+  expect(await write(THREE, "alone")).toBe(503);
+  site.heal();
+  for (const name of ["ann", "moved", "alone"]) expect(await write(THREE, name)).toBe(401);
+});
+
+test("a limited token of the variable keeps its limit when it is moved, and ends when it is revoked", async () => {
+  const { sha256, circuits } = VARIABLE[3] ?? {};
+  await create("limited", "submitter", { sha256, circuits, moved: true });
+  expect(await statusOf(TWO, "limited", "GET /api/v1/circuits/merkle")).toBe(200);
+  expect(await statusOf(TWO, "limited", "GET /api/v1/circuits/range")).toBe(403);
+  await revoke("limited");
+  expect(await statusOf(ONE, "limited", "GET /api/v1/circuits/merkle")).toBe(401);
+});
+
+test("a host without a majority refuses a token of the variable that its own replica knows as revoked", async () => {
+  await revoke("alone");
+  await pass(10_000);
+  site.isolate(THREE);
+  site.crash(THREE);
+  expect(await statusOf(THREE, "alone", STALE)).toBe(401);
+});
+
+test("a replica that is slow to start does not let a revoked token of the variable read", async () => {
+  await revoke("alone");
+  await pass(10_000);
+  site.isolate(THREE);
+  site.crash(THREE);
+  const until = site.group.time.now + 1_000;
+  site.blocks = () => site.group.time.now < until;
+  expect([401, 503]).toContain(
+    await statusOf(THREE, "alone", `GET /replicas/${THREE}/api/v1/tasks?consistency=stale`),
+  );
+});
+
+test("an outage gives 503 and no 401, and stale reads go on for an hour", async () => {
+  await create("ann");
+  expect(await write(THREE, "ann")).toBe(200);
+  site.isolate(THREE);
+  await create("ben");
+  await pass(BOUND_MS);
+  for (const secret of ["ann", "ben", "root", "never"]) {
+    await pass(10_000);
+    const { status } = await site.group.time.outcome(site.send(THREE, secret, "POST /events", EVENT), 5_000);
+    expect(status, secret).toBe(503);
+  }
+  expect(await statusOf(THREE, "ann", "POST /api/v1/proofs/verify", {})).toBe(503);
+  site.group.time.skip(3_400_000);
+  for (const request of [STALE, "GET /status"]) expect(await statusOf(THREE, "ann", request)).toBe(200);
+  site.group.time.skip(200_000);
+  for (const request of [STALE, "GET /status"]) expect(await statusOf(THREE, "ann", request)).toBe(503);
+  expect(await statusOf(THREE, "root", "GET /api/v1/cluster/export?consistency=stale")).toBe(200);
+});
+
+test("replicas that restart before they know of a revocation's commit do not confirm the old table", async () => {
+  await create("ann");
+  await pass(2_000);
+  const { leader, followers } = site.group;
+  const [stores, misses] = followers;
+  site.isolate(misses);
+  await revoke("ann", leader);
+  site.heal();
+  site.switchOff(leader);
+  site.crash(stores);
+  site.crash(misses);
+  expect([401, 503]).toContain(await statusOf(misses, "ann", STALE));
+  await pass(5_000);
+  expect(await statusOf(misses, "ann", STALE)).toBe(401);
+});
+
+test("a router that reaches only the leader admits valid tokens, and no revoked one", async () => {
+  await create("ann");
+  site.blocks = (_, replica) => replica !== site.group.leader;
+  expect(await write(THREE, "ann")).toBe(200);
+  await revoke("ann");
+  await pass(BOUND_MS);
+  expect(await write(THREE, "ann")).toBe(401);
+});
+
+test("a revoked token of the variable cannot write in the seconds after an outage", async () => {
+  await create("ann");
+  site.isolate(THREE);
+  await revoke("alone");
+  expect(await statusOf(THREE, "root", "GET /status")).toBe(200);
+  site.heal();
+  expect(await write(THREE, "alone")).toBe(401);
+});
+
+test("a busy router makes no call for its tokens", async () => {
+  await create("ann");
+  await write(TWO, "ann");
+  for (const request of [["POST /events", EVENT], ["GET /api/v1/tasks"]] as const) {
+    site.calls.length = 0;
+    for (let nth = 0; nth < 20; nth++) {
+      expect(await statusOf(TWO, "ann", request[0], request[1])).toBe(200);
+      await pass(4_000);
+    }
+    expect(site.calls).toHaveLength(20);
+  }
+});
+
+test("a scrape of an idle cluster costs no further call, and wakes nothing", async () => {
+  await create("prometheus", "viewer");
+  await statusOf(TWO, "prometheus", "GET /metrics");
+  await pass(20_000);
+  const before = wakes();
+  const counts: number[] = [];
+  for (const period_ms of [15_000, 29_000, 60_000, 300_000]) {
+    await pass(period_ms);
+    site.calls.length = 0;
+    expect(await statusOf(TWO, "prometheus", "GET /metrics")).toBe(200);
+    counts.push(site.calls.filter(({ text }) => text.includes("leadership")).length);
+  }
+  expect([counts, wakes()]).toEqual([[3, 3, 3, 3], before]);
+});
+
+test("unknown tokens wake no idle group, and ask once a second however many they are", async () => {
+  await create("ann");
+  await write(TWO, "ann");
+  await pass(60_000);
+  const before = wakes();
+  site.calls.length = 0;
+  const answers = [];
+  for (let nth = 0; nth < 200; nth++) {
+    answers.push(site.send(TWO, `guess-${nth}`, "POST /events", EVENT));
+    await pass(25);
+  }
+  const statuses = (await site.group.time.outcome(Promise.all(answers))).map(({ status }) => status);
+  expect([new Set(statuses), wakes()]).toEqual([new Set([401]), before]);
+  expect(site.calls.length).toBeLessThanOrEqual(3 * 7);
+  site.calls.length = 0;
+  await pass(60_000);
+  expect(await statusOf(TWO, "guess", "GET /livez")).toBe(200);
+  expect(site.calls).toEqual([]);
+});
+
+test.each([
+  ["revoked", () => revoke("ann")],
+  ["rotated", () => create("ann", "submitter", { overlap_ms: 1_000 }, "next")],
+] as const)("the stream of a %s token ends in time", async (_, end) => {
+  await create("ann");
+  const { time } = site.group;
+  const response = await time.outcome(
+    site.fetch(TWO, "ann", "/events", { headers: { accept: "text/event-stream" } }),
+  );
+  let hasEnded = false;
+  const text = response.text().finally(() => {
+    hasEnded = true;
+  });
+  await pass(100_000);
+  expect(hasEnded).toBe(false);
+  await end();
+  await time.outcome(text, BOUND_MS);
+});
+
+test("a wait that began in time gives a revoked token nothing", async () => {
+  await create("ann");
+  await write(TWO, "ann");
+  const { time } = site.group;
+  await revoke("ann");
+  await pass(28_000);
+  const waiting = site.send(TWO, "ann", "GET /events?after=latest&wait=25");
+  await pass(20_000);
+  await write(ONE, "root");
+  expect((await time.outcome(waiting, 30_000)).status).toBe(401);
+});
+
+test("a request whose body arrives slowly writes nothing once its token is revoked", async () => {
+  await create("ann");
+  const { readable: body, writable } = new TransformStream();
+  const sending = site.fetch(TWO, "ann", "/events", { method: "POST", body, duplex: "half" } as RequestInit);
+  await pass(1_000);
+  await revoke("ann");
+  await pass(BOUND_MS);
+  void new Response(JSON.stringify(EVENT)).body?.pipeTo(writable);
+  expect((await site.group.time.outcome(sending)).status).toBe(401);
+});
+
+test("the leader closes the socket of a token that is revoked or expires, and opens no new one", async () => {
+  const { time } = site.group;
+  const open = (name: string) =>
+    time.outcome(
+      site.fetch(TWO, name, `/api/v1/workers/${name}/hints?boot_id=b`, { headers: { upgrade: "websocket" } }),
+    );
+  const sockets = new Map<string, ServerSocket>();
+  for (const name of ["gpu", "cpu", "kept"]) {
+    await create(name, "prover");
+    const worker = { worker_id: name, boot_id: "b", max_concurrent_tasks: 1, circuits: [] };
+    expect(await statusOf(TWO, name, "POST /api/v1/workers", worker)).toBe(201);
+    sockets.set(name, ((await open(name)) as unknown as { webSocket: ServerSocket }).webSocket);
+  }
+  const stillOpen = () => [...sockets].flatMap(([name, { readyState }]) => (readyState === 1 ? name : []));
+  await revoke("gpu");
+  expect(stillOpen()).toEqual(["cpu", "kept"]);
+  expect((await open("gpu")).status).toBe(401);
+  await create("cpu", "prover", { overlap_ms: 120_000 }, "next");
+  await pass(119_000);
+  expect(stillOpen()).toEqual(["cpu", "kept"]);
+  await pass(5_000);
+  expect(stillOpen()).toEqual(["kept"]);
+});
+
+test("a revoked operator creates no successor at a router that has not heard of it", async () => {
+  await create("ann", "operator");
+  expect(await write(TWO, "ann")).toBe(200);
+  expect(await write(THREE, "ann")).toBe(200);
+  await revoke("ann");
+  const heir = { sha256: hashOf("heir"), role: "operator" };
+  expect(await statusOf(TWO, "ann", "PUT /api/v1/tokens/heir", heir)).toBe(401);
+  expect(await write(ONE, "heir")).toBe(401);
+});
+
+test("a revoked operator imports no successor", async () => {
+  await create("heir", "operator");
+  const { text } = (await site.ask(ONE, "root", "GET /api/v1/cluster/export")).body;
+  await site.foundAnew();
+  for (const host of NAMES) site.restartRouter(host);
+  await create("ann", "operator");
+  const [first, ...rest] = String(text).split("\n");
+  const { export_id } = JSON.parse(first ?? "");
+  const { readable: body, writable } = new TransformStream();
+  const writer = writable.getWriter();
+  const send = (lines: string) => void writer.write(new TextEncoder().encode(`${lines}\n`));
+  const importing = site.fetch(TWO, "ann", `/api/v1/cluster/import?export_id=${export_id}`, {
+    method: "POST",
+    body,
+    duplex: "half",
+  } as RequestInit);
+  // The router has made sure of the rules with an earlier token, so no write of this request tells it of the revocation.
+  const filler = rest[0]?.replace(hashOf("heir"), hashOf("filler"));
+  send([first, ...Array.from({ length: 256 }, () => filler)].join("\n"));
+  await pass(1_000);
+  await revoke("ann");
+  send(rest[0] ?? "");
+  void writer.close();
+  expect((await site.group.time.outcome(importing)).status).toBe(401);
+  expect(await write(ONE, "heir")).toBe(401);
+});
+
+test("a router that outlives its cluster takes the tokens of the new one", async () => {
+  await create("ann");
+  await create("ben");
+  expect(await write(TWO, "ann")).toBe(200);
+  await site.foundAnew();
+  await create("cy");
+  expect(await write(TWO, "cy")).toBe(200);
+  expect(await write(TWO, "ann")).toBe(401);
+});
+
+test("bad requests are refused with their reason, and change nothing", async () => {
+  const sha256 = hashOf("x");
+  for (const [name, body, reason] of [
+    ["a%20b", { sha256, role: "viewer" }, "letters"],
+    ["a", { sha256: "secret", role: "viewer" }, "hex digits"],
+    ["a", { sha256, role: "admin" }, "must be one of"],
+    ["a", { sha256, role: "prover", circuit: ["x"] }, "circuit"],
+    ["a", { sha256, role: "prover", circuits: [] }, "circuits"],
+    ["a", { sha256 }, "needs a role"],
+  ] as const) {
+    const answer = await site.ask(ONE, "root", `PUT /api/v1/tokens/${name}`, body);
+    expect([answer.status, answer.body.detail]).toEqual([400, expect.stringContaining(reason)]);
+  }
+  expect(await write(ONE, "x")).toBe(401);
+});

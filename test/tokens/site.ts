@@ -1,0 +1,153 @@
+/** Three hosts in virtual time, each with a real replica and a real router. Links can be cut, and hosts switched off. */
+import { createHash } from "node:crypto";
+import { type RouterOptions, route } from "../../src/router/router.ts";
+import "../failover/sockets.ts";
+import { Group, NAMES } from "../replica/harness.ts";
+import { entryOf } from "../support/tokens.ts";
+
+type Transport = ReturnType<RouterOptions["transport"]>;
+
+export const hashOf = (secret: string): string => createHash("sha256").update(secret).digest("hex");
+/** The secret of each is its name. */
+export const VARIABLE = [
+  entryOf("root", "operator"),
+  entryOf("alone", "submitter"),
+  entryOf("moved", "submitter"),
+  entryOf("limited", "submitter", ["merkle"]),
+];
+export const EVENT = { event: { Critical: { Noted: {} } } };
+const FOR_GOOD_MS = 1e9;
+let routers = 0;
+
+export interface Answer {
+  readonly status: number;
+  readonly body: Record<string, unknown>;
+}
+
+export class Site {
+  readonly group: Group;
+  /** The calls of the routers to replicas. */
+  readonly calls: { readonly to: string; readonly path: string; readonly text: string }[] = [];
+  /** Whether the router of a host cannot call a replica, although the hosts' replicas reach each other. */
+  blocks: (router: string, replica: string) => boolean = () => false;
+  readonly #isolated = new Set<string>();
+  readonly #off = new Set<string>();
+  readonly #routers = new Map<string, Record<string, unknown>>();
+
+  private constructor(group: Group) {
+    this.group = group;
+    const { platform } = group;
+    platform.fate = ({ from, to }) =>
+      this.links(from.name, to) ? "arrives" : this.#off.has(to) ? "lost" : "kept";
+    platform.latencyOfAnswer = (call) => (this.links(call.from.name, call.to) ? 1 : FOR_GOOD_MS);
+  }
+
+  static async start(seed = 1, variables: Record<string, string> = {}): Promise<Site> {
+    return new Site(await Group.founded({ seed, variables: { PROFILE: "cloudflare", ...variables } }));
+  }
+
+  links(one: string, other: string): boolean {
+    if (this.#off.has(one) || this.#off.has(other)) return false;
+    return one === other || !(this.#isolated.has(one) || this.#isolated.has(other));
+  }
+
+  isolate(name: string): void {
+    this.#isolated.add(name);
+  }
+
+  /** The replica loses its memory and what it has not flushed, and the router its copy of the tokens. */
+  crash(name: string): void {
+    const instance = this.group.platform.instance(name);
+    instance.destroy();
+    instance.disk.lose();
+    this.restartRouter(name);
+  }
+
+  restartRouter(name: string): void {
+    this.#routers.delete(name);
+  }
+
+  switchOff(name: string): void {
+    this.crash(name);
+    this.#off.add(name);
+  }
+
+  switchOn(name: string): void {
+    this.#off.delete(name);
+  }
+
+  heal(): void {
+    this.#off.clear();
+    this.#isolated.clear();
+  }
+
+  /** All replicas lose their storage, and found a new cluster. The routers go on. */
+  async foundAnew(): Promise<void> {
+    this.heal();
+    for (const name of NAMES) this.group.platform.wipe(name);
+    Object.assign(this.group.seen, { term: 0, leader: undefined, commit: 0 });
+    for (const name of NAMES)
+      await this.group.time.outcome(this.group.call(name, "/observe", { what: "leadership" }));
+    await this.group.time.until("a new leader", 30_000, () => this.group.seen.commit > 0);
+  }
+
+  fetch(host: string, secret: string, path: string, init: RequestInit = {}): Promise<Response> {
+    // The routers of one process share what they know by the cluster's id, so each gets an id of its own.
+    const env = this.#routers.get(host) ?? {
+      PROFILE: "cloudflare",
+      CLUSTER_ID: `router-${++routers}`,
+      TROIKA_TOKENS: JSON.stringify(VARIABLE),
+    };
+    this.#routers.set(host, env);
+    const headers = { ...init.headers, authorization: `Bearer ${secret}` };
+    const request = new Request(`https://troika.example${path}`, { ...init, headers });
+    return route(request, {
+      env,
+      pages: { viewer: "", dashboard: {} },
+      transport: () => this.#transport(host),
+    });
+  }
+
+  /** @param request method and path */
+  async send(host: string, secret: string, request: string, body?: unknown): Promise<Answer> {
+    const [method = "", path = ""] = request.split(" ");
+    const sent = body === undefined ? {} : { body: typeof body === "string" ? body : JSON.stringify(body) };
+    const response = await this.fetch(host, secret, path, { method, ...sent });
+    const text = await response.text();
+    return {
+      status: response.status,
+      body:
+        response.headers.get("content-type")?.includes("ndjson") || !text.startsWith("{")
+          ? { text }
+          : JSON.parse(text),
+    };
+  }
+
+  /** Lets time pass until the request is answered. */
+  ask(...request: Parameters<Site["send"]>): Promise<Answer> {
+    return this.group.time.outcome(this.send(...request), 60_000);
+  }
+
+  #transport(host: string): Transport {
+    const { platform, time } = this.group;
+    const travel = (to: string) =>
+      new Promise<void>((resolve, reject) =>
+        time.arrive(1, "network", () => {
+          if (this.links(host, to) && !this.blocks(host, to)) resolve();
+          else if (this.#off.has(to)) reject(new Error(`${to} refuses the connection`));
+        }),
+      );
+    const call = async <Value>(to: string, path: string, text: string, run: () => Promise<Value>) => {
+      this.calls.push({ to, path, text });
+      await travel(to);
+      const value = await run();
+      await travel(to);
+      return value;
+    };
+    return {
+      ask: (to, path, text) => call(to, path, text, () => platform.ask(to, path, text)) as never,
+      stream: (to, path, text) => call(to, path, text, () => platform.fetch(to, path, text)),
+      open: (to, path) => call(to, path, "", () => platform.fetch(to, path, "")),
+    };
+  }
+}
