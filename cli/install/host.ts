@@ -5,7 +5,8 @@ import { chmodSync, mkdirSync, rmSync, statSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { writePrivate } from "../../process/files/private-folder.ts";
 import { VERSION } from "../../src/config/version.ts";
-import { clientUrls } from "../host-settings/public-names.ts";
+import { remindOfFinalizing } from "../cluster/finalize-reminder.ts";
+import { clientUrls, localUrl } from "../host-settings/public-names.ts";
 import { initHosts } from "../hosts/init.ts";
 import { jsonText, updateRecord } from "../hosts/record.ts";
 import { type Paths, pathsIn } from "../system/paths.ts";
@@ -18,6 +19,7 @@ import { ensureUser, type Machine, perform, provideNode, type Step } from "./mac
 import { realPath } from "./mounts.ts";
 import { ensureToken, writeAddress } from "./own-tokens.ts";
 import { type InstallOptions, type NewCluster, type Plan, planInstallation, type Restore } from "./plan.ts";
+import { probe } from "./probe.ts";
 import { importBackup } from "./restore.ts";
 import { isHandWritten } from "./systemd.ts";
 
@@ -158,6 +160,8 @@ async function printNextSteps(paths: Paths, { source, restore }: Plan): Promise<
     print(
       "This is one of several hosts. Before you stop another one, check the whole cluster: troika cluster --check",
     );
+  const health = probe(`${localUrl(host.settings)}/replicas/${host.settings.replica}/health`);
+  await remindOfFinalizing(health.then(({ body }) => JSON.parse(body)));
 }
 
 export async function installHost(machine: Machine, options: InstallOptions): Promise<void> {
