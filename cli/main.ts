@@ -1,14 +1,21 @@
 /** Runs the command line. Expected errors are shown without a stack trace. */
 
+import { getDefaultAutoSelectFamilyAttemptTimeout, setDefaultAutoSelectFamilyAttemptTimeout } from "node:net";
 import manifest from "../package.json" with { type: "json" };
 import { INSTALLATION } from "../process/installation.ts";
 import { Problem, UsageProblem } from "../process/problem.ts";
+import { DISTANT_CONNECTION } from "../src/client/node-fetch.ts";
 import { printable } from "../src/telemetry/printable.ts";
 import { createPoolProgram, createProgram, run, usageOf } from "./program.ts";
 
 // npm runs a script in the root of the clone, but files are named relative to the directory of the caller.
 const { INIT_CWD } = process.env;
 if (INIT_CWD && process.cwd() === INSTALLATION) process.chdir(INIT_CWD);
+
+// This process is ours, so the setting can also reach downloads, buckets and proxies. A longer one of the user stays.
+setDefaultAutoSelectFamilyAttemptTimeout(
+  Math.max(getDefaultAutoSelectFamilyAttemptTimeout(), DISTANT_CONNECTION.autoSelectFamilyAttemptTimeout),
+);
 
 const is_only_pool = manifest.name === "troika-pool";
 // A manifest that was written for the image of the whole package names the command.

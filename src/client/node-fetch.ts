@@ -1,7 +1,8 @@
 /**
- * Adapts Node's `fetch` in three ways. Node gives up after five minutes without headers, whatever the signal allows, but a part of a file may
+ * Adapts Node's `fetch` in four ways. Node gives up after five minutes without headers, whatever the signal allows, but a part of a file may
  * take longer. With `NODE_USE_ENV_PROXY`, Node would send requests for this machine to the proxy, with their tokens and inputs.
- * And under HTTP/2, which Node 26 speaks, a timeout ends only its stream, so each retry would enter the same dead connection.
+ * Under HTTP/2, which Node 26 speaks, a timeout ends only its stream, so each retry would enter the same dead connection.
+ * And Node gives up on the addresses of a distant server before they can answer.
  */
 import { isLoopback } from "../api/loopback.ts";
 
@@ -19,13 +20,49 @@ const undici = Number.parseInt(process?.versions?.undici ?? "", 10);
 /** Where Node's own undici keeps the dispatcher of the process, with its proxy and authorities. */
 const GLOBAL = Symbol.for(`undici.globalDispatcher.${undici >= 8 ? 2 : 1}`);
 
+/**
+ * Options for a new socket. Node gives each address of a name except the last 250 ms, so it never reaches a distant server whose last
+ * address is of a family that this machine lacks. Two seconds also allow for a lost first packet.
+ */
+export const DISTANT_CONNECTION = { autoSelectFamilyAttemptTimeout: 2_000 } as const;
+
 const usual = (): Dispatcher => Reflect.get(globalThis, GLOBAL);
+
+/** A field that undici keeps under a symbol of its own. */
+function fieldOf(dispatcher: Dispatcher | undefined, name: string): unknown {
+  const fields = Object(dispatcher);
+  const key = Object.getOwnPropertySymbols(fields).find(({ description }) => description === name);
+  return key && fields[key];
+}
 
 /** Node exports no dispatcher. The one that follows the proxy variables keeps another for the hosts of `NO_PROXY`. */
 function direct(): Dispatcher | undefined {
-  const agent = Object(usual());
-  const key = Object.getOwnPropertySymbols(agent).find(({ description }) => description === "no proxy agent");
-  return key && agent[key];
+  return fieldOf(usual(), "no proxy agent") as Dispatcher | undefined;
+}
+
+/** Whether this is an agent as Node makes it, without the user's options, factory or interceptors. */
+function isDefaultAgent(dispatcher: Dispatcher): boolean {
+  const options = fieldOf(dispatcher, "options");
+  return (
+    dispatcher.constructor?.name === "Agent" &&
+    dispatcher.dispatch === Object.getPrototypeOf(dispatcher).dispatch &&
+    Object(fieldOf(dispatcher, "factory")).name === "defaultFactory" &&
+    options !== undefined &&
+    Object.values(Object(options)).every((value) => value === undefined || value === Number.POSITIVE_INFINITY)
+  );
+}
+
+const replacements = new WeakMap<Dispatcher, Dispatcher>();
+
+/** Replaces Node's default agent by one for distant servers, so that no default of the process must change. The user's own stays. */
+function forDistantServers(dispatcher: Dispatcher): Dispatcher {
+  const known = replacements.get(dispatcher);
+  if (known !== undefined) return known;
+  const replacement: Dispatcher = isDefaultAgent(dispatcher)
+    ? Reflect.construct(dispatcher.constructor, [{ connect: DISTANT_CONNECTION }])
+    : dispatcher;
+  replacements.set(dispatcher, replacement);
+  return replacement;
 }
 
 /** Options for `fetch` or `WebSocket`. Outside Node, there are none. */
@@ -33,7 +70,7 @@ export function nodeOptions(url: string): object {
   if (!(undici > 0)) return {};
   const dispatch: Dispatcher["dispatch"] = (options, handler) => {
     const dispatcher = (isLoopback(new URL(url).hostname) && direct()) || usual();
-    return dispatcher.dispatch({ ...options, headersTimeout: 0, allowH2: false }, handler);
+    return forDistantServers(dispatcher).dispatch({ ...options, headersTimeout: 0, allowH2: false }, handler);
   };
   // Mocks of undici need the body in another form, and say so with this field.
   return { dispatcher: { dispatch, isMockActive: Object(usual()).isMockActive } };

@@ -4,6 +4,7 @@ import * as http from "node:http";
 import * as https from "node:https";
 import { AwsV4Signer } from "aws4fetch";
 import { isTransientStatus, retryAfterMs } from "../../src/client/backoff.ts";
+import { DISTANT_CONNECTION } from "../../src/client/node-fetch.ts";
 import { type DownloadRules, type Route, routeTo } from "./hosts.ts";
 import { ArtifactProblem } from "./problem.ts";
 import { tunnelTo } from "./proxy.ts";
@@ -85,7 +86,7 @@ async function get(url: URL, from: number, route: Route, signal: AbortSignal): P
   // The global agent is never used, because with NODE_USE_ENV_PROXY it would bypass `lookup`.
   const connection = tunnel
     ? { createConnection: () => tunnel }
-    : { agent: false, ...(lookup && { lookup }) };
+    : { agent: false, ...DISTANT_CONNECTION, ...(lookup && { lookup }) };
   return new Promise((resolve, reject) => {
     const request = get(url, { headers, signal, timeout: IDLE_MS, ...connection });
     request.setTimeout(IDLE_MS, () => request.destroy(new Error(`no data for ${IDLE_MS / 1_000} s`)));

@@ -48,10 +48,11 @@ for (const [network, prefix] of [
   ["224.0.0.0", 3],
 ] as const) {
   reserved.addSubnet(network, prefix, "ipv4");
+  // NAT64 leads to the IPv4 address in the last 32 bits (RFC 6052). Under the local prefix below, their place is unknown.
+  reserved.addSubnet(`64:ff9b::${network}`, 96 + prefix, "ipv6");
 }
 for (const [network, prefix] of [
   ["::", 96],
-  ["64:ff9b::", 96],
   ["64:ff9b:1::", 48],
   ["2002::", 16],
   ["fc00::", 7],

@@ -6,6 +6,7 @@ import { unescape as decoded } from "node:querystring";
 import { connect } from "node:tls";
 import { UsageProblem } from "../../process/problem.ts";
 import { isTransientStatus } from "../../src/client/backoff.ts";
+import { DISTANT_CONNECTION } from "../../src/client/node-fetch.ts";
 import { ArtifactProblem } from "./problem.ts";
 
 export interface ProxySettings {
@@ -76,6 +77,7 @@ export async function tunnelTo(url: URL, { proxy, lookup, signal, timeout }: Tun
     signal,
     timeout,
     agent: false,
+    ...DISTANT_CONNECTION,
     servername: serverName(proxy),
   };
   return new Promise((resolve, reject) => {

@@ -30,6 +30,11 @@ test.each([
   "::ffff:10.0.0.1",
   "::ffff:a00:1",
   "64:ff9b::a00:1",
+  "64:ff9b::127.0.0.1",
+  "64:ff9b::a9fe:a9fe",
+  "64:ff9b::ac1f:ffff",
+  "64:ff9b::",
+  "64:ff9b:1::101:101",
   "fd00::1",
   "fe80::1",
   "ff02::1",
@@ -41,6 +46,14 @@ test.each([
 test.each(["1.1.1.1", "172.32.0.1", "2606:4700::1111", "::ffff:1.1.1.1"])("%s is public", (address) => {
   expect(isPublicAddress(address)).toBe(true);
 });
+
+test.each(["64:ff9b::101:101", "64:ff9b::1.1.1.1", "0064:FF9B:0:0:0:0:ac20:1"])(
+  "behind NAT64, %s is public like the IPv4 address inside",
+  (address) => {
+    expect(isPublicAddress(address)).toBe(true);
+    expect(() => route(`https://[${address}]/a`)).not.toThrow();
+  },
+);
 
 test("private addresses are refused, however they are written, unless the operator names the host", () => {
   for (const url of ["https://10.0.0.5/a", "https://0xa000005/a", "https://[fd00::1]/a"]) {

@@ -1,0 +1,116 @@
+/**
+ * A machine with only IPv4 is far from a server whose name has both kinds of addresses. The machine is a network namespace, in which
+ * the first packet of each connection is dropped, so that connecting takes a second.
+ */
+import { execFile, execFileSync, spawn } from "node:child_process";
+import { once } from "node:events";
+import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { connect, createServer } from "node:net";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { promisify } from "node:util";
+import { afterAll, beforeAll, describe, expect, test } from "vitest";
+import { startCluster, type TestCluster } from "../../testing/index.ts";
+import { endsWithUs } from "../support/children.ts";
+import { createLinks, linksMissing } from "../support/links.ts";
+import { startDriver } from "./driver.ts";
+import { ALL, BUILD_MS, buildDrivers, type Commands, hasToolchains, inCheckout } from "./programs.ts";
+
+const SERVER = "http://localhost:8787";
+/** The namespace has no route to the second address. */
+const HOSTS = "127.0.0.1 localhost\n2001:db8::1 localhost\n";
+const DROP_FIRST_SYN = `table ip slow {
+  set seen { type inet_service; flags dynamic; };
+  chain input { type filter hook input priority 0; tcp flags == syn tcp sport != @seen add @seen { tcp sport } drop; };
+}`;
+const RELAY = `net.createServer((near) => {
+  const far = net.connect(process.argv[1]);
+  stream.pipeline(near, far, near, () => {});
+}).listen(8787, "127.0.0.1", () => console.log("listening"))`;
+
+describe.skipIf(!hasToolchains || linksMissing() !== undefined)(
+  "over a link on which connecting takes a second",
+  () => {
+    const cleanUps: (() => unknown)[] = [];
+    let cluster: TestCluster;
+    let commands: Commands;
+    let distant: (command: readonly string[]) => readonly string[];
+
+    beforeAll(async () => {
+      const folder = mkdtempSync(join(tmpdir(), "troika-distant-"));
+      cleanUps.push(() => rmSync(folder, { recursive: true }));
+      [cluster, commands] = await Promise.all([startCluster(), buildDrivers(folder)]);
+      cleanUps.push(() => cluster.close());
+      const [socket, hosts] = [join(folder, "relay"), join(folder, "hosts")];
+      writeFileSync(hosts, HOSTS);
+      const links = createLinks(["machine"]);
+      cleanUps.push(() => links.close());
+      const withHosts = [
+        "unshare",
+        "--mount",
+        "sh",
+        "-c",
+        'mount --bind "$0" /etc/hosts && exec "$@"',
+        hosts,
+      ];
+      distant = (command) => links.inside("machine", [...withHosts, ...command]);
+      execFileSync("nsenter", links.inside("machine", ["nft", DROP_FIRST_SYN]).slice(1));
+
+      const { hostname, port } = new URL(cluster.url);
+      const outside = createServer((near) => {
+        const far = connect(Number(port), hostname).on("error", () => near.destroy());
+        near
+          .on("error", () => far.destroy())
+          .pipe(far)
+          .pipe(near);
+      }).listen(socket);
+      cleanUps.push(() => outside.close());
+      const relay = links.inside("machine", [process.execPath, "--eval", RELAY, socket]);
+      const inside = endsWithUs(spawn("nsenter", relay.slice(1)));
+      cleanUps.push(() => inside.kill());
+      await once(inside.stdout, "data");
+    }, BUILD_MS);
+
+    afterAll(async () => {
+      for (const cleanUp of cleanUps.reverse()) await cleanUp();
+    });
+
+    async function node(...args: readonly string[]): Promise<string> {
+      const [program = "", ...rest] = distant([process.execPath, ...args]);
+      return (await promisify(execFile)(program, rest, { timeout: 30_000 })).stdout;
+    }
+    const evaluate = (code: string) => node("--input-type=module", "--eval", code);
+
+    test("Node's own fetch does not connect, and the client leaves that default alone", async () => {
+      const outcome = await evaluate(`
+      const { createClient } = await import(${JSON.stringify(inCheckout("src/client/index.ts"))});
+      await createClient({ url: "${SERVER}", retry_for_ms: 0 }).tasks.submitMerkle({ leaves: ["0x01"] });
+      console.log(await fetch("${SERVER}/livez").then(() => "connected", ({ cause }) => cause.code));`);
+      expect(outcome).toBe("ETIMEDOUT\n");
+    });
+
+    test.concurrent.for(ALL)("the client for %s connects", async (language, { onTestFinished, expect }) => {
+      const driver = startDriver(distant(commands[language]), { TROIKA_URL: SERVER }, 1);
+      onTestFinished(driver.stop);
+      expect(await driver.run({ do: "list", filter: { status: "failed" } })).toEqual([]);
+    });
+
+    test("the command line connects, also where it does not use the client", async () => {
+      const main = inCheckout("cli/main.ts");
+      expect(await node(main, "cluster", "--url", SERVER)).toMatch(/^healthy/);
+      const afterMain = `process.argv = ["node", "troika", "--version"];
+      process.on("beforeExit", async () => process.exit(console.log((await fetch("${SERVER}/livez")).status)));
+      await import(${JSON.stringify(main)});`;
+      expect(await evaluate(afterMain)).toMatch(/200\n$/);
+    });
+
+    test("a pool that runs as a library downloads", async () => {
+      const body = await evaluate(`
+      const { download } = await import(${JSON.stringify(inCheckout("worker-sim/artifacts/download.ts"))});
+      const options = { rules: { hosts: {}, loopback: true }, signal: AbortSignal.timeout(20_000) };
+      const { chunks } = await download("${SERVER}/livez", 0, options);
+      for await (const chunk of chunks) process.stdout.write(chunk);`);
+      expect(JSON.parse(body)).toMatchObject({ status: "alive" });
+    });
+  },
+);
