@@ -37,6 +37,11 @@ const TRIALS: Readonly<Record<string, Trial>> = {
     about: "kills, freezes, disconnects and replaces the leader's host, 50 times each",
     run: ["bench/faults.ts", "--hosts", "--rounds", "50"],
   },
+  "slow-links": {
+    about: `sends large tasks and snapshots between three hosts over delayed and throttled links: [CASE…] [--released NAME,…] [--queue-ms 100].
+      It needs root, vde-switch and vde-wirefilter`,
+    run: ["test/hosts/slow-links.ts"],
+  },
   "host-upgrade": { about: "upgrades three hosts in turn", run: ["bench/upgrade.ts"] },
   install: {
     about: `installs, reboots, restores, upgrades and rolls back servers and pools under systemd, in containers: [--only STORY] [--cache FOLDER].

@@ -4,6 +4,7 @@
  * must therefore be safe to repeat, by its own id or by an idempotency key.
  */
 import { isLoopback } from "../api/loopback.ts";
+import { transferMs } from "../api/transfer-time.ts";
 import { contentOf, type Expected, errorFrom, isExpected, NO_CONTENT, startOf } from "./answers.ts";
 import { backoff } from "./backoff.ts";
 import { checkHeaders, encodeBody, notSent } from "./encode.ts";
@@ -85,8 +86,8 @@ function fetchOf({ binding, fetch: own }: ClientOptions): typeof fetch {
 }
 
 /** How long an attempt that begins now waits for its answer. */
-function patienceOf({ wait_ms = 0, timeout }: Call): number {
-  const usual_ms = wait_ms + ANSWER_MS;
+function patienceOf({ wait_ms = 0, timeout }: Call, { body }: Prepared): number {
+  const usual_ms = wait_ms + ANSWER_MS + (typeof body === "string" ? transferMs(body.length) : 0);
   return timeout ? Math.min(usual_ms, Math.max(0, timeout.at - Date.now()) + timeout.grace_ms) : usual_ms;
 }
 
@@ -190,7 +191,7 @@ export function createChannel(options: ClientOptions): Channel {
     // A streamed part has a limit on the time without progress instead.
     const is_watched = call.part !== undefined && isNodeFetch(send);
     const own = new AbortController();
-    const timeout_ms = patienceOf(call);
+    const timeout_ms = patienceOf(call, request);
     const giveUp = (): void => {
       if (call.timeout !== undefined && Date.now() >= call.timeout.at) overdue.add(call);
       own.abort(new Error(`no answer within ${timeout_ms} ms`));

@@ -136,6 +136,8 @@ type Knobs = Pick<
   | "log_tail_entries"
 >;
 
+export const GEO_STICKINESS_MS = 1_500;
+
 const balanced: Knobs = {
   heartbeat_ms: 75,
   leader_stickiness_ms: 300,
@@ -177,7 +179,7 @@ const knobsOf: Readonly<Record<Profile, Knobs>> = {
   geo: {
     ...balanced,
     heartbeat_ms: 300,
-    leader_stickiness_ms: 1_500,
+    leader_stickiness_ms: GEO_STICKINESS_MS,
     election_ms: [1_500, 3_000],
     partition_detection_ms: 5_000,
     recovery_retry_ms: 1_000,

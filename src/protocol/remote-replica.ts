@@ -49,14 +49,23 @@ export class RemoteReplica implements ReplicaStub {
     this.#headers = { [SENDER_HEADER]: own, [KEY_HEADER]: key, [ADDRESSEE_HEADER]: name };
   }
 
-  async ask(path: string, text: string, request_id?: string): Promise<string> {
+  /** @param arriving is told the length of the answer when its first bytes are here */
+  async ask(
+    path: string,
+    text: string,
+    request_id?: string,
+    arriving?: (bytes: number) => void,
+  ): Promise<string> {
     const response = await this.fetch(`${this.#address}${ASK_PREFIX}${path}`, {
       method: "POST",
       body: text,
       headers: request_id === undefined ? {} : { "x-request-id": request_id },
       signal: AbortSignal.timeout(ASK_MS_MAX),
     });
-    if (response.ok) return response.text();
+    if (response.ok) {
+      arriving?.(Number(response.headers.get("content-length")));
+      return response.text();
+    }
     await response.body?.cancel();
     throw new Error(`it answers ${response.status}`);
   }

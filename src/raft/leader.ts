@@ -38,6 +38,7 @@ interface LeaderContext<Command> {
   readonly peerTimeout: () => Millis;
   readonly limits: Limits;
   readonly mayLag: (peer: ReplicaId) => boolean;
+  readonly isCongested: (peer: ReplicaId) => boolean;
 }
 
 interface Transfer {
@@ -281,7 +282,7 @@ export class Leadership<Command> {
     for (const [id, peer] of this.#tracker.peers) {
       if (this.#mayWait(id, peer, responsive, now)) continue;
       peer.entriesDueAt = undefined;
-      const appended = this.#sendAppends(id, peer, now, send);
+      const appended = !this.#context.isCongested(id) && this.#sendAppends(id, peer, now, send);
       if (!appended && this.#needsHeartbeat(id, peer, now)) this.#sendHeartbeat(id, peer, now, send);
       if (peer.next > log.last.index && peer.isResponsive(now, this.#lagMax)) responsive.add(id);
     }

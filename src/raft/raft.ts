@@ -156,6 +156,11 @@ export interface RaftOptions<Command> {
    */
   readonly mayLag?: (peer: ReplicaId) => boolean;
   /**
+   * Whether the host is still transferring large appends to this follower. The follower then gets only heartbeats, because further
+   * appends would overtake or repeat those. The host must end this state in bounded time. By default no link is congested.
+   */
+  readonly isCongested?: (peer: ReplicaId) => boolean;
+  /**
    * Start without timers, until the first message or request. For a host that unloads idle replicas and
    * creates the core again when an event arrives.
    */

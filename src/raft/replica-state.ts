@@ -238,10 +238,21 @@ export class ReplicaState<Command> {
 
   becomeLeader(): void {
     const { id, term, log, configurations, now } = this;
-    const { timing, limits, mayLag = () => false } = this.options;
+    const { timing, limits, mayLag = () => false, isCongested = () => false } = this.options;
     const snapshot = () => this.snapshot;
     const peerTimeout = () => timing.leaderStickiness + this.slack;
-    const context = { id, term, log, configurations, snapshot, timing, peerTimeout, limits, mayLag };
+    const context = {
+      id,
+      term,
+      log,
+      configurations,
+      snapshot,
+      timing,
+      peerTimeout,
+      limits,
+      mayLag,
+      isCongested,
+    };
     this.#leaderlessTerms = 0;
     this.role = { type: "leader", leadership: new Leadership<Command>(context, now) };
     this.leader = id;

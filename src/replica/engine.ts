@@ -40,6 +40,7 @@ import { MovedMembers } from "./membership/moved-members.ts";
 import { StateAgreement } from "./membership/state-agreement.ts";
 import { HAS_GROWN } from "./membership/unshared-files.ts";
 import { Peers, type PeersOptions } from "./peers/peers.ts";
+import { RoundTrips } from "./peers/round-trips.ts";
 import { ReadyLoop } from "./ready-loop.ts";
 import { Checkpoints } from "./snapshot/checkpoints.ts";
 import { SnapshotReceiver } from "./snapshot/snapshot-receiver.ts";
@@ -90,6 +91,7 @@ export class Engine {
   readonly members: Members;
   readonly moved: MovedMembers;
   readonly linkCheck: LinkCheck;
+  readonly roundTrips: RoundTrips;
   readonly membership: Membership;
   readonly agreement: StateAgreement;
   readonly checkpoints: Checkpoints;
@@ -133,7 +135,8 @@ export class Engine {
     this.moved = this.#createMovedMembers();
     this.peers = this.#createPeers();
     const heartbeatInterval = (): number => this.peers.heartbeat_ms;
-    const raft = startCore({ id, store, founded, configuration, now: now(), heartbeatInterval });
+    const isCongested = (peer: string): boolean => this.peers.isCongested(peer);
+    const raft = startCore({ id, store, founded, configuration, now: now(), heartbeatInterval, isCongested });
     this.raft = raft;
 
     // The order matters: a part can take as an argument only parts that already exist. To use a later one, it gets a callback.
@@ -154,6 +157,7 @@ export class Engine {
     this.readIndex = this.#createReadIndex();
     this.quiescence = this.#createQuiescence();
     this.members = this.#createMembers();
+    this.roundTrips = new RoundTrips({ id, leader_stickiness_ms, now, log });
     this.linkCheck = this.#createLinkCheck();
     this.membership = this.#createMembership();
     this.agreement = this.#createAgreement();
@@ -589,6 +593,7 @@ export class Engine {
     return new LinkCheck({
       id,
       onHost,
+      roundTrips: this.roundTrips,
       moved: this.moved,
       raft,
       store,

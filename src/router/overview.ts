@@ -117,7 +117,21 @@ function groupOf(reported: readonly Reported[], configured: number, separate: bo
 
 /** Only the replica of a host knows its certificate, its tokens and its backup job. */
 export function hostWarnings(reported: readonly Reported[]): readonly string[] {
-  return [...tokenWarnings(reported), ...certificateWarnings(reported), ...backupWarnings(reported)];
+  return [
+    ...tokenWarnings(reported),
+    ...certificateWarnings(reported),
+    ...backupWarnings(reported),
+    ...distanceWarnings(reported),
+  ];
+}
+
+/** The longest round trip decides the profile. */
+function distanceWarnings(reported: readonly Reported[]): readonly string[] {
+  return reported
+    .flatMap(({ seen }) => (seen.ok ? (seen.value.distance ?? []) : []))
+    .sort((one, other) => other.round_trip_ms - one.round_trip_ms)
+    .slice(0, 1)
+    .map(({ warning }) => warning);
 }
 
 /** No host can know which list is the newest, so the warning only groups the hosts that agree. */

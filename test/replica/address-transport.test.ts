@@ -3,10 +3,14 @@ import { expect, test } from "vitest";
 import { encode } from "../../src/protocol/json-text.ts";
 import { RemoteReplica } from "../../src/protocol/remote-replica.ts";
 import { AddressTransport } from "../../src/replica/peers/address-transport.ts";
+import { ORDER_HEADER } from "../../src/replica/peers/arrival-order.ts";
 import { NoConnection } from "../../src/replica/peers/failures.ts";
 import { respond } from "../../src/replica/peers/transport.ts";
 
-function transportTo(address: string, answer: (url: string) => Promise<Response>): AddressTransport {
+function transportTo(
+  address: string,
+  answer: (url: string, init: RequestInit) => Promise<Response>,
+): AddressTransport {
   const hosts = { own: "coordinator-1", keyOf: () => "5".repeat(64) };
   const access = { network: { fetch: answer }, hosts };
   return new AddressTransport((name) => new RemoteReplica(access, name, address));
@@ -30,4 +34,15 @@ test.each([
   const error = await call.catch((thrown: unknown) => thrown);
   expect(error).toBeInstanceOf(Error);
   expect(error instanceof NoConnection).toBe(isGone);
+});
+
+test("a call that may overtake has no number, so that it neither waits nor leaves a gap", async () => {
+  const numbers: (string | undefined)[] = [];
+  const transport = transportTo("https://peer", async (_, { headers }) => {
+    numbers.push(new Headers(headers).get(ORDER_HEADER)?.split(".").at(-1));
+    return new Response("{}");
+  });
+  for (const mayOvertake of [false, true, false])
+    await transport.ask("coordinator-2", "/peer/hello", encode({}), 1_000, undefined, mayOvertake);
+  expect(numbers).toEqual(["0", undefined, "1"]);
 });

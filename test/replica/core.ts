@@ -19,6 +19,7 @@ export function startedCore(): { readonly raft: Raft<Command>; readonly store: S
       configuration,
       now: 0,
       heartbeatInterval: () => configuration.heartbeat_ms,
+      isCongested: () => false,
     }),
     store,
   };

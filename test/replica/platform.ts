@@ -295,6 +295,8 @@ export class Instance {
 
 /** A call from one object to another. */
 export class Call {
+  /** Aborted when the caller has given up. */
+  signal: AbortSignal | undefined;
   readonly from: Instance;
   readonly to: string;
   readonly path: string;
@@ -558,6 +560,7 @@ export class Platform {
         throw depthError();
       }
       const call = new Call(this, from, to, path, text, () => receive(depth));
+      call.signal = signal;
       this.watch(call);
       try {
         await from.flushed;

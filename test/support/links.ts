@@ -2,8 +2,12 @@
  * A network namespace for each host, with a link to one switch. The link can be cut: then all packets are lost in both directions,
  * and no connection is told. Needs Linux, root and iproute2. The machine's own network does not change.
  */
-import { execFileSync } from "node:child_process";
-import { undoneWithUs } from "./children.ts";
+import { type ChildProcess, execFileSync, spawn } from "node:child_process";
+import { existsSync, mkdtempSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { setTimeout as sleep } from "node:timers/promises";
+import { directoryEndsWithUs, endsWithUs, undoneWithUs } from "./children.ts";
 
 const NETWORK = "10.99.0";
 
@@ -15,6 +19,10 @@ export interface Links {
   inside(host: string, command: readonly string[]): readonly string[];
   cut(host: string): void;
   restore(host: string): void;
+  /** Delays all packets, once for these links. It needs Debian's vde-switch and vde-wirefilter. */
+  delay(round_trip_ms: number): Promise<void>;
+  /** Limits what each host sends and receives. A packet that would wait for longer than `queue_ms` is dropped. */
+  throttle(mbit_per_s: number, queue_ms: number): void;
   close(): void;
 }
 
@@ -48,12 +56,45 @@ export function dropPackets(
   execFileSync("nsenter", [`--net=/run/netns/${namespace}`, "nft", `table ip cut { ${chains.join(" ")} }`]);
 }
 
+/** Puts wirefilter between the link of a host and the switch. Unlike netem, it needs no module of the kernel. */
+async function delayLink(
+  hub: string,
+  link: string,
+  nth: number,
+  ms: number,
+  started: ChildProcess[],
+): Promise<void> {
+  const [near, far, bridge] = [`near${nth}`, `far${nth}`, `bridge${nth}`];
+  const sockets = join(directoryEndsWithUs(mkdtempSync(join(tmpdir(), "troika-link-"))), "hub");
+  // Both programs end when their input does.
+  const start = (...command: readonly string[]): void => {
+    const inside = [`--net=/run/netns/${hub}`, ...command];
+    started.push(endsWithUs(spawn("nsenter", inside, { stdio: ["pipe", "ignore", "ignore"] })));
+  };
+  ip("-n", hub, "link", "add", bridge, "up", "type", "bridge");
+  for (const [tap, master] of [
+    [near, bridge],
+    [far, "switch"],
+  ] as const) {
+    ip("-n", hub, "tuntap", "add", tap, "mode", "tap");
+    ip("-n", hub, "link", "set", tap, "master", master, "up");
+  }
+  start("vde_switch", "--hub", "--tap", near, "--sock", sockets);
+  for (const until = Date.now() + 10_000; !existsSync(join(sockets, "ctl")); await sleep(10))
+    if (Date.now() > until)
+      throw new Error("vde_switch does not start: install vde-switch and vde-wirefilter");
+  start("wirefilter", "-v", `${sockets}:tap://${far}`, "-d", String(ms));
+  ip("-n", hub, "link", "set", link, "master", bridge);
+}
+
 export function createLinks(hosts: readonly string[]): Links {
   const prefix = `troika-${process.pid}-${crypto.randomUUID().slice(0, 4)}`;
   const [hub, namespaceOf] = [`${prefix}-switch`, (host: string) => `${prefix}-${host}`];
   const created: string[] = [];
+  const filters: ChildProcess[] = [];
   /** A link exists as long as the namespaces at its ends. */
   const remove = undoneWithUs(() => {
+    for (const filter of filters) filter.kill("SIGKILL");
     for (const name of created.splice(0)) ip("netns", "del", name);
   });
   const create = (name: string) => {
@@ -78,6 +119,18 @@ export function createLinks(hosts: readonly string[]): Links {
     inside: (host, command) => ["nsenter", `--net=/run/netns/${namespaceOf(host)}`, ...command],
     cut: (host) => ip("-n", hub, "link", "set", host, "down"),
     restore: (host) => ip("-n", hub, "link", "set", host, "up"),
+    async delay(round_trip_ms) {
+      // A round trip passes the links of both hosts twice.
+      const delayed = hosts.map((host, at) => delayLink(hub, host, at, round_trip_ms / 4, filters));
+      await Promise.all(delayed);
+    },
+    throttle(mbit_per_s, queue_ms) {
+      const limit = ["root", "tbf", "rate", `${mbit_per_s}mbit`, "burst", "16kb", "latency", `${queue_ms}ms`];
+      for (const host of hosts) {
+        execFileSync("tc", ["-n", namespaceOf(host), "qdisc", "replace", "dev", "uplink", ...limit]);
+        execFileSync("tc", ["-n", hub, "qdisc", "replace", "dev", host, ...limit]);
+      }
+    },
     close: remove,
   };
 }

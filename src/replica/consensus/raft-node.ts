@@ -31,6 +31,7 @@ export function startCore(options: {
   readonly now: number;
   /** At most the configured one. The core asks whenever it needs it. */
   readonly heartbeatInterval: () => number;
+  readonly isCongested: (peer: string) => boolean;
 }): Raft<Command> {
   const { id, store, founded, configuration, now } = options;
   const { checkpoint } = store;
@@ -80,6 +81,7 @@ export function startCore(options: {
     mayLag: (peer) =>
       configuration.log_tail_entries >= LAGGING_TAIL_ENTRIES_MIN &&
       sharesThread(configuration.cluster_id, nameOf(peer)),
+    isCongested: options.isCongested,
     // The platform starts an instance for any event, also for one that must not wake the group.
     startQuiesced: configuration.sleep_after_ms > 0,
   });

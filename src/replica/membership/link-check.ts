@@ -10,12 +10,15 @@ import type { Command } from "../../state-machine/commands.ts";
 import type { LeadershipState } from "../consensus/leadership.ts";
 import type { Quiescence } from "../consensus/quiescence.ts";
 import type { Peers } from "../peers/peers.ts";
+import type { RoundTrips } from "../peers/round-trips.ts";
 import type { Store } from "../storage/store.ts";
 import type { Members } from "./members.ts";
 import type { MovedMembers } from "./moved-members.ts";
 
 /** A replica that answers within this time is only slow. The rest of the router's five seconds is for an election and the write. */
 export const ANSWER_MS = 1_500;
+/** A new connection takes three round trips, so a distant host may never answer a check in time. It is measured with this timeout. */
+const DISTANT_MS = 10_000;
 /** The pause between the checks of a replica on a host, where calls are not billed. */
 const PAUSE_MS = 2_000;
 /** An idle replica on a host writes at every so many checks. If its storage hangs, the process then falls silent, and the others notice. */
@@ -33,6 +36,7 @@ export interface LinkCheckOptions {
   readonly raft: Raft<Command>;
   readonly store: Store;
   readonly peers: Peers;
+  readonly roundTrips: RoundTrips;
   readonly members: Members;
   readonly moved: MovedMembers;
   readonly leadership: LeadershipState;
@@ -46,6 +50,7 @@ export class LinkCheck {
   readonly #options: LinkCheckOptions;
   #timer: ReturnType<typeof setTimeout> | undefined;
   #doubting = false;
+  #isMeasuring = false;
   #closed = false;
   #checks = 0;
   #silent: readonly string[] = [];
@@ -123,19 +128,41 @@ export class LinkCheck {
         event(() => store.setState("checked", { at: now() }));
       await this.#check({ needsLeader: false });
       void this.#options.moved.search(this.#silent);
+      void this.#measureSilent();
       this.#timer = undefined;
       this.#checkLater();
     }, PAUSE_MS);
   }
 
+  /** Tells distant members from silent ones. A member is called twice, because the first call may have to connect. */
+  async #measureSilent(): Promise<void> {
+    const { raft, peers, members, roundTrips } = this.#options;
+    if (this.#isMeasuring || this.#closed) return;
+    this.#isMeasuring = true;
+    const { term, lastLog } = raft.status;
+    const { ids } = members;
+    const measure = async (member: string): Promise<void> => {
+      const call = () => peers.sleepsAt(member, { term, index: lastLog.index }, DISTANT_MS);
+      if ((await call()) === undefined) roundTrips.forget((peer) => peer === member);
+      else await roundTrips.time(member, call);
+    };
+    await Promise.all(this.#silent.map(measure));
+    roundTrips.forget((peer) => !ids.includes(peer));
+    this.#isMeasuring = false;
+  }
+
   /** A replica may sleep on while a majority sleeps at the same entry, because the others cannot commit anything then. */
   async #check({ needsLeader }: { readonly needsLeader: boolean }): Promise<void> {
-    const { id, raft, peers, members, leadership, quiescence, now, log } = this.#options;
+    const { id, onHost, raft, peers, roundTrips, members, leadership, quiescence, now, log } = this.#options;
     const { term, lastLog, quiesced } = raft.status;
     const { leader } = leadership;
     const position = { term, index: lastLog.index };
     const asked = members.ids.filter((member) => member !== id);
-    const answers = await Promise.all(asked.map((member) => peers.sleepsAt(member, position, ANSWER_MS)));
+    const ask = (member: string) => {
+      const call = () => peers.sleepsAt(member, position, ANSWER_MS);
+      return onHost ? roundTrips.time(member, call) : call();
+    };
+    const answers = await Promise.all(asked.map(ask));
     if (this.#closed) return;
     this.#silent = asked.filter((_, at) => answers[at] === undefined);
     // A leader that was merely paused has sent nothing either.

@@ -139,13 +139,19 @@ export class Members {
 
   /** Looks for partitions, as often as the detection period needs. `now` is on the engine's clock. */
   update(now: number): void {
-    const { id, raft, peers, leadership, heartbeat_ms, observe, cutOff } = this.#options;
+    const { id, raft, peers, leadership, heartbeat_ms, partition_detection_ms, observe, cutOff } =
+      this.#options;
     this.#leaderCheck.update();
     if (now - this.#updatedAt < heartbeat_ms) return;
     this.#updatedAt = now;
     const { status } = raft;
     const progress = status.role === "leader" ? status.progress : new Map<string, Progress>();
+    // On a thin line, a large entry takes longer than the detection period. Its wait is no stall of either side.
+    const isReceiving = (member: string): boolean => peers.congested_ms(member) > partition_detection_ms / 2;
     const positions = new Map(Array.from(progress, ([member, { matched }]) => [member, matched]));
+    const receiving = [...positions.keys()].filter(isReceiving);
+    for (const member of receiving) positions.delete(member);
+    if (receiving.length > 0) this.#ownStall.reset();
     this.#stalledMembers.update(now, positions, status.lastLog.index);
     if (status.role === "leader") this.#checkClock();
     this.#ownStall.update(now, new Map([[id, status.applied]]), status.lastLog.index);

@@ -9,7 +9,7 @@ import { Numbering, ORDER_HEADER } from "./arrival-order.ts";
 import type { CallDepth } from "./call-depth.ts";
 import type { PeerCalls } from "./calls.ts";
 import { NoConnection } from "./failures.ts";
-import { type PeerTransport, StubTransport, Timeouts } from "./transport.ts";
+import { type PeerTransport, StubTransport, type Timeout, Timeouts } from "./transport.ts";
 
 interface Link {
   readonly replica: RemoteReplica;
@@ -42,14 +42,14 @@ export function peerTransport(
     return made;
   };
   return {
-    ask(to, path, request, timeout_ms, address) {
+    ask(to, path, request, timeout, address, mayOvertake) {
       let transport: PeerTransport;
       try {
         transport = transportTo(findPlace(to, address));
       } catch (error) {
         return Promise.reject(error);
       }
-      return transport.ask(nameOf(to), path, request, timeout_ms);
+      return transport.ask(nameOf(to), path, request, timeout, undefined, mayOvertake);
     },
   };
 }
@@ -67,13 +67,16 @@ export class AddressTransport implements PeerTransport {
     name: ReplicaName,
     path: Path,
     request: JsonText<PeerCalls[Path]["request"]>,
-    timeout_ms: number,
+    timeout: Timeout,
+    _address?: string,
+    mayOvertake = false,
   ): Promise<JsonText<PeerCalls[Path]["response"]>> {
     const link = this.#links.get(name) ?? { replica: this.#replicaOf(name), numbering: new Numbering() };
     this.#links.set(name, link);
     const controller = new AbortController();
     try {
-      const answer = await this.#timeouts.limit(send(link, path, request, controller.signal), timeout_ms);
+      const call = (order?: string) => send(link.replica, path, request, controller.signal, order);
+      const answer = await this.#timeouts.limit(mayOvertake ? call() : link.numbering.number(call), timeout);
       return answer as JsonText<PeerCalls[Path]["response"]>;
     } catch (error) {
       // Otherwise connections to a silent host would stay open until TCP gives up.
@@ -83,20 +86,19 @@ export class AddressTransport implements PeerTransport {
   }
 }
 
-function send(
-  { replica, numbering }: Link,
+async function send(
+  replica: RemoteReplica,
   path: string,
   body: string,
   signal: AbortSignal,
+  order: string | undefined,
 ): Promise<string> {
-  return numbering.number(async (order) => {
-    const headers = { [ORDER_HEADER]: order };
-    const call = replica.fetch(`https://replica${path}`, { method: "POST", headers, body, signal });
-    const response = await call.catch((error: unknown) => {
-      throw new NoConnection(error instanceof Error ? error.message : String(error));
-    });
-    if (response.ok) return response.text();
-    await response.body?.cancel();
-    throw new Error(`it answers ${response.status}`);
+  const headers: Record<string, string> = order === undefined ? {} : { [ORDER_HEADER]: order };
+  const call = replica.fetch(`https://replica${path}`, { method: "POST", headers, body, signal });
+  const response = await call.catch((error: unknown) => {
+    throw new NoConnection(error instanceof Error ? error.message : String(error));
   });
+  if (response.ok) return response.text();
+  await response.body?.cancel();
+  throw new Error(`it answers ${response.status}`);
 }

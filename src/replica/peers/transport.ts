@@ -6,20 +6,25 @@ import { type GetStub, isOverloaded } from "../../protocol/stubs.ts";
 import type { CallDepth } from "./call-depth.ts";
 import type { PeerCalls } from "./calls.ts";
 
+/** How long a call may take from its start, in ms. A function is asked again when that time is over, and may then allow more. */
+export type Timeout = number | (() => number);
+
 export interface PeerTransport {
   /**
    * Calls to the same replica arrive in the order in which they were made, except around a failure or a change of depth. Rejects
-   * without an answer within `timeout_ms`. The outcome of a call that was rejected is unknown.
+   * without an answer within `timeout`. The outcome of a call that was rejected is unknown.
    *
    * @param to Raft identity of a member, or name of a replica
    * @param address where it is; by default where the group or the configuration knows it
+   * @param mayOvertake the call need not wait for earlier ones that are slow or lost
    */
   ask<Path extends keyof PeerCalls>(
     to: string,
     path: Path,
     request: JsonText<PeerCalls[Path]["request"]>,
-    timeout_ms: number,
+    timeout: Timeout,
     address?: string,
+    mayOvertake?: boolean,
   ): Promise<JsonText<PeerCalls[Path]["response"]>>;
 }
 
@@ -51,7 +56,7 @@ export class StubTransport implements PeerTransport {
     name: ReplicaName,
     path: Path,
     request: JsonText<PeerCalls[Path]["request"]>,
-    timeout_ms: number,
+    timeout: Timeout,
   ): Promise<JsonText<PeerCalls[Path]["response"]>> {
     if (this.#isPaused(name)) throw new Error("it is overloaded");
     const controller = new AbortController();
@@ -64,7 +69,7 @@ export class StubTransport implements PeerTransport {
     };
     try {
       const made = this.#depth.allows(path) ? call() : this.#depth.hold(path, signal, call);
-      const answer = await this.#timeouts.limit(made, timeout_ms);
+      const answer = await this.#timeouts.limit(made, timeout);
       this.#overloaded.delete(name);
       return answer as JsonText<PeerCalls[Path]["response"]>;
     } catch (error) {
@@ -143,21 +148,30 @@ export function respond({ url }: Request, answer: string | undefined): Response 
 /** The timer outlasts the calls, and keeps the object from hibernating until it has fired. */
 const TIMER_MS_MAX = 1_000;
 
+interface Waiting {
+  readonly startedAt: number;
+  readonly timeout: Timeout;
+  readonly reject: (error: Error) => void;
+}
+
+function msOf(timeout: Timeout): number {
+  return typeof timeout === "number" ? timeout : timeout();
+}
+
 /**
  * Gives up on calls that are not answered in time. One timer serves all calls: a timer for each call would cost more than the rest
  * of the call, and timers of calls that are over would delay the heartbeat's timer on a busy machine.
  */
 export class Timeouts {
-  readonly #waiting = new Set<{ readonly until: number; readonly giveUp: () => void }>();
+  readonly #waiting = new Set<Waiting>();
   #timer: ReturnType<typeof setTimeout> | undefined;
   #due = Number.POSITIVE_INFINITY;
 
-  limit<Answer>(call: Promise<Answer>, timeout_ms: number): Promise<Answer> {
+  limit<Answer>(call: Promise<Answer>, timeout: Timeout): Promise<Answer> {
     return new Promise((resolve, reject) => {
-      const until = Date.now() + timeout_ms;
-      const waiting = { until, giveUp: () => reject(new Error(`no answer within ${timeout_ms} ms`)) };
+      const waiting = { startedAt: Date.now(), timeout, reject };
       this.#waiting.add(waiting);
-      this.#arm(until);
+      this.#arm(waiting.startedAt + msOf(timeout));
       const over = (): void => void this.#waiting.delete(waiting);
       void call.then(resolve, reject).then(over);
     });
@@ -176,12 +190,13 @@ export class Timeouts {
     this.#due = Number.POSITIVE_INFINITY;
     const now = Date.now();
     for (const waiting of this.#waiting) {
-      if (waiting.until > now) {
-        this.#arm(waiting.until);
+      const timeout_ms = msOf(waiting.timeout);
+      if (waiting.startedAt + timeout_ms > now) {
+        this.#arm(waiting.startedAt + timeout_ms);
         continue;
       }
       this.#waiting.delete(waiting);
-      waiting.giveUp();
+      waiting.reject(new Error(`no answer within ${timeout_ms} ms`));
     }
   }
 }

@@ -5,6 +5,7 @@
  * rows are updated with every change, and the receiver compares them at the end.
  */
 import type { SnapshotDescriptor } from "../../raft/index.ts";
+import { ROW_BYTES_MAX } from "../limits.ts";
 import type { StoredTable } from "../storage/record-kinds.ts";
 import { rowKey } from "../storage/row-keys.ts";
 import type { Store } from "../storage/store.ts";
@@ -57,6 +58,8 @@ export type TransferAnswer =
   | { readonly type: "unknown" | "moved" };
 
 const CHUNK_CHARACTERS = 256 * 1024;
+/** A chunk ends with the row that fills it. */
+export const ANSWER_CHARACTERS_MAX = CHUNK_CHARACTERS + ROW_BYTES_MAX;
 const CHANGES_PER_CHUNK = 1_000;
 /** A receiver with more changes to download is too slow, and has to start again. */
 const CHANGES_MAX = 20_000;

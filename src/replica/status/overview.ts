@@ -35,6 +35,7 @@ export async function reportOf(view: ReplicaView, engine: Engine): Promise<Repli
       refusals,
       ...queueOf(view, engine),
     },
+    distance: engine.roundTrips.excessive,
     // This comes last, because the engine may change while the file is read. A host that cannot read it accepts no token.
     tokens_digest: await view.configuration.currentTokens?.().then(digestOfTokens, () => undefined),
     last_backup_ms: await view.configuration.lastBackup?.(),

@@ -4,6 +4,7 @@
  */
 
 import type { JsonText } from "../../protocol/json-text.ts";
+import { RemoteReplica } from "../../protocol/remote-replica.ts";
 import type { Declined, ReplicaCalls, ReplicaName, ReplicaStreams, ReplicaStub } from "../../protocol/rpc.ts";
 import type { GetStub } from "../../protocol/stubs.ts";
 
@@ -13,6 +14,8 @@ export interface CallOptions {
   readonly location_hint?: string | undefined;
   /** Overrides the address that the group has recorded for the replica. */
   readonly address?: string | undefined;
+  /** Is told the length of an answer from another host when its first bytes are here. */
+  readonly arriving?: (bytes: number) => void;
 }
 
 /** Each method makes one call to a replica. If its promise rejects, the call may or may not have had an effect. */
@@ -39,9 +42,12 @@ export function routerTransport(getStub: GetStub<ReplicaStub>): Transport {
       replica: ReplicaName,
       path: Path,
       request: string,
-      { request_id, location_hint, address }: CallOptions,
+      { request_id, location_hint, address, arriving }: CallOptions,
     ) {
-      const answer = await getStub(replica, location_hint, address).ask(path, request, request_id);
+      const stub = getStub(replica, location_hint, address);
+      const answer = await (stub instanceof RemoteReplica
+        ? stub.ask(path, request, request_id, arriving)
+        : stub.ask(path, request, request_id));
       if (answer === undefined) throw new Error(`${path} has no answer`);
       return answer as JsonText<ReplicaCalls[Path]["response"] | Declined>;
     },

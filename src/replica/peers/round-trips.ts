@@ -1,0 +1,69 @@
+/**
+ * The round trips from a host to the other hosts. Hosts do not adapt their timeouts, so they tell the operator when the profile is too
+ * fast for the distance. The figures change no timeout.
+ */
+import { GEO_STICKINESS_MS } from "../../config/configuration.ts";
+import { nameOf } from "../../protocol/replica-id.ts";
+import type { Distance } from "../../protocol/rpc.ts";
+
+/** The shortest of this many calls counts, because a new connection, a pause or a large transfer delays single calls. */
+const SAMPLES = 3;
+
+/** The longest round trip that leaves a leader time for a write and for jitter. */
+function limitOf(leader_stickiness_ms: number): number {
+  return Math.round((2 * leader_stickiness_ms) / 3);
+}
+
+export interface RoundTripsOptions {
+  readonly id: string;
+  readonly leader_stickiness_ms: number;
+  readonly now: () => number;
+  readonly log: (text: string) => void;
+}
+
+export class RoundTrips {
+  readonly #options: RoundTripsOptions;
+  readonly #samples = new Map<string, readonly number[]>();
+  #isLogged = false;
+
+  constructor(options: RoundTripsOptions) {
+    this.#options = options;
+  }
+
+  /** Measures a call to `peer`, which resolves with undefined if it gets no answer. */
+  async time<Answer>(peer: string, call: () => Promise<Answer | undefined>): Promise<Answer | undefined> {
+    const { now } = this.#options;
+    const startedAt = now();
+    const answer = await call();
+    if (answer === undefined) return undefined;
+    this.#samples.set(peer, [...(this.#samples.get(peer) ?? []), now() - startedAt].slice(-SAMPLES));
+    const { excessive } = this;
+    if (excessive !== undefined && !this.#isLogged) this.#options.log(`peers: ${excessive.warning}`);
+    this.#isLogged = excessive !== undefined;
+    return answer;
+  }
+
+  /** Forgets the peers that are silent or no longer members. */
+  forget(isGone: (peer: string) => boolean): void {
+    for (const peer of this.#samples.keys()) if (isGone(peer)) this.#samples.delete(peer);
+  }
+
+  /** The longest round trip, if it is too long for the configured timeouts. */
+  get excessive(): Distance | undefined {
+    const { id, leader_stickiness_ms } = this.#options;
+    const [farthest] = [...this.#samples]
+      .filter(([, samples]) => samples.length === SAMPLES)
+      .map(([peer, samples]) => ({ peer, round_trip_ms: Math.round(Math.min(...samples)) }))
+      .sort((one, other) => other.round_trip_ms - one.round_trip_ms);
+    const limit_ms = limitOf(leader_stickiness_ms);
+    if (farthest === undefined || farthest.round_trip_ms <= limit_ms) return undefined;
+    const { peer, round_trip_ms } = farthest;
+    const geo_ms = limitOf(GEO_STICKINESS_MS);
+    const remedy =
+      round_trip_ms <= geo_ms
+        ? "set PROFILE=geo on every host, and restart them"
+        : `even PROFILE=geo allows only ${geo_ms} ms, so choose hosts that are closer to each other`;
+    const warning = `a round trip from ${nameOf(id)} to ${nameOf(peer)} takes ${round_trip_ms} ms, but the timeouts allow ${limit_ms} ms: ${remedy}`;
+    return { round_trip_ms, warning };
+  }
+}

@@ -1,0 +1,249 @@
+/**
+ * Hosts on thin lines and far apart, in virtual time. A line here only delays large texts: it drops no packets, and short calls pass
+ * at once. `npm run trial -- slow-links` has real TCP.
+ */
+import { afterEach, describe, expect, test } from "vitest";
+import type { ClusterView } from "../../src/api/members.ts";
+import { createClient } from "../../src/client/index.ts";
+import { RemoteReplica } from "../../src/protocol/remote-replica.ts";
+import { sleep } from "../../src/protocol/sleep.ts";
+import { routerTransport } from "../../src/router/cluster-client/transport.ts";
+import { route } from "../../src/router/router.ts";
+import { EVENT, Group, NAMES } from "./harness.ts";
+import type { Call } from "./platform.ts";
+import { Routed } from "./routed.ts";
+
+const LARGE = { input: { data: "x".repeat(1_000_000) } };
+const isLarge = (text: string): boolean => text.length > 100_000;
+
+let group: Group;
+let routers = 0;
+afterEach(() => group.release());
+
+async function hosts(PROFILE: string, variables = {}): Promise<void> {
+  group = await Group.founded({ onHosts: true, variables: { PROFILE, SLEEP_AFTER_MS: "0", ...variables } });
+}
+
+/** A large call takes `transfer_ms`, and never arrives if its caller gives up before. Returns the large calls. */
+function thinLine(transfer_ms: number, round_trip_ms = 20): readonly Call[] {
+  const { platform, time } = group;
+  const large: Call[] = [];
+  platform.latency = () => round_trip_ms / 2;
+  platform.fate = (call) => {
+    if (!isLarge(call.text)) return "arrives";
+    large.push(call);
+    time.arrive(transfer_ms, call.to, () => {
+      if (!call.signal?.aborted) void call.deliver().then(() => call.answer());
+    });
+    return "kept";
+  };
+  return large;
+}
+
+/** A client that makes one attempt at the router of this host. Large answers from other hosts take `answer_ms`. */
+function clientAt(host: string, answer_ms = 0) {
+  const network = {
+    async fetch(url: string, { body }: { readonly body?: string }): Promise<Response> {
+      const { hostname, pathname } = new URL(url);
+      const text = (await group.platform.ask(hostname, pathname.replace("/ask", ""), body ?? "")) ?? "";
+      const response = new Response(null, { headers: { "content-length": String(text.length) } });
+      return Object.assign(response, { text: () => sleep(isLarge(text) ? answer_ms : 0).then(() => text) });
+    },
+  };
+  const access = { network, hosts: { own: host, keyOf: () => "key" } };
+  const transport = () => routerTransport((name) => new RemoteReplica(access, name, `https://${name}`));
+  const PEERS = NAMES.map((name, at) => `${name}=https://localhost:${at + 1}`).join(",");
+  const env = { CLUSTER_ID: `router-${++routers}`, HOST_REPLICA: host, PEERS };
+  const send: typeof fetch = (url, init) =>
+    new Promise((resolve, reject) => {
+      init?.signal?.addEventListener("abort", () => reject(init.signal?.reason));
+      route(new Request(url, init), { env, pages: { viewer: "", dashboard: {} }, transport }).then(
+        resolve,
+        reject,
+      );
+    });
+  return createClient({ url: "http://localhost", fetch: send, retry_for_ms: 0 });
+}
+
+const within = <Value>(ms: number, promise: Promise<Value>) => group.time.outcome(promise, ms);
+const register = () =>
+  within(
+    1_000,
+    clientAt(group.leader).circuits.put("large", { system: "sp1", program_vkey: `0x00${"b".repeat(62)}` }),
+  );
+
+describe("on a thin line", () => {
+  test.each([
+    ["geo", 300, 4_000],
+    ["geo", 300, 16_000],
+    ["balanced", 20, 4_000],
+  ])(
+    "with the profile %s, round trips of %s ms and a transfer of %s ms, a large task is sent once and accepted",
+    async (profile, round_trip_ms, transfer_ms) => {
+      await hosts(profile);
+      await register();
+      const { leader, seen, time } = group;
+      const { term } = seen;
+      const large = thinLine(transfer_ms, round_trip_ms);
+      const accepted = clientAt(leader).tasks.submit("large", LARGE);
+      await time.until("the transfer", 1_000, () => large.length > 0);
+      const other = group.propose(EVENT);
+      const [task, event] = await within(transfer_ms + 3 * round_trip_ms, Promise.all([accepted, other]));
+      expect([task.status, event.type]).toEqual(["pending", "applied"]);
+      expect(large.map(({ to }) => to).sort()).toEqual(group.followers);
+      expect(seen.term).toBe(term);
+    },
+  );
+
+  test("no replica is called stuck while a large entry is on its way", async () => {
+    await hosts("balanced");
+    await register();
+    thinLine(8_000);
+    void clientAt(group.leader).tasks.submit("large", LARGE);
+    await group.time.pass(7_000);
+    for (const name of NAMES)
+      expect(await new Routed(group).observe(name, "health")).toMatchObject({ status: "healthy" });
+    await group.time.pass(2_000);
+  });
+
+  test("a follower gets each heartbeat twice during a transfer, and once after it", async () => {
+    await hosts("geo");
+    await register();
+    thinLine(4_000);
+    const [follower] = group.followers;
+    void clientAt(group.leader).tasks.submit("large", LARGE);
+    const heartbeatsIn3s = async (): Promise<number> => {
+      let count = 0;
+      group.platform.watch = (call) => {
+        if (call.to === follower && call.carries("heartbeat")) count++;
+      };
+      await group.time.pass(3_000);
+      return count;
+    };
+    await group.time.pass(500);
+    expect(await heartbeatsIn3s()).toBe(20);
+    await group.time.pass(2_000);
+    expect(await heartbeatsIn3s()).toBe(10);
+  });
+
+  test("a transfer to a follower that falls silent is given up within the usual second", async () => {
+    await hosts("balanced");
+    await register();
+    const { platform, time } = group;
+    const [follower] = group.followers;
+    const large = thinLine(8_000);
+    void clientAt(group.leader).tasks.submit("large", LARGE);
+    await time.pass(3_000);
+    const { fate } = platform;
+    platform.fate = (call) => ([call.to, call.from.name].includes(follower) ? "kept" : fate(call));
+    const transfer = large.find(({ to }) => to === follower);
+    expect(transfer?.signal?.aborted).toBe(false);
+    await time.pass(1_050);
+    expect(transfer?.signal?.aborted).toBe(true);
+    await time.pass(5_000);
+  });
+
+  test("a large call that is lost while heartbeats arrive is repeated", async () => {
+    await hosts("balanced");
+    await register();
+    const { platform, time } = group;
+    platform.fate = ({ text }) => (isLarge(text) ? "kept" : "arrives");
+    void clientAt(group.leader)
+      .tasks.submit("large", LARGE)
+      .catch(() => {});
+    await time.pass(1_000);
+    platform.fate = () => "arrives";
+    expect(await within(25_000, group.propose(EVENT))).toMatchObject({ type: "applied" });
+  });
+
+  test("a leader that falls silent during a transfer is replaced within the election timeout", async () => {
+    await hosts("balanced");
+    await register();
+    const { platform, time, leader, seen } = group;
+    thinLine(8_000, 2);
+    void clientAt(leader)
+      .tasks.submit("large", LARGE)
+      .catch(() => {});
+    await time.pass(3_000);
+    platform.fate = ({ from, to }) => ([to, from.name].includes(leader) ? "kept" : "arrives");
+    await time.until("a new leader", 450, () => ![leader, undefined].includes(seen.leader));
+  });
+
+  test("a worker gets a large task through a follower's host", async () => {
+    await hosts("balanced");
+    const { vk_hash } = await register();
+    const { tasks, workers } = clientAt(group.followers[0], 7_000);
+    const worker = {
+      worker_id: "w",
+      boot_id: "b",
+      max_concurrent_tasks: 1,
+      circuits: [{ name: "large", vk_hash }],
+    };
+    await within(1_000, tasks.submit("large", LARGE));
+    await within(1_000, workers.register(worker));
+    expect(await within(8_000, workers.pull("w", { boot_id: "b", max: 1 }))).toHaveLength(1);
+  });
+
+  test("a snapshot arrives although each chunk takes 8 s", async () => {
+    await hosts("balanced", { CHECKPOINT_ENTRIES: "10", MAX_LOG_ENTRIES: "20", LOG_TAIL_ENTRIES: "0" });
+    const { platform, time } = group;
+    const [follower] = group.followers;
+    await group.fault(follower, "stop");
+    for (let events = 0; events < 60; events++) await group.apply(EVENT);
+    await time.pass(5_000);
+    platform.latencyOfAnswer = ({ path }) => (path === "/peer/transfer" ? 8_000 : 1);
+    await group.fault(follower, "start");
+    await time.until("the snapshot", 90_000, () =>
+      group.logs.some((line) => line.includes("snapshot: taken in")),
+    );
+  });
+});
+
+describe("hosts that are far apart", () => {
+  async function warningsAt(round_trip_ms: number): Promise<ClusterView["warnings"]> {
+    group.platform.latency = () => round_trip_ms / 2;
+    await group.time.pass(40_000);
+    const { warnings } = await within(5_000, clientAt(NAMES[0]).cluster.get());
+    return warnings.filter((warning) => warning.includes("round trip"));
+  }
+  const logged = () => group.logs.filter((line) => line.includes("a round trip from"));
+
+  test.each([
+    ["balanced", 320, "takes 320 ms, but the timeouts allow 200 ms: set PROFILE=geo on every host"],
+    ["balanced", 900, "takes 900 ms, but the timeouts allow 200 ms: set PROFILE=geo on every host"],
+    ["geo", 2_000, "takes 2000 ms, but the timeouts allow 1000 ms: even PROFILE=geo allows only 1000 ms"],
+  ])("with the profile %s and round trips of %s ms are told the remedy", async (profile, ms, remedy) => {
+    await hosts(profile);
+    expect(await warningsAt(ms)).toEqual([expect.stringContaining(remedy)]);
+    expect(logged()).toEqual(NAMES.map(() => expect.stringContaining(remedy)));
+    expect(await warningsAt(20)).toEqual([]);
+  });
+
+  test.each([
+    ["balanced", 200],
+    ["cloudflare", 660],
+    ["geo", 1_000],
+  ])(
+    "with the profile %s and round trips of %s ms replace a leader, and get no warning",
+    async (profile, ms) => {
+      await hosts(profile);
+      expect(await warningsAt(ms)).toEqual([]);
+      const { platform, time, seen, leader } = group;
+      const { commit } = seen;
+      platform.fate = ({ from, to }) => ([to, from.name].includes(leader) ? "kept" : "arrives");
+      await time.until("a new leader", 20 * ms, () => seen.leader !== leader && seen.commit > commit);
+      const { term } = seen;
+      await time.pass(20_000);
+      expect([seen.term, logged()]).toEqual([term, []]);
+    },
+  );
+
+  test("are not confused with a host that pauses", async () => {
+    await hosts("balanced");
+    for (let pauses = 0; pauses < 3; pauses++) {
+      group.time.stall(3_000, group.followers[0]);
+      await group.time.pass(9_000);
+    }
+    expect(logged()).toEqual([]);
+  });
+});
