@@ -58,7 +58,7 @@ test("a host's certificate lasts at most the 825 days that Apple allows, with it
   expect((validToDate.getTime() + 1_000 - validFromDate.getTime()) / 86_400_000).toBe(825);
 });
 
-test("--dry-run shows the steps", async () => {
+test("a dry run shows the steps", async () => {
   expect(await withoutChange({ dryRun: true })).toMatch(/Create a cluster[\s\S]*there is no backup/);
   expect(await withoutChange({ dryRun: true, backupTo: join(machine.disk, "new") })).toMatch(
     /Make a backup\n.*$/,

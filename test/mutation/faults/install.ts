@@ -51,7 +51,7 @@ export const install: readonly Mutation[] = [
     file: "cli/install/host.ts",
     before: "if (options.dryRun) {",
     after: "if (false) {",
-    killer: test(REFUSALS, "--dry-run shows the steps"),
+    killer: test(REFUSALS, "a dry run shows the steps"),
   },
   {
     id: "node-of-one-user",
