@@ -221,9 +221,9 @@ test("a wait that began in time gives a revoked token nothing", async () => {
   await write(TWO, "ann");
   const { time } = site.group;
   await revoke("ann");
-  await pass(28_000);
-  const waiting = site.send(TWO, "ann", "GET /events?after=latest&wait=25");
   await pass(20_000);
+  const waiting = site.send(TWO, "ann", "GET /events?after=latest&wait=25");
+  await pass(22_000);
   await write(ONE, "root");
   expect((await time.outcome(waiting, 30_000)).status).toBe(401);
 });
