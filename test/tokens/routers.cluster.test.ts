@@ -2,6 +2,7 @@
 import { afterEach, beforeEach, expect, test } from "vitest";
 import type { ServerSocket } from "../failover/sockets.ts";
 import { NAMES } from "../replica/harness.ts";
+import { entryOf } from "../support/tokens.ts";
 import { EVENT, hashOf, Site, VARIABLE } from "./site.ts";
 
 const BOUND_MS = 40_000;
@@ -216,6 +217,95 @@ test.each([
   await time.outcome(text, BOUND_MS);
 });
 
+test.each(["ann", "alone"])(
+  "a live stream of %s ends in time at a router that can make no new calls",
+  async (name) => {
+    await create("ann");
+    const { time } = site.group;
+    const response = await time.outcome(
+      site.fetch(TWO, name, "/events", { headers: { accept: "text/event-stream" } }),
+    );
+    const text = response.text();
+    site.blocks = (router) => router === TWO;
+    await revoke(name);
+    await pass(BOUND_MS);
+    await site.ask(ONE, "root", "POST /events", { event: { Critical: { TooLate: {} } } });
+    expect(await time.outcome(text, 5_000)).not.toContain("TooLate");
+  },
+);
+
+test("a stale stream notices a revocation although calls of an earlier outage are still open", async () => {
+  await create("ann");
+  const { time } = site.group;
+  const headers = { accept: "text/event-stream" };
+  const text = (await time.outcome(site.fetch(TWO, "ann", "/events?consistency=stale", { headers }))).text();
+  site.blocks = (router) => router === TWO;
+  await pass(BOUND_MS);
+  site.blocks = () => false;
+  await revoke("ann");
+  await time.outcome(text, BOUND_MS);
+});
+
+test.each([2_200, 3_400])(
+  "a router with round trips of %i ms serves the first write after an idle time",
+  async (ms) => {
+    await create("ann");
+    for (const name of ["ann", "alone"]) {
+      site.latency_ms = 1;
+      expect(await write(TWO, name)).toBe(200);
+      await pass(60_000);
+      site.latency_ms = ms / 2;
+      expect(await write(TWO, name), name).toBe(200);
+    }
+  },
+);
+
+test("concurrent requests share one download of the table", async () => {
+  await create("ann");
+  site.blocks = (_, replica) => replica !== site.group.leader;
+  await write(TWO, "ann");
+  await create("ben");
+  await write(TWO, "ann");
+  site.calls.length = 0;
+  const answers = Promise.all(Array.from({ length: 50 }, () => site.send(TWO, "ann", "POST /events", EVENT)));
+  expect(new Set((await site.group.time.outcome(answers)).map(({ status }) => status))).toEqual(
+    new Set([200]),
+  );
+  expect(site.calls.filter(({ text }) => text.includes('"what":"tokens"'))).toHaveLength(1);
+});
+
+test("the socket of a token of the variable gives no hint after the token has expired", async () => {
+  const { time } = site.group;
+  site.variable = [
+    ...VARIABLE,
+    { ...entryOf("gpu", "prover"), expires: new Date(Date.now() + 20_000).toISOString() },
+  ];
+  const worker = { worker_id: "gpu", boot_id: "b", max_concurrent_tasks: 1, circuits: [] };
+  expect(await statusOf(TWO, "gpu", "POST /api/v1/workers", worker)).toBe(201);
+  const opened = await time.outcome(
+    site.fetch(TWO, "gpu", "/api/v1/workers/gpu/hints?boot_id=b", { headers: { upgrade: "websocket" } }),
+  );
+  await pass(20_000 + BOUND_MS);
+  await write(ONE, "root");
+  expect((opened as unknown as { webSocket: ServerSocket }).webSocket.readyState).toBe(3);
+});
+
+test("a restore that revokes its own operator has brought the other operators back first", async () => {
+  await create("boss", "operator");
+  expect(await statusOf(ONE, "boss", "DELETE /api/v1/tokens/root")).toBe(200);
+  expect(
+    await statusOf(ONE, "boss", "PUT /api/v1/tokens/boss", { sha256: hashOf("next"), overlap_ms: 0 }),
+  ).toBe(200);
+  const { text } = (await site.ask(ONE, "next", "GET /api/v1/cluster/export")).body;
+  await site.foundAnew();
+  site.restartRouter(ONE);
+  const refused = await site.ask(ONE, "root", "POST /api/v1/cluster/import", text);
+  expect([refused.status, refused.body.detail]).toEqual([401, expect.stringContaining("another operator")]);
+  expect((await site.ask(ONE, "next", "POST /api/v1/cluster/import", text)).body).toMatchObject({
+    done: true,
+  });
+});
+
 test("a wait that began in time gives a revoked token nothing", async () => {
   await create("ann");
   await write(TWO, "ann");
@@ -318,6 +408,7 @@ test("bad requests are refused with their reason, and change nothing", async () 
     ["a", { sha256, role: "admin" }, "must be one of"],
     ["a", { sha256, role: "prover", circuit: ["x"] }, "circuit"],
     ["a", { sha256, role: "prover", circuits: [] }, "circuits"],
+    ["a", { sha256, role: "prover", expires: "2020-01-01T00:00:00Z" }, "in the past"],
     ["a", { sha256 }, "needs a role"],
   ] as const) {
     const answer = await site.ask(ONE, "root", `PUT /api/v1/tokens/${name}`, body);

@@ -30,6 +30,9 @@ export class Site {
   readonly calls: { readonly to: string; readonly path: string; readonly text: string }[] = [];
   /** Whether the router of a host cannot call a replica, although the hosts' replicas reach each other. */
   blocks: (router: string, replica: string) => boolean = () => false;
+  /** From a router to a replica, and back again as long. */
+  latency_ms = 1;
+  variable: readonly object[] = VARIABLE;
   readonly #isolated = new Set<string>();
   readonly #off = new Set<string>();
   readonly #routers = new Map<string, Record<string, unknown>>();
@@ -96,7 +99,7 @@ export class Site {
     const env = this.#routers.get(host) ?? {
       PROFILE: "cloudflare",
       CLUSTER_ID: `router-${++routers}`,
-      TROIKA_TOKENS: JSON.stringify(VARIABLE),
+      TROIKA_TOKENS: JSON.stringify(this.variable),
     };
     this.#routers.set(host, env);
     const headers = { ...init.headers, authorization: `Bearer ${secret}` };
@@ -132,7 +135,7 @@ export class Site {
     const { platform, time } = this.group;
     const travel = (to: string) =>
       new Promise<void>((resolve, reject) =>
-        time.arrive(1, "network", () => {
+        time.arrive(this.latency_ms, "network", () => {
           if (this.links(host, to) && !this.blocks(host, to)) resolve();
           else if (this.#off.has(to)) reject(new Error(`${to} refuses the connection`));
         }),

@@ -23,6 +23,8 @@ export interface Listener {
   readonly boot_id: string;
   /** The hash of the token that has opened the socket. */
   readonly token?: string | undefined;
+  /** When that token expires. The table does not know that of a token of the variable. */
+  readonly expires_at?: number | undefined;
 }
 
 interface Connection extends Listener {
@@ -85,10 +87,17 @@ export class WorkNotifier {
   }
 
   /** A worker has one socket: a newer one replaces it. */
-  connected({ worker_id, boot_id, token }: Listener, socket: WorkerSocket): void {
+  connected({ worker_id, boot_id, token, expires_at }: Listener, socket: WorkerSocket): void {
     const before = this.#connections.get(worker_id);
     if (before) end(before.socket, REPLACED, "another socket of the same worker was opened");
-    this.#connections.set(worker_id, { worker_id, boot_id, token, socket, number: this.#opened++ });
+    this.#connections.set(worker_id, {
+      worker_id,
+      boot_id,
+      token,
+      expires_at,
+      socket,
+      number: this.#opened++,
+    });
     this.#maybeFree.add(worker_id);
   }
 
@@ -120,10 +129,10 @@ export class WorkNotifier {
     const now = Date.now();
     if (Math.abs(now - this.#checkedAt) < SILENCE_CHECK_MS) return;
     this.#checkedAt = now;
-    for (const { worker_id, socket } of this.#connections.values()) {
-      if (now - (this.#pingedAt(socket) ?? now) < SILENT_MS) continue;
+    for (const { worker_id, socket, expires_at = Number.POSITIVE_INFINITY } of this.#connections.values()) {
+      if (now - (this.#pingedAt(socket) ?? now) < SILENT_MS && now < expires_at) continue;
       this.disconnected(worker_id, socket);
-      end(socket, TRY_AGAIN, "no ping has arrived for a minute");
+      end(socket, TRY_AGAIN, now < expires_at ? "no ping has arrived for a minute" : "the token has expired");
     }
   }
 

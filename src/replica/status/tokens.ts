@@ -1,6 +1,7 @@
 /** What a replica tells routers about its table of tokens. `src/router/cluster-client/token-copy.ts` draws the conclusions. */
 
 import type { Leadership, TokenTable } from "../../protocol/rpc.ts";
+import { votersOf } from "../../raft/index.ts";
 import type { Engine } from "../engine.ts";
 import type { ReplicaView } from "./health.ts";
 
@@ -14,7 +15,7 @@ export function tokenPositionOf(
   const isUnsure =
     engine.closed || engine.members.lostEntries.found || engine.agreement.refusal !== undefined;
   const logged = isUnsure ? null : Math.max(index, engine.pendingTokens.lastAfter(engine.appliedIndex));
-  return { founding_id, index, logged };
+  return { founding_id, index, logged, id: engine.id, voters: votersOf(engine.members.configuration) };
 }
 
 export function tokenTableOf({ founding_id, engine }: ReplicaView): TokenTable {

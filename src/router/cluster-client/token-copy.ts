@@ -32,9 +32,25 @@ interface Heard extends Holder {
   readonly seen: Leadership;
 }
 
+/**
+ * When a majority of the voters that `view` names were last asked. A replaced replica has the name of its successor, so identities count.
+ * Older releases tell only names.
+ */
+function majorityAt(view: Leadership, answers: readonly Heard[]): number {
+  const names = view.voters ?? view.members ?? [];
+  const ids = view.tokens?.voters;
+  const times = answers
+    .filter(({ seen }) =>
+      ids && seen.tokens ? ids.includes(seen.tokens.id) : names.includes(seen.name) && !seen.learner,
+    )
+    .map(({ askedAt }) => askedAt)
+    .sort((a, b) => b - a);
+  return times[Math.floor((ids ?? names).length / 2)] ?? NEVER;
+}
+
 export class TokenCopy {
   /** The requests of the isolate share their questions to the replicas by these times (`token-questions.ts`). */
-  readonly question = { beganAt: NEVER, isOpen: false, failedAt: NEVER };
+  readonly question = { beganAt: NEVER, isOpen: false, failedAt: NEVER, loadingSince: NEVER };
   /** Whether the copy has ever been compared with a replica's table. */
   isLoaded = false;
   #version = EMPTY;
@@ -79,7 +95,8 @@ export class TokenCopy {
   heard(seen: Leadership, askedAt: number): void {
     const { name, term, tokens = { ...EMPTY, logged: 0 } } = seen;
     if (term === 0 || askedAt < (this.#heard.get(name)?.askedAt ?? NEVER)) return;
-    this.#heard.set(name, { ...tokens, name, askedAt, seen });
+    const { founding_id, index, logged } = tokens;
+    this.#heard.set(name, { founding_id, index, logged, name, askedAt, seen });
     const foundings = new Set(Array.from(this.#heard.values(), ({ founding_id }) => founding_id));
     if (foundings.size > 1) foundings.delete(undefined);
     // A host of an earlier cluster may answer too. The cluster whose majority has answered last counts.
@@ -114,19 +131,16 @@ export class TokenCopy {
     const answers = this.#answersOf(founding_id);
     const own = this.#version.founding_id === founding_id ? this.#version.index : 0;
     const index = Math.max(own, ...answers.map((one) => one.index));
+    // A replica of an older release cannot see changes of tokens in its log.
+    const sure = answers.filter(
+      ({ seen, logged }) => logged !== null && logged <= index && (seen.tokens !== undefined || index === 0),
+    );
     // Members change one at a time, so a majority of outdated voters has one that knows newer ones.
-    const [newest] = answers
-      .map(({ seen }) => seen)
-      .sort((a, b) => (b.members_index ?? 0) - (a.members_index ?? 0));
-    const voters = newest?.voters ?? newest?.members ?? [];
-    const times = answers
-      .filter(
-        ({ name, seen, logged }) =>
-          voters.includes(name) && !seen.learner && logged !== null && logged <= index,
-      )
-      .map(({ askedAt }) => askedAt)
-      .sort((a, b) => b - a);
-    return { founding_id, index, askedAt: times[Math.floor(voters.length / 2)] ?? NEVER };
+    const newest = Math.max(...answers.map(({ seen }) => seen.members_index ?? 0));
+    const times = answers.flatMap(({ seen }) =>
+      (seen.members_index ?? 0) === newest ? majorityAt(seen, sure) : [],
+    );
+    return { founding_id, index, askedAt: Math.min(...times) };
   }
 
   /** A table never becomes empty again, so an empty one is of another cluster too. */

@@ -17,6 +17,7 @@ const UNKNOWN_PERIOD_MS = 1_000;
 const UNKNOWN_MS = 4_500;
 /** After a question without a majority, requests with known tokens go on without one for this long. */
 const AFTER_FAILURE_MS = 5_000;
+const REUSE_MS = 20_000;
 const POLL_MS = 20;
 const UNKNOWN_POLL_MS = 100;
 
@@ -33,6 +34,7 @@ export class TokenQuestions {
   readonly #options: TokenQuestionsOptions;
   /** This request's last probe. Its handler may need the same, and each call is billed. */
   #probe: { readonly beganAt: number; readonly found: Promise<Found | undefined> } | undefined;
+  #reusesSince = 0;
 
   constructor(options: TokenQuestionsOptions) {
     this.copy = options.copy;
@@ -82,17 +84,27 @@ export class TokenQuestions {
   }
 
   /** Confirms the copy through the leader, for a router that does not hear a majority itself. Only a valid token may cause this. */
-  async askLeader(): Promise<Problem | undefined> {
+  async askLeader(isEnough = (): boolean => this.isConfirmed): Promise<Problem | undefined> {
     const began = Date.now();
-    const failure = await this.#options.read();
+    let answer: { readonly failure: Problem | undefined } | undefined;
+    const reading = this.#options.read().then((failure) => {
+      answer = { failure };
+    });
+    // Distant replicas may still answer the question before, which is sooner.
+    while (answer === undefined && !isEnough()) await Promise.race([reading, sleep(UNKNOWN_POLL_MS)]);
     await this.#load(began);
-    return failure;
+    return answer?.failure;
   }
 
   /** @param since a distant replica may still answer an earlier question of this request, which counts too */
   async #ask(since: number, timeout_ms: number): Promise<void> {
     const { copy, group, probe } = this.#options;
     const beganAt = Date.now();
+    // A probe reuses the open calls of its request. In a stream, these may be from an outage that is long over.
+    if (!isRecent(this.#reusesSince, REUSE_MS)) {
+      if (this.#reusesSince > 0) group.openProbes.clear();
+      this.#reusesSince = beganAt;
+    }
     Object.assign(copy.question, { beganAt, isOpen: true });
     const majority = Promise.withResolvers<void>();
     const onAnswer = (): void => void (copy.hasMajoritySince(since) && majority.resolve());
@@ -107,11 +119,19 @@ export class TokenQuestions {
   /** Also without a majority: a host's own replica may know of a revocation. */
   async #load(since: number): Promise<void> {
     const { copy, group, probe } = this.#options;
+    // The table can have 2 MB, so only one request downloads it.
+    const began = Date.now();
+    while (copy.newestSince(since)?.isNewer && isRecent(copy.question.loadingSince, UNKNOWN_MS)) {
+      if (!isRecent(began, UNKNOWN_MS)) return;
+      await sleep(POLL_MS);
+    }
     const newest = copy.newestSince(since);
     if (newest === undefined) return;
     if (newest.isNewer) {
+      copy.question.loadingSince = Date.now();
       const options = { request_id: probe.request_id, timeout_ms: UNKNOWN_MS };
       const table = await observeOnce(group.transport, newest.name, "tokens", options);
+      copy.question.loadingSince = Number.NEGATIVE_INFINITY;
       if (table.type !== "answer") return;
       copy.load(table.value);
     }

@@ -164,11 +164,9 @@ class TokenCheck {
     return this.check(() => stale).then((checked) => (checked.ok ? undefined : checked.problem));
   }
 
-  afterAnswer(has_waited: boolean): Promise<Problem | undefined> | undefined {
+  afterAnswer(has_waited: boolean, stale: boolean): Promise<Problem | undefined> | undefined {
     if (!this.#passed.is_confirmed && !this.#questions.copy.isLoaded) return this.#checkAfterSilence();
-    // The call may have had an effect, so only a refusal replaces its answer.
-    const checking = has_waited ? this.beforeCall(true) : undefined;
-    return checking?.then((failure) => (failure?.code === "unauthorized" ? failure : undefined));
+    return has_waited ? this.beforeCall(stale) : undefined;
   }
 
   /** No replica answered the check, but one has answered a stale read now. Its table may have revoked the token. */
@@ -216,18 +214,23 @@ export async function authenticate(
       identity,
       caller: callerOf(identity, configuration),
       credential,
+      expires_at: secret.expires_at,
       beforeCall: (stale) => token.beforeCall(stale),
-      afterAnswer: (has_waited) => token.afterAnswer(has_waited),
+      afterAnswer: (has_waited, stale) => token.afterAnswer(has_waited, stale),
     },
   };
 }
 
 /** Ends an endless answer when its token ends. Such an answer has a heartbeat every few seconds. */
-export function whileAuthenticated(response: Response, { credential, beforeCall }: Guard): Response {
+export function whileAuthenticated(
+  response: Response,
+  { credential, beforeCall }: Guard,
+  stale: boolean,
+): Response {
   if (credential === undefined || response.body === null) return response;
   const guard = new TransformStream<Uint8Array, Uint8Array>({
     async transform(chunk, stream) {
-      if ((await beforeCall(true)) === undefined) stream.enqueue(chunk);
+      if ((await beforeCall(stale)) === undefined) stream.enqueue(chunk);
       else stream.terminate();
     },
   });

@@ -126,8 +126,10 @@ With \`Accept: text/event-stream\`, the response is an endless stream of server-
         ...(follow ? { follow } : {}),
       });
       if (!read.ok) return read.problem;
+      // The stream of one replica tells of that replica's partitions, so it needs no quorum.
+      const stale = consistency === "stale" || context.replica !== undefined;
       if (read.value instanceof Response)
-        return forwardStream(follow ? whileAuthenticated(read.value, context.guard) : read.value);
+        return forwardStream(follow ? whileAuthenticated(read.value, context.guard, stale) : read.value);
       const detail = `some events after position ${after.value} are no longer stored: ${read.value.detail}`;
       return problem("events-compacted", detail);
     },

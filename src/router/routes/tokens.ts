@@ -47,7 +47,7 @@ async function listTokens(context: RequestContext): Promise<HandlerResult> {
   if (!secrets.ok) return secrets.problem;
   const { tokens } = context.cluster;
   if (!(await tokens.catchUp())) {
-    const failure = await tokens.askLeader();
+    const failure = await tokens.askLeader(() => false);
     if (failure !== undefined || !tokens.isConfirmed) return failure ?? UNCONFIRMED;
   }
   const denied = await context.guard.beforeCall(false);

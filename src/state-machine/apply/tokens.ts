@@ -103,6 +103,8 @@ export function putToken(state: State, command: PutToken): Outcome {
   if (refusal !== undefined) return refusal;
   const known = state.tokens.get(sha256);
   if (known !== undefined) return repeatedPut(state, known, command);
+  if (expires_at !== undefined && expires_at <= state.now)
+    return refused("invalid-request", "expires is in the past");
   const old = validSecrets(state, command).filter((one) => one.sha256 !== sha256);
   const rotates = overlap_ms !== undefined;
   if (rotates && old.length === 0) return refused("token-unknown", `there is no token ${name}`);

@@ -9,6 +9,7 @@ import type { RecordTypes } from "../record-store.ts";
 import type { OperationRecord, TaskRecord } from "../records.ts";
 import { type Overflow, positionOf, type ReadSnapshot } from "../state/read-snapshot.ts";
 import type { State } from "../state/state.ts";
+import { isValidAt } from "../token-records.ts";
 
 /** Values that the host provides. */
 export type ExportPlace = Pick<
@@ -74,7 +75,11 @@ function linesOf(
   const { now, event_count, events_forgotten, last_sequence } = state;
   const workers = state.workers.sorted();
   const circuits = state.circuits.all();
-  const tokens = state.tokens.all().map(({ log_index: _, ...token }) => token);
+  // Valid secrets come first. An ended one may be that of the operator who imports the export, and another must then go on.
+  const tokens = state.tokens
+    .all()
+    .map(({ log_index: _, ...token }) => token)
+    .sort((a, b) => Number(isValidAt(b, now)) - Number(isValidAt(a, now)));
   const history = Array.from(state.history.pages(now));
   const last_operation = operations.lastIndex;
   const whole = (task: TaskRecord): TaskRecord =>

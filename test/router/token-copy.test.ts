@@ -1,0 +1,47 @@
+/** Which answers of replicas confirm a router's copy of the tokens, in cases that `test/tokens` does not reach. */
+import { expect, test } from "vitest";
+import type { Leadership } from "../../src/protocol/rpc.ts";
+import { TokenCopy } from "../../src/router/cluster-client/token-copy.ts";
+
+const OLD = ["r1.a", "r2.a", "r3.a"];
+const NEW = ["r1.a", "r2.a", "r3.b"];
+const nameOf = (id: string) => id.slice(0, 2);
+
+function answer(id: string, voters: readonly string[], more: Partial<Leadership> = {}): Leadership {
+  const tokens = { founding_id: "f", index: 7, logged: 7, id, voters };
+  return {
+    name: nameOf(id),
+    term: 1,
+    leads: false,
+    ready: false,
+    members_index: 1,
+    voters: [...new Set(voters.map(nameOf))],
+    tokens,
+    ...more,
+  };
+}
+
+function confirms(...answers: readonly Leadership[]): boolean {
+  const [copy, now] = [new TokenCopy(), Date.now()];
+  copy.load({ founding_id: "f", index: 7, records: [] });
+  for (const one of answers) copy.heard(one, now);
+  return copy.isConfirmedSince(now);
+}
+
+test("a majority of the voters confirms the copy, and a learner does not count", () => {
+  expect(confirms(answer("r2.a", OLD), answer("r3.a", OLD))).toBe(true);
+  expect(confirms(answer("r2.a", OLD), answer("r4.a", OLD))).toBe(false);
+});
+
+test("a replaced replica that boots with its old disk does not count for its successor", () => {
+  const lagging = [answer("r2.a", NEW, { members_index: 2 }), answer("r2.a", [...OLD, "r3.b"])];
+  for (const one of lagging) {
+    expect(confirms(answer("r3.a", OLD), one)).toBe(false);
+    expect(confirms(one, answer("r3.a", OLD))).toBe(false);
+  }
+});
+
+test("a replica of an older release says nothing about a table that has tokens", () => {
+  const { tokens: _, ...older } = answer("r3.a", OLD);
+  expect(confirms(answer("r2.a", OLD), older)).toBe(false);
+});
