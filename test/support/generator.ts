@@ -139,10 +139,13 @@ export interface Http {
 }
 
 /** Keeps so many connections open and never has two requests on one of them. */
-export function httpTo(url: string, connections: number): Http {
+export function httpTo(url: string, connections: number, token?: string): Http {
   const pool = new Pool(url, { connections, pipelining: 1 });
   const ask = async <Body>(method: "GET" | "POST" | "PUT", path: string, body?: string): Promise<Body> => {
-    const headers = body === undefined ? {} : { "content-type": "application/json" };
+    const headers = {
+      ...(body !== undefined && { "content-type": "application/json" }),
+      ...(token !== undefined && { authorization: `Bearer ${token}` }),
+    };
     const response = await pool.request({ method, path, headers, ...(body === undefined ? {} : { body }) });
     const text = await response.body.text();
     if (response.statusCode < 200 || response.statusCode > 299) {
