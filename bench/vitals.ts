@@ -1,6 +1,7 @@
 /** Samples a running group: memory of its process and isolate, size of its log and tables, and its leader. */
 import { readdirSync, readFileSync, statSync } from "node:fs";
 import { join } from "node:path";
+import { processIds, statOf } from "../process/proc.ts";
 import { REPLICAS } from "../test/support/group.ts";
 import type { Workerd } from "../test/support/workerd.ts";
 import { Inspector } from "./inspector.ts";
@@ -32,6 +33,15 @@ const TICK_MS = 1_000 / 100;
 export function processorMs(pid: number): number {
   const fields = readFileSync(`/proc/${pid}/stat`, "utf8").split(") ")[1]?.split(" ") ?? [];
   return (Number(fields[11]) + Number(fields[12])) * TICK_MS;
+}
+
+/** The same for these processes and their children, also those that have ended. */
+export function familyProcessorMs(pids: readonly number[]): number {
+  const members = processIds().filter((pid) => pids.includes(pid) || pids.includes(statOf(pid)?.parent ?? 0));
+  const ticks = members.flatMap(
+    (pid) => readFileSync(`/proc/${pid}/stat`, "utf8").split(") ")[1]?.split(" ").slice(11, 15) ?? [],
+  );
+  return ticks.reduce((sum, count) => sum + Number(count), 0) * TICK_MS;
 }
 
 export function rssBytes(pid: number): number {

@@ -22,6 +22,7 @@ const SETTINGS = { shared_buffers: "1GB", max_wal_size: "4GB" };
 export interface Postgres {
   /** The URL of the primary. */
   readonly url: string;
+  readonly pids: readonly number[];
   close(): Promise<void>;
 }
 
@@ -94,6 +95,7 @@ export async function startPostgres(): Promise<Postgres> {
   await untilSynchronous(url);
   return {
     url,
+    pids: started.map(({ pid }) => pid),
     close: async () => {
       await Promise.all(started.map((server) => server.close()));
       await rm(directory, { recursive: true, force: true });

@@ -6,6 +6,7 @@ import { endsWithUs } from "../../test/support/children.ts";
 const READY_MS = 20_000;
 
 export interface Started {
+  readonly pid: number;
   close(): Promise<void>;
 }
 
@@ -54,7 +55,7 @@ export async function startProgram(
   const deadline = performance.now() + READY_MS;
   for (;;) {
     if (failure !== undefined) throw new Error(failure);
-    if (await ready().catch(() => false)) return { close };
+    if (await ready().catch(() => false)) return { pid: child.pid ?? 0, close };
     if (performance.now() > deadline) {
       await close();
       throw new Error(`${program} is not ready after ${READY_MS} ms:\n${written}`);

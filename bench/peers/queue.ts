@@ -21,6 +21,8 @@ export interface Queue {
   readonly url: string;
   /** The URL of the database. */
   readonly database: string;
+  /** The HTTP server and the three databases, each of which has child processes. */
+  readonly pids: readonly number[];
   close(): Promise<void>;
 }
 
@@ -40,6 +42,7 @@ export async function startQueue(): Promise<Queue> {
     return {
       url,
       database: postgres.url,
+      pids: [server.pid, ...postgres.pids],
       close: async () => {
         await server.close();
         await postgres.close();

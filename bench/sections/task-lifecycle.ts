@@ -8,12 +8,17 @@ import { REPLICAS } from "../../test/support/group.ts";
 import { startTroika } from "../../test/support/troika.ts";
 import type { Section } from "../figure.ts";
 import { startQueue } from "../peers/queue.ts";
-import { metric } from "../vitals.ts";
+import { familyProcessorMs, metric } from "../vitals.ts";
 import { live } from "../workloads.ts";
 
 const PROVERS = 4;
 const SLOTS = 12;
 const CONNECTIONS = 64;
+
+interface Round {
+  readonly per_second: number;
+  readonly processor_ms: number;
+}
 
 export async function vkHash(url: string): Promise<string> {
   const response = await fetch(`${url}/api/v1/circuits/noop`);
@@ -26,31 +31,40 @@ export const life: Section = {
     const troika = await bench.keep(startTroika());
     const queue = await bench.keep(startQueue());
     const vk_hash = await vkHash(troika.url);
-    const livesAt = async (url: string): Promise<number> => {
+    const livesAt = async (url: string, pids: readonly number[]): Promise<Round> => {
       const http = httpTo(url, CONNECTIONS);
-      try {
-        const options = { provers: PROVERS, slots: SLOTS, seconds: bench.seconds, vk_hash };
-        return (await live(http, options)).per_second;
-      } finally {
-        await http.close();
-      }
+      const before = familyProcessorMs(pids);
+      const options = { provers: PROVERS, slots: SLOTS, seconds: bench.seconds, vk_hash };
+      const { per_second, lives } = await live(http, options).finally(() => http.close());
+      return { per_second, processor_ms: (familyProcessorMs(pids) - before) / lives };
     };
-    const ours: number[] = [];
-    const theirs: number[] = [];
-    const ratios: number[] = [];
-    for (let round = 0; round < bench.rounds; round++) {
-      const lives = await livesAt(troika.url);
-      const queued = await livesAt(queue.url);
-      ours.push(lives);
-      theirs.push(queued);
-      ratios.push(lives / queued);
-    }
+    const rounds: { readonly ours: Round; readonly theirs: Round }[] = [];
+    while (rounds.length < bench.rounds)
+      rounds.push({
+        ours: await livesAt(troika.url, [troika.pid]),
+        theirs: await livesAt(queue.url, queue.pids),
+      });
+    const of = (side: "ours" | "theirs", field: keyof Round) => rounds.map((round) => round[side][field]);
+    const ratios = rounds.map(({ ours, theirs }) => ours.per_second / theirs.per_second);
     const name = "whole life of a task, provers that do nothing";
     const against = "whole life of a task, against the queue in PostgreSQL";
+    const cost = "processor time of such a task";
     return [
-      { name, unit: "/s", better: "higher", samples: ours },
-      { name: `${name}: queue in PostgreSQL`, unit: "/s", better: "higher", samples: theirs },
+      { name, unit: "/s", better: "higher", samples: of("ours", "per_second") },
+      {
+        name: `${name}: queue in PostgreSQL`,
+        unit: "/s",
+        better: "higher",
+        samples: of("theirs", "per_second"),
+      },
       { name: against, unit: "x", better: "higher", samples: ratios },
+      { name: cost, unit: "ms", better: "lower", samples: of("ours", "processor_ms") },
+      {
+        name: `${cost}: queue in PostgreSQL`,
+        unit: "ms",
+        better: "lower",
+        samples: of("theirs", "processor_ms"),
+      },
     ];
   },
 };
