@@ -10,6 +10,7 @@
 //
 //     node bench/circuits.ts memory 2
 //     node bench/circuits.ts cores 1040000   # a lone proof on all cores of this machine
+//     node bench/circuits.ts plonk-cores 105 # the same for PLONK, with this many Poseidon hashes
 //     node bench/circuits.ts replay 1040000  # an estimate for 16 cores
 //
 // These measure whole tasks and their parts. RAPIDSNARK_DIR adds rapidsnark with a loaded key to the first two:
@@ -18,6 +19,7 @@
 //     node bench/circuits.ts task ZKEY WASM CALCULATOR INPUT.json
 //     node bench/circuits.ts hand-over 1040000
 //     node bench/circuits.ts systems 13      # PLONK and FFLONK against Groth16, with this many Poseidon hashes
+//     node bench/circuits.ts plonk 26        # PLONK against snarkjs in real pools; 26 hashes need 2^14 gates, and 105 need 2^16
 //
 // ROUNDS is 5 by default. GROTH16_PROVER=built-in-no-avx2 turns AVX2 off.
 
@@ -35,6 +37,8 @@ import { compareOnJob, compareOnMerkle, measureMemory } from "./provers/compare.
 import { measureOnAllCores, replayOnManyCores } from "./provers/cores.ts";
 import { fittedJob } from "./provers/fitted-job.ts";
 import { measureHandOver } from "./provers/hand-over.ts";
+import { comparePlonkTasks } from "./provers/plonk.ts";
+import { poseidonJob } from "./provers/poseidon-chain.ts";
 import { sha256Job, sha256Paths } from "./provers/sha256.ts";
 import { compareSystems } from "./provers/systems.ts";
 import { compareWholeTasks } from "./provers/whole-task.ts";
@@ -207,6 +211,7 @@ async function inWorkerd(): Promise<{ readonly run: Run; readonly stop: () => Pr
 console.log(`${cpus()[0]?.model}, ${availableParallelism()} cores, Node ${process.version}`);
 const [what, ...operands] = process.argv.slice(2);
 const [blocks, constraints] = [Number(operands[0] ?? 2), Number(operands[0] ?? 1_040_000)];
+const hashes = Number(operands[0] ?? 13);
 if (what === "merkle") await compareOnMerkle();
 else if (what === "sha256") await compareOnJob(`SHA-256, ${blocks} blocks`, sha256Job(blocks));
 else if (what === "fitted") await compareOnJob(`${constraints} constraints`, fittedJob(constraints));
@@ -219,9 +224,12 @@ else if (what === "files") {
     operands.length > 1 ? operands.map((path) => resolve(path)) : sha256Paths(blocks);
   await compareWholeTasks({ zkey, wasm, calculator, input });
 } else if (what === "hand-over") await measureHandOver(constraints);
-else if (what === "systems") await compareSystems(Number(operands[0] ?? 13));
+else if (what === "systems") await compareSystems(hashes);
 else if (what === "memory") await measureMemory(blocks);
-else if (what === "cores") await measureOnAllCores(constraints);
+else if (what === "cores") await measureOnAllCores(`${constraints} constraints`, fittedJob(constraints));
+else if (what === "plonk") await comparePlonkTasks(hashes);
+else if (what === "plonk-cores")
+  await measureOnAllCores(`PLONK, ${hashes} hashes`, poseidonJob(hashes, "plonk"));
 else if (what === "replay") await replayOnManyCores(constraints);
 else {
   await measureCircuits();

@@ -73,7 +73,7 @@ const TRIALS: Readonly<Record<string, Trial>> = {
     run: ["bench/memory/trial.ts"],
   },
   "prover-stress": {
-    about: `makes 10,000 small Groth16 proofs on several threads, among cancellations, wrong witnesses and PLONK proofs.
+    about: `makes 10,000 small Groth16 and PLONK proofs on several threads, among cancellations and wrong witnesses.
       Run it before you allow AVX2 on another version of Node`,
     run: ["test/worker-sim/groth16/stress.ts"],
   },

@@ -1,4 +1,4 @@
-// How much faster a lone proof is on several cores than on one. The witness comes from a file, and the key is already loaded.
+// How much faster a lone proof is on several cores than on one. The key is already loaded.
 //
 // The speed on this machine's cores is measured. The speed on more cores is an estimate: one thread runs and times each part of the
 // plan for those cores, and the prover's schedule is then replayed with these times. The replay ignores that cores share memory bandwidth.
@@ -6,18 +6,14 @@
 import { availableParallelism } from "node:os";
 import type { VerifyingKey } from "../../src/proofs/systems/groth16/key.ts";
 import { readProvingKey } from "../../worker-sim/prover/binary-files.ts";
-import { enableAvx2 } from "../../worker-sim/prover/groth16/avx2.ts";
+import { assertValid } from "../../worker-sim/prover/built-in/checked.ts";
+import { enableAvx2 } from "../../worker-sim/prover/common/avx2.ts";
+import { mclReady } from "../../worker-sim/prover/common/mcl.ts";
+import { loadWitness, publicSignalsOf } from "../../worker-sim/prover/common/reading.ts";
 import { blinded, proofOf, unblinded } from "../../worker-sim/prover/groth16/blinding.ts";
-import { assertValid } from "../../worker-sim/prover/groth16/checked.ts";
-import {
-  type LoadedKey,
-  loadKey,
-  loadWitness,
-  publicSignalsOf,
-} from "../../worker-sim/prover/groth16/key.ts";
-import { mclReady } from "../../worker-sim/prover/groth16/mcl.ts";
-import { usefulThreads } from "../../worker-sim/prover/groth16/plan.ts";
-import { createWork, msmSizesOf, stagesOf } from "../../worker-sim/prover/groth16/proof.ts";
+import { type Groth16Key, loadKey } from "../../worker-sim/prover/groth16/key.ts";
+import { createWork, msmSizesOf, stagesOf, threadsFor } from "../../worker-sim/prover/groth16/proof.ts";
+import type { ThreadJob } from "../../worker-sim/prover/thread-job.ts";
 import { startThreads } from "../../worker-sim/prover/threads.ts";
 import { lineOf } from "../figure.ts";
 import { AVX2, ROUNDS } from "./compare.ts";
@@ -60,13 +56,13 @@ function processMs(): number {
   return (user + system) / 1_000;
 }
 
-async function measurePhases(key: LoadedKey, file: string, cores: number): Promise<Phases> {
+async function measurePhases(key: Groth16Key, file: string, cores: number): Promise<Phases> {
   const verifying_key = key.header.verifying_key as unknown as VerifyingKey;
   // Other threads read the file, so the serial steps are timed for the whole process.
   const began_ms = processMs();
   const witness = await loadWitness(file, key.header.witness_size);
   const msm_sizes = msmSizesOf(key, witness);
-  const work = createWork(key, witness, msm_sizes, Math.min(cores, usefulThreads(key.bases, msm_sizes)));
+  const work = createWork(key, witness, msm_sizes, threadsFor(key, msm_sizes, cores));
   const before_ms = processMs() - began_ms;
   const stages = stagesOf(work).map(({ parts, run }) => timeParts(parts, run));
   const ended_ms = processMs();
@@ -109,8 +105,8 @@ export async function replayOnManyCores(constraints: number): Promise<void> {
   report(`${constraints} constraints: speed on ${REPLAYED_CORES} cores, replayed`, samples);
 }
 
-export async function measureOnAllCores(constraints: number): Promise<void> {
-  const [job, cores] = [fittedJob(constraints), availableParallelism()];
+export async function measureOnAllCores(work: string, job: ThreadJob): Promise<void> {
+  const cores = availableParallelism();
   // Without spare memory no points are precomputed, which would use a core in the background.
   const sides = [1, cores].map((count) => startThreads(1, count, { avx2: AVX2, spareBytes: () => 0 }));
   const samples: number[] = [];
@@ -125,5 +121,5 @@ export async function measureOnAllCores(constraints: number): Promise<void> {
     if (round > 0) samples.push(on_one / on_all);
   }
   await Promise.all(sides.map(({ close }) => close()));
-  report(`${constraints} constraints: speed on ${cores} cores, measured`, samples);
+  report(`${work}: speed on ${cores} cores, measured`, samples);
 }

@@ -6,7 +6,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { calculateWitness } from "../../worker-sim/commands/witness-command.ts";
 import { readWitness } from "../../worker-sim/prover/binary-files.ts";
-import { loadWitness } from "../../worker-sim/prover/groth16/key.ts";
+import { loadWitness } from "../../worker-sim/prover/common/reading.ts";
 import { startThreads } from "../../worker-sim/prover/threads.ts";
 import { lineOf } from "../figure.ts";
 import { AVX2, processorMs, ROUNDS } from "./compare.ts";

@@ -2,10 +2,10 @@
 
 import { execFileSync } from "node:child_process";
 import { existsSync, readFileSync, renameSync, writeFileSync } from "node:fs";
+import { trapdoorKey } from "../../test/circuits/trapdoor-key.ts";
 import { seeded } from "../../test/proofs/random.ts";
 import type { ThreadJob } from "../../worker-sim/prover/thread-job.ts";
 import { cachedPath, compile } from "./compile.ts";
-import { trapdoorKey } from "./trapdoor-key.ts";
 
 export function sha256Job(blocks: number): ThreadJob {
   const [circuit, bits] = [`sha256-${blocks}`, 512 * blocks - 72];

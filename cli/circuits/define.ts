@@ -11,7 +11,7 @@ import { ignoring } from "../../src/client/errors.ts";
 import { checkDefinition, circuitDefinition } from "../../src/proofs/registered/index.ts";
 import { misfit, type ProvingKey, readProvingKey } from "../../worker-sim/prover/binary-files.ts";
 import { type Calculator, loadCalculator } from "../../worker-sim/prover/calculator.ts";
-import { sizeWarning } from "../../worker-sim/prover/groth16/limits.ts";
+import { sizeWarning } from "../../worker-sim/prover/common/limits.ts";
 import { clientFor, orProblem, type Target } from "../connection/target.ts";
 import { publish } from "./publish.ts";
 import { listedSignals, type Signal, symbolSignals, unnamedSignals, withWholeLists } from "./signals.ts";
@@ -70,7 +70,9 @@ export async function define(options: Addition): Promise<Defined> {
     };
     const { definition } = checked(name, body);
     if (system === "plonk" && nPublic === 0)
-      warnings.push("snarkjs cannot prove PLONK without a public signal, so a pool needs a command for it.");
+      warnings.push(
+        "Only the built-in prover can prove PLONK without a public signal. Pools that use snarkjs will fail.",
+      );
     const too_large = sizeWarning(key);
     if (too_large !== undefined) warnings.push(too_large);
     let tried: Defined["tried"];

@@ -124,7 +124,7 @@ test.runIf(process.platform === "linux")(
 test("no module of a thread has a top-level await, during which its end can crash the whole pool", async () => {
   const folder = fileURLToPath(new URL("../../worker-sim/prover", import.meta.url));
   const { errors } = await build({
-    entryPoints: [join(folder, "thread.ts"), join(folder, "groth16/helper.ts")],
+    entryPoints: [join(folder, "thread.ts"), join(folder, "built-in/helper.ts")],
     bundle: true,
     platform: "node",
     format: "esm",

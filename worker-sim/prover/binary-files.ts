@@ -33,6 +33,25 @@ export const GROTH16_SECTION = { IC: 3, terms: 4, A: 5, B1: 6, B: 7, C: 8, H: 9 
 /** A term has three indexes and a coefficient. */
 const TERM_BYTES = 12 + ELEMENT_BYTES;
 
+export const PLONK_SECTION = {
+  additions: 3,
+  A: 4,
+  B: 5,
+  C: 6,
+  Qm: 7,
+  Ql: 8,
+  Qr: 9,
+  Qo: 10,
+  Qc: 11,
+  sigma: 12,
+  lagrange: 13,
+  powers: 14,
+} as const;
+/** For each gate, a polynomial in a PLONK key has one coefficient and four values. */
+export const PLONK_POLYNOMIAL_ELEMENTS = 5;
+/** The quotient of a smaller domain would not fit into four times its size. */
+const PLONK_DOMAIN_MIN = 8;
+
 export type Protocol = "groth16" | "plonk" | "fflonk";
 export type CurveName = "bn128" | "bls12381";
 
@@ -49,7 +68,7 @@ export interface WitnessShape {
 export interface ProvingKey extends WitnessShape {
   /** The size of the file. */
   readonly bytes: number;
-  /** The number of constraints, rounded up to a power of 2. */
+  /** The number of constraints or gates, rounded up to a power of 2. */
   readonly domain: number;
   /** The key has the form that snarkjs exports, without `vk_alphabeta_12`, which follows from the other points. */
   readonly verifying_key: {
@@ -165,14 +184,28 @@ function fieldIn(header: Section) {
 }
 
 /** Provers allocate memory by the numbers in the header, so these must be those of the file. */
+function checkLengths<Name extends string>(
+  sections: Sections,
+  ids: Readonly<Record<Name, number>>,
+  expected: Readonly<Record<Name, number>>,
+): void {
+  for (const [name, bytes] of Object.entries<number>(expected)) {
+    const length = sections.length(ids[name as Name]);
+    if (length !== bytes)
+      throw new BadFile(`is damaged: its section ${name} has ${byteCount(length)}, and needs ${bytes}`);
+  }
+}
+
+const isPowerOfTwo = (count: number): boolean => count > 0 && (count & (count - 1)) === 0;
+
 async function checkGroth16Sizes(
   sections: Sections,
   [signals, publics, domain]: readonly [number, number, number],
   point_bytes: number,
 ): Promise<void> {
-  if (publics >= signals || domain === 0 || (domain & (domain - 1)) !== 0)
+  if (publics >= signals || !isPowerOfTwo(domain))
     throw new BadFile("is damaged: its header has impossible sizes");
-  const expected = {
+  checkLengths(sections, GROTH16_SECTION, {
     IC: (publics + 1) * point_bytes,
     terms: 4 + (await sections.beginning(GROTH16_SECTION.terms, 4)).count() * TERM_BYTES,
     A: signals * point_bytes,
@@ -180,12 +213,33 @@ async function checkGroth16Sizes(
     B: signals * 2 * point_bytes,
     C: (signals - publics - 1) * point_bytes,
     H: domain * point_bytes,
-  };
-  for (const [name, bytes] of Object.entries(expected)) {
-    const length = sections.length(GROTH16_SECTION[name as keyof typeof expected]);
-    if (length !== bytes)
-      throw new BadFile(`is damaged: its section ${name} has ${byteCount(length)}, and needs ${bytes}`);
-  }
+  });
+}
+
+/** `signals` includes those that the additions define. Each public signal and each addition has a gate of its own. */
+function checkPlonkSizes(
+  sections: Sections,
+  [signals, publics, domain, additions, gates]: readonly [number, number, number, number, number],
+  point_bytes: number,
+): void {
+  const has_room = publics + additions < signals && publics + additions <= gates && gates <= domain;
+  if (!has_room || !isPowerOfTwo(domain) || domain < PLONK_DOMAIN_MIN)
+    throw new BadFile("is damaged: its header has impossible sizes");
+  const polynomial = PLONK_POLYNOMIAL_ELEMENTS * domain * ELEMENT_BYTES;
+  checkLengths(sections, PLONK_SECTION, {
+    additions: additions * (8 + 2 * ELEMENT_BYTES),
+    A: 4 * gates,
+    B: 4 * gates,
+    C: 4 * gates,
+    Qm: polynomial,
+    Ql: polynomial,
+    Qr: polynomial,
+    Qo: polynomial,
+    Qc: polynomial,
+    sigma: 3 * polynomial,
+    lagrange: Math.max(1, publics) * polynomial,
+    powers: (domain + 6) * point_bytes,
+  });
 }
 
 /** @throws {BadFile} */
@@ -222,7 +276,9 @@ export function readProvingKey(path: string): Promise<ProvingKey> {
       const verifying_key = { ...head, vk_alpha_1, vk_beta_2, vk_gamma_2, vk_delta_2, IC };
       return { order, bytes, domain, witness_size: variables, verifying_key };
     }
-    const [additions, _constraints] = [header.count(), header.count()];
+    const [additions, gates] = [header.count(), header.count()];
+    if (protocol === "plonk")
+      checkPlonkSizes(sections, [variables, nPublic, domain, additions, gates], 2 * coordinate_bytes);
     const power = 31 - Math.clz32(domain);
     const verifying_key = {
       ...head,

@@ -3,9 +3,9 @@
 // An invalid proof of the built-in prover means a wrong witness or a fault of its arithmetic. Only a second proof, by snarkjs, can
 // tell which. If snarkjs succeeds, it makes all later proofs with that key. If it fails too, it is not asked about that task again.
 
+import { KeptKeys } from "./built-in/kept-keys.ts";
+import type { LoadedKey } from "./built-in/protocols.ts";
 import { zkeyOf } from "./built-in-files.ts";
-import { KeptKeys } from "./groth16/kept-keys.ts";
-import type { LoadedKey } from "./groth16/key.ts";
 import { ProverError, unsatisfiedKeyError } from "./prover-error.ts";
 import type { ThreadAnswer, ThreadJob, ThreadResult } from "./thread-job.ts";
 

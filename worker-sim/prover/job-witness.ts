@@ -10,10 +10,10 @@ import {
 } from "../../src/proofs/signal-input.ts";
 import { ADDRESS_LIMIT } from "./address-space.ts";
 import { BadFile, readWitness, type Witness, witnessIn } from "./binary-files.ts";
+import { collectAfter } from "./built-in/garbage.ts";
 import { builtInContent, builtInFiles } from "./built-in-files.ts";
 import { type Calculator, loadCalculator, NoWitness } from "./calculator.ts";
 import { assertExpected } from "./expected-signals.ts";
-import { collectAfter } from "./groth16/garbage.ts";
 import { joinedSignals, readInputFile } from "./input-file.ts";
 import { noWitnessError } from "./prover-error.ts";
 import { loadSnarkjs } from "./snarkjs.ts";

@@ -5,7 +5,7 @@ import { availableParallelism } from "node:os";
 import type { Demand } from "../pool/machine.ts";
 import { GROTH16_SECTION, type ProvingKey, readProvingKey, withSections } from "./binary-files.ts";
 import { initialMemoryBytes } from "./calculator-code.ts";
-import { fits, sizeWarning } from "./groth16/limits.ts";
+import { fits, sizeWarning } from "./common/limits.ts";
 import { ProverError } from "./prover-error.ts";
 import { suitsRapidsnark } from "./rapidsnark.ts";
 
@@ -25,6 +25,12 @@ const [G1_BYTES, G2_BYTES] = [100, 196];
 const BYTES_PER_SIGNAL = 80;
 /** The three polynomials of the quotient, the twiddle factors, and the scalars of H. */
 const BYTES_PER_DOMAIN_ELEMENT = 210;
+/** A loaded PLONK key has eleven columns, eight polynomials on cosets, a point, three wires and at most one addition for each gate. */
+const PLONK_KEY_BYTES_PER_GATE = 2_250;
+/** A PLONK proof allocates the FFT's matrix, four polynomials on cosets, 17 columns and the scalars of nine MSMs. */
+const PLONK_PROOF_BYTES_PER_GATE = 2_200;
+/** Adding up the results of those MSMs takes this much, whatever their size is. */
+const PLONK_SUMS_BYTES = 2e6;
 
 /** snarkjs takes 2.6 to 4 times the size of the key. */
 const SNARKJS_BYTES_PER_KEY_BYTE = 4;
@@ -73,6 +79,18 @@ async function calculatorOf(wasm: string | undefined, header: ProvingKey | undef
   }
 }
 
+/** Returns the memory of the loaded key, and that of one proof without its witness. */
+async function builtInBytes(zkey: string, { witness_size, domain, verifying_key }: ProvingKey) {
+  if (verifying_key.protocol === "plonk") {
+    const proof_bytes = PLONK_SUMS_BYTES + PLONK_PROOF_BYTES_PER_GATE * domain;
+    return { key_bytes: PLONK_KEY_BYTES_PER_GATE * domain, proof_bytes };
+  }
+  const terms_bytes = await withSections(zkey, "zkey", async ({ length }) => length(GROTH16_SECTION.terms));
+  // The sections A, B and C have a point for each signal. Points at infinity take no memory, but only a load finds them.
+  const key_bytes = terms_bytes + (2 * G1_BYTES + G2_BYTES) * witness_size + G1_BYTES * domain;
+  return { key_bytes, proof_bytes: BYTES_PER_DOMAIN_ELEMENT * domain };
+}
+
 export interface Estimate {
   readonly demand: Demand;
   /** Set if snarkjs proves the circuit only because it is too large for the built-in prover. */
@@ -102,10 +120,7 @@ export async function estimateOf(
   const snarkjs_bytes = calculator + SNARKJS_BYTES_PER_KEY_BYTE * size;
   if (header === undefined || !has.built_in) return { demand: { bytes: snarkjs_bytes } };
   if (!fits(header)) return { demand: { bytes: snarkjs_bytes }, warning: sizeWarning(header) };
-  const { witness_size, domain } = header;
-  const terms_bytes = await withSections(zkey, "zkey", async ({ length }) => length(GROTH16_SECTION.terms));
-  // The sections A, B and C have a point for each signal. Points at infinity take no memory, but only a load finds them.
-  const key_bytes = terms_bytes + (2 * G1_BYTES + G2_BYTES) * witness_size + G1_BYTES * domain;
-  const bytes = calculator + BYTES_PER_SIGNAL * witness_size + BYTES_PER_DOMAIN_ELEMENT * domain;
+  const { key_bytes, proof_bytes } = await builtInBytes(zkey, header);
+  const bytes = calculator + BYTES_PER_SIGNAL * header.witness_size + proof_bytes;
   return { demand: { bytes, built_in: { zkey, key_bytes, fallback_bytes: snarkjs_bytes + FALLBACK_BYTES } } };
 }

@@ -5,12 +5,13 @@ import { copyFile, readFile, writeFile } from "node:fs/promises";
 import { constants, getPriority, setPriority } from "node:os";
 import { compiled, installPoseidon } from "../../src/proofs/poseidon/poseidon.ts";
 import { BadFile, misfit, type ProvingKey, readProvingKey, type Witness } from "./binary-files.ts";
+import { assertValid, loadChecked, proveBuiltIn } from "./built-in/checked.ts";
+import { collectAfter, collectWhenAsked } from "./built-in/garbage.ts";
+import { scalarCountOf } from "./built-in/protocols.ts";
 import { builtInContent, zkeyOf } from "./built-in-files.ts";
+import { fits } from "./common/limits.ts";
+import { mclReady } from "./common/mcl.ts";
 import { dropEngine, useEngine } from "./engines.ts";
-import { assertValid, loadChecked, proveBuiltIn } from "./groth16/checked.ts";
-import { collectAfter, collectWhenAsked } from "./groth16/garbage.ts";
-import { fits } from "./groth16/limits.ts";
-import { mclReady } from "./groth16/mcl.ts";
 import { witnessOf, writeSignals } from "./job-witness.ts";
 import { ProverError, unsatisfiedKeyError } from "./prover-error.ts";
 import { loadSnarkjs } from "./snarkjs.ts";
@@ -78,7 +79,7 @@ async function carryOut(order: ThreadOrder): Promise<ThreadAnswer> {
   const proving = built_in
     ? proveBuiltIn(built_in.key, witness, built_in.helpers)
     : proveWithSnarkjs(order, header, witness);
-  const made = await proving.finally(() => collectAfter(header.domain + witness.witness_size));
+  const made = await proving.finally(() => collectAfter(scalarCountOf(header)));
   if (made === undefined) return { type: "unproved" };
   return { type: "proved", ...made, duration_ms: Math.round(performance.now() - began_ms) };
 }
@@ -86,7 +87,7 @@ async function carryOut(order: ThreadOrder): Promise<ThreadAnswer> {
 async function load(order: ThreadOrder): Promise<ThreadAnswer> {
   const header = await readHeader(order);
   if (!fits(header)) return { type: "unsuited" };
-  const key = await loadChecked(zkeyOf(order), header).finally(() => collectAfter(header.domain));
+  const key = await loadChecked(zkeyOf(order), header).finally(() => collectAfter(scalarCountOf(header)));
   return key === undefined ? { type: "unproved" } : { type: "loaded", key };
 }
 
@@ -96,7 +97,9 @@ async function proveWithSnarkjs(
   witness: Witness,
 ): Promise<ThreadProof> {
   const { circuit, files, cores, is_fallback } = order;
-  const { protocol, curve } = header.verifying_key;
+  const { protocol, curve, nPublic } = header.verifying_key;
+  // snarkjs crashes on such a key with any witness, so the verdict of the built-in prover stands.
+  if (is_fallback && protocol === "plonk" && nPublic === 0) throw unsatisfiedKeyError(circuit);
   const snarkjs = await loadSnarkjs();
   const engine_cores = is_fallback || witness.witness_size < SPREAD_SIGNALS_MIN ? 1 : cores;
   const drops_engine = is_fallback || header.bytes > KEPT_ENGINE_KEY_BYTES_MAX;
@@ -108,7 +111,7 @@ async function proveWithSnarkjs(
       throw UNSATISFIED.test(String(error)) ? unsatisfiedKeyError(circuit) : error;
     })
     .finally(() => drops_engine && dropEngine(curve, engine_cores));
-  if (protocol === "groth16") assertValid(circuit, header, { proof, public_inputs });
+  if (protocol !== "fflonk") assertValid(circuit, header, { proof, public_inputs });
   return { proof, public_inputs };
 }
 

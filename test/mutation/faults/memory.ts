@@ -46,7 +46,7 @@ export const memory: readonly Mutation[] = [
   {
     id: "key-loaded-by-each-proof",
     fault: "proofs that start together each load a copy of their key",
-    file: "worker-sim/prover/groth16/kept-keys.ts",
+    file: "worker-sim/prover/built-in/kept-keys.ts",
     before: "this.#loading.add(path);",
     after: "",
     killer: test(

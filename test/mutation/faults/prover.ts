@@ -1,13 +1,23 @@
-/** Faults in the built-in Groth16 prover. */
+/** Faults in the built-in prover. */
 import { type Mutation, test } from "../mutation.ts";
 
-const FOLDER = "worker-sim/prover/groth16";
+const GROTH16 = "worker-sim/prover/groth16";
+const COMMON = "worker-sim/prover/common";
+const BUILT_IN = "worker-sim/prover/built-in";
+const PLONK = "worker-sim/prover/plonk";
 const THREADS = "worker-sim/prover/threads.ts";
 const DISPATCH = "worker-sim/prover/dispatch.ts";
 const AGREEMENT = "test/worker-sim/groth16/agreement.unit.test.ts";
 const HELPERS = "test/worker-sim/groth16/helpers.unit.test.ts";
 const CHECKS = "test/worker-sim/groth16/checks.test.ts";
 const KEPT_KEYS = "test/worker-sim/groth16/kept-keys.unit.test.ts";
+const PLONK_AGREEMENT = "test/worker-sim/plonk/agreement.test.ts";
+const PLONK_CHECKS = "test/worker-sim/plonk/checks.test.ts";
+const FRESH_FACTORS = test(
+  PLONK_AGREEMENT,
+  "each proof draws eleven fresh factors, and each factor changes its own commitments",
+);
+const DAMAGED_KEY = test(PLONK_CHECKS, "a key with %s is called damaged");
 const BLINDING = test(
   "test/worker-sim/groth16/blinding.unit.test.ts",
   "a blinded proof does not let anybody test a guess at the unblinded one",
@@ -17,7 +27,7 @@ export const prover: readonly Mutation[] = [
   {
     id: "blinding-without-u",
     fault: "a proof shows its unblinded point A",
-    file: `${FOLDER}/blinding.ts`,
+    file: `${GROTH16}/blinding.ts`,
     before: "[randomScalar(), randomScalar()]",
     after: "[mcl.deserializeHexStrToFr('01'.padEnd(64, '0')), randomScalar()]",
     killer: BLINDING,
@@ -25,7 +35,7 @@ export const prover: readonly Mutation[] = [
   {
     id: "blinding-without-v",
     fault: "a proof shows its unblinded point C",
-    file: `${FOLDER}/blinding.ts`,
+    file: `${GROTH16}/blinding.ts`,
     before: "[randomScalar(), randomScalar()]",
     after: "[randomScalar(), new mcl.Fr()]",
     killer: BLINDING,
@@ -33,7 +43,7 @@ export const prover: readonly Mutation[] = [
   {
     id: "opposite-points-stay",
     fault: "the sum of opposite points in one bucket is not infinity",
-    file: `${FOLDER}/buckets.ts`,
+    file: `${COMMON}/buckets.ts`,
     before: "if (vanished[pair] === 1)",
     after: "if (vanished[pair] === 2)",
     killer: test(AGREEMENT, "a key whose points are %s"),
@@ -41,7 +51,7 @@ export const prover: readonly Mutation[] = [
   {
     id: "idle-keys-stay",
     fault: "loaded keys exceed MEMORY_GB",
-    file: `${FOLDER}/kept-keys.ts`,
+    file: `${BUILT_IN}/kept-keys.ts`,
     before: "if (!this.#isInUse(other)) this.forget(other);",
     after: "if (!this.#isInUse(other)) continue;",
     killer: test(
@@ -68,7 +78,7 @@ export const prover: readonly Mutation[] = [
   {
     id: "constraints-keep-old-witness",
     fault: "the values of one task's witness enter the next proof of the thread",
-    file: `${FOLDER}/quotient.ts`,
+    file: `${GROTH16}/quotient.ts`,
     before: "values.fill(0);",
     after: "",
     killer: test(HELPERS, "nothing that one witness leaves in a thread's memory enters the next proof"),
@@ -76,7 +86,7 @@ export const prover: readonly Mutation[] = [
   {
     id: "witness-buffer-reused",
     fault: "two proofs get the same buffer for their witnesses",
-    file: `${FOLDER}/key.ts`,
+    file: `${COMMON}/reading.ts`,
     before: "const words = sharedArray(Uint32Array, size * WORDS);",
     after: "const words = (loadWitness.kept ??= sharedArray(Uint32Array, size * WORDS));",
     killer: test(HELPERS, "two proofs share no buffer but the key's, and no proof writes into the key"),
@@ -84,7 +94,7 @@ export const prover: readonly Mutation[] = [
   {
     id: "terms-not-grouped",
     fault: "a key whose terms are not in order gives wrong proofs",
-    file: `${FOLDER}/key.ts`,
+    file: `${GROTH16}/key.ts`,
     before: "groupByChunk(terms, domain);",
     after: "",
     killer: test(AGREEMENT, "a key whose terms are in no order"),
@@ -92,7 +102,7 @@ export const prover: readonly Mutation[] = [
   {
     id: "slices-overlap",
     fault: "the slices of an MSM share points",
-    file: `${FOLDER}/plan.ts`,
+    file: `${COMMON}/plan.ts`,
     before: "points: span(slice, slices, points),",
     after:
       "points: { ...span(slice, slices, points), first: Math.max(0, span(slice, slices, points).first - 1) },",
@@ -101,7 +111,7 @@ export const prover: readonly Mutation[] = [
   {
     id: "stage-starts-early",
     fault: "a pass of the FFT reads rows that another thread has not written yet",
-    file: `${FOLDER}/stages.ts`,
+    file: `${COMMON}/stages.ts`,
     before: "waitForParts(progress, first)",
     after: "waitForParts(progress, 0)",
     killer: test(HELPERS, "a part waits until another thread has finished the stage before it"),
@@ -109,7 +119,7 @@ export const prover: readonly Mutation[] = [
   {
     id: "helper-not-recalled",
     fault: "helpers keep the cores that new jobs need",
-    file: `${FOLDER}/helpers.ts`,
+    file: `${BUILT_IN}/helpers.ts`,
     before: "Atomics.store(recalled, 0, 1);",
     after: "void recalled;",
     killer: test(HELPERS, "a helper gives its core to a new job after its current part"),
@@ -117,7 +127,7 @@ export const prover: readonly Mutation[] = [
   {
     id: "lost-part-awaited",
     fault: "a proof waits forever for the part of a helper that has died",
-    file: `${FOLDER}/helpers.ts`,
+    file: `${BUILT_IN}/helpers.ts`,
     before: "abandon(state.work.progress);\n      this.#assign();",
     after: "void state;\n      this.#assign();",
     killer: test(HELPERS, "a helper that dies fails its proof, which does not wait for the lost part"),
@@ -125,7 +135,7 @@ export const prover: readonly Mutation[] = [
   {
     id: "cancellation-ends-all-helpers",
     fault: "the cancellation of one proof ends the helpers of another",
-    file: `${FOLDER}/helpers.ts`,
+    file: `${BUILT_IN}/helpers.ts`,
     before: "? [] : this.#helpersIn(job)",
     after: "? [] : [...this.#helpers]",
     killer: test(HELPERS, "a cancelled proof ends its own helpers only, and the others' proofs stay right"),
@@ -133,7 +143,7 @@ export const prover: readonly Mutation[] = [
   {
     id: "avx2-on-any-node",
     fault: "V8's experimental flag is set on a version of Node that was not tested",
-    file: `${FOLDER}/avx2.ts`,
+    file: `${COMMON}/avx2.ts`,
     before: "TESTED_NODE_MAJORS.includes(",
     after: "24 <= (",
     killer: test(
@@ -172,6 +182,141 @@ export const prover: readonly Mutation[] = [
     killer: test(
       "test/worker-sim/groth16/invalid-proofs.test.ts",
       "snarkjs confirms the failure of each task once, and an interrupted confirmation does not count",
+    ),
+  },
+  {
+    id: "plonk-wires-blinded-once",
+    fault: "a wire polynomial has one blinding factor, but is revealed at two points",
+    file: `${PLONK}/prover.ts`,
+    before: "blind(wire, n, 2);",
+    after: "blind(wire, n, 1);",
+    killer: FRESH_FACTORS,
+  },
+  {
+    id: "plonk-product-blinded-twice",
+    fault: "the grand product lacks its third blinding factor",
+    file: `${PLONK}/prover.ts`,
+    before: "blind(z, n, 3);",
+    after: "blind(z, n, 2);",
+    killer: FRESH_FACTORS,
+  },
+  {
+    id: "plonk-quotient-not-blinded",
+    fault: "the parts of the quotient are committed without blinding",
+    file: `${PLONK}/prover.ts`,
+    before: "blindQuotient(t, n);",
+    after: "",
+    killer: FRESH_FACTORS,
+  },
+  {
+    id: "plonk-factor-drawn-but-unused",
+    fault: "the parts of the quotient share one blinding factor",
+    file: `${PLONK}/blinding.ts`,
+    before: "[freshFactor(), freshFactor()]",
+    after: "Array(2).fill([freshFactor(), freshFactor()][0])",
+    killer: FRESH_FACTORS,
+  },
+  {
+    id: "plonk-factors-reused",
+    fault: "all proofs of a thread have the same blinding factors",
+    file: `${PLONK}/blinding.ts`,
+    before: "const factor = freshFactor();",
+    after: "const factor = (blind[degree] ??= freshFactor());",
+    killer: FRESH_FACTORS,
+  },
+  {
+    id: "plonk-factors-short",
+    fault: "a blinding factor has only 64 random bits",
+    file: `${PLONK}/blinding.ts`,
+    before: "randomBytes(RANDOM_BYTES)",
+    after: "randomBytes(RANDOM_BYTES).subarray(0, 8)",
+    killer: FRESH_FACTORS,
+  },
+  {
+    id: "plonk-lost-part-ignored",
+    fault: "a commitment lacks the part of a helper that has died",
+    file: `${PLONK}/commitments.ts`,
+    before: "return commit(powers, polynomials);",
+    after: ";",
+    killer: test(PLONK_AGREEMENT, "a round that has lost a helper is computed again, with the same factors"),
+  },
+  {
+    id: "plonk-helped-once",
+    fault: "helpers join only the first round of a PLONK proof",
+    file: `${BUILT_IN}/helpers.ts`,
+    before: 'port1.on("message"',
+    after: 'port1.once("message"',
+    killer: test(
+      PLONK_AGREEMENT,
+      "a helper thread joins each round that a proof offers, and computes the same points",
+    ),
+  },
+  {
+    id: "plonk-wire-unchecked",
+    fault: "a wire's index outside the signals passes for a wrong witness",
+    file: `${PLONK}/key.ts`,
+    before: "signal >= signals",
+    after: "signal > signals",
+    killer: DAMAGED_KEY,
+  },
+  {
+    id: "plonk-addition-unchecked",
+    fault: "an addition may read a signal that is not computed yet",
+    file: `${PLONK}/key.ts`,
+    before: ">= witness_size + i",
+    after: "> witness_size + i",
+    killer: DAMAGED_KEY,
+  },
+  {
+    id: "plonk-coefficients-unchecked",
+    fault: "a damaged polynomial of a key passes for a wrong witness",
+    file: `${PLONK}/key.ts`,
+    before: "!hasRightSum(words, n)",
+    after: "false",
+    killer: DAMAGED_KEY,
+  },
+  {
+    id: "invalid-proof-leaves-thread",
+    fault: "the built-in prover delivers a proof that reveals a wrong witness",
+    file: `${BUILT_IN}/checked.ts`,
+    before: "return isValid(header, made) ?",
+    after: "return true ?",
+    killer: test(
+      PLONK_CHECKS,
+      "a wrong witness gives no proof and no number, and snarkjs confirms that once",
+    ),
+  },
+  {
+    id: "plonk-fallback-unverified",
+    fault: "an invalid PLONK proof of snarkjs is delivered, and counts as a fault of the built-in prover",
+    file: "worker-sim/prover/thread.ts",
+    before: 'protocol !== "fflonk"',
+    after: 'protocol === "groth16"',
+    killer: test(
+      PLONK_CHECKS,
+      "an invalid proof of snarkjs is not delivered, and is no fault of the built-in prover",
+    ),
+  },
+  {
+    id: "plonk-without-signals-crashes",
+    fault: "a wrong witness for a PLONK key without public signals counts as a fault of the machine",
+    file: "worker-sim/prover/thread.ts",
+    before: "nPublic === 0",
+    after: "false",
+    killer: test(
+      PLONK_CHECKS,
+      "a wrong witness is the task's fault also without a public signal, where snarkjs would crash",
+    ),
+  },
+  {
+    id: "plonk-reserved-as-groth16",
+    fault: "a PLONK proof takes ten times its reservation",
+    file: "worker-sim/prover/memory-estimate.ts",
+    before: "PLONK_PROOF_BYTES_PER_GATE * domain",
+    after: "BYTES_PER_DOMAIN_ELEMENT * domain",
+    killer: test(
+      PLONK_CHECKS,
+      "the reservation covers all arrays of a key and a proof, even if no garbage is collected",
     ),
   },
 ];

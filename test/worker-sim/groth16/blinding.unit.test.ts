@@ -1,7 +1,7 @@
 import { expect, test } from "vitest";
 import type { VerifyingKey } from "../../../src/proofs/systems/groth16/key.ts";
+import mcl, { mclReady } from "../../../worker-sim/prover/common/mcl.ts";
 import { blinded, unblinded } from "../../../worker-sim/prover/groth16/blinding.ts";
-import mcl, { mclReady } from "../../../worker-sim/prover/groth16/mcl.ts";
 import { recorded } from "../../circuits/index.ts";
 
 await mclReady;

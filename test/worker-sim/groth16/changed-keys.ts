@@ -11,11 +11,20 @@ export type SectionOf = (name: keyof typeof GROTH16_SECTION | "header") => Buffe
 
 /** Returns the path of a copy, whose sections `change` has changed in place. */
 export function changedKey(zkey: string, change: (section: SectionOf) => unknown): string {
+  return changedSections(zkey, GROTH16_SECTION, change);
+}
+
+/** Like `changedKey`, for a key whose sections have these ids. */
+export function changedSections<Name extends string>(
+  zkey: string,
+  ids: Readonly<Record<Name, number>>,
+  change: (section: (name: Name | "header") => Buffer) => unknown,
+): string {
   const file = readFileSync(zkey);
   const sections = new Map<number, Buffer>();
   for (let at = 12; at < file.length; at += 12 + file.readUInt32LE(at + 4))
     sections.set(file.readUInt32LE(at), file.subarray(at + 12, at + 12 + file.readUInt32LE(at + 4)));
-  change((name) => sections.get(name === "header" ? 2 : GROTH16_SECTION[name]) ?? Buffer.alloc(0));
+  change((name) => sections.get(name === "header" ? 2 : ids[name]) ?? Buffer.alloc(0));
   const path = join(folder, `${crypto.randomUUID()}.zkey`);
   writeFileSync(path, file);
   return path;

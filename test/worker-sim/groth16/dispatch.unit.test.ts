@@ -1,6 +1,6 @@
 import { expect, onTestFinished, test } from "vitest";
+import type { LoadedKey } from "../../../worker-sim/prover/built-in/protocols.ts";
 import { createDispatcher } from "../../../worker-sim/prover/dispatch.ts";
-import type { LoadedKey } from "../../../worker-sim/prover/groth16/key.ts";
 import { circuitFiles } from "../../circuits/index.ts";
 
 test.each([

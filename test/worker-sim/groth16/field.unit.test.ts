@@ -3,10 +3,10 @@
 import { bn254 } from "@noble/curves/bn254.js";
 import { bytesToNumberLE, numberToBytesLE } from "@noble/curves/utils.js";
 import { describe, expect, test } from "vitest";
-import { Field, type Product, R, WEIGHT_MAX } from "../../../worker-sim/prover/groth16/field.ts";
-import { isZero, laneAt, pack, range, unpack } from "../../../worker-sim/prover/groth16/limbs.ts";
-import { DOMAIN_MAX } from "../../../worker-sim/prover/groth16/limits.ts";
-import { selfTest } from "../../../worker-sim/prover/groth16/self-test.ts";
+import { Field, type Product, R, WEIGHT_MAX } from "../../../worker-sim/prover/common/field.ts";
+import { isZero, laneAt, pack, range, unpack } from "../../../worker-sim/prover/common/limbs.ts";
+import { DOMAIN_MAX } from "../../../worker-sim/prover/common/limits.ts";
+import { selfTest } from "../../../worker-sim/prover/common/self-test.ts";
 import { seeded } from "../../proofs/random.ts";
 
 const LIMB_MAX = 2 ** 43;

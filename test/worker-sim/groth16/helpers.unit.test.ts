@@ -4,21 +4,23 @@ import { once } from "node:events";
 import { Worker } from "node:worker_threads";
 import { afterAll, expect, onTestFinished, test, vi } from "vitest";
 import { emptyWitness, readProvingKey, WITNESS_HEAD_BYTES } from "../../../worker-sim/prover/binary-files.ts";
-import { supportsAvx2 } from "../../../worker-sim/prover/groth16/avx2.ts";
-import { proofOf, unblinded } from "../../../worker-sim/prover/groth16/blinding.ts";
-import { groupOf } from "../../../worker-sim/prover/groth16/buckets.ts";
-import { Helpers } from "../../../worker-sim/prover/groth16/helpers.ts";
-import { loadKey, loadWitness } from "../../../worker-sim/prover/groth16/key.ts";
-import { WORDS } from "../../../worker-sim/prover/groth16/limbs.ts";
-import { sharedArray } from "../../../worker-sim/prover/groth16/msm.ts";
-import { computeMsms, type Help, type Work } from "../../../worker-sim/prover/groth16/proof.ts";
-import { quotientWorkspace } from "../../../worker-sim/prover/groth16/quotient.ts";
+import { Helpers } from "../../../worker-sim/prover/built-in/helpers.ts";
+import { supportsAvx2 } from "../../../worker-sim/prover/common/avx2.ts";
+import { groupOf } from "../../../worker-sim/prover/common/buckets.ts";
+import type { Help } from "../../../worker-sim/prover/common/help.ts";
+import { WORDS } from "../../../worker-sim/prover/common/limbs.ts";
+import { sharedArray } from "../../../worker-sim/prover/common/msm.ts";
+import { loadWitness } from "../../../worker-sim/prover/common/reading.ts";
 import {
   abandon,
   createProgress,
   isFinished,
   runNextPart,
-} from "../../../worker-sim/prover/groth16/stages.ts";
+} from "../../../worker-sim/prover/common/stages.ts";
+import { proofOf, unblinded } from "../../../worker-sim/prover/groth16/blinding.ts";
+import { loadKey } from "../../../worker-sim/prover/groth16/key.ts";
+import { computeMsms, type Work } from "../../../worker-sim/prover/groth16/proof.ts";
+import { quotientWorkspace } from "../../../worker-sim/prover/groth16/quotient.ts";
 import { circuitFiles } from "../../circuits/index.ts";
 import { seeded } from "../../proofs/random.ts";
 import { heldProof, unblindedProof } from "./on-threads.ts";
@@ -96,7 +98,8 @@ test("a helper that dies fails its proof, which does not wait for the lost part"
 
 test("a proof that has lost a helper is computed again without helpers", () => {
   const { verifying_key } = key.header as never;
-  const proofWith = (help?: Help) => proofOf(unblinded(computeMsms(key, first, help).msms, verifying_key));
+  const proofWith = (help?: Help<Work>) =>
+    proofOf(unblinded(computeMsms(key, first, help).msms, verifying_key));
   const offer = vi.fn((work: Work) => abandon(work.progress));
   expect(proofWith({ cores: () => 2, offer })).toEqual(proofWith());
   expect(offer).toHaveBeenCalledOnce();

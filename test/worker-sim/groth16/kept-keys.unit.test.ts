@@ -1,7 +1,7 @@
 import { setImmediate } from "node:timers/promises";
 import { expect, onTestFinished, test } from "vitest";
 import { readProvingKey } from "../../../worker-sim/prover/binary-files.ts";
-import { KeptKeys } from "../../../worker-sim/prover/groth16/kept-keys.ts";
+import { KeptKeys } from "../../../worker-sim/prover/built-in/kept-keys.ts";
 import { loadKey } from "../../../worker-sim/prover/groth16/key.ts";
 import { circuitFiles } from "../../circuits/index.ts";
 
@@ -9,7 +9,7 @@ const { zkey } = circuitFiles("bits");
 const loaded = await loadKey(zkey, await readProvingKey(zkey));
 /** The loaded key has a little less. */
 const KEY_BYTES = 260_000;
-const msm_sizes = { A: 1, B: 1, C: 1, H: 1_024 };
+const msm_sizes = Object.entries({ A: 1, B: 1, C: 1, H: 1_024 });
 
 function open(spare_bytes: number) {
   const memory = { spare_bytes };
@@ -25,7 +25,7 @@ function open(spare_bytes: number) {
     });
     keys.count(path, msm_sizes);
     keys.end(use);
-    return was_read ? undefined : key;
+    return was_read ? undefined : (key as typeof loaded);
   }
   /** Proves with each key in turn, and returns those that were loaded already. */
   async function hits(paths: string): Promise<string> {

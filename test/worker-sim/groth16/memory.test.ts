@@ -1,15 +1,17 @@
 // Real threads prove a seeded mix of tasks within a tight limit of memory. This checks the reservations, and bench/provers/memory.ts
 // checks that they cover what the process takes.
 
-import { readFileSync, truncateSync, writeFileSync } from "node:fs";
+import { readFileSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
 import { expect, onTestFinished, test } from "vitest";
 import { type Demand, Machine } from "../../../worker-sim/pool/machine.ts";
+import { GROTH16_SECTION } from "../../../worker-sim/prover/binary-files.ts";
 import { builtInFiles } from "../../../worker-sim/prover/built-in-files.ts";
-import { DOMAIN_MAX } from "../../../worker-sim/prover/groth16/limits.ts";
+import { DOMAIN_MAX } from "../../../worker-sim/prover/common/limits.ts";
 import { affordableCores, estimateOf, fixedBytes } from "../../../worker-sim/prover/memory-estimate.ts";
 import { startThreads } from "../../../worker-sim/prover/threads.ts";
-import { CIRCUITS, circuitFiles, SCHEMES } from "../../circuits/index.ts";
+import { CIRCUITS, circuitFiles } from "../../circuits/index.ts";
+import { appendEmptySection } from "../../circuits/trapdoor-key.ts";
 import { Random } from "../../simulation/random.ts";
 import { changedKey } from "./changed-keys.ts";
 
@@ -103,9 +105,10 @@ test("a small container on a large host starts only the helpers that its memory 
 });
 
 test("a key that the built-in prover does not get is estimated for snarkjs", async () => {
-  const plonk = circuitFiles("mul", SCHEMES[2]).zkey;
   for (const [zkey, built_in] of [
-    [plonk, true],
+    [circuitFiles("mul", { protocol: "plonk", curve: "bls12381" }).zkey, true],
+    [circuitFiles("mul", { protocol: "fflonk", curve: "bn128" }).zkey, true],
+    [circuitFiles("mul", { protocol: "plonk", curve: "bn128" }).zkey, false],
     [mul.zkey, false],
   ] as const) {
     const { demand, warning } = await estimateOf({ zkey }, { rapidsnark: false, built_in });
@@ -117,10 +120,7 @@ test("a key that the built-in prover does not get is estimated for snarkjs", asy
 function oversizedKey(): string {
   const domain = 2 * DOMAIN_MAX;
   const zkey = changedKey(mul.zkey, (section) => section("header").writeUInt32LE(domain, 80));
-  const content = Buffer.concat([readFileSync(zkey), Buffer.from(Uint32Array.of(9, 64 * domain, 0).buffer)]);
-  content.writeUInt32LE(content.readUInt32LE(8) + 1, 8);
-  writeFileSync(zkey, content);
-  truncateSync(zkey, content.length + 64 * domain);
+  appendEmptySection(zkey, GROTH16_SECTION.H, 64 * domain);
   return zkey;
 }
 

@@ -2,8 +2,8 @@
 
 import { expect, onTestFinished, test, vi } from "vitest";
 import { emptyWitness, readProvingKey } from "../../../worker-sim/prover/binary-files.ts";
-import { loadChecked, proveBuiltIn } from "../../../worker-sim/prover/groth16/checked.ts";
-import { Helpers } from "../../../worker-sim/prover/groth16/helpers.ts";
+import { loadChecked, proveBuiltIn } from "../../../worker-sim/prover/built-in/checked.ts";
+import { Helpers } from "../../../worker-sim/prover/built-in/helpers.ts";
 import { loadKey } from "../../../worker-sim/prover/groth16/key.ts";
 import { circuitFiles } from "../../circuits/index.ts";
 

@@ -3,11 +3,11 @@
 import { Worker } from "node:worker_threads";
 import { expect, onTestFinished, test, vi } from "vitest";
 import { readProvingKey } from "../../../worker-sim/prover/binary-files.ts";
-import { Helpers, helpThrough } from "../../../worker-sim/prover/groth16/helpers.ts";
-import { KeptKeys } from "../../../worker-sim/prover/groth16/kept-keys.ts";
+import { Helpers, helpThrough } from "../../../worker-sim/prover/built-in/helpers.ts";
+import { KeptKeys } from "../../../worker-sim/prover/built-in/kept-keys.ts";
+import { WORDS } from "../../../worker-sim/prover/common/limbs.ts";
+import { mclReady } from "../../../worker-sim/prover/common/mcl.ts";
 import { loadKey } from "../../../worker-sim/prover/groth16/key.ts";
-import { WORDS } from "../../../worker-sim/prover/groth16/limbs.ts";
-import { mclReady } from "../../../worker-sim/prover/groth16/mcl.ts";
 import { computeMsms, createWork, msmSizesOf } from "../../../worker-sim/prover/groth16/proof.ts";
 import { circuitFiles } from "../../circuits/index.ts";
 
@@ -35,7 +35,7 @@ test("a precomputation whose thread cannot start does not end the pool, and is t
   for (let proof = 0; proof < 500; proof++) {
     const use = await keys.begin(zkey);
     await keys.load(use, async () => loaded);
-    keys.count(zkey, { A: 1, B: 1, C: 1, H: 1_024 });
+    keys.count(zkey, Object.entries({ A: 1, B: 1, C: 1, H: 1_024 }));
     keys.end(use);
   }
   await new Promise(setImmediate);

@@ -6,18 +6,15 @@ import { setTimeout } from "node:timers/promises";
 import { setFlagsFromString } from "node:v8";
 import type { VerifyingKey } from "../../../src/proofs/systems/groth16/key.ts";
 import { readProvingKey } from "../../../worker-sim/prover/binary-files.ts";
-import { enableAvx2 } from "../../../worker-sim/prover/groth16/avx2.ts";
+import { Helpers, helpThrough } from "../../../worker-sim/prover/built-in/helpers.ts";
+import { enableAvx2 } from "../../../worker-sim/prover/common/avx2.ts";
+import { bestWidth } from "../../../worker-sim/prover/common/costs.ts";
+import { mclReady } from "../../../worker-sim/prover/common/mcl.ts";
+import { precompute } from "../../../worker-sim/prover/common/msm.ts";
+import { loadWitness, publicSignalsOf } from "../../../worker-sim/prover/common/reading.ts";
+import { runNextPart } from "../../../worker-sim/prover/common/stages.ts";
 import { proofOf, unblinded } from "../../../worker-sim/prover/groth16/blinding.ts";
-import { bestWidth, MSMS } from "../../../worker-sim/prover/groth16/costs.ts";
-import { Helpers, helpThrough } from "../../../worker-sim/prover/groth16/helpers.ts";
-import {
-  type LoadedKey,
-  loadKey,
-  loadWitness,
-  publicSignalsOf,
-} from "../../../worker-sim/prover/groth16/key.ts";
-import { mclReady } from "../../../worker-sim/prover/groth16/mcl.ts";
-import { precompute } from "../../../worker-sim/prover/groth16/msm.ts";
+import { type Groth16Key, loadKey, MSMS } from "../../../worker-sim/prover/groth16/key.ts";
 import {
   createWork,
   msmSizesOf,
@@ -25,7 +22,6 @@ import {
   stagesOf,
   type Work,
 } from "../../../worker-sim/prover/groth16/proof.ts";
-import { runNextPart } from "../../../worker-sim/prover/groth16/stages.ts";
 
 // Helpers end in these tests, so they need the flag of threads.ts too.
 setFlagsFromString("--no-wasm-code-gc");
@@ -34,7 +30,7 @@ await mclReady;
 /** The counters of stages.ts. */
 const [CLAIMED, FINISHED] = [0, 1];
 
-export function withPrecomputations(key: LoadedKey): LoadedKey {
+export function withPrecomputations(key: Groth16Key): Groth16Key {
   const bases = { ...key.bases };
   for (const msm of MSMS)
     bases[msm] = {
@@ -45,7 +41,7 @@ export function withPrecomputations(key: LoadedKey): LoadedKey {
 }
 
 /** Begins a proof whose first part is held back. Each helper that joins then claims a part of a later stage, and waits. */
-export function heldProof(helpers: Helpers, key: LoadedKey, witness: Uint32Array, threads: number) {
+export function heldProof(helpers: Helpers, key: Groth16Key, witness: Uint32Array, threads: number) {
   const work: Work = { ...createWork(key, witness, msmSizesOf(key, witness), threads), threads_max: threads };
   const { counters, parts } = work.progress;
   const stages = stagesOf(work);
@@ -81,7 +77,11 @@ export async function closeHelpers(): Promise<void> {
   shared = new Helpers(16);
 }
 
-export async function unblindedProof(key: LoadedKey, witness: Uint32Array, threads: number): Promise<string> {
+export async function unblindedProof(
+  key: Groth16Key,
+  witness: Uint32Array,
+  threads: number,
+): Promise<string> {
   const { joinedBy, release, finish, end } = heldProof(shared, key, witness, threads);
   try {
     await joinedBy(threads - 1);

@@ -1,22 +1,28 @@
 // `npm run trial -- prover-stress [--proofs 10000 --seed 1 --no-avx2]` looks for crashes of V8 and for races between the proving threads.
 //
-// Three threads and three helpers prove tiny circuits with changing keys and real witness calculators. Some jobs are cancelled, some
-// have a wrong witness, and some use PLONK. The run fails on a crash, a hang, a wrong result or a needless fallback to snarkjs.
+// Three threads and three helpers prove tiny circuits with changing keys and real witness calculators. A fifth of the proofs use
+// PLONK. Some jobs are cancelled, some have a wrong witness, and some go to snarkjs.
+// The run fails on a crash, a hang, a wrong result or a needless fallback to snarkjs.
 
 import { deepEqual, equal, rejects } from "node:assert/strict";
+import { mkdtempSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { parseArgs } from "node:util";
-import { supportsAvx2 } from "../../../worker-sim/prover/groth16/avx2.ts";
+import { supportsAvx2 } from "../../../worker-sim/prover/common/avx2.ts";
 import type { ThreadJob } from "../../../worker-sim/prover/thread-job.ts";
 import { startThreads } from "../../../worker-sim/prover/threads.ts";
 import { CIRCUITS, circuitFiles, recorded } from "../../circuits/index.ts";
 import { seeded } from "../../proofs/random.ts";
+import { startSnarkjs } from "../snarkjs.ts";
 
 const [THREADS, CORES] = [3, 4];
 /** No job may take longer, even on a busy machine. */
 const HANG_MS = 180_000;
 /** Only `bits` is large enough for helpers. */
 const NAMES = ["mul", "nopub", "shapes", "bus", "busarr", "grid", "bits"] as const;
+const PLONK = { protocol: "plonk", curve: "bn128" } as const;
 
 const { values: flags } = parseArgs({
   options: {
@@ -26,7 +32,7 @@ const { values: flags } = parseArgs({
   },
 });
 const random = seeded(Number(flags.seed));
-const counts = { proofs: 0, cancelled: 0, wrong_witnesses: 0, plonk: 0, dropped_keys: 0 };
+const counts = { proofs: 0, cancelled: 0, wrong_witnesses: 0, plonk: 0, snarkjs: 0, dropped_keys: 0 };
 const failures: string[] = [];
 const avx2 = !flags["no-avx2"] && supportsAvx2();
 const { run, forget, close } = startThreads(THREADS, CORES, {
@@ -35,11 +41,19 @@ const { run, forget, close } = startThreads(THREADS, CORES, {
   onFault: (circuit) => failures.push(`needless fallback for ${circuit}`),
 });
 
+// The threads must set their flags of V8 before this process compiles any WebAssembly of the prover.
+const { circuitMaker } = await import("../plonk/circuits.ts");
+const folder = mkdtempSync(join(tmpdir(), "troika-stress-"));
+process.on("exit", () => rmSync(folder, { recursive: true }));
+await startSnarkjs();
+/** This PLONK circuit is large enough for helpers. */
+const helped = await circuitMaker(folder, 8)({ gates: 256, publics: 2, sums: [40] }, Number(flags.seed));
+
 function jobOf(name: (typeof NAMES)[number]): ThreadJob {
   return { circuit: name, task_id: "stress", input: CIRCUITS[name].input, files: circuitFiles(name) };
 }
 
-/** The threads verify each Groth16 proof. This checks that the proof is for this job's own witness. */
+/** The threads verify each proof. This checks that the proof is for this job's own witness. */
 async function expectProof(job: ThreadJob, public_inputs: readonly string[], signal?: AbortSignal) {
   const made = await run(job, signal);
   deepEqual(made.type === "proved" && made.public_inputs, public_inputs);
@@ -48,7 +62,8 @@ async function expectProof(job: ThreadJob, public_inputs: readonly string[], sig
 async function prove(): Promise<void> {
   const name = random.pick(NAMES);
   const s = random.below(1e6);
-  if (name === "mul") await expectProof({ ...jobOf(name), input: { p: 2, s } }, [String(2 * s), "2"]);
+  if (random.below(5) === 0) await proveWithPlonk(s);
+  else if (name === "mul") await expectProof({ ...jobOf(name), input: { p: 2, s } }, [String(2 * s), "2"]);
   else await expectProof(jobOf(name), recorded(name).public_inputs);
   counts.proofs++;
   if (counts.proofs % 1_000 === 0) console.log(JSON.stringify(counts));
@@ -56,7 +71,8 @@ async function prove(): Promise<void> {
 
 async function cancel(): Promise<void> {
   try {
-    await expectProof(jobOf("bits"), recorded("bits").public_inputs, abortedAfter(random.below(60)));
+    const { job, public_inputs } = random.pick([helped, { ...recorded("bits"), job: jobOf("bits") }]);
+    await expectProof(job, public_inputs, abortedAfter(random.below(60)));
   } catch (error) {
     equal(error instanceof Error ? error.name : error, "AbortError");
     counts.cancelled++;
@@ -70,19 +86,29 @@ function abortedAfter(ms: number): AbortSignal {
 }
 
 async function proveWrongWitness(): Promise<void> {
-  const files = { ...circuitFiles("mul"), wasm: circuitFiles("mul2").wasm };
+  const files = {
+    ...random.pick([circuitFiles("mul"), circuitFiles("mul", PLONK)]),
+    wasm: circuitFiles("mul2").wasm,
+  };
   await rejects(run({ ...jobOf("mul"), task_id: crypto.randomUUID(), files }), { code: "no-proof" });
   counts.wrong_witnesses++;
 }
 
-async function proveWithPlonk(): Promise<void> {
-  const files = circuitFiles("mul", { protocol: "plonk", curve: "bn128" });
-  await expectProof({ ...jobOf("mul"), files }, recorded("mul").public_inputs);
+async function proveWithPlonk(s: number): Promise<void> {
+  const mul = { ...jobOf("mul"), files: circuitFiles("mul", PLONK), input: { p: 2, s } };
+  if (random.below(3) === 0) await expectProof(helped.job, helped.public_inputs);
+  else await expectProof(mul, [String(2 * s), "2"]);
   counts.plonk++;
 }
 
+async function proveWithSnarkjs(): Promise<void> {
+  const files = circuitFiles("mul", { protocol: "fflonk", curve: "bn128" });
+  await expectProof({ ...jobOf("mul"), files }, recorded("mul").public_inputs);
+  counts.snarkjs++;
+}
+
 async function dropKey(): Promise<void> {
-  forget(circuitFiles(random.pick(NAMES)).zkey);
+  forget(random.pick([helped.zkey, ...NAMES.map((name) => circuitFiles(name).zkey)]));
   counts.dropped_keys++;
 }
 
@@ -90,7 +116,7 @@ async function dropKey(): Promise<void> {
 const EVENTS = [
   [4, cancel],
   [4, proveWrongWitness],
-  [4, proveWithPlonk],
+  [4, proveWithSnarkjs],
   [10, dropKey],
 ] as const;
 const STEPS = EVENTS.flatMap(([chances, event]) => Array.from({ length: chances }, () => event));

@@ -23,20 +23,18 @@
 // 2^21 rows, and so DOMAIN_MAX = 2^23 values.
 
 import { bn254 } from "@noble/curves/bn254.js";
-import { type Field, R } from "./field.ts";
-import { type Instance, plus } from "./generator.ts";
-import { LANES, range, VECTOR_BYTES, writeVector } from "./limbs.ts";
-import { DOMAIN_MAX } from "./limits.ts";
+import { type Field, R } from "../common/field.ts";
+import { type Instance, plus } from "../common/generator.ts";
+import { LANES, range, VECTOR_BYTES, writeVector } from "../common/limbs.ts";
+import { DOMAIN_MAX } from "../common/limits.ts";
+import { log2, reversed, rootOfUnity } from "../common/roots.ts";
 
 /** A row holds four consecutive values (one SIMD vector) of each of the three polynomials A, B and C. */
 export const ROW_BYTES = 3 * VECTOR_BYTES;
 export const ROW_DOUBLES = ROW_BYTES / 8;
-/** The roots of unity in the keys of snarkjs are powers of this number. */
-const NON_RESIDUE = 5n;
 
 const { Fr } = bn254.fields;
 const V = VECTOR_BYTES;
-const log2 = (power: number): number => 31 - Math.clz32(power);
 
 /**
  * Returns the shape of the matrix of a four-step FFT. A row holds four consecutive values of each of the three polynomials, and the rows
@@ -50,15 +48,6 @@ export function shapeOf(domain: number): { readonly width: number; readonly heig
 
 const LINE_ROWS_MAX = shapeOf(DOMAIN_MAX).width;
 const ROUNDS_MAX = log2(DOMAIN_MAX / LANES);
-
-/** Reverses the bits of an index below `count`, which is a power of 2. */
-function reversed(index: number, count: number): number {
-  let result = 0;
-  for (let bit = 1; bit < count; bit <<= 1) result = (result << 1) | Number((index & bit) !== 0);
-  return result;
-}
-
-const rootOfUnity = (order: number): bigint => Fr.pow(NON_RESIDUE, (Fr.ORDER - 1n) / BigInt(order));
 
 /**
  * The addresses of the twiddle factors of the forward or the inverse FFT. Round r splits the data into 2^r blocks, and all butterflies of a

@@ -2,17 +2,19 @@
 // binary-files.ts has checked the header and the sizes of the sections. The section B1 (B in G1) is not read, because blinding.ts
 // rerandomises a finished proof, which does not need it.
 
-import { bn254 } from "@noble/curves/bn254.js";
-import { bytesToNumberLE, numberToBytesLE } from "@noble/curves/utils.js";
 import { BadFile, GROTH16_SECTION, type ProvingKey, type Sections, withSections } from "../binary-files.ts";
-import { groupOf } from "./buckets.ts";
-import type { MsmName } from "./costs.ts";
-import type { Degree } from "./curve.ts";
-import { isBlank, LIMBS, range, WORDS } from "./limbs.ts";
-import { type Bases, sharedArray } from "./msm.ts";
+import type { Bases } from "../common/msm.ts";
+import { bytesOf, readBases } from "../common/reading.ts";
 import { groupByChunk, TERM_WORDS } from "./terms.ts";
 
-export interface LoadedKey {
+/**
+ * Each MSM is named after the zkey section with its points. Only B is in G2. The scalars of H are the values of the quotient polynomial,
+ * and those of the other MSMs are the witness.
+ */
+export const MSMS = ["B", "A", "C", "H"] as const;
+export type MsmName = (typeof MSMS)[number];
+
+export interface Groth16Key {
   readonly header: ProvingKey;
   /**
    * The nonzero entries of the constraint matrices A and B, in the layout of terms.ts. This is a bare buffer, because V8 silently cuts the
@@ -22,47 +24,8 @@ export interface LoadedKey {
   readonly bases: Readonly<Record<MsmName, Bases>>;
 }
 
-const POINTS_PER_READ = 16_384;
-
-const { Fp, Fp2, Fr } = bn254.fields;
-
-const bytesOf = (words: Uint32Array, at = 0, count = words.length) =>
-  new Uint8Array(words.buffer, words.byteOffset + 4 * at, 4 * count);
-
-/** Checks a rejected point again with the library noble, so that a fault of our arithmetic is not reported as a damaged key. */
-function isOnCurve(words: Uint32Array, index: number, degree: Degree): boolean {
-  const [a = 0n, b = 0n, c = 0n, d = 0n] = range(2 * degree).map((n) =>
-    Fp.div(bytesToNumberLE(bytesOf(words, (2 * degree * index + n) * WORDS, WORDS)), Fp.create(1n << 256n)),
-  );
-  if (degree === 1) return Fp.sqr(b) === Fp.add(Fp.pow(a, 3n), bn254.G1.Point.CURVE().b);
-  const right = Fp2.add(Fp2.pow({ c0: a, c1: b }, 3n), bn254.G2.Point.CURVE().b);
-  return Fp2.eql(Fp2.sqr({ c0: c, c1: d }), right);
-}
-
-async function readBases(sections: Sections, name: MsmName, first_index = 0): Promise<Bases> {
-  const [id, degree] = [GROTH16_SECTION[name], name === "B" ? 2 : 1] as const;
-  const [point_words, point_doubles] = [2 * degree * WORDS, 2 * degree * LIMBS];
-  const total = sections.length(id) / (4 * point_words);
-  // Points at infinity are left out. The unused end of the arrays is never written, so it takes no physical memory.
-  const [points, indexes] = [
-    sharedArray(Float64Array, total * point_doubles),
-    sharedArray(Uint32Array, total),
-  ];
-  const words = new Uint32Array(Math.min(total, POINTS_PER_READ) * point_words);
-  let count = 0;
-  for (let first = 0; first < total; first += POINTS_PER_READ) {
-    const length = Math.min(POINTS_PER_READ, total - first);
-    await sections.fill(id, 4 * first * point_words, bytesOf(words, 0, length * point_words));
-    const finite = range(length).filter((i) => !isBlank(words, i * point_words, point_words));
-    const wrong = groupOf(degree).read(words, finite, points.subarray(count * point_doubles));
-    if (wrong !== undefined) {
-      if (isOnCurve(words, wrong, degree)) throw new Error("the arithmetic refuses a point of the curve");
-      throw new BadFile(`is damaged: point ${first + wrong} of its section ${name} is not on the curve`);
-    }
-    for (const i of finite) indexes[count++] = first_index + first + i;
-  }
-  return { degree, points: points.subarray(0, count * point_doubles), indexes: indexes.subarray(0, count) };
-}
+const readPoints = (sections: Sections, name: MsmName, first_index = 0): Promise<Bases> =>
+  readBases(sections, { name, id: GROTH16_SECTION[name], degree: name === "B" ? 2 : 1 }, first_index);
 
 async function readTerms(
   sections: Sections,
@@ -82,34 +45,15 @@ async function readTerms(
 }
 
 /** Reads the constraints and the points of a zkey file into shared memory. @throws {BadFile} if the file is damaged */
-export function loadKey(path: string, header: ProvingKey): Promise<LoadedKey> {
+export function loadKey(path: string, header: ProvingKey): Promise<Groth16Key> {
   return withSections(path, "zkey", async (sections) => ({
     header,
     terms: await readTerms(sections, header),
     bases: {
-      B: await readBases(sections, "B"),
-      A: await readBases(sections, "A"),
-      C: await readBases(sections, "C", header.verifying_key.nPublic + 1),
-      H: await readBases(sections, "H"),
+      B: await readPoints(sections, "B"),
+      A: await readPoints(sections, "A"),
+      C: await readPoints(sections, "C", header.verifying_key.nPublic + 1),
+      H: await readPoints(sections, "H"),
     },
   }));
-}
-
-/** Returns the elements of a `.wtns` file, eight words for each. It reduces them, because a user's file may hold larger numbers. */
-export async function loadWitness(file: string | Uint8Array, size: number): Promise<Uint32Array> {
-  const words = sharedArray(Uint32Array, size * WORDS);
-  // A buffer is a `.wtns` file from the witness calculator, which always ends with the elements.
-  if (typeof file !== "string") bytesOf(words).set(file.subarray(-words.byteLength));
-  else await withSections(file, "wtns", (sections) => sections.fill(2, 0, bytesOf(words)));
-  const highest = Number(Fr.ORDER >> 224n);
-  for (let at = 0; at < words.length; at += WORDS) {
-    if ((words[at + WORDS - 1] ?? 0) < highest) continue;
-    const element = bytesOf(words, at, WORDS);
-    element.set(numberToBytesLE(Fr.create(bytesToNumberLE(element)), element.length));
-  }
-  return words;
-}
-
-export function publicSignalsOf(witness: Uint32Array, count: number): string[] {
-  return range(count).map((i) => String(bytesToNumberLE(bytesOf(witness, (i + 1) * WORDS, WORDS))));
 }

@@ -3,37 +3,30 @@
 // Each proof allocates its own buffers, and none is ever reused for another proof. The results of the MSMs reveal the witness, so only
 // blinding.ts may read them.
 
-import type { MsmName, MsmSizes } from "./costs.ts";
+import { type Help, runWithHelp, type SharedWork } from "../common/help.ts";
+import { WORDS } from "../common/limbs.ts";
+import { type BitSums, computeMsmPart, emptyBitSums, msmSizeOf, sharedArray } from "../common/msm.ts";
+import { type PlannedPart, planMsms, usefulThreads } from "../common/plan.ts";
+import { createProgress, type Stage, waitForParts } from "../common/stages.ts";
 import { ROW_DOUBLES, shapeOf } from "./fft.ts";
-import type { LoadedKey } from "./key.ts";
-import { WORDS } from "./limbs.ts";
-import { type BitSums, computeMsmPart, emptyBitSums, msmSizeOf, sharedArray } from "./msm.ts";
-import { type PlannedPart, planMsms, usefulThreads } from "./plan.ts";
+import { type Groth16Key, MSMS, type MsmName } from "./key.ts";
 import { quotientStages } from "./quotient.ts";
-import { createProgress, type Progress, runNextPart, type Stage, waitForParts } from "./stages.ts";
+
+/** The effective size of each MSM, as `MsmSize` defines it. */
+export type MsmSizes = Readonly<Record<MsmName, number>>;
 
 export interface PartialMsm extends BitSums {
   readonly msm: MsmName;
 }
 
 /** Everything that a thread needs to join a proof. All arrays are in shared memory. */
-export interface Work {
-  readonly key: LoadedKey;
+export interface Work extends SharedWork {
+  readonly key: Groth16Key;
   readonly witness: Uint32Array;
   /** The rows of the FFT. They are in no object, whose hidden class V8 would free after each proof, with the code that reads it. */
   readonly matrix: Float64Array;
   readonly quotient: Uint32Array;
-  readonly parts: readonly (PlannedPart & { readonly result: BitSums })[];
-  readonly threads_max: number;
-  readonly progress: Progress;
-}
-
-/** Lets a proving thread use the pool's idle cores, on which helper threads compute parts of its proof. */
-export interface Help {
-  /** Returns this proof's current share of the pool's cores, including the core of the calling thread. */
-  cores(): number;
-  /** Lets helpers join the work, now or whenever cores become idle. */
-  offer(work: Work): void;
+  readonly parts: readonly (PlannedPart<MsmName> & { readonly result: BitSums })[];
 }
 
 export function stagesOf({ key, witness, matrix, quotient, parts }: Omit<Work, "progress">): Stage[] {
@@ -48,19 +41,31 @@ export function stagesOf({ key, witness, matrix, quotient, parts }: Omit<Work, "
   ];
 }
 
-export function msmSizesOf({ bases }: LoadedKey, witness: Uint32Array): MsmSizes {
+export function msmSizesOf({ bases }: Groth16Key, witness: Uint32Array): MsmSizes {
   const size = (msm: MsmName) => msmSizeOf(bases[msm], witness);
   return { A: size("A"), B: size("B"), C: size("C"), H: bases.H.indexes.length };
 }
+
+const msmsOf = ({ bases }: Groth16Key, msm_sizes: MsmSizes) =>
+  MSMS.map((msm) => ({ msm, bases: bases[msm], size: msm_sizes[msm] }));
+
+/** Returns the number of threads among which a proof is split, if it has this many cores. */
+export const threadsFor = (key: Groth16Key, msm_sizes: MsmSizes, cores: number): number =>
+  Math.min(cores, usefulThreads(msmsOf(key, msm_sizes)));
 
 /**
  * Plans the MSMs of one proof, and allocates the buffers that its threads share.
  * @param witness must be in shared memory if helper threads are to join
  * @param threads the number of threads among which the MSMs are split
  */
-export function createWork(key: LoadedKey, witness: Uint32Array, msm_sizes: MsmSizes, threads: number): Work {
+export function createWork(
+  key: Groth16Key,
+  witness: Uint32Array,
+  msm_sizes: MsmSizes,
+  threads: number,
+): Work {
   const { header, bases } = key;
-  const parts = planMsms(bases, msm_sizes, threads);
+  const parts = planMsms(msmsOf(key, msm_sizes), threads);
   const shape = shapeOf(header.domain);
   const work = {
     key,
@@ -68,7 +73,8 @@ export function createWork(key: LoadedKey, witness: Uint32Array, msm_sizes: MsmS
     matrix: sharedArray(Float64Array, shape.width * shape.height * ROW_DOUBLES),
     quotient: sharedArray(Uint32Array, header.domain * WORDS),
     parts: parts.map((part) => ({ ...part, result: emptyBitSums(bases[part.msm], part) })),
-    threads_max: usefulThreads(bases, msm_sizes),
+    threads_max: threadsFor(key, msm_sizes, Infinity),
+    scalar_count: header.domain + header.witness_size,
   };
   return { ...work, progress: createProgress(stagesOf(work)) };
 }
@@ -81,25 +87,12 @@ export function resultsOf({ parts, progress }: Work): PartialMsm[] {
 
 /** Computes the quotient and the MSMs. The calling thread does all work that no helper thread claims, so it needs no helper to finish. */
 export function computeMsms(
-  key: LoadedKey,
+  key: Groth16Key,
   witness: Uint32Array,
-  help?: Help,
+  help?: Help<Work>,
 ): { readonly msms: readonly PartialMsm[]; readonly msm_sizes: MsmSizes } {
   const msm_sizes = msmSizesOf(key, witness);
-  const threads = Math.min(help?.cores() ?? 1, usefulThreads(key.bases, msm_sizes));
-  const work = createWork(key, witness, msm_sizes, threads);
-  const stages = stagesOf(work);
-  // The work is offered to helper threads once, as soon as this proof's share is more than one core. While all cores are busy it is not
-  // offered, so no other thread gets a reference to its buffers, which only a garbage collection in that thread would release.
-  let unasked = work.threads_max > 1 ? help : undefined;
-  do {
-    if (unasked === undefined || unasked.cores() === 1) continue;
-    unasked.offer(work);
-    unasked = undefined;
-  } while (runNextPart(stages, work.progress));
-  // If a helper thread has died, its part of the work is incomplete. Neither the arithmetic nor the witness is at fault, so this thread
-  // computes the proof again without helpers.
-  if (help !== undefined && !waitForParts(work.progress, work.progress.parts))
-    return computeMsms(key, witness);
+  const work = createWork(key, witness, msm_sizes, threadsFor(key, msm_sizes, help?.cores() ?? 1));
+  if (!runWithHelp(work, stagesOf(work), help)) return computeMsms(key, witness);
   return { msms: resultsOf(work), msm_sizes };
 }

@@ -5,11 +5,11 @@
 // The work has four stages: the evaluation of the constraints, and the three passes of fft.ts.
 
 import { bn254 } from "@noble/curves/bn254.js";
+import { Field, R, WEIGHT_MAX } from "../common/field.ts";
+import { type Address, plus } from "../common/generator.ts";
+import { isBlank, LANES, LIMBS, laneAt, pack, unpack, VECTOR_BYTES, WORDS } from "../common/limbs.ts";
+import type { Stage } from "../common/stages.ts";
 import { CosetFft, defineFft, ROW_BYTES, ROW_DOUBLES, shapeOf } from "./fft.ts";
-import { Field, R, WEIGHT_MAX } from "./field.ts";
-import { type Address, plus } from "./generator.ts";
-import { isBlank, LANES, LIMBS, laneAt, pack, unpack, VECTOR_BYTES, WORDS } from "./limbs.ts";
-import type { Stage } from "./stages.ts";
 import {
   CHUNK_CONSTRAINTS,
   COEFFICIENT,

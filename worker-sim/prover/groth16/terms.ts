@@ -2,7 +2,7 @@
 //
 // Threads evaluate the constraints in chunks. A key may list its terms in any order, so they are grouped by chunk when it is loaded.
 
-import { WORDS } from "./limbs.ts";
+import { WORDS } from "../common/limbs.ts";
 
 /**
  * The offsets of a term's fields, in 32-bit words: its matrix (0 for A, 1 for B), its constraint, its signal, and its coefficient times

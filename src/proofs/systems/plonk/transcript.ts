@@ -5,7 +5,7 @@ import type { Curve } from "../../curves/curve.ts";
 import { bytesToField } from "../../field.ts";
 
 /** Each part is a scalar, or the text of a point that has been parsed. Infinity counts as (0, 0). */
-export function challenge({ Fr, Fp }: Curve, parts: readonly unknown[]): bigint {
+export function challenge({ Fr, Fp }: Pick<Curve, "Fr" | "Fp">, parts: readonly unknown[]): bigint {
   const hash = keccak_256.create();
   for (const part of parts) {
     if (typeof part === "bigint") hash.update(Fr.toBytes(part));

@@ -1,6 +1,6 @@
-// The entry to the built-in Groth16 prover in a proving thread. It returns a proof only after the router's verifier has accepted it.
+// The entry to the built-in prover in a proving thread. It returns a proof only after the router's verifier has accepted it.
 // A fault of our arithmetic therefore costs time but fails no task. An invalid proof, which would let others test guesses at the
-// witness (blinding.ts), never leaves the thread.
+// witness, never leaves the thread.
 
 import { readFileSync } from "node:fs";
 import { createRequire } from "node:module";
@@ -10,16 +10,16 @@ import { Malformed } from "../../../src/proofs/malformed.ts";
 import { compiled } from "../../../src/proofs/poseidon/poseidon.ts";
 import { atOnce } from "../../../src/proofs/steps.ts";
 import { curveOf, type KeyVerifier, keyVerifier } from "../../../src/proofs/systems/circom/protocol.ts";
-import { parseKey, type VerifyingKey } from "../../../src/proofs/systems/groth16/key.ts";
+import { parseKey } from "../../../src/proofs/systems/groth16/key.ts";
 import { groth16 } from "../../../src/proofs/systems/groth16/protocol.ts";
-import { BadFile, isOnBn254, type ProvingKey, type Witness } from "../binary-files.ts";
+import { plonk } from "../../../src/proofs/systems/plonk/protocol.ts";
+import { BadFile, type ProvingKey, type Witness } from "../binary-files.ts";
+import type { MsmSize } from "../common/costs.ts";
+import { loadWitness, publicSignalsOf } from "../common/reading.ts";
 import { ProverError, unsatisfiedKeyError } from "../prover-error.ts";
 import type { ThreadProof } from "../thread-job.ts";
-import { blinded, proofOf, unblinded } from "./blinding.ts";
-import type { MsmSizes } from "./costs.ts";
 import { type HelpLink, helpThrough } from "./helpers.ts";
-import { type LoadedKey, loadKey, loadWitness, publicSignalsOf } from "./key.ts";
-import { computeMsms } from "./proof.ts";
+import { type LoadedKey, loadAnyKey, proveUnchecked } from "./protocols.ts";
 
 const VERIFIERS_MAX = 16;
 /** V8 uses these words when the system refuses memory for a buffer or for WebAssembly. */
@@ -32,17 +32,19 @@ const verifiers = new Map<string, KeyVerifier>();
 /** Returns a cached verifier for the verifying key inside a proving key. @throws {BadFile} if that verifying key is malformed */
 function verifierOf(header: ProvingKey): KeyVerifier {
   const { verifying_key } = header;
-  const curve = isOnBn254(header) ? bn254 : curveOf(groth16, verifying_key);
+  const protocol = verifying_key.protocol === "plonk" ? plonk : groth16;
+  const curve = verifying_key.curve === "bn128" ? bn254 : curveOf(protocol, verifying_key);
   const text = JSON.stringify(verifying_key);
   const known = verifiers.get(text);
   if (known !== undefined) return known;
   try {
-    atOnce(parseKey(curve, verifying_key));
+    if (protocol === plonk) atOnce(plonk.checkKey(curve, verifying_key));
+    else atOnce(parseKey(curve, verifying_key));
   } catch (error) {
     throw error instanceof Malformed ? new BadFile(`is damaged: ${error.message}`) : error;
   }
   if (verifiers.size === VERIFIERS_MAX) verifiers.clear();
-  const verifier = keyVerifier(groth16, verifying_key, curve);
+  const verifier = keyVerifier(protocol, verifying_key, curve);
   verifiers.set(text, verifier);
   return verifier;
 }
@@ -51,7 +53,7 @@ function isValid(header: ProvingKey, { proof, public_inputs }: ThreadProof): boo
   return atOnce(verifierOf(header)(proof, public_inputs)).valid;
 }
 
-/** Verifies a proof that another prover, such as snarkjs, has made. @throws {ProverError} if the proof is invalid */
+/** Verifies a Groth16 or PLONK proof that another prover, such as snarkjs, has made. @throws {ProverError} if the proof is invalid */
 export function assertValid(circuit: string, header: ProvingKey, made: ThreadProof): void {
   if (isValid(header, made)) return;
   throw unsatisfiedKeyError(circuit);
@@ -72,7 +74,7 @@ function dropFault(error: unknown): undefined {
 /** Loads and validates a proving key. Returns undefined if a bug in our arithmetic prevents that. @throws {BadFile | ProverError} */
 export async function loadChecked(path: string, header: ProvingKey): Promise<LoadedKey | undefined> {
   verifierOf(header);
-  return loadKey(path, header).catch(dropFault);
+  return loadAnyKey(path, header).catch(dropFault);
 }
 
 /** Returns undefined if the proof is invalid, because the witness is wrong or the prover has a fault. @throws {BadFile | ProverError} */
@@ -80,14 +82,12 @@ export async function proveBuiltIn(
   key: LoadedKey,
   { file, witness_size }: Witness,
   helpers: HelpLink,
-): Promise<(ThreadProof & { readonly msm_sizes: MsmSizes }) | undefined> {
+): Promise<(ThreadProof & { readonly msm_sizes: readonly MsmSize[] }) | undefined> {
   const { header } = key;
-  const verifying_key = header.verifying_key as unknown as VerifyingKey;
   try {
     const witness = await loadWitness(file, witness_size);
-    const { msms, msm_sizes } = computeMsms(key, witness, helpThrough(helpers));
-    const proof = proofOf(blinded(unblinded(msms, verifying_key), verifying_key));
-    const made = { proof, public_inputs: publicSignalsOf(witness, verifying_key.nPublic) };
+    const { proof, msm_sizes } = proveUnchecked(key, witness, helpThrough(helpers));
+    const made = { proof, public_inputs: publicSignalsOf(witness, header.verifying_key.nPublic) };
     return isValid(header, made) ? { ...made, msm_sizes } : undefined;
   } catch (error) {
     return dropFault(error);

@@ -2,14 +2,14 @@
 
 import { constants, getPriority, setPriority } from "node:os";
 import { parentPort } from "node:worker_threads";
-import { groupOf } from "./buckets.ts";
+import { groupOf } from "../common/buckets.ts";
+import { mclReady } from "../common/mcl.ts";
+import { type Precomputation, precompute } from "../common/msm.ts";
+import { runNextPart } from "../common/stages.ts";
+import { quotientWorkspace } from "../groth16/quotient.ts";
 import { collectAfter, collectWhenAsked } from "./garbage.ts";
 import type { Request } from "./helpers.ts";
-import { mclReady } from "./mcl.ts";
-import { type Precomputation, precompute } from "./msm.ts";
-import { stagesOf } from "./proof.ts";
-import { quotientWorkspace } from "./quotient.ts";
-import { runNextPart } from "./stages.ts";
+import { stagesOfWork } from "./protocols.ts";
 
 const { PRIORITY_BELOW_NORMAL, PRIORITY_LOW } = constants.priority;
 
@@ -30,9 +30,9 @@ function answer(request: Request): Precomputation | undefined {
     return undefined;
   }
   const { work, recalled } = request;
-  const stages = stagesOf(work);
+  const stages = stagesOfWork(work);
   while (Atomics.load(recalled, 0) === 0 && runNextPart(stages, work.progress));
-  collectAfter(work.key.header.domain + work.key.header.witness_size);
+  collectAfter(work.scalar_count);
   return undefined;
 }
 

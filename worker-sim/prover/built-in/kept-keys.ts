@@ -7,19 +7,11 @@
 
 import { EventEmitter, once } from "node:events";
 import type { Worker } from "node:worker_threads";
-import {
-  additions,
-  bestWidth,
-  MSMS,
-  type MsmName,
-  type MsmSizes,
-  precomputationAdditions,
-  windowsOf,
-} from "./costs.ts";
+import { additions, bestWidth, type MsmSize, precomputationAdditions, windowsOf } from "../common/costs.ts";
+import type { Bases, Precomputation } from "../common/msm.ts";
 import { collectEverywhere } from "./garbage.ts";
 import { type Request, startHelper } from "./helpers.ts";
-import type { LoadedKey } from "./key.ts";
-import type { Precomputation } from "./msm.ts";
+import type { LoadedKey } from "./protocols.ts";
 
 /** Larger precomputations save little, because their buckets no longer fit the processor's cache. */
 const PRECOMPUTATION_BYTES_MAX = 256e6;
@@ -36,28 +28,32 @@ export interface KeyUse {
 
 interface Entry {
   key: LoadedKey;
-  /** For each MSM, the point additions that precomputed points would have saved in this key's proofs so far. */
-  readonly savings: Map<MsmName, number>;
+  /** For each set of points, the additions that precomputed points would have saved in this key's proofs so far. */
+  readonly savings: Map<string, number>;
 }
 
 const bytesOf = (arrays: Iterable<ArrayBufferView | SharedArrayBuffer>): number =>
   [...arrays].reduce((sum, { byteLength }) => sum + byteLength, 0);
 
-const arraysOf = ({ terms, bases }: LoadedKey): (ArrayBufferView | SharedArrayBuffer)[] => [
-  terms,
-  ...MSMS.flatMap((msm) => [bases[msm].points, bases[msm].indexes]),
+const basesOf = (key: LoadedKey | undefined): Readonly<Record<string, Bases>> => key?.bases ?? {};
+
+const arraysOf = ({ header: _, bases, ...arrays }: LoadedKey): (ArrayBufferView | SharedArrayBuffer)[] => [
+  ...Object.values(arrays).flat(),
+  ...Object.values(bases).flatMap(({ points, indexes }) => [points, indexes]),
 ];
 
 const precomputedPointsOf = (key: LoadedKey | undefined): Float64Array[] =>
-  MSMS.flatMap((msm) => key?.bases[msm].precomputation?.points ?? []);
+  Object.values(basesOf(key)).flatMap(({ precomputation }) => precomputation?.points ?? []);
 
 function withPrecomputations(
   key: LoadedKey,
-  precomputationOf?: (msm: MsmName) => Precomputation | undefined,
+  precomputationOf?: (name: string, bases: Bases) => Precomputation | undefined,
 ): LoadedKey {
-  const bases = { ...key.bases };
-  for (const msm of MSMS) bases[msm] = { ...bases[msm], precomputation: precomputationOf?.(msm) };
-  return { ...key, bases };
+  const changed = Object.entries(basesOf(key)).map(([name, bases]) => [
+    name,
+    { ...bases, precomputation: precomputationOf?.(name, bases) },
+  ]);
+  return { ...key, bases: Object.fromEntries(changed) };
 }
 
 /** Caches proving keys by their file paths. The path of a registered circuit's key contains its hash, so a changed key has a new path. */
@@ -124,13 +120,14 @@ export class KeptKeys {
    * Marks a key as recently used after a proof, and adds up the work that precomputed points would have saved in each of its MSMs. It
    * starts a precomputation once those savings reach its cost, if the points fit into memory and no other precomputation is running.
    */
-  count(path: string, msm_sizes: MsmSizes): void {
+  count(path: string, msm_sizes: readonly MsmSize[]): void {
     const entry = this.#entries.get(path);
     if (entry === undefined) return;
     this.#entries.delete(path);
     this.#entries.set(path, entry);
-    for (const msm of MSMS) {
-      const [bases, size] = [entry.key.bases[msm], msm_sizes[msm]];
+    for (const [msm, size] of msm_sizes) {
+      const bases = basesOf(entry.key)[msm];
+      if (bases === undefined) throw new Error(`the key has no points ${msm}`);
       const width = bestWidth(size, true);
       const saved = additions(size, bestWidth(size, false), false) - additions(size, width, true);
       const savings = (entry.savings.get(msm) ?? 0) + saved;
@@ -140,7 +137,7 @@ export class KeptKeys {
         bases.precomputation === undefined &&
         savings >= START_ADDITIONS + precomputationAdditions(bases.indexes.length);
       if (pays && this.#building === undefined && bytes <= Math.min(PRECOMPUTATION_BYTES_MAX, this.#room()))
-        void this.#build(entry, msm, width, bytes);
+        void this.#build(entry, msm, bases, width, bytes);
     }
   }
 
@@ -196,20 +193,20 @@ export class KeptKeys {
    * Precomputes the points of one MSM in a new thread. It first resets the MSM's recorded savings, so that a failed attempt is repeated
    * only after further proofs have justified its cost again.
    */
-  async #build(entry: Entry, msm: MsmName, width: number, bytes: number): Promise<void> {
+  async #build(entry: Entry, msm: string, bases: Bases, width: number, bytes: number): Promise<void> {
     entry.savings.delete(msm);
     const helper = startHelper()?.on("error", () => {});
     if (helper === undefined) return;
     this.#building = { helper, bytes };
     helper.once("message", (precomputation: Precomputation) => {
-      entry.key = withPrecomputations(entry.key, (name) =>
-        name === msm ? precomputation : entry.key.bases[name].precomputation,
+      entry.key = withPrecomputations(entry.key, (name, old) =>
+        name === msm ? precomputation : old.precomputation,
       );
       // The points now count as part of their key, and must not count twice until the thread has exited.
       this.#building = { helper, bytes: 0 };
       void helper.terminate();
     });
-    helper.postMessage({ type: "precompute", bases: entry.key.bases[msm], width } satisfies Request);
+    helper.postMessage({ type: "precompute", bases, width } satisfies Request);
     await once(helper, "exit").catch(() => {});
     this.#building = undefined;
     if (![...this.#entries.values()].includes(entry)) collectEverywhere();

@@ -1,20 +1,13 @@
-// Names the four multi-scalar multiplications (MSMs) of a proof, and estimates their cost in additions of points.
+// Estimates the cost of multi-scalar multiplications (MSMs) in additions of points.
 // This file loads no arithmetic, so the pool's main thread can use it.
 
 import { range } from "./limbs.ts";
 
 /**
- * Each MSM is named after the zkey section with its points. Only B is in G2. The scalars of H are the values of the quotient polynomial,
- * and those of the other MSMs are the witness.
+ * One MSM of a proof: the name of its points in the key, and its effective size in full-length scalars. That is the total bit length of its
+ * scalars, divided by BITS. It can be far below the number of points, because in many circuits most scalars are 0 or 1.
  */
-export const MSMS = ["B", "A", "C", "H"] as const;
-export type MsmName = (typeof MSMS)[number];
-
-/**
- * The effective size of each MSM, in full-length scalars: the total bit length of its scalars, divided by BITS. It can be far below the
- * number of points, because in many circuits most scalars are 0 or 1.
- */
-export type MsmSizes = Readonly<Record<MsmName, number>>;
+export type MsmSize = readonly [bases: string, size: number];
 
 /** Scalars are below 2^254, and Booth's recoding needs one more bit, which is 0. */
 export const BITS = 255;

@@ -1,11 +1,10 @@
-// Cuts the four MSMs of a proof into parts for threads. All costs are counted in additions of points of G1.
+// Cuts MSMs into parts for threads. All costs are counted in additions of points of G1.
 //
 // Splitting an MSM by its Pippenger windows is nearly free, so a large MSM is split that way even for one thread. Cores that become idle
 // during the proof can then join it. Splitting by points makes each slice of points pay for its own bucket reduction, so that is done only
 // for threads that are idle now.
 
-import { additions, bestWidth, MSMS, type MsmName, type MsmSizes, windowsOf } from "./costs.ts";
-import type { LoadedKey } from "./key.ts";
+import { additions, bestWidth, windowsOf } from "./costs.ts";
 import { range } from "./limbs.ts";
 import type { Bases, MsmPart } from "./msm.ts";
 
@@ -18,8 +17,15 @@ const PARTS_PER_THREAD = 3;
 /** The target limit for one unit of work, in G1 additions, which take about 0.1 s. A helper thread can give up its core only between units. */
 const PART_COST_MAX = 500_000;
 
-export interface PlannedPart extends MsmPart {
-  readonly msm: MsmName;
+export interface Msm<Name> {
+  readonly msm: Name;
+  readonly bases: Bases;
+  /** The effective size, as `MsmSize` defines it. */
+  readonly size: number;
+}
+
+export interface PlannedPart<Name> extends MsmPart {
+  readonly msm: Name;
   readonly cost: number;
 }
 
@@ -41,7 +47,7 @@ function sliceOf({ degree, indexes, precomputation }: Bases, size: number, slice
  * `share`.
  * @param share the largest cost, in G1 additions, that a part should have so that all idle threads get work
  */
-function cut(msm: MsmName, bases: Bases, size: number, share: number): PlannedPart[] {
+function cut<Name>({ msm, bases, size }: Msm<Name>, share: number): PlannedPart<Name>[] {
   const points = bases.indexes.length;
   const whole = sliceOf(bases, size, 1);
   const slices = Math.max(1, Math.ceil((whole.cost / windowsOf(whole.width) + whole.short_cost) / share));
@@ -67,18 +73,18 @@ function cut(msm: MsmName, bases: Bases, size: number, share: number): PlannedPa
   );
 }
 
-function totalCost(bases: LoadedKey["bases"], msm_sizes: MsmSizes): number {
-  const wholes = MSMS.map((msm) => sliceOf(bases[msm], msm_sizes[msm], 1));
+function totalCost(msms: readonly Msm<unknown>[]): number {
+  const wholes = msms.map(({ bases, size }) => sliceOf(bases, size, 1));
   return wholes.reduce((total, { cost, short_cost }) => total + cost + short_cost, 0);
 }
 
 /** Returns the number of threads that the MSMs can keep busy. With more, waking a thread would take longer than its share of the work. */
-export function usefulThreads(bases: LoadedKey["bases"], msm_sizes: MsmSizes): number {
-  return Math.ceil(totalCost(bases, msm_sizes) / THREAD_COST_MIN);
+export function usefulThreads(msms: readonly Msm<unknown>[]): number {
+  return Math.ceil(totalCost(msms) / THREAD_COST_MIN);
 }
 
 /** Splits all MSMs into parts for threads. The most expensive part comes first, so that the threads finish close together (Graham 1969). */
-export function planMsms(bases: LoadedKey["bases"], msm_sizes: MsmSizes, threads: number): PlannedPart[] {
-  const share = threads === 1 ? Infinity : totalCost(bases, msm_sizes) / (threads * PARTS_PER_THREAD);
-  return MSMS.flatMap((msm) => cut(msm, bases[msm], msm_sizes[msm], share)).sort((a, b) => b.cost - a.cost);
+export function planMsms<Name>(msms: readonly Msm<Name>[], threads: number): PlannedPart<Name>[] {
+  const share = threads === 1 ? Infinity : totalCost(msms) / (threads * PARTS_PER_THREAD);
+  return msms.flatMap((msm) => cut(msm, share)).sort((a, b) => b.cost - a.cost);
 }

@@ -5,10 +5,11 @@
 // job at a time, and receives the buffers of that job only.
 
 import { MessageChannel, type MessagePort, Worker } from "node:worker_threads";
+import type { Help } from "../common/help.ts";
+import type { Bases } from "../common/msm.ts";
+import { abandon, hasUnclaimedParts, isFinished } from "../common/stages.ts";
 import { collectAfter } from "./garbage.ts";
-import type { Bases } from "./msm.ts";
-import type { Help, Work } from "./proof.ts";
-import { abandon, hasUnclaimedParts, isFinished } from "./stages.ts";
+import type { Work } from "./protocols.ts";
 
 /** After a helper thread has exited during its start, no other is started for this long. */
 const START_COOLDOWN_MS = 60_000;
@@ -38,6 +39,7 @@ export interface HelpedJob {
 }
 
 interface Job {
+  /** The latest offer. A PLONK proof makes one for each round. */
   work?: Work | undefined;
 }
 
@@ -51,7 +53,7 @@ interface Helper {
 const sharedInteger = () => new Int32Array(new SharedArrayBuffer(4));
 
 /** Returns the object through which a proof asks the main thread for helper threads. Call this in the proving thread. */
-export function helpThrough({ port, cores, running }: HelpLink): Help {
+export function helpThrough({ port, cores, running }: HelpLink): Help<Work> {
   return {
     cores: () => Math.ceil(cores / Math.max(1, Atomics.load(running, 0))),
     offer: (work) => port.postMessage(work),
@@ -91,7 +93,8 @@ export class Helpers {
   begin(): HelpedJob {
     const job: Job = {};
     const { port1, port2 } = new MessageChannel();
-    port1.once("message", (work: Work) => {
+    port1.on("message", (work: Work) => {
+      if (job.work !== undefined) collectAfter(job.work.scalar_count);
       if (this.#jobs.has(job)) job.work = work;
       this.#assign();
     });
@@ -121,7 +124,7 @@ export class Helpers {
     const endings = stopped.map((helper) => this.#terminate(helper));
     this.#assign();
     await Promise.all(endings);
-    if (work !== undefined) collectAfter(work.key.header.domain + work.key.header.witness_size);
+    if (work !== undefined) collectAfter(work.scalar_count);
   }
 
   #helpersIn(state: Helper["state"]): Helper[] {

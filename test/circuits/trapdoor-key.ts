@@ -1,12 +1,13 @@
 // Makes the Groth16 key of an `.r1cs` file from secrets that are written here, in seconds. Anyone can forge proofs for such a key.
 // Its form is that of `snarkjs groth16 setup`: each point is a known scalar times the generator (Groth 2016, section 3.2).
 
+import { appendFileSync, closeSync, openSync, readSync, statSync, truncateSync, writeSync } from "node:fs";
 import { bn254 } from "@noble/curves/bn254.js";
-import { Buckets } from "../../worker-sim/prover/groth16/buckets.ts";
-import { BATCH, type Degree } from "../../worker-sim/prover/groth16/curve.ts";
-import { R } from "../../worker-sim/prover/groth16/field.ts";
-import { LIMBS, limbsOf, range } from "../../worker-sim/prover/groth16/limbs.ts";
-import { mclReady } from "../../worker-sim/prover/groth16/mcl.ts";
+import { Buckets } from "../../worker-sim/prover/common/buckets.ts";
+import { BATCH, type Degree } from "../../worker-sim/prover/common/curve.ts";
+import { R } from "../../worker-sim/prover/common/field.ts";
+import { LIMBS, limbsOf, range } from "../../worker-sim/prover/common/limbs.ts";
+import { mclReady } from "../../worker-sim/prover/common/mcl.ts";
 
 await mclReady;
 
@@ -29,7 +30,7 @@ function bytesOf(value: bigint): Buffer {
   return Buffer.from(value.toString(16).padStart(64, "0"), "hex").reverse();
 }
 
-const integers = (...values: number[]) => Buffer.from(Uint32Array.from(values).buffer);
+export const integers = (...values: number[]): Buffer => Buffer.from(Uint32Array.from(values).buffer);
 
 /** Collects single points into the batches that `buckets` takes. Call `flush` after the last point. */
 function batcherOf(buckets: Buckets, size: number) {
@@ -167,7 +168,17 @@ export function trapdoorPowers(power: number): Buffer {
   ]);
 }
 
-function fileOf(kind: "zkey" | "ptau", sections: readonly Buffer[]): Buffer {
+export function fileOf(kind: "zkey" | "ptau" | "r1cs", sections: readonly Buffer[]): Buffer {
   const body = sections.flatMap((section, i) => [integers(i + 1, section.length, 0), section]);
   return Buffer.concat([Buffer.from(kind), integers(1, sections.length), ...body]);
+}
+
+/** Appends a section of zeros that takes no room on the disk. It replaces the earlier section with its id. */
+export function appendEmptySection(path: string, id: number, bytes: number): void {
+  const [file, count] = [openSync(path, "r+"), Buffer.alloc(4)];
+  readSync(file, count, 0, 4, 8);
+  writeSync(file, integers(count.readUInt32LE() + 1), 0, 4, 8);
+  closeSync(file);
+  appendFileSync(path, integers(id, bytes % 2 ** 32, Math.floor(bytes / 2 ** 32)));
+  truncateSync(path, statSync(path).size + bytes);
 }

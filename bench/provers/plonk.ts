@@ -1,0 +1,60 @@
+// The processor time of a whole PLONK task in a real pool, with the built-in prover and with snarkjs. It includes the witness, the check of
+// the proof and the pool's requests, but not the cluster, which verifies each proof again. Each pool has one thread and one core.
+
+import { mkdtempSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { createClient } from "../../src/client/index.ts";
+import { ready, startCluster } from "../../test/cluster/harness.ts";
+import { addCircuit } from "../../testing/add-circuit.ts";
+import { readProvingKey } from "../../worker-sim/prover/binary-files.ts";
+import { startPool } from "../pool.ts";
+import { type Contender, printComparison, timeInTurns } from "./compare.ts";
+import { poseidonJob } from "./poseidon-chain.ts";
+
+/** The built-in prover first makes this many proofs, because it precomputes points only for a key that is used often. */
+const WARM_UP = Number(process.env.WARM_UP ?? 10);
+const TASK_TIMEOUT_MS = 1_800_000;
+
+export async function comparePlonkTasks(hashes: number): Promise<void> {
+  const { circuit, files } = poseidonJob(hashes, "plonk");
+  const { domain } = await readProvingKey(files.zkey);
+  const folder = mkdtempSync(join(tmpdir(), "troika-bench-"));
+  const cluster = await startCluster();
+  const client = createClient({ url: cluster.url, retry_for_ms: 600_000 });
+  // A repeated task would get the result of the first.
+  let submitted = 0;
+
+  function poolContender(name: string, GROTH16_PROVER: string): Contender {
+    const env = {
+      GROTH16_PROVER,
+      PROOF_CORES: "1",
+      LABELS: `prover=${name}`,
+      ARTIFACTS_DIR: join(folder, name),
+    };
+    async function prove(): Promise<void> {
+      const task = { input: { in: ++submitted }, requires: { prover: name } };
+      const { task_id } = await client.tasks.submit(circuit, task);
+      const { status, error } = await client.tasks.wait(task_id, { timeout_ms: TASK_TIMEOUT_MS });
+      if (status !== "completed") throw new Error(`task ${task_id} is ${status}: ${error}`);
+    }
+    return { name, prove, ...startPool(cluster.url, name, 1, undefined, env) };
+  }
+
+  const pools: Contender[] = [];
+  try {
+    await ready(cluster);
+    await addCircuit({ url: cluster.url, token: undefined }, circuit, { ...files, unchecked: true });
+    pools.push(
+      poolContender("built-in", process.env.GROTH16_PROVER ?? ""),
+      poolContender("snarkjs", "snarkjs"),
+    );
+    for (const { name, prove } of pools)
+      for (let left = name === "snarkjs" ? 1 : WARM_UP; left > 0; left--) await prove();
+    printComparison(`PLONK, 2^${Math.log2(domain)} gates`, pools, await timeInTurns(pools, 1));
+  } finally {
+    for (const { close } of pools) await close();
+    await cluster.stop();
+    rmSync(folder, { recursive: true });
+  }
+}

@@ -1,0 +1,163 @@
+// No verifier can find wrong blinding. So these tests replace the system's random numbers, and compare whole proofs with those of snarkjs.
+
+import { randomBytes } from "node:crypto";
+import { bn254 } from "@noble/curves/bn254.js";
+import { numberToBytesLE } from "@noble/curves/utils.js";
+import { plonk } from "snarkjs";
+import { expect, onTestFinished, test, vi } from "vitest";
+import { readProvingKey, readWitness } from "../../../worker-sim/prover/binary-files.ts";
+import { proveBuiltIn } from "../../../worker-sim/prover/built-in/checked.ts";
+import { Helpers, helpThrough } from "../../../worker-sim/prover/built-in/helpers.ts";
+import { range } from "../../../worker-sim/prover/common/limbs.ts";
+import { precompute } from "../../../worker-sim/prover/common/msm.ts";
+import { loadWitness } from "../../../worker-sim/prover/common/reading.ts";
+import { abandon, isFinished } from "../../../worker-sim/prover/common/stages.ts";
+import type { CommitmentWork } from "../../../worker-sim/prover/plonk/commitments.ts";
+import { loadPlonkKey, type PlonkKey } from "../../../worker-sim/prover/plonk/key.ts";
+import { provePlonk } from "../../../worker-sim/prover/plonk/prover.ts";
+import { workspace } from "../../../worker-sim/prover/plonk/workspace.ts";
+import { seeded } from "../../proofs/random.ts";
+import { folder } from "../groth16/changed-keys.ts";
+import { startSnarkjs } from "../snarkjs.ts";
+import { type Circuit, circuitMaker, type Shape } from "./circuits.ts";
+
+vi.mock("node:crypto", { spy: true });
+
+const r = bn254.fields.Fr.ORDER;
+const FACTORS = 11;
+
+await startSnarkjs();
+const make = circuitMaker(folder, 8);
+const small = await make({ gates: 8, publics: 1 }, 1);
+const large = await make({ gates: 200, publics: 2, sums: [30] }, 2);
+
+const keyOf = async ({ zkey }: Circuit) => loadPlonkKey(zkey, await readProvingKey(zkey));
+const large_key = await keyOf(large);
+const large_witness = await loadWitness(large.witness, large_key.header.witness_size);
+
+/** Each number has 512 bits, so a factor that was taken from fewer bits would differ. */
+function randomNumbers(seed: number): bigint[] {
+  const random = seeded(seed);
+  return range(FACTORS).map(() => (random.bigBelow(1n << 256n) << 256n) | random.bigBelow(1n << 256n));
+}
+
+/** Runs `prove` with these random numbers, and expects that it takes each of them. */
+async function withNumbers<Result>(
+  numbers: readonly bigint[],
+  prove: () => Result,
+): Promise<Awaited<Result>> {
+  const left = [...numbers];
+  const next = (size: number) => Buffer.from(numberToBytesLE(left.shift() ?? expect.unreachable(), size));
+  vi.mocked(randomBytes).mockImplementation(next);
+  const result = await prove();
+  expect(left).toEqual([]);
+  return result;
+}
+
+/** Proves in the way of a proving thread. */
+async function ownProof(key: PlonkKey, { witness }: Circuit, numbers: readonly bigint[]) {
+  const { link, end } = new Helpers(1).begin();
+  const file = await readWitness(witness, 0);
+  const made = await withNumbers(numbers, () => proveBuiltIn(key, file, link)).finally(end);
+  return { proof: made?.proof, publicSignals: made?.public_inputs };
+}
+
+function snarkjsProof({ zkey, witness }: Circuit, numbers: readonly bigint[]) {
+  const { Fr } = Reflect.get(globalThis, "curve_bn128");
+  const left = [...numbers];
+  Fr.random = () => Fr.e((left.shift() ?? expect.unreachable()) % r);
+  return plonk.prove(zkey, witness);
+}
+
+test.each<[string, Shape]>([
+  ["the smallest domain", { gates: 2, publics: 1 }],
+  ["a full domain", { gates: 16, publics: 3 }],
+  ["one gate more", { gates: 17, publics: 3 }],
+  ["many public signals", { gates: 64, publics: 40 }],
+  ["long sums", { gates: 128, publics: 1, sums: [3, 4, 100] }],
+  ["only −1 as input and coefficient", { gates: 32, publics: 2, sums: [9], element: () => r - 1n }],
+])("with the same factors, the proof for %s equals that of snarkjs", async (_, shape) => {
+  const [circuit, numbers] = [await make(shape, shape.gates), randomNumbers(shape.gates)];
+  const own = await ownProof(await keyOf(circuit), circuit, numbers);
+  expect(JSON.stringify(own)).toBe(JSON.stringify(await snarkjsProof(circuit, numbers)));
+});
+
+test("each proof draws eleven fresh factors, and each factor changes its own commitments", async () => {
+  const [key, numbers] = [await keyOf(small), randomNumbers(1)];
+  const { proof: first } = await ownProof(key, small, numbers);
+  const rounds = [["A", "B", "C"], ["Z"], ["T1", "T2", "T3"]];
+  const changes: string[] = [];
+  for (const [i, fresh] of randomNumbers(2).entries()) {
+    const made = await ownProof(key, small, numbers.with(i, fresh));
+    expect(made).toEqual(await snarkjsProof(small, numbers.with(i, fresh)));
+    // All later rounds change too, because their challenges do.
+    const changed = rounds.map((names) =>
+      names.filter((name) => `${made.proof?.[name]}` !== `${first?.[name]}`),
+    );
+    changes.push(String(changed.find((names) => names.length > 0)));
+  }
+  expect(changes).toEqual(["A", "A", "B", "B", "C", "C", "Z", "Z", "Z", "T1,T2", "T2,T3"]);
+});
+
+const NUMBERS = randomNumbers(3);
+const { proof: expected } = await snarkjsProof(large, NUMBERS);
+const proveLarge = (key: PlonkKey, cores = 1, offer: (work: CommitmentWork) => void = () => {}) =>
+  withNumbers(NUMBERS, () => provePlonk(key, large_witness, { cores: () => cores, offer }));
+
+test.each([1, 2, 16])("the proof is the same on %i cores, also with precomputed points", async (cores) => {
+  const { powers } = large_key.bases;
+  const precomputed = {
+    ...large_key,
+    bases: { powers: { ...powers, precomputation: precompute(powers, 9) } },
+  };
+  expect([await proveLarge(large_key, cores), await proveLarge(precomputed, cores)]).toEqual([
+    expected,
+    expected,
+  ]);
+});
+
+test("a helper thread joins each round that a proof offers, and computes the same points", async () => {
+  const offers: CommitmentWork[] = [];
+  await proveLarge(large_key, 2, (work) => offers.push(work));
+  expect(offers.length).toBeGreaterThan(1);
+  const helpers = new Helpers(2);
+  onTestFinished(() => helpers.close());
+  const help = helpThrough(helpers.begin().link);
+  for (const work of offers) {
+    const results = () => work.parts.map(({ result }) => [...result.words]);
+    const own = results();
+    for (const { result } of work.parts) result.words.fill(0);
+    work.progress.counters.fill(0);
+    help.offer(work);
+    await expect.poll(() => isFinished(work.progress), { timeout: 30_000 }).toBe(true);
+    expect(results()).toEqual(own);
+  }
+});
+
+test("a round that has lost a helper is computed again, with the same factors", async () => {
+  const offer = vi.fn((work: CommitmentWork) => abandon(work.progress));
+  expect(await proveLarge(large_key, 2, offer)).toEqual(expected);
+  expect(offer).toHaveBeenCalled();
+});
+
+function arraysIn(value: unknown): ArrayBufferView[] {
+  if (ArrayBuffer.isView(value)) return [value];
+  return typeof value === "object" && value !== null ? Object.values(value).flatMap(arraysIn) : [];
+}
+
+test("all of a key is shared between threads, and no proof writes into it", async () => {
+  const key = await keyOf(large);
+  const content = () => Buffer.concat(arraysIn(key).map(({ buffer }) => new Uint8Array(buffer)));
+  const before = content();
+  await proveLarge(key);
+  expect(arraysIn(key).filter(({ buffer }) => !(buffer instanceof SharedArrayBuffer))).toEqual([]);
+  expect(content().equals(before)).toBe(true);
+});
+
+test("nothing that one proof leaves in a thread's memory enters the next", async () => {
+  const { doubles, first_register, fft } = workspace();
+  await proveLarge(large_key);
+  // NaN would spread to any result that used it.
+  doubles.fill(Number.NaN, first_register / 8, fft.power / 8 + 24);
+  expect(await proveLarge(large_key)).toEqual(expected);
+});

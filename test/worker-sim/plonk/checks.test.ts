@@ -1,0 +1,227 @@
+// What the threads do with PLONK keys: blinding, the check, the fallback to snarkjs, limits, and damaged keys.
+
+import { copyFileSync, readFileSync, statSync, writeFileSync } from "node:fs";
+import { afterAll, expect, onTestFinished, test, vi } from "vitest";
+import { PLONK_SECTION, readProvingKey } from "../../../worker-sim/prover/binary-files.ts";
+import { KeptKeys } from "../../../worker-sim/prover/built-in/kept-keys.ts";
+import { proveUnchecked } from "../../../worker-sim/prover/built-in/protocols.ts";
+import { GATES_MAX } from "../../../worker-sim/prover/common/limits.ts";
+import { loadWitness } from "../../../worker-sim/prover/common/reading.ts";
+import { estimateOf } from "../../../worker-sim/prover/memory-estimate.ts";
+import { loadPlonkKey } from "../../../worker-sim/prover/plonk/key.ts";
+import type { ThreadJob } from "../../../worker-sim/prover/thread-job.ts";
+import { startThreads } from "../../../worker-sim/prover/threads.ts";
+import { appendEmptySection } from "../../circuits/trapdoor-key.ts";
+import { changedSections, folder } from "../groth16/changed-keys.ts";
+import { startSnarkjs } from "../snarkjs.ts";
+import { type Circuit, circuitMaker, HEADER } from "./circuits.ts";
+
+const BUILT_IN = { rapidsnark: false, built_in: true };
+const faults: string[] = [];
+const threads = startThreads(1, 2, { onFault: (circuit) => faults.push(circuit) });
+afterAll(() => threads.close());
+
+await startSnarkjs();
+const make = circuitMaker(folder, 12);
+/** It has 12 signals in its witness, and 2 additions. */
+const small = await make({ gates: 6, publics: 1, sums: [4] }, 1);
+const large = await make({ gates: 512, publics: 1, sums: [500] }, 2);
+
+type SectionOf = (name: keyof typeof PLONK_SECTION | "header") => Buffer;
+const changed = (change: (section: SectionOf) => unknown) =>
+  changedSections(small.zkey, PLONK_SECTION, change);
+const jobWith = (zkey: string): ThreadJob => ({ ...small.job, task_id: zkey, files: { zkey } });
+const noSnarkjs = () => expect.unreachable("snarkjs was asked to prove");
+const flip = (bytes: Buffer, at: number) => bytes.writeUInt8(bytes.readUInt8(at) ^ 1, at);
+
+function swap(bytes: Buffer, at: number, length: number): void {
+  const [first, second] = [bytes.subarray(at, at + length), bytes.subarray(at + length, at + 2 * length)];
+  Buffer.concat([second, first]).copy(bytes, at);
+}
+
+function withWrongWitness({ job, witness }: Circuit): ThreadJob {
+  const content = readFileSync(witness);
+  flip(content, content.length - 32);
+  writeFileSync(`${witness}.wrong`, content);
+  return { ...job, task_files: { witness: `${witness}.wrong` } };
+}
+
+test("two proofs of one witness have no number in common", async () => {
+  const numbers: string[] = [];
+  for (let i = 0; i < 2; i++) {
+    const made = await threads.run(small.job, undefined, noSnarkjs);
+    if (made.type !== "proved") expect.unreachable();
+    numbers.push(...(JSON.stringify(made.proof).match(/\d{20,}/g) ?? []));
+  }
+  expect(new Set(numbers).size).toBe(2 * 24);
+});
+
+test("a wrong witness gives no proof and no number, and snarkjs confirms that once", async () => {
+  const beforeSnarkjs = vi.fn(async () => {});
+  for (let attempt = 0; attempt < 2; attempt++) {
+    const error = await threads
+      .run({ ...withWrongWitness(small), circuit: "small" }, undefined, beforeSnarkjs)
+      .catch((e) => e);
+    expect(error).toMatchObject({ code: "no-proof", fault: "task" });
+    expect(error.message).toMatch(/^the witness does not satisfy the proving key of small\. \D+$/);
+  }
+  expect([beforeSnarkjs.mock.calls.length, faults]).toEqual([1, []]);
+});
+
+test("a wrong witness is the task's fault also without a public signal, where snarkjs would crash", async () => {
+  const circuit = await make({ gates: 6, publics: 0 }, 3);
+  await expect(threads.run(withWrongWitness(circuit))).rejects.toMatchObject({
+    code: "no-proof",
+    fault: "task",
+  });
+  expect(await threads.run(circuit.job)).toMatchObject({ type: "proved", public_inputs: [] });
+});
+
+test("a fault of the built-in prover is counted, and snarkjs then keeps the key", async () => {
+  onTestFinished(() => void faults.splice(0));
+  // The built-in prover loads two coefficients in the wrong order, and snarkjs reads the right key.
+  const zkey = changed((section) => swap(section("Ql"), 0, 32));
+  const repair = vi.fn(async () => copyFileSync(small.zkey, zkey));
+  expect(await threads.run(jobWith(zkey), undefined, repair)).toMatchObject({ type: "proved" });
+  expect([faults, threads.triesBuiltIn(zkey)]).toEqual([[small.job.circuit], false]);
+});
+
+test("an invalid proof of snarkjs is not delivered, and is no fault of the built-in prover", async () => {
+  const zkey = changed((section) => swap(section("powers"), 64, 64));
+  await expect(threads.run(jobWith(zkey))).rejects.toMatchObject({ code: "no-proof" });
+  expect(faults).toEqual([]);
+});
+
+test("a cancelled proof ends, and the next one is valid", async () => {
+  await threads.run(large.job);
+  const stop = new AbortController();
+  const proving = threads.run(large.job, stop.signal);
+  setImmediate(() => stop.abort());
+  await expect(proving).rejects.toMatchObject({ name: "AbortError" });
+  expect(await threads.run(large.job, undefined, noSnarkjs)).toMatchObject({ type: "proved" });
+});
+
+test("snarkjs proves if the built-in prover is off", async () => {
+  const off = startThreads(1, 1, { off: true });
+  onTestFinished(() => off.close());
+  const beforeSnarkjs = vi.fn(async () => {});
+  expect(await off.run(small.job, undefined, beforeSnarkjs)).toMatchObject({ type: "proved" });
+  expect(beforeSnarkjs).toHaveBeenCalledOnce();
+});
+
+test.each<[string, (section: SectionOf) => unknown, string]>([
+  ["more public signals than gates", (s) => s("header").writeUInt32LE(7, HEADER.publics), "impossible sizes"],
+  ["too few signals", (s) => s("header").writeUInt32LE(3, HEADER.signals), "impossible sizes"],
+  ["more gates than its domain", (s) => s("header").writeUInt32LE(9, HEADER.gates), "impossible sizes"],
+  ["a domain of 12", (s) => s("header").writeUInt32LE(12, HEADER.domain), "impossible sizes"],
+  ["a huge domain", (s) => s("header").writeUInt32LE(2 ** 31, HEADER.domain), "section Qm has 1280 bytes"],
+  ["another number of gates", (s) => s("header").writeUInt32LE(7, HEADER.gates), "section A has 24 bytes"],
+  [
+    "another number of additions",
+    (s) => s("header").writeUInt32LE(3, HEADER.additions),
+    "section additions has",
+  ],
+  [
+    "another number of public signals",
+    (s) => s("header").writeUInt32LE(2, HEADER.publics),
+    "section lagrange has",
+  ],
+  [
+    "an addition of its own result",
+    (s) => s("additions").writeUInt32LE(13, 72 + 4),
+    "addition 1 has an index",
+  ],
+  ["a wire outside the signals", (s) => s("C").writeUInt32LE(14, 20), "gate 5 of its section C has an index"],
+  ["a changed selector", (s) => flip(s("Qc"), 255), "coefficients in its section Qc"],
+  ["a changed permutation", (s) => flip(s("sigma"), 2 * 1_280), "coefficients in its section sigma"],
+  ["a point off the curve", (s) => flip(s("powers"), 13 * 64), "point 13 of its section powers is not on"],
+  ["an erased point", (s) => s("powers").fill(0, 64, 128), "a point of its section powers is zero"],
+  ["a commitment off the curve", (s) => flip(s("header"), HEADER.Qm), "Qm is not on the curve"],
+  ["overlapping cosets", (s) => s("header").fill(0, HEADER.k1, HEADER.k1 + 32), "distinct cosets"],
+])("a key with %s is called damaged", async (_, change, message) => {
+  await expect(threads.run(jobWith(changed(change)), undefined, noSnarkjs)).rejects.toMatchObject({
+    code: "key-mismatch",
+    message: expect.stringMatching(new RegExp(`is damaged: .*${message}`)),
+  });
+});
+
+/** Returns a sparse file with the sizes of a key for this many gates. */
+function keyOfSize(domain: number): string {
+  const zkey = changed((section) => section("header").writeUInt32LE(domain, HEADER.domain));
+  const { Qm, Ql, Qr, Qo, Qc, sigma, lagrange, powers } = PLONK_SECTION;
+  for (const id of [Qm, Ql, Qr, Qo, Qc, lagrange]) appendEmptySection(zkey, id, 160 * domain);
+  appendEmptySection(zkey, sigma, 480 * domain);
+  appendEmptySection(zkey, powers, 64 * (domain + 6));
+  return zkey;
+}
+
+test("a key beyond the limit goes to snarkjs, with its reservation and a warning", async () => {
+  expect((await estimateOf({ zkey: keyOfSize(GATES_MAX) }, BUILT_IN)).demand.built_in).toBeDefined();
+  const zkey = keyOfSize(2 * GATES_MAX);
+  expect(await estimateOf({ zkey }, BUILT_IN)).toEqual({
+    demand: { bytes: 4 * statSync(zkey).size },
+    warning: expect.stringContaining("more than 2^20 gates"),
+  });
+  const stop = () => Promise.reject(new Error("snarkjs is next"));
+  await expect(threads.run(jobWith(zkey), undefined, stop)).rejects.toThrow("snarkjs is next");
+  expect(threads.triesBuiltIn(zkey)).toBe(false);
+});
+
+/** Returns the result of `run`, and the bytes of all arrays of doubles and words that it has allocated. */
+async function withAllocations<Result>(run: () => Result): Promise<[Awaited<Result>, number]> {
+  const buffers = new Set<ArrayBufferLike>();
+  for (const name of ["Float64Array", "Uint32Array"] as const) {
+    function construct(Real: typeof Float64Array, parameters: unknown[]) {
+      const array = Reflect.construct(Real, parameters);
+      buffers.add(array.buffer);
+      return array;
+    }
+    vi.stubGlobal(name, new Proxy<object>(globalThis[name], { construct }));
+  }
+  try {
+    return [await run(), [...buffers].reduce((sum, { byteLength }) => sum + byteLength, 0)];
+  } finally {
+    vi.unstubAllGlobals();
+  }
+}
+
+const ALONE = { cores: () => 1, offer() {} };
+
+test("the reservation covers all arrays of a key and a proof, even if no garbage is collected", async () => {
+  const { zkey, witness } = await make({ gates: 4_096, publics: 1, sums: [4_000] }, 4);
+  const header = await readProvingKey(zkey);
+  const { demand } = await estimateOf({ zkey }, BUILT_IN);
+  const key = await loadPlonkKey(zkey, header);
+  const prove = async () => proveUnchecked(key, await loadWitness(witness, header.witness_size), ALONE);
+  const [, load_bytes] = await withAllocations(() => loadPlonkKey(zkey, header));
+  const [, proof_bytes] = await withAllocations(prove);
+  expect(proof_bytes).toBeLessThanOrEqual(demand.bytes);
+  expect(proof_bytes).toBeGreaterThan(0.8 * demand.bytes);
+  expect(load_bytes).toBeLessThanOrEqual(demand.bytes + (demand.built_in?.key_bytes ?? 0));
+});
+
+test("a key's points are precomputed after some proofs, and the key counts against the spare memory", async () => {
+  const key = await loadPlonkKey(large.zkey, await readProvingKey(large.zkey));
+  const { msm_sizes } = proveUnchecked(key, await loadWitness(large.witness, key.header.witness_size), ALONE);
+  let spare_bytes = Infinity;
+  const keys = new KeptKeys(() => spare_bytes);
+  onTestFinished(() => keys.close());
+  async function use(read = async () => key) {
+    const used = await keys.begin("key");
+    const { bases } = (await keys.load(used, read)) as typeof key;
+    keys.end(used);
+    return bases.powers.precomputation;
+  }
+  await use();
+  for (let proof = 0; proof < 20; proof++) keys.count("key", msm_sizes);
+  await expect.poll(() => use(), { timeout: 60_000 }).toBeDefined();
+
+  // Idle keys get half of the spare memory.
+  const key_bytes = (await estimateOf({ zkey: large.zkey }, BUILT_IN)).demand.built_in?.key_bytes ?? 0;
+  spare_bytes = 1.8 * key_bytes;
+  await use();
+  keys.end(await keys.begin(undefined));
+  const read = vi.fn(async () => key);
+  await use(read);
+  expect(read).toHaveBeenCalledOnce();
+});

@@ -1,0 +1,126 @@
+// Seeded circuits of a chosen shape, with a witness and with a PLONK key that snarkjs makes.
+
+import { readFileSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { bn254 } from "@noble/curves/bn254.js";
+import { numberToBytesLE } from "@noble/curves/utils.js";
+import { plonk } from "snarkjs";
+import { emptyWitness, PLONK_SECTION, WITNESS_HEAD_BYTES } from "../../../worker-sim/prover/binary-files.ts";
+import { range } from "../../../worker-sim/prover/common/limbs.ts";
+import type { ThreadJob } from "../../../worker-sim/prover/thread-job.ts";
+import { appendEmptySection, fileOf, integers, trapdoorPowers } from "../../circuits/trapdoor-key.ts";
+import { type Random, seeded } from "../../proofs/random.ts";
+
+export interface Shape {
+  readonly gates: number;
+  readonly publics: number;
+  /** The number of terms of each long sum. */
+  readonly sums?: readonly number[];
+  /** The number of signals that no gate uses. */
+  readonly unused?: number;
+  /** Chooses inputs and coefficients. By default, half of them are extreme values. */
+  readonly element?: (random: Random) => bigint;
+}
+
+export interface Circuit {
+  readonly zkey: string;
+  readonly witness: string;
+  readonly public_inputs: readonly string[];
+  readonly job: ThreadJob;
+}
+
+/** Maps signals to their coefficients. */
+type Sum = ReadonlyMap<number, bigint>;
+
+const { Fr } = bn254.fields;
+const PRIVATE_INPUTS = 3;
+/** snarkjs writes a Lagrange polynomial for each public signal, which takes minutes and gigabytes for thousands of them. */
+const WRITTEN_PUBLICS_MAX = 100;
+const NOTHING: Sum = new Map();
+
+const anyElement = (random: Random): bigint =>
+  random.below(2) === 0 ? random.bigBelow(Fr.ORDER) : random.pick([0n, 1n, Fr.ORDER - 1n, Fr.ORDER >> 1n]);
+
+function constraintsOf(
+  { gates, publics, sums = [], unused = 0, element = anyElement }: Shape,
+  random: Random,
+) {
+  const values = [1n, ...range(publics + PRIVATE_INPUTS).map(() => element(random))];
+  const constraints: (readonly Sum[])[] = [];
+  const total = (sum: Sum) =>
+    Fr.create([...sum].reduce((all, [i, factor]) => all + factor * (values[i] ?? 0n), 0n));
+  const coefficient = () => element(random) || 1n;
+  const newSignal = (value: bigint): Sum => new Map([[values.push(value) - 1, 1n]]);
+  const affine = (): Sum =>
+    new Map([
+      [0, element(random)],
+      [1 + random.below(values.length - 1), coefficient()],
+    ]);
+  let left = gates - publics;
+  for (const terms of sums) {
+    const sum: Sum = new Map(range(terms).map(() => [values.push(element(random)) - 1, coefficient()]));
+    constraints.push([new Map([[0, 1n]]), sum, newSignal(total(sum))]);
+    left -= terms - 1;
+  }
+  for (; left > 0; left--) {
+    const [a, b] = [affine(), affine()];
+    constraints.push([a, b, newSignal(Fr.mul(total(a), total(b)))]);
+  }
+  values.push(...range(unused).map(() => element(random)));
+  return { values, constraints };
+}
+
+function r1csOf(signals: number, publics: number, constraints: readonly (readonly Sum[])[]): Buffer {
+  const bytesOf = (sum: Sum) => [
+    integers(sum.size),
+    ...[...sum].flatMap(([signal, factor]) => [integers(signal), numberToBytesLE(factor, 32)]),
+  ];
+  const counts = integers(signals, 0, publics, 0, signals, 0, constraints.length);
+  return fileOf("r1cs", [
+    Buffer.concat([integers(32), numberToBytesLE(Fr.ORDER, 32), counts]),
+    Buffer.concat(constraints.flat().flatMap(bytesOf)),
+    Buffer.alloc(8 * signals),
+  ]);
+}
+
+/** The offsets of the counts in the header section of a key. */
+export const HEADER = { signals: 72, publics: 76, domain: 80, additions: 84, gates: 88, k1: 92, Qm: 156 };
+/** snarkjs writes this section last. */
+const HEADER_SECTION_BYTES = HEADER.Qm + 8 * 64 + 128;
+
+/** Makes the first signals of a key public. snarkjs can verify proofs for the result, but cannot prove with it. */
+function declarePublic(zkey: string, publics: number): void {
+  const content = readFileSync(zkey);
+  const header = content.subarray(-HEADER_SECTION_BYTES);
+  header.writeUInt32LE(publics, HEADER.publics);
+  writeFileSync(zkey, content);
+  appendEmptySection(zkey, PLONK_SECTION.lagrange, 160 * publics * header.readUInt32LE(HEADER.domain));
+}
+
+/** Returns a function that makes circuits of up to 2^`power` gates in `folder`. Call `startSnarkjs` first. */
+export function circuitMaker(
+  folder: string,
+  power: number,
+): (shape: Shape, seed: number) => Promise<Circuit> {
+  const ptau = trapdoorPowers(power);
+  return async (shape, seed) => {
+    const { publics } = shape;
+    const { values, constraints } = constraintsOf(shape, seeded(seed));
+    const circuit = crypto.randomUUID();
+    const [zkey, witness] = [join(folder, `${circuit}.zkey`), join(folder, `${circuit}.wtns`)];
+    if (publics <= WRITTEN_PUBLICS_MAX)
+      await plonk.setup(r1csOf(values.length, publics, constraints), ptau, zkey);
+    else {
+      // The constraint that a signal is 0 gets the same gate as a public signal.
+      const zeros = range(publics).map((i) => [NOTHING, NOTHING, new Map([[i + 1, 1n]])]);
+      await plonk.setup(r1csOf(values.length, 0, [...zeros, ...constraints]), ptau, zkey);
+      declarePublic(zkey, publics);
+    }
+    const content = emptyWitness({ order: Fr.ORDER, witness_size: values.length });
+    for (const [i, value] of values.entries())
+      content.set(numberToBytesLE(value, 32), WITNESS_HEAD_BYTES + 32 * i);
+    writeFileSync(witness, content);
+    const job = { circuit, task_id: circuit, input: {}, files: { zkey }, task_files: { witness } };
+    return { zkey, witness, job, public_inputs: values.slice(1, publics + 1).map(String) };
+  };
+}

@@ -1,0 +1,80 @@
+// Real threads prove seeded circuits of many shapes. The verifier of snarkjs and its contract judge the proofs.
+
+import { plonk, zKey } from "snarkjs";
+import { afterAll, describe, expect, test } from "vitest";
+import { PLONK_SECTION, withSections } from "../../../worker-sim/prover/binary-files.ts";
+import { range } from "../../../worker-sim/prover/common/limbs.ts";
+import { startThreads } from "../../../worker-sim/prover/threads.ts";
+import { hasEvm, library, startEvm } from "../../clients/evm/evm.ts";
+import { seeded } from "../../proofs/random.ts";
+import { folder } from "../groth16/changed-keys.ts";
+import { startSnarkjs } from "../snarkjs.ts";
+import { circuitMaker, type Shape } from "./circuits.ts";
+
+const SEED = Number(process.env.SEED ?? 1);
+
+await startSnarkjs();
+const make = circuitMaker(folder, 12);
+const threads = startThreads(1, 3, { avx2: true });
+afterAll(() => threads.close());
+
+async function prove(shape: Shape) {
+  const { zkey, job, public_inputs } = await make(shape, SEED + shape.gates);
+  expect(await withSections(zkey, "zkey", async ({ length }) => length(PLONK_SECTION.A) / 4)).toBe(
+    shape.gates,
+  );
+  const made = await threads.run(job, undefined, () => expect.unreachable("snarkjs was asked to prove"));
+  if (made.type !== "proved") expect.unreachable();
+  expect(made.public_inputs).toEqual(public_inputs);
+  return { zkey, ...made };
+}
+
+const random = seeded(SEED);
+const NO_PUBLICS: Shape = { gates: 20, publics: 0 };
+const THOUSANDS: Shape = { gates: 3_100, publics: 3_000 };
+const FOR_CONTRACTS: readonly Shape[] = [
+  { gates: 1_024, publics: 1 },
+  { gates: 1_025, publics: 20 },
+  { gates: 2_000, publics: 2, sums: [1_500, 300, 3] },
+];
+const OTHERS: readonly Shape[] = [
+  { gates: 8, publics: 8 },
+  { gates: 9, publics: 1, unused: 50 },
+  { gates: 64, publics: 2, sums: [20], element: () => 0n },
+  { gates: 64, publics: 2, sums: [20], element: (random) => random.bigBelow(2n) },
+  ...range(10).map(() => ({
+    gates: 60 + random.below(200),
+    publics: random.below(20),
+    sums: [3 + random.below(30)],
+  })),
+];
+
+test.each([NO_PUBLICS, THOUSANDS, ...FOR_CONTRACTS, ...OTHERS])(
+  "snarkjs accepts the proof for %j",
+  async (shape) => {
+    const { zkey, proof, public_inputs } = await prove(shape);
+    expect(await plonk.verify(await zKey.exportVerificationKey(zkey), public_inputs, proof)).toBe(true);
+  },
+);
+
+describe.skipIf(!hasEvm)("in an EVM, which `npm ci --prefix test/clients/evm` installs", () => {
+  test.for(FOR_CONTRACTS)(
+    "the contract accepts the proof for %j, and no other signal",
+    async (shape, context) => {
+      const evm = await startEvm();
+      context.onTestFinished(evm.close);
+      const { zkey, proof, public_inputs } = await prove(shape);
+      const { address, abi } = await evm.deployVerifier("plonk", zkey);
+      const { createPublicClient, http } = library("viem");
+      const chain = createPublicClient({ transport: http(evm.url) });
+      const calldata = await Reflect.get(plonk, "exportSolidityCallData")(proof, public_inputs);
+      const [words, signals] = JSON.parse(`[${calldata.replace("][", "],[")}]`);
+      const verdict = (args: unknown) =>
+        chain.readContract({ address, abi, functionName: "verifyProof", args });
+      expect([await verdict([words, signals]), await verdict([words, signals.with(-1, 7n)])]).toEqual([
+        true,
+        false,
+      ]);
+    },
+  );
+});

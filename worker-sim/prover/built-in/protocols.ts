@@ -1,0 +1,48 @@
+// What differs between the two protocols of the built-in prover. The other files of this folder treat both alike.
+
+import type { VerifyingKey } from "../../../src/proofs/systems/groth16/key.ts";
+import type { ProvingKey } from "../binary-files.ts";
+import type { MsmSize } from "../common/costs.ts";
+import type { Help } from "../common/help.ts";
+import type { Stage } from "../common/stages.ts";
+import { blinded, proofOf, unblinded } from "../groth16/blinding.ts";
+import { type Groth16Key, loadKey } from "../groth16/key.ts";
+import { computeMsms, type Work as Groth16Work, stagesOf } from "../groth16/proof.ts";
+import { type CommitmentWork, commitmentStages } from "../plonk/commitments.ts";
+import { loadPlonkKey, type PlonkKey } from "../plonk/key.ts";
+import { PLONK_MSMS, provePlonk } from "../plonk/prover.ts";
+
+/** Besides its header and its points, a key has only arrays and lists of arrays, all in shared memory. */
+export type LoadedKey = Groth16Key | PlonkKey;
+export type Work = Groth16Work | CommitmentWork;
+
+const isPlonk = (header: ProvingKey): boolean => header.verifying_key.protocol === "plonk";
+
+/** @throws {BadFile} if the file is damaged */
+export function loadAnyKey(path: string, header: ProvingKey): Promise<LoadedKey> {
+  return isPlonk(header) ? loadPlonkKey(path, header) : loadKey(path, header);
+}
+
+/** Returns a blinded proof, which must not leave the thread before it is verified. */
+export function proveUnchecked(
+  key: LoadedKey,
+  witness: Uint32Array,
+  help: Help<Work>,
+): { readonly proof: Record<string, unknown>; readonly msm_sizes: readonly MsmSize[] } {
+  if ("wires" in key) {
+    const size: MsmSize = ["powers", key.bases.powers.indexes.length];
+    return { proof: provePlonk(key, witness, help), msm_sizes: Array(PLONK_MSMS).fill(size) };
+  }
+  const verifying_key = key.header.verifying_key as unknown as VerifyingKey;
+  const { msms, msm_sizes } = computeMsms(key, witness, help);
+  const proof = proofOf(blinded(unblinded(msms, verifying_key), verifying_key));
+  return { proof, msm_sizes: Object.entries(msm_sizes) };
+}
+
+export const stagesOfWork = (work: Work): Stage[] =>
+  "powers" in work ? commitmentStages(work) : stagesOf(work);
+
+/** Returns the number of scalars of a proof, by which garbage.ts judges the memory that the proof leaves behind. */
+export function scalarCountOf(header: ProvingKey): number {
+  return (isPlonk(header) ? PLONK_MSMS : 1) * header.domain + header.witness_size;
+}

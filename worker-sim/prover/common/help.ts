@@ -1,0 +1,45 @@
+// The proving thread's side of sharing work with helper threads. built-in/helpers.ts is the main thread's side.
+
+import { type Progress, runNextPart, type Stage, waitForParts } from "./stages.ts";
+
+/** What the main thread needs to know about the work of any protocol. */
+export interface SharedWork {
+  readonly threads_max: number;
+  /** The number of scalars in the work's own buffers, which tells a thread when to collect its garbage. */
+  readonly scalar_count: number;
+  readonly progress: Progress;
+}
+
+/** Lets a proving thread use the pool's idle cores, on which helper threads compute parts of its proof. */
+export interface Help<Work extends SharedWork> {
+  /** Returns this proof's current share of the pool's cores, including the core of the calling thread. */
+  cores(): number;
+  /** Lets helpers join the work, now or whenever cores become idle. A proof offers further work only after this work has ended. */
+  offer(work: Work): void;
+}
+
+/**
+ * Runs all parts that no helper thread claims, so the work needs no helper to finish. Returns false if a helper has died and left its part
+ * incomplete. Neither the arithmetic nor the witness is then at fault, so the caller repeats the work without helpers.
+ * @param meanwhile is a job that only this thread can do. It runs first, while helpers begin the work.
+ */
+export function runWithHelp<Work extends SharedWork>(
+  work: Work,
+  stages: readonly Stage[],
+  help: Help<Work> | undefined,
+  meanwhile?: () => void,
+): boolean {
+  // The work is offered once, as soon as this proof's share is more than one core. While all cores are busy it is not offered, so no other
+  // thread gets a reference to its buffers, which only a garbage collection in that thread would release.
+  let unasked = work.threads_max > 1 ? help : undefined;
+  function offer(): void {
+    if (unasked === undefined || unasked.cores() === 1) return;
+    unasked.offer(work);
+    unasked = undefined;
+  }
+  offer();
+  meanwhile?.();
+  do offer();
+  while (runNextPart(stages, work.progress));
+  return waitForParts(work.progress, work.progress.parts);
+}

@@ -1,0 +1,42 @@
+// Which proving keys the built-in prover accepts. This file loads no arithmetic, so the main thread and the command line can use it.
+
+import type { ProvingKey } from "../binary-files.ts";
+
+/** Groth16's FFT reduces its values lazily, so they grow in each round. A larger domain would make its floating-point products inexact (groth16/fft.ts). */
+export const DOMAIN_MAX = 2 ** 23;
+/** A PLONK key of this many gates takes 2.3 GB when it is loaded, and so does each proof. Larger keys are untested. */
+export const GATES_MAX = 2 ** 20;
+/**
+ * A Groth16 key of this size has fewer than 2^31 words of 32 bits, so every index into its constraints, points and scalars fits a signed 32-bit
+ * integer.
+ */
+const FILE_BYTES_MAX = 8e9;
+/** A Groth16 key has up to one G2 point of 192 bytes for each signal, in one typed array, which must stay below 4 GiB to be sent to another thread. */
+const SIGNALS_MAX = 22e6;
+
+function isSupported({ verifying_key: { protocol, curve } }: ProvingKey): boolean {
+  return protocol !== "fflonk" && curve === "bn128";
+}
+
+function excessOf({ domain, bytes, witness_size, verifying_key }: ProvingKey): string | undefined {
+  if (witness_size > SIGNALS_MAX) return `more than ${SIGNALS_MAX / 1e6} million signals`;
+  if (verifying_key.protocol === "plonk")
+    return domain > GATES_MAX ? `more than 2^${Math.log2(GATES_MAX)} gates` : undefined;
+  if (domain > DOMAIN_MAX) return `more than 2^${Math.log2(DOMAIN_MAX)} constraints`;
+  return bytes > FILE_BYTES_MAX ? `more than ${FILE_BYTES_MAX / 1e9} GB` : undefined;
+}
+
+export function fits(header: ProvingKey): boolean {
+  return isSupported(header) && excessOf(header) === undefined;
+}
+
+/** Returns a warning for a key that the built-in prover would accept if it were smaller. */
+export function sizeWarning(header: ProvingKey): string | undefined {
+  const excess = excessOf(header);
+  if (!isSupported(header) || excess === undefined) return undefined;
+  const advice =
+    header.verifying_key.protocol === "plonk"
+      ? "A Groth16 key for the same circuit is much faster to prove."
+      : "Install rapidsnark, and give pools its path in RAPIDSNARK.";
+  return `The key has ${excess}, which is beyond the built-in prover. Pools use snarkjs instead, which is several times slower and needs four times the key's size in memory. ${advice}`;
+}

@@ -1,0 +1,77 @@
+// Reads the points of a key, and a witness, into memory that all threads share.
+
+import { bn254 } from "@noble/curves/bn254.js";
+import { bytesToNumberLE, numberToBytesLE } from "@noble/curves/utils.js";
+import { BadFile, type Sections, withSections } from "../binary-files.ts";
+import { groupOf } from "./buckets.ts";
+import type { Degree } from "./curve.ts";
+import { isBlank, LIMBS, range, WORDS } from "./limbs.ts";
+import { type Bases, sharedArray } from "./msm.ts";
+
+const POINTS_PER_READ = 16_384;
+
+const { Fp, Fp2, Fr } = bn254.fields;
+
+export const bytesOf = (words: Uint32Array, at = 0, count = words.length): Uint8Array =>
+  new Uint8Array(words.buffer, words.byteOffset + 4 * at, 4 * count);
+
+/** Checks a rejected point again with the library noble, so that a fault of our arithmetic is not reported as a damaged key. */
+function isOnCurve(words: Uint32Array, index: number, degree: Degree): boolean {
+  const [a = 0n, b = 0n, c = 0n, d = 0n] = range(2 * degree).map((n) =>
+    Fp.div(bytesToNumberLE(bytesOf(words, (2 * degree * index + n) * WORDS, WORDS)), Fp.create(1n << 256n)),
+  );
+  if (degree === 1) return Fp.sqr(b) === Fp.add(Fp.pow(a, 3n), bn254.G1.Point.CURVE().b);
+  const right = Fp2.add(Fp2.pow({ c0: a, c1: b }, 3n), bn254.G2.Point.CURVE().b);
+  return Fp2.eql(Fp2.sqr({ c0: c, c1: d }), right);
+}
+
+/**
+ * @param first_index the index of the first point's scalar
+ * @throws {BadFile} if a point is not on the curve
+ */
+export async function readBases(
+  sections: Sections,
+  { name, id, degree }: { readonly name: string; readonly id: number; readonly degree: Degree },
+  first_index = 0,
+): Promise<Bases> {
+  const [point_words, point_doubles] = [2 * degree * WORDS, 2 * degree * LIMBS];
+  const total = sections.length(id) / (4 * point_words);
+  // Points at infinity are left out. The unused end of the arrays is never written, so it takes no physical memory.
+  const [points, indexes] = [
+    sharedArray(Float64Array, total * point_doubles),
+    sharedArray(Uint32Array, total),
+  ];
+  const words = new Uint32Array(Math.min(total, POINTS_PER_READ) * point_words);
+  let count = 0;
+  for (let first = 0; first < total; first += POINTS_PER_READ) {
+    const length = Math.min(POINTS_PER_READ, total - first);
+    await sections.fill(id, 4 * first * point_words, bytesOf(words, 0, length * point_words));
+    const finite = range(length).filter((i) => !isBlank(words, i * point_words, point_words));
+    const wrong = groupOf(degree).read(words, finite, points.subarray(count * point_doubles));
+    if (wrong !== undefined) {
+      if (isOnCurve(words, wrong, degree)) throw new Error("the arithmetic refuses a point of the curve");
+      throw new BadFile(`is damaged: point ${first + wrong} of its section ${name} is not on the curve`);
+    }
+    for (const i of finite) indexes[count++] = first_index + first + i;
+  }
+  return { degree, points: points.subarray(0, count * point_doubles), indexes: indexes.subarray(0, count) };
+}
+
+/** Returns the elements of a `.wtns` file, eight words for each. It reduces them, because a user's file may hold larger numbers. */
+export async function loadWitness(file: string | Uint8Array, size: number): Promise<Uint32Array> {
+  const words = sharedArray(Uint32Array, size * WORDS);
+  // A buffer is a `.wtns` file from the witness calculator, which always ends with the elements.
+  if (typeof file !== "string") bytesOf(words).set(file.subarray(-words.byteLength));
+  else await withSections(file, "wtns", (sections) => sections.fill(2, 0, bytesOf(words)));
+  const highest = Number(Fr.ORDER >> 224n);
+  for (let at = 0; at < words.length; at += WORDS) {
+    if ((words[at + WORDS - 1] ?? 0) < highest) continue;
+    const element = bytesOf(words, at, WORDS);
+    element.set(numberToBytesLE(Fr.create(bytesToNumberLE(element)), element.length));
+  }
+  return words;
+}
+
+export function publicSignalsOf(witness: Uint32Array, count: number): string[] {
+  return range(count).map((i) => String(bytesToNumberLE(bytesOf(witness, (i + 1) * WORDS, WORDS))));
+}

@@ -1,0 +1,30 @@
+// The blinding that makes a proof zero-knowledge. prover.ts states it. No verifier can notice a mistake in here.
+
+import { randomBytes } from "node:crypto";
+import { bn254 } from "@noble/curves/bn254.js";
+import { bytesToNumberLE } from "@noble/curves/utils.js";
+import type { ByWire } from "./key.ts";
+import { addToElement, type Column } from "./polynomials.ts";
+
+/** A factor is reduced from this many bytes, twice its own size, so that the modulo bias is below 2^−256. */
+const RANDOM_BYTES = 64;
+
+const freshFactor = (): bigint => bn254.fields.Fr.create(bytesToNumberLE(randomBytes(RANDOM_BYTES)));
+
+/** Adds X^n − 1 times a polynomial with `count` fresh factors, the highest first. The values at the gates stay the same. */
+export function blind(polynomial: Column, n: number, count: number): void {
+  for (let degree = count - 1; degree >= 0; degree--) {
+    const factor = freshFactor();
+    addToElement(polynomial, n + degree, factor);
+    addToElement(polynomial, degree, -factor);
+  }
+}
+
+/** Moves two fresh factors between the parts of the quotient, so that low + X^n·middle + X^2n·high stays the same. */
+export function blindQuotient([low, middle, high]: ByWire<Column>, n: number): void {
+  const [b10, b11] = [freshFactor(), freshFactor()];
+  addToElement(low, n, b10);
+  addToElement(middle, 0, -b10);
+  addToElement(middle, n, b11);
+  addToElement(high, 0, -b11);
+}

@@ -1,0 +1,111 @@
+// Four FFTs of length n at once, one in each SIMD lane (Cooley and Tukey 1965).
+//
+// The vectors form a matrix, as in the four-step FFT (Bailey 1990). The first pass transforms each column and the second each row, one line
+// at a time in the thread's WebAssembly memory. A butterfly splits a polynomial modulo X^2k − t² into its remainders modulo X^k − t and
+// X^k + t. So a coset needs only other twiddle factors t, and no multiplication of the coefficients.
+//
+// Each round adds 1 to the weight of the elements. The inputs have at most weight 3, so GATES_MAX, with 20 rounds, is far from the limit.
+
+import { bn254 } from "@noble/curves/bn254.js";
+import { range, VECTOR_BYTES } from "../common/limbs.ts";
+import { log2, reversed, rootOfUnity } from "../common/roots.ts";
+import { type Lanes, setRegister, store, VECTOR_DOUBLES, workspace } from "./workspace.ts";
+
+const { Fr } = bn254.fields;
+const V = VECTOR_BYTES;
+
+/** Moves the vector with this index into or out of a register. */
+type Transfer = (index: number, register: number) => void;
+
+/** The subgroup H of the n-th roots of unity, which has an element for each gate. */
+export interface Domain {
+  readonly n: number;
+  /** The generator w of H. */
+  readonly root: bigint;
+  /** The n vectors between the two passes of an FFT. */
+  readonly matrix: Float64Array;
+}
+
+export function createDomain(n: number): Domain {
+  return { n, root: rootOfUnity(n), matrix: new Float64Array(n * VECTOR_DOUBLES) };
+}
+
+/** Entry i of `roots` becomes the twiddle factor of block i in any round of an unshifted FFT of up to `count` vectors. */
+function fillRoots(count: number, root: bigint): void {
+  const { multiply, fft } = workspace();
+  setRegister(fft.factor, root);
+  setRegister(fft.roots, 1n);
+  const entry = (exponent: number) => fft.roots + reversed(exponent, count / 2) * V;
+  for (let i = 1; i < count / 2; i++) multiply(entry(i), entry(i - 1), fft.factor);
+}
+
+/** Entry b + i of `twiddles` becomes the factor of block i in the round with b blocks, for the coset that the register `shift` names. */
+function fillTwiddles(count: number): void {
+  const { multiply, one, fft } = workspace();
+  const { twiddles, roots, shift, power } = fft;
+  multiply(power, shift, one);
+  for (let blocks = count / 2; blocks >= 1; blocks /= 2) {
+    for (let i = 0; i < blocks; i++) multiply(twiddles + (blocks + i) * V, power, roots + i * V);
+    multiply(power, power, power);
+  }
+}
+
+/** Transforms `count` vectors of `line` in place, and leaves them in bit-reversed order. */
+function transformLine(count: number): void {
+  const { butterflies, fft } = workspace();
+  const { line, twiddles } = fft;
+  for (let blocks = 1, half = (count * V) >> 1; blocks < count; blocks <<= 1, half >>= 1)
+    for (let i = 0; i < blocks; i++) butterflies(line + 2 * i * half, half, twiddles + (blocks + i) * V);
+}
+
+function transform(
+  { n, root, matrix }: Domain,
+  shift: Lanes,
+  scale: bigint,
+  read: Transfer,
+  write: Transfer,
+) {
+  const { doubles, multiply, fft } = workspace();
+  const { line, factor, power } = fft;
+  const height = 1 << (log2(n) >> 1);
+  const width = n / height;
+  fillRoots(width, Fr.pow(root, BigInt(height)));
+
+  setRegister(fft.shift, shift);
+  for (let exponent = 1; exponent < width; exponent *= 2) multiply(fft.shift, fft.shift, fft.shift);
+  fillTwiddles(height);
+  for (let column = 0; column < width; column++) {
+    for (let row = 0; row < height; row++) read(row * width + column, line + row * V);
+    transformLine(height);
+    for (let row = 0; row < height; row++) store(matrix, row * width + column, line + row * V);
+  }
+
+  const places = Int32Array.from(range(width), (i) => line + reversed(i, width) * V);
+  setRegister(fft.shift, shift);
+  setRegister(factor, scale);
+  setRegister(fft.step, root);
+  for (let low = 0; low < height; low++, multiply(fft.shift, fft.shift, fft.step)) {
+    const first = reversed(low, height) * width * VECTOR_DOUBLES;
+    doubles.set(matrix.subarray(first, first + width * VECTOR_DOUBLES), line >> 3);
+    fillTwiddles(width);
+    transformLine(width);
+    for (let high = 0; high < width; high++) {
+      multiply(power, places[high] ?? 0, factor);
+      write(high * height + low, power);
+    }
+  }
+}
+
+/**
+ * Turns n coefficients into the values at shift·w^i, which have weight 1. All calls of `read` come before the first of `write`. Both may use
+ * the caller's registers.
+ */
+export function fft(domain: Domain, shift: Lanes, read: Transfer, write: Transfer): void {
+  transform(domain, shift, 1n, read, write);
+}
+
+/** Turns the values at w^i into coefficients, and is otherwise like `fft`. */
+export function inverseFft(domain: Domain, read: Transfer, write: Transfer): void {
+  const { n } = domain;
+  transform(domain, 1n, Fr.inv(BigInt(n)), read, (i, register) => write(-i & (n - 1), register));
+}

@@ -1,0 +1,173 @@
+// Polynomials over the scalar field, for a domain of n gates. They have two layouts:
+//
+// - A COLUMN is a list of n + 8 elements: a polynomial's coefficients, or its values at the gates. Each of the four SIMD lanes holds a
+//   consecutive quarter of the list, so a sequential computation, such as Horner's rule, runs on all quarters at once.
+// - COSETS are n vectors with a polynomial's 4n values at which the quotient is computed. Lane j of vector i has the value at shift[j]·w^i,
+//   where shift[j] = 5·r^j and r has the order 4n. So no FFT mixes lanes.
+
+import { bn254 } from "@noble/curves/bn254.js";
+import { LANES, laneAt, pack, WORDS } from "../common/limbs.ts";
+import { sharedArray } from "../common/msm.ts";
+import { NON_RESIDUE, rootOfUnity } from "../common/roots.ts";
+import { type Domain, fft, inverseFft } from "./fft.ts";
+import {
+  broadcast,
+  copyElement,
+  type Lanes,
+  load,
+  readElement,
+  readLanes,
+  registers,
+  setRegister,
+  store,
+  VECTOR_DOUBLES,
+  workspace,
+  writeElement,
+} from "./workspace.ts";
+
+export type Column = Float64Array;
+export type Cosets = Float64Array;
+
+/** Blinding raises the number of coefficients to at most n + 6, which is rounded up to whole vectors. */
+const SPARE_ELEMENTS = 8;
+
+const { Fr } = bn254.fields;
+
+export const columnDoubles = (n: number): number => ((n + SPARE_ELEMENTS) / LANES) * VECTOR_DOUBLES;
+export const emptyColumn = (n: number): Column => new Float64Array(columnDoubles(n));
+export const emptyCosets = (n: number): Cosets => new Float64Array(n * VECTOR_DOUBLES);
+export const vectorsIn = (column: Column): number => (column.length / VECTOR_DOUBLES) | 0;
+
+/** Returns the index of the lowest limb of element i. */
+export function cellOf(column: Column, i: number): number {
+  const quarter = vectorsIn(column);
+  const lane = (i / quarter) | 0;
+  return (i - lane * quarter) * VECTOR_DOUBLES + lane;
+}
+
+export function addToElement(column: Column, i: number, value: bigint): void {
+  writeElement(column, cellOf(column, i), readElement(column, cellOf(column, i)) + value);
+}
+
+/** Multiplies each element by a constant of the workspace, in place. */
+export function convert(column: Column, constant: number): void {
+  const { multiply } = workspace();
+  const { vector } = registers({ vector: 0n });
+  for (let i = 0; i < vectorsIn(column); i++) {
+    multiply(vector, load(vector, column, i), constant);
+    store(column, i, vector);
+  }
+}
+
+/** Returns the transfers with which an FFT works on up to four columns, one in each lane. */
+function byLane(inputs: readonly Column[], outputs: readonly Column[]) {
+  const { doubles } = workspace();
+  function read(i: number, register: number): void {
+    // Unused lanes repeat the first column, so that nothing of an earlier proof enters the arithmetic.
+    for (let lane = 0; lane < LANES; lane++) {
+      const column = inputs[lane < inputs.length ? lane : 0];
+      if (column !== undefined) copyElement(doubles, laneAt(register, lane), column, cellOf(column, i));
+    }
+  }
+  function write(i: number, register: number): void {
+    for (let lane = 0; lane < outputs.length; lane++) {
+      const column = outputs[lane];
+      if (column !== undefined) copyElement(column, cellOf(column, i), doubles, laneAt(register, lane));
+    }
+  }
+  return [read, write] as const;
+}
+
+/** Writes the coefficients of up to four polynomials with these values at the gates into empty columns. */
+export function interpolate(domain: Domain, values: readonly Column[], out: readonly Column[]): void {
+  inverseFft(domain, ...byLane(values, out));
+}
+
+/** The reverse of `interpolate`, for polynomials of a degree below n. */
+export function evaluateAtGates(
+  domain: Domain,
+  polynomials: readonly Column[],
+  out: readonly Column[],
+): void {
+  fft(domain, 1n, ...byLane(polynomials, out));
+}
+
+/** Returns the first point of each lane's coset. */
+export function cosetShifts(n: number): (lane: number) => bigint {
+  const root = rootOfUnity(LANES * n);
+  return (lane) => Fr.mul(NON_RESIDUE, Fr.pow(root, BigInt(lane)));
+}
+
+export function evaluateOnCosets(domain: Domain, polynomial: Column, out: Cosets): void {
+  const { n } = domain;
+  const { multiplyTwo, one } = workspace();
+  const shift = cosetShifts(n);
+  const { x_to_n, high } = registers({ x_to_n: (lane) => Fr.pow(shift(lane), BigInt(n)), high: 0n });
+  function read(i: number, register: number): void {
+    broadcast(register, polynomial, cellOf(polynomial, i));
+    if (i >= SPARE_ELEMENTS) return;
+    // X^n is constant on a coset, so coefficient n + i joins coefficient i.
+    multiplyTwo(register, register, one, broadcast(high, polynomial, cellOf(polynomial, n + i)), x_to_n);
+  }
+  fft(domain, shift, read, (i, register) => store(out, i, register));
+}
+
+/** Runs Horner's rule on each quarter, beginning with `start`, and returns the four results. `partial_sums` gets the sum before each step. */
+function horner(polynomial: Column, x: bigint, start: Lanes, partial_sums?: Column): bigint[] {
+  const { multiply, add } = workspace();
+  const { sum, factor, term } = registers({ sum: start, factor: x, term: 0n });
+  for (let i = vectorsIn(polynomial) - 1; i >= 0; i--) {
+    if (partial_sums !== undefined) store(partial_sums, i, sum);
+    multiply(sum, sum, factor);
+    add(sum, sum, load(term, polynomial, i));
+  }
+  return readLanes(sum);
+}
+
+/** Returns the value at x of the polynomial that begins with each quarter, and then 0. */
+function tailsAt(polynomial: Column, x: bigint): bigint[] {
+  const step = Fr.pow(x, BigInt(vectorsIn(polynomial)));
+  const tails = [0n];
+  for (const quarter of horner(polynomial, x, 0n).toReversed())
+    tails.unshift(Fr.create(quarter + step * (tails[0] ?? 0n)));
+  return tails;
+}
+
+export const evaluate = (polynomial: Column, x: bigint): bigint => tailsAt(polynomial, x)[0] ?? 0n;
+
+/** Returns (p(X) − p(x)) / (X − x), whose coefficients are the partial sums of Horner's rule. Their weight is that of p, plus 1. */
+export function divide(polynomial: Column, x: bigint): Column {
+  const [tails, quotient] = [tailsAt(polynomial, x), new Float64Array(polynomial.length)];
+  horner(polynomial, x, (lane) => tails[lane + 1] ?? 0n, quotient);
+  return quotient;
+}
+
+/** Returns a linear combination, whose weight is the number of its terms. */
+export function combine(n: number, terms: readonly (readonly [Column, bigint])[]): Column {
+  const { multiply, add } = workspace();
+  const result = emptyColumn(n);
+  const { sum, term, factor } = registers({ sum: 0n, term: 0n, factor: 0n });
+  for (const [polynomial, value] of terms) {
+    setRegister(factor, value);
+    for (let i = 0; i < vectorsIn(result); i++) {
+      multiply(term, load(term, polynomial, i), factor);
+      add(sum, load(sum, result, i), term);
+      store(result, i, sum);
+    }
+  }
+  return result;
+}
+
+/** Returns the coefficients as the scalars of an MSM, in shared memory. */
+export function scalarsOf(polynomial: Column): Uint32Array {
+  const { doubles, multiply, to_plain, modulus } = workspace();
+  const quarter = vectorsIn(polynomial);
+  const scalars = sharedArray(Uint32Array, LANES * quarter * WORDS);
+  const { vector } = registers({ vector: 0n });
+  for (let i = 0; i < quarter; i++) {
+    multiply(vector, load(vector, polynomial, i), to_plain);
+    for (let lane = 0; lane < LANES; lane++)
+      pack(scalars, WORDS * (lane * quarter + i), doubles, laneAt(vector, lane), modulus);
+  }
+  return scalars;
+}

@@ -1,0 +1,118 @@
+// The PLONK prover for the keys of snarkjs on BN254.
+//
+// Protocol. These are the five rounds of section 8.3 of Gabizon, Williamson and Ciobotaru, "PLONK", https://eprint.iacr.org/2019/953, with
+// KZG commitments, in the revision that also blinds the parts of the quotient. Gate i belongs to w^i, counted from 0, where the paper counts
+// from 1. The layout of keys and the order of the transcript are those of snarkjs 0.7, and the challenges come from the router's verifier
+// (src/proofs/systems/plonk). No code is taken from snarkjs.
+//
+// Blinding. Each proof draws the paper's eleven factors from the system's random numbers, in this order (blinding.ts):
+//
+//   a(X) += (b1·X + b2)·(X^n − 1)      z(X)     += (b7·X² + b8·X + b9)·(X^n − 1)
+//   b(X) += (b3·X + b4)·(X^n − 1)      t_lo(X)  += b10·X^n
+//   c(X) += (b5·X + b6)·(X^n − 1)      t_mid(X) += b11·X^n − b10,   t_hi(X) −= b11
+//
+// A proof reveals a, b and c at two points each (the setup's secret and ξ), and z at three (also at w times the secret, through t). Each has
+// as many factors. A proof with missing or repeated factors is still valid, but lets others test guesses at the witness. So a test checks
+// that the proof equals that of snarkjs for the same factors.
+//
+// Blinding hides the witness only in a VALID proof, so the caller verifies the result before anybody sees it. The running time depends on
+// the witness, as that of snarkjs does.
+
+import { bn254 } from "@noble/curves/bn254.js";
+import { challenge } from "../../../src/proofs/systems/plonk/transcript.ts";
+import type { Help } from "../common/help.ts";
+import { publicSignalsOf } from "../common/reading.ts";
+import { blind, blindQuotient } from "./blinding.ts";
+import { type CommitmentWork, commit } from "./commitments.ts";
+import { createDomain } from "./fft.ts";
+import { byWire, type PlonkKey } from "./key.ts";
+import { grandProduct } from "./permutation.ts";
+import {
+  combine,
+  divide,
+  emptyColumn,
+  emptyCosets,
+  evaluate,
+  evaluateOnCosets,
+  interpolate,
+} from "./polynomials.ts";
+import { quotient } from "./quotient.ts";
+import { wireValues } from "./wires.ts";
+
+/** A proof has this many commitments. */
+export const PLONK_MSMS = 9;
+const KEY_COMMITMENTS = ["Qm", "Ql", "Qr", "Qo", "Qc", "S1", "S2", "S3"];
+
+const { Fr } = bn254.fields;
+const hash = (...parts: readonly unknown[]): bigint => challenge(bn254.fields, parts);
+
+/** Returns a blinded proof in the JSON format of snarkjs. It is invalid if the witness is wrong. */
+export function provePlonk(
+  key: PlonkKey,
+  witness: Uint32Array,
+  help?: Help<CommitmentWork>,
+): Record<string, unknown> {
+  const { domain: n, verifying_key } = key.header;
+  const { powers } = key.bases;
+  const domain = createDomain(n);
+
+  // Round 1: the wires.
+  const values = wireValues(key, witness);
+  const [wires, inputs] = [byWire(() => emptyColumn(n)), emptyColumn(n)];
+  interpolate(domain, [...values.wires, values.inputs], [...wires, inputs]);
+  for (const wire of wires) blind(wire, n, 2);
+  const [a, b, c] = wires;
+  const wire_cosets = byWire(() => emptyCosets(n));
+  const { A, B, C } = commit(powers, { A: a, B: b, C: c }, help, () =>
+    byWire((k) => evaluateOnCosets(domain, wires[k], wire_cosets[k])),
+  );
+
+  // Round 2: the permutation.
+  const signals = publicSignalsOf(witness, verifying_key.nPublic).map(BigInt);
+  const circuit = KEY_COMMITMENTS.map((name) => verifying_key[name]);
+  const beta = challenge(bn254.fields, [...circuit, ...signals, A, B, C]);
+  const gamma = hash(beta);
+  const ks = [1n, BigInt(String(verifying_key.k1)), BigInt(String(verifying_key.k2))] as const;
+  const [z, z_cosets] = [emptyColumn(n), emptyCosets(n)];
+  interpolate(domain, [grandProduct(domain, values.wires, key.sigmas_at_gates, { beta, gamma, ks })], [z]);
+  blind(z, n, 3);
+  const { Z } = commit(powers, { Z: z }, help, () => evaluateOnCosets(domain, z, z_cosets));
+
+  // Round 3: the quotient.
+  const alpha = hash(beta, gamma, Z);
+  const t = quotient(domain, key, { alpha, beta, gamma, ks, wires: wire_cosets, z: z_cosets, inputs });
+  blindQuotient(t, n);
+  const { T1, T2, T3 } = commit(powers, { T1: t[0], T2: t[1], T3: t[2] }, help);
+
+  // Round 4: the evaluations.
+  const xi = hash(alpha, T1, T2, T3);
+  const xi_w = Fr.mul(xi, domain.root);
+  const [sigma1, sigma2, sigma3] = key.sigmas;
+  const at_xi = byWire((k) => evaluate(wires[k], xi));
+  const [eval_a, eval_b, eval_c] = at_xi;
+  const [eval_s1, eval_s2, eval_zw] = [evaluate(sigma1, xi), evaluate(sigma2, xi), evaluate(z, xi_w)];
+  const evaluations = { eval_a, eval_b, eval_c, eval_s1, eval_s2, eval_zw };
+
+  // Round 5: the openings. The paper's constant terms only make the remainders 0, and `divide` drops a remainder anyway.
+  const v = hash(xi, ...Object.values(evaluations));
+  const xi_to_n = Fr.pow(xi, BigInt(n));
+  const first_lagrange = Fr.div(Fr.sub(xi_to_n, 1n), Fr.create(BigInt(n) * (xi - 1n)));
+  const identity = byWire((k) => at_xi[k] + beta * ks[k] * xi + gamma).reduce((all, factor) => all * factor);
+  const permuted = (eval_a + beta * eval_s1 + gamma) * (eval_b + beta * eval_s2 + gamma);
+  const [qm, ql, qr, qo, qc] = key.selectors;
+  const opened = combine(n, [
+    [qm, eval_a * eval_b],
+    [ql, eval_a],
+    [qr, eval_b],
+    [qo, eval_c],
+    [qc, 1n],
+    [z, alpha * identity + alpha ** 2n * first_lagrange],
+    [sigma3, -alpha * beta * eval_zw * permuted],
+    ...t.map((part, i) => [part, (1n - xi_to_n) * xi_to_n ** BigInt(i)] as const),
+    ...[a, b, c, sigma1, sigma2].map((polynomial, i) => [polynomial, v ** BigInt(i + 1)] as const),
+  ]);
+  const { Wxi, Wxiw } = commit(powers, { Wxi: divide(opened, xi), Wxiw: divide(z, xi_w) }, help);
+
+  const texts = Object.fromEntries(Object.entries(evaluations).map(([name, value]) => [name, String(value)]));
+  return { A, B, C, Z, T1, T2, T3, Wxi, Wxiw, ...texts, protocol: "plonk", curve: "bn128" };
+}

@@ -1,0 +1,48 @@
+// The values of the wires at the gates, which follow from the witness and the key.
+
+import { laneAt, pack, unpack, WORDS } from "../common/limbs.ts";
+import { ADDITION_WORDS, type ByWire, byWire, type PlonkKey } from "./key.ts";
+import { type Column, cellOf, convert, emptyColumn } from "./polynomials.ts";
+import { registers, workspace } from "./workspace.ts";
+
+export interface WireValues {
+  readonly wires: ByWire<Column>;
+  /** The public signals at the first gates, and then zeros. The paper's PI(X) has the opposite values. */
+  readonly inputs: Column;
+}
+
+/** Returns the witness, followed by the signals that the key's additions define. None is in Montgomery form. */
+function allSignals({ additions }: PlonkKey, witness: Uint32Array): Uint32Array {
+  const { doubles, multiply, multiplyTwo, from_file, modulus } = workspace();
+  const signals = new Uint32Array(witness.length + (additions.length / ADDITION_WORDS) * WORDS);
+  // Signal 0 is the constant 1 in a witness, but counts as 0 here: the gates have their own constants, and unused wires name signal 0.
+  signals.set(witness.subarray(WORDS), WORDS);
+  const { x, y, f, g } = registers({ x: 0n, y: 0n, f: 0n, g: 0n });
+  // An addition can depend on the one before it, so only one lane works.
+  for (let at = 0, to = witness.length; at < additions.length; at += ADDITION_WORDS, to += WORDS) {
+    unpack(doubles, laneAt(x, 0), signals, WORDS * (additions[at] ?? 0));
+    unpack(doubles, laneAt(y, 0), signals, WORDS * (additions[at + 1] ?? 0));
+    unpack(doubles, laneAt(f, 0), additions, at + 2);
+    unpack(doubles, laneAt(g, 0), additions, at + 2 + WORDS);
+    multiplyTwo(x, x, f, y, g);
+    multiply(x, x, from_file);
+    pack(signals, to, doubles, laneAt(x, 0), modulus);
+  }
+  return signals;
+}
+
+export function wireValues(key: PlonkKey, witness: Uint32Array): WireValues {
+  const { domain: n, verifying_key } = key.header;
+  const signals = allSignals(key, witness);
+  function columnOf(indexes: Uint32Array): Column {
+    const column = emptyColumn(n);
+    for (let i = 0; i < indexes.length; i++)
+      unpack(column, cellOf(column, i), signals, WORDS * (indexes[i] ?? 0));
+    convert(column, workspace().from_plain);
+    return column;
+  }
+  return {
+    wires: byWire((k) => columnOf(key.wires[k])),
+    inputs: columnOf(Uint32Array.from({ length: verifying_key.nPublic }, (_, i) => i + 1)),
+  };
+}
