@@ -36,6 +36,7 @@ const { values, positionals } = parseArgs({
   options: { released: { type: "string" }, "queue-ms": { type: "string", default: "100" } },
 });
 const released = values.released?.split(",") ?? [];
+const upgraded = REPLICAS.filter((name) => !released.includes(name));
 const temporary = () => directoryEndsWithUs(mkdtempSync(join(tmpdir(), "troika-links-")));
 const worker = await buildHostWorker(temporary());
 const releasedWorker = released.length > 0 ? await buildRelease() : worker;
@@ -91,7 +92,7 @@ class Cluster {
   async roles(): Promise<readonly [string, string, string]> {
     await until("a write", () => this.at(REPLICAS[0]).tasks.submit("small", { input: { n: 0 } }));
     const leader = await this.hosts.group.leader();
-    const [one = "", other = ""] = REPLICAS.filter((name) => name !== leader);
+    const [one = "", other = ""] = [...upgraded, ...released].filter((name) => name !== leader);
     return [leader, one, other];
   }
 
@@ -199,10 +200,12 @@ for (const name of positionals.length > 0 ? positionals : Object.keys(CASES)) {
   // The release founds the cluster, because it cannot join one that began with newer rules.
   const cluster = new Cluster(await startHosts({ links: true, worker: releasedWorker, variables }));
   try {
-    for (const upgraded of released.length > 0 ? REPLICAS.filter((host) => !released.includes(host)) : []) {
-      await cluster.host(upgraded).stop();
-      await cluster.start(upgraded);
+    for (const name of released.length > 0 ? upgraded : []) {
+      await cluster.host(name).kill();
+      await cluster.start(name);
       await cluster.hosts.group.ready();
+      // The leader decides how entries travel.
+      await cluster.hosts.group.client.cluster.transferLeadership(name);
     }
     for (const circuit of ["small", "large"])
       await cluster.hosts.group.client.circuits.put(circuit, {

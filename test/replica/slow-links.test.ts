@@ -2,7 +2,8 @@
  * Hosts on thin lines and far apart, in virtual time. A line here only delays large texts: it drops no packets, and short calls pass
  * at once. `npm run trial -- slow-links` has real TCP.
  */
-import { afterEach, describe, expect, test } from "vitest";
+import { createHash } from "node:crypto";
+import { afterEach, describe, expect, test, vi } from "vitest";
 import type { ClusterView } from "../../src/api/members.ts";
 import { createClient } from "../../src/client/index.ts";
 import { RemoteReplica } from "../../src/protocol/remote-replica.ts";
@@ -18,9 +19,17 @@ const isLarge = (text: string): boolean => text.length > 100_000;
 
 let group: Group;
 let routers = 0;
-afterEach(() => group.release());
+afterEach(() => {
+  group.release();
+  vi.restoreAllMocks();
+});
 
 async function hosts(PROFILE: string, variables = {}): Promise<void> {
+  // WebCrypto hashes on another thread, and virtual time would run on meanwhile.
+  vi.spyOn(crypto.subtle, "digest").mockImplementation(async (algorithm, data) => {
+    const bytes = ArrayBuffer.isView(data) ? (data as Uint8Array) : new Uint8Array(data);
+    return new Uint8Array(createHash(String(algorithm)).update(bytes).digest()).buffer;
+  });
   group = await Group.founded({ onHosts: true, variables: { PROFILE, SLEEP_AFTER_MS: "0", ...variables } });
 }
 
