@@ -23,6 +23,12 @@ export const waiting = z
       .describe(
         "The last attempt failed without spending one of `max_attempts`. `error` says how. `excused`: the worker stated no cause, but other tasks have failed too.",
       ),
+    interruptions: z
+      .int()
+      .optional()
+      .describe(
+        "The task went to the end of the queue, because stopping pools have interrupted its proof this many times.",
+      ),
   })
   .meta({ id: "Waiting" });
 export type Waiting = z.output<typeof waiting>;
@@ -67,11 +73,16 @@ function faultSentence({ worker_id, cause, excused }: NonNullable<Wait["fault"]>
     : `${worker_id} failed through ${FAULTS[cause]}, which spent no attempt.`;
 }
 
+function interruptionSentence(count: number): string {
+  return `It went to the end of the queue, because ${count} pools were stopped while they proved it. Check whether its proof gets machines evicted, or takes longer than they stay.`;
+}
+
 export function renderWaiting(task: Task, wait: Wait): Waiting {
-  const { until, fault, note } = wait;
+  const { until, fault, interruptions, note } = wait;
   const sentences = [
     fault && faultSentence(fault),
     REASONS[wait.for](task, wait),
+    interruptions && interruptionSentence(interruptions),
     note && `It reports: ${validText(note)}`,
   ];
   return {
@@ -80,5 +91,6 @@ export function renderWaiting(task: Task, wait: Wait): Waiting {
     ...(wait.parents && { parents: [...wait.parents] }),
     ...(until !== undefined && { until: new Date(until).toISOString() }),
     ...(fault && { fault }),
+    ...(interruptions && { interruptions }),
   };
 }

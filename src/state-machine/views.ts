@@ -240,6 +240,7 @@ type HiddenOfTask =
   | "takes_turns"
   | "avoids"
   | "failing"
+  | "interruptions"
   | "awaits"
   | "retries_parents"
   | "input"
@@ -296,6 +297,8 @@ export interface Wait {
   readonly until?: Instant;
   /** The last attempt failed for this cause, and did not count. */
   readonly fault?: Required<Pick<AttemptRecord, "worker_id" | "cause">> & Pick<AttemptRecord, "excused">;
+  /** The task went to the end of the queue, because stopping pools have interrupted its proof this many times. */
+  readonly interruptions?: number;
   /** What the worker that holds the task says. */
   readonly note?: string;
   /** A worker that says why it cannot prove the circuit. */

@@ -94,16 +94,31 @@ incident("the good machine is busy for two days beside a broken one, and then lo
   bounds: { done_at: 49 * HOUR, commands: 8_200 },
 });
 
-incident("small machines make the last round last for days, and then the large one loses connections", {
+const LONG_ROUND = {
   machines: [{ circuits: ["c", "long"] }, ...many(12, (nth) => ({ ...SMALL, from: nth + 1 }))],
   tasks: [
     { circuit: "long", proof_ms: 80 * HOUR },
     { at: MINUTE, proof_ms: 3 * HOUR, share: 1, hiccups: 3, ...LARGE },
   ],
   bounds: { done_at: 93 * HOUR, commands: 300 },
+};
+
+incident(
+  "small machines make the last round last for days, and then the large one loses connections",
+  LONG_ROUND,
+);
+
+incident("the leader extends the wait of a long last round until the cluster is finalised", {
+  ...LONG_ROUND,
+  rules: 12,
 });
 
-incident("a task has more attempts than its record keeps, and the large machine is cut off for an hour", {
+incident("the cluster is finalised during a long last round", {
+  ...LONG_ROUND,
+  incidents: [{ type: "upgrade", from: 12, at: 70 * HOUR, ms: 0 }],
+});
+
+const MANY_ATTEMPTS = {
   machines: [
     { circuits: ["c", "long"], ...fault(HOUR, 61 * HOUR, "transient") },
     ...many(40, (nth) => ({ ...SMALL, from: nth + 1 })),
@@ -113,6 +128,16 @@ incident("a task has more attempts than its record keeps, and the large machine 
     { at: MINUTE, proof_ms: 40 * MINUTE, share: 1, ...LARGE },
   ],
   bounds: { done_at: 62 * HOUR, commands: 1_500 },
+};
+
+incident(
+  "a task has more attempts than its record keeps, and the large machine is cut off for an hour",
+  MANY_ATTEMPTS,
+);
+
+incident("the leader extends the wait of a task that has more attempts than its record keeps", {
+  ...MANY_ATTEMPTS,
+  rules: 12,
 });
 
 incident("ten urgent tasks fail after ten minutes each", {
@@ -312,4 +337,33 @@ incident("a restored cluster gives a pool the task that it is still proving", {
   incidents: [{ type: "restore", at: SECOND, ms: MINUTE }],
   lease_ms: MINUTE,
   bounds: { done_at: HOUR + MINUTE, commands: 40 },
+});
+
+incident("a pool is stopped every ten minutes for a day, and a long proof is ahead of a backlog", {
+  machines: [{ spot: true, drain_ms: SECOND }],
+  tasks: [{ proof_ms: HOUR }, ...many(8, { proof_ms: MINUTE })],
+  incidents: many(144, (nth) => ({
+    type: "stop" as const,
+    machine: 0,
+    at: (nth + 1) * 10 * MINUTE,
+    ms: SECOND,
+  })),
+  bounds: { commands: 2_000, median_end: 110 * MINUTE },
+});
+
+incident("a machine is repaired, while a task that it has failed waits behind a long proof", {
+  machines: [{}, { from: SECOND, ...fault(0, 2 * MINUTE, "machine") }],
+  tasks: [{ proof_ms: 10 * HOUR }, { at: MINUTE, proof_ms: MINUTE }, { at: 5 * MINUTE, proof_ms: MINUTE }],
+  lease_ms: 10 * MINUTE,
+  bounds: { commands: 60, waited: 7 * MINUTE },
+});
+
+incident("an urgent task of another circuit arrives during each proof, and few prefetches are wasted", {
+  machines: [{ circuits: ["c", "d"] }],
+  tasks: [
+    { circuit: "d", proof_ms: 5 * SECOND },
+    { at: SECOND, proof_ms: 5 * SECOND },
+    ...many(10, (nth) => ({ circuit: "d", at: (3 + 5 * nth) * SECOND, proof_ms: 5 * SECOND, priority: 100 })),
+  ],
+  bounds: { commands: 100 },
 });

@@ -12,10 +12,11 @@ const MOVES_MAX = 2;
 
 const rank = ({ created_at, priority }: TaskRecord): number => created_at - priority * PRIORITY_MS;
 
-function mayMove({ attempts }: TaskRecord): boolean {
-  const moves = attempts.filter(({ outcome, phase }) => outcome === "released" && phase === "waiting");
-  return moves.length < MOVES_MAX;
+export function movesOf({ attempts }: TaskRecord): number {
+  return attempts.filter(({ outcome, phase }) => outcome === "released" && phase === "waiting").length;
 }
+
+const mayMove = (task: TaskRecord): boolean => movesOf(task) < MOVES_MAX;
 
 /** The cluster's choice of a task for a free slot: with a grant, or with its consent to the start of a prefetched task. */
 export interface Choice {
@@ -38,7 +39,7 @@ export function passedOver(
   if (own === undefined) return undefined;
   // A worker leaves the last tasks of a circuit to those that have its key.
   if ((choice.change_ms?.[own.circuit] ?? 0) > 0) return undefined;
-  if (choice.by === "consent" && !mayMove(own)) return undefined;
+  if (state.rules < 13 && choice.by === "consent" && !mayMove(own)) return undefined;
   for (const open of records.openTasks()) {
     if (open.circuit !== own.circuit || open.priority <= own.priority) continue;
     const other = state.task(open.task_id);

@@ -1,4 +1,5 @@
 /** What one seed draws: circuits, unequal machines, tasks, and the incidents of a stormy time after which the first machine works. */
+import { AUTOMATIC_RULES } from "../../src/state-machine/rules.ts";
 import { Random } from "../simulation/random.ts";
 
 export interface CircuitPlan {
@@ -111,6 +112,17 @@ function withParents(tasks: readonly TaskPlan[], random: Random): readonly TaskP
     const parent = () => `t${random.between(Math.max(0, nth - 6), nth - 1)}`;
     return { ...task, parents: Array.from({ length: random.between(1, 3) }, parent) };
   });
+}
+
+/** The same scenario in a cluster that has the previous release's rules, and is finalised during the run. */
+export function withFinalising(scenario: Scenario): Scenario {
+  const { seed, incidents, fault_wait_ms } = scenario;
+  const random = new Random(seed ^ 0x5a5a5a5a);
+  // Most tasks are proved early, and last rounds begin after the wait.
+  const at = Math.round(
+    random.chance(0.25) ? fault_wait_ms * (1 + random.next()) : (fault_wait_ms / 2) * random.next() ** 2,
+  );
+  return { ...scenario, incidents: [...incidents, { type: "upgrade", from: AUTOMATIC_RULES, at, ms: 0 }] };
 }
 
 export function scenarioOf(seed: number, has_graphs = seed % 3 === 0): Scenario {

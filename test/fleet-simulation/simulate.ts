@@ -1,10 +1,10 @@
 /**
- * `npm run trial -- fleet --seed N [--to M] [--plain] [--rules 9] [--transcript]` runs one seed or a range. `--plain` draws fleets with one circuit
- * whose machines only break. Exit code 1 if an invariant is broken.
+ * `npm run trial -- fleet --seed N [--to M] [--plain] [--rules 9] [--finalize] [--transcript]` runs one seed or a range. `--plain` draws fleets with one circuit
+ * whose machines only break. `--finalize` begins with the previous release's rules. Exit code 1 if an invariant is broken.
  */
 import { parseArgs } from "node:util";
 import { RULES_VERSION } from "../../src/state-machine/index.ts";
-import { scenarioOf } from "./scenario.ts";
+import { scenarioOf, withFinalising } from "./scenario.ts";
 import { simulate } from "./simulation.ts";
 import { plainScenarioOf } from "./stories.ts";
 
@@ -15,6 +15,7 @@ const { values } = parseArgs({
     seed: { type: "string", default: "1" },
     to: { type: "string" },
     plain: { type: "boolean" },
+    finalize: { type: "boolean" },
     transcript: { type: "boolean" },
     rules: { type: "string", default: String(RULES_VERSION) },
   },
@@ -35,7 +36,8 @@ let broken = 0;
 let entries = 0;
 const totals = new Map<string, number>();
 for (let seed = first; seed <= last; seed++) {
-  const scenario = values.plain ? plainScenarioOf(seed) : scenarioOf(seed);
+  const drawn = values.plain ? plainScenarioOf(seed) : scenarioOf(seed);
+  const scenario = values.finalize ? withFinalising(drawn) : drawn;
   const { machines, tasks, incidents } = scenario;
   const name = `seed ${seed} (${machines.length} machines, ${tasks.length} tasks, ${incidents.length} incidents)`;
   try {

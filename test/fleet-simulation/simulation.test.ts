@@ -1,6 +1,7 @@
 /** A few dozen seeds of the fleet simulator. `npm run trial -- fleet` runs more. */
 import { expect, test } from "vitest";
-import { scenarioOf } from "./scenario.ts";
+import { AUTOMATIC_RULES } from "../../src/state-machine/rules.ts";
+import { scenarioOf, withFinalising } from "./scenario.ts";
 import { simulate } from "./simulation.ts";
 import { fault, HOUR, LARGE, MINUTE, many, NEVER, scenarioFrom } from "./stories.ts";
 
@@ -22,6 +23,20 @@ test.each(SEEDS)("the fleet of seed %s keeps the invariants", async (seed) => {
   expect((await simulate(scenarioOf(seed), { followed: true })).violations).toEqual([]);
 });
 
+test.each(SEEDS.slice(0, 10))(
+  "the fleet of seed %s keeps the invariants until it is finalised",
+  async (seed) => {
+    expect((await simulate(scenarioOf(seed), { rules: AUTOMATIC_RULES })).violations).toEqual([]);
+  },
+);
+
+test.each(SEEDS.slice(10, 20))(
+  "the fleet of seed %s keeps the invariants while it is finalised",
+  async (seed) => {
+    expect((await simulate(withFinalising(scenarioOf(seed)), { followed: true })).violations).toEqual([]);
+  },
+);
+
 test.each([
   ["a pool that first registers during a restore gets work afterwards", 1252],
   ["a result whose confirmation is lost just before a restore is kept", 639],
@@ -31,6 +46,13 @@ test.each([
   ["a machine whose proof has ended takes back a task that it once prefetched", 7_201_581],
   ["a new leader does not take a crashed worker for a slow one", 80],
   ["an idle machine loads a key for a failed task that is behind others", 1469],
+  ["an overdue prefetched task does not pass a more urgent one in the queue", 8_400_405],
+  ["an overdue prefetched task does not pass a more urgent one in a backlog", 7_200_050],
+  ["an overdue prefetched task does not pass a more urgent one among pipelines", 7_201_650],
+  ["an urgent task goes first although the answer with its lease was slow", 8_400_750],
+  ["a pool that has timed no proof takes over a task that it has begun before", 8_400_670],
+  ["the checks forget the failures that a restored backup lacks", 8_400_965],
+  ["the checks forget the moves that a restored backup lacks", 145],
 ])("%s", async (_, seed) => {
   expect((await simulate(scenarioOf(seed))).violations).toEqual([]);
 });

@@ -2,28 +2,37 @@
 import { expect, onTestFinished, test } from "vitest";
 import { withExtendedWait } from "../../src/replica/leader/fault-wait.ts";
 import { Machine } from "../state-machine/machine.ts";
-import { Group, submission } from "./harness.ts";
+import { Group, NAMES, submission } from "./harness.ts";
 
 const WAIT_MS = 2_000;
 const boot_id = "boot-1";
 
 test("a task survives a lost connection after a long last round, but not endless ones", async () => {
-  const group = await Group.founded({ variables: { LEASE_MS: "300000" } });
+  const group = await Group.founded({ variables: { LEASE_MS: "300000", SLEEP_AFTER_MS: "0" } });
   onTestFinished(() => group.release());
+  // Only a group that is not finalised needs the leader's estimate.
+  for (const name of NAMES) {
+    const query = "UPDATE state SET body = json_set(body, '$.rules', 12) WHERE key = 'founding'";
+    group.platform.instance(name).disk.exec(query, []);
+    await group.fault(name, "reset");
+    await group.time.pass(1_500);
+  }
+  await group.time.pass(1_500);
+  const apply = (body: Parameters<Group["apply"]>[0]) => group.apply(Object.assign({ v: 12 }, body));
   for (const worker_id of ["small-1", "small-2", "large"]) {
     const worker = { worker_id, boot_id, max_concurrent_tasks: 1, circuits: ["merkle"], labels: {} };
-    await group.apply({ type: "register-worker", worker });
+    await apply({ type: "register-worker", worker });
   }
-  await group.apply(submission(1));
+  await apply(submission(1));
 
   /** The worker takes the task after `ms`, and fails it. */
   async function failAfter(ms: number, worker_id: string, cause: "machine" | "transient") {
     await group.time.pass(ms);
-    const { outcome } = await group.apply({ type: "grant-leases", worker_id, boot_id, max: 1, nonce: "" });
+    const { outcome } = await apply({ type: "grant-leases", worker_id, boot_id, max: 1, nonce: "" });
     const lease_id = outcome.type === "granted" ? outcome.leases[0]?.lease_id : undefined;
     if (lease_id === undefined) throw new Error(`${worker_id} got no task`);
     const report = { error_code: "prover", message: "failed", retryable: true, fault_wait_ms: WAIT_MS };
-    await group.apply({ type: "fail-lease", lease_id, worker_id, cause, ...report });
+    await apply({ type: "fail-lease", lease_id, worker_id, cause, ...report });
     const read = { query: { type: "task", task_id: "task-1" }, consistency: "linearizable" };
     return group.time.outcome(group.call(group.leader, "/read", read));
   }
@@ -45,6 +54,7 @@ const DAY = 24 * HOUR;
 /** A task whose last round has just begun, with a wait of one day. Only the worker `large` could prove it. */
 function lastRound(small: number, deadline_ms?: number, cause: "machine" | "transient" = "machine") {
   const machine = new Machine();
+  machine.v = 12;
   machine.register("large");
   for (let nth = 0; nth < small; nth++) machine.register(`small-${nth}`);
   machine.submit({ task_id: "t", ...(deadline_ms && { deadline: machine.time + deadline_ms }) });

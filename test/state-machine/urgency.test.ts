@@ -1,6 +1,7 @@
 /** A prefetch is a hint: which task a free slot gets, and which key a worker loads. The heartbeats go through the leader's code. */
 import { expect, test, vi } from "vitest";
 import { WorkerLiveness } from "../../src/replica/leader/worker-liveness.ts";
+import type { FailLease } from "../../src/state-machine/commands.ts";
 import type { ChangeCosts, LeasePhase } from "../../src/state-machine/index.ts";
 import type { FailureCause } from "../../src/state-machine/records.ts";
 import { Machine } from "./machine.ts";
@@ -157,18 +158,66 @@ test("a start is refused while a more urgent lease is on its way to the pool, bu
   }
 });
 
-test("a task is refused at most twice", () => {
+test.each([
+  ["a more urgent task of its circuit", 13, "merkle", "lost"],
+  ["no task of another circuit", 13, "range", "continue"],
+  ["no task by rules 12", 12, "merkle", "continue"],
+])("a task that was refused twice makes way for %s", (_, rules, circuit, third) => {
   const fleet = new Fleet();
+  fleet.v = rules;
   fleet.busy("w", "u0", "b");
   const directives = [1, 2, 3].map((nth) => {
-    fleet.add(`u${nth}`, { priority: 100 });
+    fleet.add(`u${nth}`, { priority: 100, ...(nth === 3 && { circuit }) });
     const directive = fleet.beat("w", { [`b.${nth}`]: "proving" });
     fleet.complete(`u${nth - 1}.1`, "w");
     fleet.pull("w", directive === "lost" ? 2 : 1);
     fleet.beat("w", { [`u${nth}.1`]: "proving", [`b.${nth + 1}`]: "waiting" });
     return directive;
   });
-  expect(directives).toEqual(["lost", "lost", "continue"]);
+  expect(directives).toEqual(["lost", "lost", third]);
+});
+
+/** The worker `w` proves `u2`, and has prefetched `b`, which has made way twice. */
+function movedTwice(fleet: Fleet): void {
+  fleet.busy("w", "u0", "b");
+  for (const nth of [1, 2]) {
+    fleet.add(`u${nth}`, { priority: 100 });
+    fleet.beat("w", { [`b.${nth}`]: "proving" });
+    fleet.complete(`u${nth - 1}.1`, "w");
+    fleet.pull("w", 2);
+    fleet.beat("w", { [`u${nth}.1`]: "proving", [`b.${nth + 1}`]: "waiting" });
+  }
+}
+
+test.each([
+  ["makes way for a more urgent one", 100, "lost"],
+  ["does not make way for an overdue one", 0, "continue"],
+])("a task that was moved twice before the finalising %s at another worker", (_, priority, directive) => {
+  const fleet = new Fleet();
+  fleet.v = 12;
+  movedTwice(fleet);
+  fleet.busy("slow", "long", "other", { priority, deadline: fleet.time + 15_000 });
+  fleet.v = 13;
+  fleet.pass(10_000);
+  fleet.complete("u2.1", "w");
+  expect(fleet.beat("w", { "b.3": "proving" })).toBe(directive);
+  expect(fleet.pull("w", 1)).toEqual(directive === "lost" ? ["other.2"] : []);
+});
+
+test.each([
+  [12, "overdue.2"],
+  [13, "urgent.1"],
+])("by rules %i, the slot that an overdue task wins for its circuit goes to %s", (rules, lease_id) => {
+  const fleet = new Fleet();
+  fleet.v = rules;
+  fleet.measure("merkle", 1_000);
+  fleet.busy("slow", "long", "overdue");
+  fleet.pass(20_000);
+  fleet.add("rival", { circuit: "range" });
+  fleet.add("urgent", { priority: 1 });
+  fleet.join("free", 0);
+  // The worker has the key of the rival's circuit, so that circuit is next.
+  expect(fleet.pull("free", 1, { merkle: 1_000 })).toEqual([lease_id]);
 });
 
 test.each([
@@ -402,11 +451,83 @@ test.each([
   "an idle worker takes over a task that it has failed only after a lost connection: %s",
   (cause, granted) => {
     const fleet = new Fleet();
-    prefetchedAfter(fleet, "a", { idle: cause });
-    fleet.register("idle");
+    failedAndPrefetched(fleet, { cause });
     expect(fleet.pull("idle", 1)).toEqual(granted);
   },
 );
+
+type Failure = Partial<Pick<FailLease, "cause" | "lacks">>;
+
+function fail(fleet: Fleet, lease_id: string, failure: Failure): void {
+  const report = { worker_id: "idle", error_code: "e", message: "", retryable: true };
+  fleet.apply({ type: "fail-lease", lease_id, ...report, ...failure });
+}
+
+/** The worker `idle` fails the task `a`, and `slow` then prefetches it behind a long proof. */
+function failedAndPrefetched(fleet: Fleet, failure: Failure, { times = 1, max_attempts = 4 } = {}): void {
+  fleet.join("slow");
+  fleet.add("long");
+  fleet.beat("slow", { [fleet.pull("slow", 1)[0] ?? ""]: "proving" });
+  fleet.register("idle");
+  fleet.add("a", { max_attempts });
+  for (let nth = 1; nth <= times; nth++) {
+    fleet.pass(60_000);
+    fail(fleet, fleet.pull("idle", 1)[0] ?? "", failure);
+  }
+  prefetchBehindLong(fleet);
+}
+
+function prefetchBehindLong(fleet: Fleet): void {
+  // A worker prefetches only what idle workers leave over.
+  const filler = `filler-${fleet.log.length}`;
+  fleet.add(filler, { priority: -100 });
+  fleet.beat("slow", { [fleet.pull("slow", 1)[0] ?? ""]: "waiting" });
+  fleet.apply({ type: "change-tasks", action: "cancel", task_ids: [filler] });
+  expect(fleet.task("a").worker_id).toBe("slow");
+}
+
+function proveAnother(fleet: Fleet): void {
+  fleet.add(`other-${fleet.log.length}`, { priority: 100 });
+  fleet.complete(fleet.pull("idle", 1)[0] ?? "", "idle");
+}
+
+test.each<[string, number, Failure, { times?: number; max_attempts?: number }]>([
+  ["a fault of its machine", 1, { cause: "machine" }, {}],
+  ["twenty faults of its machine", 1, { cause: "machine" }, { times: 20 }],
+  ["a failure that spent an attempt", 1, {}, {}],
+  ["a failure that left one attempt", 0, {}, { max_attempts: 2 }],
+  ["a lack of memory", 0, { cause: "machine", lacks: "memory" }, {}],
+])("after %s and a proof, an idle worker takes back %i prefetched tasks", (_, taken, failure, options) => {
+  const fleet = new Fleet();
+  fleet.v = 12;
+  failedAndPrefetched(fleet, failure, options);
+  proveAnother(fleet);
+  expect(fleet.pull("idle", 1)).toEqual([]);
+  fleet.v = 13;
+  fleet.apply({ type: "adopt-rules" });
+  expect(fleet.pull("idle", 1)).toHaveLength(taken);
+});
+
+test("a restarted worker takes back a prefetched task that it has failed", () => {
+  const fleet = new Fleet();
+  failedAndPrefetched(fleet, { cause: "machine" });
+  fleet.register("idle", { boot_id: "boot-2" });
+  expect(fleet.grant("idle", 1, "boot-2")).toEqual(["a.3"]);
+});
+
+test("a worker that proves other tasks takes back a task that it cannot prove at most four times", () => {
+  const fleet = new Fleet();
+  failedAndPrefetched(fleet, { cause: "machine" });
+  const taken = [1, 2, 3, 4, 5].map(() => {
+    proveAnother(fleet);
+    const [lease_id] = fleet.pull("idle", 1);
+    if (lease_id === undefined) return false;
+    fail(fleet, lease_id, { cause: "machine" });
+    prefetchBehindLong(fleet);
+    return true;
+  });
+  expect(taken).toEqual([true, true, true, true, false]);
+});
 
 test("a grant reads as many tasks beside 1,200 prefetched ones as beside 300", () => {
   const readsBeside = (workers: number): number => {

@@ -241,7 +241,7 @@ function retryOne(state: State, task: TaskRecord, by: Caller | undefined): Chang
     const delayed =
       task.status === "scheduled" ||
       (task.not_before ?? 0) > state.now ||
-      (task.failing ?? task.avoids) !== undefined;
+      (task.failing ?? task.avoids ?? task.interruptions?.queued_at) !== undefined;
     return delayed ? put(state, retry(task, state.now)) : { task, changed: false };
   }
   if (task.status === "completed" && state.rules >= RULE.pipelinesActAsOne) {

@@ -38,6 +38,7 @@ export function withoutHidden(task: TaskRecord, by: Caller | undefined) {
     registered: _,
     takes_turns: _t,
     avoids: _a,
+    interruptions: _interruptions,
     failing: _l,
     awaits: _w,
     retries_parents: _r,

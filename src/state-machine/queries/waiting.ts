@@ -60,7 +60,8 @@ function waitOf(state: State, task: TaskRecord): Wait {
     return { for: imported_at === undefined ? OF_PHASE[phase] : "heartbeat", ...(note && { note }) };
   }
   const last = task.attempts.at(-1);
-  const wait = queuedWait(state, task);
+  const { count = 0, queued_at } = task.interruptions ?? {};
+  const wait = { ...queuedWait(state, task), ...(queued_at !== undefined && { interruptions: count }) };
   if (last?.cause === undefined || !spends(last)) return wait;
   const { worker_id, cause, excused } = last;
   return { ...wait, fault: { worker_id, cause, ...(excused && { excused }) } };

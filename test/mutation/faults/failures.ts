@@ -165,7 +165,7 @@ export const failures: readonly Mutation[] = [
   {
     id: "weekend-counts",
     fault: "time without workers ends a task",
-    file: "src/state-machine/apply/failures.ts",
+    file: "src/state-machine/apply/last-round.ts",
     before: "Math.min(now - failing.failed_at, gap_max_ms)",
     after: "now - failing.failed_at",
     killer: incident("two disks are full for a moment, with a weekend without workers between them"),
@@ -173,15 +173,15 @@ export const failures: readonly Mutation[] = [
   {
     id: "round-remembers",
     fault: "a task ends although its repaired machine has not tried it again",
-    file: "src/state-machine/apply/failures.ts",
-    before: "{ overdue_at, workers: [] }",
-    after: "{ overdue_at }",
+    file: "src/state-machine/apply/last-round.ts",
+    before: "overdue_at, workers: [] }",
+    after: "overdue_at }",
     killer: incident("the large machine was broken at first, and is busy since"),
   },
   {
     id: "round-awaits-nobody",
     fault: "a task ends before all its workers have tried it",
-    file: "src/state-machine/apply/failures.ts",
+    file: "src/state-machine/apply/last-round.ts",
     before: "return online.every(",
     after: "return online.some(",
     killer: incident("the large machine was broken at first, and is busy since"),
@@ -189,7 +189,7 @@ export const failures: readonly Mutation[] = [
   {
     id: "round-awaits-newcomers",
     fault: "machines with ever new ids keep a task open",
-    file: "src/state-machine/apply/failures.ts",
+    file: "src/state-machine/apply/last-round.ts",
     before: " || first_registered_at > overdue_at",
     after: "",
     killer: incident("a task that no machine can prove meets a new machine every hour"),
@@ -206,8 +206,8 @@ export const failures: readonly Mutation[] = [
     id: "hiccup-ends-round",
     fault: "one lost connection on the only good machine ends a task",
     file: "src/state-machine/apply/failures.ts",
-    before: 'if (cause === "transient" && timed',
-    after: 'if (cause === "transient" && !timed && timed',
+    before: 'cause === "transient" &&',
+    after: 'cause === "transient" && !timed &&',
     killer: incident("the good machine is busy for two days beside a broken one, and then loses connections"),
   },
   {
@@ -216,9 +216,7 @@ export const failures: readonly Mutation[] = [
     file: "src/replica/leader/fault-wait.ts",
     before: " dropped_by,",
     after: "",
-    killer: incident(
-      "a task has more attempts than its record keeps, and the large machine is cut off for an hour",
-    ),
+    killer: incident("the leader extends the wait of a task that has more attempts than its record keeps"),
   },
   {
     id: "wait-not-extended",
@@ -226,9 +224,7 @@ export const failures: readonly Mutation[] = [
     file: "src/replica/leader/fault-wait.ts",
     before: " + extension_ms",
     after: "",
-    killer: incident(
-      "small machines make the last round last for days, and then the large one loses connections",
-    ),
+    killer: incident("the leader extends the wait of a long last round until the cluster is finalised"),
   },
   {
     id: "leader-keeps-short-wait",
@@ -244,7 +240,7 @@ export const failures: readonly Mutation[] = [
   {
     id: "hiccup-counts-in-round",
     fault: "a task ends on another machine after one lost connection on the only good one",
-    file: "src/state-machine/apply/failures.ts",
+    file: "src/state-machine/apply/last-round.ts",
     before: "failing.workers.filter((one) => !one.awaited)",
     after: "failing.workers",
     killer: test(

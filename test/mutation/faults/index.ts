@@ -25,6 +25,7 @@ import { replica } from "./replica.ts";
 import { replication } from "./replication.ts";
 import { restoring } from "./restoring.ts";
 import { router } from "./router.ts";
+import { scheduling } from "./scheduling.ts";
 import { snapshots } from "./snapshots.ts";
 import { sp1 } from "./sp1.ts";
 import { stateMachine } from "./state-machine.ts";
@@ -47,6 +48,7 @@ export const mutations: readonly Mutation[] = [
   ...stateMachine,
   ...failures,
   ...evidence,
+  ...scheduling,
   ...failover,
   ...links,
   ...replica,

@@ -53,9 +53,9 @@ function Queue({ task: { circuit, waiting } }: Props) {
 const SHOWN_ELSEWHERE: readonly string[] = ["resume", "matching-worker", "start-time", "turn", "proof"];
 
 function Reason({ task: { waiting } }: Props) {
-  if (waiting === undefined || (SHOWN_ELSEWHERE.includes(waiting.for) && waiting.fault === undefined))
-    return null;
-  const { reason, until } = waiting;
+  if (waiting === undefined) return null;
+  const { reason, until, fault, interruptions } = waiting;
+  if (SHOWN_ELSEWHERE.includes(waiting.for) && (fault ?? interruptions) === undefined) return null;
   return (
     <p class="note waiting">
       {reason} {until !== undefined && `It is tried by ${moment(Date.parse(until), Date.now(), true)}.`}

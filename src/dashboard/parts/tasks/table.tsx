@@ -56,6 +56,9 @@ function Row({
         {task.verified === false && status === "completed" && <small>not verified</small>}
         {task.paused && <small>circuit paused</small>}
         {task.waiting?.fault && <small>after a fault of {task.waiting.fault.worker_id}</small>}
+        {task.waiting?.interruptions && (
+          <small>moved back after {task.waiting.interruptions} interruptions</small>
+        )}
         {task.unmatched && <small>no worker matches</small>}
       </td>
       <td>

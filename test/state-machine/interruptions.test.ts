@@ -1,0 +1,104 @@
+/** A task whose proof is interrupted by one stopping pool after the other. */
+import { expect, test } from "vitest";
+import { renderTask } from "../../src/api/render.ts";
+import type { LeasePhase, TaskView } from "../../src/state-machine/index.ts";
+import { taskVersion } from "../../src/state-machine/versions.ts";
+import { Graphs } from "./graphs.ts";
+import { Machine } from "./machine.ts";
+
+interface Stop {
+  readonly phase?: LeasePhase;
+  readonly end: "released" | "lost";
+  readonly drains?: false;
+}
+const DRAINED: Stop = { phase: "proving", end: "released" };
+
+/** A new pool takes the first task, and is stopped. Returns the id of that task. */
+function interrupt(machine: Machine, { phase, end, drains }: Stop = DRAINED): string {
+  const [worker_id, boot_id] = [`w${machine.log.length}`, "boot-1"];
+  const offer = { circuits: ["merkle"], labels: {}, capabilities: phase ? ["phases"] : [] };
+  machine.apply({
+    type: "register-worker",
+    worker: { worker_id, boot_id, max_concurrent_tasks: 1, ...offer },
+  });
+  const [lease_id = ""] = machine.grant(worker_id, 1);
+  machine.apply({ type: "start-leases", lease_ids: [lease_id], reports: phase ? [{ lease_id, phase }] : [] });
+  machine.pass(1_000);
+  if (drains !== false) machine.apply({ type: "drain-worker", worker_id });
+  if (end === "released") machine.apply({ type: "release-lease", lease_id, worker_id });
+  machine.apply({ type: "set-worker-state", worker_id, boot_id, state: "dead" });
+  return lease_id.split(".")[0] ?? "";
+}
+
+function withBacklog<Kind extends Machine>(machine: Kind, priority = 0): Kind {
+  machine.submit({ task_id: "t", priority });
+  machine.pass(1_000);
+  machine.submit({ task_id: "next" });
+  return machine;
+}
+
+function afterTen<Kind extends Machine>(machine: Kind, stop?: Stop): Kind {
+  for (let nth = 0; nth < 10; nth++) expect(interrupt(machine, stop)).toBe("t");
+  return machine;
+}
+
+test.each<[string, string, Stop]>([
+  ["release its proof", "next", DRAINED],
+  ["release its proof before their drain is known", "next", { ...DRAINED, drains: false }],
+  ["end while they drain", "next", { phase: "proving", end: "lost" }],
+  ["report no phases and drain", "next", { end: "released" }],
+  ["report no phases and have no room", "t", { end: "released", drains: false }],
+  ["have only prefetched it", "t", { phase: "waiting", end: "lost" }],
+])("when ten pools of a task %s, the first task is %s", (_, first, stop) => {
+  expect(interrupt(afterTen(withBacklog(new Machine()), stop))).toBe(first);
+});
+
+test("an urgent task goes to the end of the queue too, also on a replica that restarts", () => {
+  const machine = afterTen(withBacklog(new Machine(), 100));
+  machine.coordinator.takeChanges();
+  const restarted = new Machine(machine.records);
+  restarted.log.push(...machine.log);
+  restarted.time = machine.time;
+  expect(interrupt(restarted)).toBe("next");
+});
+
+test("a task never fails through interruptions, and each further one moves it back again", () => {
+  const machine = new Machine();
+  machine.submit({ task_id: "t" });
+  for (let nth = 0; nth < 200; nth++)
+    interrupt(machine, { phase: "proving", end: nth % 2 ? "lost" : "released" });
+  expect(machine.task("t")).toMatchObject({ status: "pending", attempts_spent: 0 });
+  machine.submit({ task_id: "next" });
+  expect([interrupt(machine), interrupt(machine)]).toEqual(["t", "next"]);
+});
+
+test("a task says why it went to the end of the queue, until a retry gives its place back", () => {
+  const machine = afterTen(withBacklog(new Machine()));
+  const waiting = () =>
+    renderTask(machine.coordinator.query({ type: "task", task_id: "t" }) as TaskView).waiting;
+  expect(waiting()).toMatchObject({
+    interruptions: 10,
+    reason: expect.stringContaining("end of the queue, because 10 pools were stopped while they proved it"),
+  });
+  machine.apply({ type: "change-tasks", action: "retry", task_ids: ["t"] });
+  expect(waiting()).not.toHaveProperty("interruptions");
+  expect(interrupt(machine)).toBe("t");
+});
+
+test("rules 12 store no interruption, and a task that has one needs rules 13", () => {
+  const machine = new Machine();
+  machine.v = 12;
+  expect(interrupt(afterTen(withBacklog(machine)))).toBe("t");
+  expect(machine.task("t")).not.toHaveProperty("interruptions");
+  machine.v = 13;
+  interrupt(machine);
+  expect(taskVersion(machine.task("t"))).toBe(13);
+});
+
+test("a restored task is still at the end of the queue", () => {
+  const machine = afterTen(withBacklog(new Graphs()));
+  const copy = new Graphs();
+  copy.time = machine.time;
+  for (const line of machine.exported()) copy.apply(line);
+  expect(interrupt(copy)).toBe("next");
+});
