@@ -14,7 +14,7 @@ import { mclReady } from "./common/mcl.ts";
 import { dropEngine, useEngine } from "./engines.ts";
 import { witnessOf, writeSignals } from "./job-witness.ts";
 import { ProverError, unsatisfiedKeyError } from "./prover-error.ts";
-import { loadSnarkjs } from "./snarkjs.ts";
+import { closingFiles, loadSnarkjs } from "./snarkjs.ts";
 import type { ThreadAnswer, ThreadOrder, ThreadProof } from "./thread-job.ts";
 
 /** Proofs must not delay the heartbeats of a cluster on the same machine. */
@@ -105,8 +105,9 @@ async function proveWithSnarkjs(
   const drops_engine = is_fallback || header.bytes > KEPT_ENGINE_KEY_BYTES_MAX;
   await useEngine(curve, engine_cores);
   const zkey = files?.zkey ?? (await builtInContent(circuit, "zkey"));
-  const { proof, publicSignals: public_inputs } = await snarkjs[protocol]
-    .prove(zkey, witness.file)
+  const { proof, publicSignals: public_inputs } = await closingFiles(() =>
+    snarkjs[protocol].prove(zkey, witness.file),
+  )
     .catch((error: unknown) => {
       throw UNSATISFIED.test(String(error)) ? unsatisfiedKeyError(circuit) : error;
     })

@@ -319,4 +319,12 @@ export const prover: readonly Mutation[] = [
       "the reservation covers all arrays of a key and a proof, even if no garbage is collected",
     ),
   },
+  {
+    id: "snarkjs-files-stay-open",
+    fault: "on Node 26, a wrong PLONK witness crashes the thread during a later task",
+    file: "worker-sim/prover/snarkjs.ts",
+    before: "opened.push(file);",
+    after: "",
+    killer: test(PLONK_CHECKS, "snarkjs leaves no file open after a wrong witness"),
+  },
 ];

@@ -1,6 +1,14 @@
 // What the threads do with PLONK keys: blinding, the check, the fallback to snarkjs, limits, and damaged keys.
 
-import { copyFileSync, readFileSync, statSync, writeFileSync } from "node:fs";
+import {
+  copyFileSync,
+  existsSync,
+  readdirSync,
+  readFileSync,
+  readlinkSync,
+  statSync,
+  writeFileSync,
+} from "node:fs";
 import { afterAll, expect, onTestFinished, test, vi } from "vitest";
 import { PLONK_SECTION, readProvingKey } from "../../../worker-sim/prover/binary-files.ts";
 import { KeptKeys } from "../../../worker-sim/prover/built-in/kept-keys.ts";
@@ -75,6 +83,14 @@ test("a wrong witness is the task's fault also without a public signal, where sn
     fault: "task",
   });
   expect(await threads.run(circuit.job)).toMatchObject({ type: "proved", public_inputs: [] });
+});
+
+test.skipIf(process.platform !== "linux")("snarkjs leaves no file open after a wrong witness", async () => {
+  const circuit = await make({ gates: 6, publics: 1 }, 5);
+  await expect(threads.run(withWrongWitness(circuit))).rejects.toMatchObject({ code: "no-proof" });
+  const links = readdirSync("/proc/self/fd").map((descriptor) => `/proc/self/fd/${descriptor}`);
+  const paths = links.filter((link) => existsSync(link)).map((link) => readlinkSync(link));
+  expect(paths.filter((path) => path.includes(circuit.job.circuit))).toEqual([]);
 });
 
 test("a fault of the built-in prover is counted, and snarkjs then keeps the key", async () => {
