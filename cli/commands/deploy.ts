@@ -1,6 +1,7 @@
 /**
  * `npm run deploy`: checks the configuration and the running cluster, then runs `wrangler deploy` with the given arguments. With
- * `--rolling` each replica has a script of its own, and they are deployed one after the other.
+ * `--rolling` each replica has a script of its own, and they are deployed one after the other. If the script does not exist yet,
+ * the command also creates a token and a bucket.
  */
 
 import { spawn } from "node:child_process";
@@ -18,9 +19,11 @@ import { S3_KEYS } from "../../src/config/file-store.ts";
 import { overlappingHints } from "../../src/config/regions.ts";
 import { remindOfFinalizing } from "../cluster/finalize-reminder.ts";
 import { currentToken, orProblem } from "../connection/target.ts";
+import { requireOwnBucket } from "../deploy/bucket.ts";
 import { deployRolling } from "../deploy/deploy-rolling.ts";
 import { deployTarget } from "../deploy/deploy-target.ts";
 import { type ReadDeployed, readDeployed } from "../deploy/deployed.ts";
+import { FirstDeployment } from "../deploy/first-deployment.ts";
 import { isBootstrapped, readLayout, requireSameJurisdiction } from "../deploy/layout.ts";
 import { RunningGroup } from "../deploy/running-group.ts";
 import { addressOf, checkRunning, checkScripts, SKIP_FLAG } from "../deploy/running-versions.ts";
@@ -133,13 +136,10 @@ export async function deploy({
 }: DeployOptions): Promise<void> {
   const flags: readonly string[] = [SKIP_FLAG, ROLLING_FLAG, FIRST_FLAG];
   const [skip, rolling, first] = flags.map((flag) => given.includes(flag));
-  const target = await deployTarget(
-    root,
-    given.filter((arg) => !flags.includes(arg)),
-    rolling === true,
-  );
-  const { config, path, raw, vars, environment, script, account, args, secrets_file } = target;
-  const dry = args.includes("--dry-run");
+  const forWrangler = given.filter((arg) => !flags.includes(arg));
+  const target = await deployTarget(root, forWrangler, rolling === true);
+  const { config, path, vars, environment, script, account, secrets_file } = target;
+  const dry = target.args.includes("--dry-run");
   const secrets = secrets_file === undefined ? {} : requireDeployable(secrets_file);
   const { cluster_id, replicas, location_hints, jurisdiction, profile } = checked(vars, secrets);
   const where =
@@ -155,18 +155,23 @@ export async function deploy({
     console.log(`Warning: the replicas with the hints ${overlap.join(" and ")} may run in the same region.`);
   const { routes = [], route } = config;
   const url = addressOf(process.env.TROIKA_URL, [...routes, ...(route === undefined ? [] : [route])]);
-  const isNew = dry || (rolling ? first : skip);
+  const read = deployed ?? readDeployed(root, account);
+  const askCloudflare = () => readLayout(read, script, rolling ? replicas : 1);
+  // With any of these flags, the user prepares the tokens and the store.
+  const known = dry || skip || first || secrets_file !== undefined ? undefined : await askCloudflare();
+  const founding = known && FirstDeployment.of(target, known);
+  const isNew = dry || founding !== undefined || (rolling ? first : skip);
   if (!isNew) {
     if (url === undefined)
       throw new Problem(
-        `${ADDRESS_UNKNOWN} For the first deployment, add ${rolling ? FIRST_FLAG : SKIP_FLAG} instead.`,
+        known === undefined
+          ? `${ADDRESS_UNKNOWN} For the first deployment, add ${rolling ? FIRST_FLAG : SKIP_FLAG} instead.`
+          : `${ADDRESS_UNKNOWN} If the cluster does not answer, add ${SKIP_FLAG}.`,
       );
-    if (!skip) console.log(await checkRunning(url, currentToken(), { args, rolling: rolling === true }));
-  } else if (!rolling && !dry && url !== undefined) await checkScripts(url, currentToken());
-  const read = deployed ?? readDeployed(root, account);
-  const layout = dry
-    ? { replicas, existing: new Map() }
-    : await readLayout(read, script, rolling ? replicas : 1);
+    if (!skip)
+      console.log(await checkRunning(url, currentToken(), { args: target.args, rolling: rolling === true }));
+  } else if (!rolling && !dry && !founding && url !== undefined) await checkScripts(url, currentToken());
+  const layout = dry ? { replicas, existing: new Map() } : (known ?? (await askCloudflare()));
   requireSameJurisdiction(layout, cluster_id, jurisdiction);
   const own = layout.existing.get(script);
   if (target.is_renamed && own?.replicas.length === 0)
@@ -180,6 +185,15 @@ export async function deploy({
     );
   if (rolling && first && isBootstrapped(layout, cluster_id))
     throw new Problem(`The cluster ${cluster_id} is deployed already: deploy without ${FIRST_FLAG}.`);
+  if (known !== undefined) requireOwnBucket(target, own);
+  // The preparation can change the configuration, so it is read again.
+  const { raw, args } = founding
+    ? await deployTarget(
+        root,
+        [...forWrangler, ...(await founding.prepare(root, jurisdiction))],
+        rolling === true,
+      )
+    : target;
   const urls = new Set<string>();
   // The checks were skipped for a dry run, so the flag comes last: wrangler also reads `--dry-run false`.
   const run = async (more: readonly string[]): Promise<void> => {
@@ -201,6 +215,7 @@ export async function deploy({
     const names = scriptsOf(script, layout.replicas).map(({ name }) => name);
     console.log(`Each of these scripts holds a copy of the data: ${names.join(", ")}.`);
   } else await run(["--config", path]);
+  if (founding !== undefined) return founding.finish([...urls]);
   if (!isNew && url !== undefined) await remindOfFinalizing(createClient({ url }).health());
   for (const address of urls)
     console.log(`To check the deployment: TROIKA_TOKEN=… ${commandLine("smoke")} ${address}`);

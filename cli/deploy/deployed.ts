@@ -1,9 +1,7 @@
 /** Asks Cloudflare what a script has now. A deployment replaces all its bindings, and the cluster's address may be unknown. */
-import { execFile } from "node:child_process";
-import { promisify } from "node:util";
 import { z } from "zod";
 import { Problem } from "../../process/problem.ts";
-import { wranglerPath, wranglerProgram } from "../project/wrangler.ts";
+import { askWrangler } from "../project/wrangler.ts";
 
 export interface Deployed {
   /** Names of the bindings to the replicas' class. */
@@ -11,13 +9,20 @@ export interface Deployed {
   readonly vars: Readonly<Record<string, string>>;
   /** The names of the script's secrets. */
   readonly secrets: readonly string[];
+  /** The R2 bucket of the binding `FILES`. */
+  readonly bucket?: string | undefined;
 }
 
 /** Resolves undefined if there is no such script. */
 export type ReadDeployed = (script: string) => Promise<Deployed | undefined>;
 
 const deployment = z.object({ versions: z.array(z.object({ version_id: z.string() })) });
-const binding = z.object({ type: z.string(), name: z.string(), text: z.string().nullish() });
+const binding = z.object({
+  type: z.string(),
+  name: z.string(),
+  text: z.string().nullish(),
+  bucket_name: z.string().optional(),
+});
 const version = z.object({ resources: z.object({ bindings: z.array(binding).default([]) }) });
 
 /** Wrangler's words, with the codes of Cloudflare's API for a script that does not exist. */
@@ -31,15 +36,14 @@ export function deployedOf(bindings: readonly z.output<typeof binding>[]): Deplo
       .filter((name) => /^REPLICA(?:_\d+)?$/.test(name)),
     vars: Object.fromEntries(of("plain_text").map(({ name, text }) => [name, text ?? ""])),
     secrets: of("secret_text").map(({ name }) => name),
+    bucket: of("r2_bucket").find(({ name }) => name === "FILES")?.bucket_name,
   };
 }
 
 /** @param flags of wrangler, which choose the configuration and the account */
 export function readDeployed(root: string, flags: readonly string[]): ReadDeployed {
   async function ask(script: string, ...command: readonly string[]): Promise<unknown> {
-    const args = ["--no-warnings", wranglerProgram(), ...command, "--name", script, "--json", ...flags];
-    const env = { ...process.env, PATH: wranglerPath(), WRANGLER_LOG: "log", NO_COLOR: "1" };
-    const { stdout } = await promisify(execFile)(process.execPath, args, { cwd: root, env });
+    const stdout = await askWrangler(root, [...command, "--name", script, "--json", ...flags]);
     // Wrangler may first say that it uses a proxy.
     return JSON.parse(stdout.slice(stdout.search(/^\{/m)));
   }

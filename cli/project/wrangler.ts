@@ -1,11 +1,14 @@
 /** How wrangler is called, and the `wrangler.toml` that it gets. */
 
+import { execFile } from "node:child_process";
 import { existsSync, readFileSync, renameSync, writeFileSync } from "node:fs";
 import { createRequire } from "node:module";
 import { delimiter, dirname, join, resolve } from "node:path";
+import { promisify } from "node:util";
 import { parse, TomlError } from "smol-toml";
 import { commandLine, INSTALLATION, PACKAGED } from "../../process/installation.ts";
 import { Problem } from "../../process/problem.ts";
+import { type Script, scriptsOf } from "../worker/scripts.ts";
 import { SWITCH_MODULES, writeWorker } from "../worker/worker.ts";
 
 export const CONFIGURATION = "wrangler.toml";
@@ -21,6 +24,13 @@ export function wranglerProgram(): string {
 /** The build command of a clone needs the Node that runs Troika. That of a user's project keeps the user's. */
 export function wranglerPath(): string | undefined {
   return PACKAGED ? process.env.PATH : [dirname(process.execPath), process.env.PATH].join(delimiter);
+}
+
+/** Runs a command of wrangler, and returns its output. The error of a failed command has `stderr`. */
+export async function askWrangler(root: string, args: readonly string[]): Promise<string> {
+  const env = { ...process.env, PATH: wranglerPath(), WRANGLER_LOG: "log", NO_COLOR: "1" };
+  const command = ["--no-warnings", wranglerProgram(), ...args];
+  return (await promisify(execFile)(process.execPath, command, { cwd: root, env })).stdout;
 }
 
 /** Returns the configuration without its comment lines, or an empty text if there is no file. */
@@ -45,6 +55,13 @@ function requireToml(path: string): void {
 /** A project may have a `wrangler.toml` of another Worker, which Troika must neither run nor deploy. */
 export function isConfigured(root: string): boolean {
   return /class_name["']?\s*=\s*["']Replica["']/.test(settingsIn(root));
+}
+
+/** The scripts that `deploy --rolling` makes of the project. A configuration with a mistake must not stop the revocation of a token. */
+export function rollingScripts(root: string): readonly Script[] {
+  const setting = (key: string) =>
+    new RegExp(`^\\s*${key}\\s*=\\s*["']?([\\w-]+)`, "m").exec(settingsIn(root))?.[1];
+  return scriptsOf(setting("name") ?? "troika", Math.min(Number(setting("REPLICAS") ?? 3), 7));
 }
 
 /** Troika's own configuration, without the section that builds its sources. */

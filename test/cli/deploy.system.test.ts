@@ -11,17 +11,19 @@ import type { AddressInfo } from "node:net";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { fileURLToPath } from "node:url";
-import { afterAll, describe, expect, test, vi } from "vitest";
+import { afterAll, afterEach, describe, expect, test, vi } from "vitest";
 import { checked, deploy } from "../../cli/commands/deploy.ts";
 import { addressOf, obstacleTo, type RunningVersions, SKIP_FLAG } from "../../cli/deploy/running-versions.ts";
 import { parseConfiguration } from "../../src/config/configuration.ts";
 import { VERSIONS } from "../../src/protocol/versions.ts";
 import { RULES_VERSION } from "../../src/state-machine/rules.ts";
+import { startApi } from "../support/cloudflare-api.ts";
 
 const TROIKA = fileURLToPath(new URL("../../cli/troika.js", import.meta.url));
 const WRANGLER = fileURLToPath(new URL("../../wrangler.toml", import.meta.url));
 const scratch = mkdtempSync(join(tmpdir(), "troika-deploy-test-"));
 afterAll(() => rmSync(scratch, { recursive: true, force: true }));
+afterEach(() => vi.unstubAllEnvs());
 
 function troika(...args: readonly string[]) {
   const environment = { ...process.env, CI: "1", WRANGLER_SEND_METRICS: "false", TROIKA_URL: "" };
@@ -82,12 +84,13 @@ describe("npm run deploy", () => {
     expect(stderr).toMatch(/^troika: FAULTS is on/m);
   });
 
-  test("refuses to deploy until it knows whether the new code can read the running group's data", () => {
-    const { status, stderr } = troika("deploy");
-    expect([status, stderr]).toEqual([
-      1,
-      expect.stringMatching(/set TROIKA_URL to its address.*--skip-version-check/),
-    ]);
+  test("refuses to deploy until it knows whether the new code can read the running group's data", async () => {
+    const calls = await startApi({ troika: ["REPLICA"] });
+    vi.stubEnv("TROIKA_URL", "");
+    await expect(deploy({ root: dirname(WRANGLER), args: [] })).rejects.toThrow(
+      /set TROIKA_URL to its address.*--skip-version-check/,
+    );
+    expect(calls.filter(({ method }) => method !== "GET")).toEqual([]);
   });
 
   /** What a deployment with `args` to a cluster that gives this answer asks of it, says and sends. */

@@ -2,8 +2,9 @@
 import { once } from "node:events";
 import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
-import { text } from "node:stream/consumers";
+import { buffer } from "node:stream/consumers";
 import { onTestFinished, vi } from "vitest";
+import type { WorkerBundle } from "../../testing/bundle.ts";
 
 export interface ApiCall {
   readonly method: string;
@@ -11,6 +12,44 @@ export interface ApiCall {
   /** The path after the name of the script. */
   readonly part: string;
   readonly body: string;
+}
+
+export interface Binding {
+  readonly type: string;
+  readonly name: string;
+  readonly text?: string;
+  readonly bucket_name?: string;
+}
+
+/** What the account has. A test can read it, and can make calls fail. */
+export class Account {
+  readonly scripts = new Map<string, readonly Binding[]>();
+  readonly bundles = new Map<string, WorkerBundle>();
+  readonly buckets = new Set<string>();
+  /** Returns the code of the error with which a call fails, and has no effect. */
+  refusal: (method: string, url: string) => number | undefined = () => undefined;
+
+  /** An upload replaces all bindings but the secrets. */
+  async upload(script: string, form: FormData): Promise<void> {
+    const metadata = JSON.parse(String(form.get("metadata")));
+    const given: readonly Binding[] = metadata.bindings;
+    const secrets = (this.scripts.get(script) ?? []).filter(
+      ({ type, name }) => type === "secret_text" && !given.some((binding) => binding.name === name),
+    );
+    this.scripts.set(script, [...given.filter(({ type }) => type !== "inherit"), ...secrets]);
+    const wasm: Record<string, Uint8Array> = {};
+    for (const [name, file] of form)
+      if (name.endsWith(".wasm")) wasm[name.replace("./", "")] = await (file as File).bytes();
+    this.bundles.set(script, { code: await (form.get(metadata.main_module) as File).text(), wasm });
+  }
+
+  /** The variables and secrets of a script. */
+  variables(script: string): Readonly<Record<string, string>> {
+    const bindings = this.scripts.get(script) ?? [];
+    return Object.fromEntries(
+      bindings.flatMap(({ name, text }) => (text === undefined ? [] : [[name, text]])),
+    );
+  }
 }
 
 /**
@@ -21,14 +60,27 @@ export interface ApiCall {
 export async function startApi(
   bindings: Readonly<Record<string, readonly string[]>> = {},
   code = 10_007,
+  account = new Account(),
 ): Promise<readonly ApiCall[]> {
   const calls: ApiCall[] = [];
-  const scripts = new Map(Object.entries(bindings));
-  function resultOf({ method, script, part }: ApiCall, url: string): unknown {
+  for (const [script, names] of Object.entries(bindings))
+    account.scripts.set(
+      script,
+      names.map((name) => ({ type: "durable_object_namespace", name })),
+    );
+  /** A number is the code of an error. */
+  function resultOf({ method, script, part, body }: ApiCall, url: string): unknown {
+    if (url.endsWith("/r2/buckets") && method === "POST") {
+      const { name } = JSON.parse(body);
+      return account.buckets.has(name) ? 10_004 : account.buckets.add(name) && { name };
+    }
+    const [, bucket] = /r2\/buckets\/([^/?]+)/.exec(url) ?? [];
+    if (bucket !== undefined) return account.buckets.has(bucket) ? { name: bucket } : 10_006;
     if (script === "") return url.endsWith("/subdomain") ? { subdomain: "team" } : [];
-    if (method === "PUT" && part === "") scripts.set(script, ["REPLICA"]);
-    const bound = scripts.get(script)?.map((name) => ({ type: "durable_object_namespace", name }));
-    if (bound === undefined) return undefined;
+    const bound = account.scripts
+      .get(script)
+      ?.map((binding) => (binding.type === "secret_text" ? { ...binding, text: undefined } : binding));
+    if (bound === undefined) return code;
     if (part === "/deployments")
       return { deployments: [{ versions: [{ version_id: "one", percentage: 100 }] }] };
     if (part === "/secrets") return [];
@@ -45,17 +97,25 @@ export async function startApi(
     const { url = "", method = "" } = request;
     const [, script = "", part = ""] =
       /workers\/(?:scripts|services|workers)\/([^/?]+)([^?]*)/.exec(url) ?? [];
-    const call = { method, script, part, body: await text(request) };
+    const bytes = await buffer(request);
+    const call = { method, script, part, body: bytes.toString() };
     if (script !== "") calls.push(call);
-    const result = resultOf(call, url);
-    const success = result !== undefined;
-    response.writeHead(success ? 200 : 404, { "content-type": "application/json" });
+    const refusal = account.refusal(method, url);
+    if (refusal === undefined && method === "PUT" && script !== "" && part === "") {
+      const headers = { "content-type": request.headers["content-type"] ?? "" };
+      await account.upload(script, await new Response(bytes, { headers }).formData());
+    }
+    const result = refusal ?? resultOf(call, url);
+    const success = typeof result !== "number";
+    response.writeHead(success ? 200 : refusal === undefined ? 404 : 403, {
+      "content-type": "application/json",
+    });
     response.end(
       JSON.stringify({
         success,
-        errors: success ? [] : [{ code, message: "refused" }],
+        errors: success ? [] : [{ code: result, message: "refused" }],
         messages: [],
-        result,
+        result: success ? result : undefined,
       }),
     );
   });

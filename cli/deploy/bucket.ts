@@ -1,0 +1,96 @@
+/** The R2 bucket that a first deployment adds. Its name begins with that of its Worker, because two clusters in one bucket delete each other's files. */
+import { readFileSync } from "node:fs";
+import { parse, stringify } from "smol-toml";
+import { writeWhole } from "../../process/files/write-whole.ts";
+import { Problem } from "../../process/problem.ts";
+import { askWrangler } from "../project/wrangler.ts";
+import { print, warn } from "../terminal/output.ts";
+import type { DeployTarget } from "./deploy-target.ts";
+import type { Deployed } from "./deployed.ts";
+
+interface Bucket {
+  readonly binding: string;
+  readonly bucket_name?: string | undefined;
+  readonly jurisdiction?: string | undefined;
+}
+
+export const BUCKET_ID_DIGITS = 12;
+const ADDED_NAME = new RegExp(`^(.+)-files-[0-9a-f]{${BUCKET_ID_DIGITS}}$`);
+/** Codes of Cloudflare's API. */
+const [NO_SUBSCRIPTION, OWNED_ALREADY] = ["[code: 10042]", "[code: 10004]"];
+
+/** The name of a bucket has at most 63 lower-case letters, digits and dashes. */
+const stemOf = (script: string): string =>
+  script
+    .toLowerCase()
+    .replaceAll(/[^a-z0-9]/g, "-")
+    .replace(/^-+/, "")
+    .slice(0, 44);
+
+const bucketOf = ({ config }: DeployTarget): Bucket | undefined =>
+  config.r2_buckets.find(({ binding }: Bucket) => binding === "FILES");
+
+export const hasStore = (target: DeployTarget): boolean =>
+  bucketOf(target) !== undefined || Boolean(target.vars.S3_URL);
+
+/** @throws {Problem} if a new Worker would get the added bucket of another one, or if a Worker would lose its own */
+export function requireOwnBucket(target: DeployTarget, deployed: Deployed | undefined): void {
+  const { path, script } = target;
+  const configured = bucketOf(target)?.bucket_name ?? "";
+  const owner = ADDED_NAME.exec(configured)?.[1];
+  if (deployed === undefined && owner !== undefined && owner !== stemOf(script))
+    throw new Problem(
+      `Nothing was deployed, because the bucket ${configured} belongs to the Worker ${owner}, and two clusters would delete each other's files. Deploy ${script} with --config and a copy of ${path} that has no r2_buckets.`,
+    );
+  if (!hasStore(target) && ADDED_NAME.test(deployed?.bucket ?? ""))
+    throw new Problem(
+      `Nothing was deployed, because ${script} would lose its files: ${path} lacks the bucket ${deployed?.bucket}. Use the configuration of the first deployment, or add that bucket to r2_buckets with the binding FILES.`,
+    );
+}
+
+/** Appends to the text of a TOML file, because wrangler's own function would drop its comments. */
+async function configure({ path, environment }: DeployTarget, bucket: Bucket): Promise<void> {
+  const buckets = { r2_buckets: [bucket] };
+  const patch = environment === undefined ? buckets : { env: { [environment]: buckets } };
+  if (!path.endsWith(".toml")) {
+    (await import("wrangler")).experimental_patchConfig(path, patch as object, true);
+    return;
+  }
+  const old = readFileSync(path, "utf8");
+  const text = old + `\n${stringify(patch).trim()}\n`.replaceAll("\n", old.includes("\r\n") ? "\r\n" : "\n");
+  // A list that is written inline cannot be extended.
+  parse(text.replace(/^\uFEFF/, ""));
+  await writeWhole(new Map([[path, text]]));
+}
+
+/** @param id the same in each attempt, so that a repeat finds the bucket of an interrupted one */
+export async function addBucket(
+  root: string,
+  target: DeployTarget,
+  id: string,
+  jurisdiction: string | undefined,
+): Promise<void> {
+  const bucket_name = `${stemOf(target.script)}-files-${id}`;
+  const place = jurisdiction === undefined ? [] : ["--jurisdiction", jurisdiction];
+  try {
+    await askWrangler(root, ["r2", "bucket", "create", bucket_name, ...place, ...target.account]);
+  } catch (error) {
+    const { stderr = "", message } = error as Error & { readonly stderr?: string };
+    if (stderr.includes(NO_SUBSCRIPTION))
+      return warn(
+        "this account has no R2, so the cluster cannot store files, and everything else works. To add a store later, see docs/files.md.",
+      );
+    if (!stderr.includes(OWNED_ALREADY))
+      throw new Problem(
+        `Nothing was deployed, because wrangler could not create the bucket ${bucket_name}:\n${stderr.trim() || message}`,
+      );
+  }
+  await configure(target, { binding: "FILES", bucket_name, ...(jurisdiction && { jurisdiction }) }).catch(
+    (error: Error) => {
+      throw new Problem(
+        `Nothing was deployed, because ${target.path} cannot be changed: add the bucket ${bucket_name} to its r2_buckets with the binding FILES, and repeat the command.\n${error.message}`,
+      );
+    },
+  );
+  print(`The bucket ${bucket_name} stores the files. It was added to ${target.path}: commit that file.`);
+}
