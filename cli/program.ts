@@ -106,7 +106,7 @@ const COMMANDS: Readonly<Record<string, Readonly<Record<string, Entry>>>> = {
     ],
     serve: ["run the replica of a host", async () => (await import("./commands/hosts.ts")).serveCommand],
     token: [
-      "create, list, rotate or revoke the tokens of a secrets file",
+      "create, list, rotate or revoke tokens",
       async () => (await import("./commands/token.ts")).tokenCommand,
     ],
     smoke: ["test a deployment step by step", async () => (await import("./commands/smoke.ts")).smokeCommand],

@@ -1,7 +1,7 @@
 /** Flags that several commands have, and parsers of values. A parser throws a {@link UsageProblem}. */
 import { existsSync } from "node:fs";
 import { join } from "node:path";
-import type { Command } from "commander";
+import type { Command, OptionValues } from "commander";
 import { addresses } from "../../process/addresses.ts";
 import { UsageProblem } from "../../process/problem.ts";
 import { PATHS } from "../system/paths.ts";
@@ -57,8 +57,11 @@ export function withChoice(command: Command): Command {
     .option("--state <dir>", "directory of the local clusters (default: .troika)");
 }
 
-/** Adds {@link TargetFlags}, for a command that works with any cluster. */
-export function withTarget(command: Command): Command {
+/**
+ * Adds {@link TargetFlags}, for a command that works with any cluster.
+ * @param needsCluster whether a call with these flags uses a cluster at all
+ */
+export function withTarget(command: Command, needsCluster = (_: OptionValues) => true): Command {
   command
     .optionsGroup(TARGET_HEADING)
     .option(
@@ -69,7 +72,7 @@ export function withTarget(command: Command): Command {
     .option("--json", "print JSON")
     .hook("preAction", async (_, called) => {
       // Only root sees this file.
-      if (!existsSync(join(PATHS.admin, "url"))) return;
+      if (!existsSync(join(PATHS.admin, "url")) || !needsCluster(called.opts())) return;
       (await import("./default-target.ts")).defaultToServer(PATHS.admin, called.opts());
     });
   return withChoice(command).optionsGroup("Options:");

@@ -154,8 +154,7 @@ async function printNextSteps(paths: Paths, { source, restore }: Plan): Promise<
   print(`Troika ${VERSION} runs. Its dashboard is at ${url}/dashboard`);
   if (source.type !== "given") print(`To sign in, use the token in ${join(paths.admin, "token")}.`);
   if (restore !== undefined) print(`Pools and clients go on when ${url} leads to this server.`);
-  else if (isAlone(host))
-    print(`To add a proving machine: sudo troika token gpu-1 prover --file ${paths.variables} --out gpu-1`);
+  else if (isAlone(host)) print(`To add a proving machine: sudo troika token gpu-1 prover --out gpu-1`);
   else
     print(
       "This is one of several hosts. Before you stop another one, check the whole cluster: troika cluster --check",

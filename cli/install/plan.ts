@@ -239,7 +239,7 @@ function restoreWarnings(
   source: Source,
 ): readonly (string | false)[] {
   return [
-    "tokens that were revoked since the backup are valid again, and newer ones are unknown. Check them with `sudo troika token --list --file /var/lib/troika/variables.json`",
+    "tokens that were revoked since the backup are valid again, and newer ones are unknown. Check them with `sudo troika token --list`",
     authority["ca.key"] === undefined &&
       "the backup has no certificate authority, so clients and pools need the new ca.pem, unless you have supplied the old authority",
     Boolean(variables.S3_URL) &&

@@ -3,6 +3,7 @@
 import { existsSync, lchownSync, mkdirSync, rmSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { addresses } from "../../process/addresses.ts";
+import { flush } from "../../process/files/flush.ts";
 import { GITIGNORE, ignoreInGit } from "../../process/files/git-ignore.ts";
 import { Problem, UsageProblem } from "../../process/problem.ts";
 import { clientUrls } from "../host-settings/public-names.ts";
@@ -30,19 +31,11 @@ function clusterOf(file: string, flag: string | undefined): Cluster {
   return { url, authority: NODE_EXTRA_CA_CERTS ? readCertificates(NODE_EXTRA_CA_CERTS) : undefined };
 }
 
-/**
- * Writes the folder before the token becomes valid, so that a failure loses no token.
- * @param activate adds the token's hash to `file`
- */
-export async function writeTokenFolder(
-  { file, out, url }: { readonly file: string; readonly out: string; readonly url: string | undefined },
-  token: string,
-  activate: () => Promise<void>,
-): Promise<void> {
-  const files = credentialFiles({ ...(await asOwnerOf(file, () => clusterOf(file, url))), token });
+/** Creates the folder `out` with these files, and syncs it. After a failure, there is no such folder. */
+export async function createFolder(out: string, files: Readonly<Record<string, string>>): Promise<void> {
   let isCreated = false;
   try {
-    await asOwnerOf(dirname(out), () => {
+    await asOwnerOf(dirname(out), async () => {
       // The folder must be new, because another user could have prepared one that exists.
       mkdirSync(out, { mode: 0o700 });
       isCreated = true;
@@ -54,16 +47,38 @@ export async function writeTokenFolder(
       if (SUDO_UID && SUDO_GID && process.geteuid?.() === 0)
         for (const name of [...Object.keys(files), GITIGNORE, ""])
           lchownSync(join(out, name), Number(SUDO_UID), Number(SUDO_GID));
+      // Not every folder can be opened or synced.
+      for (const folder of [out, dirname(out)]) await flush(folder).catch(() => {});
     });
-    await activate();
   } catch (error) {
-    if (isCreated) await asOwnerOf(dirname(out), () => rmSync(out, { recursive: true }));
+    if (isCreated) await removeFolder(out);
     if (error instanceof Problem) throw error;
     const { code, message } = error as NodeJS.ErrnoException;
-    throw new Problem(
-      code === "EEXIST"
-        ? `${out} exists: name a new folder with --out.`
-        : `${out} cannot be written: ${message}.`,
-    );
+    throw code === "EEXIST" ? folderExists(out) : new Problem(`${out} cannot be written: ${message}.`);
+  }
+}
+
+export const folderExists = (out: string): Problem =>
+  new Problem(`${out} exists: name a new folder with --out.`);
+
+export function removeFolder(out: string): Promise<void> {
+  return asOwnerOf(dirname(out), () => rmSync(out, { recursive: true }));
+}
+
+/**
+ * Writes the folder before the token becomes valid, so that a failure loses no token.
+ * @param activate adds the token's hash to `file`
+ */
+export async function writeTokenFolder(
+  { file, out, url }: { readonly file: string; readonly out: string; readonly url: string | undefined },
+  token: string,
+  activate: () => Promise<void>,
+): Promise<void> {
+  await createFolder(out, credentialFiles({ ...(await asOwnerOf(file, () => clusterOf(file, url))), token }));
+  try {
+    await activate();
+  } catch (error) {
+    await removeFolder(out);
+    throw error;
   }
 }

@@ -2,6 +2,7 @@
 import { createHash } from "node:crypto";
 import type { Request } from "playwright-core";
 import { afterAll, afterEach, beforeAll, describe, expect, test } from "vitest";
+import { createClient } from "../../src/client/index.ts";
 import { eventually } from "../cluster/harness.ts";
 import { entryOf } from "../support/tokens.ts";
 import { browserMissing, type Visit, visit } from "./browser.ts";
@@ -82,6 +83,18 @@ describe.skipIf(browserMissing() !== undefined)("the dashboard of a cluster with
     const { page } = await open("operator", "#/tasks");
     await page.locator("tbody a").first().click();
     await page.locator(".task-header").getByText("owner submitter-1").waitFor();
+  });
+
+  test("only an operator sees the names and roles of the tokens", async () => {
+    const stored = { sha256: "1".repeat(64), role: "prover", circuits: ["range-*"] } as const;
+    await createClient({ url: stage.cluster.url, token: TOKENS.operator }).tokens.put("gpu-1", stored);
+    const { page } = await open("operator", "#/cluster");
+    await page.getByRole("row", { name: "gpu-1 prover limited to range-* the cluster" }).waitFor();
+    await page.getByRole("row", { name: "viewer-1 viewer TROIKA_TOKENS" }).waitFor();
+    await page.context().close();
+    const viewer = await open("viewer", "#/cluster");
+    await viewer.page.getByText("use a token with the role").first().waitFor();
+    expect(await viewer.page.getByRole("heading", { name: "Tokens" }).count()).toBe(0);
   });
 
   test("a token that is limited to circuits gets the overview, and only its circuits", async () => {

@@ -6,9 +6,9 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { afterEach, beforeEach, describe, expect, test } from "vitest";
-import { makeToken } from "../../cli/commands/token.ts";
 import { readSettings, readVariables } from "../../cli/host-settings/settings.ts";
 import { listeningAt, writeConfiguration } from "../../cli/server/host-process.ts";
+import { makeToken } from "../../cli/tokens/file-tokens.ts";
 import { memberAddition } from "../../src/api/members.ts";
 import { troika } from "./in-process.ts";
 

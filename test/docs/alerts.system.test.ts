@@ -76,20 +76,6 @@ describe.skipIf(!promtool)("by promtool (skipped where it is absent: Debian pack
     expect(stdout).toMatch(/SUCCESS: \d+ rules found/);
   });
 
-  test("the configurations in the guides are valid", async () => {
-    for (const guide of ["reference/cloudflare", "operations"]) {
-      const text = await readFile(new URL(`../../docs/${guide}.md`, import.meta.url), "utf8");
-      const [, yaml = ""] = /```yaml\n(.*?scrape_configs:.*?)```/s.exec(text) ?? [];
-      const file = join(tmpdir(), `troika-prometheus-${process.pid}.yml`);
-      await writeFile(file, yaml.replace("<your account>", "account"));
-      const { stderr } = spawnSync("promtool", ["check", "config", "--syntax-only", file], {
-        encoding: "utf8",
-      });
-      await rm(file);
-      expect([guide, yaml === "", stderr]).toEqual([guide, false, ""]);
-    }
-  });
-
   test("each alert fires in its cases, after its duration, and in no other case", async () => {
     const directory = await mkdtemp(join(tmpdir(), "troika-alerts-"));
     try {

@@ -17,7 +17,6 @@ import { syncBuiltinESMExports } from "node:module";
 import { join } from "node:path";
 import { getCACertificates, setDefaultCACertificates } from "node:tls";
 import { afterEach, beforeEach, expect, onTestFinished, test, vi } from "vitest";
-import { makeToken } from "../../cli/commands/token.ts";
 import { readSettings } from "../../cli/host-settings/settings.ts";
 import { issueCertificate } from "../../cli/hosts/certificates.ts";
 import { updateRecord } from "../../cli/hosts/record.ts";
@@ -27,6 +26,7 @@ import { type InstallOptions, planInstallation } from "../../cli/install/plan.ts
 import { completeBackup } from "../../cli/install/server-backup.ts";
 import { PATHS } from "../../cli/system/paths.ts";
 import { readCredentials, trustAuthority } from "../../cli/tokens/credentials.ts";
+import { makeToken } from "../../cli/tokens/file-tokens.ts";
 import { readTokens } from "../../cli/tokens/secrets-file.ts";
 import { LAUNCHER } from "../../process/installation.ts";
 import { lockOneOf } from "../../worker-sim/commands/machine-locks.ts";

@@ -10,6 +10,7 @@ import { Actions } from "../parts/actions.tsx";
 import { Button, Empty, Panel } from "../parts/basics.tsx";
 import { DrillButton, DrillResult } from "../parts/cluster/drill.tsx";
 import { ReplicaTable } from "../parts/cluster/replica-table.tsx";
+import { Tokens } from "../parts/cluster/tokens.tsx";
 import { Command } from "../parts/command.tsx";
 import { Ring } from "../parts/ring.tsx";
 
@@ -108,6 +109,7 @@ export function ClusterView() {
         <ReplicaTable overview={seen} />
       </Panel>
       {voters !== 1 && <Drill />}
+      {session.value?.role === "operator" && <Tokens />}
       <Members {...seen} />
     </div>
   );

@@ -1,0 +1,84 @@
+/** `token --move`: moves the entries of a secrets file into the cluster. Their secrets, names and tasks stay the same. */
+import { Problem } from "../../process/problem.ts";
+import { ignoring } from "../../src/client/errors.ts";
+import { roleOf, type TokenEntry } from "../../src/config/tokens.ts";
+import type { TargetFlags } from "../connection/flags.ts";
+import { asOwnerOf } from "../system/ownership.ts";
+import { print, printJson } from "../terminal/output.ts";
+import { outlasts, stepsFor } from "../tokens/file-tokens.ts";
+import { readTokens, withTokensLocked, writeTokens } from "../tokens/secrets-file.ts";
+import { connect, type Listed, orAdvice } from "./tokens.ts";
+
+/** The installer gives its own tokens these names, and looks for them in the file. */
+const OF_HOST = /^(?:admin|nightly-backup)(?:-\d+)?$/;
+
+const namesOf = (entries: readonly TokenEntry[]): readonly string[] => [
+  ...new Set(entries.map(({ name }) => name)),
+];
+
+/** An old copy of the file can have a token that was removed from the variable, and must not bring it back. */
+function isListed(entry: TokenEntry, listed: Listed): boolean {
+  return listed.some(
+    ({ name, role, circuits, expires }) =>
+      name === entry.name &&
+      role === roleOf(entry) &&
+      String(circuits) === String(entry.circuits) &&
+      (expires === undefined) === (entry.expires === undefined),
+  );
+}
+
+async function move(file: string, target: TargetFlags): Promise<void> {
+  const client = connect(target);
+  const all = await asOwnerOf(file, () => readTokens(file));
+  const entries = all.filter((entry) => outlasts(entry, Date.now()));
+  const { items } = await orAdvice("Nothing was moved", client.tokens.list());
+  const first = entries.find(
+    (entry) =>
+      entry.role === "operator" &&
+      entry.expires === undefined &&
+      items.some(({ name, source }) => name === entry.name && source === "variable"),
+  );
+  if (first === undefined)
+    throw new Problem(
+      `Nothing was moved, because ${file} has no operator of this cluster's variable TROIKA_TOKENS. Name the file that the cluster has now.`,
+    );
+  const kept = entries.filter(({ name }) => name === first.name || OF_HOST.test(name));
+  const [moved, ended]: [TokenEntry[], TokenEntry[]] = [[], []];
+  for (const entry of entries.filter((one) => !kept.includes(one))) {
+    const { name, sha256, circuits, expires } = entry;
+    const change = {
+      ...{ sha256, role: roleOf(entry), moved: true as const },
+      ...(circuits && { circuits: [...circuits] }),
+      ...(expires && { expires }),
+    };
+    const stopped = `The move stopped at ${name}, and can be repeated`;
+    const answer =
+      isListed(entry, items) &&
+      (await orAdvice(stopped, client.tokens.put(name, change).catch(ignoring("token-conflict"))));
+    (answer ? moved : ended).push(entry);
+  }
+  if (moved.length > 0)
+    await asOwnerOf(file, () =>
+      writeTokens(
+        file,
+        entries.filter((entry) => !moved.includes(entry)),
+      ),
+    );
+  if (target.json) printJson({ moved: namesOf(moved), kept: namesOf(kept), refused: namesOf(ended), file });
+  else {
+    print(`Moved into the cluster: ${namesOf(moved).join(", ") || "none"}.`);
+    print(`Kept in ${file}, to work without a quorum: ${namesOf(kept).join(", ")}.`);
+  }
+  if (moved.length > 0)
+    console.error(
+      `Make a backup now, because earlier ones lack these tokens. Then give the shorter file to the cluster.\n${stepsFor(file)}`,
+    );
+  if (ended.length > 0)
+    throw new Problem(
+      `These were not moved, because the cluster has revoked or replaced them, or never had them: ${namesOf(ended).join(", ")}. Remove them from ${file} with --revoke and --file.`,
+    );
+}
+
+export function moveTokens(file: string, target: TargetFlags): Promise<void> {
+  return withTokensLocked(file, () => move(file, target));
+}

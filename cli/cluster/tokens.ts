@@ -1,0 +1,184 @@
+/** `token` without `--file`: the tokens that a cluster stores. The secret is made here, and the cluster gets only its hash. */
+import { hash } from "node:crypto";
+import { join } from "node:path";
+import { commandLine } from "../../process/installation.ts";
+import { Problem } from "../../process/problem.ts";
+import type { ListedToken } from "../../src/api/tokens.ts";
+import { hasCode } from "../../src/client/errors.ts";
+import { type Client, createClient } from "../../src/client/index.ts";
+import { DAY_MS } from "../../src/config/variables.ts";
+import { RULE } from "../../src/state-machine/rules.ts";
+import type { TargetFlags } from "../connection/flags.ts";
+import { localClusters } from "../connection/running.ts";
+import { clientFor, clientOptions, orProblem, urlOf, urlsOf } from "../connection/target.ts";
+import { stateRootOf } from "../system/directories.ts";
+import { print, printJson, protectOutput, shellWord, table, warn } from "../terminal/output.ts";
+import { randomToken } from "../tokens/secrets-file.ts";
+import { described, printFolder, requireName, rightsOf, type TokenOptions } from "../tokens/token-options.ts";
+import { removeFolder } from "../tokens/token-out.ts";
+import { SCRAPE_FILE } from "./scrape-configuration.ts";
+import { isScraper, TokenFolder } from "./token-folder.ts";
+
+type Options = TokenOptions & TargetFlags;
+export type Listed = readonly ListedToken[];
+
+const UNCHANGED = "Nothing was changed";
+const USE_FILE = "Until then, use --file (docs/reference/tokens.md, Tokens in a variable).";
+
+const notFinalized = (what: string): Problem =>
+  new Problem(
+    `${what}, because a cluster stores tokens only after its upgrade is finalized: run \`${commandLine("cluster finalize")}\`. ${USE_FILE}`,
+  );
+
+/** Like `orProblem`, and says what to do if the cluster cannot store tokens. */
+export function orAdvice<Result>(what: string, call: Promise<Result>): Promise<Result> {
+  const advised = call.catch((error: unknown) => {
+    if (hasCode(error, "not-found"))
+      throw new Problem(
+        `${what}, because this cluster's release stores no tokens: upgrade it, and run \`${commandLine("cluster finalize")}\`. ${USE_FILE}`,
+      );
+    if (hasCode(error, "upgrade-pending")) throw notFinalized(what);
+    if (hasCode(error, "not-configured"))
+      throw new Problem(
+        `${what}, because this cluster has no TROIKA_TOKENS. Its first operator is created with --file (docs/reference/tokens.md, Tokens in a variable).`,
+      );
+    throw error;
+  });
+  return orProblem(what, advised);
+}
+
+/** Says which cluster is meant, because variables or an installation can choose it. */
+export function connect(target: TargetFlags): Client {
+  if (urlOf(target) === undefined && localClusters(stateRootOf(target)).length === 0)
+    throw new Problem(
+      "No cluster is named: set TROIKA_URL and an operator's TROIKA_TOKEN, or use sudo on an installed server. The first operator of a new cluster is created with --file.",
+    );
+  console.error(`Cluster: ${urlsOf(target).map(shellWord).join(", ")}`);
+  return clientFor(target);
+}
+
+/** Each attempt of a request gets the same one of these answers, so no earlier attempt has had an effect. */
+const isUnchanged = (error: unknown): boolean =>
+  hasCode(error, "upgrade-pending", "not-configured", "not-found", "token-conflict", "token-unknown");
+
+/** Whether the cluster accepts the token under this name. That needs no other token, which a rotation may have ended. */
+function isAccepted(options: Options, token: string): Promise<boolean> {
+  return createClient({ ...clientOptions(options, 0), token })
+    .session()
+    .then(
+      (session) => session.token === options.name,
+      () => false,
+    );
+}
+
+function warnOfQuorum(name: string, before: Listed): void {
+  const operators = before.filter(({ source, role }) => source === "variable" && role === "operator");
+  if (!operators.some((one) => one.name === name)) return;
+  const others = operators.filter((one) => one.name !== name && one.expires === undefined);
+  const left =
+    others.length === 0
+      ? "No operator is left who can act without one: add another to the variable"
+      : `${others[0]?.name} still can act without one`;
+  warn(
+    `${name} was an operator of the variable TROIKA_TOKENS, and a token in the cluster needs a quorum. ${left} (docs/reference/tokens.md, Tokens in a variable).`,
+  );
+}
+
+export async function makeToken(options: Options): Promise<void> {
+  const { name, role, circuits, json, out, rotate = false, overlap = DAY_MS } = options;
+  requireName(name);
+  const client = connect(options);
+  const urls = urlsOf(options);
+  const folder =
+    out === undefined ? undefined : new TokenFolder(out, { urls, name, role, circuits, rotate, overlap });
+  const saved = await folder?.unconfirmedToken();
+  if (folder && saved !== undefined && (await isAccepted(options, saved))) {
+    await folder.confirm();
+    return json ? printJson({ name, out }) : print(`The cluster has the token of ${name} that is in ${out}.`);
+  }
+  const { items } = await orAdvice(UNCHANGED, client.tokens.list());
+  // The cluster would refuse the token too, but only after it has been printed.
+  const { raft } = await orProblem(UNCHANGED, client.health());
+  if (raft.rules !== undefined && raft.rules < RULE.storedTokens) throw notFinalized(UNCHANGED);
+  const own = items.filter((item) => item.name === name);
+  const old = own.findLast(({ expires }) => expires === undefined) ?? own.at(-1);
+  // An earlier attempt may have created the name.
+  const rights = rightsOf(options, saved !== undefined && !rotate ? undefined : old, "The cluster");
+  const token = saved ?? randomToken();
+
+  // The secret is handed over before it becomes valid, so that no failure loses it.
+  if (folder === undefined) {
+    protectOutput();
+    if (json) printJson({ name, ...rights, token });
+    else print(token);
+  } else if (saved === undefined)
+    await folder.write(token, rights, urls, (await orProblem(UNCHANGED, client.cluster.get())).members);
+
+  const limit = rights.circuits ?? (rotate ? ["*"] : undefined);
+  const change = {
+    sha256: hash("sha256", token),
+    role: rights.role,
+    ...(limit && { circuits: [...limit] }),
+    ...(rotate && { overlap_ms: overlap }),
+  };
+  const { old_expires } = await client.tokens.put(name, change).catch(async (error: unknown) => {
+    if (isUnchanged(error) && saved === undefined) {
+      if (out !== undefined) await removeFolder(out);
+      return orAdvice(folder ? UNCHANGED : "The printed token is not valid", Promise.reject(error));
+    }
+    if (await isAccepted(options, token)) return { old_expires: undefined };
+    const advice = folder
+      ? `Keep ${out}, and repeat the command`
+      : "Keep the printed token, and rotate it if it does not work later";
+    return orProblem(`It is not known whether the cluster has the token. ${advice}`, Promise.reject(error));
+  });
+  await folder?.confirm();
+
+  if (out === undefined)
+    console.error(
+      `This is the token of ${described(name, rights)}. Save it now: it is not shown again, and the cluster has only its hash.`,
+    );
+  else if (json) printJson({ name, ...rights, out, old_expires });
+  else {
+    printFolder(out, name, rights.role);
+    if (isScraper(rights))
+      print(`To scrape the cluster: prometheus --config.file ${shellWord(join(out, SCRAPE_FILE))}`);
+  }
+  if (!rotate) return;
+  const end = old_expires ?? new Date(Date.now() + overlap).toISOString();
+  console.error(
+    `The old token ${overlap === 0 ? "ends now" : `works until ${end}`}. Give the new one to its users.`,
+  );
+  warnOfQuorum(name, items);
+}
+
+export async function revokeToken(options: Options): Promise<void> {
+  const { name, json } = options;
+  requireName(name);
+  const client = connect(options);
+  const { items } = await orAdvice(UNCHANGED, client.tokens.list());
+  const { variable } = await orAdvice(
+    `The revocation of ${name} is not confirmed`,
+    client.tokens.revoke(name),
+  );
+  if (json) printJson({ name, revoked: true, variable });
+  else print(`${name} is revoked. It ends at every address within 40 seconds.`);
+  if (variable)
+    warn(
+      `${name} was in the variable TROIKA_TOKENS alone. A host that has missed the revocation and reaches no majority still accepts it for stale reads and status. To end that too, revoke it with --file as well (docs/reference/access.md, Revoked tokens).`,
+    );
+  warnOfQuorum(name, items);
+}
+
+export async function listTokens(target: TargetFlags): Promise<void> {
+  const { items } = await orAdvice("The tokens cannot be listed", connect(target).tokens.list());
+  if (target.json) return printJson({ tokens: items });
+  const rows = items.map(({ name, role, circuits, expires, source }) => [
+    name,
+    role,
+    circuits?.join(",") ?? "*",
+    expires ?? "never",
+    source,
+  ]);
+  console.log(table([["NAME", "ROLE", "CIRCUITS", "EXPIRES", "SOURCE"], ...rows]));
+}

@@ -1,0 +1,136 @@
+/** `token --file`: the tokens of the variable `TROIKA_TOKENS`. A token is printed once, and the secrets file gets only its hash. */
+import { existsSync } from "node:fs";
+import { basename, dirname, join, resolve } from "node:path";
+import { commandLine } from "../../process/installation.ts";
+import { Problem } from "../../process/problem.ts";
+import { roleOf, type TokenEntry } from "../../src/config/tokens.ts";
+import { DAY_MS } from "../../src/config/variables.ts";
+import { CONFIGURATION, isConfigured, rollingScripts } from "../project/wrangler.ts";
+import { ROOT } from "../system/directories.ts";
+import { asOwnerOf } from "../system/ownership.ts";
+import { print, printJson, protectOutput, shellWord, table, warn } from "../terminal/output.ts";
+import { randomToken, readTokens, tokenEntry, withTokensLocked, writeTokens } from "./secrets-file.ts";
+import { described, printFolder, requireName, rightsOf, type TokenOptions } from "./token-options.ts";
+import { writeTokenFolder } from "./token-out.ts";
+
+export interface FileOptions extends TokenOptions {
+  readonly file: string;
+}
+
+export const outlasts = ({ expires }: TokenEntry, time: number): boolean =>
+  expires === undefined || Date.parse(expires) > time;
+
+/** Says how to give the file to the cluster: each host has a copy of its own, and Cloudflare has secrets. */
+export function stepsFor(file: string): string {
+  if (existsSync(join(dirname(file), "host.json")))
+    return "This host follows its file within two seconds. If there are other hosts, copy the file to them too; none needs a restart.";
+  // Without --config, wrangler may choose the configuration of another Worker.
+  const project = [dirname(file), ROOT].map((folder) => resolve(folder)).find(isConfigured);
+  const quoted = shellWord(file);
+  const upload = `  npx wrangler secret bulk ${project ? quoted : shellWord(resolve(file))} --config ${shellWord(join(project ?? "", CONFIGURATION))}`;
+  const others = project === undefined ? [] : rollingScripts(project).slice(1);
+  const cloudflare = [
+    `On Cloudflare${project ? "" : ", in the folder from which you deploy"} (add --env or --name if you deploy with one):`,
+    upload,
+    ...(project === undefined
+      ? ["If you deploy with --rolling, repeat that with the --name of each script."]
+      : []),
+    ...(others.length === 0 ? [] : ["If you deploy with --rolling, also:"]),
+    ...others.map(({ name }) => `${upload} --name ${shellWord(name)}`),
+  ];
+  const hosts = [
+    "On hosts of your own, without a restart:",
+    `  1. ${commandLine("hosts init")} hosts --variables ${quoted}    (hosts: the directory of the first call)`,
+    "  2. Copy each hosts/NAME/variables.json to the directory of its host, such as /var/lib/troika.",
+    "  Each host follows its file within two seconds, and logs that its tokens have changed.",
+  ];
+  const isForHosts = project === undefined || basename(file) === "variables.json";
+  return (isForHosts ? [...hosts, ...cloudflare] : [...cloudflare, ...hosts]).join("\n");
+}
+
+export function makeToken(options: FileOptions): Promise<void> {
+  return withTokensLocked(options.file, () => addToken(options));
+}
+
+async function addToken(options: FileOptions): Promise<void> {
+  const { name, file, json, rotate = false, overlap = DAY_MS, out, url } = options;
+  requireName(name);
+  const entries = await asOwnerOf(file, () => readTokens(file));
+  const old = entries.findLast((entry) => entry.name === name);
+  const { role, circuits } = rightsOf(options, old && { ...old, role: roleOf(old) }, file);
+
+  const now = Date.now();
+  const expires = new Date(now + overlap).toISOString();
+  const kept = entries
+    .map((entry) => (entry.name === name && outlasts(entry, now + overlap) ? { ...entry, expires } : entry))
+    .filter((entry) => outlasts(entry, now));
+  const token = randomToken();
+  const activate = () =>
+    asOwnerOf(file, () => writeTokens(file, [...kept, tokenEntry(name, role, token, circuits)]));
+  if (out === undefined) {
+    await activate();
+    protectOutput();
+  } else await writeTokenFolder({ file, out, url }, token, activate);
+  if (json)
+    printJson({
+      name,
+      role,
+      circuits,
+      ...(out === undefined ? { token } : { out }),
+      file,
+      ...(rotate && { old_expires: expires }),
+    });
+  else if (out !== undefined) {
+    printFolder(out, name, role);
+    if (!rotate) console.error(stepsFor(file));
+  } else {
+    print(token);
+    console.error(
+      `This is the token of ${described(name, { role, circuits })}. Save it now: it is not shown again, and ${file} has only its hash.`,
+    );
+  }
+  if (entries.length === 0)
+    warn(
+      `${file} had no tokens. If your cluster has some in TROIKA_TOKENS, an upload of this file replaces them all. To add a token to a running cluster, leave out --file.`,
+    );
+  if (rotate)
+    console.error(
+      `The old token works until the cluster gets this file${overlap === 0 ? "" : `, and then until ${expires}`}. Give the file to the cluster first, then the new token to its users.\n${stepsFor(file)}`,
+    );
+}
+
+export function revokeToken(options: FileOptions): Promise<void> {
+  return withTokensLocked(options.file, () => removeToken(options));
+}
+
+async function removeToken({ name, file, json }: FileOptions): Promise<void> {
+  const entries = await asOwnerOf(file, () => readTokens(file));
+  const kept = entries.filter((entry) => entry.name !== name);
+  if (kept.length === entries.length) throw new Problem(`${file} has no token ${name}.`);
+  if (kept.length === 0) throw new Problem(`${name} is the last token in ${file}: create another one first.`);
+  await asOwnerOf(file, () => writeTokens(file, kept));
+  if (json) printJson({ name, revoked: true, file });
+  else print(`${name} is removed from ${file}. It works until the cluster gets this file.`);
+  console.error(stepsFor(file));
+}
+
+export async function listTokens({ file, json }: Pick<FileOptions, "file" | "json">): Promise<void> {
+  const entries = await asOwnerOf(file, () => readTokens(file));
+  if (entries.length === 0) throw new Problem(`${file} has no tokens, or this user cannot read it.`);
+  const tokens = entries
+    .filter((entry) => outlasts(entry, Date.now()))
+    .map((entry) => ({
+      name: entry.name,
+      role: roleOf(entry),
+      circuits: entry.circuits,
+      expires: entry.expires,
+    }));
+  const rows = tokens.map(({ name, role, circuits, expires }) => [
+    name,
+    role,
+    circuits?.join(",") ?? "*",
+    expires ?? "never",
+  ]);
+  if (json) printJson({ tokens });
+  else console.log(table([["NAME", "ROLE", "CIRCUITS", "EXPIRES"], ...rows]));
+}

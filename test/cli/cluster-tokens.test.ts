@@ -1,0 +1,203 @@
+/** `troika token` without `--file`, against a real cluster. A wrapper around `fetch` loses requests and answers. */
+import {
+  chmodSync,
+  existsSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  writeFileSync,
+} from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { afterAll, afterEach, beforeAll, beforeEach, expect, test, vi } from "vitest";
+import { allAddresses } from "../../cli/cluster/token-folder.ts";
+import { readCredentials } from "../../cli/tokens/credentials.ts";
+import { readTokens } from "../../cli/tokens/secrets-file.ts";
+import type { ClusterView } from "../../src/api/members.ts";
+import { createClient } from "../../src/client/index.ts";
+import { type Cluster, ownCluster, ready, startCluster } from "../cluster/harness.ts";
+import { troika } from "./in-process.ts";
+
+const directory = mkdtempSync(join(tmpdir(), "troika tokens "));
+const at = (...names: readonly string[]) => join(directory, ...names);
+const file = at("tokens.json");
+const token = async (...args: readonly string[]) => (await troika("token", ...args)).output.trim();
+const ofFile: Record<string, string> = {};
+let cluster: Cluster;
+
+const clientOf = (secret = "") => createClient({ url: cluster.url, token: secret });
+const nameOf = (secret = "") =>
+  clientOf(secret)
+    .session()
+    .then(
+      (session) => session.token,
+      (error) => error.status,
+    );
+const listed = async () => (await token("--list")).split("\n").map((line) => line.split(/ +/).join(" "));
+
+beforeAll(async () => {
+  for (const line of [
+    "ci submitter",
+    "ops operator",
+    "spare operator",
+    "nightly-backup backup",
+    "gpu prover --circuits range-*",
+  ]) {
+    const words = line.split(" ");
+    ofFile[words[0] ?? ""] = await token(...words, "--file", file);
+  }
+  ofFile.rotated = await token("ci", "--rotate", "--file", file);
+  cluster = await startCluster({ variables: { REPLICAS: "1", ...JSON.parse(readFileSync(file, "utf8")) } });
+  await ready(cluster);
+});
+afterAll(async () => {
+  await cluster.stop();
+  rmSync(directory, { recursive: true });
+});
+beforeEach(() => {
+  vi.stubEnv("TROIKA_URL", cluster.url)
+    .stubEnv("TROIKA_TOKEN", ofFile.ops)
+    .stubEnv("NODE_EXTRA_CA_CERTS", "");
+});
+afterEach(() => {
+  vi.unstubAllEnvs();
+  vi.unstubAllGlobals();
+});
+
+/** From the first PUT on, a proxy refuses every request. That PUT may have reached the cluster. */
+function failAtPut(isDelivered: boolean, onPut = () => {}): void {
+  const send = fetch;
+  let isCut = false;
+  vi.stubGlobal("fetch", async (url: string, init: RequestInit) => {
+    if (!isCut && init.method !== "PUT") return send(url, init);
+    if (!isCut) onPut();
+    if (!isCut && isDelivered) await send(url, init);
+    isCut = true;
+    return Response.json({ code: "unauthorized", detail: "lost", retryable: false }, { status: 401 });
+  });
+}
+
+test("a token is created, listed, rotated with its limit, and revoked, and the command names the cluster", async () => {
+  const { output, errors } = await troika("token", "app", "submitter", "--circuits", "a,b*");
+  expect([output, errors]).toEqual([
+    expect.stringMatching(/^[\w-]{43}\n$/),
+    expect.stringContaining(cluster.url),
+  ]);
+  expect(await nameOf(output.trim())).toBe("app");
+  await expect(token("app", "prover")).rejects.toThrow("already has a token app");
+  await expect(token("apq", "--rotate", "--out", at("apq"))).rejects.toThrow("has no token apq");
+  expect(existsSync(at("apq"))).toBe(false);
+
+  const second = JSON.parse(await token("app", "--rotate", "--overlap", "0", "--json"));
+  expect(await listed()).toEqual(
+    expect.arrayContaining(["app submitter a,b* never cluster", "ops operator * never variable"]),
+  );
+  expect([await nameOf(output.trim()), await nameOf(second.token)]).toEqual([401, "app"]);
+  await token("app", "--rotate", "--circuits", "*");
+  expect(await listed()).toContain("app submitter * never cluster");
+  expect((await troika("token", "app", "--revoke")).errors).not.toContain("warning");
+  expect(await nameOf(second.token)).toBe(401);
+  await expect(token("ops", "--revoke")).rejects.toThrow("cannot revoke itself");
+  expect(cluster.logs.join("\n")).not.toContain(second.token);
+});
+
+test.each([true, false])(
+  "after an unknown outcome (delivered: %s), a repeat keeps the folder's token",
+  async (isDelivered) => {
+    const [name, out] = [`pool-${isDelivered}`, at(`pool-${isDelivered}`)];
+    let saved = "";
+    failAtPut(isDelivered, () => {
+      saved = readCredentials(out).token;
+    });
+    await expect(token(name, "prover", "--out", out)).rejects.toThrow("repeat the command");
+    vi.unstubAllGlobals();
+    await expect(token(name, "operator", "--out", out)).rejects.toThrow("name a new folder");
+    chmodSync(out, 0o777);
+    await expect(token(name, "prover", "--out", out)).rejects.toThrow("name a new folder");
+    chmodSync(out, 0o700);
+    await token(name, "prover", "--out", out);
+    expect([readCredentials(out).token, await nameOf(saved)]).toEqual([saved, name]);
+    expect(readdirSync(out)).toEqual([".gitignore", "token", "url"]);
+    await expect(token(name, "prover", "--out", out)).rejects.toThrow("name a new folder");
+  },
+);
+
+test("an operator who ends their own token and loses the answer still has the new one", async () => {
+  vi.stubEnv("TROIKA_TOKEN", await token("ann", "operator"));
+  const rotate = () => token("ann", "--rotate", "--overlap", "0", "--out", at("ann"));
+  failAtPut(true);
+  await expect(rotate()).rejects.toThrow("repeat the command");
+  vi.unstubAllGlobals();
+  expect(await rotate()).toContain("The cluster has the token of ann");
+  expect(await nameOf(readCredentials(at("ann")).token)).toBe("ann");
+});
+
+test("--move keeps secrets, limits and tasks, and revives no token", async () => {
+  const { task_id } = await clientOf(ofFile.ci).tasks.submit("merkle", {
+    input: { leaves: ["1", "2"], leaf_index: 0 },
+  });
+  const { errors } = await troika("token", "spare", "--revoke");
+  expect(errors).toMatch(/in the variable TROIKA_TOKENS alone.*ops still can act/s);
+  const unknown = await token("removed", "prover", "--file", file);
+  const before = readFileSync(file, "utf8");
+
+  for (const _ of ["first", "repeated after an interruption"]) {
+    writeFileSync(file, before);
+    await expect(token("--move", file)).rejects.toThrow("never had them: spare, removed.");
+    expect(readTokens(file).map(({ name }) => name)).toEqual(["ops", "spare", "nightly-backup", "removed"]);
+  }
+  await cluster.restart();
+  await ready(cluster);
+  vi.stubEnv("TROIKA_URL", cluster.url);
+  expect(await listed()).toEqual(
+    expect.arrayContaining([
+      ...[
+        "gpu prover range-* never cluster",
+        "ci submitter * never cluster",
+        "nightly-backup backup * never variable",
+      ],
+      expect.stringMatching(/^ci submitter \* \d{4}-\S+ cluster$/),
+    ]),
+  );
+  const secrets = [ofFile.gpu, ofFile.ci, ofFile.rotated, ofFile.spare, unknown];
+  expect(await Promise.all(secrets.map(nameOf))).toEqual(["gpu", "ci", "ci", 401, 401]);
+  await clientOf(ofFile.rotated).tasks.cancel(task_id);
+  await expect(token("--move", at("misspelt.json"))).rejects.toThrow("Nothing was moved");
+});
+
+test("a rotation of the variable's last operator says that it needs a quorum from now on", async () => {
+  const { errors } = await troika("token", "ops", "--rotate");
+  expect(errors).toMatch(/needs a quorum\. No operator is left/);
+});
+
+test("without a cluster, and on one without tokens, the command points to --file", async (context) => {
+  vi.stubEnv("TROIKA_URL", "");
+  await expect(token("a", "operator", "--state", at("none"))).rejects.toThrow("created with --file");
+  const open = await ownCluster(context, { variables: { REPLICAS: "1" } });
+  await expect(token("a", "operator", "--url", open.url)).rejects.toThrow("has no TROIKA_TOKENS");
+});
+
+test("--out has every host, an installed host's public name, and no host behind a proxy", async () => {
+  const members = [1, 2, 3].map((nth) => ({
+    address: `https://10.0.0.${nth}:9443`,
+  })) as ClusterView["members"];
+  const all = [1, 2, 3].map((nth) => `https://10.0.0.${nth}:8443`);
+  expect(await allAddresses(["https://10.0.0.1:8443/"], members, at("none"))).toEqual(all);
+  expect(await allAddresses(["https://proxy.example"], members, at("none"))).toEqual([
+    "https://proxy.example",
+  ]);
+  const flags = [
+    "--variables",
+    file,
+    "--public-name",
+    "queue.example",
+    "--name",
+    "coordinator-1=https://10.0.0.1:9443",
+  ];
+  await troika("hosts", "init", at("hosts"), ...flags);
+  const host = at("hosts", "coordinator-1");
+  expect(await allAddresses(["https://localhost:8443"], members.slice(0, 1), host)).toEqual([
+    "https://queue.example:8443",
+  ]);
+});

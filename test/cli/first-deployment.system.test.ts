@@ -1,0 +1,145 @@
+/** `troika deploy` without a flag, for a script that does not exist yet. */
+import { exec, execFileSync } from "node:child_process";
+import { existsSync, readdirSync, statSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { promisify } from "node:util";
+import { expect, test, vi } from "vitest";
+import { wranglerProgram } from "../../cli/project/wrangler.ts";
+import { createClient } from "../../src/client/index.ts";
+import { addressOf, type CloudflareProject, openProject } from "../support/cloudflare-project.ts";
+import { troika } from "./in-process.ts";
+
+const LONG = { timeout: 240_000 };
+
+const bucketOf = ({ account }: CloudflareProject, script: string) =>
+  account.scripts.get(script)?.find(({ name }) => name === "FILES")?.bucket_name;
+
+async function expectOperator({ read }: CloudflareProject, script = "troika"): Promise<void> {
+  const [url, token] = [read(`${script}-admin/url`), read(`${script}-admin/token`)];
+  expect(url).toBe(addressOf(script));
+  expect(await createClient({ url, token }).session()).toMatchObject({ token: "admin", role: "operator" });
+}
+
+test("each step can fail and be repeated, with one token and one bucket in the end", LONG, async () => {
+  const project = await openProject("tiny");
+  const { root, account, calls, deploy, read } = project;
+  const failing = (method: string, path: RegExp) => {
+    account.refusal = (used, url) => (used === method && path.test(url) ? 10_000 : undefined);
+  };
+  const configuration = `\uFEFF${read("wrangler.toml").replace('JURISDICTION = ""', 'JURISDICTION = "eu"')}`
+    .trimEnd()
+    .replaceAll("\n", "\r\n");
+  writeFileSync(join(root, "wrangler.toml"), configuration);
+  // Another cluster is not asked, and gets no token.
+  vi.stubEnv("TROIKA_URL", addressOf("production"));
+
+  failing("GET", /deployments/);
+  await expect(deploy()).rejects.toThrow("could not read the bindings");
+  expect(existsSync(join(root, "troika-admin"))).toBe(false);
+  failing("POST", /r2/);
+  await expect(deploy()).rejects.toThrow("could not create the bucket");
+  const token = read("troika-admin/token");
+  failing("PUT", /scripts/);
+  await expect(deploy()).rejects.toThrow("wrangler ended");
+  // As if the run had ended between the creation of the bucket and the change of the file.
+  writeFileSync(join(root, "wrangler.toml"), configuration);
+  failing("POST", /subdomain/);
+  await expect(deploy()).rejects.toThrow("wrangler ended");
+  expect([account.scripts.size, existsSync(join(root, "troika-admin/url"))]).toEqual([1, false]);
+  account.refusal = () => undefined;
+  const { output } = await deploy();
+
+  expect(read("troika-admin/token")).toBe(token);
+  await expectOperator(project);
+  expect([...account.buckets]).toEqual([bucketOf(project, "troika")]);
+  expect(account.scripts.get("troika")).toContainEqual(
+    expect.objectContaining({ name: "FILES", jurisdiction: "eu" }),
+  );
+  expect(read("wrangler.toml").startsWith(configuration)).toBe(true);
+  expect([output, ...calls.map(({ body }) => body)].filter((text) => text.includes(token))).toEqual([]);
+  for (const name of ["", "token"]) expect(statSync(join(root, "troika-admin", name)).mode & 0o077).toBe(0);
+  const staged = execFileSync("sh", ["-c", "git init -q && git add -A && git ls-files"], { cwd: root });
+  expect(String(staged)).not.toContain("troika-admin");
+});
+
+test(
+  "a rehearsal never shares the bucket, and no checkout drops it or replaces the tokens",
+  LONG,
+  async () => {
+    const project = await openProject("tiny");
+    const { root, account, deploy, read } = project;
+    const plain = read("wrangler.toml");
+    await deploy();
+    const { TROIKA_TOKENS } = account.variables("troika");
+
+    await expect(deploy("--name", "rehearsal")).rejects.toThrow("would delete each other's files");
+    const staging = '[[env.staging.durable_objects.bindings]]\nname = "REPLICA"\nclass_name = "Replica"\n';
+    writeFileSync(join(root, "wrangler.toml"), read("wrangler.toml") + staging);
+    await deploy("--env", "staging");
+    await expectOperator(project, "troika-staging");
+    expect([...account.buckets]).toEqual([bucketOf(project, "troika"), bucketOf(project, "troika-staging")]);
+
+    vi.stubEnv("TROIKA_URL", addressOf("troika"));
+    vi.stubEnv("TROIKA_TOKEN", read("troika-admin/token"));
+    expect((await deploy()).output).toContain("3 of 3 replicas were checked");
+    writeFileSync(join(root, "wrangler.toml"), plain);
+    await expect(deploy()).rejects.toThrow("would lose its files");
+    expect(account.variables("troika").TROIKA_TOKENS).toBe(TROIKA_TOKENS);
+
+    // In another account, the folder has the only copy of a running cluster's token.
+    account.scripts.clear();
+    await expect(deploy()).rejects.toThrow("Check that wrangler uses the right account");
+    await expectOperator(project);
+  },
+);
+
+test(
+  "without R2 it goes on and says so, and an unfinished folder never replaces a colleague's cluster",
+  LONG,
+  async () => {
+    const project = await openProject("tiny");
+    const { root, account, deploy, read } = project;
+    const plain = read("wrangler.toml");
+    account.refusal = (method, url) =>
+      url.includes("/r2/") ? 10_042 : method === "PUT" ? 10_000 : undefined;
+    await expect(deploy("--name", "shared")).rejects.toThrow("wrangler ended");
+    account.scripts.set("shared", [{ type: "durable_object_namespace", name: "REPLICA" }]);
+    account.refusal = (_, url) => (url.includes("/r2/") ? 10_042 : undefined);
+    await expect(deploy("--name", "shared")).rejects.toThrow("set TROIKA_URL");
+
+    expect((await deploy()).errors).toContain("this account has no R2");
+    await expectOperator(project);
+    expect([bucketOf(project, "troika"), read("wrangler.toml")]).toEqual([undefined, plain]);
+
+    const before = readdirSync(root);
+    await deploy("--name", "by-hand", "--skip-version-check");
+    expect([readdirSync(root), account.variables("by-hand").TROIKA_TOKENS]).toEqual([before, undefined]);
+  },
+);
+
+test(
+  "--rolling gives all scripts one token and one bucket, and the printed uploads reach each",
+  LONG,
+  async () => {
+    const project = await openProject("tiny");
+    const { root, account, calls, deploy } = project;
+    const scripts = ["troika", "troika-2", "troika-3"];
+    await deploy("--rolling");
+    await expectOperator(project);
+    const has = (script: string) => [account.variables(script).TROIKA_TOKENS, bucketOf(project, script)];
+    expect(scripts.map(has)).toEqual(
+      scripts.map(() => [expect.stringContaining("admin"), ...account.buckets]),
+    );
+
+    const file = join(root, "tokens.json");
+    const created = await troika("token", "ops", "operator", "--file", file);
+    expect(created.errors).toContain("an upload of this file replaces them all");
+    expect((await troika("token", "leaked", "prover", "--file", file)).errors).not.toContain("warning");
+    const { errors } = await troika("token", "leaked", "--revoke", "--file", file);
+    const start = calls.length;
+    for (const [, words] of errors.matchAll(/npx wrangler (.*)/g))
+      await promisify(exec)(`"${process.execPath}" "${wranglerProgram()}" ${words}`, { cwd: root });
+    const uploads = calls.slice(start).filter(({ body }) => body.includes("TROIKA_TOKENS"));
+    expect(uploads.map(({ script }) => script)).toEqual(scripts);
+  },
+);

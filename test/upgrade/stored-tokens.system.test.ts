@@ -1,0 +1,32 @@
+/** `troika token` on a cluster that the last release has founded. */
+import { expect, onTestFinished, test, vi } from "vitest";
+import { createClient } from "../../src/client/index.ts";
+import { troika } from "../cli/in-process.ts";
+import { COMMITS } from "../release/releases.ts";
+import { REPLICAS } from "../support/group.ts";
+import { entryOf } from "../support/tokens.ts";
+import { startOlder } from "./older-replicas.ts";
+
+test("the command says how to finalize, and works afterwards", async () => {
+  const TROIKA_TOKENS = JSON.stringify([entryOf("ops", "operator")]);
+  const { url, close } = await startOlder(COMMITS.at(-1) ?? "", { TROIKA_TOKENS, PROFILE: "geo" });
+  onTestFinished(async () => {
+    vi.unstubAllEnvs();
+    await close();
+  });
+  vi.stubEnv("TROIKA_URL", url).stubEnv("TROIKA_TOKEN", "ops");
+  const client = createClient({ url, token: "ops" });
+  await client.events.append({ Critical: { Noted: {} } });
+  for (const name of REPLICAS) {
+    await fetch(`${url}/upgrade/${name}`, { method: "POST" });
+    await client.fault(name, "reset");
+    await expect.poll(async () => (await client.health(name)).raft.rules).toBeDefined();
+  }
+  await expect(troika("token", "gpu", "prover")).rejects.toThrow(/^Nothing was changed.*cluster finalize/);
+  await expect(troika("token", "ops", "--revoke")).rejects.toThrow(/cluster finalize.*use --file/);
+  expect((await troika("token", "--list")).output).toMatch(/^ops .* variable$/m);
+
+  await troika("cluster", "finalize");
+  const token = (await troika("token", "gpu", "prover")).output.trim();
+  expect(await createClient({ url, token }).session()).toMatchObject({ token: "gpu" });
+});
