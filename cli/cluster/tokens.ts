@@ -100,6 +100,7 @@ export async function makeToken(options: Options): Promise<void> {
   // The cluster would refuse the token too, but only after it has been printed.
   const { raft } = await orProblem(UNCHANGED, client.health());
   if (raft.rules !== undefined && raft.rules < RULE.storedTokens) throw notFinalized(UNCHANGED);
+  const isCaller = rotate && (await orProblem(UNCHANGED, client.session())).token === name;
   const own = items.filter((item) => item.name === name);
   const old = own.findLast(({ expires }) => expires === undefined) ?? own.at(-1);
   // An earlier attempt may have created the name.
@@ -149,6 +150,10 @@ export async function makeToken(options: Options): Promise<void> {
   console.error(
     `The old token ${overlap === 0 ? "ends now" : `works until ${end}`}. Give the new one to its users.`,
   );
+  if (isCaller)
+    warn(
+      `this command has used the old token: put the new one into ${process.env.TROIKA_TOKEN_FILE || "TROIKA_TOKEN"}.`,
+    );
   warnOfQuorum(name, items);
 }
 

@@ -168,7 +168,7 @@ test("--move keeps secrets, limits and tasks, and revives no token", async () =>
 
 test("a rotation of the variable's last operator says that it needs a quorum from now on", async () => {
   const { errors } = await troika("token", "ops", "--rotate");
-  expect(errors).toMatch(/needs a quorum\. No operator is left/);
+  expect(errors).toMatch(/put the new one into TROIKA_TOKEN.*needs a quorum\. No operator is left/s);
 });
 
 test("without a cluster, and on one without tokens, the command points to --file", async (context) => {
