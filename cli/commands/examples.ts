@@ -20,7 +20,7 @@ export const EXAMPLES: Readonly<Record<string, readonly string[]>> = {
   drain: ["gpu-1"],
   deploy: ["--dry-run", "--rolling"],
   hosts: ["install --public-name queue.example.com --backup-to /mnt/backup"],
-  token: ["gpu-1 prover --circuits 'range-*' --out gpu-1", "gpu-1 --revoke", "--list"],
+  token: ["gpu-1 prover --out gpu-1", "gpu-1 --revoke", "--list"],
   smoke: ["https://queue.example.com:8443"],
   status: ["--url https://queue.example.com:8443"],
   cluster: ["--check", "transfer coordinator-2"],
