@@ -281,10 +281,7 @@ export const prover: readonly Mutation[] = [
     file: `${BUILT_IN}/checked.ts`,
     before: "return isValid(header, made) ?",
     after: "return true ?",
-    killer: test(
-      PLONK_CHECKS,
-      "a wrong witness gives no proof and no number, and snarkjs confirms that once",
-    ),
+    killer: test(PLONK_CHECKS, "the built-in prover returns nothing for a wrong witness"),
   },
   {
     id: "plonk-fallback-unverified",

@@ -10,13 +10,16 @@ import {
   writeFileSync,
 } from "node:fs";
 import { afterAll, expect, onTestFinished, test, vi } from "vitest";
-import { PLONK_SECTION, readProvingKey } from "../../../worker-sim/prover/binary-files.ts";
+import { PLONK_SECTION, readProvingKey, readWitness } from "../../../worker-sim/prover/binary-files.ts";
+import { proveBuiltIn } from "../../../worker-sim/prover/built-in/checked.ts";
+import { Helpers } from "../../../worker-sim/prover/built-in/helpers.ts";
 import { KeptKeys } from "../../../worker-sim/prover/built-in/kept-keys.ts";
 import { proveUnchecked } from "../../../worker-sim/prover/built-in/protocols.ts";
 import { GATES_MAX } from "../../../worker-sim/prover/common/limits.ts";
 import { loadWitness } from "../../../worker-sim/prover/common/reading.ts";
 import { estimateOf } from "../../../worker-sim/prover/memory-estimate.ts";
 import { loadPlonkKey } from "../../../worker-sim/prover/plonk/key.ts";
+import answer from "../../../worker-sim/prover/thread.ts";
 import type { ThreadJob } from "../../../worker-sim/prover/thread-job.ts";
 import { startThreads } from "../../../worker-sim/prover/threads.ts";
 import { appendEmptySection } from "../../circuits/trapdoor-key.ts";
@@ -30,7 +33,7 @@ const threads = startThreads(1, 2, { onFault: (circuit) => faults.push(circuit) 
 afterAll(() => threads.close());
 
 await startSnarkjs();
-const make = circuitMaker(folder, 12);
+const make = circuitMaker(folder, 9);
 /** It has 12 signals in its witness, and 2 additions. */
 const small = await make({ gates: 6, publics: 1, sums: [4] }, 1);
 const large = await make({ gates: 512, publics: 1, sums: [500] }, 2);
@@ -39,6 +42,8 @@ type SectionOf = (name: keyof typeof PLONK_SECTION | "header") => Buffer;
 const changed = (change: (section: SectionOf) => unknown) =>
   changedSections(small.zkey, PLONK_SECTION, change);
 const jobWith = (zkey: string): ThreadJob => ({ ...small.job, task_id: zkey, files: { zkey } });
+/** Runs the code of a proving thread in this thread, because the faults of `npm run mutate` reach no other. Only snarkjs proves here. */
+const inThisThread = (job: ThreadJob) => answer({ ...job, cores: 1 });
 const noSnarkjs = () => expect.unreachable("snarkjs was asked to prove");
 const flip = (bytes: Buffer, at: number) => bytes.writeUInt8(bytes.readUInt8(at) ^ 1, at);
 
@@ -76,18 +81,27 @@ test("a wrong witness gives no proof and no number, and snarkjs confirms that on
   expect([beforeSnarkjs.mock.calls.length, faults]).toEqual([1, []]);
 });
 
+test("the built-in prover returns nothing for a wrong witness", async () => {
+  const key = await loadPlonkKey(small.zkey, await readProvingKey(small.zkey));
+  const witness = await readWitness(withWrongWitness(small).task_files?.witness ?? "", 0);
+  const { link, end } = new Helpers(1).begin();
+  expect(await proveBuiltIn(key, witness, link).finally(end)).toBeUndefined();
+});
+
 test("a wrong witness is the task's fault also without a public signal, where snarkjs would crash", async () => {
   const circuit = await make({ gates: 6, publics: 0 }, 3);
   await expect(threads.run(withWrongWitness(circuit))).rejects.toMatchObject({
     code: "no-proof",
     fault: "task",
   });
+  const fallback = await inThisThread({ ...withWrongWitness(circuit), is_fallback: true });
+  expect(fallback).toMatchObject({ type: "failed", code: "no-proof" });
   expect(await threads.run(circuit.job)).toMatchObject({ type: "proved", public_inputs: [] });
 });
 
 test.skipIf(process.platform !== "linux")("snarkjs leaves no file open after a wrong witness", async () => {
   const circuit = await make({ gates: 6, publics: 1 }, 5);
-  await expect(threads.run(withWrongWitness(circuit))).rejects.toMatchObject({ code: "no-proof" });
+  expect(await inThisThread(withWrongWitness(circuit))).toMatchObject({ type: "failed", code: "no-proof" });
   const links = readdirSync("/proc/self/fd").map((descriptor) => `/proc/self/fd/${descriptor}`);
   const paths = links.filter((link) => existsSync(link)).map((link) => readlinkSync(link));
   expect(paths.filter((path) => path.includes(circuit.job.circuit))).toEqual([]);
@@ -104,6 +118,7 @@ test("a fault of the built-in prover is counted, and snarkjs then keeps the key"
 
 test("an invalid proof of snarkjs is not delivered, and is no fault of the built-in prover", async () => {
   const zkey = changed((section) => swap(section("powers"), 64, 64));
+  expect(await inThisThread(jobWith(zkey))).toMatchObject({ type: "failed", code: "no-proof" });
   await expect(threads.run(jobWith(zkey))).rejects.toMatchObject({ code: "no-proof" });
   expect(faults).toEqual([]);
 });
@@ -155,7 +170,8 @@ test.each<[string, (section: SectionOf) => unknown, string]>([
   ["a commitment off the curve", (s) => flip(s("header"), HEADER.Qm), "Qm is not on the curve"],
   ["overlapping cosets", (s) => s("header").fill(0, HEADER.k1, HEADER.k1 + 32), "distinct cosets"],
 ])("a key with %s is called damaged", async (_, change, message) => {
-  await expect(threads.run(jobWith(changed(change)), undefined, noSnarkjs)).rejects.toMatchObject({
+  expect(await inThisThread({ ...jobWith(changed(change)), load_key: true })).toMatchObject({
+    type: "failed",
     code: "key-mismatch",
     message: expect.stringMatching(new RegExp(`is damaged: .*${message}`)),
   });
@@ -204,7 +220,7 @@ async function withAllocations<Result>(run: () => Result): Promise<[Awaited<Resu
 const ALONE = { cores: () => 1, offer() {} };
 
 test("the reservation covers all arrays of a key and a proof, even if no garbage is collected", async () => {
-  const { zkey, witness } = await make({ gates: 4_096, publics: 1, sums: [4_000] }, 4);
+  const { zkey, witness } = await circuitMaker(folder, 12)({ gates: 4_096, publics: 1, sums: [4_000] }, 4);
   const header = await readProvingKey(zkey);
   const { demand } = await estimateOf({ zkey }, BUILT_IN);
   const key = await loadPlonkKey(zkey, header);
