@@ -47,7 +47,7 @@ test("a pool delivers its result at once after Cloudflare's 504, and keeps it th
 test("no method takes a gateway's JSON for Troika's answer", async () => {
   const { url } = await scriptedServer(answering(200, { status: "ok", success: true }));
   const client = createClient({ url });
-  const { tasks, files, workers, events, operations, circuits, cluster, ...others } = client;
+  const { tasks, files, workers, events, operations, circuits, cluster, tokens, ...others } = client;
   const given: Readonly<Record<string, readonly unknown[]>> = {
     batch: [[]],
     waitMany: [["a"]],
@@ -56,7 +56,7 @@ test("no method takes a gateway's JSON for Troika's answer", async () => {
     handle: [() => {}, { after: 0 }],
     committed: [{ after: 0 }],
   };
-  const methods = [tasks, files, workers, events, operations, circuits, cluster, others].flatMap(
+  const methods = [tasks, files, workers, events, operations, circuits, cluster, tokens, others].flatMap(
     Object.entries,
   );
   for (const [name, method] of methods.filter(([name]) => name !== "hints")) {
