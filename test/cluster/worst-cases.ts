@@ -191,7 +191,6 @@ function putToken(client: Client, nth: number, more = {}): Promise<Answer> {
     sha256,
     role: "prover",
     circuits,
-    moved: nth % 2 === 0,
     ...more,
   });
 }

@@ -48,6 +48,7 @@ test("a repeated creation changes nothing, and a name or a secret is not given t
     put("gpu", "a", { role: "viewer" }),
     put("gpu", "a", { role: "prover", circuits: ["*"] }),
     put("root", "b", { role: "viewer", variable }),
+    put("root", "of an old file", { role: "operator", moved: true, variable }),
   ])
     expect(refused).toMatchObject({ code: "token-conflict" });
   expect(put("cpu", "b")).toMatchObject({ code: "invalid-request" });

@@ -105,6 +105,10 @@ export function putToken(state: State, command: PutToken): Outcome {
   if (known !== undefined) return repeatedPut(state, known, command);
   if (expires_at !== undefined && expires_at <= state.now)
     return refused("invalid-request", "expires is in the past");
+  const isOfVariable = variable.some((one) => one.sha256 === sha256);
+  // An old copy of the file may have a secret that was removed from the variable since.
+  if (moved && !isOfVariable)
+    return refused("token-conflict", `TROIKA_TOKENS has no token ${name} with this hash`);
   const old = validSecrets(state, command).filter((one) => one.sha256 !== sha256);
   const rotates = overlap_ms !== undefined;
   if (rotates && old.length === 0) return refused("token-unknown", `there is no token ${name}`);
@@ -126,7 +130,7 @@ export function putToken(state: State, command: PutToken): Outcome {
     role,
     ...limit,
     ...(expires_at !== undefined && { expires_at }),
-    ...((moved || variable.some((one) => one.sha256 === sha256)) && { origin: "moved" }),
+    ...(isOfVariable && { origin: "moved" }),
     log_index: state.index,
   };
   if (!makeRoom(state, bytesOfToken(record)))
