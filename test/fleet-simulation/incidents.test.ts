@@ -351,13 +351,6 @@ incident("a pool is stopped every ten minutes for a day, and a long proof is ahe
   bounds: { commands: 2_000, median_end: 110 * MINUTE },
 });
 
-incident("a machine is repaired, while a task that it has failed waits behind a long proof", {
-  machines: [{}, { from: SECOND, ...fault(0, 2 * MINUTE, "machine") }],
-  tasks: [{ proof_ms: 10 * HOUR }, { at: MINUTE, proof_ms: MINUTE }, { at: 5 * MINUTE, proof_ms: MINUTE }],
-  lease_ms: 10 * MINUTE,
-  bounds: { commands: 60, waited: 7 * MINUTE },
-});
-
 incident("an urgent task of another circuit arrives during each proof, and few prefetches are wasted", {
   machines: [{ circuits: ["c", "d"] }],
   tasks: [

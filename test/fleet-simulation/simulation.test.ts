@@ -49,12 +49,17 @@ test.each([
   ["an overdue prefetched task does not pass a more urgent one in the queue", 8_400_405],
   ["an overdue prefetched task does not pass a more urgent one in a backlog", 7_200_050],
   ["an overdue prefetched task does not pass a more urgent one among pipelines", 7_201_650],
-  ["an urgent task goes first although the answer with its lease was slow", 8_400_750],
+  ["an urgent task goes first in a backlog with slow answers", 8_400_750],
   ["a pool that has timed no proof takes over a task that it has begun before", 8_400_670],
   ["the checks forget the failures that a restored backup lacks", 8_400_965],
   ["the checks forget the moves that a restored backup lacks", 145],
 ])("%s", async (_, seed) => {
   expect((await simulate(scenarioOf(seed))).violations).toEqual([]);
+});
+
+// The fault was in the pool, and the seed reaches it only by these rules.
+test("an urgent task goes first although the answer with its lease was slow", async () => {
+  expect((await simulate(scenarioOf(8_400_750), { rules: 12 })).violations).toEqual([]);
 });
 
 test("by rules 9, the simulator finds that urgent tasks wait behind prefetched ones", async () => {

@@ -69,8 +69,8 @@ export const scheduling: readonly Mutation[] = [
     before: " && !isRepaired(state, worker, task, own)",
     after: "",
     killer: test(
-      "test/fleet-simulation/incidents.test.ts",
-      "a machine is repaired, while a task that it has failed waits behind a long proof",
+      "test/state-machine/urgency.test.ts",
+      "after %s and a proof, an idle worker takes back %i prefetched tasks",
     ),
   },
   {
