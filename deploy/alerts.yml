@@ -204,7 +204,7 @@ groups:
           summary: "The certificate of the host of {{ $labels.node }} expires in less than 30 days"
           runbook: "docs/hosts.md, Certificates"
       - alert: TroikaBackupMissing
-        # An installed server reports by itself, another systemd job through the node exporter, and the CronJob through kube-state-metrics.
+        # A backup reports to the cluster. Until an upgrade is finalized, the node exporter or kube-state-metrics must tell of it.
         expr: >-
           absent(time() - troika_backup_completed_seconds < 26 * 3600
           or time() - kube_cronjob_status_last_successful_time{cronjob="troika-backup"} < 26 * 3600)
@@ -212,4 +212,11 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: No backup is known to have succeeded in the last 26 hours
+          runbook: "docs/backup.md, Watch the job"
+      - alert: TroikaBackupLacksFiles
+        expr: min(troika_backup_lacking_files) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: The last backup lacks files
           runbook: "docs/backup.md, Watch the job"

@@ -63,6 +63,10 @@ const TRIALS: Readonly<Record<string, Trial>> = {
       It needs git history, Python, Rust and Go`,
     run: ["test/fleet/releases.ts"],
   },
+  backup: {
+    about: "restores and backs up 20,000 files on a real host, and prints the times",
+    run: ["bench/backup.ts"],
+  },
   "released-tokens": {
     about: "checks how the last release's router reads today's tokens. It needs git history",
     run: ["test/upgrade/released-router.ts"],

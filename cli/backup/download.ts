@@ -1,18 +1,22 @@
 /** Downloads the files that a backup lacks through the API. */
 
 import { createHash } from "node:crypto";
-import { createReadStream } from "node:fs";
-import { type FileHandle, mkdir, open, rename, rm } from "node:fs/promises";
+import { lstatSync } from "node:fs";
+import { type FileHandle, mkdir, open, readdir, rename, rm } from "node:fs/promises";
 import { join } from "node:path";
 import { flush } from "../../process/files/flush.ts";
 import { type Client, ClientError } from "../../src/client/index.ts";
 import type { FileRecord } from "../../src/state-machine/file-records.ts";
 import { warn } from "../terminal/output.ts";
-import { firstGap, partName, transferEach } from "./file-copy.ts";
+import { flawOf, isServed, partName, type Transfer, transferEach } from "./file-copy.ts";
 import type { RequireRoom } from "./host-room.ts";
 
 /** Why a backup lacks a file: the cluster has deleted it since the export, or the store has lost or changed its bytes. */
 export type Absence = "deleted" | "lost" | "damaged";
+
+const PROBES_MAX = 5;
+const LARGE_BYTES = 2 ** 24;
+const RETRY_MS = 2_000;
 
 /** Splits the bytes into the file's parts. Returns their SHA-256. */
 async function writeParts(
@@ -47,31 +51,75 @@ async function writeParts(
   return hash.digest("hex");
 }
 
-async function isIntact(folder: string, file: FileRecord, count: (bytes: number) => void): Promise<boolean> {
-  if ((await firstGap(folder, file)) !== undefined) return false;
-  const hash = createHash("sha256");
-  try {
-    for (const part of file.parts.keys())
-      for await (const chunk of createReadStream(join(folder, file.file_id, partName(file, part)))) {
-        hash.update(chunk);
-        count(chunk.length);
-      }
-  } catch (error) {
-    // A disk reports a bad block in this way.
-    if ((error as NodeJS.ErrnoException).code !== "EIO") throw error;
+/** The new parts go beside the old ones. After a server was set back, the last backup may need other parts of the same file. */
+async function moveIn(partial: string, whole: string): Promise<void> {
+  if (lstatSync(whole, { throwIfNoEntry: false })?.isDirectory() !== true) {
+    await rm(whole, { force: true });
+    await flush(partial);
+    return rename(partial, whole);
   }
-  if (hash.digest("hex") === file.sha256) return true;
-  warn(`the copy of file ${file.file_id} is damaged, so it is downloaded again: check the backup's disk`);
-  return false;
+  for (const part of await readdir(partial)) {
+    await rm(join(whole, part), { recursive: true, force: true });
+    await rename(join(partial, part), join(whole, part));
+  }
+  await flush(whole);
 }
 
-interface Target {
+/** Tells a file that cannot be read from a store or a cluster that is down. */
+async function servesOthers(
+  client: Client,
+  files: readonly FileRecord[],
+  failed: FileRecord,
+): Promise<boolean> {
+  const others = files.filter((file) => file !== failed && file.bytes > 0);
+  // The files are in the order of their age, and damage often hits neighbours.
+  const step = Math.ceil(others.length / PROBES_MAX);
+  const done = new AbortController();
+  const probes = others
+    .filter((_, at) => at % step === 0)
+    .map(({ file_id }) => isServed(client, file_id, 0, { signal: done.signal }));
+  return Promise.any<unknown>(probes.length > 0 ? probes : [client.files.list({ limit: 1 })])
+    .then(
+      () => true,
+      () => false,
+    )
+    .finally(() => done.abort());
+}
+
+export interface Target {
   readonly folder: string;
   /** It is on the same file system. */
   readonly scratch: string;
   readonly requireRoom: RequireRoom;
   /** Collects the ids of the files whose hash this run has seen, so that a second export does not have them read again. */
   readonly intact: Set<string>;
+  /** Is called when a damaged copy has been replaced. */
+  readonly onRepair: (file: FileRecord) => Promise<void>;
+}
+
+async function download(
+  client: Client,
+  file: FileRecord,
+  { folder, scratch, requireRoom }: Target,
+  { count, ...options }: Transfer & { readonly retry_for_ms?: number },
+): Promise<Absence | undefined> {
+  const partial = join(scratch, file.file_id);
+  const admit = (bytes: number): void => {
+    requireRoom(bytes);
+    count(bytes);
+  };
+  await mkdir(partial, { mode: 0o700 });
+  try {
+    if ((await writeParts(partial, file, client.files.read(file.file_id, options), admit)) !== file.sha256)
+      return "damaged";
+    await moveIn(partial, join(folder, file.file_id));
+    return undefined;
+  } catch (error) {
+    if (!(error instanceof ClientError && ["file-not-found", "file-lost"].includes(error.code))) throw error;
+    return error.code === "file-lost" ? "lost" : "deleted";
+  } finally {
+    await rm(partial, { recursive: true, force: true });
+  }
 }
 
 /**
@@ -81,40 +129,35 @@ interface Target {
 export async function downloadFiles(
   client: Client,
   files: readonly FileRecord[],
-  { folder, scratch, requireRoom, intact }: Target,
+  target: Target,
 ): Promise<ReadonlyMap<string, Absence>> {
-  const isNeeded = ({ state, file_id }: FileRecord) => state === "complete" && !intact.has(file_id);
+  const { folder, requireRoom, intact, onRepair } = target;
+  const isNeeded = ({ file_id }: FileRecord) => !intact.has(file_id);
+  const damaged = new Set<FileRecord>();
   await transferEach("Checking files", files.filter(isNeeded), async (file, { count }) => {
-    if (await isIntact(folder, file, count)) intact.add(file.file_id);
+    const flaw = await flawOf(folder, file, (bytes) => count(bytes.length));
+    if (flaw === undefined) intact.add(file.file_id);
+    if (flaw === undefined || flaw === "missing") return;
+    damaged.add(file);
+    warn(`the copy of file ${file.file_id} is ${flaw}, so it is downloaded again: check the backup's disk`);
   });
   const lacking = files.filter(isNeeded);
   // Files that do not all fit would only take the room of uploads.
   requireRoom(lacking.reduce((sum, { bytes }) => sum + bytes, 0));
   const absent = new Map<string, Absence>();
-  await transferEach("Downloading files", lacking, async (file, { count, ...options }) => {
-    const { file_id } = file;
-    const [partial, whole] = [join(scratch, file_id), join(folder, file_id)];
-    const admit = (bytes: number): void => {
-      requireRoom(bytes);
-      count(bytes);
-    };
-    await mkdir(partial, { mode: 0o700 });
-    try {
-      if ((await writeParts(partial, file, client.files.read(file_id, options), admit)) !== file.sha256) {
-        absent.set(file_id, "damaged");
-        return;
-      }
-      await flush(partial);
-      await rm(whole, { recursive: true, force: true });
-      await rename(partial, whole);
-      intact.add(file_id);
-    } catch (error) {
-      if (!(error instanceof ClientError && ["file-not-found", "file-lost"].includes(error.code)))
+  await transferEach("Downloading files", lacking, async (file, transfer) => {
+    async function requireOthersServed(error: unknown): Promise<void> {
+      if (!(error instanceof ClientError && error.retryable && (await servesOthers(client, files, file))))
         throw error;
-      absent.set(file_id, error.code === "file-lost" ? "lost" : "deleted");
-    } finally {
-      await rm(partial, { recursive: true, force: true });
     }
+    // The probes wait for the end of an outage. A large file waits itself, because it would have to begin again.
+    const options = { ...transfer, ...(file.bytes <= LARGE_BYTES && { retry_for_ms: RETRY_MS }) };
+    const absence = await download(client, file, target, options)
+      .catch((error) => requireOthersServed(error).then(() => download(client, file, target, options)))
+      .catch((error) => requireOthersServed(error).then(() => "damaged" as const));
+    if (absence !== undefined) return void absent.set(file.file_id, absence);
+    intact.add(file.file_id);
+    if (damaged.has(file)) await onRepair(file);
   });
   await flush(folder);
   return absent;

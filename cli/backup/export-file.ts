@@ -1,6 +1,8 @@
 /** Reads the file of an export. */
 
+import { createHash } from "node:crypto";
 import { createReadStream, statSync } from "node:fs";
+import type { FileHandle } from "node:fs/promises";
 import { Problem } from "../../process/problem.ts";
 import { exportedFile } from "../../src/api/exports.ts";
 import { encodingOf } from "../../src/api/json-file.ts";
@@ -15,38 +17,38 @@ export const EXPORT = "backup.jsonl";
 export const isPipe = (file: string): boolean =>
   file === "-" || statSync(file, { throwIfNoEntry: false })?.isFile() === false;
 
-/** Yields the lines that are not blank. The encoding is detected, because PowerShell's `>` writes UTF-16. */
-export async function* linesIn(file: string): AsyncGenerator<string> {
+/** Unlike a stream, this leaves the file open, also if its reader stops early. */
+async function* chunksOf(file: FileHandle): AsyncGenerator<Uint8Array> {
+  for (let position = 0; ; ) {
+    const { buffer, bytesRead } = await file.read(Buffer.allocUnsafe(2 ** 16), { position });
+    if (bytesRead === 0) return;
+    position += bytesRead;
+    yield buffer.subarray(0, bytesRead);
+  }
+}
+
+/**
+ * Yields the lines that are not blank. The encoding is detected, because PowerShell's `>` writes UTF-16.
+ * @param opened is read instead of the file that has the name now
+ */
+export async function* linesIn(file: string, opened?: FileHandle): AsyncGenerator<string> {
   let decoder: InstanceType<typeof TextDecoder> | undefined;
   let rest = "";
-  for await (const chunk of file === "-" ? process.stdin : createReadStream(file)) {
+  const chunks = opened ? chunksOf(opened) : file === "-" ? process.stdin : createReadStream(file);
+  for await (const chunk of chunks) {
     decoder ??= new TextDecoder(encodingOf(chunk), { fatal: true });
     try {
       rest += decoder.decode(chunk, { stream: true });
     } catch {
-      throw new Problem(`${file} is not text in UTF-8 or UTF-16. If it is compressed, unpack it first.`);
+      throw new DamagedExport(
+        `${file} is not text in UTF-8 or UTF-16. If it is compressed, unpack it first.`,
+      );
     }
     const lines = rest.split(/[\r\n]/);
     rest = lines.pop() ?? "";
     yield* lines.filter((line) => line.trim() !== "");
   }
   if (rest.trim() !== "") yield rest;
-}
-
-/** Reads the whole file before its import: a cluster that has half of a damaged export takes no other one. */
-export async function countLines(file: string): Promise<number> {
-  let count = 0;
-  let last: { readonly type?: unknown; readonly lines?: unknown } | null = null;
-  for await (const line of linesIn(file)) {
-    count++;
-    try {
-      last = JSON.parse(line);
-    } catch {
-      throw new Problem(`Nothing was imported, because line ${count} of ${file} is not JSON.`);
-    }
-  }
-  if (last?.type === "end" && last.lines === count) return count;
-  throw new Problem(`Nothing was imported, because ${file} is not a complete export.`);
 }
 
 export async function headOf(file: string): Promise<Head> {
@@ -57,15 +59,63 @@ export async function headOf(file: string): Promise<Head> {
   throw new Problem(`${file} is not an export: move it away.`);
 }
 
-/** Returns the files that are not deleted. Their ids and tags become paths, so they are validated. */
-export async function filesIn(file: string): Promise<readonly FileRecord[]> {
+/** What one pass over an export has found. */
+export interface Contents {
+  readonly head: Head;
+  readonly lines: number;
+  readonly bytes: number;
+  /** The hash of the lines in UTF-8, each with a line feed. So it is the hash of the file that `export` has written. */
+  readonly sha256: string;
+  /** The files whose upload is complete. */
+  readonly files: readonly FileRecord[];
+}
+
+/** The export is cut, changed, or no export at all. */
+export class DamagedExport extends Problem {}
+
+function parseLine(text: string, number: number, name: string): ExportLine {
+  try {
+    const line = JSON.parse(text);
+    if (typeof line.type === "string" && (["export", "end"].includes(line.type) || line.record)) return line;
+  } catch {
+    throw new DamagedExport(`Line ${number} of ${name} is not JSON.`);
+  }
+  throw new DamagedExport(`Line ${number} of ${name} is not a line of an export.`);
+}
+
+/** @throws {DamagedExport} */
+export async function scanExport(
+  texts: AsyncIterable<string>,
+  name: string,
+  visit?: (line: ExportLine) => void,
+): Promise<Contents> {
+  // The ids and tags of files become paths, so they are validated.
   const schema = exportedFile.loose();
+  const hash = createHash("sha256");
   const files: FileRecord[] = [];
-  for await (const text of linesIn(file)) {
-    const line: ExportLine = JSON.parse(text);
-    if (line.type !== "file" || line.record.state === "deleted") continue;
-    if (!schema.safeParse(line.record).success) throw new Problem(`${file} has an invalid record of a file.`);
+  let [lines, bytes] = [0, 0];
+  let [head, line]: (ExportLine | undefined)[] = [];
+  for await (const text of texts) {
+    line = parseLine(text, ++lines, name);
+    head ??= line;
+    hash.update(`${text}\n`);
+    bytes += Buffer.byteLength(text) + 1;
+    try {
+      visit?.(line);
+    } catch {
+      throw new DamagedExport(`Line ${lines} of ${name} is not a line of an export.`);
+    }
+    if (line.type !== "file" || line.record.state !== "complete") continue;
+    if (!schema.safeParse(line.record).success)
+      throw new DamagedExport(`${name} has an invalid record of a file.`);
     files.push(line.record);
   }
-  return files;
+  if (
+    head?.type !== "export" ||
+    typeof head.export_id !== "string" ||
+    line?.type !== "end" ||
+    line.lines !== lines
+  )
+    throw new DamagedExport(`${name} is not a complete export.`);
+  return { head, lines, bytes, sha256: hash.digest("hex"), files };
 }

@@ -11,7 +11,18 @@ import { isPipe } from "./export-file.ts";
 import type { RequireRoom } from "./host-room.ts";
 
 /** An export that fails leaves the earlier one as it was. Only the user can read the file: it has secret inputs. */
-async function save(file: string, text: AsyncIterable<string>): Promise<void> {
+export async function saveLines(
+  file: string,
+  lines: AsyncIterable<string>,
+  requireRoom?: RequireRoom,
+): Promise<void> {
+  async function* ended(): AsyncGenerator<string> {
+    for await (const line of lines) {
+      requireRoom?.(line.length);
+      yield `${line}\n`;
+    }
+  }
+  const text = ended();
   if (file === "-") {
     protectOutput();
     return pipeline(text, process.stdout, { end: false });
@@ -28,39 +39,59 @@ async function save(file: string, text: AsyncIterable<string>): Promise<void> {
 
 type ExportFlags = TargetFlags & { readonly stale: boolean };
 
-export async function saveExport(
-  file: string,
+/** What the cluster says of itself beside its export. */
+export interface Origin {
+  readonly founding_id: string | undefined;
+  /** The export from which it was restored. */
+  readonly imported: string | undefined;
+  /** The backups that were reported to it, newest first. */
+  readonly reported: readonly { readonly folder_id: string; readonly time: number }[];
+}
+
+function originIn(headers: Headers): Origin {
+  const reports = (headers.get("x-reported-backups") ?? "").matchAll(/([\w-]+)@(\d+)/g);
+  return {
+    founding_id: headers.get("x-founding-id") ?? undefined,
+    imported: headers.get("x-imported-export") ?? undefined,
+    reported: Array.from(reports, ([, folder_id = "", time]) => ({ folder_id, time: Number(time) })),
+  };
+}
+
+/** Passes the lines of a new export to `take`. */
+export async function fetchExport<Taken>(
   flags: ExportFlags,
-  requireRoom?: RequireRoom,
-): Promise<{ readonly lines: number; readonly bytes: number; readonly founding_id: string | undefined }> {
-  let founding_id: string | undefined;
+  take: (lines: AsyncIterable<string>) => Promise<Taken>,
+): Promise<{
+  readonly taken: Taken;
+  readonly origin: Origin;
+  readonly lines: number;
+  readonly bytes: number;
+}> {
+  let origin = originIn(new Headers());
   const onAnswer = ({ pathname }: URL, { ok, headers }: Response): void => {
-    if (ok && pathname.endsWith("/api/v1/cluster/export"))
-      founding_id = headers.get("x-founding-id") ?? undefined;
+    if (ok && pathname.endsWith("/api/v1/cluster/export")) origin = originIn(headers);
   };
   const { cluster } = clientFor({ ...flags, onAnswer });
-  let lines = 0;
-  let bytes = 0;
-  async function* text(report: (state: string) => void): AsyncGenerator<string> {
+  let [lines, bytes] = [0, 0];
+  async function* counted(report: (state: string) => void): AsyncGenerator<string> {
     for await (const line of cluster.export(flags.stale ? { consistency: "stale" } : {})) {
-      requireRoom?.(line.length);
       lines++;
       bytes += Buffer.byteLength(line) + 1;
       report(megabytes(bytes));
-      yield `${line}\n`;
+      yield line;
     }
   }
-  await orProblem(
-    "The export failed",
-    withProgress("Exporting", (report) => save(file, text(report))),
-  );
-  return { lines, bytes, founding_id };
+  const taken = await withProgress("Exporting", (report) => take(counted(report)));
+  return { taken, origin, lines, bytes };
 }
 
 export async function exportTo(file: string, flags: ExportFlags): Promise<void> {
   if (file === "-" && process.stdout.isTTY)
     throw new UsageProblem("An export has secrets: name a file for it.");
-  const { lines, bytes } = await saveExport(file, flags);
+  const { lines, bytes } = await orProblem(
+    "The export failed",
+    fetchExport(flags, (lines) => saveLines(file, lines)),
+  );
   if (isPipe(file)) return;
   if (flags.json) printJson({ file, lines, bytes });
   else print(`${file} has ${lines} lines, ${megabytes(bytes)}.`);

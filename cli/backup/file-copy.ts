@@ -1,24 +1,29 @@
 /** The copy of the file store in a backup. It has the layout of the bucket, so a restore copies it back as it is. */
 
 import { spawn } from "node:child_process";
+import { createHash } from "node:crypto";
 import { once } from "node:events";
-import { copyFile, link, mkdir, readdir, rm, stat } from "node:fs/promises";
+import { constants, linkSync, mkdirSync, readdirSync, readFileSync, rmSync, statSync } from "node:fs";
+import { copyFile, readdir, readFile } from "node:fs/promises";
 import { join } from "node:path";
-import { setTimeout as sleep } from "node:timers/promises";
-import { flush } from "../../process/files/flush.ts";
+import { setImmediate, setTimeout as sleep } from "node:timers/promises";
+import { flush, flushSync } from "../../process/files/flush.ts";
 import { Problem } from "../../process/problem.ts";
 import { type Client, ClientError } from "../../src/client/index.ts";
 import { type FileRecord, partLength } from "../../src/state-machine/file-records.ts";
+import { warn } from "../terminal/output.ts";
 import { megabytes, reportingTo, withProgress } from "../terminal/progress.ts";
 import type { RequireRoom } from "./host-room.ts";
 
 const ROOM_CHECK_MS = 200;
 const FILES_AT_ONCE = 4;
+const YIELD_MS = 50;
+export const SMALL_BYTES = 2 ** 18;
 const FILE_ID = /^[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}$/;
 
 /**
  * rclone prints its own errors. Its exit code decides nothing, because it also fails for an object that the cluster deletes during
- * the copy: {@link goneFiles} judges the result.
+ * the copy: {@link requireCopied} judges the result.
  */
 export async function copyFiles(from: string, folder: string, requireRoom: RequireRoom): Promise<void> {
   // Objects never change, and the backup checks their hashes afterwards.
@@ -39,17 +44,61 @@ export function partName({ parts }: FileRecord, part: number): string {
   return `${part}.${parts[part]}`;
 }
 
-/** Returns the offset of the first part that the copy lacks. A copy that cannot be read is an error, because it may be whole. */
-export async function firstGap(folder: string, file: FileRecord): Promise<number | undefined> {
-  for (const part of file.parts.keys()) {
-    const copied = await stat(join(folder, file.file_id, partName(file, part))).catch(
-      (error: NodeJS.ErrnoException) => {
-        if (error.code !== "ENOENT") throw error;
-      },
-    );
-    if (copied?.size !== partLength(file, part)) return part * file.part_bytes;
+export function partPath(folder: string, file: FileRecord, part: number): string {
+  return join(folder, file.file_id, partName(file, part));
+}
+
+let yielded_at = 0;
+
+/** Small files are handled with synchronous calls, which cost a fraction of the others. This lets timers and sockets run between them. */
+export async function yieldSometimes(): Promise<void> {
+  if (performance.now() - yielded_at < YIELD_MS) return;
+  await setImmediate();
+  yielded_at = performance.now();
+}
+
+/** Returns undefined if there is no such part. */
+export function sizeOf(path: string): number | undefined {
+  try {
+    const stats = statSync(path);
+    return stats.isFile() ? stats.size : undefined;
+  } catch (error) {
+    if (["ENOENT", "ENOTDIR"].includes((error as NodeJS.ErrnoException).code ?? "")) return undefined;
+    throw error;
   }
-  return undefined;
+}
+
+export type Flaw = "missing" | "cut" | "damaged";
+
+/**
+ * Compares a copy with its record. A copy that may not be read is an error, because it may be whole.
+ * @param onPart gets the bytes of each part
+ */
+export async function flawOf(
+  folder: string,
+  file: FileRecord,
+  onPart?: (bytes: Buffer) => void,
+): Promise<Flaw | undefined> {
+  await yieldSometimes();
+  const paths = file.parts.map((_, part) => partPath(folder, file, part));
+  const whole = createHash("sha256");
+  try {
+    const sizes = paths.map(sizeOf);
+    if (sizes.some((size, part) => size !== partLength(file, part)))
+      return sizes.every((size) => size === undefined) ? "missing" : "cut";
+    for (const path of paths) {
+      const bytes = file.bytes <= SMALL_BYTES ? readFileSync(path) : await readFile(path);
+      whole.update(bytes);
+      onPart?.(bytes);
+    }
+  } catch (error) {
+    const { code } = error as NodeJS.ErrnoException;
+    if (code === "ENOENT") return "missing";
+    // A disk reports a bad block in this way.
+    if (code === "EIO") return "damaged";
+    throw error;
+  }
+  return whole.digest("hex") === file.sha256 ? undefined : "damaged";
 }
 
 export interface Transfer {
@@ -60,10 +109,10 @@ export interface Transfer {
 }
 
 /** Transfers a few files at once, with one progress line. Rejects with the first failure, after all transfers have ended. */
-export async function transferEach(
+export async function transferEach<Item extends { readonly bytes: number }>(
   what: string,
-  files: readonly FileRecord[],
-  work: (file: FileRecord, transfer: Transfer) => Promise<void>,
+  files: readonly Item[],
+  work: (file: Item, transfer: Transfer) => Promise<void>,
 ): Promise<void> {
   const total = megabytes(files.reduce((sum, { bytes }) => sum + bytes, 0));
   const failed = new AbortController();
@@ -88,10 +137,18 @@ export async function transferEach(
   failed.signal.throwIfAborted();
 }
 
-async function isServed({ files }: Client, file_id: string, offset: number): Promise<boolean> {
+type RequestOptions = { readonly signal?: AbortSignal };
+
+/** Whether the cluster still has the byte at `offset`. */
+export async function isServed(
+  { files }: Client,
+  file_id: string,
+  offset: number,
+  options: RequestOptions = {},
+): Promise<boolean> {
   try {
     await withProgress(`file ${file_id}`, async (report) => {
-      for await (const _ of files.read(file_id, { offset, ...reportingTo(report) })) break;
+      for await (const _ of files.read(file_id, { offset, ...options, ...reportingTo(report) })) break;
     });
     return true;
   } catch (error) {
@@ -100,52 +157,78 @@ async function isServed({ files }: Client, file_id: string, offset: number): Pro
   }
 }
 
+/** The disk may be full, because rclone's exit code does not say why it has failed. */
+export class NotCopied extends Problem {}
+
 /**
- * Returns the ids of the files that neither the copy nor the cluster has. A busy cluster deletes some between export and copy.
- * The other files are on the disk afterwards, which rclone does not ensure.
- * @throws {Problem} if the copy lacks a file that the cluster still serves
+ * Syncs what rclone has copied, which rclone does not do. A busy cluster deletes some files between export and copy.
+ * @throws {NotCopied} if the copy lacks a file that the cluster still serves
  */
-export async function goneFiles(
+export async function requireCopied(
   client: Client,
   folder: string,
   files: readonly FileRecord[],
-): Promise<readonly string[]> {
+): Promise<void> {
   const advice = `Any errors of rclone are above. --files-from must name the folder files in the cluster's bucket, and ${folder} must have room.`;
-  const gone: string[] = [];
-  for (const file of files.filter(({ state }) => state === "complete")) {
-    const gap = await firstGap(folder, file);
-    if (gap === undefined) {
-      for (const part of file.parts.keys()) await flush(join(folder, file.file_id, partName(file, part)));
-      continue;
-    }
-    if (await isServed(client, file.file_id, gap))
-      throw new Problem(
+  for (const file of files) {
+    const paths = file.parts.map((_, part) => partPath(folder, file, part));
+    const gap = paths.findIndex((path) => sizeOf(path) === undefined);
+    if (gap < 0) for (const path of paths) await flush(path);
+    // The download judges a file that cannot be read.
+    else if (await isServed(client, file.file_id, gap * file.part_bytes).catch(() => false))
+      throw new NotCopied(
         `The new backup is not saved, because file ${file.file_id} was not copied. ${advice}`,
       );
-    gone.push(file.file_id);
   }
-  return gone;
+}
+
+/** Other entries of the folder are not ours. */
+export async function fileIdsIn(folder: string): Promise<readonly string[]> {
+  return (await readdir(folder)).filter((name) => FILE_ID.test(name));
 }
 
 /** Otherwise the backup would keep every secret input that the cluster has erased. */
-export async function removeOtherFiles(folder: string, files: readonly FileRecord[]): Promise<void> {
-  const needed = new Set(files.map(({ file_id }) => file_id));
-  for (const name of await readdir(folder))
-    if (FILE_ID.test(name) && !needed.has(name)) await rm(join(folder, name), { recursive: true });
+export async function removeOtherFiles(folder: string, file_ids: readonly string[]): Promise<void> {
+  const needed = new Set(file_ids);
+  for (const name of await fileIdsIn(folder)) if (!needed.has(name)) await removeTree(join(folder, name));
+}
+
+/** Follows no link. */
+export async function removeTree(path: string): Promise<void> {
+  await yieldSometimes();
+  rmSync(path, { recursive: true, force: true });
 }
 
 /** Objects never change, so both folders share them where the file system has hard links. */
-export async function duplicateFiles(from: string, to: string, files: readonly FileRecord[]): Promise<void> {
-  const present = new Set(await readdir(from));
-  for (const { file_id } of files.filter((file) => present.has(file.file_id))) {
-    await mkdir(join(to, file_id));
-    for (const part of await readdir(join(from, file_id)))
-      await duplicate(join(from, file_id, part), join(to, file_id, part));
-    await flush(join(to, file_id));
+export async function duplicateFiles(from: string, to: string, file_ids: readonly string[]): Promise<void> {
+  const wanted = new Set(file_ids);
+  const present = readdirSync(from, { withFileTypes: true }).filter(
+    (entry) => entry.isDirectory() && wanted.has(entry.name),
+  );
+  for (const { name } of present) {
+    await yieldSometimes();
+    mkdirSync(join(to, name), { mode: 0o700 });
+    for (const part of readdirSync(join(from, name), { withFileTypes: true }))
+      if (part.isFile()) await duplicate(join(from, name, part.name), join(to, name, part.name));
   }
+  // After the first sync, the others find little to write.
   await flush(to);
+  for (const { name } of present) {
+    await yieldSometimes();
+    flushSync(join(to, name));
+  }
 }
 
 export async function duplicate(from: string, to: string): Promise<void> {
-  await link(from, to).catch(() => copyFile(from, to).then(() => flush(to)));
+  try {
+    linkSync(from, to);
+  } catch {
+    try {
+      await copyFile(from, to, constants.COPYFILE_EXCL | constants.COPYFILE_FICLONE);
+    } catch (error) {
+      if ((error as NodeJS.ErrnoException).code !== "EIO") throw error;
+      return warn(`${from} cannot be read, so its generation lacks it: check the backup's disk`);
+    }
+    await flush(to);
+  }
 }

@@ -1,161 +1,285 @@
-/** `backup`: an export and the files that it names, in a folder whose content is replaced only by a complete backup. */
+/** `backup`: an export and the files that it names, in a folder whose newest backup is replaced only by a complete one. */
 
+import { randomUUID } from "node:crypto";
 import { existsSync } from "node:fs";
-import { mkdir, readFile, rename, rm, writeFile } from "node:fs/promises";
+import { mkdir, rename, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { flush } from "../../process/files/flush.ts";
 import { ignoreInGit } from "../../process/files/git-ignore.ts";
 import { Problem } from "../../process/problem.ts";
-import type { FileRecord } from "../../src/state-machine/file-records.ts";
+import { NO_CONTENT } from "../../src/client/answers.ts";
+import { createChannel } from "../../src/client/channel.ts";
+import { ClientError } from "../../src/client/index.ts";
 import type { TargetFlags } from "../connection/flags.ts";
-import { clientFor } from "../connection/target.ts";
+import { clientFor, clientOptions, explained } from "../connection/target.ts";
 import { withFolderLock } from "../system/folder-lock.ts";
 import { refuseRootIn } from "../system/ownership.ts";
 import { print, printJson, warn } from "../terminal/output.ts";
-import { fileSize } from "../terminal/progress.ts";
-import { type Absence, downloadFiles } from "./download.ts";
-import { saveExport } from "./export.ts";
-import { EXPORT, filesIn, type Head, headOf } from "./export-file.ts";
-import { copyFiles, duplicate, duplicateFiles, goneFiles, removeOtherFiles } from "./file-copy.ts";
+import { fileSize, withProgress } from "../terminal/progress.ts";
+import { type Absence, downloadFiles, type Target } from "./download.ts";
+import { fetchExport, type Origin, saveLines } from "./export.ts";
+import { EXPORT, linesIn } from "./export-file.ts";
+import { copyFiles, removeOtherFiles, removeTree, requireCopied } from "./file-copy.ts";
+import {
+  type FolderSettings,
+  KEEP_DAYS,
+  readFolderSettings,
+  SETTINGS,
+  writeFolderSettings,
+} from "./folder-settings.ts";
+import {
+  earlierIn,
+  expired,
+  GENERATIONS,
+  generationPath,
+  generationsIn,
+  heldPath,
+  keepLast,
+  removeGeneration,
+  SCRATCH,
+  SERVER_FILE,
+  shareRepair,
+} from "./generations.ts";
 import { roomIn } from "./host-room.ts";
+import { FOUNDING, findLastBackup, type LastBackup } from "./last-backup.ts";
+import { isDiskFull, makeRoom, mayLackRoom } from "./make-room.ts";
+import { MANIFEST, type Manifest } from "./manifest.ts";
+import { type Next, reasonToHold, scanNext } from "./succession.ts";
 
-export type BackupFlags = TargetFlags & { readonly filesFrom?: string };
+export type BackupFlags = TargetFlags & { readonly filesFrom?: string; readonly keep?: number };
 
-const FOUNDING = "founding.json";
-const SECRET_ENTRIES = [
-  `/${EXPORT}`,
-  "/restored.jsonl",
-  "/server.json",
-  "/files/",
-  "/earlier-*/",
-  "/.incomplete/",
-];
+const IGNORED = [
+  EXPORT,
+  MANIFEST,
+  SETTINGS,
+  SERVER_FILE,
+  "files/",
+  `${GENERATIONS}/`,
+  "earlier-*/",
+  `${SCRATCH}*/`,
+].map((name) => `/${name}`);
 const EXPORTS_MAX = 3;
+const REPORT_RETRY_MS = 10_000;
 
-/** The file also names its export, so it says nothing about one that a crash, a user or an earlier release has put beside it. */
-async function foundingIn(folder: string, export_id: string): Promise<string | undefined> {
-  const noted = await readFile(join(folder, FOUNDING), "utf8")
-    .then(JSON.parse)
-    .catch(() => undefined);
-  return noted?.export_id === export_id ? noted.founding_id : undefined;
+interface Run {
+  readonly folder: string;
+  readonly flags: BackupFlags;
+  readonly settings: FolderSettings;
+  readonly last: LastBackup | undefined;
+  readonly target: Target;
 }
 
-/**
- * After a disaster, the address leads to a new and empty cluster, whose backup must not replace the one that is needed.
- * Returns the name of a folder for the last backup if it is unknown whether that is so.
- */
-async function requireSuccessor(
-  folder: string,
-  now: Head,
-  founding_id: string | undefined,
-): Promise<string | undefined> {
-  const last = join(folder, EXPORT);
-  if (!existsSync(last)) return undefined;
-  const before = await headOf(last);
-  const known = await foundingIn(folder, before.export_id);
-  const is_kept = known === undefined && founding_id !== undefined;
-  const is_successor = known === founding_id && before.applied_index <= now.applied_index;
-  if (before.cluster_id !== now.cluster_id || !(is_kept || is_successor))
-    throw new Problem(
-      `The last backup stays, because it is of another cluster, or of this one before it lost its data. When you have checked this cluster, rename ${last}, and delete it only after the next backup has succeeded.`,
-    );
-  // With a cluster of an earlier release, every backup would be kept, until the disk is full.
-  if (founding_id === undefined)
-    warn("upgrade the cluster: until then, one that is founded anew can replace this backup");
-  if (!is_kept) return undefined;
-  return `earlier-${new Date(before.applied_time).toISOString().slice(0, 10)}-${before.export_id.slice(0, 8).replaceAll(/\W/g, "-")}`;
-}
-
-/** Leaves the last backup in place too, so the folder has one at every moment. */
-async function keepLast(folder: string, scratch: string, name: string): Promise<void> {
-  const [last, partial, kept] = [join(folder, EXPORT), join(scratch, name), join(folder, name)];
-  if (!existsSync(kept)) {
-    await mkdir(join(partial, "files"), { recursive: true, mode: 0o700 });
-    await duplicateFiles(join(folder, "files"), join(partial, "files"), await filesIn(last));
-    await duplicate(last, join(partial, EXPORT));
-    await flush(partial);
-    await rename(partial, kept);
-    await flush(folder);
-  }
-  warn(
-    `the last backup is kept in ${kept}, because it does not say which founding of the cluster it is of. Delete it when you have checked that the cluster has its data`,
-  );
-}
-
-/** Failed backups leave their files behind. Once those have filled the disk, no later backup would succeed. */
-async function removeLeftovers(folder: string, next: readonly FileRecord[]): Promise<void> {
-  // An export that was renamed, or cannot be read, may need any of the files.
-  const last = await filesIn(join(folder, EXPORT)).catch(() => undefined);
-  if (last !== undefined) await removeOtherFiles(join(folder, "files"), [...last, ...next]);
-}
-
-interface Collected extends Awaited<ReturnType<typeof saveExport>> {
-  readonly head: Head;
-  readonly earlier: string | undefined;
-  readonly files: readonly FileRecord[];
+interface Collected {
+  readonly next: Next;
+  readonly origin: Origin;
+  readonly is_held: boolean;
   readonly absent: ReadonlyMap<string, Absence>;
 }
 
-/** Saves an export in `scratch`, and adds its files to those of the last backup. */
-async function collect(folder: string, scratch: string, flags: BackupFlags): Promise<Collected> {
+const idsOf = ({ files }: Next): readonly string[] => files.map(({ file_id }) => file_id);
+
+async function clearScratch(folder: string): Promise<void> {
+  for (const name of [SCRATCH, `${SCRATCH}-expired`]) await removeTree(join(folder, name));
+}
+
+/** The files of a failed backup stay for the next one, but only as long as the cluster has them. */
+function removeLeftovers({ last, target }: Run, next?: Next): Promise<void> {
+  return removeOtherFiles(target.folder, [...(last?.file_ids ?? []), ...(next ? idsOf(next) : [])]);
+}
+
+/** This happens at once, because the signs of a loss can fade before a backup succeeds. Returns whether the last backup is held. */
+async function holdIfLost({ folder, last, settings }: Run, next: Next, origin: Origin): Promise<boolean> {
+  const reason = last && reasonToHold(folder, last, settings, next, origin);
+  if (last === undefined || reason === undefined) return false;
+  const path = heldPath(folder, last);
+  await keepLast(folder, last, path);
+  const lacks = last.path === undefined ? ` Put its export there as ${EXPORT}.` : "";
+  warn(
+    `the last backup is kept in ${path}, because ${reason}.${lacks} Delete it when you have checked that the cluster has its data`,
+  );
+  return true;
+}
+
+/** Saves an export in the scratch folder, and adds its files to those of the last backup. */
+async function collect(run: Run): Promise<Collected> {
+  const { flags, last, target } = run;
   const client = clientFor(flags);
-  const [next, copy] = [join(scratch, EXPORT), join(folder, "files")];
-  const requireRoom = roomIn(folder);
-  const target = { folder: copy, scratch, requireRoom, intact: new Set<string>() };
+  const file = join(target.scratch, EXPORT);
+  const copy = async () => flags.filesFrom && copyFiles(flags.filesFrom, target.folder, target.requireRoom);
+  let is_held = false;
   // The first copy gets the files that are deleted during the export, and the second one those that were added.
-  if (flags.filesFrom) await copyFiles(flags.filesFrom, copy, requireRoom);
+  await copy();
   for (let round = 1; ; round++) {
-    const saved = await saveExport(next, { ...flags, stale: false }, requireRoom);
-    if (flags.filesFrom) await copyFiles(flags.filesFrom, copy, requireRoom);
-    const head = await headOf(next);
-    const earlier = await requireSuccessor(folder, head, saved.founding_id);
-    const files = await filesIn(next);
-    await removeLeftovers(folder, files);
-    const gone = new Set(flags.filesFrom ? await goneFiles(client, copy, files) : []);
-    const wanted = files.filter(({ file_id }) => !gone.has(file_id));
-    const absent = new Map(await downloadFiles(client, wanted, target));
-    for (const file_id of gone) absent.set(file_id, "lost");
+    const { origin } = await fetchExport({ ...flags, stale: false }, (lines) =>
+      saveLines(file, lines, target.requireRoom),
+    );
+    const next = await scanNext(linesIn(file), last);
+    is_held ||= await holdIfLost(run, next, origin);
+    await copy();
+    await removeLeftovers(run, next);
+    if (flags.filesFrom) await requireCopied(client, target.folder, next.files);
+    const absent = await downloadFiles(client, next.files, target);
     // During a long download, tasks end and lose their inputs. A newer export has their results, and needs few further files.
-    const isOutdated = [...absent.values()].includes("deleted");
-    if (!isOutdated || round === EXPORTS_MAX) return { ...saved, head, earlier, files, absent };
-    await rm(next);
+    const isOutdated = !flags.filesFrom && [...absent.values()].includes("deleted");
+    if (!isOutdated || round === EXPORTS_MAX) return { next, origin, is_held, absent };
+    await removeTree(file);
   }
 }
 
-async function replaceBackup(folder: string, flags: BackupFlags): Promise<void> {
-  const [file, copy, scratch] = [join(folder, EXPORT), join(folder, "files"), join(folder, ".incomplete")];
-  const next = join(scratch, EXPORT);
+/** Does all that needs room. Afterwards, renames make the new backup the newest. */
+async function prepare(run: Run, keeps_last: boolean): Promise<Collected & { readonly manifest: Manifest }> {
+  const { folder, settings, last, target } = run;
+  await mkdir(target.scratch, { mode: 0o700 });
+  ignoreInGit(folder, IGNORED);
+  if (last === undefined) await writeFolderSettings(folder, { ...settings, is_new: true });
+  const collected = await collect(run);
+  const { next, origin, is_held, absent } = collected;
+  const { export_id } = next.head;
+  const lacking = [...absent.keys()].sort();
+  const manifest = {
+    v: 1,
+    export_id,
+    created_at: new Date().toISOString(),
+    sha256: next.sha256,
+    lacking,
+  } as const;
+  // A report that this cluster cannot know must not hold the next backup too.
+  const reported_ms = is_held || last?.founding_id !== origin.founding_id ? undefined : settings.reported_ms;
+  const notes = {
+    [MANIFEST]: manifest,
+    [FOUNDING]: { founding_id: origin.founding_id, export_id },
+    [SETTINGS]: { ...settings, reported_ms },
+  };
+  for (const [name, note] of Object.entries(notes))
+    await writeFile(join(target.scratch, name), `${JSON.stringify(note)}\n`, { mode: 0o600, flush: true });
+  if (keeps_last && last !== undefined && !is_held)
+    await withProgress("Keeping the last backup", () => keepLast(folder, last, generationPath(folder, last)));
+  return { ...collected, manifest };
+}
+
+async function prepareWithRoom(run: Run): ReturnType<typeof prepare> {
+  const { folder, flags, settings, last } = run;
+  const keeps_last = Boolean(settings.keep_days);
   try {
-    await rm(scratch, { recursive: true, force: true });
-    await mkdir(scratch);
-    const { lines, bytes, founding_id, head, earlier, files, absent } = await collect(folder, scratch, flags);
-    if (earlier !== undefined) await keepLast(folder, scratch, earlier);
-    const founding = JSON.stringify({ founding_id, export_id: head.export_id });
-    await writeFile(join(scratch, FOUNDING), `${founding}\n`, { flush: true });
-    await rename(next, file);
-    await rename(join(scratch, FOUNDING), join(folder, FOUNDING));
-    await flush(folder);
-    await removeOtherFiles(copy, files);
-    for (const [file_id, why] of absent)
-      warn(
-        `the backup lacks file ${file_id}, which ${why === "damaged" ? "is damaged in the cluster's store" : "the cluster no longer has"}`,
+    return await prepare(run, keeps_last);
+  } catch (error) {
+    if (!mayLackRoom(error)) throw error;
+    try {
+      await clearScratch(folder);
+      // This export is only measured.
+      const { taken: next, origin } = await fetchExport({ ...flags, stale: false }, (lines) =>
+        scanNext(lines, last),
       );
-    const gone = [...absent.keys()].sort();
-    const count = files.filter(({ state }) => state === "complete").length - gone.length;
-    if (flags.json) printJson({ file, lines, bytes, files: count, gone });
-    else
-      print(`${folder} has an export of ${fileSize(bytes)}, and ${count} ${count === 1 ? "file" : "files"}.`);
+      const is_held = last !== undefined && reasonToHold(folder, last, settings, next, origin) !== undefined;
+      await removeLeftovers(run, next);
+      const path = last && (is_held ? heldPath : generationPath)(folder, last);
+      const is_to_keep = path !== undefined && (is_held || keeps_last) && !existsSync(path);
+      const room = await makeRoom(folder, next, is_to_keep ? last : undefined, is_held);
+      if (room === "full") throw error;
+      run.target.intact.clear();
+      return await prepare(run, keeps_last && room === "fits");
+    } catch (again) {
+      // A full disk would also stop its other users.
+      if (mayLackRoom(again)) await removeLeftovers(run);
+      if (!isDiskFull(again)) throw again;
+      throw new Problem(
+        `The new backup is not saved, because the disk of ${folder} has no room for it. Free some space, or use another disk.`,
+      );
+    }
+  }
+}
+
+async function report({ folder, flags, settings }: Run, { next, absent }: Collected): Promise<void> {
+  const body = { folder_id: settings.folder_id, lacking_files: absent.size };
+  try {
+    const channel = createChannel(clientOptions(flags, REPORT_RETRY_MS));
+    await channel({
+      method: "POST",
+      path: "/api/v1/cluster/backups",
+      body,
+      expects: NO_CONTENT,
+    });
+    await writeFolderSettings(folder, { ...settings, reported_ms: next.head.applied_time });
+  } catch (error) {
+    // A cluster takes reports only once its upgrade is finalized, and says itself that it is not.
+    if (error instanceof ClientError && (error.code === "upgrade-pending" || error.status === 404)) return;
+    warn(
+      `the backup is complete, but its report to the cluster has failed: ${error instanceof ClientError ? explained(error) : (error as Error).message}`,
+    );
+  }
+}
+
+function printResult({ folder, flags, settings }: Run, { next, origin, absent }: Collected): void {
+  for (const [file_id, why] of absent)
+    warn(
+      `the backup lacks file ${file_id}, which ${why === "damaged" ? "is damaged in the cluster's store" : "the cluster no longer has"}`,
+    );
+  if (origin.founding_id === undefined)
+    warn("upgrade the cluster: until then, one that is founded anew can replace this backup");
+  if (settings.keep_days === undefined)
+    warn(
+      `${folder} is from an older release, so it keeps only its newest backup. Run the backup once with --keep ${KEEP_DAYS} to keep a week, which also keeps erased inputs that long, or with --keep 0`,
+    );
+  const { lines, bytes } = next;
+  const [files, earlier] = [next.files.length - absent.size, earlierIn(folder)];
+  if (flags.json)
+    printJson({ file: join(folder, EXPORT), lines, bytes, files, gone: [...absent.keys()].sort(), earlier });
+  else
+    print(`${folder} has an export of ${fileSize(bytes)}, and ${files} ${files === 1 ? "file" : "files"}.`);
+}
+
+async function begin(folder: string, flags: BackupFlags): Promise<Run> {
+  const saved = readFolderSettings(folder);
+  const last = await findLastBackup(folder, saved?.is_new === true);
+  // A folder that has lost its settings must not lose its generations too.
+  const days = new Set(generationsIn(folder).map((path) => path.replace(/T[^T]*$/, ""))).size;
+  const is_older = last !== undefined && days === 0 && !existsSync(join(folder, MANIFEST));
+  const usual: FolderSettings = saved ?? (is_older ? {} : { keep_days: Math.max(KEEP_DAYS, days + 1) });
+  const { folder_id = randomUUID(), reported_ms } = usual;
+  const settings = { keep_days: flags.keep ?? usual.keep_days, folder_id, reported_ms };
+  const target: Target = {
+    folder: join(folder, "files"),
+    scratch: join(folder, SCRATCH),
+    requireRoom: roomIn(folder),
+    intact: new Set(),
+    onRepair: (file) => shareRepair(folder, file),
+  };
+  return { folder, flags, last, target, settings };
+}
+
+async function replaceBackup(folder: string, flags: BackupFlags): Promise<void> {
+  await clearScratch(folder);
+  const run = await begin(folder, flags);
+  const { last, settings, target } = run;
+  try {
+    const prepared = await prepareWithRoom(run);
+    const { next, manifest } = prepared;
+    for (const name of [SETTINGS, EXPORT, MANIFEST, FOUNDING])
+      await rename(join(target.scratch, name), join(folder, name));
+    await flush(folder);
+    await removeOtherFiles(target.folder, idsOf(next));
+    const generations = generationsIn(folder);
+    const second = generations.find((path) => last !== undefined && path === generationPath(folder, last));
+    for (const path of expired(
+      generations,
+      settings.keep_days ?? 0,
+      manifest.created_at.slice(0, 10),
+      second,
+    ))
+      await removeGeneration(folder, path);
+    await report(run, prepared);
+    printResult(run, prepared);
   } finally {
-    await rm(scratch, { recursive: true, force: true });
+    await clearScratch(folder);
   }
 }
 
 export async function backUp(folder: string, flags: BackupFlags): Promise<void> {
-  const copy = join(folder, "files");
-  refuseRootIn(copy);
+  for (const name of ["files", GENERATIONS]) refuseRootIn(join(folder, name));
   await mkdir(folder, { recursive: true, mode: 0o700 });
-  ignoreInGit(folder, SECRET_ENTRIES);
-  await mkdir(copy, { recursive: true, mode: 0o700 });
+  // Git ignores all of a folder that is still empty.
+  if (!existsSync(join(folder, "files"))) ignoreInGit(folder, IGNORED);
+  await mkdir(join(folder, "files"), { recursive: true, mode: 0o700 });
   // Two runs would remove each other's files.
   const busy = `Another backup into ${folder} is running.`;
   await withFolderLock({ folder, name: "backup", busy }, () => replaceBackup(folder, flags));

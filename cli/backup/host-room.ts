@@ -8,7 +8,9 @@ import { PATHS } from "../system/paths.ts";
 /** A host's disk store keeps as much. */
 const RESERVE_BYTES = 2e9;
 
-/** @throws {Problem} unless that many more bytes may be written */
+export class HostNeedsRoom extends Problem {}
+
+/** @throws {HostNeedsRoom} unless that many more bytes may be written */
 export type RequireRoom = (bytes: number) => void;
 
 export function roomIn(folder: string): RequireRoom {
@@ -20,7 +22,7 @@ export function roomIn(folder: string): RequireRoom {
       room.require(bytes, false);
     } catch (error) {
       if (!(error instanceof StoreFull)) throw error;
-      throw new Problem(
+      throw new HostNeedsRoom(
         `The new backup is not saved, because it would take the room that the host needs in ${PATHS.host}. Free some space, or back up to another disk.`,
       );
     }

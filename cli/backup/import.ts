@@ -1,36 +1,34 @@
 /** `import`: restores an export, or the folder of a backup with its files. */
 
+import { createHash, hash } from "node:crypto";
 import { statSync } from "node:fs";
 import { join } from "node:path";
+import { Problem, UsageProblem } from "../../process/problem.ts";
 import { type Channel, createChannel } from "../../src/client/channel.ts";
 import { hasCode } from "../../src/client/errors.ts";
-import type { Client } from "../../src/client/index.ts";
+import { type Client, ClientError } from "../../src/client/index.ts";
 import type { ExportLine } from "../../src/state-machine/export-format.ts";
+import type { FileRecord } from "../../src/state-machine/file-records.ts";
+import { isValidAt } from "../../src/state-machine/token-records.ts";
 import type { TargetFlags } from "../connection/flags.ts";
 import { clientFor, clientOptions, orProblem } from "../connection/target.ts";
-import { asOwnerOf, isRootAmongOthers, refuseRootIn } from "../system/ownership.ts";
+import { asOwnerOf, isRootAmongOthers } from "../system/ownership.ts";
 import { print, printJson, warn } from "../terminal/output.ts";
 import { withProgress } from "../terminal/progress.ts";
-import { countLines, EXPORT, filesIn, headOf, isPipe, linesIn } from "./export-file.ts";
-import { partName } from "./file-copy.ts";
-import { cleanUp, restoreFiles } from "./restore.ts";
+import { EXPORT, isPipe, linesIn } from "./export-file.ts";
+import { flawOf } from "./file-copy.ts";
+import { heldIn } from "./generations.ts";
+import { checkFiles, type Findings, type OpenedExport, requireWhole, withExport } from "./opened-backup.ts";
+import { cleanUp, type PartHashes, restoreFiles } from "./restore.ts";
 import { unservedFiles } from "./unserved-files.ts";
 
-/** Returns whether the export has files. */
-async function importFiles(channel: Channel, folder: string): Promise<boolean> {
-  const { export_id } = await headOf(join(folder, EXPORT));
-  const files = (await filesIn(join(folder, EXPORT))).filter(({ state }) => state === "complete");
-  for (const file of files)
-    for (const part of file.parts.keys())
-      refuseRootIn(join(folder, "files", file.file_id, partName(file, part)));
-  try {
-    for (const file_id of await restoreFiles({ channel, export_id, folder: join(folder, "files") }, files))
-      warn(`the backup lacks file ${file_id}, so a task or circuit that needs it may fail`);
-  } catch (error) {
-    // The import of the lines tells whether this export is already imported, or why the cluster refuses it.
-    if (!hasCode(error, "group-not-empty")) throw error;
-  }
-  return files.length > 0;
+export type ImportFlags = TargetFlags & { readonly acceptLoss?: boolean; readonly filesOnly?: boolean };
+
+interface Import {
+  readonly client: Client;
+  readonly channel: Channel;
+  readonly path: string;
+  readonly flags: ImportFlags;
 }
 
 /** The parts of an unfinished upload are not restored, so its client must be asked for all of them. */
@@ -41,43 +39,158 @@ function withoutUnfinishedParts(text: string): string {
   return JSON.stringify({ ...line, record: { ...record, parts: record.parts.map(() => "") } });
 }
 
-/** Root reads its token first, and then a service's backup as that service. */
-export async function importFrom(path: string, flags: TargetFlags): Promise<void> {
-  const [client, channel] = [clientFor(flags), createChannel(clientOptions(flags))];
-  const run = () => importWith(client, channel, path, flags);
-  return path !== "-" && isRootAmongOthers() ? asOwnerOf(join(path, EXPORT), run) : run();
+async function hashFiles(
+  folder: string,
+  backup: OpenedExport,
+): Promise<Findings & { readonly hashes: PartHashes }> {
+  const hashes = new Map<FileRecord, readonly string[]>();
+  const findings = await checkFiles(folder, backup, async (copy, file, onPart) => {
+    const ofParts: string[] = [];
+    const flaw = await flawOf(copy, file, (bytes) => {
+      ofParts.push(hash("sha256", bytes));
+      onPart?.(bytes);
+    });
+    if (flaw === undefined) hashes.set(file, ofParts);
+    return flaw;
+  });
+  return { ...findings, hashes };
 }
 
-async function importWith(client: Client, channel: Channel, path: string, flags: TargetFlags): Promise<void> {
-  const checking = async (): Promise<{ file: string; total: string }> => {
-    const isFolder = path !== "-" && statSync(path, { throwIfNoEntry: false })?.isDirectory();
-    const file = isFolder ? join(path, EXPORT) : path;
-    return { file, total: isPipe(file) ? "" : ` of ${await countLines(file)}` };
-  };
-  const { file, total } = await orProblem(
-    `${path} cannot be read`,
-    withProgress(`Checking ${path}`, checking),
-  );
-  const isFolder = file !== path;
-  const hasFiles = isFolder && (await orProblem("The import stopped", importFiles(channel, path)));
+function validTokenIn(text: string): string | undefined {
+  // The cluster says what is wrong with a line from a pipe.
+  if (!/^\s*\{\s*"type":\s*"token"/.test(text)) return undefined;
+  try {
+    const { record } = JSON.parse(text);
+    return isValidAt(record, Date.now()) ? record.name : undefined;
+  } catch {
+    return undefined;
+  }
+}
+
+async function importLines(
+  { client, flags }: Import,
+  texts: AsyncIterable<string>,
+  total?: number,
+): Promise<void> {
+  const tokens = new Set<string>();
   async function* lines(report: (state: string) => void): AsyncGenerator<string> {
     let count = 0;
-    for await (const line of linesIn(file)) {
-      report(`line ${++count}${total}`);
-      yield isFolder ? withoutUnfinishedParts(line) : line;
+    for await (const line of texts) {
+      report(`line ${++count}${total === undefined ? "" : ` of ${total}`}`);
+      const token = validTokenIn(line);
+      if (token !== undefined) tokens.add(token);
+      yield line;
     }
   }
-  const imported = await orProblem(
-    "The import stopped",
-    withProgress("Importing", (report) => client.cluster.import(lines(report))),
+  const imported = await withProgress("Importing", (report) => client.cluster.import(lines(report))).catch(
+    (error: unknown) => {
+      if (!hasCode(error, "upgrade-pending")) throw error;
+      throw new Problem(
+        "The import stopped, because the backup needs the newest rules, and this cluster's upgrade is not finalized. Run `troika cluster finalize`, and then repeat the import.",
+      );
+    },
   );
   if (flags.json) printJson(imported);
   else print(`All ${imported.lines} lines are imported.`);
-  const checkFiles = async (): Promise<void> => {
-    if (hasFiles) await withProgress("Cleaning up", () => cleanUp(channel));
+  if (tokens.size > 0)
+    warn(
+      `the backup has brought back these tokens: ${[...tokens].sort().join(", ")}. If you revoked one of them after the backup, revoke it again`,
+    );
+}
+
+/** A failure here loses nothing, and the next import cleans up too. */
+async function finish({ client, channel }: Import, has_files: boolean): Promise<void> {
+  try {
+    if (has_files) await withProgress("Cleaning up", () => cleanUp(channel));
     for await (const sentence of unservedFiles(client)) warn(sentence);
+  } catch (error) {
+    warn(`the files were not checked: ${(error as Error).message}`);
+  }
+}
+
+async function importFolder(run: Import, backup: OpenedExport): Promise<void> {
+  const { channel, path, flags } = run;
+  const findings = await hashFiles(path, backup);
+  if (!flags.acceptLoss) requireWhole(path, backup, findings);
+  for (const held of heldIn(path))
+    warn(`${held} may have data that this backup lacks, because the cluster had lost it`);
+  const restore = { channel, export_id: backup.head.export_id, folder: join(path, "files") };
+  // The import of the lines tells why the cluster refuses the files.
+  const restored = await restoreFiles(restore, findings.hashes).catch((error: unknown) => {
+    if (!hasCode(error, "group-not-empty")) throw error;
+  });
+  async function* lines(): AsyncGenerator<string> {
+    for await (const line of backup.read()) yield withoutUnfinishedParts(line);
+  }
+  await importLines(run, lines(), backup.lines);
+  for (const { file_id } of [...findings.known, ...findings.flaws.keys()])
+    warn(`the backup lacks file ${file_id}, so a task or circuit that needs it may fail`);
+  if (findings.flaws.size > 0) {
+    const unchecked = `${path} has no manifest, so it could not be checked, and may be a cut copy. `;
+    warn(
+      `${backup.manifest ? "" : unchecked}If you find a better copy, repeat the import with it: that adds the files`,
+    );
+  }
+  await finish(run, backup.files.length > 0);
+  if (restored === undefined)
+    throw new Problem(
+      "The cluster's release can neither check nor add files after an import. Upgrade it, and repeat the import.",
+    );
+}
+
+async function isIntactOrDeleted({ files }: Client, { file_id, sha256 }: FileRecord): Promise<boolean> {
+  const whole = createHash("sha256");
+  try {
+    for await (const chunk of files.read(file_id)) whole.update(chunk);
+  } catch (error) {
+    if (!(error instanceof ClientError)) throw error;
+    return error.code === "file-not-found";
+  }
+  return whole.digest("hex") === sha256;
+}
+
+async function repairFiles(run: Import, backup: OpenedExport): Promise<void> {
+  const { client, channel, path, flags } = run;
+  const { hashes, known, flaws } = await hashFiles(path, backup);
+  const needed = await restoreFiles({ channel, export_id: undefined, folder: join(path, "files") }, hashes);
+  const repaired = [...needed].flatMap(([{ file_id }, is_written]) => (is_written ? file_id : [])).sort();
+  if (flags.json) printJson({ repaired, intact: needed.size - repaired.length });
+  else print(`Of the backup's files, the cluster needs ${needed.size}. Repaired: ${repaired.length}.`);
+  await finish(run, backup.files.length > 0);
+  const lost: string[] = [];
+  for (const file of [...known, ...flaws.keys()])
+    if (!(await isIntactOrDeleted(client, file))) lost.push(file.file_id);
+  if (lost.length === 0) return;
+  const sentence = `${path} has no good copy of these files, which the cluster cannot serve either: ${lost.sort().join(", ")}`;
+  if (!flags.acceptLoss) throw new Problem(`${sentence}. Try another generation.`);
+  warn(sentence);
+}
+
+async function importWith(run: Import): Promise<void> {
+  const { path, flags } = run;
+  const is_folder = path !== "-" && statSync(path, { throwIfNoEntry: false })?.isDirectory() === true;
+  if (flags.filesOnly && !is_folder) throw new UsageProblem("--files-only needs the folder of a backup.");
+  async function importExport(lines: AsyncIterable<string>, total?: number): Promise<void> {
+    await importLines(run, lines, total);
+    await finish(run, false);
+  }
+  if (!is_folder && isPipe(path)) return orProblem("The import stopped", importExport(linesIn(path)));
+  const use = (backup: OpenedExport): Promise<void> => {
+    if (!is_folder) return importExport(backup.read(), backup.lines);
+    return (flags.filesOnly ? repairFiles : importFolder)(run, backup);
   };
-  await checkFiles().catch((error: Error) => warn(`the files were not checked: ${error.message}`));
+  const importing = withExport(is_folder ? join(path, EXPORT) : path, (backup) =>
+    orProblem("The import stopped", use(backup)),
+  );
+  return orProblem(`${path} cannot be read`, importing);
+}
+
+/** Root reads its token first, and then a service's backup as that service. */
+export async function importFrom(path: string, flags: ImportFlags): Promise<void> {
+  const run = { client: clientFor(flags), channel: createChannel(clientOptions(flags)), path, flags };
+  return path !== "-" && isRootAmongOthers()
+    ? asOwnerOf(join(path, EXPORT), () => importWith(run))
+    : importWith(run);
 }
 
 export async function abandon(flags: TargetFlags): Promise<void> {

@@ -51,7 +51,11 @@ export async function dryRun(client: Client, name: string, body: unknown): Promi
     isComparable && immutablePart(other as CircuitDefinition) !== immutablePart(definition);
   if (
     isReservedName(name) ||
-    (known && (known.source === "built-in" || known.retired || known.vk_hash !== vk_hash || differs(known)))
+    (known &&
+      (known.source === "built-in" ||
+        known.system === undefined ||
+        known.vk_hash !== vk_hash ||
+        differs(known)))
   )
     throw new Problem(`${what}: its name is taken, so choose another.`);
   const taken =

@@ -193,11 +193,11 @@ async function list(flags: TargetFlags): Promise<void> {
 
 async function remove(name: string, flags: TargetFlags): Promise<void> {
   const client = clientFor(flags);
-  const question = `${name} will take no new tasks, and its name can never be used again. Remove it?`;
+  const question = `${name} will take no new tasks, and its name can never get another key. Remove it?`;
   if (!(await confirmed(question))) throw new Problem(`${name} was not removed.`);
   await orProblem(`Circuit ${name} cannot be removed`, client.circuits.retire(name));
   if (flags.json) return printJson({ name, retired: true });
-  console.log(`${name} takes no new tasks. Its open tasks are finished, and its name cannot be used again.`);
+  console.log(`${name} takes no new tasks. Its open tasks are finished, and its name keeps its key.`);
 }
 
 /**
@@ -360,7 +360,7 @@ export function circuitsCommand(command: Command): void {
   pauseCommand(command, "pause", "hand out no tasks of a circuit; new ones are still accepted");
   pauseCommand(command, "resume", "hand out the tasks of a paused circuit again");
   withTarget(command.command("remove"))
-    .description("accept no new tasks for a circuit; its name can never be used again")
+    .description("accept no new tasks for a circuit; its name can never get another key")
     .argument("<name>", "name of the circuit")
     .action(remove);
 }

@@ -48,7 +48,11 @@ function addInstallVerbs(command: Command): void {
     .option("--public-port <n>", "port for clients (default: 8443)", wholeNumber("public-port", 1, PORT_MAX))
     .option("--variables <file>", "variables of a new or restored server")
     .option("--backup-to <folder>", "back up into this folder, now and every night")
-    .option("--restore <folder>", "create the server from a folder of --backup-to")
+    .option(
+      "--restore <folder>",
+      "create the server from a folder of --backup-to, or from one of its generations",
+    )
+    .option("--accept-loss", "restore a folder whose files are missing, cut or damaged")
     .option("--reuse-bucket", "with --restore: keep the S3 bucket of the old server, which must be gone")
     .option("--dry-run", "show the steps, and change nothing")
     .action(async (directory: string | undefined, flags: InstallOptions) => {

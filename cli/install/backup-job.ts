@@ -1,29 +1,36 @@
-/** The nightly backup of an installed server. It runs as root, so that no service can read or change the backup, which has the authority's key. */
+/** The nightly backup job. It runs as root, so that no service can read or change the backup, which may have the authority's key. */
 
-import { existsSync, mkdirSync, renameSync } from "node:fs";
-import { join } from "node:path";
+import { existsSync, mkdirSync, readFileSync, statSync } from "node:fs";
+import { join, resolve } from "node:path";
 import { readJson } from "../../process/files/read-json.ts";
+import { Problem } from "../../process/problem.ts";
 import { BACKUP_STATUS_FILE } from "../../src/config/backup-status.ts";
-import { EXPORT } from "../backup/export-file.ts";
-import { type InstallRecord, readRecord, updateRecord } from "../hosts/record.ts";
-import { asOwnerOf } from "../system/ownership.ts";
+import { GENERATIONS } from "../backup/generations.ts";
+import { type InstallRecord, updateRecord } from "../hosts/record.ts";
+import { asOwnerOf, requireProtected } from "../system/ownership.ts";
 import { pathsIn } from "../system/paths.ts";
 import { NEVER_GIVE_UP } from "../system/units.ts";
 import { credentialVariables } from "../tokens/credentials.ts";
 import type { Machine } from "./machine.ts";
-import { exportIn, RESTORED_FILE, reportBackup } from "./server-backup.ts";
-import { failureOf, shippedUnit, troikaCommand, unitWord, writeUnit } from "./systemd.ts";
+import { realPath, requireMounted } from "./mounts.ts";
+import { reportBackup } from "./server-backup.ts";
+import { failureOf, isHandWritten, shippedUnit, troikaCommand, unitWord, writeUnit } from "./systemd.ts";
 
 export type BackupPlace = NonNullable<InstallRecord["backup"]>;
 
 export const BACKUP_UNIT = "troika-backup.service";
 const TIMER = "troika-backup.timer";
 
-function backupUnit(machine: Machine, { folder, mount }: BackupPlace): string {
+/** @param completes whether the job also saves the settings of this machine's server */
+function backupUnit(machine: Machine, { folder, mount }: BackupPlace, completes: boolean): string {
   const variables = Object.entries(credentialVariables(pathsIn(machine.root).job));
+  const completion = `# Adds the server's settings. If that fails, the job has failed, although the data is saved.
+ExecStartPost=+${troikaCommand(machine, "hosts", "complete-backup")}
+`;
   return `[Unit]
 Description=Backup of Troika
-After=troika.service local-fs.target remote-fs.target
+Wants=network-online.target
+After=troika.service network-online.target local-fs.target remote-fs.target
 ${NEVER_GIVE_UP}
 # No command of the service can check this, because ReadWritePaths makes the folder a mount point for them.
 AssertPathIsMountPoint=${mount.replaceAll("%", "%%")}
@@ -32,9 +39,7 @@ AssertPathIsMountPoint=${mount.replaceAll("%", "%%")}
 Type=oneshot
 Environment=${variables.map(([name, value]) => unitWord(`${name}=${value}`)).join(" ")}
 ExecStart=${troikaCommand(machine, "backup", folder)}
-# Adds the server's settings, and reports the backup to the host. After a rollback to a release without this command, the data is still saved.
-ExecStartPost=-+${troikaCommand(machine, "hosts", "complete-backup")}
-Restart=on-failure
+${completes ? completion : ""}Restart=on-failure
 RestartSec=15min
 SyslogIdentifier=troika-backup
 UMask=0077
@@ -48,31 +53,63 @@ PrivateTmp=yes
 `;
 }
 
-export async function installBackupJob(machine: Machine, backup: BackupPlace): Promise<void> {
-  const paths = pathsIn(machine.root);
-  if (!existsSync(join(paths.host, BACKUP_STATUS_FILE))) await reportBackup(paths, 0);
-  await updateRecord(paths.hosts, { backup });
-  await writeUnit(machine, BACKUP_UNIT, backupUnit(machine, backup));
+/** Root must be able to rely on the folder, and a backup must replace nothing else in it. */
+export function backupPlace(root: string, given: string): BackupPlace {
+  const folder = realPath(resolve(given));
+  unitWord(folder);
+  if (statSync(folder, { throwIfNoEntry: false })?.isDirectory() === false)
+    throw new Problem(`${folder} is not a folder.`);
+  const mount = requireMounted(root, folder);
+  if (`${folder}/`.startsWith(`${realPath(pathsIn(root).host)}/`))
+    throw new Problem(`${folder} is in the host's own directory: choose another disk.`);
+  for (const name of ["", "files", GENERATIONS]) requireProtected(join(folder, name));
+  return { folder, mount };
+}
+
+export async function writeBackupUnits(
+  machine: Machine,
+  backup: BackupPlace,
+  completes: boolean,
+): Promise<void> {
+  await writeUnit(machine, BACKUP_UNIT, backupUnit(machine, backup, completes));
   await writeUnit(machine, TIMER, shippedUnit(`backup/${TIMER}`));
   await machine.run("systemctl", "enable", "--now", TIMER);
 }
 
-/** Runs the job. If the folder has the backup from which this server was restored, that one stays until the new one is complete. */
-export async function backUpNow(machine: Machine, { folder }: BackupPlace): Promise<void> {
+/** Whether `backup --install` has installed the job, which then saves no server's settings. */
+export function hasClusterJob(machine: Machine): boolean {
+  const unit = join(pathsIn(machine.root).units, BACKUP_UNIT);
+  return (
+    existsSync(unit) &&
+    !isHandWritten(machine, BACKUP_UNIT) &&
+    !readFileSync(unit, "utf8").includes("complete-backup")
+  );
+}
+
+export async function installBackupJob(machine: Machine, backup: BackupPlace): Promise<void> {
   const paths = pathsIn(machine.root);
-  const [current, restored] = [join(folder, EXPORT), join(folder, RESTORED_FILE)];
-  const completedAt = () =>
-    asOwnerOf(paths.host, () => readJson(join(paths.host, BACKUP_STATUS_FILE)).completed_ms);
+  if (!existsSync(join(paths.host, BACKUP_STATUS_FILE))) await reportBackup(paths, 0);
+  await updateRecord(paths.hosts, { backup });
+  await writeBackupUnits(machine, backup, true);
+}
+
+/** @param evidence returns what changes when the job succeeds */
+export async function runBackupJob(
+  machine: Machine,
+  folder: string,
+  failure: string,
+  evidence: () => Promise<unknown>,
+): Promise<void> {
   mkdirSync(folder, { recursive: true, mode: 0o700 });
-  if (
-    existsSync(current) &&
-    (await exportIn(folder))?.export_id === readRecord(paths.hosts)?.restore?.export_id
-  )
-    renameSync(current, restored);
-  const before = await completedAt();
-  // With `start`, systemd would wait for the next attempt of a job that has failed. The report below shows whether the job has succeeded.
+  const before = await evidence();
+  // With `start`, systemd would wait for the next attempt of a job that has failed.
   await machine.run("systemctl", "restart", BACKUP_UNIT).catch(() => {});
-  if ((await completedAt()) !== before) return;
-  if (!existsSync(current) && existsSync(restored)) renameSync(restored, current);
-  throw await failureOf(machine, BACKUP_UNIT, "The server runs, but its backup has failed.");
+  if ((await evidence()) === before) throw await failureOf(machine, BACKUP_UNIT, failure);
+}
+
+export function backUpNow(machine: Machine, { folder }: BackupPlace): Promise<void> {
+  const { host } = pathsIn(machine.root);
+  return runBackupJob(machine, folder, "The server runs, but its backup has failed.", () =>
+    asOwnerOf(host, () => readJson(join(host, BACKUP_STATUS_FILE)).completed_ms),
+  );
 }

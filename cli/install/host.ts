@@ -12,7 +12,7 @@ import { jsonText, updateRecord } from "../hosts/record.ts";
 import { type Paths, pathsIn } from "../system/paths.ts";
 import { freePort } from "../system/ports.ts";
 import { print, warn } from "../terminal/output.ts";
-import { BACKUP_UNIT, backUpNow, installBackupJob } from "./backup-job.ts";
+import { BACKUP_UNIT, backUpNow, hasClusterJob, installBackupJob } from "./backup-job.ts";
 import { type HostFiles, readHost, textsIn, writeHost } from "./host-files.ts";
 import { HOST_USER, isAlone, startService } from "./host-service.ts";
 import { ensureUser, type Machine, perform, provideNode, type Step } from "./machine.ts";
@@ -64,7 +64,7 @@ async function adopt(paths: Paths, replica: string): Promise<void> {
 
 function stepsOf(
   machine: Machine,
-  { source, restore, backup }: Plan,
+  { source, restore, refill, backup }: Plan,
   options: InstallOptions,
 ): readonly Step[] {
   const paths = pathsIn(machine.root);
@@ -114,7 +114,12 @@ function stepsOf(
     const settings = { ...host.settings, public: `https://127.0.0.1:${await freePort()}` };
     await place({ ...host, settings, tls: textsIn(join(own, "tls"), ["ca.pem", "host.key", "host.pem"]) });
     await startService(machine);
-    await importBackup(record.folder, paths.admin);
+    await importBackup(
+      record.folder,
+      paths.admin,
+      options.acceptLoss === true,
+      "The restore is not complete, so the server admits no clients yet.",
+    );
     await writePrivate(join(own, "tls"), server.tls);
     await updateRecord(paths.hosts, { restore: { ...record, is_imported: true } });
   }
@@ -138,6 +143,18 @@ function stepsOf(
     [preparation, prepare],
     restore && [`Import ${restore.record.folder}, before clients are admitted`, () => importUnseen(restore)],
     [`Install troika.service, and start version ${VERSION}`, start],
+    refill === undefined
+      ? undefined
+      : [
+          `Add the files of ${refill} that the server lacks`,
+          () =>
+            importBackup(
+              refill,
+              paths.admin,
+              options.acceptLoss === true,
+              "The server runs, but may still lack files.",
+            ),
+        ],
     backup && [`Install the nightly backup to ${backup.folder}`, () => installBackupJob(machine, backup)],
     backup && options.backupTo !== undefined
       ? ["Make a backup", () => backUpNow(machine, backup)]
@@ -178,7 +195,7 @@ export async function installHost(machine: Machine, options: InstallOptions): Pr
     // The run that completes a failed one may no longer know that it follows a restore.
     for (const warning of plan.warnings) warn(warning);
   }
-  if (plan.backup !== undefined) return;
+  if (plan.backup !== undefined || hasClusterJob(machine)) return;
   warn(
     isHandWritten(machine, BACKUP_UNIT)
       ? `${BACKUP_UNIT} was installed by hand, and still runs its own copy of Troika. To replace it, add --backup-to FOLDER`

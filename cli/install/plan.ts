@@ -1,22 +1,24 @@
 /** Decides what `hosts install` will do on this machine. Nothing here changes the machine. */
 
-import { existsSync, readdirSync, statSync } from "node:fs";
+import { existsSync, readdirSync } from "node:fs";
 import { dirname, join, resolve } from "node:path";
 import { Problem, UsageProblem } from "../../process/problem.ts";
 import { bareHost } from "../../worker-sim/artifacts/proxy.ts";
+import { EXPORT } from "../backup/export-file.ts";
+import { backupWith } from "../backup/generations.ts";
+import { checkFiles, requireWhole, withExport } from "../backup/opened-backup.ts";
 import { readVariables } from "../host-settings/settings.ts";
 import { PUBLIC_PORT } from "../hosts/init.ts";
-import { asOwnerOf, requireProtected } from "../system/ownership.ts";
+import { asOwnerOf } from "../system/ownership.ts";
 import { type Paths, pathsIn } from "../system/paths.ts";
 import { portState } from "../system/ports.ts";
 import { configurationIn } from "../tokens/secrets-file.ts";
-import type { BackupPlace } from "./backup-job.ts";
+import { type BackupPlace, backupPlace } from "./backup-job.ts";
 import { type HostFiles, readHost, type Texts, textsIn } from "./host-files.ts";
 import { type Found, inspect, type RestoreRecord } from "./inspect.ts";
-import { mountOf, realPath, requireMounted } from "./mounts.ts";
+import { mountOf, realPath } from "./mounts.ts";
 import { requireOldServerGone, restoredVariables } from "./restore.ts";
-import { exportIn, RESTORED_FILE, readServerBackup, type ServerBackup } from "./server-backup.ts";
-import { unitWord } from "./systemd.ts";
+import { exportIn, readServerBackup, type ServerBackup } from "./server-backup.ts";
 
 export interface InstallOptions {
   /** A host's directory from `hosts init`. */
@@ -27,6 +29,7 @@ export interface InstallOptions {
   readonly backupTo?: string;
   readonly restore?: string;
   readonly reuseBucket?: boolean;
+  readonly acceptLoss?: boolean;
   readonly dryRun?: boolean;
 }
 
@@ -55,6 +58,8 @@ export interface Plan {
   readonly source: Source;
   /** It is present until the import is complete. */
   readonly restore: Restore | undefined;
+  /** The folder of a restore that is complete, and is repeated to add files. */
+  readonly refill: string | undefined;
   readonly backup: BackupPlace | undefined;
   readonly warnings: readonly string[];
 }
@@ -62,8 +67,10 @@ export interface Plan {
 /** The port for other hosts lies this far above the one for clients. */
 const PEER_PORT_OFFSET = 1_000;
 
-async function readRestore(given: string): Promise<Restore> {
-  const folder = realPath(resolve(given));
+/** @param begun the export that this machine has begun to import. A later backup may have made it a generation. */
+async function readRestore(given: string, begun?: string): Promise<Restore> {
+  const named = realPath(resolve(given));
+  const folder = (begun && (await backupWith(named, begun))) || named;
   const server = readServerBackup(folder);
   const { export_id = "" } = (await exportIn(folder)) ?? {};
   return { record: { folder, export_id, old_urls: server.urls, is_imported: false }, server };
@@ -101,20 +108,32 @@ async function planRestore(found: Found, options: InstallOptions): Promise<Resto
       if (given !== undefined) requireOwnBackup(found, await readRestore(given));
       return undefined;
     case "restoring": {
-      const restore = await readRestore(given ?? found.restore.folder);
+      const restore = await readRestore(given ?? found.restore.folder, found.restore.export_id);
       requireOwnBackup(found, restore);
       const hasOldBucket = found.host.variables.S3_URL === restore.server.variables.S3_URL;
       await requireImportable(found.paths, restore, reuseBucket || hasOldBucket);
       return restore;
     }
-    case "restored": {
-      if (given === undefined) return undefined;
-      const renamed = await exportIn(realPath(resolve(given)), [RESTORED_FILE]);
-      const isFirstBackupInterrupted = renamed?.export_id === found.restore.export_id;
-      if (!isFirstBackupInterrupted) requireOwnBackup(found, await readRestore(given));
+    case "restored":
       return undefined;
-    }
   }
+}
+
+/** Returns the backup whose files a repeated restore adds. The server's own backups may have replaced it by now. */
+async function planRefill(found: Found, { restore: given }: InstallOptions): Promise<string | undefined> {
+  if (found.type !== "restored" || given === undefined) return undefined;
+  const restore = await readRestore(given, found.restore.export_id);
+  const isReplaced = (await exportIn(restore.record.folder))?.cluster_id === found.host.settings.cluster_id;
+  if (isReplaced && restore.record.folder === found.restore.folder) return undefined;
+  requireOwnBackup(found, restore);
+  return restore.record.folder;
+}
+
+/** The import checks the same, but only when the server has been created. */
+function requireWholeBackup(folder: string, { acceptLoss }: InstallOptions): Promise<void> {
+  return withExport(join(folder, EXPORT), async (backup) => {
+    if (!acceptLoss) requireWhole(folder, backup, await checkFiles(folder, backup));
+  });
 }
 
 async function planNewCluster(options: InstallOptions, old: ServerBackup | undefined): Promise<NewCluster> {
@@ -211,14 +230,7 @@ async function planBackup(
 ): Promise<BackupPlace> {
   const { paths, record } = found;
   const own = found.type === "empty" ? undefined : { host: found.host, admin: paths.admin };
-  const folder = realPath(resolve(given));
-  unitWord(folder);
-  if (statSync(folder, { throwIfNoEntry: false })?.isDirectory() === false)
-    throw new Problem(`${folder} is not a folder.`);
-  const mount = requireMounted(root, folder);
-  if (`${folder}/`.startsWith(`${realPath(paths.host)}/`))
-    throw new Problem(`${folder} is in the host's own directory: choose another disk.`);
-  for (const path of [folder, join(folder, "files")]) requireProtected(path);
+  const { folder, mount } = backupPlace(root, given);
   const last = await exportIn(folder);
   if (last === undefined && record?.backup?.folder !== folder && existsSync(join(folder, "files")))
     throw new Problem(
@@ -226,7 +238,7 @@ async function planBackup(
     );
   if (last === undefined || last.cluster_id === own?.host.settings.cluster_id) return { folder, mount };
   const restored = restore?.record ?? record?.restore;
-  if (restored?.export_id !== last.export_id)
+  if (restored === undefined || (await backupWith(folder, restored.export_id)) === undefined)
     throw new Problem(
       `${folder} has a backup of another cluster. Choose another folder, or restore that cluster with --restore.`,
     );
@@ -252,11 +264,14 @@ function restoreWarnings(
 export async function planInstallation(root: string, options: InstallOptions): Promise<Plan> {
   if (options.reuseBucket && options.restore === undefined)
     throw new UsageProblem("--reuse-bucket goes only with --restore.");
+  if (options.acceptLoss && options.restore === undefined)
+    throw new UsageProblem("--accept-loss goes only with --restore.");
   if ([options.backupTo, options.restore, options.directory].includes(""))
     throw new UsageProblem("The name of a folder is empty.");
   const found = await inspect(pathsIn(root));
   const { paths, record } = found;
   const restore = await planRestore(found, options);
+  const refill = await planRefill(found, options);
   const source =
     found.type === "empty"
       ? await planFirstSource(paths, options, restore?.server)
@@ -274,6 +289,8 @@ export async function planInstallation(root: string, options: InstallOptions): P
     throw new Problem(
       "This host has no tokens, and one for the backup job would lock out its clients. Give them tokens first.",
     );
+  const imported = restore?.record.folder ?? refill;
+  if (imported !== undefined) await requireWholeBackup(imported, options);
   const warnings = [
     ...(restore === undefined ? [] : restoreWarnings(restore.server, source)),
     found.type !== "empty" &&
@@ -285,5 +302,5 @@ export async function planInstallation(root: string, options: InstallOptions): P
     backup?.mount === mountOf(root, paths.host) &&
       `${backup.folder} is on the same disk as the server's data, so copy it to another machine`,
   ];
-  return { source, restore, backup, warnings: warnings.filter((warning) => warning !== false) };
+  return { source, restore, refill, backup, warnings: warnings.filter((warning) => warning !== false) };
 }

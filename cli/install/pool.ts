@@ -3,12 +3,10 @@
 import { randomBytes } from "node:crypto";
 import { chmodSync, existsSync, mkdirSync, rmSync } from "node:fs";
 import { join, resolve } from "node:path";
-import { setTimeout as sleep } from "node:timers/promises";
 import { parseEnv } from "node:util";
 import { writePrivate } from "../../process/files/private-folder.ts";
 import { readText } from "../../process/files/read-json.ts";
 import { Problem } from "../../process/problem.ts";
-import { ClientError, createClient } from "../../src/client/index.ts";
 import { readPoolConfiguration } from "../../worker-sim/pool/configuration.ts";
 import { asOwnerOf, requireProtected } from "../system/ownership.ts";
 import { pathsIn } from "../system/paths.ts";
@@ -19,9 +17,9 @@ import {
   credentialFiles,
   credentialVariables,
   readCredentials,
-  trustAuthority,
 } from "../tokens/credentials.ts";
 import { ensureUser, type Machine, perform, provideNode } from "./machine.ts";
+import { acceptedSession } from "./session.ts";
 import { restart, troikaCommand, writeUnit } from "./systemd.ts";
 
 type Variables = Readonly<Record<string, string>>;
@@ -32,8 +30,6 @@ const UNIT = "troika-pool.service";
 const STATE = "/var/lib/troika-pool/";
 const START_MS = 120_000;
 const REGISTRATION_MS = 5_000;
-/** A host accepts a new token after this time. */
-const NEW_TOKEN_MS = 2_000;
 /** The variables that name paths, with the argument of `test` for the access that the pool needs. */
 const ACCESS: Variables = {
   PROVERS_FILE: "-r",
@@ -55,20 +51,9 @@ function withVariables(text: string, variables: NodeJS.Dict<string>): string {
   return `${[...kept, ...added.sort()].join("\n")}\n`;
 }
 
-/** Returns the token's name. Wrong credentials must not replace those of a pool that works. */
+/** Returns the token's name. */
 async function requireProver(credentials: Credentials): Promise<string> {
-  const { url, token } = credentials;
-  trustAuthority(credentials);
-  const client = createClient({ url, token, retry_for_ms: NEW_TOKEN_MS });
-  const session = await client
-    .session()
-    .catch(() => sleep(NEW_TOKEN_MS).then(() => client.session()))
-    .catch((error: unknown) => {
-      if (!(error instanceof ClientError)) throw error;
-      throw new Problem(
-        `Nothing was installed, because the cluster at ${url} has not accepted the token: ${error.message}.`,
-      );
-    });
+  const session = await acceptedSession(credentials);
   if (session.role === undefined) return "pool";
   if (session.role === "prover" || session.role === "operator") return session.token;
   throw new Problem(

@@ -76,14 +76,20 @@ export function restoredVariables(old: Texts, given: Texts, reuseBucket: boolean
 }
 
 /** The import gets none of the caller's variables, which could name another cluster. */
-export async function importBackup(folder: string, credentials: string): Promise<void> {
-  const child = spawn(process.execPath, [...LAUNCHER, "import", folder], {
-    env: credentialVariables(credentials),
-    stdio: ["ignore", "inherit", "inherit"],
-  });
+export async function importBackup(
+  folder: string,
+  credentials: string,
+  accepts_loss: boolean,
+  failure: string,
+): Promise<void> {
+  const child = spawn(
+    process.execPath,
+    [...LAUNCHER, "import", folder, ...(accepts_loss ? ["--accept-loss"] : [])],
+    {
+      env: credentialVariables(credentials),
+      stdio: ["ignore", "inherit", "inherit"],
+    },
+  );
   const [code] = await once(child, "exit");
-  if (code !== 0)
-    throw new Problem(
-      "The restore is not complete, so the server admits no clients yet. Remove the cause, and repeat the command.",
-    );
+  if (code !== 0) throw new Problem(`${failure} Remove the cause, and repeat the command.`);
 }

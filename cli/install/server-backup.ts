@@ -1,5 +1,5 @@
 /** `server.json` in a backup's folder has what a new server needs besides the data. It lacks `cluster.key` and the keys derived from it. */
-import { existsSync, rmSync, statSync } from "node:fs";
+import { existsSync, statSync } from "node:fs";
 import { join } from "node:path";
 import { z } from "zod";
 import { flush } from "../../process/files/flush.ts";
@@ -8,6 +8,7 @@ import { readJson } from "../../process/files/read-json.ts";
 import { Problem } from "../../process/problem.ts";
 import { BACKUP_STATUS_FILE } from "../../src/config/backup-status.ts";
 import { EXPORT, type Head, headOf } from "../backup/export-file.ts";
+import { SERVER_FILE } from "../backup/generations.ts";
 import { clientUrls } from "../host-settings/public-names.ts";
 import { jsonText, readRecord } from "../hosts/record.ts";
 import { listeningAt } from "../server/host-process.ts";
@@ -15,9 +16,8 @@ import { asOwnerOf, requireProtected } from "../system/ownership.ts";
 import type { Paths } from "../system/paths.ts";
 import { readHost, textsIn } from "./host-files.ts";
 
-const SERVER_FILE = "server.json";
-/** The restored export has this name while the new server makes its first backup into the same folder. */
-export const RESTORED_FILE = "restored.jsonl";
+/** Release 0.7.0 gave a restored export this name during the new server's first backup into the same folder. */
+const RESTORED_FILE = "restored.jsonl";
 
 const serverBackup = z.object({
   v: z.literal(1),
@@ -31,11 +31,8 @@ const serverBackup = z.object({
 export type ServerBackup = z.output<typeof serverBackup>;
 
 /** Returns undefined if the folder has no backup. */
-export async function exportIn(
-  folder: string,
-  names: readonly string[] = [EXPORT, RESTORED_FILE],
-): Promise<Head | undefined> {
-  const file = names.map((name) => join(folder, name)).find(existsSync);
+export async function exportIn(folder: string): Promise<Head | undefined> {
+  const file = [EXPORT, RESTORED_FILE].map((name) => join(folder, name)).find(existsSync);
   if (file === undefined) return undefined;
   return headOf(file).catch(() => {
     // The parser's message could quote a secret.
@@ -78,7 +75,9 @@ function authorityFor(paths: Paths, file: string, inUse: string | undefined): Se
 export async function completeBackup(paths: Paths): Promise<void> {
   const folder = readRecord(paths.hosts)?.backup?.folder;
   if (folder === undefined)
-    throw new Problem("This machine has no backup job: see `hosts install --backup-to`.");
+    throw new Problem(
+      `The data is saved, but not the server's settings, because ${paths.hosts} names no backup job. Run \`sudo troika hosts install --backup-to FOLDER\`.`,
+    );
   const path = join(folder, SERVER_FILE);
   requireProtected(path);
   const { settings, variables, tls } = await readHost(paths.host);
@@ -99,6 +98,5 @@ export async function completeBackup(paths: Paths): Promise<void> {
     );
   await writePrivate(folder, { [SERVER_FILE]: jsonText(backup) });
   await flush(folder);
-  rmSync(join(folder, RESTORED_FILE), { force: true });
   await reportBackup(paths, Date.now());
 }

@@ -273,7 +273,7 @@ export interface CircuitCalls {
   get(circuit: string, options?: ReadOptions): Promise<CircuitAnswer>;
   /** Registers a circuit. Needs a token with the role operator. */
   put(circuit: string, definition: CircuitDefinition, options?: CallOptions): Promise<CircuitAnswer>;
-  /** The circuit takes no new tasks, and its name cannot be used again. */
+  /** The circuit takes no new tasks, until `put` registers the same definition again. */
   retire(circuit: string, options?: CallOptions): Promise<void>;
   /** Tasks of a paused circuit are accepted, but not handed out until `resume`. Both calls need a token with the role operator. */
   pause(circuit: string, options?: CallOptions): Promise<CircuitPaused>;

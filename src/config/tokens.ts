@@ -6,7 +6,7 @@
 import { z } from "zod";
 import { LIMITED_ROLES, type TokenSecret } from "../state-machine/token-records.ts";
 
-/** `viewer` reads what every role may read. `backup` also reads exports and all files. Neither changes anything. */
+/** `viewer` reads what every role may read. `backup` also reads exports and all files, and reports backups. Neither changes any data. */
 export const ROLES = ["submitter", "prover", "viewer", "backup", "operator"] as const;
 export type Role = (typeof ROLES)[number];
 

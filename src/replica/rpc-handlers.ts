@@ -130,8 +130,12 @@ const HANDLERS: Handlers = {
     if (detail !== undefined)
       return { type: "unavailable", code: "import-in-progress", detail, retry_after_ms: 5_000 };
     const exported = streamExport(context.engine, context.cluster_id, export_id);
-    // The first line cannot have it, because earlier releases refuse to import a line with an unknown field.
+    // The first line cannot have these, because earlier releases refuse to import a line with an unknown field.
     if (context.founding_id !== undefined) exported.headers.set("x-founding-id", context.founding_id);
+    const { importedExport, backups } = context.engine.stateMachine;
+    if (importedExport !== undefined) exported.headers.set("x-imported-export", importedExport);
+    const reported = backups.map((report) => `${report.folder_id}@${report.time}`).join();
+    if (reported !== "") exported.headers.set("x-reported-backups", reported);
     return exported;
   },
   "/import": (lines, { engine }) => importLines(engine, lines),

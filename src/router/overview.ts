@@ -1,6 +1,7 @@
 /** Combines what the replicas answer into the overview. A replica that does not answer is part of it, and never an error. */
 import type { Overview, ReplicaOverview } from "../api/overview.ts";
 import type { ReplicaReport } from "../protocol/rpc.ts";
+import { backupWarnings } from "./backup-warnings.ts";
 import type { Reported } from "./cluster-client/cluster-client.ts";
 import { type FaultTolerance, faultToleranceOf } from "./fault-tolerance.ts";
 import { storeRefusals, withRefusals } from "./file-store.ts";
@@ -149,23 +150,6 @@ function tokenWarnings(reported: readonly Reported[]): readonly string[] {
   return [
     `the hosts have different tokens (${lists.join(", ")}), so a revoked token may still work: copy the newest variables.json to each host`,
   ];
-}
-
-/** The alert TroikaBackupMissing has the same limit. */
-const BACKUP_OVERDUE_MS = 26 * 3_600_000;
-
-function backupWarnings(reported: readonly Reported[]): readonly string[] {
-  return reported.flatMap(({ node_id, seen }) => {
-    const last = seen.ok ? seen.value.last_backup_ms : undefined;
-    if (typeof last !== "number" || Math.abs(Date.now() - last) < BACKUP_OVERDUE_MS) return [];
-    const since =
-      last === 0
-        ? "none has succeeded yet"
-        : `the last one was on ${new Date(last).toISOString().slice(0, 10)}`;
-    return [
-      `the backup is overdue (${since}): read \`journalctl -u troika-backup\` on the host of ${node_id}`,
-    ];
-  });
 }
 
 function certificateWarnings(reported: readonly Reported[]): readonly string[] {

@@ -46,6 +46,8 @@ export function forwardStream({ body, headers }: Response): Response {
     "cache-control",
     "x-raft-applied-index",
     "x-founding-id",
+    "x-imported-export",
+    "x-reported-backups",
     HEARTBEAT_HEADER,
   ]) {
     const value = headers.get(name);

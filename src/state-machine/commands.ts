@@ -82,6 +82,12 @@ export interface DeleteTask extends CommandBase {
 export interface AdoptRules extends CommandBase {
   readonly type: "adopt-rules";
 }
+/** Notes a finished backup, and changes nothing else. */
+export interface ReportBackup extends CommandBase {
+  readonly type: "report-backup";
+  readonly folder_id: string;
+  readonly lacking_files: number;
+}
 /** Proposed by the leader. Replicas remove their copies of erased inputs: see `state/erasures.ts`. */
 export interface PurgeCopies extends CommandBase {
   readonly type: "purge-copies";
@@ -280,6 +286,8 @@ export interface PutCircuit extends CommandBase {
   readonly definition: CircuitDefinition;
   /** The artifacts, if some are in the store. */
   readonly files?: NamedFiles;
+  /** The router has found that the stored definition of the retired circuit has the same digest. */
+  readonly revives?: true;
 }
 /** Retires a circuit: it takes no new tasks from then on, and its open ones are finished. */
 export interface RetireCircuit extends CommandBase {
@@ -333,6 +341,7 @@ export type Command =
   | PutToken
   | RevokeToken
   | ExpireTokens
+  | ReportBackup
   | PurgeCopies
   | PauseCircuit
   | AdvanceTasks

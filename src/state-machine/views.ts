@@ -133,6 +133,10 @@ export interface RestoreView {
   readonly accepts_import: boolean;
   /** Those of the `file_ids` that the cluster has never had, or has deleted. */
   readonly unknown_files: readonly string[];
+  /** The import of this export is complete. */
+  readonly is_imported: boolean;
+  /** Those of the `file_ids` that are complete. */
+  readonly files: readonly Pick<FileRecord, "file_id" | "sha256" | "bytes" | "part_bytes" | "parts">[];
 }
 
 /** Results by the type of the query; null if the record does not exist. */

@@ -125,7 +125,7 @@ test("submit --timeout 1 does not try for the usual 15 s if the address does not
 
 // The terminal is that of util-linux's `script`.
 test.runIf(process.platform === "linux")(
-  "circuits remove asks a person first, because the name can never be used again",
+  "circuits remove asks a person first, because the name can never get another key",
   async () => {
     const definition = { system: "risc0", image_id: `0x${"11".repeat(32)}` };
     const put = { method: "PUT", body: JSON.stringify(definition) };
@@ -143,7 +143,7 @@ test.runIf(process.platform === "linux")(
       return output;
     };
     expect(await answering("n")).toMatch(
-      /its name can never be used again\. Remove it\?(.|\s)*kept was not removed/,
+      /its name can never get another key\. Remove it\?(.|\s)*kept was not removed/,
     );
     expect((await troika(["circuits"])).output).toMatch(/^kept +registered /m);
     expect(await answering("y")).toContain("kept takes no new tasks.");

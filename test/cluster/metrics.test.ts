@@ -19,6 +19,7 @@ const FOREIGN: ReadonlySet<string> = new Set([
   "troika_pool_memory_bytes",
   "troika_pool_memory_limit_bytes",
   "troika_backup_completed_seconds",
+  "troika_backup_lacking_files",
   "kube_cronjob_status_last_successful_time",
   "up",
 ]);

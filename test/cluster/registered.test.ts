@@ -274,5 +274,22 @@ test("a retired circuit takes no new tasks, finishes the open ones, and keeps it
   expect(await circuits.verify(check)).toMatchObject({ valid: true });
   expect((await circuits.list()).items.map(({ name }) => name)).not.toContain(NAME);
   expect((await submit({ input: { root: 1, secret: 1 } })).body.code).toBe("circuit-retired");
-  expect((await put(definition)).status).toBe(409);
+});
+
+test("a retired circuit comes back with the same definition, and with no other", async () => {
+  const { artifacts } = definition as { readonly artifacts: { readonly wasm: object } };
+  const other = {
+    ...definition,
+    artifacts: { ...artifacts, wasm: { ...artifacts.wasm, sha256: "a".repeat(64) } },
+  };
+  expect((await put(other)).body).toMatchObject({ code: "circuit-exists" });
+  expect((await put(definition)).status).toBe(201);
+  expect((await submit({ input: { root: 2, secret: 2 } })).status).toBe(202);
+
+  // This time it has an open task.
+  expect((await cluster.fetch(PATH, { method: "DELETE" })).status).toBe(204);
+  expect((await put(definition)).status).toBe(201);
+  await cluster.restart();
+  expect((await cluster.json(PATH)).body).not.toHaveProperty("retired");
+  expect((await submit({ input: { root: 3, secret: 3 } })).status).toBe(202);
 });

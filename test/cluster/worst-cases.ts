@@ -355,6 +355,11 @@ export const WORST_CASES: Readonly<Record<Command["type"], Send>> = {
   },
   "expire-tokens": (client, nth) =>
     putToken(client, nth, { expires: new Date(Date.now() + 500).toISOString() }),
+  "report-backup": async (client) => {
+    const folder_id = crypto.randomUUID();
+    await client.post("/api/v1/cluster/backups", { folder_id, lacking_files: 2 ** 53 - 1 });
+    await submitted(client);
+  },
   // The group is not empty, so the first line of each import is committed and refused.
   "import-line": async (client) => {
     const record = {

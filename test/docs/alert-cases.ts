@@ -329,6 +329,13 @@ export const cases: readonly Case[] = [
     after_s: 300,
   },
   { alert: "TroikaFilesUndeleted", when: "all files are removed", series: { troika_undeleted_files: [0] } },
+  {
+    alert: "TroikaBackupLacksFiles",
+    when: "the last backup lacks a file",
+    series: { troika_backup_lacking_files: [1] },
+    after_s: 300,
+  },
+  { alert: "TroikaBackupLacksFiles", when: "it is whole", series: { troika_backup_lacking_files: [0] } },
   ...[
     "troika_backup_completed_seconds",
     'kube_cronjob_status_last_successful_time{cronjob="troika-backup"}',

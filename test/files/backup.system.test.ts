@@ -134,7 +134,7 @@ describe.runIf(hasS3() && hasRclone)("the backup job", () => {
       `${lacks} Any errors of rclone`,
     );
     expect(readFileSync(exported, "utf8")).toBe(last);
-    expect(readdirSync(folder).toSorted()).toEqual([".gitignore", "backup.jsonl", "files", "founding.json"]);
+    expect(readdirSync(folder).toSorted()).not.toContain(".incomplete");
   });
 
   test("a deleted file leaves the backup, and one that the store has lost does not stop it", async () => {
@@ -187,7 +187,9 @@ describe.runIf(hasS3() && hasRclone)("the backup job", () => {
     test("a last backup without a founding is kept also if its log is longer, but not if it has another CLUSTER_ID", async () => {
       const [head = "", ...lines] = backup().text.split("\n");
       const withHead = (fields: object): string =>
-        [JSON.stringify({ ...JSON.parse(head), export_id: "unknown", ...fields }), ...lines].join("\n");
+        [JSON.stringify({ ...JSON.parse(head), export_id: crypto.randomUUID(), ...fields }), ...lines].join(
+          "\n",
+        );
       writeFileSync(exported, withHead({ cluster_id: "another" }));
       await expect(job({ TROIKA_URL: empty.url })).rejects.toThrow("The last backup stays");
 

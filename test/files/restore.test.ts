@@ -17,6 +17,7 @@ import { createClient, type StoredFile } from "../../src/client/index.ts";
 import { troika } from "../cli/in-process.ts";
 import { ready, startCluster } from "../cluster/harness.ts";
 import { type MemoryBucket, startMemoryBucket } from "../support/memory-bucket.ts";
+import { interceptRequests } from "./backup-setting.ts";
 import { bytesOf, hashOfStored, sha256Of, TROIKA_TOKENS } from "./support.ts";
 
 const ROOT = { authorization: "Bearer root" };
@@ -80,6 +81,14 @@ function damagedBackup(): string {
   return copy;
 }
 
+async function stopBeforeLines(cli: (...args: string[]) => Promise<unknown>): Promise<void> {
+  const resume = interceptRequests((url) =>
+    url.endsWith("/import") ? new Response(null, { status: 403 }) : undefined,
+  );
+  await expect(cli("import", backup)).rejects.toThrow("403");
+  resume();
+}
+
 let old: Awaited<ReturnType<typeof start>>;
 let key: StoredFile;
 let trace: StoredFile;
@@ -131,32 +140,30 @@ describe("the import of a folder", () => {
       expect(await hashOfStored(client, file_id)).toBe(sha256);
   });
 
-  test("imports no task while a file is damaged, and then sends only the rest", async () => {
-    const { cli, client, bucket } = await emptyCluster();
-    await expect(cli("import", damagedBackup())).rejects.toThrow(
-      `do not have their SHA-256: ${trace.file_id}.`,
-    );
+  test("imports nothing while a file is damaged", async () => {
+    const { cli, client, keys } = await emptyCluster();
+    await expect(cli("import", damagedBackup())).rejects.toThrow(`${trace.file_id} is damaged`);
     await expect(client.tasks.get(task_id)).rejects.toMatchObject({ code: "task-not-found" });
-    const written = requestsTo(bucket, "PUT");
-    await cli("import", backup);
-    expect(written).toEqual(keysOf(backup, trace));
+    expect(keys()).toEqual([]);
   });
 
-  test("warns of a file that the backup lacks", async () => {
-    const { cli, client } = await emptyCluster();
-    const copy = copyOfBackup();
-    rmSync(join(copy, "files", trace.file_id), { recursive: true });
-    expect((await cli("import", copy)).errors).toContain(`the backup lacks file ${trace.file_id}`);
-    expect(await hashOfStored(client, key.file_id)).toBe(key.sha256);
+  test("writes no file again after it has stopped", async () => {
+    const { cli, client, bucket } = await emptyCluster();
+    await stopBeforeLines(cli);
+    const written = requestsTo(bucket, "PUT");
+    await cli("import", backup);
+    expect([written, await hashOfStored(client, key.file_id)]).toEqual([[], key.sha256]);
   });
 
   test("can be abandoned after a client has used the cluster, which then takes no more of its files", async () => {
-    const { cli, client, keys } = await emptyCluster();
+    const { cli, client, cluster, keys } = await emptyCluster();
     const own = await client.files.upload(bytesOf("own", 10));
-    await expect(cli("import", damagedBackup())).rejects.toThrow("SHA-256");
+    await stopBeforeLines(cli);
     await client.events.append({ Critical: { N: {} } });
     await expect(cli("import", backup)).rejects.toThrow("group-not-empty");
-    expect((await cli("import", "--abandon")).output).toBe("59 restored parts are deleted from the store.\n");
+    const path = `/api/v1/cluster/import/files/${key.file_id}/0.ab?export_id=${crypto.randomUUID()}&sha256=${sha256Of("x")}`;
+    expect((await cluster.json(path, { method: "PUT", headers: ROOT, body: "x" })).status).toBe(409);
+    expect((await cli("import", "--abandon")).output).toBe("62 restored parts are deleted from the store.\n");
     expect(keys()).toEqual([expect.stringContaining(own.file_id)]);
   });
 
@@ -169,7 +176,7 @@ describe("the import of a folder", () => {
           "",
       ).applied_index;
     const index = await appliedIndex();
-    await expect(cli("import", damagedBackup())).rejects.toThrow("SHA-256");
+    await stopBeforeLines(cli);
     const put = async (path = "", sha256 = sha256Of("x")) =>
       (
         await cluster.json(

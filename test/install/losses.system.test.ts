@@ -48,7 +48,8 @@ const head = (cluster_id: string, export_id: string) => ({
   applied_index: 1,
   applied_time: 0,
 });
-const lines = (...all: readonly object[]) => all.map((line) => `${JSON.stringify(line)}\n`).join("");
+const lines = (...all: readonly object[]) =>
+  [...all, { type: "end", lines: all.length + 1 }].map((line) => `${JSON.stringify(line)}\n`).join("");
 const saveExport = (...all: readonly object[]) =>
   writeFileSync(join(machine.disk, "backup.jsonl"), lines(...all), { mode: 0o600 });
 
@@ -102,8 +103,12 @@ const file = (file_id: string) => ({ type: "file", record: { ...record, file_id 
 const exporting = (...all: readonly object[]) =>
   withPublicCertificate(({ url }, response) => {
     if (!url?.includes("/export")) return void response.writeHead(403).end();
-    response.writeHead(200, { "content-type": "application/x-ndjson", "x-founding-id": "a" });
-    response.end(lines(...all, { type: "end" }));
+    response.writeHead(200, {
+      "content-type": "application/x-ndjson",
+      "x-founding-id": "a",
+      "x-imported-export": "old",
+    });
+    response.end(lines(...all));
   });
 
 function markRestored(old_urls: string[]): Promise<void> {
@@ -153,16 +158,16 @@ test.runIf(process.platform === "linux")("tokens that are made at the same time 
   ).toEqual(["admin", "b", "c", "d"]);
 });
 
-test("a restore that was interrupted in its first backup can be repeated", async () => {
-  const { root, disk, paths } = machine;
+test("a restore can be repeated after the first backup has made its export a generation, or has replaced it", async () => {
+  const { root, disk } = machine;
   const plan = () => planInstallation(root, { restore: disk, backupTo: disk });
   await markRestored([]);
-  renameSync(join(disk, "backup.jsonl"), join(disk, "restored.jsonl"));
-  expect(await plan()).toMatchObject({ restore: undefined, backup: { folder: disk } });
-  saveExport(head(cluster_id, "own"));
-  expect(await plan()).toMatchObject({ restore: undefined, backup: { folder: disk } });
-  await completeBackup(paths);
-  expect(existsSync(join(disk, "restored.jsonl"))).toBe(false);
+  expect(await plan()).toMatchObject({ restore: undefined, refill: disk });
+  await troika("backup", disk, "--keep", "7", "--url", await exporting(head(cluster_id, "next")));
+  expect(await plan()).toMatchObject({ restore: undefined, refill: expect.stringContaining("generations") });
+  rmSync(join(disk, "generations"), { recursive: true });
+  expect(await plan()).toMatchObject({ restore: undefined, refill: undefined, backup: { folder: disk } });
+  saveExport(head("another", "another"));
   await expect(plan()).rejects.toThrow("a restore replaces no data");
 });
 

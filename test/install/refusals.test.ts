@@ -6,6 +6,7 @@ import { afterEach, beforeEach, expect, test } from "vitest";
 import { withPublicName } from "../../cli/host-settings/public-names.ts";
 import { readSettings } from "../../cli/host-settings/settings.ts";
 import { updateRecord } from "../../cli/hosts/record.ts";
+import { installBackup } from "../../cli/install/backup.ts";
 import { installHost } from "../../cli/install/host.ts";
 import { lastingNode, requireInstallable } from "../../cli/install/machine.ts";
 import type { InstallOptions } from "../../cli/install/plan.ts";
@@ -162,4 +163,13 @@ test("`token --out` takes the address of another cluster, and makes no token tha
   expect(JSON.parse((await token("--list", "--json")).output)).toEqual({
     tokens: [{ name: "a", role: "prover", circuits: ["range-*"] }],
   });
+});
+
+test("root installs no backup job into a folder that a service could change", async () => {
+  mkdirSync(join(machine.disk, "generations"));
+  chmodSync(join(machine.disk, "generations"), 0o777);
+  expect(await withoutChange({ backupTo: machine.disk })).toContain("a service could change");
+  await expect(installBackup(machine, machine.disk, at("token"), 7)).rejects.toThrow(
+    "a service could change",
+  );
 });

@@ -1,12 +1,13 @@
 /** The life of one server, with real hosts, pools and backups. Each test continues the one before it. */
 import { execFileSync } from "node:child_process";
 import { randomBytes } from "node:crypto";
-import { cpSync, existsSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
+import { cpSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { getCACertificates, setDefaultCACertificates } from "node:tls";
 import { afterAll, afterEach, expect, test, vi } from "vitest";
 import { defaultToServer } from "../../cli/connection/default-target.ts";
 import { readSettings } from "../../cli/host-settings/settings.ts";
+import { installBackup } from "../../cli/install/backup.ts";
 import { installHost } from "../../cli/install/host.ts";
 import type { InstallOptions } from "../../cli/install/plan.ts";
 import { installPool } from "../../cli/install/pool.ts";
@@ -178,14 +179,25 @@ test("a restore admits clients only after the import, and then the old pool and 
   await server.stop("troika.service");
   const { disk, paths } = successor;
   const backup = contentsOf(disk);
-  const cut = read(disk, "backup.jsonl").replace(/.*\n$/, "");
-  writeFileSync(join(disk, "backup.jsonl"), cut);
+  const file = join(disk, "files", file_id);
+  rmSync(file, { recursive: true });
+  const before = contentsOf(successor.root);
+  await expect(install(successor, { restore: disk })).rejects.toThrow(`${file_id} is missing`);
+  expect(contentsOf(successor.root)).toEqual(before);
+
+  // Only the cluster can tell that this line is invalid.
+  rmSync(join(disk, "backup.manifest.json"));
+  writeFileSync(join(disk, "backup.jsonl"), read(disk, "backup.jsonl").replace('"v":1', '"v":0'));
   await expect(install(successor, { restore: disk })).rejects.toThrow("admits no clients yet");
   await expect(probe(url)).rejects.toMatchObject({ code: "ECONNREFUSED" });
-  cpSync(join(server.disk, "backup.jsonl"), join(disk, "backup.jsonl"));
+  for (const name of ["backup.jsonl", "backup.manifest.json"])
+    cpSync(join(server.disk, name), join(disk, name));
 
-  const output = await install(successor, { restore: disk });
+  const output = await install(successor, { restore: disk, acceptLoss: true });
   expect(output).toMatch(/revoked since the backup are valid again[\s\S]*there is no backup/);
+  await expect(client.files.bytes(file_id)).rejects.toMatchObject({ code: "file-lost" });
+  cpSync(join(server.disk, "files", file_id), file, { recursive: true });
+  await install(successor, { restore: disk });
   expect(contentsOf(disk)).toEqual(backup);
   expect(await client.files.bytes(file_id)).toEqual(bytes);
   expect(await prove()).toBe("completed");
@@ -197,7 +209,22 @@ test("a restore admits clients only after the import, and then the old pool and 
 test("the restored server takes over the backup folder when it is told to", async () => {
   await install(successor, { backupTo: successor.disk });
   expect((await exportIn(successor.disk))?.cluster_id).toBe(readSettings(successor.paths.host).cluster_id);
-  expect(existsSync(join(successor.disk, "restored.jsonl"))).toBe(false);
+  expect(readdirSync(successor.disk).filter((name) => name.startsWith("earlier-"))).toEqual([]);
+});
+
+test("another machine gets a backup job from a folder with a token, which must have the role", async () => {
+  const out = (role: string) => join(successor.root, role);
+  for (const role of ["viewer", "backup"])
+    await troika("token", `out-${role}`, role, "--file", successor.paths.variables, "--out", out(role));
+  const installing = (machine: FolderMachine, role: string) =>
+    printedBy(() => installBackup(machine, machine.disk, out(role), 3));
+  await expect(installing(prover, "viewer")).rejects.toThrow("needs the role backup");
+  await expect(installing(successor, "backup")).rejects.toThrow("has the backup job of its server");
+  expect(contentsOf(prover.paths.units)).not.toHaveProperty(["troika-backup.service"]);
+  await installing(prover, "backup");
+  expect((await troika("backup", "--verify", prover.disk)).output).toMatch(/is whole: .* 1 of 1 files/);
+  expect(statSync(join(prover.paths.job, "token")).mode & 0o077).toBe(0);
+  expect(prover.visible.join()).not.toContain(read(out("backup"), "token"));
 });
 
 test("the server grows by a host, which gets today's tokens", async () => {

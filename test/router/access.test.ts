@@ -88,7 +88,7 @@ const ROWS: Readonly<Record<string, readonly string[]>> = {
     "POST /api/v1/leases/:lease_id/fail",
     "POST /api/v1/leases/:lease_id/release",
   ],
-  export: ["GET /api/v1/cluster/export"],
+  "export, and report a backup": ["GET /api/v1/cluster/export", "POST /api/v1/cluster/backups"],
   "register, pause and retire circuits": [
     "PUT /api/v1/circuits/:circuit",
     "DELETE /api/v1/circuits/:circuit",
@@ -103,6 +103,7 @@ const ROWS: Readonly<Record<string, readonly string[]>> = {
   "import, and change the cluster": [
     "POST /api/v1/cluster/import",
     "PUT /api/v1/cluster/import/files/:file_id/:part",
+    "POST /api/v1/cluster/import/files",
     "DELETE /api/v1/cluster/import/files",
     "DELETE /api/v1/cluster/retired/:cluster_id",
     "POST /api/v1/cluster/members",

@@ -20,14 +20,22 @@ const STATES: readonly Status["role"][] = ["follower", "pre-candidate", "candida
 export async function metricsOf(view: ReplicaView): Promise<string> {
   // The file is read last, because the engine may change meanwhile.
   const text = stateMetrics(view);
-  const last_ms = await view.configuration.lastBackup?.();
+  const [reported] = view.engine?.stateMachine.backups ?? [];
+  // The job of a host counts only once it has also saved the server's settings.
+  const last_ms = (await view.configuration.lastBackup?.()) ?? reported?.time;
   const backup = family(
     "troika_backup_completed_seconds",
     "gauge",
-    "When the job of `hosts install --backup-to` last succeeded on this replica's host, in seconds since 1970.",
+    "When the last backup was finished, in seconds since 1970.",
     last_ms === undefined ? [] : [[Math.floor(last_ms / 1_000), { node: view.name }]],
   );
-  return text + backup;
+  const lacking = family(
+    "troika_backup_lacking_files",
+    "gauge",
+    "Files that the last backup lacks.",
+    reported === undefined ? [] : [[reported.lacking_files, { node: view.name }]],
+  );
+  return text + backup + lacking;
 }
 
 function stateMetrics(view: ReplicaView): string {

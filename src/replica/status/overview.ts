@@ -7,6 +7,7 @@ import { nameOf } from "../../protocol/replica-id.ts";
 import type { ClusterReport, ReplicaReport } from "../../protocol/rpc.ts";
 import type { StateMachine } from "../../state-machine/index.ts";
 import { failuresInARow, isFailing } from "../../state-machine/records.ts";
+import { RULE } from "../../state-machine/rules.ts";
 import type { CircuitCounts } from "../../state-machine/views.ts";
 import type { Engine } from "../engine.ts";
 import { clusterOf, leadershipOf } from "./cluster-view.ts";
@@ -21,7 +22,8 @@ export async function reportOf(view: ReplicaView, engine: Engine): Promise<Repli
   const { voters, quorum, failures_tolerated_now, warnings, refusals, members } = clusterOf(view);
   const region = members.find(({ node_id }) => node_id === view.name)?.region;
   const { electedAt } = engine.leadership;
-  const { time } = engine.stateMachine;
+  const { time, backups } = engine.stateMachine;
+  const expects_backup = view.configuration.tokens !== undefined && engine.allowedRules >= RULE.backupReports;
   return {
     leadership: leadershipOf(view),
     replica: { ...replicaOf(view, engine), region: region ?? undefined },
@@ -36,6 +38,7 @@ export async function reportOf(view: ReplicaView, engine: Engine): Promise<Repli
       ...queueOf(view, engine),
     },
     distance: engine.roundTrips.excessive,
+    backup: backups[0] ?? (expects_backup ? null : undefined),
     // This comes last, because the engine may change while the file is read. A host that cannot read it accepts no token.
     tokens_digest: await view.configuration.currentTokens?.().then(digestOfTokens, () => undefined),
     last_backup_ms: await view.configuration.lastBackup?.(),

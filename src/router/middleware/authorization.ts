@@ -20,7 +20,7 @@ export function callerOf(
   { tenants }: Configuration,
 ): Caller | undefined {
   if (role === undefined) return undefined;
-  // A backup reads what an operator reads. No route that changes anything accepts its role.
+  // A backup reads what an operator reads. Its role can write nothing but the report of a backup.
   if (role === "operator" || role === "backup") return { owner: token, operator: true };
   return { owner: token, ...(tenants === "separate" && { separate: true }), ...(circuits && { circuits }) };
 }

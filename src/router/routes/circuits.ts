@@ -147,12 +147,13 @@ export const circuitRoutes: readonly Route[] = [
     body: circuitDefinition,
     bodyBytesMax: BODY_BYTES_MAX,
     responses: {
-      201: { description: "The circuit is new.", body: circuitAnswer },
+      201: { description: "The circuit is new, or was retired and takes tasks again.", body: circuitAnswer },
       200: { description: "The circuit was already registered.", body: circuitAnswer },
     },
     problems: [
       "circuit-exists",
       "circuit-limit",
+      "upgrade-pending",
       "key-refused",
       "file-not-found",
       "no-file-store",
@@ -188,11 +189,16 @@ export const circuitRoutes: readonly Route[] = [
       };
       const stored = { ...definition, binds, warnings };
       const files = storedIds(definition.artifacts).length > 0 && { files: definition.artifacts };
-      const put = await propose(
-        context,
-        { type: "put-circuit", circuit, definition: stored, ...files },
-        "circuit-put",
-      );
+      const command = { type: "put-circuit", circuit, definition: stored, ...files } as const;
+      let put = await propose(context, command, "circuit-put");
+      if (!put.ok && put.problem.code === "circuit-exists") {
+        // The record of a retired circuit has lost its digest, so the stored definition is compared here. It never changes.
+        const read = await context.cluster.read({ type: "circuit", name }, "linearizable");
+        if (!read.ok) return read.problem;
+        const before = read.value.result?.definition as typeof definition | undefined;
+        if (before !== undefined && immutablePart(before) === immutablePart(definition))
+          put = await propose(context, { ...command, revives: true }, "circuit-put");
+      }
       if (!put.ok) return put.problem;
       const view = renderRegistered({ name, vk_hash: circuit.vk_hash, definition: stored });
       return json(context, put.value.created ? 201 : 200, view);
@@ -206,7 +212,7 @@ export const circuitRoutes: readonly Route[] = [
     tag: "Circuits",
     summary: "Retire a registered circuit",
     description:
-      "It takes no new tasks. Open tasks are finished, and the key stays available for its proofs. The name cannot be used again. Repeating the request is harmless.",
+      "It takes no new tasks. Open tasks are finished, and the key stays available for its proofs. Only the same definition can be registered under its name again. Repeating the request is harmless.",
     responses: { 204: { description: "The circuit is retired." } },
     problems: ["circuit-unknown", ...WRITE_PROBLEMS],
     handle: async (context, { params }) => {

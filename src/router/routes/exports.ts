@@ -1,14 +1,20 @@
 /** Exports the data of a cluster as JSON lines, and imports it into an empty cluster. */
 
 import { z } from "zod";
-import { exportLine, exportParameters, importAnswer, importParameters } from "../../api/exports.ts";
+import {
+  backupReport,
+  exportLine,
+  exportParameters,
+  importAnswer,
+  importParameters,
+} from "../../api/exports.ts";
 import { type Problem, problem, type Result } from "../../api/problem.ts";
 import { validate } from "../../api/validation.ts";
 import { nextTurn } from "../../protocol/next-turn.ts";
 import type { ExportLine } from "../../protocol/rpc.ts";
 import { lineVersion } from "../../state-machine/versions.ts";
 import { linesOf, UnreadableBody } from "../middleware/request-body.ts";
-import { forwardStream, json } from "../reply.ts";
+import { forwardStream, json, NO_CONTENT } from "../reply.ts";
 import {
   createRoute,
   READ_HEADERS,
@@ -17,7 +23,7 @@ import {
   type Route,
   WRITE_PROBLEMS,
 } from "../route.ts";
-import { outcomeOf, requireRules } from "./requests.ts";
+import { outcomeOf, propose, requireRules } from "./requests.ts";
 
 /** A command has at most 1 MiB. Escaping can make its record longer. */
 const LINE_CHARACTERS_MAX = 4 * 1_048_576;
@@ -115,7 +121,7 @@ export const exportRoutes: readonly Route[] = [
     tag: "Cluster",
     summary: "Export events, operations, tasks and workers as JSON lines",
     description:
-      "A consistent snapshot at one log index, streamed. Each line is `{type, record}`. The first line has the type `export` and names the log index. The last line has the type `end`. If it is missing, the export is incomplete: repeat the request. This can happen if the data changes much faster than the client reads. **The export has secrets**: inputs and blindings of tasks, and lease ids. It does not have idempotency keys, counters and members. The header `X-Founding-Id` changes when a cluster is founded anew, also under the same `CLUSTER_ID`.",
+      "A consistent snapshot at one log index, streamed. Each line is `{type, record}`. The first line has the type `export` and names the log index. The last line has the type `end`. If it is missing, the export is incomplete: repeat the request. This can happen if the data changes much faster than the client reads. **The export has secrets**: inputs and blindings of tasks, and lease ids. It does not have idempotency keys, counters and members. The header `X-Founding-Id` changes when a cluster is founded anew, also under the same `CLUSTER_ID`. `X-Imported-Export` names the export from which the cluster was restored. `X-Reported-Backups` lists the last report of up to 16 backup folders as `FOLDER_ID@MILLISECONDS`, newest first.",
     query: exportParameters,
     responses: {
       200: {
@@ -129,6 +135,23 @@ export const exportRoutes: readonly Route[] = [
     handle: async (context, { query }) => {
       const read = await context.cluster.export(query.consistency);
       return read.ok ? forwardStream(read.value) : read.problem;
+    },
+  }),
+  createRoute({
+    method: "POST",
+    path: "/api/v1/cluster/backups",
+    access: "backup",
+    operationId: "reportBackup",
+    tag: "Cluster",
+    summary: "Report a finished backup",
+    description:
+      "`troika backup` calls this. The cluster warns if its newest report is older than 26 hours, or names lacking files. A report changes nothing else.",
+    body: backupReport,
+    responses: { 204: { description: "The report is stored." } },
+    problems: ["upgrade-pending", ...WRITE_PROBLEMS],
+    handle: async (context, { body }) => {
+      const noted = await propose(context, { type: "report-backup", ...body }, "done");
+      return noted.ok ? NO_CONTENT : noted.problem;
     },
   }),
   createRoute({

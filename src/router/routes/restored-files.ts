@@ -1,27 +1,120 @@
-/** Puts the files of a backup into the store before its import, and removes those that no import has claimed. */
+/** Puts the files of a backup into the store, and removes those that the cluster does not use. */
 
 import { z } from "zod";
-import { PART_BYTES_MAX, restoreCleanup, restoredPart, restoreParameters } from "../../api/exports.ts";
+import {
+  PART_BYTES_MAX,
+  type PartOutcome,
+  partName,
+  partOutcomes,
+  type RestoredParts,
+  restoreCleanup,
+  restoredPart,
+  restoredParts,
+  restoreParameters,
+} from "../../api/exports.ts";
 import { fileId } from "../../api/files.ts";
 import { problem, type Result } from "../../api/problem.ts";
-import { markedObjects, restoreObject, unmarkObjects } from "../../files/restoring.ts";
+import { withoutUndefined } from "../../api/render.ts";
+import { type BackupObject, markedObjects, restoreObjects, unmarkObjects } from "../../files/restoring.ts";
 import type { Bytes } from "../../files/store.ts";
+import { partLength } from "../../state-machine/file-records.ts";
 import type { RestoreQuery, RestoreView } from "../../state-machine/views.ts";
+import { sha256Hex } from "../compute/digest.ts";
 import { storeOf } from "../file-store.ts";
+import { BODY_BYTES_MAX } from "../middleware/request-body.ts";
 import { json } from "../reply.ts";
 import { createRoute, READ_PROBLEMS, type RequestContext, type Route } from "../route.ts";
 import { stored } from "./files.ts";
 
 const BYTES_TYPE = "application/octet-stream";
-const PART_NAME = /^\d{1,4}\.[0-9a-f]{1,16}$/;
 
 async function readRestore(context: RequestContext, query: RestoreQuery): Promise<Result<RestoreView>> {
   const read = await context.cluster.read({ type: "restore", ...query }, "linearizable");
   if (!read.ok) return read;
   const { result } = read.value;
-  if (result) return { ok: true, value: result };
+  if (result?.files) return { ok: true, value: result };
   return { ok: false, problem: problem("version-unknown", "a replica with older code cannot restore files") };
 }
+
+interface Part extends Omit<BackupObject, "name" | "is_recorded"> {
+  readonly file_id: string;
+  readonly part: string;
+  readonly file_sha256: string | undefined;
+}
+
+const nameOf = ({ file_id, part }: Part): string => `${file_id}/${part}`;
+const failure = (...args: Parameters<typeof problem>) => ({ ok: false, problem: problem(...args) }) as const;
+
+/** A record has only the hash of the whole file. For a file with several parts, the sender vouches that they have this hash together. */
+function matches(file: RestoreView["files"][number], { part, sha256, file_sha256, content }: Part): boolean {
+  const number = Number.parseInt(part, 10);
+  return (
+    part === `${number}.${file.parts[number]}` &&
+    file.sha256 === (file.parts.length === 1 ? sha256 : file_sha256) &&
+    (content === undefined || content.bytes === partLength(file, number))
+  );
+}
+
+async function restoreParts(
+  context: RequestContext,
+  export_id: string | undefined,
+  parts: readonly Part[],
+): Promise<Result<readonly PartOutcome[]>> {
+  const store = await storeOf(context);
+  if (!store.ok) return store;
+  const file_ids = [...new Set(parts.map(({ file_id }) => file_id))];
+  const restore = await readRestore(context, { file_ids, ...withoutUndefined({ export_id }) });
+  if (!restore.ok) return restore;
+  const { accepts_import, is_imported, files } = restore.value;
+  // The command line of release 0.7.0 sends no hash of the file, and expects this refusal after the import.
+  const repairs = parts.every(({ file_sha256 }) => file_sha256 !== undefined);
+  if (export_id !== undefined && !accepts_import && !(is_imported && repairs))
+    return failure("group-not-empty", "the cluster has other data than this export");
+  const objects: BackupObject[] = [];
+  for (const part of parts) {
+    const file = files.find(({ file_id }) => file_id === part.file_id);
+    if (file !== undefined && repairs && !matches(file, part))
+      return failure(
+        "hash-mismatch",
+        `the cluster's file ${file.file_id} has other content than the backup's`,
+      );
+    const is_recorded = file !== undefined && repairs;
+    if (is_recorded || (export_id !== undefined && accepts_import))
+      objects.push({ ...part, name: nameOf(part), is_recorded });
+  }
+  const put = await stored(context, restoreObjects(store.value, context.configuration.cluster_id, objects));
+  if (!put.ok) return put;
+  const outcomes: PartOutcome[] = [];
+  for (const name of parts.map(nameOf)) {
+    const outcome = put.value.get(name) ?? "unneeded";
+    if (outcome === "occupied")
+      return failure("hash-mismatch", `the store has other bytes in files/${name}: move that object away`);
+    if (outcome === "damaged")
+      return failure("hash-mismatch", `the bytes of files/${name} do not have the announced SHA-256`);
+    outcomes.push(outcome);
+  }
+  // A host may have been added while the parts were arriving. From now on, their objects keep further hosts out.
+  const still = await storeOf(context);
+  return still.ok ? { ok: true, value: outcomes } : still;
+}
+
+async function decoded({ base64, ...part }: RestoredParts["parts"][number]): Promise<Part> {
+  const text = atob(base64);
+  const bytes = new Uint8Array(text.length);
+  for (let at = 0; at < text.length; at++) bytes[at] = text.charCodeAt(at);
+  const content = { body: new Response(bytes).body as Bytes, bytes: bytes.length };
+  return { ...part, sha256: await sha256Hex(bytes), content };
+}
+
+const RESTORE_PROBLEMS = [
+  "no-file-store",
+  "store-failed",
+  "file-limit",
+  "upload-too-slow",
+  "group-not-empty",
+  "hash-mismatch",
+  ...READ_PROBLEMS,
+] as const;
 
 export const restoredFileRoutes: readonly Route[] = [
   createRoute({
@@ -32,48 +125,45 @@ export const restoredFileRoutes: readonly Route[] = [
     tag: "Cluster",
     summary: "Put one part of a backup's file into the store",
     description:
-      "Send all parts before the import, because imported tasks start at once. `part` is the name that the part has in the backup's folder. A request without a body only asks whether the store has the part. The route works only while the cluster accepts the import of this export, and it replaces no object.",
+      "Send all parts before the import, because imported tasks start at once. `part` is the name that the part has in the backup's folder. A request without a body only asks whether the store has the part. After the import, or without `export_id`, the route needs `file_sha256`, and repairs only files that the cluster has a record of. It replaces no other object.",
     query: restoreParameters,
     documentedBody: z.string().meta({ contentMediaType: BYTES_TYPE }),
     bodyType: BYTES_TYPE,
     responses: { 200: { description: "Says whether the store has the part.", body: restoredPart } },
-    problems: [
-      "no-file-store",
-      "store-failed",
-      "file-limit",
-      "upload-too-slow",
-      "group-not-empty",
-      "hash-mismatch",
-      ...READ_PROBLEMS,
-    ],
-    handle: async (context, { params: { file_id, part }, query: { export_id, sha256 } }) => {
-      const store = await storeOf(context);
-      if (!store.ok) return store.problem;
-      if (!fileId.safeParse(file_id).success || !PART_NAME.test(part))
+    problems: RESTORE_PROBLEMS,
+    handle: async (context, { params: { file_id, part }, query: { export_id, sha256, file_sha256 } }) => {
+      if (!fileId.safeParse(file_id).success || !partName.safeParse(part).success)
         return problem("invalid-request", "the path must name a part as the backup's folder files does");
+      if ((export_id ?? file_sha256) === undefined)
+        return problem("invalid-request", "the request needs export_id or file_sha256");
       const { body, headers } = context.request;
       const bytes = body === null ? 0 : Number(headers.get("content-length") ?? Number.NaN);
       if (!(bytes <= PART_BYTES_MAX))
         return problem("invalid-request", `a part needs a Content-Length of at most ${PART_BYTES_MAX}`);
-      const restore = await readRestore(context, { export_id });
-      if (!restore.ok) return restore.problem;
-      if (!restore.value.accepts_import)
-        return problem(
-          "group-not-empty",
-          "files can be restored only while the cluster accepts their export",
-        );
-      const name = `${file_id}/${part}`;
-      const object = { name, sha256, ...(bytes > 0 && { content: { body: body as Bytes, bytes } }) };
-      const put = await stored(context, restoreObject(store.value, context.configuration.cluster_id, object));
+      const content = bytes > 0 && { content: { body: body as Bytes, bytes } };
+      const put = await restoreParts(context, export_id, [
+        { file_id, part, sha256, file_sha256, ...content },
+      ]);
       if (!put.ok) return put.problem;
-      if (put.value === "occupied")
-        return problem("hash-mismatch", `the store has other bytes in files/${name}: move that object away`);
-      if (put.value === "damaged")
-        return problem("hash-mismatch", `the bytes of files/${name} do not have the announced SHA-256`);
-      // A host may have been added while the part was arriving. From now on, its object keeps further hosts out.
-      const still = await storeOf(context);
-      if (!still.ok) return still.problem;
-      return json(context, 200, { stored: put.value === "stored" });
+      const [outcome = "lacking"] = put.value;
+      return json(context, 200, { stored: outcome === "present" || outcome === "written", outcome });
+    },
+  }),
+  createRoute({
+    method: "POST",
+    path: "/api/v1/cluster/import/files",
+    access: "operator",
+    operationId: "restoreFileParts",
+    tag: "Cluster",
+    summary: "Put many small parts of a backup's files into the store",
+    description: "It has the same effect as one `PUT` for each part, and is much faster.",
+    body: restoredParts,
+    bodyBytesMax: BODY_BYTES_MAX,
+    responses: { 200: { description: "The outcome for each part, in their order.", body: partOutcomes } },
+    problems: RESTORE_PROBLEMS,
+    handle: async (context, { body: { export_id, parts } }) => {
+      const put = await restoreParts(context, export_id, await Promise.all(parts.map(decoded)));
+      return put.ok ? json(context, 200, { outcomes: [...put.value] }) : put.problem;
     },
   }),
   createRoute({
@@ -94,12 +184,12 @@ export const restoredFileRoutes: readonly Route[] = [
       const marked = await stored(context, markedObjects(store.value, cluster_id));
       if (!marked.ok) return marked.problem;
       const idOf = (name: string): string => name.slice(0, name.indexOf("/"));
-      const restore = await readRestore(context, { file_ids: marked.value.map(idOf) });
+      const restore = await readRestore(context, { file_ids: [...new Set(marked.value.names.map(idOf))] });
       if (!restore.ok) return restore.problem;
-      const unused = marked.value.filter((name) => restore.value.unknown_files.includes(idOf(name)));
-      const removed = await stored(context, unmarkObjects(store.value, cluster_id, marked.value, unused));
+      const unused = marked.value.names.filter((name) => restore.value.unknown_files.includes(idOf(name)));
+      const removed = await stored(context, unmarkObjects(store.value, marked.value, unused));
       if (!removed.ok) return removed.problem;
-      return json(context, 200, { deleted: unused.length, done: marked.value.length === 0 });
+      return json(context, 200, { deleted: unused.length, done: marked.value.markers.length === 0 });
     },
   }),
 ];

@@ -16,20 +16,27 @@ export const CIRCUITS_MAX = 1_000;
 /** This limit includes retired circuits, because each of them keeps about 500 bytes of memory forever. */
 export const CIRCUIT_NAMES_MAX = 10_000;
 
-export function putCircuit(state: State, { circuit, definition, files, by }: PutCircuit): Outcome {
+export function putCircuit(state: State, { circuit, definition, files, revives, by }: PutCircuit): Outcome {
   const { circuits } = state;
   const { name, digest } = circuit;
   const before = circuits.get(name);
-  if (before?.retired) {
-    const detail = `circuit ${name} was retired, and its name is never used again: choose another name`;
-    return refused("circuit-exists", detail);
+  const can_revive = state.rules >= RULE.revivesCircuits;
+  if (
+    before?.retired &&
+    !(can_revive && revives && before.vk_hash === circuit.vk_hash && circuits.definition(name))
+  ) {
+    const meaning = can_revive ? "cannot get another definition" : "is never used again";
+    return refused(
+      "circuit-exists",
+      `circuit ${name} was retired, and its name ${meaning}: choose another name`,
+    );
   }
-  if (before !== undefined && before.digest !== digest) {
+  if (before !== undefined && (before.digest ?? digest) !== digest) {
     const detail = `circuit ${name} is registered with another key, other signals or other files, which never change under a name: choose another name`;
     return refused("circuit-exists", detail);
   }
-  if (before === undefined) {
-    const full = refusalIfFull(circuits.all());
+  if (before?.digest === undefined) {
+    const full = refusalIfFull(circuits.all().filter((other) => other.name !== name));
     if (full !== undefined) return refused("circuit-limit", full);
   }
   const refusal = namingRefusal(state, files, by);
@@ -40,7 +47,7 @@ export function putCircuit(state: State, { circuit, definition, files, by }: Put
   circuits.put({ v: 1, ...circuit, ...(files && { files: file_ids }) }, definition);
   if (before !== undefined && before.max_runtime_ms !== circuit.max_runtime_ms)
     for (const { task, attempt } of state.leases()) state.tasks.setTimeLimit(task, attempt);
-  return { type: "circuit-put", created: before === undefined };
+  return { type: "circuit-put", created: before === undefined || before.retired === true };
 }
 
 function refusalIfFull(known: ReturnType<State["circuits"]["all"]>): string | undefined {

@@ -20,6 +20,7 @@ import type {
   TaskSearch,
 } from "../record-store.ts";
 import type {
+  BackupReport,
   EndedEntry,
   EndedStatus,
   ImportRecord,
@@ -84,6 +85,7 @@ export class State {
   /** The replica that was elected last. */
   leader: string | undefined;
   imported: ImportRecord | undefined;
+  backups: readonly BackupReport[];
   /** The tasks that have failed in a row on any worker. */
   streaks: Streaks;
   recoveries: Recoveries;
@@ -123,6 +125,7 @@ export class State {
     this.#rules = meta.rules ?? 1;
     this.#last_sequence = meta.last_sequence ?? 0;
     this.imported = meta.imported;
+    this.backups = meta.backups ?? [];
     this.streaks = meta.streaks ?? [];
     this.recoveries = meta.recoveries ?? [];
     this.erasures = new Erasures(meta);
@@ -487,6 +490,7 @@ export class State {
       ...(this.#rules === 1 ? {} : { rules: this.#rules }),
       ...(this.files.usage && { files: this.files.usage }),
       ...(this.imported === undefined ? {} : { imported: this.imported }),
+      ...(this.backups.length === 0 ? {} : { backups: this.backups }),
     };
     // Some commands change only counters.
     if (this.#changed.count === 0 && isSame(meta, this.#records.get("meta", META) ?? FRESH)) return [];

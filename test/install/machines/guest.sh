@@ -92,6 +92,36 @@ after_crash() {
   cp -a gpu-1 /mnt/backup
 }
 
+backup_server() {
+  use-packages current
+  mount_backup
+  troika hosts install --public-name "$1" --backup-to /mnt/backup
+  troika submit preimage '{"preimage":["1","2"]}' --no-wait
+  troika token nightly backup --file /var/lib/troika/variables.json --out /disk/nightly
+  mv /etc/troika/hosts /etc/troika/hosts-away
+  refuses failed systemctl restart troika-backup
+  journalctl -u troika-backup | grep "but not the server's settings"
+  mv /etc/troika/hosts-away /etc/troika/hosts
+  systemctl restart troika-backup
+}
+
+backup_machine() {
+  use-packages current
+  cp -r /disk/nightly nightly
+  troika backup /srv/backup --install nightly --keep 3
+  systemctl is-active troika-backup.timer
+  refuses denied runuser -u person -- cat /etc/troika/backup/token
+  refuses denied runuser -u person -- cat /srv/backup/backup.jsonl
+  troika backup /srv/backup --install /etc/troika/backup
+}
+
+backup_after_reboot() {
+  systemctl is-active troika-backup.timer
+  systemctl restart troika-backup
+  test "$(troika backup --verify /srv/backup | grep -c "is whole")" = 2
+  grep -c preimage /srv/backup/backup.jsonl
+}
+
 restore() {
   use-packages current
   is_the_server

@@ -38,6 +38,16 @@ const STORIES: Readonly<Record<string, (fresh: () => Promise<Container>) => Prom
     await second.crash();
   },
 
+  /** A job that cannot save the server's settings fails. Another machine gets a backup job of its own, and reboots. */
+  async backup(fresh) {
+    const [server, other] = await Promise.all([fresh(), fresh()]);
+    await on(server, "backup_server", server.name);
+    await on(other, "backup_machine");
+    await other.reboot();
+    await on(other, "backup_after_reboot");
+    await Promise.all([server.crash(), other.crash()]);
+  },
+
   /** A server with a backup and a pool of the last release are upgraded, and rolled back. Both reboot after each change. */
   async upgrade(fresh) {
     const [server, prover] = await Promise.all([fresh(), fresh()]);

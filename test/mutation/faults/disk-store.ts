@@ -149,8 +149,8 @@ export const diskStore: readonly Mutation[] = [
     id: "growth-overtakes-part",
     fault: "a restored part is confirmed although a host was added while it arrived",
     file: "src/router/routes/restored-files.ts",
-    before: "if (!still.ok) return still.problem;",
-    after: "",
+    before: "return still.ok ?",
+    after: "return true ?",
     killer: test(
       "test/files/growth.test.ts",
       "a restored part that is still arriving when a host is added is not confirmed",

@@ -1,6 +1,7 @@
 /** All faults that `npm run mutate` puts into the code, one at a time. */
 
 import type { Mutation } from "../mutation.ts";
+import { backups } from "./backups.ts";
 import { client } from "./client.ts";
 import { diskStore } from "./disk-store.ts";
 import { durability } from "./durability.ts";
@@ -66,6 +67,7 @@ export const mutations: readonly Mutation[] = [
   ...files,
   ...diskStore,
   ...restoring,
+  ...backups,
   ...install,
 ];
 

@@ -12,15 +12,15 @@ export const restoring: readonly Mutation[] = [
     id: "restore-replaces-object",
     fault: "a restore overwrites an object that has other bytes",
     file: "src/files/restoring.ts",
-    before: "if (present !== undefined) return",
-    after: "if (present === sha256) return",
+    before: "present === undefined || is_recorded",
+    after: "true",
     killer: killer("neither replaces nor deletes the objects that the bucket had before"),
   },
   {
     id: "restore-into-used-cluster",
     fault: "a cluster that refuses the import takes its files",
     file: "src/router/routes/restored-files.ts",
-    before: "if (!restore.value.accepts_import)",
+    before: "if (export_id !== undefined && !accepts_import && !(is_imported && repairs))",
     after: "if (false)",
     killer: killer(
       "can be abandoned after a client has used the cluster, which then takes no more of its files",
@@ -37,10 +37,10 @@ export const restoring: readonly Mutation[] = [
   {
     id: "damaged-file-restored",
     fault: "a restore does not check the hash of a backup's file",
-    file: "cli/backup/restore.ts",
+    file: "cli/backup/file-copy.ts",
     before: 'whole.digest("hex") === file.sha256',
     after: "true",
-    killer: killer("imports no task while a file is damaged, and then sends only the rest"),
+    killer: killer("imports nothing while a file is damaged"),
   },
   {
     id: "routed-to-old-disk",

@@ -1,0 +1,86 @@
+/**
+ * `npm run trial -- backup`: restores a folder with many files on one real host, and backs it up again.
+ *
+ *   --files 20000 --bytes 2000   the number and size of the files
+ *   --runs 5                     the number of backups without new files
+ *   --with DIR                   restore with the command line and the host of another checkout
+ *   --against DIR                also time the backups of another checkout, in turn with ours
+ */
+import { execFileSync, spawn } from "node:child_process";
+import { hash, randomBytes, randomUUID } from "node:crypto";
+import { cpSync, mkdirSync, mkdtempSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { parseArgs } from "node:util";
+import { INSTALLATION } from "../process/installation.ts";
+import { directoryEndsWithUs, endsWithUs } from "../test/support/children.ts";
+import { freePort } from "../test/support/ports.ts";
+import { untilReady } from "../test/support/troika.ts";
+
+const PART_BYTES = 2 ** 24;
+const { values } = parseArgs({
+  options: {
+    files: { type: "string", default: "20000" },
+    bytes: { type: "string", default: "2000" },
+    runs: { type: "string", default: "5" },
+    with: { type: "string", default: INSTALLATION },
+    against: { type: "string" },
+  },
+});
+const root = directoryEndsWithUs(mkdtempSync(join(tmpdir(), "troika-backup-")));
+const program = (checkout: string): string => join(checkout, "cli/troika.js");
+
+/** Returns the seconds that the command has taken. */
+function timed(checkout: string, ...args: readonly string[]): number {
+  const began = performance.now();
+  execFileSync(process.execPath, [program(checkout), ...args], { cwd: root, stdio: "pipe" });
+  return (performance.now() - began) / 1_000;
+}
+
+function writeFolder(folder: string, count: number, bytes: number): void {
+  const files = Array.from({ length: count }, () => {
+    const [file_id, content] = [randomUUID(), randomBytes(bytes)];
+    mkdirSync(join(folder, "files", file_id), { recursive: true });
+    const parts = Array.from({ length: Math.ceil(bytes / PART_BYTES) }, (_, part) => {
+      const piece = content.subarray(part * PART_BYTES, (part + 1) * PART_BYTES);
+      writeFileSync(join(folder, "files", file_id, `${part}.ab`), piece);
+      return "ab";
+    });
+    const held = { revision: 1, holds: 1, references: [], due: Date.now() + 86_400_000 };
+    const sizes = { sha256: hash("sha256", content), bytes, part_bytes: PART_BYTES };
+    return { type: "file", record: { v: 1, file_id, ...sizes, state: "complete", parts, ...held } };
+  });
+  const place = { applied_index: 1, applied_time: Date.now(), events_forgotten: 0 };
+  const head = { type: "export", v: 1, export_id: randomUUID(), cluster_id: "old", ...place };
+  const lines = [head, ...files, { type: "end", lines: count + 2 }];
+  writeFileSync(join(folder, "backup.jsonl"), lines.map((line) => `${JSON.stringify(line)}\n`).join(""));
+}
+
+function summary(numbers: readonly number[]): string {
+  const sorted = numbers.toSorted((a, b) => a - b).map((number) => number.toFixed(2));
+  return `${sorted[sorted.length >> 1]} (${sorted[0]} to ${sorted.at(-1)})`;
+}
+
+writeFolder(join(root, "source"), Number(values.files), Number(values.bytes));
+const [peer, port] = [await freePort(), await freePort()];
+const name = `coordinator-1=http://127.0.0.1:${peer}`;
+timed(values.with, "hosts", "init", "hosts", "--name", name, "--public-port", String(port));
+const serve = [program(values.with), "serve", "hosts/coordinator-1"];
+endsWithUs(spawn(process.execPath, serve, { cwd: root, stdio: ["ignore", "ignore", "inherit"] }), "SIGTERM");
+const url = `http://127.0.0.1:${port}`;
+await untilReady(url);
+console.log(`restore: ${timed(values.with, "import", "source", "--url", url).toFixed(1)} s`);
+
+if (Number(values.runs) > 0) {
+  const checkouts = [INSTALLATION, ...(values.against === undefined ? [] : [values.against])];
+  const backUp = () => checkouts.map((checkout, at) => timed(checkout, "backup", `${at}`, "--url", url));
+  console.log(`first backup: ${timed(INSTALLATION, "backup", "0", "--url", url).toFixed(1)} s`);
+  cpSync(join(root, "0/files"), join(root, "1/files"), { recursive: true });
+  // From the third backup on, each one also deletes a generation.
+  backUp();
+  const runs = Array.from({ length: Number(values.runs) }, backUp);
+  console.log(`backup without new files: ${summary(runs.map(([ours = 0]) => ours))} s`);
+  if (values.against !== undefined)
+    console.log(`beside the other checkout: ${summary(runs.map(([ours = 0, theirs = 0]) => ours / theirs))}`);
+}
+process.exit();

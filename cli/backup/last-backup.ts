@@ -1,0 +1,85 @@
+/** Finds what a folder has before a new backup replaces it. */
+import { hash } from "node:crypto";
+import { existsSync, readdirSync, statSync } from "node:fs";
+import { readFile } from "node:fs/promises";
+import { join } from "node:path";
+import { DamagedExport, EXPORT, type Head, headOf, linesIn, scanExport } from "./export-file.ts";
+import { fileIdsIn } from "./file-copy.ts";
+import { MANIFEST, manifestOf, readManifest } from "./manifest.ts";
+import { WorkCounts } from "./work-counts.ts";
+
+/** Release 0.7.0 reads and writes this file too. */
+export const FOUNDING = "founding.json";
+
+export interface LastBackup {
+  /** If it is unknown, a hash of `file_ids` stands for it. */
+  readonly export_id: string;
+  readonly created_at: string;
+  /** The export, wherever it is in the folder. */
+  readonly path: string | undefined;
+  /** The files that it may need. */
+  readonly file_ids: readonly string[];
+  readonly founding_id: string | undefined;
+  readonly state:
+    | { readonly type: "whole"; readonly head: Head; readonly work: WorkCounts }
+    | { readonly type: "damaged" }
+    /** A person has renamed the export or moved it away. */
+    | { readonly type: "renamed" };
+}
+
+async function notedFounding(
+  folder: string,
+): Promise<{ export_id?: string; founding_id?: string } | undefined> {
+  return readFile(join(folder, FOUNDING), "utf8")
+    .then(JSON.parse)
+    .catch(() => undefined);
+}
+
+async function findExport(folder: string, export_id: string): Promise<string | undefined> {
+  for (const entry of readdirSync(folder, { withFileTypes: true }).filter((entry) => entry.isFile())) {
+    const path = join(folder, entry.name);
+    const head = await headOf(path).catch(() => undefined);
+    if (head?.export_id === export_id) return path;
+  }
+  return undefined;
+}
+
+async function wholeBackup(folder: string): Promise<LastBackup> {
+  const path = join(folder, EXPORT);
+  const work = new WorkCounts();
+  const contents = await scanExport(linesIn(path), path, (line) => work.add(line));
+  const { head, files } = contents;
+  const noted = await notedFounding(folder);
+  return {
+    export_id: head.export_id,
+    created_at: (await manifestOf(folder, contents))?.created_at ?? statSync(path).mtime.toISOString(),
+    path,
+    file_ids: files.map(({ file_id }) => file_id),
+    // A crash, a user or an earlier release may have put another export beside the note.
+    founding_id: noted?.export_id === head.export_id ? noted.founding_id : undefined,
+    state: { type: "whole", head, work },
+  };
+}
+
+/** @param is_new files without any trace of an export are those of a first backup that has failed */
+export async function findLastBackup(folder: string, is_new: boolean): Promise<LastBackup | undefined> {
+  const has = (name: string): boolean => existsSync(join(folder, name));
+  if (has(EXPORT))
+    try {
+      return await wholeBackup(folder);
+    } catch (error) {
+      if (!(error instanceof DamagedExport || (error as NodeJS.ErrnoException).code === "EIO")) throw error;
+    }
+  const file_ids = await fileIdsIn(join(folder, "files"));
+  if (![EXPORT, MANIFEST, FOUNDING].some(has) && (is_new || file_ids.length === 0)) return undefined;
+  const [noted, manifest] = [await notedFounding(folder), await readManifest(folder).catch(() => undefined)];
+  const export_id = String(noted?.export_id ?? manifest?.export_id ?? hash("sha256", file_ids.join()));
+  return {
+    export_id,
+    created_at: manifest?.export_id === export_id ? manifest.created_at : new Date().toISOString(),
+    path: has(EXPORT) ? join(folder, EXPORT) : await findExport(folder, export_id),
+    file_ids,
+    founding_id: noted?.founding_id,
+    state: { type: has(EXPORT) ? "damaged" : "renamed" },
+  };
+}

@@ -1,0 +1,50 @@
+/** The manifest says what a whole backup contains. The export's records have the size and hash of each file. */
+import { readFile } from "node:fs/promises";
+import { join } from "node:path";
+import { z } from "zod";
+import { type Contents, DamagedExport, EXPORT } from "./export-file.ts";
+
+export const MANIFEST = "backup.manifest.json";
+/** Two random ids differ in about 28 characters. */
+const DAMAGED_CHARACTERS_MAX = 8;
+
+const manifestFile = z.object({
+  v: z.literal(1),
+  export_id: z.string(),
+  created_at: z.iso.datetime(),
+  /** The hash of the export. */
+  sha256: z.string(),
+  /** The files of the export that the cluster could not serve. */
+  lacking: z.array(z.string()),
+});
+
+export type Manifest = z.output<typeof manifestFile>;
+
+/** @throws {DamagedExport} if there is a manifest, and it cannot be understood */
+export async function readManifest(folder: string): Promise<Manifest | undefined> {
+  const path = join(folder, MANIFEST);
+  try {
+    return manifestFile.parse(JSON.parse((await readFile(path, "utf8")).trim()));
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code === "ENOENT") return undefined;
+    if (error instanceof Error && "syscall" in error) throw error;
+    throw new DamagedExport(
+      `${path} is cut or damaged. Replace it with a good copy, or move it away to go on unchecked.`,
+    );
+  }
+}
+
+/**
+ * Returns the manifest of this export. An older release that renews the folder leaves the manifest of an earlier one.
+ * @throws {DamagedExport} if the export is not the one that was saved
+ */
+export async function manifestOf(folder: string, { head, sha256 }: Contents): Promise<Manifest | undefined> {
+  const manifest = await readManifest(folder);
+  if (manifest === undefined || manifest.sha256 === sha256) return manifest;
+  // The damage may lie in the id itself.
+  const differing = Array.from(manifest.export_id).filter((letter, at) => letter !== head.export_id[at]);
+  if (differing.length > DAMAGED_CHARACTERS_MAX) return undefined;
+  throw new DamagedExport(
+    `${join(folder, EXPORT)} is damaged: it does not have the SHA-256 of its manifest. Use a good copy, or another generation.`,
+  );
+}

@@ -1,0 +1,96 @@
+/** Reads one backup throughout, even if the nightly job renews its folder meanwhile. */
+import { createHash } from "node:crypto";
+import { open, stat } from "node:fs/promises";
+import { basename, dirname, join } from "node:path";
+import { Problem } from "../../process/problem.ts";
+import type { ExportLine } from "../../src/state-machine/export-format.ts";
+import type { FileRecord } from "../../src/state-machine/file-records.ts";
+import { refuseRootIn } from "../system/ownership.ts";
+import { withProgress } from "../terminal/progress.ts";
+import { type Contents, EXPORT, linesIn, scanExport } from "./export-file.ts";
+import { type Flaw, flawOf, partPath, transferEach } from "./file-copy.ts";
+import { type Manifest, manifestOf } from "./manifest.ts";
+
+const NAMED_MAX = 20;
+
+export interface OpenedExport extends Contents {
+  readonly manifest: Manifest | undefined;
+  /** Yields the lines again. The last one comes only if they are still the same. */
+  read(): AsyncGenerator<string>;
+  /** @throws {Problem} if another export has the name by now */
+  requireCurrent(): Promise<void>;
+}
+
+/** Checks the whole export before `use` gets it: a cluster that has half of a damaged export takes no other one. */
+export async function withExport<Result>(
+  file: string,
+  use: (opened: OpenedExport) => Promise<Result>,
+  visit?: (line: ExportLine) => void,
+): Promise<Result> {
+  const handle = await open(file);
+  try {
+    const contents = await withProgress(`Checking ${file}`, () =>
+      scanExport(linesIn(file, handle), file, visit),
+    );
+    const manifest = basename(file) === EXPORT ? await manifestOf(dirname(file), contents) : undefined;
+    const changed = new Problem(`${file} was replaced while it was being read: repeat the command.`);
+    async function* read(): AsyncGenerator<string> {
+      const hash = createHash("sha256");
+      let count = 0;
+      for await (const line of linesIn(file, handle)) {
+        hash.update(`${line}\n`);
+        if (++count === contents.lines && hash.copy().digest("hex") !== contents.sha256) throw changed;
+        yield line;
+      }
+    }
+    async function requireCurrent(): Promise<void> {
+      const [opened, named] = [await handle.stat(), await stat(file)];
+      if (opened.ino !== named.ino || opened.mtimeMs !== named.mtimeMs) throw changed;
+    }
+    return await use({ ...contents, manifest, read, requireCurrent });
+  } finally {
+    await handle.close();
+  }
+}
+
+export interface Findings {
+  /** The files that the manifest names as lacking. */
+  readonly known: readonly FileRecord[];
+  /** The other files that are not intact. */
+  readonly flaws: ReadonlyMap<FileRecord, Flaw>;
+}
+
+/** @param check may skip the reading of a file, or keep what it has read */
+export async function checkFiles(
+  folder: string,
+  backup: OpenedExport,
+  check: typeof flawOf = flawOf,
+): Promise<Findings> {
+  const copy = join(folder, "files");
+  const lacking = new Set(backup.manifest?.lacking);
+  const [known, flaws] = [[] as FileRecord[], new Map<FileRecord, Flaw>()];
+  await transferEach("Checking files", backup.files, async (file, { count }) => {
+    for (const part of file.parts.keys()) refuseRootIn(partPath(copy, file, part));
+    const flaw = await check(copy, file, (bytes) => count(bytes.length));
+    if (flaw === undefined) return;
+    if (lacking.has(file.file_id)) known.push(file);
+    else flaws.set(file, flaw);
+  });
+  if (flaws.size > 0) await backup.requireCurrent();
+  return { known, flaws };
+}
+
+/** Returns a text like `2 of 8 files are not whole: A is missing, B is cut`. */
+function flawsText(flaws: Findings["flaws"], total: number): string {
+  const all = Array.from(flaws, ([{ file_id }, flaw]) => `${file_id} is ${flaw}`).sort();
+  const more = all.length > NAMED_MAX ? `, and ${all.length - NAMED_MAX} more` : "";
+  return `${all.length} of ${total} files ${all.length === 1 ? "is" : "are"} not whole: ${all.slice(0, NAMED_MAX).join(", ")}${more}`;
+}
+
+/** Without a manifest, a missing file may be one that the cluster had lost before the backup. */
+export function requireWhole(folder: string, { manifest, files }: OpenedExport, { flaws }: Findings): void {
+  if ([...flaws.values()].every((flaw) => flaw === "missing" && manifest === undefined)) return;
+  throw new Problem(
+    `Nothing was imported, because in ${folder}, ${flawsText(flaws, files.length)}. Complete the copy, or use another generation. With --accept-loss, the rest is imported.`,
+  );
+}

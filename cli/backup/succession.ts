@@ -1,0 +1,89 @@
+/** Decides whether the cluster still has the data of the last backup. */
+import { join } from "node:path";
+import { Problem } from "../../process/problem.ts";
+import type { ExportLine } from "../../src/state-machine/export-format.ts";
+import { BACKUP_REPORTS_MAX } from "../../src/state-machine/records.ts";
+import type { Origin } from "./export.ts";
+import { type Contents, EXPORT, scanExport } from "./export-file.ts";
+import type { FolderSettings } from "./folder-settings.ts";
+import { hasGenerationOf } from "./generations.ts";
+import type { LastBackup } from "./last-backup.ts";
+import { WorkCounts } from "./work-counts.ts";
+
+const SET_BACK = "the cluster has been set back to an earlier state";
+
+export interface Next extends Contents {
+  /** It lacks work that the last backup has counted, or has a newer record at a log index which that backup covers. */
+  readonly has_forked: boolean;
+}
+
+function forks(line: ExportLine, last: LastBackup | undefined): boolean {
+  if (last?.state.type !== "whole") return false;
+  const { head } = last.state;
+  const rewrites = (index = Number.POSITIVE_INFINITY, time = 0): boolean =>
+    index <= head.applied_index && time > head.applied_time;
+  if (line.type === "export")
+    return line.applied_index < head.applied_index || rewrites(line.applied_index, line.applied_time);
+  if (line.type === "event" || line.type === "operation")
+    return rewrites(line.record.log_index, line.record.time);
+  if (line.type !== "task") return false;
+  const { created_at, created_index, ended_index, completed_at, attempts } = line.record;
+  return (
+    rewrites(created_index, created_at) ||
+    rewrites(ended_index, completed_at) ||
+    attempts.some(({ granted_index, granted_at }) => rewrites(granted_index, granted_at))
+  );
+}
+
+export async function scanNext(lines: AsyncIterable<string>, last: LastBackup | undefined): Promise<Next> {
+  const work = new WorkCounts();
+  let has_forked = false;
+  const contents = await scanExport(lines, "the new export", (line) => {
+    work.add(line);
+    has_forked ||= forks(line, last);
+  });
+  if (last?.state.type === "whole") has_forked ||= work.isBelow(last.state.work, contents.head.applied_time);
+  return { ...contents, has_forked };
+}
+
+/** A report follows its export in the log. So a cluster that still knows the report has had all of that backup's data. */
+function hasForgotten({ reported }: Origin, { folder_id, reported_ms }: FolderSettings): boolean {
+  if (reported_ms === undefined) return false;
+  const later = reported.filter(({ time }) => time >= reported_ms);
+  // The reports of many other folders push ours out.
+  return later.length < BACKUP_REPORTS_MAX && !later.some((report) => report.folder_id === folder_id);
+}
+
+/**
+ * Returns why the last backup must stay until a person deletes it, or undefined if it may expire.
+ * @throws {Problem} for another cluster. After a disaster, the address leads to an empty one, whose backup must not pass for the newest.
+ */
+export function reasonToHold(
+  folder: string,
+  last: LastBackup,
+  settings: FolderSettings,
+  next: Next,
+  origin: Origin,
+): string | undefined {
+  const { state, founding_id, export_id } = last;
+  if (state.type === "renamed") return `its ${EXPORT} was renamed or moved away`;
+  const is_another =
+    (founding_id !== undefined && founding_id !== origin.founding_id) ||
+    (state.type === "whole" && state.head.cluster_id !== next.head.cluster_id);
+  if (is_another) {
+    if (origin.imported === export_id && state.type === "whole") return undefined;
+    if (
+      origin.imported !== undefined &&
+      (origin.imported === export_id || hasGenerationOf(folder, origin.imported))
+    )
+      return "the cluster was restored from another backup";
+    throw new Problem(
+      `The last backup stays, because it is of another cluster, or of this one before it lost its data. Restore it, or choose another folder. To go on here without its data, rename ${join(folder, EXPORT)}: the next backup then keeps it with its files.`,
+    );
+  }
+  if (state.type === "damaged") return "its export or manifest is damaged";
+  // With a cluster of a release that names no founding, every backup would be held, until the disk is full.
+  if (founding_id === undefined && origin.founding_id !== undefined)
+    return "it does not say which founding of the cluster it is of";
+  return next.has_forked || hasForgotten(origin, settings) ? SET_BACK : undefined;
+}

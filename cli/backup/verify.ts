@@ -1,0 +1,86 @@
+/** `backup --verify`: checks every backup of a folder, without a cluster. */
+import { statSync } from "node:fs";
+import { join } from "node:path";
+import { Problem } from "../../process/problem.ts";
+import type { FileRecord } from "../../src/state-machine/file-records.ts";
+import { orProblem } from "../connection/target.ts";
+import { asOwnerOf, isRootAmongOthers } from "../system/ownership.ts";
+import { print, printJson } from "../terminal/output.ts";
+import { EXPORT } from "./export-file.ts";
+import { flawOf, partPath } from "./file-copy.ts";
+import { earlierIn } from "./generations.ts";
+import { checkFiles, withExport } from "./opened-backup.ts";
+
+interface Verdict {
+  readonly folder: string;
+  readonly whole: boolean;
+  readonly summary: string;
+  /** One sentence for each file that is not there or not intact. */
+  readonly files: readonly string[];
+}
+
+/** Returns a text that is the same for copies whose parts are links to the same bytes. */
+function linksOf(folder: string, file: FileRecord): string | undefined {
+  try {
+    const parts = file.parts.map((_, part) => statSync(partPath(folder, file, part), { bigint: true }));
+    return [
+      file.file_id,
+      ...parts.map(({ dev, ino, nlink }) => (nlink > 1 ? `${dev}:${ino}` : folder)),
+    ].join();
+  } catch {
+    return undefined;
+  }
+}
+
+/** Reads a file only once if generations share it. */
+function sharedCheck(): typeof flawOf {
+  const intact = new Set<string>();
+  return async (folder, file, onPart) => {
+    const key = linksOf(folder, file);
+    if (key !== undefined && intact.has(key)) return undefined;
+    const flaw = await flawOf(folder, file, onPart);
+    if (key !== undefined && flaw === undefined) intact.add(key);
+    return flaw;
+  };
+}
+
+async function verdictOf(folder: string, check: typeof flawOf): Promise<Verdict> {
+  const checking = withExport(join(folder, EXPORT), async (backup) => {
+    const { known, flaws } = await checkFiles(folder, backup, check);
+    const files = [
+      ...Array.from(flaws, ([{ file_id }, flaw]) => `file ${file_id} is ${flaw}`).sort(),
+      ...known.map(({ file_id }) => `file ${file_id} was already lost in the cluster`).sort(),
+    ];
+    const { manifest, lines } = backup;
+    const counts = `${lines} lines, ${backup.files.length - files.length} of ${backup.files.length} files`;
+    const origin = manifest
+      ? `from ${manifest.created_at}`
+      : "without a manifest, so the export's hash could not be checked";
+    return { folder, whole: flaws.size === 0, summary: `${counts}, ${origin}.`, files };
+  });
+  return orProblem("It cannot be read", checking).catch((error: unknown) => {
+    if (!(error instanceof Problem)) throw error;
+    return { folder, whole: false, summary: error.message, files: [] };
+  });
+}
+
+export async function verify(folder: string, json: boolean): Promise<void> {
+  const check = sharedCheck();
+  const verdicts: Verdict[] = [];
+  async function checkAll(): Promise<void> {
+    for (const path of [folder, ...earlierIn(folder).toReversed()])
+      verdicts.push(await verdictOf(path, check));
+  }
+  await (isRootAmongOthers() ? asOwnerOf(join(folder, EXPORT), checkAll) : checkAll());
+  if (json) printJson({ backups: verdicts });
+  else
+    for (const { folder, whole, summary, files } of verdicts) {
+      print(`${folder} is ${whole ? "whole" : "NOT whole"}: ${summary}`);
+      for (const sentence of files) print(`  ${sentence}`);
+    }
+  const flawed = verdicts.filter(({ whole }) => !whole).length;
+  if (flawed > 0)
+    throw new Problem(
+      `${flawed} of the ${verdicts.length} backups in ${folder} ${flawed === 1 ? "is" : "are"} not whole.`,
+    );
+}

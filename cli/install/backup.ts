@@ -1,0 +1,64 @@
+/** `backup --install`: installs the nightly job on any machine, for any cluster. */
+import { existsSync, mkdirSync, rmSync } from "node:fs";
+import { join, resolve } from "node:path";
+import { writePrivate } from "../../process/files/private-folder.ts";
+import { Problem } from "../../process/problem.ts";
+import { readFolderSettings, writeFolderSettings } from "../backup/folder-settings.ts";
+import { readManifest } from "../backup/manifest.ts";
+import { readRecord } from "../hosts/record.ts";
+import { asOwnerOf, requireProtected } from "../system/ownership.ts";
+import { pathsIn } from "../system/paths.ts";
+import { print, warn } from "../terminal/output.ts";
+import { credentialFiles, readCredentials } from "../tokens/credentials.ts";
+import { BACKUP_UNIT, backupPlace, runBackupJob, writeBackupUnits } from "./backup-job.ts";
+import { type Machine, perform, provideNode } from "./machine.ts";
+import { mountOf } from "./mounts.ts";
+import { acceptedSession } from "./session.ts";
+
+/** @param keep_days is left to the folder, so that a later `--keep` changes it */
+export async function installBackup(
+  machine: Machine,
+  given: string,
+  token_folder: string,
+  keep_days: number | undefined,
+): Promise<void> {
+  const paths = pathsIn(machine.root);
+  requireProtected(paths.job);
+  if (readRecord(paths.hosts)?.backup !== undefined)
+    throw new Problem(
+      "This machine has the backup job of its server, which also saves the server's settings. To move that job, run `sudo troika hosts install --backup-to FOLDER`.",
+    );
+  const place = backupPlace(machine.root, given);
+  const { folder } = place;
+  const credentials = await asOwnerOf(token_folder, () => readCredentials(token_folder));
+  const { token, role = "backup" } = await acceptedSession(credentials);
+  if (role !== "backup" && role !== "operator")
+    throw new Problem(`The token ${token} has the role ${role}, but the job needs the role backup.`);
+
+  async function writeSettings(): Promise<void> {
+    mkdirSync(paths.etc, { recursive: true });
+    await writePrivate(paths.job, credentialFiles(credentials));
+    if (credentials.authority === undefined) rmSync(join(paths.job, "ca.pem"), { force: true });
+    if (keep_days !== undefined)
+      await writeFolderSettings(folder, { ...readFolderSettings(folder), keep_days });
+  }
+  const newest = async () => (await readManifest(folder).catch(() => undefined))?.export_id;
+
+  await perform(machine, [
+    ...provideNode(machine),
+    [`Write ${paths.job}`, writeSettings],
+    [`Install the nightly backup to ${folder}`, () => writeBackupUnits(machine, place, false)],
+    [
+      "Make a backup",
+      () => runBackupJob(machine, folder, "The job is installed, but its backup has failed.", newest),
+    ],
+    ["Save the changes to the disk", () => machine.run("sync", "-f", paths.etc)],
+  ]);
+  print(
+    `${folder} has a backup of ${credentials.url}, and gets one each night. Its log: journalctl -u ${BACKUP_UNIT}`,
+  );
+  if (resolve(token_folder) !== paths.job)
+    print(`Delete ${token_folder} and its other copies, because it has the token.`);
+  if (existsSync(paths.host) && place.mount === mountOf(machine.root, paths.host))
+    warn(`${folder} is on the same disk as this machine's host, so copy it to another machine`);
+}

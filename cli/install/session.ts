@@ -1,0 +1,23 @@
+/** Wrong credentials must not replace those of a service that works, so an installer tries them first. */
+import { setTimeout as sleep } from "node:timers/promises";
+import { Problem } from "../../process/problem.ts";
+import { type Client, ClientError, createClient } from "../../src/client/index.ts";
+import { type Credentials, trustAuthority } from "../tokens/credentials.ts";
+
+/** A host accepts a new token after this time. */
+const NEW_TOKEN_MS = 2_000;
+
+export function acceptedSession(credentials: Credentials): ReturnType<Client["session"]> {
+  const { url, token } = credentials;
+  trustAuthority(credentials);
+  const client = createClient({ url, token, retry_for_ms: NEW_TOKEN_MS });
+  return client
+    .session()
+    .catch(() => sleep(NEW_TOKEN_MS).then(() => client.session()))
+    .catch((error: unknown) => {
+      if (!(error instanceof ClientError)) throw error;
+      throw new Problem(
+        `Nothing was installed, because the cluster at ${url} has not accepted the token: ${error.message}.`,
+      );
+    });
+}

@@ -1,0 +1,34 @@
+/** Warnings about backups, from the cluster's reports and from the jobs of its hosts. */
+import type { Reported } from "./cluster-client/cluster-client.ts";
+
+/** The alert TroikaBackupMissing has the same limit. */
+const OVERDUE_MS = 26 * 3_600_000;
+const HELP = "see docs/backup.md#watch-the-job";
+
+const isOverdue = (ms: number): boolean => Math.abs(Date.now() - ms) >= OVERDUE_MS;
+
+function overdue(ms: number, advice: string): string {
+  const since =
+    ms === 0 ? "none has succeeded yet" : `the last one was on ${new Date(ms).toISOString().slice(0, 10)}`;
+  return `the backup is overdue (${since}): ${advice}`;
+}
+
+export function backupWarnings(reported: readonly Reported[]): readonly string[] {
+  const reports = reported.flatMap(({ node_id, seen }) => (seen.ok ? { ...seen.value, node_id } : []));
+  // A host's job also saves the server's settings, and can fail after it has reported to the cluster.
+  const jobs = reports.flatMap(({ node_id, last_backup_ms: ms }) =>
+    typeof ms === "number" ? { node_id, ms } : [],
+  );
+  const warnings = jobs
+    .filter(({ ms }) => isOverdue(ms))
+    .map(({ node_id, ms }) => overdue(ms, `read \`journalctl -u troika-backup\` on the host of ${node_id}`));
+  const [last] = reports.flatMap(({ backup }) => backup ?? []).sort((a, b) => b.time - a.time);
+  if (last === undefined && jobs.length === 0 && reports.some(({ backup }) => backup === null))
+    return ["the cluster knows of no backup: see docs/backup.md"];
+  if (last === undefined) return warnings;
+  if (warnings.length === 0 && isOverdue(last.time)) warnings.push(overdue(last.time, HELP));
+  const lacking = last.lacking_files;
+  if (lacking > 0)
+    warnings.push(`the last backup lacks ${lacking} ${lacking === 1 ? "file" : "files"}: ${HELP}`);
+  return warnings;
+}

@@ -1,0 +1,75 @@
+/** The recipe of docs/backup.md, word for word but for its port, its backup's folder and sudo. */
+import { spawn } from "node:child_process";
+import { once } from "node:events";
+import { readFileSync, writeFileSync } from "node:fs";
+import { dirname, join } from "node:path";
+import { expect, onTestFinished, test } from "vitest";
+import { eventually } from "../cluster/harness.ts";
+import {
+  addWork,
+  asOfOlderRelease,
+  deleteWork,
+  exportIn,
+  newCluster,
+  newFolder,
+  proveNext,
+} from "../files/backup-setting.ts";
+import { groupEndsWithUs } from "../support/children.ts";
+import { freePort } from "../support/ports.ts";
+import { checkoutCommands, openShell } from "./guide.ts";
+
+const MONTH_MS = 30 * 86_400_000;
+
+test("the proof of a deleted task comes back, also if it is older than the usual retention", {
+  timeout: 240_000,
+}, async () => {
+  const [{ cli, client }, folder] = [await newCluster(), newFolder()];
+  const work = await addWork(client, "costly");
+  const { bytes } = await proveNext(client, "hours of work");
+  await cli("backup", folder);
+  const aged = exportIn(folder).replace(
+    /("completed_at":)(\d+)/,
+    (_, name, time) => name + (time - MONTH_MS),
+  );
+  writeFileSync(join(asOfOlderRelease(folder), "backup.jsonl"), aged);
+  await deleteWork(client, work);
+  await cli("backup", folder, "--keep", "7");
+
+  const [cwd, port] = [dirname(folder), await freePort()];
+  const guide = readFileSync(new URL("../../docs/backup.md", import.meta.url), "utf8");
+  const recipe = guide
+    .slice(guide.indexOf("## Get a deleted"))
+    .replaceAll("sudo ", "")
+    .replaceAll("8090", `${port}`)
+    .replace(":9090", `:${await freePort()}`)
+    .replaceAll("/mnt/backup", `"${folder}"`);
+  const [copy = "", start, save = ""] = Array.from(
+    recipe.matchAll(/```sh\n([^`]*)\n```/g),
+    ([, block]) => block,
+  );
+  const shell = openShell(cwd, { TASK_ID: work.task_id });
+  onTestFinished(shell.end);
+  await shell.run(checkoutCommands());
+  expect(await shell.run(copy)).toMatchObject({ status: 0 });
+  const local = groupEndsWithUs(
+    spawn("bash", ["-c", `${checkoutCommands()}\n${start}`], { cwd, detached: true }),
+  );
+  let output = "";
+  for (const stream of [local.stdout, local.stderr])
+    stream.on("data", (chunk) => {
+      output += chunk;
+    });
+  const closed = once(local, "close");
+  onTestFinished(async () => {
+    process.kill(-Number(local.pid), "SIGINT");
+    await closed;
+  });
+  await eventually(
+    "the local cluster is ready",
+    async () => (await fetch(`http://127.0.0.1:${port}/readyz`)).ok,
+    120_000,
+  );
+  const saved = await shell.run(save);
+  expect(saved.status, output + saved.output).toBe(0);
+  expect(new Uint8Array(readFileSync(join(cwd, "proof/result.bin")))).toEqual(bytes);
+});

@@ -1,0 +1,44 @@
+/** Backups on a real disk of 8 MB. Mounting the disk needs root. */
+import { randomUUID } from "node:crypto";
+import { mkdirSync, renameSync, statfsSync } from "node:fs";
+import { join } from "node:path";
+import { expect, test } from "vitest";
+import { addWork, at, backupsIn, backupsWith, deleteWork, exportIn, newCluster } from "./backup-setting.ts";
+import { fillUp, smallDisk } from "./small-disk.ts";
+
+const MB = 1_000_000;
+
+test("a backup succeeds after a failed night has filled the disk", async (context) => {
+  const [folder, { cli, client }] = [smallDisk(context, 8 * MB), await newCluster()];
+  const first = await addWork(client, "first");
+  await cli("backup", folder);
+  const leftover = join(folder, "files", randomUUID());
+  mkdirSync(leftover);
+  fillUp(join(leftover, "0.ab"));
+  const second = await addWork(client, "second", MB);
+  await cli("backup", folder);
+  expect([backupsWith(folder, first).length, backupsWith(folder, second)]).toEqual([2, [folder]]);
+});
+
+test("old generations give way only if the new backup then fits, and a held one never does", async (context) => {
+  const [folder, { cli, client }] = [smallDisk(context, 8 * MB), await newCluster()];
+  const backUp = (day: number) => at(`2030-01-0${day}T03:00Z`, () => cli("backup", folder));
+  const works = [];
+  for (const day of [1, 2, 3, 4]) {
+    const work = await addWork(client, `${day}`, 1.5 * MB);
+    if (day === 2) renameSync(join(folder, "backup.jsonl"), join(folder, "renamed"));
+    await backUp(day);
+    await deleteWork(client, work);
+    works.push(work);
+  }
+  const state = () => [backupsIn(folder).map(exportIn), statfsSync(folder).bavail];
+  const before = state();
+  const tooLarge = [await addWork(client, "a", 1.5 * MB), await addWork(client, "b", 4 * MB)];
+  await expect(backUp(5)).rejects.toThrow("has no room");
+  expect(state()).toEqual(before);
+
+  for (const work of tooLarge) await deleteWork(client, work);
+  works.push(await addWork(client, "fits", 2.5 * MB));
+  expect((await backUp(6)).errors).toMatch(/^[^\n]*2030-01-02\S* is deleted to make room[^\n]*\n$/);
+  expect(works.map((work) => backupsWith(folder, work).length)).toEqual([1, 0, 1, 1, 1]);
+});

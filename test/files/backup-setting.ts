@@ -1,0 +1,155 @@
+/** Clusters and folders for the tests of backups. They know of a folder only what the manual says. */
+import { cpSync, existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { onTestFinished, vi } from "vitest";
+import { type Client, createClient, type StoredFile } from "../../src/client/index.ts";
+import type { FileRecord } from "../../src/state-machine/file-records.ts";
+import { troika } from "../cli/in-process.ts";
+import { ready, startCluster } from "../cluster/harness.ts";
+import { startMemoryBucket } from "../support/memory-bucket.ts";
+import { bytesOf, leaseOf, sha256Of } from "./support.ts";
+
+export function newFolder(): string {
+  const root = mkdtempSync(join(tmpdir(), "troika-backups-"));
+  onTestFinished(() => rmSync(root, { recursive: true }));
+  return join(root, "my backup");
+}
+
+export function copyOf(folder: string): string {
+  const copy = newFolder();
+  cpSync(folder, copy, { recursive: true });
+  return copy;
+}
+
+export async function newCluster(variables: Readonly<Record<string, string>> = {}) {
+  const bucket = await startMemoryBucket();
+  const cluster = await startCluster({ variables: { REPLICAS: "1", ...bucket.variables, ...variables } });
+  onTestFinished(async () => {
+    await cluster.stop();
+    bucket.close();
+  });
+  await ready(cluster);
+  const { url } = cluster;
+  return {
+    url,
+    bucket: { objects: bucket.objects as Map<string, Buffer> },
+    client: createClient({ url }),
+    cli: (...args: readonly string[]) => troika(...args, "--url", url),
+    keyOf: ({ file_id }: StoredFile) => [...bucket.objects.keys()].find((key) => key.includes(file_id)) ?? "",
+  };
+}
+
+export interface Work extends StoredFile {
+  readonly task_id: string;
+}
+
+/** Submits a task with one file. */
+export async function addWork(client: Client, seed: string, bytes = 3_000): Promise<Work> {
+  await client.circuits.put("blocks", { system: "external" });
+  const trace = await client.files.upload(bytesOf(seed, bytes));
+  const { task_id } = await client.tasks.submit("blocks", { input: { seed }, files: { trace } });
+  return { ...trace, task_id };
+}
+
+/** Completes the first waiting task with a result that is a file. */
+export async function proveNext(client: Client, seed: string) {
+  const lease = await leaseOf(client, "blocks");
+  if (lease === undefined) throw new Error("no task waits");
+  const bytes = bytesOf(seed, 500);
+  const result = await client.files.upload(bytes);
+  await client.workers.complete(lease.lease_id, { worker_id: "blocks", proof: result });
+  return { task_id: lease.task_id, result, bytes };
+}
+
+export async function exportOf({ cluster }: Pick<Client, "cluster">): Promise<readonly string[]> {
+  const lines: string[] = [];
+  for await (const line of cluster.export()) lines.push(line);
+  return lines;
+}
+
+export async function deleteWork({ tasks }: Client, { task_id }: Work): Promise<void> {
+  await tasks.cancel(task_id).catch(() => undefined);
+  await tasks.delete(task_id);
+}
+
+/** Returns the folders with a backup, the newest first. */
+export function backupsIn(folder: string): readonly string[] {
+  const below = (parent: string) =>
+    (existsSync(parent) ? readdirSync(parent) : []).map((name) => join(parent, name));
+  const all = [
+    folder,
+    ...below(join(folder, "generations")).reverse(),
+    ...below(folder).filter((path) => /earlier-[^/]*$/.test(path)),
+  ];
+  return all.filter((path) => existsSync(join(path, "backup.jsonl")));
+}
+
+export const exportIn = (folder: string): string => readFileSync(join(folder, "backup.jsonl"), "utf8");
+
+/** Returns the ids of the export's files that the folder has with the right hash. */
+export function intactFilesIn(folder: string): readonly string[] {
+  const lines = exportIn(folder)
+    .trim()
+    .split("\n")
+    .map((line) => JSON.parse(line));
+  const files: FileRecord[] = lines.flatMap(({ type, record }) =>
+    type === "file" && record.state === "complete" ? record : [],
+  );
+  return files.flatMap(({ file_id, parts, sha256 }) => {
+    const paths = parts.map((tag, part) => join(folder, "files", file_id, `${part}.${tag}`));
+    return paths.every(existsSync) &&
+      sha256Of(Buffer.concat(paths.map((path) => readFileSync(path)))) === sha256
+      ? file_id
+      : [];
+  });
+}
+
+export function backupsWith(folder: string, { task_id, file_id }: Work): readonly string[] {
+  return backupsIn(folder).filter(
+    (path) => exportIn(path).includes(`"task_id":"${task_id}"`) && intactFilesIn(path).includes(file_id),
+  );
+}
+
+export function firstPartIn(folder: string, { file_id }: Pick<StoredFile, "file_id">): string {
+  return join(folder, "files", file_id, readdirSync(join(folder, "files", file_id))[0] ?? "");
+}
+
+export function flipBit(path: string, at = 0): void {
+  const bytes = readFileSync(path);
+  bytes.writeUInt8(bytes.readUInt8(at) ^ 1, at);
+  writeFileSync(path, bytes);
+}
+
+/** Leaves what a release before manifests has written. */
+export function asOfOlderRelease(folder: string): string {
+  for (const name of readdirSync(folder))
+    if (!["backup.jsonl", "founding.json", "files"].includes(name))
+      rmSync(join(folder, name), { recursive: true });
+  return folder;
+}
+
+/** Lets `handle` act before each request of this process, or answer it. */
+export function interceptRequests(
+  handle: (url: string) => Promise<Response | undefined> | Response | undefined,
+): () => void {
+  const realFetch = fetch;
+  const spy = vi
+    .spyOn(globalThis, "fetch")
+    .mockImplementation(async (url, init) => (await handle(String(url))) ?? realFetch(url, init));
+  onTestFinished(() => spy.mockRestore());
+  return () => spy.mockRestore();
+}
+
+/** Sets the clock of this process while `action` runs. */
+export async function at<Result>(time: string | number, action: () => Promise<Result>): Promise<Result> {
+  const { Date: real } = globalThis;
+  const offset = new Date(time).getTime() - Date.now();
+  class Shifted extends real {
+    constructor(...given: readonly [value?: number]) {
+      super(given[0] ?? real.now() + offset);
+    }
+  }
+  Object.assign(globalThis, { Date: Shifted });
+  return action().finally(() => Object.assign(globalThis, { Date: real }));
+}

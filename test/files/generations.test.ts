@@ -1,0 +1,206 @@
+/** A folder keeps earlier backups, and loses none that the cluster may need. */
+import fs, { cpSync, existsSync, mkdirSync, renameSync, rmSync, statSync } from "node:fs";
+import promises from "node:fs/promises";
+import { syncBuiltinESMExports } from "node:module";
+import { basename, join } from "node:path";
+import { expect, onTestFinished, test, vi } from "vitest";
+import { createClient } from "../../src/client/index.ts";
+import { troika } from "../cli/in-process.ts";
+import {
+  addWork,
+  asOfOlderRelease,
+  at,
+  backupsIn,
+  backupsWith,
+  deleteWork,
+  exportIn,
+  exportOf,
+  firstPartIn,
+  intactFilesIn,
+  interceptRequests,
+  newCluster,
+  newFolder,
+} from "./backup-setting.ts";
+import { initHost, runHost } from "./one-host.ts";
+import { hashOfStored, TROIKA_TOKENS } from "./support.ts";
+
+const datesIn = (folder: string) =>
+  backupsIn(folder)
+    .slice(1)
+    .map((path) => basename(path).slice(8, 15));
+const refuseReports = () =>
+  interceptRequests((url) =>
+    url.endsWith("/cluster/backups") ? new Response(null, { status: 403 }) : undefined,
+  );
+
+test("a task that was deleted by mistake stays for a week, however often the job runs", async () => {
+  const [{ cli, client }, folder] = [await newCluster(), newFolder()];
+  const [deleted, other] = [await addWork(client, "deleted"), await addWork(client, "other")];
+  const backUp = (day: number, time = "03:00") => at(`2030-01-0${day}T${time}Z`, () => cli("backup", folder));
+  await backUp(1);
+  await deleteWork(client, deleted);
+  for (let day = 2; day <= 7; day++) await backUp(day);
+  for (const time of ["03:15", "03:30", "03:45"]) await backUp(7, time);
+  const [generation = ""] = backupsWith(folder, deleted);
+  expect(generation).toContain("2030-01-01");
+  expect(datesIn(folder)).toEqual([
+    "07T0330",
+    "06T0300",
+    "05T0300",
+    "04T0300",
+    "03T0300",
+    "02T0300",
+    "01T0300",
+  ]);
+  expect(new Set(backupsIn(folder).map((path) => statSync(firstPartIn(path, other)).ino)).size).toBe(1);
+
+  const restored = await newCluster();
+  expect((await restored.cli("import", generation)).errors).toBe("");
+  expect(await hashOfStored(restored.client, deleted.file_id)).toBe(deleted.sha256);
+  await backUp(8);
+  expect([backupsWith(folder, deleted), datesIn(folder).length]).toEqual([[], 6]);
+});
+
+test("the folder remembers --keep, and one of an older release keeps one backup until then", async () => {
+  const [{ cli }, folder] = [await newCluster(), newFolder()];
+  const backUp = (day: number, ...flags: string[]) =>
+    at(`2030-01-0${day}T03:00Z`, () => cli("backup", folder, ...flags));
+  await backUp(1);
+  asOfOlderRelease(folder);
+  for (const day of [2, 3]) expect((await backUp(day)).errors).toContain("keeps only its newest backup");
+  expect(datesIn(folder)).toEqual([]);
+  await backUp(4, "--keep", "3");
+  const own = join(folder, "generations", "my own");
+  mkdirSync(own);
+  for (const day of [5, 6]) expect((await backUp(day)).errors).toBe("");
+  expect(datesIn(folder)).toEqual(["05T0300", "04T0300"]);
+  await backUp(7, "--keep", "0");
+  expect([datesIn(folder), existsSync(own)]).toEqual([[], true]);
+});
+
+test("a clock that was ahead does not keep the real days out", async () => {
+  const [{ cli }, folder] = [await newCluster(), newFolder()];
+  for (const date of ["2040-01-08", "2040-01-09", "2030-01-01", "2030-01-02", "2030-01-03"])
+    await at(`${date}T03:00Z`, () => cli("backup", folder, "--keep", "3"));
+  expect(datesIn(folder)).toEqual(["02T0300", "01T0300"]);
+});
+
+async function renameOnAdvice(where: "in the folder" | "elsewhere"): Promise<void> {
+  const [old, empty, folder] = [await newCluster(), await newCluster(), newFolder()];
+  const work = await addWork(old.client, "only copy");
+  await old.cli("backup", folder);
+  await expect(empty.cli("backup", folder)).rejects.toThrow(/The last backup stays.* rename /);
+  const renamed = join(folder, where === "elsewhere" ? "../old" : "backup.old");
+  renameSync(join(folder, "backup.jsonl"), renamed);
+  const [, held = ""] = /is kept in (.*?), because/.exec((await empty.cli("backup", folder)).errors) ?? [];
+  for (const _ of [1, 2]) await empty.cli("backup", folder, "--keep", "0");
+  if (where === "elsewhere") renameSync(renamed, join(held, "backup.jsonl"));
+  expect(backupsWith(folder, work)).toEqual([held]);
+  expect((await (await newCluster()).cli("import", folder)).errors).toContain(`${held} may have data`);
+}
+
+test("an export that is renamed on our advice keeps its files", () => renameOnAdvice("in the folder"));
+test("so does one that is moved elsewhere", () => renameOnAdvice("elsewhere"));
+
+test("a restored cluster goes on in the folder, and a backup that it has not imported stays", async () => {
+  const [old, first, second, folder] = [
+    await newCluster(),
+    await newCluster(),
+    await newCluster(),
+    newFolder(),
+  ];
+  await old.cli("backup", folder);
+  await first.cli("import", folder);
+  const newer = await addWork(first.client, "newer");
+  expect((await first.cli("backup", folder)).errors).toBe("");
+  await second.cli("import", backupsIn(folder)[1] ?? "");
+  for (const _ of [1, 2]) await second.cli("backup", folder, "--keep", "0");
+  expect(backupsWith(folder, newer)).toEqual([expect.stringContaining("earlier-")]);
+});
+
+async function setBack(writes: number, reports: boolean): Promise<void> {
+  const [{ directory }, folder, snapshot] = [await initHost(), newFolder(), newFolder()];
+  if (!reports) refuseReports();
+  let host = await runHost(directory);
+  const backUp = () => troika("backup", folder, "--url", host.url);
+  await addWork(host.client, "before");
+  await host.kill();
+  cpSync(directory, snapshot, { recursive: true });
+  host = await runHost(directory);
+  // Without reports, the loss shows in the counts of tasks. With them, a lost circuit is enough.
+  await host.client.circuits.put("lost", { system: "external" });
+  if (!reports) for (const seed of ["a", "b", "c"]) await addWork(host.client, seed);
+  await backUp();
+  await host.kill();
+  rmSync(directory, { recursive: true });
+  cpSync(snapshot, directory, { recursive: true });
+  host = await runHost(directory);
+  // These writes leave no record behind, and neither does the task after them, once it is deleted.
+  for (let nth = 0; nth < writes; nth++) await host.client.circuits.pause("range");
+  if (!reports && writes > 0) await deleteWork(host.client, await addWork(host.client, "after"));
+  await backUp();
+  for (const day of [1, 2, 3]) await at(`2030-01-0${day}T03:00Z`, () => backUp());
+  expect(backupsIn(folder).filter((path) => exportIn(path).includes('"name":"lost"'))).toEqual([
+    expect.stringContaining("earlier-"),
+  ]);
+  expect(backupsIn(folder).filter((path) => path.includes("earlier-"))).toHaveLength(1);
+}
+
+test("a server that is set back loses no backup while its log is shorter", () => setBack(0, false));
+test("nor when its log has caught up", () => setBack(30, true));
+test("nor when its log has caught up, and it takes no reports", () => setBack(30, false));
+
+test("many folders of one cluster do not take each other's reports for a loss", async () => {
+  const { cli } = await newCluster();
+  const folders = Array.from({ length: 18 }, newFolder);
+  for (const folder of [...folders, ...folders]) expect((await cli("backup", folder)).errors).toBe("");
+});
+
+test("a share that can neither sync a folder nor link a file keeps generations", async () => {
+  const [{ cli, client }, folder] = [await newCluster(), newFolder()];
+  const work = await addWork(client, "shared");
+  const failure = (code: string) => Object.assign(new Error(code), { code, syscall: "share" });
+  const sync = (descriptor: number): void => {
+    if (fs.fstatSync(descriptor).isDirectory()) throw failure("EINVAL");
+  };
+  const handle = await promises.open(import.meta.filename);
+  await handle.close();
+  const spies = [
+    vi.spyOn(fs, "fsyncSync").mockImplementation(sync),
+    vi.spyOn(Object.getPrototypeOf(handle), "sync").mockImplementation(async function (
+      this: promises.FileHandle,
+    ) {
+      sync(this.fd);
+    }),
+    vi.spyOn(fs, "linkSync").mockImplementation(() => {
+      throw failure("EPERM");
+    }),
+  ];
+  syncBuiltinESMExports();
+  onTestFinished(() => {
+    for (const spy of spies) spy.mockRestore();
+    syncBuiltinESMExports();
+  });
+  for (const _ of [1, 2, 3]) expect((await cli("backup", folder)).errors).toBe("");
+  expect(backupsIn(folder).map(intactFilesIn)).toEqual([[work.file_id], [work.file_id]]);
+  expect(statSync(firstPartIn(folder, work)).nlink).toBe(1);
+});
+
+test("the cluster knows its last backup, and a report changes nothing else", async () => {
+  vi.stubEnv("TROIKA_TOKEN", "root");
+  onTestFinished(() => void vi.unstubAllEnvs());
+  const [{ url, cli }, folder] = [await newCluster({ TROIKA_TOKENS }), newFolder()];
+  const { cluster } = createClient({ url, token: "root" });
+  const metrics = async () =>
+    (await fetch(`${url}/metrics`, { headers: { authorization: "Bearer root" } })).text();
+  const allow = refuseReports();
+  expect((await cli("backup", folder)).errors).toContain("its report to the cluster has failed");
+  expect((await cli("cluster", "--check")).output).toContain("warning: the cluster knows of no backup");
+  allow();
+  await cli("backup", folder);
+  expect((await cli("cluster", "--check")).output).not.toContain("backup");
+  const [, seconds] = /^troika_backup_completed_seconds\S* (\d+)$/m.exec(await metrics()) ?? [];
+  expect(Math.abs(Date.now() / 1_000 - Number(seconds))).toBeLessThan(600);
+  expect((await exportOf({ cluster })).slice(1)).toEqual(exportIn(folder).trim().split("\n").slice(1));
+  expect((await cli("import", folder)).output).toContain("are imported");
+});

@@ -1,0 +1,21 @@
+import { execFileSync, spawnSync } from "node:child_process";
+import { mkdirSync, statfsSync, writeFileSync } from "node:fs";
+import { dirname } from "node:path";
+import type { TestContext } from "vitest";
+import { newFolder } from "./backup-setting.ts";
+
+/** Mounts a disk for this test, or skips the test. */
+export function smallDisk(context: TestContext, bytes: number): string {
+  const disk = newFolder();
+  mkdirSync(disk);
+  const { status } = spawnSync("mount", ["-t", "tmpfs", "-o", `size=${bytes},mode=700`, "none", disk]);
+  context.skip(status !== 0, "this user may not mount a disk");
+  context.onTestFinished(() => void execFileSync("umount", ["--lazy", disk]));
+  return disk;
+}
+
+/** Writes a file that leaves `free_bytes` of its disk. */
+export function fillUp(path: string, free_bytes = 0): void {
+  const { bavail, bsize } = statfsSync(dirname(path));
+  writeFileSync(path, Buffer.alloc(Math.max(0, bavail * bsize - free_bytes)));
+}

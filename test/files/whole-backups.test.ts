@@ -1,0 +1,209 @@
+/** An import that reports success is whole, and a later one can add what is missing. */
+import { existsSync, mkdirSync, readFileSync, rmSync, truncateSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { expect, test } from "vitest";
+import { troika } from "../cli/in-process.ts";
+import releases from "../release/releases.json" with { type: "json" };
+import { recorded } from "../upgrade/recorded.ts";
+import {
+  addWork,
+  asOfOlderRelease,
+  backupsIn,
+  copyOf,
+  deleteWork,
+  exportIn,
+  exportOf,
+  firstPartIn,
+  flipBit,
+  intactFilesIn,
+  interceptRequests,
+  newCluster,
+  newFolder,
+} from "./backup-setting.ts";
+import { hashOfStored, sha256Of } from "./support.ts";
+
+/** The last file is large enough for a request of its own. */
+async function backedUp() {
+  const [old, folder] = [await newCluster(), newFolder()];
+  const works = [
+    await addWork(old.client, "a"),
+    await addWork(old.client, "b"),
+    await addWork(old.client, "c", 300_000),
+  ] as const;
+  await old.cli("backup", folder);
+  return { old, folder, works };
+}
+
+const removeFile = (folder: string, { file_id }: { readonly file_id: string }) =>
+  rmSync(join(folder, "files", file_id), { recursive: true });
+
+test("a cut copy is refused before anything changes, a flag accepts it, and a repeat adds the files", async () => {
+  const { folder, works } = await backedUp();
+  const [[, missing, cut], copy, { cli, client, bucket }] = [works, copyOf(folder), await newCluster()];
+  removeFile(copy, missing);
+  await expect(cli("import", copy)).rejects.toThrow(`${missing.file_id} is missing`);
+  truncateSync(firstPartIn(copy, cut), 10);
+  await expect(cli("import", copy)).rejects.toThrow(`${cut.file_id} is cut`);
+  await expect(troika("backup", "--verify", copy)).rejects.toThrow("not whole");
+  expect([bucket.objects.size, (await client.tasks.list()).items]).toEqual([0, []]);
+
+  const { errors } = await cli("import", copy, "--accept-loss");
+  for (const { file_id } of [missing, cut]) expect(errors).toContain(`lacks file ${file_id}`);
+  await addWork(client, "a client has used the cluster since");
+  expect((await cli("import", folder)).errors).toBe("");
+  for (const { file_id, sha256 } of works) expect(await hashOfStored(client, file_id)).toBe(sha256);
+});
+
+test("an export with one flipped bit is refused, wherever the bit is", async () => {
+  const [{ folder }, { cli, client }] = [await backedUp(), await newCluster()];
+  const [file, text] = [join(folder, "backup.jsonl"), exportIn(folder)];
+  const places = [text.indexOf('"seed":"a"') + 8, text.indexOf('"export_id"') + 14];
+  for (let place = 0; place < text.length; place += 97) places.push(place);
+  for (const place of places) {
+    flipBit(file, place);
+    for (const path of [folder, file])
+      await expect(cli("import", path), `${place}`).rejects.toThrow("backup.jsonl");
+    await expect(troika("backup", "--verify", folder)).rejects.toThrow("not whole");
+    flipBit(file, place);
+  }
+  expect((await client.tasks.list()).items).toEqual([]);
+  writeFileSync(file, `\ufeff${text.replaceAll("\n", "\r\n")}`, "utf16le");
+  expect((await troika("backup", "--verify", folder)).output).toMatch(/is whole: .* 3 of 3 files, from /);
+});
+
+test.each([
+  ["its first file", "/import/files"],
+  ["its first line", "/import$"],
+])("an import uses one backup or stops, if the folder is renewed before %s", async (_, route) => {
+  const { old, folder, works } = await backedUp();
+  const { cli, client } = await newCluster();
+  await deleteWork(old.client, works[2]);
+  await addWork(old.client, "new");
+  let renewal: Promise<unknown> | undefined;
+  interceptRequests(async (url) => {
+    if (!new RegExp(route).test(url)) return;
+    renewal ??= old.cli("backup", folder);
+    await renewal;
+  });
+  await cli("import", folder).catch(async (error: Error) => {
+    expect([error.message, (await client.tasks.list()).items]).toEqual([
+      expect.stringContaining("Repeat"),
+      [],
+    ]);
+    await cli("import", folder);
+  });
+  const { items } = await client.files.list();
+  expect(items).toHaveLength(3);
+  for (const { file_id, sha256 } of items) expect(await hashOfStored(client, file_id)).toBe(sha256);
+});
+
+test("without a manifest, a short file stops the import, and a missing one is a warning", async () => {
+  const [{ folder, works }, { cli, client }] = [await backedUp(), await newCluster()];
+  const [file] = works;
+  const copy = asOfOlderRelease(copyOf(folder));
+  expect((await troika("backup", "--verify", copy)).output).toContain("could not be checked");
+  truncateSync(firstPartIn(copy, file), 10);
+  await expect(cli("import", copy)).rejects.toThrow(`${file.file_id} is cut`);
+  removeFile(copy, file);
+  expect((await cli("import", copy)).errors).toMatch(/could not be checked.* repeat the import/);
+  await cli("import", asOfOlderRelease(folder));
+  expect(await hashOfStored(client, file.file_id)).toBe(file.sha256);
+});
+
+test("the folders of all releases are imported", async () => {
+  for (const { commit } of releases) {
+    const [folder, { cli }] = [newFolder(), await newCluster()];
+    mkdirSync(join(folder, "files"), { recursive: true });
+    writeFileSync(join(folder, "backup.jsonl"), await recorded(commit, "export.jsonl"));
+    expect((await cli("import", folder)).output, commit).toContain("are imported");
+  }
+}, 120_000);
+
+test("files that the cluster has lost or cannot read are named, and keep no other from being saved", async () => {
+  const [{ cli, client, bucket, keyOf }, folder] = [await newCluster(), newFolder()];
+  const [lost, unreadable, good] = [
+    await addWork(client, "a"),
+    await addWork(client, "b"),
+    await addWork(client, "c"),
+  ];
+  bucket.objects.delete(keyOf(lost));
+  bucket.objects.set(keyOf(unreadable), Buffer.from("cut"));
+  const { errors } = await cli("backup", folder);
+  for (const { file_id } of [lost, unreadable]) expect(errors).toContain(`lacks file ${file_id}`);
+  expect(intactFilesIn(folder)).toEqual([good.file_id]);
+  expect((await client.cluster.get()).warnings).toContainEqual(
+    expect.stringContaining("backup lacks 2 files"),
+  );
+  expect((await troika("backup", "--verify", folder)).output).toContain(`${lost.file_id} was already lost`);
+  expect((await (await newCluster()).cli("import", folder)).errors).toContain(`lacks file ${lost.file_id}`);
+});
+
+test("--files-only repairs lost and damaged files, changes no record, and brings no deleted file back", async () => {
+  const { old, folder, works } = await backedUp();
+  const { cli, client, bucket, keyOf } = old;
+  const [deleted, lost, damaged] = works;
+  const deletedKey = keyOf(deleted);
+  await deleteWork(client, deleted);
+  for (const key of [deletedKey, keyOf(lost)]) bucket.objects.delete(key);
+  bucket.objects.get(keyOf(damaged))?.fill(0);
+  const records = async () =>
+    (await exportOf(client)).filter((line) => !line.includes(deleted.file_id)).slice(1, -1);
+  const before = await records();
+  await expect(cli("import", folder)).rejects.toThrow("group-not-empty");
+
+  const copy = copyOf(folder);
+  flipBit(firstPartIn(copy, lost));
+  await expect(cli("import", copy, "--files-only")).rejects.toThrow(`cannot serve either: ${lost.file_id}`);
+  expect([keyOf(lost), await hashOfStored(client, damaged.file_id)]).toEqual(["", damaged.sha256]);
+  const { output } = await cli("import", folder, "--files-only", "--json");
+  expect(JSON.parse(output)).toEqual({ repaired: [lost.file_id], intact: 1 });
+  expect(await hashOfStored(client, lost.file_id)).toBe(lost.sha256);
+  expect([await records(), [...bucket.objects.keys()].sort()]).toEqual([
+    before,
+    [lost, damaged].map(keyOf).sort(),
+  ]);
+});
+
+test("the cluster replaces a file only by bytes with the hash of its record", async () => {
+  const { old, works } = await backedUp();
+  const [file] = works;
+  const part = { file_id: file.file_id, part: old.keyOf(file).split("/")[2], file_sha256: file.sha256 };
+  const body = JSON.stringify({ parts: [{ ...part, base64: Buffer.alloc(file.bytes).toString("base64") }] });
+  const answer = await fetch(`${old.url}/api/v1/cluster/import/files`, { method: "POST", body });
+  expect(await answer.json()).toMatchObject({ code: "hash-mismatch" });
+  expect(await hashOfStored(old.client, file.file_id)).toBe(file.sha256);
+});
+
+test("a damaged copy is repaired in every generation, and a damaged export stops no backup", async () => {
+  const { old, folder, works } = await backedUp();
+  await old.cli("backup", folder, "--keep", "7");
+  flipBit(firstPartIn(folder, works[0]));
+  await expect(troika("backup", "--verify", folder)).rejects.toThrow("2 of the 2 backups");
+  writeFileSync(join(folder, "backup.jsonl"), "damaged");
+  const { errors } = await old.cli("backup", folder);
+  const [, held = ""] = /is kept in (.*?), because its export or manifest is damaged/.exec(errors) ?? [];
+  expect(readFileSync(join(held, "backup.jsonl"), "utf8")).toBe("damaged");
+  expect(existsSync(firstPartIn(held, works[1]))).toBe(true);
+  rmSync(held, { recursive: true });
+  expect(backupsIn(folder).map((path) => intactFilesIn(path).length)).toEqual([3, 3]);
+});
+
+test("an import names the tokens that it has brought back", async () => {
+  const [{ folder }, { cli }] = [await backedUp(), await newCluster()];
+  const [head, ...rest] = exportIn(asOfOlderRelease(folder))
+    .trim()
+    .split("\n")
+    .map((line) => JSON.parse(line));
+  const tokens = Object.entries({ valid: {}, revoked: { ended: true }, expired: { expires_at: 1 } }).map(
+    ([name, fields]) => ({
+      type: "token",
+      record: { v: 1, name, role: "prover", sha256: sha256Of(name), ...fields },
+    }),
+  );
+  rest.at(-1).lines += tokens.length;
+  writeFileSync(
+    join(folder, "backup.jsonl"),
+    [head, ...tokens, ...rest].map((line) => JSON.stringify(line)).join("\n"),
+  );
+  expect((await cli("import", folder)).errors).toMatch(/these tokens: valid\. .*revoke it again/);
+});

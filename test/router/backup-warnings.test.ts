@@ -1,0 +1,27 @@
+import { expect, test } from "vitest";
+import type { ReplicaReport } from "../../src/protocol/rpc.ts";
+import { backupWarnings } from "../../src/router/backup-warnings.ts";
+
+const hoursAgo = (hours: number): number => Date.now() - hours * 3_600_000;
+const backup = (hours: number) => ({ folder_id: "f", time: hoursAgo(hours), lacking_files: 0 });
+
+test.each<[string, readonly Partial<ReplicaReport>[], readonly string[]]>([
+  ["the cluster expects no report", [{}], []],
+  ["it has had none", [{ backup: null }, { backup: null }], ["knows of no backup"]],
+  [
+    "the last one is 25 hours old, and a replica is behind",
+    [{ backup: backup(49) }, { backup: backup(25) }],
+    [],
+  ],
+  ["it is 27 hours old", [{ backup: backup(27) }, { backup: backup(27) }], ["overdue"]],
+  [
+    "a host's job has saved only the data",
+    [{ backup: backup(1), last_backup_ms: hoursAgo(27) }],
+    ["journalctl"],
+  ],
+])("the warnings about backups if %s", (_, reports, expected) => {
+  const reported = reports.map(
+    (value) => ({ node_id: "n", answered_ms: 1, seen: { ok: true, value: value as ReplicaReport } }) as const,
+  );
+  expect(backupWarnings(reported)).toEqual(expected.map((words) => expect.stringContaining(words)));
+});
