@@ -32,6 +32,7 @@ async function prove(shape: Shape) {
 const random = seeded(SEED);
 const NO_PUBLICS: Shape = { gates: 20, publics: 0 };
 const THOUSANDS: Shape = { gates: 3_100, publics: 3_000 };
+/** The contract of snarkjs does not compile without a public signal, and is too large to deploy with thousands. */
 const FOR_CONTRACTS: readonly Shape[] = [
   { gates: 1_024, publics: 1 },
   { gates: 1_025, publics: 20 },
