@@ -115,6 +115,18 @@ describe("on a thin line", () => {
     await group.time.pass(2_000);
   });
 
+  test("replicas that a large entry never reaches are called stuck, although heartbeats arrive", async () => {
+    await hosts("balanced");
+    await register();
+    group.platform.fate = ({ text }) => (isLarge(text) ? "kept" : "arrives");
+    void clientAt(group.leader)
+      .tasks.submit("large", LARGE)
+      .catch(() => {});
+    await group.time.pass(30_000);
+    for (const name of NAMES)
+      expect(await new Routed(group).observe(name, "health")).not.toMatchObject({ status: "healthy" });
+  });
+
   test("a follower gets each heartbeat twice during a transfer, and once after it", async () => {
     await hosts("geo");
     await register();
@@ -246,6 +258,28 @@ describe("hosts that are far apart", () => {
       expect([seen.term, logged()]).toEqual([term, []]);
     },
   );
+
+  test("get entries while the near majority confirms many reads", async () => {
+    await hosts("geo");
+    const { platform, time, leader } = group;
+    const [distant] = group.followers;
+    platform.latency = ({ from, to }) => ([to, from.name].includes(distant) ? 300 : 1);
+    const readFor = async (ms: number): Promise<void> => {
+      for (let passed = 0; passed < ms; passed += 5) {
+        void group.read(leader);
+        await time.pass(5);
+      }
+    };
+    await readFor(1_000);
+    let appends = 0;
+    platform.watch = (call) => {
+      if (call.to === distant && call.carries("append-request")) appends++;
+    };
+    void group.propose(EVENT);
+    await readFor(1_000);
+    expect(appends).toBeGreaterThan(0);
+    await time.pass(1_000);
+  });
 
   test("are not confused with a host that pauses", async () => {
     await hosts("balanced");

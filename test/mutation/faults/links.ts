@@ -123,6 +123,22 @@ export const links: readonly Mutation[] = [
     killer: slow("no replica is called stuck while a large entry is on its way"),
   },
   {
+    id: "failed-transfer-hides-stall",
+    fault: "replicas that large entries never reach are healthy for ever",
+    file: PEERS,
+    before: " && !hasFailedWrite",
+    after: "",
+    killer: slow("replicas that a large entry never reaches are called stuck, although heartbeats arrive"),
+  },
+  {
+    id: "heartbeats-congest-link",
+    fault: "a distant follower gets no entries while reads go on",
+    file: PEERS,
+    before: "messages.some(causesWrite) ? body.length : 0",
+    after: "body.length",
+    killer: slow("get entries while the near majority confirms many reads"),
+  },
+  {
     id: "router-gives-up-large-command",
     fault: "a large task is committed, but its client gets an error",
     file: ROUTER,
