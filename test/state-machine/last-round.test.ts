@@ -94,17 +94,43 @@ test.each([
 test.each([
   [12, "failed"],
   [13, "pending"],
-])("by rules %i, a task is %s after 200 spot machines have failed its last round", (rules, status) => {
+])("by rules %i, a task is %s after 600 spot machines have failed its last round", (rules, status) => {
   const machine = machineOf(rules, "x", "fit");
   machine.submit({ task_id: "t" });
   while (fails(machine, "x"));
-  for (let nth = 0; nth < 200; nth++) {
+  for (let nth = 0; nth < 600; nth++) {
     machine.register(`spot-${nth}`);
     fails(machine, `spot-${nth}`);
   }
   expect(machine.task("t").status).toBe(status);
   fails(machine, "fit");
   expect(machine.task("t").status).toBe("failed");
+});
+
+/** Returns the number of small workers that have tried the task's last round, while the only fit one was busy. */
+function triesOfRound(machine: Machine, workers: number): number {
+  const small = Array.from({ length: workers }, (_, nth) => `small-${nth}`);
+  for (const worker_id of small) machine.register(worker_id);
+  machine.submit({ task_id: "t" });
+  while (fails(machine, "x"));
+  return small.filter((worker_id) => fails(machine, worker_id)).length;
+}
+
+test("the last round awaits the fit worker among 50 machines with a pool for each of 8 GPUs", () => {
+  const machine = machineOf(13, "x", "fit");
+  expect(triesOfRound(machine, 398)).toBe(398);
+  expect(machine.task("t").status).toBe("pending");
+  expect(fails(machine, "fit")).toBe(true);
+  expect(machine.task("t").error).toMatch(/^no-capable-worker/);
+});
+
+test.each([
+  [12, 128],
+  [13, 512],
+])("by rules %i, the last round of a larger fleet ends when %i workers have failed it", (rules, most) => {
+  const machine = machineOf(rules, "x", "fit");
+  expect(1 + triesOfRound(machine, 520)).toBe(most);
+  expect(machine.task("t").error).toMatch(/^no-capable-worker/);
 });
 
 test("a backlog takes bounded memory, ends no task before its busy machine has tried it, and then ends", () => {

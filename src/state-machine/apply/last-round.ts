@@ -12,6 +12,8 @@ const HOUR_MS = 3_600_000;
 /** A gap between two failures counts for at most the wait divided by this, so that time without workers counts little. */
 const GAPS_PER_WAIT = 10;
 const FAILED_WORKERS_MAX = 128;
+/** A last round remembers more of the workers that it has awaited, because 50 machines can run a pool for each of 8 GPUs. */
+const ROUND_WORKERS_MAX = 512;
 /** Bounds the keys of all waiting tasks. A whole backlog can fail on a whole fleet, and the report of a failure cannot be refused. */
 export const AVOIDANCE_BYTES_MAX = 16_000_000;
 /** This many last rounds go on beyond that bound, so that tasks still end. */
@@ -117,7 +119,8 @@ export function withWorker(state: State, failing: Failing, own: WorkerFailure): 
   }
   const isNeeded = (one: WorkerFailure): number => Number(settlesRound(state, failing, one));
   if (others.length >= FAILED_WORKERS_MAX) others.sort((a, b) => isNeeded(b) - isNeeded(a));
-  return keeping(failing, withOwn(FAILED_WORKERS_MAX - 1));
+  const needed = Math.min(others.filter(isNeeded).length, ROUND_WORKERS_MAX - 1);
+  return keeping(failing, withOwn(Math.max(FAILED_WORKERS_MAX - 1, needed)));
 }
 
 /** Workers that joined during the round do not count, because machines with ever new ids would keep the task open for ever. */
@@ -128,7 +131,7 @@ export function isRoundOver(state: State, task: TaskRecord, failing: Failing, wa
   const is_given_up =
     state.rules < RULE.exactRounds
       ? workers.length >= FAILED_WORKERS_MAX || (forgot && hasWaitedTwice(state, failing, wait_ms))
-      : workers.filter((one) => settlesRound(state, failing, one)).length >= FAILED_WORKERS_MAX;
+      : workers.filter((one) => settlesRound(state, failing, one)).length >= ROUND_WORKERS_MAX;
   if (is_given_up) return true;
   const failed = new Set(workers.map((one) => one.worker_id));
   const online = [...state.capacity.serving(task.circuit, needsOf(task))];

@@ -158,7 +158,18 @@ export const scheduling: readonly Mutation[] = [
     after: "return !one.awaited;",
     killer: test(
       "test/state-machine/last-round.test.ts",
-      "by rules %i, a task is %s after 200 spot machines have failed its last round",
+      "by rules %i, a task is %s after 600 spot machines have failed its last round",
+    ),
+  },
+  {
+    id: "round-forgets-large-fleet",
+    fault: "a last round with more than 128 workers forgets some, and never ends",
+    file: "src/state-machine/apply/last-round.ts",
+    before: "Math.max(FAILED_WORKERS_MAX - 1, needed)",
+    after: "FAILED_WORKERS_MAX - 1",
+    killer: test(
+      "test/state-machine/last-round.test.ts",
+      "the last round awaits the fit worker among 50 machines with a pool for each of 8 GPUs",
     ),
   },
   {
