@@ -13,6 +13,7 @@ import { fits } from "./common/limits.ts";
 import { mclReady } from "./common/mcl.ts";
 import { dropEngine, useEngine } from "./engines.ts";
 import { witnessOf, writeSignals } from "./job-witness.ts";
+import { satisfiesGates } from "./plonk/gates.ts";
 import { ProverError, unsatisfiedKeyError } from "./prover-error.ts";
 import { closingFiles, loadSnarkjs } from "./snarkjs.ts";
 import type { ThreadAnswer, ThreadOrder, ThreadProof } from "./thread-job.ts";
@@ -98,8 +99,14 @@ async function proveWithSnarkjs(
 ): Promise<ThreadProof> {
   const { circuit, files, cores, is_fallback } = order;
   const { protocol, curve, nPublic } = header.verifying_key;
-  // snarkjs crashes on such a key with any witness, so the verdict of the built-in prover stands.
-  if (is_fallback && protocol === "plonk" && nPublic === 0) throw unsatisfiedKeyError(circuit);
+  // snarkjs crashes on such a key with any witness, so the gates must tell whose fault the failure is.
+  if (is_fallback && protocol === "plonk" && nPublic === 0) {
+    if (!(await satisfiesGates(zkeyOf(order), header, witness))) throw unsatisfiedKeyError(circuit);
+    throw new ProverError(
+      "prover-crashed",
+      `the witness satisfies the gates of ${circuit}, but the built-in prover found no valid proof. The prover has a fault on this machine, or the key is damaged`,
+    );
+  }
   const snarkjs = await loadSnarkjs();
   const engine_cores = is_fallback || witness.witness_size < SPREAD_SIGNALS_MIN ? 1 : cores;
   const drops_engine = is_fallback || header.bytes > KEPT_ENGINE_KEY_BYTES_MAX;

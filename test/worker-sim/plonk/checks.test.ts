@@ -99,6 +99,16 @@ test("a wrong witness is the task's fault also without a public signal, where sn
   expect(await threads.run(circuit.job)).toMatchObject({ type: "proved", public_inputs: [] });
 });
 
+test("a fault of the built-in prover is not the task's, also without a public signal", async () => {
+  const circuit = await make({ gates: 40, publics: 0, sums: [4, 9] }, 6);
+  // The built-in prover loads two coefficients in the wrong order, and the key's values at the gates are still right.
+  const zkey = changedSections(circuit.zkey, PLONK_SECTION, (section) => swap(section("Ql"), 0, 32));
+  const job = { ...circuit.job, files: { zkey } };
+  for (let attempt = 0; attempt < 2; attempt++)
+    await expect(threads.run(job)).rejects.toMatchObject({ fault: "machine", retryable: true });
+  expect(await inThisThread({ ...job, is_fallback: true })).toMatchObject({ code: "prover-crashed" });
+});
+
 test.skipIf(process.platform !== "linux")("snarkjs leaves no file open after a wrong witness", async () => {
   const circuit = await make({ gates: 6, publics: 1 }, 5);
   expect(await inThisThread(withWrongWitness(circuit))).toMatchObject({ type: "failed", code: "no-proof" });

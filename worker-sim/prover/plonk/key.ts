@@ -67,7 +67,7 @@ export const byWire = <Value>(value: (wire: 0 | 1 | 2) => Value): ByWire<Value> 
   value(2),
 ];
 
-async function readWords(sections: Sections, id: number): Promise<Uint32Array> {
+export async function readWords(sections: Sections, id: number): Promise<Uint32Array> {
   const words = sharedArray(Uint32Array, sections.length(id) / 4);
   await sections.fill(id, 0, bytesOf(words));
   return words;
