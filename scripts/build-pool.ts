@@ -36,6 +36,7 @@ async function dependencies(): Promise<Record<string, string>> {
     bundle: true,
     splitting: true,
     packages: "external",
+    platform: "node",
     external: ["*.wasm"],
     format: "esm",
     outdir: "unwritten",

@@ -18,6 +18,7 @@ async function bundled(entryPoints: string[]) {
     bundle: true,
     splitting: true,
     packages: "external",
+    platform: "node",
     external: ["*.wasm", "*/files.json"],
     format: "esm",
     outdir: "unwritten",
