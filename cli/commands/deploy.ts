@@ -185,7 +185,7 @@ export async function deploy({
     );
   if (rolling && first && isBootstrapped(layout, cluster_id))
     throw new Problem(`The cluster ${cluster_id} is deployed already: deploy without ${FIRST_FLAG}.`);
-  if (known !== undefined) requireOwnBucket(target, own);
+  if (!dry) requireOwnBucket({ ...target, vars: { ...vars, ...secrets } }, own);
   // The preparation can change the configuration, so it is read again.
   const { raw, args } = founding
     ? await deployTarget(

@@ -33,18 +33,19 @@ const bucketOf = ({ config }: DeployTarget): Bucket | undefined =>
 export const hasStore = (target: DeployTarget): boolean =>
   bucketOf(target) !== undefined || Boolean(target.vars.S3_URL);
 
-/** @throws {Problem} if a new Worker would get the added bucket of another one, or if a Worker would lose its own */
+/** @throws {Problem} if a Worker would get the added bucket of another one, or would lose its own */
 export function requireOwnBucket(target: DeployTarget, deployed: Deployed | undefined): void {
   const { path, script } = target;
   const configured = bucketOf(target)?.bucket_name ?? "";
   const owner = ADDED_NAME.exec(configured)?.[1];
-  if (deployed === undefined && owner !== undefined && owner !== stemOf(script))
+  if (configured === deployed?.bucket) return;
+  if (owner !== undefined && owner !== stemOf(script))
     throw new Problem(
       `Nothing was deployed, because the bucket ${configured} belongs to the Worker ${owner}, and two clusters would delete each other's files. Deploy ${script} with --config and a copy of ${path} that has no r2_buckets.`,
     );
-  if (!hasStore(target) && ADDED_NAME.test(deployed?.bucket ?? ""))
+  if ((owner !== undefined || !hasStore(target)) && ADDED_NAME.test(deployed?.bucket ?? ""))
     throw new Problem(
-      `Nothing was deployed, because ${script} would lose its files: ${path} lacks the bucket ${deployed?.bucket}. Use the configuration of the first deployment, or add that bucket to r2_buckets with the binding FILES.`,
+      `Nothing was deployed, because ${script} would lose its files: ${path} lacks the bucket ${deployed?.bucket}. Use the configuration of the first deployment, or name that bucket in r2_buckets with the binding FILES.`,
     );
 }
 

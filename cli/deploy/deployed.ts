@@ -48,13 +48,15 @@ export function readDeployed(root: string, flags: readonly string[]): ReadDeploy
     return JSON.parse(stdout.slice(stdout.search(/^\{/m)));
   }
   return async (script) => {
+    let isFound = false;
     try {
       const { versions } = deployment.parse(await ask(script, "deployments", "status"));
+      isFound = true;
       const all = await Promise.all(versions.map((one) => ask(script, "versions", "view", one.version_id)));
       return deployedOf(all.flatMap((one) => version.parse(one).resources.bindings));
     } catch (error) {
       const { stderr, message } = error as Error & { readonly stderr?: string };
-      if (NO_SCRIPT.test(stderr ?? "")) return undefined;
+      if (!isFound && NO_SCRIPT.test(stderr ?? "")) return undefined;
       throw new Problem(
         `Nothing was deployed, because wrangler could not read the bindings of the script ${script}:\n${stderr?.trim() || message}`,
       );

@@ -75,7 +75,7 @@ export class FirstDeployment {
     mkdirSync(this.#folder, { recursive: true, mode: 0o700 });
     ignoreInGit(this.#folder);
     await writePrivate(this.#folder, { token: this.#token });
-    await writeTokens(secrets, [tokenEntry(OPERATOR, "operator", this.#token)]);
+    if (!existsSync(secrets)) await writeTokens(secrets, [tokenEntry(OPERATOR, "operator", this.#token)]);
     await flush(dirname(this.#folder)).catch(() => {});
   }
 

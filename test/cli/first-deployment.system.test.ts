@@ -33,9 +33,6 @@ test("each step can fail and be repeated, with one token and one bucket in the e
   // Another cluster is not asked, and gets no token.
   vi.stubEnv("TROIKA_URL", addressOf("production"));
 
-  failing("GET", /deployments/);
-  await expect(deploy()).rejects.toThrow("could not read the bindings");
-  expect(existsSync(join(root, "troika-admin"))).toBe(false);
   failing("POST", /r2/);
   await expect(deploy()).rejects.toThrow("could not create the bucket");
   const token = read("troika-admin/token");

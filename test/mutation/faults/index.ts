@@ -11,6 +11,7 @@ import { failover } from "./failover.ts";
 import { failures } from "./failures.ts";
 import { files } from "./files.ts";
 import { finalizing } from "./finalize.ts";
+import { firstDeployment } from "./first-deployment.ts";
 import { fleet } from "./fleet.ts";
 import { hosts } from "./hosts.ts";
 import { install } from "./install.ts";
@@ -69,6 +70,7 @@ export const mutations: readonly Mutation[] = [
   ...restoring,
   ...backups,
   ...install,
+  ...firstDeployment,
 ];
 
 /** Throws if there is no mutation with this id. */

@@ -1,0 +1,79 @@
+/** What the first deployment must never do to a cluster that exists. No cluster runs here. */
+import { appendFileSync, existsSync } from "node:fs";
+import { join } from "node:path";
+import { expect, test } from "vitest";
+import { deploy } from "../../cli/commands/deploy.ts";
+import type { Deployed } from "../../cli/deploy/deployed.ts";
+import { openProject } from "../support/cloudflare-project.ts";
+import { troika } from "./in-process.ts";
+
+const LONG = { timeout: 120_000 };
+const RUNNING: Deployed = { replicas: ["REPLICA"], vars: {}, secrets: ["TROIKA_TOKENS"] };
+const [OWN, SECOND] = ["troika-files-0123456789ab", "troika-files-ba9876543210"];
+const SKIP = "--skip-version-check";
+
+/** Returns a function that deploys to an account with this script, and rejects with the arguments of its upload. */
+async function projectWith(bucket: string | undefined) {
+  const project = await openProject("tiny");
+  const { root } = project;
+  if (bucket !== undefined)
+    appendFileSync(
+      join(root, "wrangler.toml"),
+      `\n[[r2_buckets]]\nbinding = "FILES"\nbucket_name = "${bucket}"\n`,
+    );
+  const attempt = (deployed: Deployed | undefined, ...args: readonly string[]) =>
+    deploy({
+      root,
+      args,
+      deployed: async () => deployed,
+      wrangler: (given) => Promise.reject(new Error(`uploads ${given.join(" ")}`)),
+    });
+  return { ...project, attempt };
+}
+
+test("a script that has a deployment is not missing, even if its version is not found", LONG, async () => {
+  const { account, deploy } = await openProject("tiny");
+  account.scripts.set("troika", [{ type: "durable_object_namespace", name: "REPLICA" }]);
+  account.refusal = (method, url) =>
+    url.includes("/versions/") ? 10_007 : method === "GET" ? undefined : 10_000;
+  await expect(deploy()).rejects.toThrow("could not read the bindings");
+});
+
+test("a refusal of the API is not taken for a missing script", LONG, async () => {
+  const { root, account, deploy } = await openProject("tiny");
+  account.refusal = () => 10_000;
+  await expect(deploy()).rejects.toThrow("could not read the bindings");
+  expect(existsSync(join(root, "troika-admin"))).toBe(false);
+});
+
+test("a running cluster never gets a new operator in place of its tokens", LONG, async () => {
+  const { attempt } = await projectWith(OWN);
+  await expect(attempt({ ...RUNNING, bucket: OWN })).rejects.toThrow("set TROIKA_URL");
+});
+
+test("a repeat keeps the tokens that were added to its file after the interruption", LONG, async () => {
+  const { root, read, attempt } = await projectWith(OWN);
+  await expect(attempt(undefined)).rejects.toThrow("uploads");
+  await troika("token", "ops", "operator", "--file", join(root, "troika-admin/tokens.json"));
+  const before = read("troika-admin/tokens.json");
+  await expect(attempt(undefined)).rejects.toThrow("uploads");
+  expect(read("troika-admin/tokens.json")).toBe(before);
+});
+
+test("no Worker gets the bucket that was added for another one", LONG, async () => {
+  const { attempt } = await projectWith("rehearsal-files-0123456789ab");
+  for (const deployed of [undefined, RUNNING])
+    await expect(attempt(deployed, SKIP)).rejects.toThrow("would delete each other's files");
+  await expect(attempt({ ...RUNNING, bucket: "rehearsal-files-0123456789ab" }, SKIP)).rejects.toThrow(
+    "uploads",
+  );
+});
+
+test.for([
+  ["no bucket", undefined, "would lose its files"],
+  ["the bucket of a colleague's interrupted run", SECOND, "would lose its files"],
+  ["a bucket that the user has chosen", "moved", "uploads"],
+] as const)("a Worker with an added bucket is deployed with %s", LONG, async ([, bucket, outcome]) => {
+  const { attempt } = await projectWith(bucket);
+  await expect(attempt({ ...RUNNING, bucket: OWN }, SKIP)).rejects.toThrow(outcome);
+});
