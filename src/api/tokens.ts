@@ -19,7 +19,7 @@ export const tokenCircuits = z
 /** A misspelt field could widen the token's rights, so unknown fields are refused. */
 export const tokenRequest = z.strictObject({
   sha256: tokenHash.describe(
-    "The SHA-256 of the secret. Make the secret from 32 random bytes, and never send it here.",
+    "The SHA-256 of the secret's text. Make that text from 32 random bytes, such as their hex digits, and never send it here.",
   ),
   role: tokenRole.optional().describe("Required for a new token. A rotation keeps the role by default."),
   circuits: tokenCircuits
