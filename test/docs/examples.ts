@@ -111,7 +111,6 @@ export const NOT_RUN: readonly Exception[] = [
   ["noir", "troika submit ledger", "an outside toolchain"],
   ["reference/cloudflare", 'import "troika/worker/noir"', "a Cloudflare account"],
   ["one-server", "export TROIKA_URL=", "root on a host"],
-  ["deploy", "troika token", "a Cloudflare account"],
   ["sp1", "pub fn main", "an outside toolchain"],
   ["sp1", "(cd examples/sp1/guest", "an outside toolchain"],
   ["reference/cloudflare", 'import "troika/worker/sp1"', "a Cloudflare account"],
