@@ -3,9 +3,19 @@
 import { spawn } from "node:child_process";
 import { createHash } from "node:crypto";
 import { once } from "node:events";
-import { constants, linkSync, mkdirSync, readdirSync, readFileSync, rmSync, statSync } from "node:fs";
+import {
+  constants,
+  createReadStream,
+  linkSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  statSync,
+} from "node:fs";
 import { copyFile, readdir, readFile } from "node:fs/promises";
 import { join } from "node:path";
+import { finished } from "node:stream/promises";
 import { setImmediate, setTimeout as sleep } from "node:timers/promises";
 import { flush, flushSync } from "../../process/files/flush.ts";
 import { Problem } from "../../process/problem.ts";
@@ -26,8 +36,10 @@ const FILE_ID = /^[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}$/;
  * the copy: {@link requireCopied} judges the result.
  */
 export async function copyFiles(from: string, folder: string, requireRoom: RequireRoom): Promise<void> {
-  // Objects never change, and the backup checks their hashes afterwards.
-  const rclone = spawn("rclone", ["copy", "--size-only", "--", from, folder], { stdio: ["ignore", 2, 2] });
+  // Objects never change, and the backup checks their hashes afterwards. One that is cut in the store must not replace a good copy.
+  const rclone = spawn("rclone", ["copy", "--ignore-existing", "--", from, folder], {
+    stdio: ["ignore", 2, 2],
+  });
   const ended = once(rclone, "exit").catch((error: Error) => {
     throw new Problem(`--files-from needs the program rclone: ${error.message}.`);
   });
@@ -219,6 +231,13 @@ export async function duplicateFiles(from: string, to: string, file_ids: readonl
   }
 }
 
+function hasBadBlock(path: string): Promise<boolean> {
+  return finished(createReadStream(path).resume()).then(
+    () => false,
+    ({ code }: NodeJS.ErrnoException) => code === "EIO",
+  );
+}
+
 export async function duplicate(from: string, to: string): Promise<void> {
   try {
     linkSync(from, to);
@@ -226,7 +245,8 @@ export async function duplicate(from: string, to: string): Promise<void> {
     try {
       await copyFile(from, to, constants.COPYFILE_EXCL | constants.COPYFILE_FICLONE);
     } catch (error) {
-      if ((error as NodeJS.ErrnoException).code !== "EIO") throw error;
+      // A write can fail with the same code, and the original is deleted after this.
+      if ((error as NodeJS.ErrnoException).code !== "EIO" || !(await hasBadBlock(from))) throw error;
       return warn(`${from} cannot be read, so its generation lacks it: check the backup's disk`);
     }
     await flush(to);

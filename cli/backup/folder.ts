@@ -174,7 +174,13 @@ async function prepareWithRoom(run: Run): ReturnType<typeof prepare> {
       await removeLeftovers(run, next);
       const path = last && (is_held ? heldPath : generationPath)(folder, last);
       const is_to_keep = path !== undefined && (is_held || keeps_last) && !existsSync(path);
-      const room = await makeRoom(folder, next, is_to_keep ? last : undefined, is_held);
+      const room = await makeRoom(
+        folder,
+        next,
+        is_to_keep ? last : undefined,
+        is_held,
+        last?.state.type === "whole",
+      );
       if (room === "full") throw error;
       run.target.intact.clear();
       return await prepare(run, keeps_last && room === "fits");

@@ -49,8 +49,14 @@ export function heldPath(folder: string, { created_at, export_id }: LastBackup):
 
 /** Leaves the last backup in place too, so the folder has one at every moment. */
 export async function keepLast(folder: string, last: LastBackup, path: string): Promise<void> {
-  if (existsSync(path)) return;
   const partial = join(folder, SCRATCH, basename(path));
+  if (existsSync(path)) {
+    // An earlier run may have kept the files while a person had moved their export away.
+    if (last.path === undefined || existsSync(join(path, EXPORT))) return;
+    await duplicate(last.path, partial);
+    if (existsSync(partial)) await rename(partial, join(path, EXPORT));
+    return flush(path);
+  }
   await mkdir(join(partial, "files"), { recursive: true, mode: 0o700 });
   await duplicateFiles(join(folder, "files"), join(partial, "files"), last.file_ids);
   if (last.path !== undefined) await duplicate(last.path, join(partial, EXPORT));

@@ -86,7 +86,7 @@ function bytesToSave(folder: string, { bytes, files }: Contents): number {
 }
 
 /**
- * Deletes the fewest of the oldest generations. If that is not enough, the last backup does not become a generation either.
+ * Deletes the fewest of the oldest generations. If all of them are not enough, the last backup does not become a generation.
  * @param kept the last backup, if it is still to become a generation
  * @param is_held it must not give way
  */
@@ -95,18 +95,28 @@ export async function makeRoom(
   next: Contents,
   kept: LastBackup | undefined,
   is_held: boolean,
+  is_last_whole: boolean,
 ): Promise<"fits" | "fits-without-last" | "full"> {
   const [generations, freedBy] = [generationsIn(folder), deletions()];
-  const for_last = kept === undefined ? 0 : bytesToKeep(folder, kept);
-  let needed = bytesToSave(folder, next) + for_last;
+  // The new backup can still fail, so the folder must have a good one until then.
+  const spare = (is_last_whole ? generations : generations.slice(0, -1)).map((path) => ({
+    path,
+    bytes: freedBy(path),
+  }));
+  const freeable = spare.reduce((sum, { bytes }) => sum + bytes, 0);
+  const [for_next, for_last] = [
+    bytesToSave(folder, next),
+    kept === undefined ? 0 : bytesToKeep(folder, kept),
+  ];
+  const keeps_last = fits(folder, for_next + for_last - freeable);
+  if (!keeps_last && (is_held || !fits(folder, for_next - freeable))) return "full";
+  let needed = for_next + (keeps_last ? for_last : 0);
   const doomed: string[] = [];
-  for (const path of generations) {
+  for (const { path, bytes } of spare) {
     if (fits(folder, needed)) break;
-    needed -= freedBy(path);
+    needed -= bytes;
     doomed.push(path);
   }
-  const keeps_last = fits(folder, needed);
-  if (!keeps_last && (is_held || !fits(folder, needed - for_last))) return "full";
   for (const path of doomed) {
     await removeGeneration(folder, path);
     warn(`the disk is too full, so ${path} is deleted to make room for the new backup`);

@@ -93,7 +93,7 @@ export async function installBackupJob(machine: Machine, backup: BackupPlace): P
   await writeBackupUnits(machine, backup, true);
 }
 
-/** @param evidence returns what changes when the job succeeds */
+/** @param evidence returns what changes when the job succeeds, or undefined if it finds none */
 export async function runBackupJob(
   machine: Machine,
   folder: string,
@@ -104,7 +104,7 @@ export async function runBackupJob(
   const before = await evidence();
   // With `start`, systemd would wait for the next attempt of a job that has failed.
   await machine.run("systemctl", "restart", BACKUP_UNIT).catch(() => {});
-  if ((await evidence()) === before) throw await failureOf(machine, BACKUP_UNIT, failure);
+  if ([before, undefined].includes(await evidence())) throw await failureOf(machine, BACKUP_UNIT, failure);
 }
 
 export function backUpNow(machine: Machine, { folder }: BackupPlace): Promise<void> {

@@ -1,9 +1,19 @@
 /** Backups on a real disk of 8 MB. Mounting the disk needs root. */
 import { randomUUID } from "node:crypto";
-import { mkdirSync, renameSync, statfsSync } from "node:fs";
+import { mkdirSync, renameSync, statfsSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, test } from "vitest";
-import { addWork, at, backupsIn, backupsWith, deleteWork, exportIn, newCluster } from "./backup-setting.ts";
+import {
+  addWork,
+  at,
+  backupsIn,
+  backupsWith,
+  deleteWork,
+  exportIn,
+  interceptRequests,
+  newCluster,
+  refuseHardLinks,
+} from "./backup-setting.ts";
 import { fillUp, smallDisk } from "./small-disk.ts";
 
 const MB = 1_000_000;
@@ -41,4 +51,33 @@ test("old generations give way only if the new backup then fits, and a held one 
   works.push(await addWork(client, "fits", 2.5 * MB));
   expect((await backUp(6)).errors).toMatch(/^[^\n]*2030-01-02\S* is deleted to make room[^\n]*\n$/);
   expect(works.map((work) => backupsWith(folder, work).length)).toEqual([1, 0, 1, 1, 1]);
+});
+
+test("no generation gives way for a copy of the last backup that cannot fit", async (context) => {
+  const [folder, { cli, client }] = [smallDisk(context, 8 * MB), await newCluster()];
+  const backUp = (day: number) => at(`2030-01-0${day}T03:00Z`, () => cli("backup", folder));
+  refuseHardLinks();
+  const deleted = await addWork(client, "deleted");
+  await backUp(1);
+  await deleteWork(client, deleted);
+  await addWork(client, "large", 5 * MB);
+  await backUp(2);
+  expect((await backUp(3)).errors).toContain("the last backup is not kept");
+  expect(backupsWith(folder, deleted)).toHaveLength(1);
+});
+
+test("the only good backup does not give way while the newest one is damaged", async (context) => {
+  const [folder, { cli, client }] = [smallDisk(context, 8 * MB), await newCluster()];
+  const work = await addWork(client, "old", 4 * MB);
+  await cli("backup", folder);
+  await deleteWork(client, work);
+  await cli("backup", folder);
+  writeFileSync(join(folder, "backup.jsonl"), "damaged");
+  await addWork(client, "new", 5 * MB);
+  let exports = 0;
+  interceptRequests((url) =>
+    url.endsWith("/cluster/export") && ++exports > 2 ? new Response(null, { status: 403 }) : undefined,
+  );
+  await expect(cli("backup", folder)).rejects.toThrow();
+  expect(backupsWith(folder, work)).toHaveLength(1);
 });

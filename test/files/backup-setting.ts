@@ -1,5 +1,14 @@
 /** Clusters and folders for the tests of backups. They know of a folder only what the manual says. */
-import { cpSync, existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import fs, {
+  cpSync,
+  existsSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  writeFileSync,
+} from "node:fs";
+import { syncBuiltinESMExports } from "node:module";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { onTestFinished, vi } from "vitest";
@@ -139,6 +148,18 @@ export function interceptRequests(
     .mockImplementation(async (url, init) => (await handle(String(url))) ?? realFetch(url, init));
   onTestFinished(() => spy.mockRestore());
   return () => spy.mockRestore();
+}
+
+/** Until the test ends, no file system has hard links. */
+export function refuseHardLinks(): void {
+  const spy = vi.spyOn(fs, "linkSync").mockImplementation(() => {
+    throw Object.assign(new Error("EPERM"), { code: "EPERM", syscall: "link" });
+  });
+  syncBuiltinESMExports();
+  onTestFinished(() => {
+    spy.mockRestore();
+    syncBuiltinESMExports();
+  });
 }
 
 /** Sets the clock of this process while `action` runs. */

@@ -148,6 +148,18 @@ describe.runIf(hasS3() && hasRclone)("the backup job", () => {
     expect(existsSync(join(folder, "files", secret.file_id))).toBe(false);
   });
 
+  test("an object that is cut in the store replaces no good copy", async () => {
+    const { file_id } = await client.files.upload(bytesOf("cut later", 100));
+    await job();
+    const good = partsIn(folder);
+    const part = Object.keys(good).find((name) => name.startsWith(file_id));
+    writeFileSync(join(directory, "cut"), "cut");
+    await run("rclone", ["copyto", join(directory, "cut"), `store:troika/files/${part}`]);
+    await job({ FILES_FROM: "store:troika/files" });
+    expect(isDeepStrictEqual(partsIn(folder), good)).toBe(true);
+    expect((await troika(["backup", "--verify", folder])).stdout).not.toContain(file_id);
+  });
+
   describe("after all storages are lost", () => {
     let empty: Workerd;
     const backup = () => ({ text: readFileSync(exported, "utf8"), files: partsIn(folder) });

@@ -20,6 +20,7 @@ import {
   interceptRequests,
   newCluster,
   newFolder,
+  refuseHardLinks,
 } from "./backup-setting.ts";
 import { initHost, runHost } from "./one-host.ts";
 import { hashOfStored, TROIKA_TOKENS } from "./support.ts";
@@ -102,6 +103,25 @@ async function renameOnAdvice(where: "in the folder" | "elsewhere"): Promise<voi
 test("an export that is renamed on our advice keeps its files", () => renameOnAdvice("in the folder"));
 test("so does one that is moved elsewhere", () => renameOnAdvice("elsewhere"));
 
+test("an export that is put back after a failed night joins the files that await a person", async () => {
+  const [old, restored, folder] = [await newCluster(), await newCluster(), newFolder()];
+  await old.cli("backup", folder);
+  const work = await addWork(old.client, "only copy");
+  await old.cli("backup", folder);
+  await restored.cli("import", backupsIn(folder)[1] ?? "");
+  const { file_id } = await addWork(restored.client, "new");
+  const [file, moved] = [join(folder, "backup.jsonl"), join(folder, "../old")];
+  renameSync(file, moved);
+  const allow = interceptRequests((url) =>
+    url.includes(file_id) ? new Response(null, { status: 403 }) : undefined,
+  );
+  await expect(restored.cli("backup", folder)).rejects.toThrow();
+  allow();
+  renameSync(moved, file);
+  await restored.cli("backup", folder);
+  expect(backupsWith(folder, work)).toEqual([expect.stringContaining("earlier-")]);
+});
+
 test("a restored cluster goes on in the folder, and a backup that it has not imported stays", async () => {
   const [old, first, second, folder] = [
     await newCluster(),
@@ -172,10 +192,8 @@ test("a share that can neither sync a folder nor link a file keeps generations",
     ) {
       sync(this.fd);
     }),
-    vi.spyOn(fs, "linkSync").mockImplementation(() => {
-      throw failure("EPERM");
-    }),
   ];
+  refuseHardLinks();
   syncBuiltinESMExports();
   onTestFinished(() => {
     for (const spy of spies) spy.mockRestore();
@@ -184,6 +202,22 @@ test("a share that can neither sync a folder nor link a file keeps generations",
   for (const _ of [1, 2, 3]) expect((await cli("backup", folder)).errors).toBe("");
   expect(backupsIn(folder).map(intactFilesIn)).toEqual([[work.file_id], [work.file_id]]);
   expect(statSync(firstPartIn(folder, work)).nlink).toBe(1);
+});
+
+test("a share that fails to write a generation stops the backup, and the last one stays", async () => {
+  const [{ cli, client }, folder] = [await newCluster(), newFolder()];
+  const work = await addWork(client, "only copy");
+  await cli("backup", folder);
+  await deleteWork(client, work);
+  const failure = Object.assign(new Error("EIO"), { code: "EIO", syscall: "copyfile" });
+  const spy = vi.spyOn(promises, "copyFile").mockRejectedValue(failure);
+  refuseHardLinks();
+  onTestFinished(() => {
+    spy.mockRestore();
+    syncBuiltinESMExports();
+  });
+  await expect(cli("backup", folder)).rejects.toThrow("EIO");
+  expect(backupsWith(folder, work)).toEqual([folder]);
 });
 
 test("the cluster knows its last backup, and a report changes nothing else", async () => {

@@ -225,6 +225,13 @@ test("another machine gets a backup job from a folder with a token, which must h
   expect((await troika("backup", "--verify", prover.disk)).output).toMatch(/is whole: .* 1 of 1 files/);
   expect(statSync(join(prover.paths.job, "token")).mode & 0o077).toBe(0);
   expect(prover.visible.join()).not.toContain(read(out("backup"), "token"));
+
+  // The disk goes away while the job runs.
+  prover.after = (command) => {
+    if (command.startsWith("systemctl restart")) rmSync(prover.disk, { recursive: true });
+  };
+  await expect(installing(prover, "backup")).rejects.toThrow("its backup has failed");
+  prover.after = () => {};
 });
 
 test("the server grows by a host, which gets today's tokens", async () => {
