@@ -17,7 +17,7 @@ import { type HostFiles, readHost, textsIn, writeHost } from "./host-files.ts";
 import { HOST_USER, isAlone, startService } from "./host-service.ts";
 import { ensureUser, type Machine, perform, provideNode, type Step } from "./machine.ts";
 import { realPath } from "./mounts.ts";
-import { ensureToken, writeAddress } from "./own-tokens.ts";
+import { dropRefusedToken, ensureToken, writeAddress } from "./own-tokens.ts";
 import { type InstallOptions, type NewCluster, type Plan, planInstallation, type Restore } from "./plan.ts";
 import { probe } from "./probe.ts";
 import { importBackup } from "./restore.ts";
@@ -73,6 +73,7 @@ function stepsOf(
 
   async function writeCredentials(folder: string, name: string, role: "operator" | "backup"): Promise<void> {
     const host = await readHost(paths.host);
+    await dropRefusedToken(folder);
     if ((await ensureToken(paths.variables, folder, name, role)) && !isAlone(host))
       warn(
         `${paths.variables} has a new token, so copy that file to the other hosts, and over your own copy`,

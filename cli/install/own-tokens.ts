@@ -1,9 +1,14 @@
 /** The tokens that a server itself uses: one for root's commands, and one for the backup job. */
 
+import { existsSync, rmSync } from "node:fs";
+import { join } from "node:path";
 import { writePrivate } from "../../process/files/private-folder.ts";
+import { hasCode } from "../../src/client/errors.ts";
+import { createClient } from "../../src/client/index.ts";
 import type { Role } from "../../src/config/tokens.ts";
 import { clientUrls, localUrl } from "../host-settings/public-names.ts";
 import { asOwnerOf } from "../system/ownership.ts";
+import { readCredentials, trustAuthority } from "../tokens/credentials.ts";
 import {
   randomToken,
   readTokens,
@@ -12,6 +17,18 @@ import {
   writeTokens,
 } from "../tokens/secrets-file.ts";
 import { type HostFiles, publicCertificate, textsIn } from "./host-files.ts";
+
+/** The cluster can revoke a token that the file still has. Only a running host can tell, and silence keeps the token. */
+export async function dropRefusedToken(folder: string): Promise<void> {
+  if (!["url", "token"].every((name) => existsSync(join(folder, name)))) return;
+  try {
+    const credentials = readCredentials(folder);
+    trustAuthority(credentials);
+    await createClient({ url: credentials.url, token: credentials.token, retry_for_ms: 0 }).session();
+  } catch (error) {
+    if (hasCode(error, "unauthorized")) rmSync(join(folder, "token"));
+  }
+}
 
 /** Adds a new token to `file`, unless the one in `folder` is valid there. No other token changes. Returns whether it has added one. */
 export async function ensureToken(file: string, folder: string, stem: string, role: Role): Promise<boolean> {

@@ -150,6 +150,15 @@ test("an upgrade renews the certificate, and keeps data, tokens and the authorit
   await expect(install(server, { restore: server.disk })).rejects.toThrow("a restore replaces no data");
 });
 
+test("a repeated installation replaces the job's token if the cluster has revoked it", async () => {
+  await client.tokens.revoke("nightly-backup");
+  const admin = contentsOf(server.paths.admin);
+  await install(server, { backupTo: server.disk });
+  const job = createClient({ url, token: read(server.paths.job, "token") });
+  expect(await job.session()).toMatchObject({ token: "nightly-backup-2", role: "backup" });
+  expect(contentsOf(server.paths.admin)).toEqual(admin);
+});
+
 test("a rehearsal gets neither the backup folder nor the bucket of a server that answers", async () => {
   const { disk, root } = successor;
   cpSync(server.disk, disk, { recursive: true });
