@@ -7,6 +7,8 @@ import { compile, pack, ROOT } from "./packing.ts";
 
 const ENTRY = "src/client/index";
 const SEALED = "src/client/sealed";
+const SNARKJS = "drop-in/snarkjs";
+const REGISTER = "drop-in/register";
 /** Only users who seal tasks need this library, so it is an optional peer dependency. */
 const AGE = "age-encryption";
 /** The types of requests and answers are derived from zod schemas. The client loads none of zod's code. */
@@ -31,7 +33,7 @@ const IMPORTED = /\b(?:from |import\()"([^"]+)"/g;
 
 /** Copies the declarations that the entry imports. */
 function copyDeclarations(from: string, to: string): void {
-  const files = new Set([`${ENTRY}.d.ts`, `${SEALED}.d.ts`]);
+  const files = new Set([ENTRY, SEALED, SNARKJS, REGISTER].map((entry) => `${entry}.d.ts`));
   for (const file of files) {
     for (const [, name = ""] of readFileSync(join(from, file), "utf8").matchAll(IMPORTED)) {
       if (name.startsWith(".")) files.add(join(dirname(file), name.replace(/\.[jt]s$/, ".d.ts")));
@@ -48,11 +50,13 @@ await pack(README, async (folder, scratch) => {
   copyDeclarations(declarations, join(folder, "types"));
   await build({
     absWorkingDir: ROOT,
-    entryPoints: [`${ENTRY}.ts`, `${SEALED}.ts`],
+    // On Node 20, `register.js` loads `module-hooks.js` by its path.
+    entryPoints: [ENTRY, SEALED, SNARKJS, REGISTER, "drop-in/module-hooks"].map((entry) => `${entry}.ts`),
+    entryNames: "[name]",
     outdir: folder,
-    // Both entries must have the same classes.
+    // All entries must have the same classes.
     splitting: true,
-    external: [AGE],
+    external: [AGE, "node:*"],
     bundle: true,
     format: "esm",
     platform: "neutral",
@@ -65,11 +69,13 @@ await pack(README, async (folder, scratch) => {
     license: "MIT",
     type: "module",
     engines: manifest.engines,
-    sideEffects: false,
+    sideEffects: ["./register.js"],
     types: `./types/${ENTRY}.d.ts`,
     exports: {
       ".": { types: `./types/${ENTRY}.d.ts`, default: "./index.js" },
       "./sealed": { types: `./types/${SEALED}.d.ts`, default: "./sealed.js" },
+      "./snarkjs": { types: `./types/${SNARKJS}.d.ts`, default: "./snarkjs.js" },
+      "./snarkjs/register": { types: `./types/${REGISTER}.d.ts`, default: "./register.js" },
       "./package.json": "./package.json",
     },
     dependencies,

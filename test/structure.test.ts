@@ -15,7 +15,7 @@ const LAYERS = [
   ["src/replica", "src/router", "src/dashboard", "worker-sim"],
   // The entry points of the Worker.
   ["src"],
-  ["cli"],
+  ["cli", "drop-in"],
   ["testing"],
   ["test"],
   ["bench"],

@@ -50,6 +50,8 @@ export interface UploadOptions extends TransferOptions {
    * stays this long, for a corrected request. The default is ten minutes.
    */
   readonly keep_ms?: number;
+  /** With false, the parts of an upload that fails are deleted. By default, they stay for a day. */
+  readonly resumable?: boolean;
 }
 
 type Repeated = Pick<TransferOptions, "signal" | "retry_for_ms">;
@@ -272,7 +274,10 @@ export function fileCalls(channel: Channel, default_retry_ms = RETRY_FOR_MS): Fi
     } catch (error) {
       // Without an idempotency key, the call that resumes the upload puts a hold of its own on the file.
       if (options.idempotency_key === undefined && (error as ClientError | undefined)?.code !== "unreachable")
-        await endHold(file_id, { keep_ms: RESUMABLE_MS, retry_for_ms: 0 }).catch(() => undefined);
+        await endHold(file_id, {
+          keep_ms: options.resumable === false ? 0 : RESUMABLE_MS,
+          retry_for_ms: 0,
+        }).catch(() => undefined);
       throw error;
     }
     noteHold(file_id, (given = keep_ms) => endHold(file_id, { keep_ms: given }));

@@ -75,7 +75,7 @@ function brokenReferences(text: string): readonly string[] {
   return brokenLinks("README.md", links.join(" "));
 }
 
-test.each(["src", "cli", "worker-sim", "process", "testing", "deploy", "scripts"])(
+test.each(["src", "cli", "worker-sim", "process", "testing", "drop-in", "deploy", "scripts"])(
   "messages and comments in %s name only pages and headings that exist",
   (folder) => {
     const files = readdirSync(new URL(folder, ROOT), { recursive: true, encoding: "utf8" }).filter(

@@ -16,7 +16,7 @@ import { createPoolGroup, type PoolGroup } from "../../worker-sim/pool/pool-grou
 import { circuitFiles } from "../circuits/index.ts";
 import { troika } from "../cli/in-process.ts";
 import { pythonPath } from "../clients/python-path.ts";
-import { type Cluster, ready, startCluster } from "../cluster/harness.ts";
+import { type Cluster, eventually, ready, startCluster } from "../cluster/harness.ts";
 import { examplesOf } from "./examples.ts";
 
 const example = (wanted: string) =>
@@ -67,7 +67,7 @@ afterAll(async () => {
   rmSync(folder, { recursive: true });
 });
 
-test("the handler answers with a proof, with 422 for a bad input, and with 503 at its deadline", async () => {
+test("the handler answers with a proof, with 422 for a bad input, and with 503 at its deadline, and keeps no task without a proof", async () => {
   const source = example("js")
     .replace(/^import .*/, "")
     .replace("export ", "return ");
@@ -85,8 +85,10 @@ test("the handler answers with a proof, with 422 for a bad input, and with 503 a
 
   await client.circuits.pause("email");
   expect((await prove({ p: 2, s: 4 }, 3_000)).status).toBe(503);
-  const { items } = await client.tasks.list({ limit: 1 });
-  expect((await client.tasks.wait(items[0]?.task_id ?? "")).status).toBe("expired");
+  await eventually(
+    "only the completed task is left",
+    async () => (await client.tasks.list()).items.length === 1,
+  );
   await client.circuits.resume("email");
   expect((await prove({ p: 2, s: 4 })).status).toBe(200);
 });

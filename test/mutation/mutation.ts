@@ -8,7 +8,7 @@ export interface Mutation {
   readonly traps?: readonly number[];
   /** A description of the fault; outside the core, of what a user would see. */
   readonly fault: string;
-  /** In `src` or `worker-sim`; the path starts at the project's folder. */
+  /** In `src`, `worker-sim` or `drop-in`; the path starts at the project's folder. */
   readonly file: string;
   readonly before: string;
   readonly after: string;

@@ -1,13 +1,15 @@
 /** `troika-client`, installed alone in an empty project. */
 import { execFileSync, spawnSync } from "node:child_process";
-import { readdirSync, readFileSync } from "node:fs";
+import { cpSync, mkdirSync, readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { build } from "esbuild";
 import { Log, LogLevel, Miniflare } from "miniflare";
-import { afterAll, beforeAll, expect, onTestFinished, test, vi } from "vitest";
+import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from "vitest";
 import manifest from "../../package.json" with { type: "json" };
 import { INSTALLATION as ROOT } from "../../process/installation.ts";
 import { startCluster, type TestCluster } from "../../testing/index.ts";
+import { circuitFiles } from "../circuits/index.ts";
+import { examplesOf } from "../docs/examples.ts";
 import { User } from "./user.ts";
 
 vi.setConfig({ testTimeout: 200_000, hookTimeout: 200_000 });
@@ -95,4 +97,88 @@ test("its types accept the examples of the reference, and refuse wrong arguments
   project.write("tsconfig.json", JSON.stringify({ compilerOptions, include: ["*.ts"] }));
   const tsc = [join(ROOT, "node_modules/typescript/bin/tsc"), "-p", project.path];
   expect(spawnSync(process.execPath, tsc, { encoding: "utf8" })).toMatchObject({ status: 0, stdout: "" });
+});
+
+describe("troika-client/snarkjs", () => {
+  const program = user.folder("a snarkjs program");
+  const { wasm, zkey } = circuitFiles("mul");
+  /** The command of proving-server.md. */
+  const hooked = (examplesOf("proving-server")[0]?.text ?? "").replace(
+    /.*node --import troika/,
+    "--import troika-client",
+  );
+  const USE = `(async () => {
+    const { proof, publicSignals } = await groth16.fullProve({ p: 2, s: 3 }, "mul.wasm", "mul.zkey");
+    const key = await zKey.exportVerificationKey("mul.zkey");
+    console.log(JSON.stringify([publicSignals, await groth16.verify(key, publicSignals, proof)]));
+    process.exit();
+  })();`;
+  const PROGRAMS = {
+    "app.js": `import { groth16, zKey } from "snarkjs"; ${USE}`,
+    "app.cjs": `const { groth16, zKey } = require("snarkjs"); ${USE}`,
+    "library.js": 'import "./app.cjs";',
+    "direct.js": `import { groth16 } from "troika-client/snarkjs"; import { zKey } from "snarkjs"; ${USE}`,
+    "direct.cjs": `const { groth16 } = require("troika-client/snarkjs"); const { zKey } = require("snarkjs"); ${USE}`,
+  };
+  const completed = async () => (await cluster.client.overview()).tasks?.completed ?? 0;
+  const variables = () => ({ TROIKA_URL: cluster.url, TROIKA_SEAL: "off" });
+
+  beforeAll(async () => {
+    await cluster.addCircuit("mul", { wasm, zkey });
+    program.write("package.json", '{"type":"module"}');
+    const packed = `'${project.path}/troika-client-${manifest.version}.tgz'`;
+    await program.run(`npm install ${packed} snarkjs@${manifest.dependencies.snarkjs}`);
+    for (const [name, content] of Object.entries({
+      ...PROGRAMS,
+      "mul.wasm": readFileSync(wasm),
+      "mul.zkey": readFileSync(zkey),
+    }))
+      program.write(name, content);
+    // The user of the test may have no access to the folder of this Node.
+    mkdirSync(join(program.path, "new"));
+    cpSync(process.execPath, join(program.path, "new/node"));
+  });
+
+  describe.each(["node", "new/node"])("with %s", (node) => {
+    test.each(Object.keys(PROGRAMS))(
+      "%s proves on the cluster, and verifies with its own snarkjs",
+      async (name) => {
+        const before = await completed();
+        const line = name.startsWith("direct") ? name : hooked.trim().replace("app.js", name);
+        const started = program.start(`${node} ${line}`, variables());
+        expect(JSON.parse(await started.ended)).toEqual([["6", "2"], true]);
+        expect(started.output()).not.toMatch(/troika\/snarkjs:|Warning/);
+        expect(await completed()).toBe(before + 1);
+      },
+    );
+
+    test("the hook says if a snarkjs is out of its reach", async () => {
+      program.write("bundle.js", "console.log(1);");
+      expect(await program.run(`${node} ${hooked.trim().replace("app.js", "bundle.js")} 2>&1`)).toContain(
+        "no snarkjs",
+      );
+      program.write("required.cjs", 'require("./app.js");');
+      const before = await completed();
+      const output = await program.run(
+        `${node} ${hooked.trim().replace("app.js", "required.cjs")} 2>&1`,
+        variables(),
+      );
+      expect(output.includes("loaded with require()")).toBe((await completed()) === before);
+    });
+  });
+
+  test("sealing names the library that it needs", async () => {
+    await expect(program.run("node direct.js", { ...variables(), TROIKA_SEAL: "age1" })).rejects.toThrow(
+      "npm install age-encryption",
+    );
+  });
+
+  test("the example takes rapidsnark's arguments", async () => {
+    const example = readFileSync(join(ROOT, "examples/rapidsnark/prover.mjs"), "utf8");
+    program.write("prover.mjs", example.replace('"troika/', '"troika-client/'));
+    program.write("input.json", '{"p":2,"s":4}');
+    await program.run("npx snarkjs wtns calculate mul.wasm input.json mul.wtns");
+    const line = "node prover.mjs mul.zkey mul.wtns proof.json public.json && cat public.json proof.json";
+    expect(await program.run(line, variables())).toMatch(/^\["8","2"\]\{.*"pi_a"/);
+  });
 });

@@ -8,7 +8,12 @@ import manifest from "../../package.json" with { type: "json" };
 import lock from "../../package-lock.json" with { type: "json" };
 import { notices } from "../../scripts/notices.ts";
 
-const LIBRARIES = ["src/client/index.ts", "worker-sim/pool/library.ts"];
+const LIBRARIES = [
+  "src/client/index.ts",
+  "worker-sim/pool/library.ts",
+  "drop-in/snarkjs.ts",
+  "drop-in/register.ts",
+];
 const AFTER_NODE_20 =
   /\b(Promise\.(withResolvers|try)|(Map|Object)\.groupBy|Array\.fromAsync|Iterator\.from|RegExp\.escape)\b|\.(keys|values|entries)\(\)\.(?!next)\w+/g;
 

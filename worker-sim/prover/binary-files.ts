@@ -17,7 +17,7 @@ const GZIP_MAGIC = 0x1f8b;
 /** The limit is enough for the points of 40,000 public signals. */
 const READ_BYTES_MAX = 4_000_000;
 /** A zkey names its protocol by these numbers. */
-const PROTOCOLS = new Map<number, Protocol>([
+export const PROTOCOLS: ReadonlyMap<number, Protocol> = new Map([
   [1, "groth16"],
   [2, "plonk"],
   [10, "fflonk"],

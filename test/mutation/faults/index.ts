@@ -4,6 +4,7 @@ import type { Mutation } from "../mutation.ts";
 import { backups } from "./backups.ts";
 import { client } from "./client.ts";
 import { diskStore } from "./disk-store.ts";
+import { dropIn } from "./drop-in.ts";
 import { durability } from "./durability.ts";
 import { elections } from "./elections.ts";
 import { evidence } from "./evidence.ts";
@@ -62,6 +63,7 @@ export const mutations: readonly Mutation[] = [
   ...witness,
   ...memory,
   ...client,
+  ...dropIn,
   ...fleet,
   ...pool,
   ...strict,

@@ -1,0 +1,103 @@
+/** snarkjs's `fullProve` and `prove`, on a cluster. */
+import type { RegisteredCircuit } from "../src/api/circuits.ts";
+import { hasCode } from "../src/client/errors.ts";
+import { readSignals, toElement } from "../src/proofs/signal-input.ts";
+import type { Protocol } from "../worker-sim/prover/binary-files.ts";
+import { assertPublic, namedPublicValues, requestedInputs, type Signals } from "./clear-inputs.ts";
+import { findCircuit, forgetCircuits, type Wanted } from "./find-circuit.ts";
+import { hashOf, type LocalKey, pathOf, publicValuesOf, readKey, withSource } from "./local-files.ts";
+import { type Order, runTask } from "./run-task.ts";
+import { readSettings, type Settings } from "./settings.ts";
+import type { FileArgument, ProofResult } from "./types.ts";
+
+/** A larger input travels as a file. A task has at most 1 MiB, and sealing adds a third. */
+const INLINE_BYTES_MAX = 256_000;
+
+interface Call {
+  readonly settings: Settings;
+  readonly key: LocalKey;
+  readonly signal: AbortSignal;
+}
+
+async function withCall(
+  protocol: Protocol,
+  zkey: FileArgument,
+  use: (call: Call) => Promise<ProofResult>,
+): Promise<ProofResult> {
+  const settings = await readSettings(process.env);
+  const { timeout_ms } = settings;
+  const signal = timeout_ms === undefined ? new AbortController().signal : AbortSignal.timeout(timeout_ms);
+  const key = await readKey(zkey);
+  if (key.protocol !== protocol) throw new Error(`zkey file is not ${protocol}`);
+  try {
+    return await use({ settings, key, signal });
+  } catch (cause) {
+    if (!signal.aborted) throw cause;
+    throw new Error(`There is no proof after ${timeout_ms} ms (TROIKA_TIMEOUT_MS).`, { cause });
+  }
+}
+
+async function proveOn(
+  { settings, key, signal }: Call,
+  wanted: Wanted,
+  orderFor: (circuit: RegisteredCircuit) => Promise<Omit<Order, "circuit">>,
+): Promise<ProofResult> {
+  async function run() {
+    const circuit = await findCircuit(settings, wanted, signal);
+    return runTask(settings, { circuit: circuit.name, ...(await orderFor(circuit)) }, signal);
+  }
+  const { proof, public_inputs } = await run().catch((error: unknown) => {
+    if (!hasCode(error, "circuit-retired", "circuit-unknown", "circuit-not-allowed")) throw error;
+    forgetCircuits(settings.client);
+    return run();
+  });
+  if (proof === undefined || public_inputs?.length !== key.public_count || public_inputs.includes(null))
+    throw new Error("The cluster has completed the task without a proof for this zkey.");
+  return { proof: proof as ProofResult["proof"], publicSignals: public_inputs as string[] };
+}
+
+/** Copies the input at once, because the caller may change it while the call waits. */
+function reader(input: object): (order: bigint) => Signals {
+  const signals = [...readSignals(input, "input")].filter(([, values]) => values.length > 0);
+  return (order) =>
+    Object.fromEntries(
+      signals.map(([name, values]) => [name, values.map((value) => String(toElement(value, order)))]),
+    );
+}
+
+export async function fullProve(
+  protocol: Protocol,
+  given: object,
+  wasm: FileArgument,
+  zkey: FileArgument,
+): Promise<ProofResult> {
+  const reduced = reader(given);
+  return withCall(protocol, zkey, async (call) => {
+    const { settings, key } = call;
+    const input = reduced(key.order);
+    const sha256 = await withSource(wasm, (source) => hashOf(wasm, source));
+    const wanted = { zkey: { sha256: key.sha256, path: pathOf(zkey) }, wasm: { sha256, path: pathOf(wasm) } };
+    return proveOn(call, wanted, async (circuit) => {
+      const clear = requestedInputs(circuit, input);
+      if (settings.recipient !== undefined) await assertPublic(clear, { file: wasm, sha256 }, key);
+      const text = JSON.stringify(input);
+      if (text.length <= INLINE_BYTES_MAX) return { input, clear };
+      return { input: clear, clear, file: { name: "input", source: new Blob([text]) } };
+    });
+  });
+}
+
+export function prove(protocol: Protocol, zkey: FileArgument, witness: FileArgument): Promise<ProofResult> {
+  return withCall(protocol, zkey, (call) =>
+    withSource(witness, async (source) => {
+      const values = await publicValuesOf(source, call.key);
+      const wanted = { zkey: { sha256: call.key.sha256, path: pathOf(zkey) } };
+      const result = await proveOn(call, wanted, async (circuit) => {
+        const clear = namedPublicValues(circuit, values);
+        return { input: clear, clear, file: { name: "witness", source } };
+      });
+      if (result.publicSignals.join() === values.join()) return result;
+      throw new Error("The cluster has returned a proof with other public signals than the witness has.");
+    }),
+  );
+}

@@ -1,0 +1,168 @@
+/** Runs one call as a task: submits it, waits for it, and removes what the call has created. */
+import { randomUUID } from "node:crypto";
+import { setTimeout as sleep } from "node:timers/promises";
+import { endedStatuses } from "../src/api/constants.ts";
+import type { TaskAnswer } from "../src/api/tasks.ts";
+import { backoff } from "../src/client/backoff.ts";
+import { hasCode, ignoring, isUncertain } from "../src/client/errors.ts";
+import { type Client, ClientError, type FileSource } from "../src/client/index.ts";
+import { type SealedFile, seal, sealFile } from "../src/client/sealed.ts";
+import { printable } from "../src/telemetry/printable.ts";
+import type { Signals } from "./clear-inputs.ts";
+import type { Settings } from "./settings.ts";
+import { say } from "./stderr.ts";
+
+export interface Order {
+  readonly circuit: string;
+  readonly input: Signals;
+  /** The only inputs that a sealed task may have outside its envelope. */
+  readonly clear: Signals;
+  readonly file?: { readonly name: "input" | "witness"; readonly source: FileSource };
+}
+
+/** A call that has waited this long says why, and looks at the reason again at this interval. */
+const REPORT_MS = 10_000;
+const PAUSE_MS = 1_000;
+/** The time for each request that removes something. It covers an election. */
+const TIDY = { retry_for_ms: 10_000 };
+
+/** Reports each new reason for a wait, and repeats requests while the cluster is down or full. */
+class Patience {
+  readonly #circuit: string;
+  readonly signal: AbortSignal;
+  #reason: string | undefined;
+
+  constructor(circuit: string, signal: AbortSignal) {
+    this.#circuit = circuit;
+    this.signal = signal;
+  }
+
+  report(reason: string): void {
+    if (reason !== this.#reason) say(`still waiting for a proof of ${this.#circuit}. ${reason}`);
+    this.#reason = reason;
+  }
+
+  async repeat<Answer>(request: () => Promise<Answer>): Promise<Answer> {
+    for (;;) {
+      try {
+        return await request();
+      } catch (error) {
+        if (!(error instanceof ClientError && error.retryable)) throw error;
+        this.report(`The last request has failed: ${error.message}.`);
+        await sleep(PAUSE_MS, undefined, { signal: this.signal });
+      }
+    }
+  }
+}
+
+/** Returns undefined if the task has vanished. */
+async function ended(client: Client, task_id: string, patience: Patience): Promise<TaskAnswer | undefined> {
+  const options = { timeout_ms: REPORT_MS, signal: patience.signal };
+  for (;;) {
+    const task = await patience.repeat(() =>
+      client.tasks.wait(task_id, options).catch(ignoring("task-not-found")),
+    );
+    if (task === undefined || endedStatuses.has(task.status)) return task;
+    patience.report(`${task.waiting?.reason ?? `The task is ${task.status}.`} (task ${task_id})`);
+  }
+}
+
+async function removeTask(client: Client, task_id: string, is_open: boolean): Promise<void> {
+  try {
+    if (is_open) await client.tasks.cancel(task_id, TIDY).catch(ignoring("task-conflict"));
+    await client.tasks.delete(task_id, TIDY);
+  } catch (error) {
+    if (!hasCode(error, "task-not-found"))
+      say(
+        `the task ${task_id} stays in the cluster (${(error as Error).message}). Remove it with \`troika delete\`.`,
+      );
+  }
+}
+
+/** Uploads the order's file, and returns the body of the submission. */
+async function bodyOf(
+  { client, recipient }: Settings,
+  { circuit, input, clear, file }: Order,
+  sealed_file: SealedFile | undefined,
+  patience: Patience,
+): Promise<{ readonly files?: Readonly<Record<string, { readonly file_id: string }>> }> {
+  const onTrouble = (reason: string) => patience.report(`The upload is repeated: ${reason}.`);
+  // A second upload would put a second hold on the file, which would outlast the task.
+  const options = {
+    signal: patience.signal,
+    keep_ms: 0,
+    resumable: false,
+    retry_for_ms: Infinity,
+    onTrouble,
+  };
+  if (recipient === undefined) {
+    const stored = file && (await client.files.upload(file.source, options));
+    const body = { input, ...(file && stored && { files: { [file.name]: { file_id: stored.file_id } } }) };
+    return body;
+  }
+  const stored = await sealed_file?.upload(client, options);
+  const request = { input, ...(file && stored && { files: { [file.name]: stored } }) };
+  const body = await seal(circuit, request, { recipient, public: Object.keys(clear) });
+  // `seal` also shows an input called `return`, which is public only in Noir.
+  if (Object.keys(body.input).some((name) => !Object.hasOwn(clear, name)))
+    throw new Error("Nothing was sent: `return` is not an input of the circuit.");
+  return body;
+}
+
+/** Returns undefined if the call must submit again. */
+async function attempt(
+  client: Client,
+  circuit: string,
+  body: Awaited<ReturnType<typeof bodyOf>>,
+  patience: Patience,
+): Promise<TaskAnswer | undefined> {
+  const idempotency_key = randomUUID();
+  const submit = (options: object) => client.tasks.submit(circuit, body, { idempotency_key, ...options });
+  const { task_id, status } = await patience
+    .repeat(() => submit({ signal: patience.signal }))
+    .catch(async (error: unknown) => {
+      // The client ends the hold of a file itself after a refusal.
+      if (error instanceof ClientError && !isUncertain(error)) throw error;
+      // The submission may have arrived. Its repetition returns the task's id.
+      const late = await submit({ retry_for_ms: 0, signal: AbortSignal.timeout(PAUSE_MS) }).catch(
+        () => undefined,
+      );
+      if (late !== undefined && late.status !== "cached") await removeTask(client, late.task_id, true);
+      for (const { file_id } of late === undefined ? Object.values(body.files ?? {}) : [])
+        await client.files.release(file_id, { retry_for_ms: 0 }).catch(() => {});
+      if (late === undefined)
+        say(`a task of ${circuit} may stay in the cluster, which has not answered its submission.`);
+      throw error;
+    });
+  const is_own = status !== "cached";
+  let task: TaskAnswer | undefined;
+  try {
+    task = await ended(client, task_id, patience);
+  } finally {
+    if (is_own) await removeTask(client, task_id, task === undefined);
+  }
+  // The call that has created a shared task cancels it at its own time limit.
+  return !is_own && (task?.status === "cancelled" || task?.status === "expired") ? undefined : task;
+}
+
+/** Returns the completed task, or throws its error. */
+export async function runTask(settings: Settings, order: Order, signal: AbortSignal): Promise<TaskAnswer> {
+  const { circuit, file } = order;
+  const patience = new Patience(circuit, signal);
+  const sealed_file =
+    file && settings.recipient !== undefined ? await sealFile(file.source, { signal }) : undefined;
+  try {
+    for (let round = 0; ; round++) {
+      if (round > 1) await sleep(backoff(round - 2, { max_ms: PAUSE_MS }), undefined, { signal });
+      const body = await bodyOf(settings, order, sealed_file, patience);
+      const task = await attempt(settings.client, circuit, body, patience);
+      if (task?.status === "completed") return task;
+      if (task !== undefined)
+        throw new Error(
+          printable(`There is no proof of ${circuit}: ${task.error ?? `its task is ${task.status}`}`),
+        );
+    }
+  } finally {
+    await sealed_file?.close();
+  }
+}

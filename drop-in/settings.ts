@@ -1,0 +1,60 @@
+/** The variables that configure `troika/snarkjs`. They are read at each call, so a program can set them after its imports. */
+import { isRecipient } from "../src/client/age.ts";
+import { type Client, createClient } from "../src/client/index.ts";
+import { tokenFile } from "../worker-sim/pool/token-file.ts";
+
+export interface Settings {
+  readonly client: Client;
+  /** Undefined only if `TROIKA_SEAL` is `off`. */
+  readonly recipient: string | undefined;
+  readonly timeout_ms: number | undefined;
+  /** These names or patterns choose among circuits that have the same key. */
+  readonly preferred: readonly string[];
+}
+
+/** Node's timers take no longer delay. */
+const TIMEOUT_MS_MAX = 2 ** 31 - 1;
+
+let connected: { readonly key: string; readonly client: Client } | undefined;
+let checked_recipient: string | undefined;
+
+function clientOf({ TROIKA_URL: url, TROIKA_TOKEN, TROIKA_TOKEN_FILE }: NodeJS.ProcessEnv): Client {
+  if (!url) throw new Error("Set TROIKA_URL to the address of the cluster that proves for this program.");
+  const key = JSON.stringify([url, TROIKA_TOKEN, TROIKA_TOKEN_FILE]);
+  if (connected?.key !== key) {
+    const token = TROIKA_TOKEN_FILE ? tokenFile(TROIKA_TOKEN_FILE) : TROIKA_TOKEN;
+    connected = { key, client: createClient({ url, ...(token && { token }) }) };
+  }
+  return connected.client;
+}
+
+/** The error never quotes the value, which may be a secret key. */
+async function recipientOf({ TROIKA_SEAL: value = "" }: NodeJS.ProcessEnv): Promise<string | undefined> {
+  if (value === "off") return undefined;
+  if (value === checked_recipient) return value;
+  if (value !== "")
+    await import("age-encryption").catch((cause: unknown) => {
+      throw new Error("TROIKA_SEAL needs a library: run `npm install age-encryption`.", { cause });
+    });
+  if (!(await isRecipient(value)))
+    throw new Error(
+      "Nothing was sent, because a proof's secret inputs would leave this process. Set TROIKA_SEAL to the pools' recipient (age1…, as `troika key` prints it), or to off if the cluster may read the inputs.",
+    );
+  checked_recipient = value;
+  return value;
+}
+
+function timeoutOf({ TROIKA_TIMEOUT_MS: text }: NodeJS.ProcessEnv): number | undefined {
+  if (!text) return undefined;
+  if (/^[1-9]\d*$/.test(text) && Number(text) <= TIMEOUT_MS_MAX) return Number(text);
+  throw new Error(`TROIKA_TIMEOUT_MS must be a number of milliseconds from 1 to ${TIMEOUT_MS_MAX}.`);
+}
+
+export async function readSettings(env: NodeJS.ProcessEnv): Promise<Settings> {
+  return {
+    recipient: await recipientOf(env),
+    client: clientOf(env),
+    timeout_ms: timeoutOf(env),
+    preferred: env.TROIKA_CIRCUITS?.match(/[^,\s]+/g) ?? [],
+  };
+}

@@ -1,0 +1,43 @@
+/** `troika/snarkjs`: snarkjs's `groth16`, `plonk` and `fflonk`, which prove on a cluster. */
+import { createRequire } from "node:module";
+import { provingOf } from "./proving.ts";
+import type { Proving } from "./types.ts";
+
+export type { FileArgument, ProofResult, Proving } from "./types.ts";
+
+// biome-ignore lint/suspicious/noExplicitAny: the types are those of the program's own snarkjs
+type Own<Name extends string> = Record<Name, (...args: any[]) => Promise<any>>;
+type Common = "verify" | "exportSolidityCallData";
+
+/** Loads the snarkjs that the program has installed. This package does not bring one. */
+function ownSnarkjs() {
+  for (const place of [process.argv[1], `${process.cwd()}/`, import.meta.url]) {
+    try {
+      return createRequire(place ?? "")("snarkjs");
+    } catch (error) {
+      if (!["MODULE_NOT_FOUND", "ERR_INVALID_ARG_VALUE"].includes(Object(error).code)) throw error;
+    }
+  }
+  throw new Error(
+    "Troika replaces only `fullProve` and `prove`. For other functions, run `npm install snarkjs`.",
+  );
+}
+
+function namespace<Name extends string = never>(
+  protocol: Parameters<typeof provingOf>[0],
+  ...more: Name[]
+): Proving & Own<Common | Name> {
+  const others = ["verify", "exportSolidityCallData", ...more].map((name) => [
+    name,
+    async (...args: unknown[]) => ownSnarkjs()[protocol][name](...args),
+  ]);
+  return { ...Object.fromEntries(others), ...provingOf(protocol) };
+}
+
+export const groth16: Proving & Own<Common> = namespace("groth16");
+export const plonk: Proving & Own<Common | "setup"> = namespace("plonk", "setup");
+export const fflonk: Proving & Own<Common | "setup" | "exportSolidityVerifier"> = namespace(
+  "fflonk",
+  "setup",
+  "exportSolidityVerifier",
+);

@@ -1,0 +1,183 @@
+/** The calls of `troika/snarkjs` with a real cluster and pool. */
+import { mkdtempSync, readFileSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { afterAll, afterEach, beforeAll, beforeEach, expect, test, vi } from "vitest";
+import { fflonk, groth16, plonk } from "../../drop-in/snarkjs.ts";
+import { readSignals } from "../../src/proofs/signal-input.ts";
+import { startCluster, type TestCluster } from "../../testing/index.ts";
+import { loadCalculator } from "../../worker-sim/prover/calculator.ts";
+import { CIRCUITS, circuitFiles, recorded, SCHEMES } from "../circuits/index.ts";
+import { troika } from "../cli/in-process.ts";
+import { eventually } from "../cluster/harness.ts";
+import { type OwnPool, startPool } from "../worker-sim/own-pool.ts";
+
+const folder = mkdtempSync(join(tmpdir(), "troika drop-in "));
+const ON_BN254 = SCHEMES.filter(({ curve }) => curve === "bn128");
+const { wasm, zkey } = circuitFiles("mul");
+let cluster: TestCluster;
+let pool: OwnPool;
+let recipient: string;
+
+const add = (name: string, files: { wasm: string; zkey: string }, ...flags: string[]) =>
+  troika("circuits", "add", name, "--wasm", files.wasm, "--zkey", files.zkey, ...flags, "--url", cluster.url);
+const tasks = async () => (await cluster.client.tasks.list()).items;
+const openTask = () => eventually("the call has a task", async () => (await tasks())[0]);
+
+beforeAll(async () => {
+  const TROIKA_IDENTITY_FILE = join(folder, "pool.key");
+  recipient = (await troika("key", TROIKA_IDENTITY_FILE)).output.trim();
+  cluster = await startCluster();
+  for (const scheme of ON_BN254) await add(scheme.protocol, circuitFiles("mul", scheme));
+  for (const name of ["shapes", "busarr"] as const) await add(name, circuitFiles(name));
+  for (const name of ["twin-a", "twin-b"]) await add(name, circuitFiles("nopub"));
+  await add("bound", circuitFiles("bits"), "--context", "tag");
+  pool = await startPool(cluster.url, { ARTIFACTS_DIR: join(folder, "cache"), TROIKA_IDENTITY_FILE });
+}, 120_000);
+
+beforeEach(() => void vi.stubEnv("TROIKA_URL", cluster.url).stubEnv("TROIKA_SEAL", recipient));
+
+afterEach(async () => {
+  vi.unstubAllEnvs();
+  vi.restoreAllMocks();
+  await cluster.client.circuits.resume("groth16");
+  expect(await tasks()).toEqual([]);
+  const { items } = await cluster.client.files.list();
+  expect(items.filter(({ circuits }) => circuits.length === 0)).toEqual([]);
+});
+
+afterAll(async () => {
+  await pool?.stop();
+  await cluster?.close();
+  rmSync(folder, { recursive: true });
+});
+
+test.each(ON_BN254)("$protocol returns what snarkjs returns, sealed and not", async (scheme) => {
+  const files = circuitFiles("mul", scheme);
+  const { fullProve, prove } = { groth16, plonk, fflonk }[scheme.protocol];
+  const data = (await loadCalculator(readFileSync(files.wasm)))?.calculate(
+    readSignals({ p: 2, s: 3 }, "input"),
+  );
+  for (const seal of [recipient, "off"]) {
+    vi.stubEnv("TROIKA_SEAL", seal);
+    for (const { proof, publicSignals } of [
+      await fullProve({ p: 2n, s: "3" }, files.wasm, files.zkey),
+      await prove(readFileSync(files.zkey), { type: "mem", ...(data && { data }) }),
+    ]) {
+      expect(publicSignals).toEqual(["6", "2"]);
+      expect(Object.keys(proof).sort()).toEqual(Object.keys(recorded("mul", scheme).proof).sort());
+      const check = { circuit: scheme.protocol, proof, public_inputs: publicSignals };
+      expect(await cluster.client.circuits.verify(check)).toMatchObject({ valid: true });
+    }
+  }
+});
+
+test("sealed calls take lists and buses, flat and by their fields", async () => {
+  const fields = [
+    { x: 1, y: 2 },
+    { x: 3, y: 4 },
+  ];
+  for (const [name, input] of [
+    ["shapes", CIRCUITS.shapes.input],
+    ["busarr", CIRCUITS.busarr.input],
+    ["busarr", { p: fields, s: 5 }],
+  ] as const) {
+    const files = circuitFiles(name);
+    const { publicSignals } = await groth16.fullProve(input, readFileSync(files.wasm), files.zkey);
+    expect(publicSignals).toEqual(recorded(name).public_inputs);
+  }
+});
+
+test("an input that is too large for a task reaches the pool", async () => {
+  // The pool takes the padding for a signal, which it can do only once it has the whole input.
+  const input = { p: 2, s: 3, padding: Array(100_000).fill(10n ** 20n) };
+  vi.stubEnv("TROIKA_SEAL", "off");
+  await expect(groth16.fullProve(input, wasm, zkey)).rejects.toThrow(
+    "padding is not an input of the circuit",
+  );
+});
+
+test("a wrong input or key throws", async () => {
+  await expect(groth16.fullProve({ p: 2, s: 13 }, wasm, zkey)).rejects.toThrow("invalid-input");
+  await expect(groth16.fullProve({ s: 3 }, wasm, zkey)).rejects.toThrow("input.p");
+  await expect(groth16.fullProve({ p: 2, s: null }, wasm, zkey)).rejects.toThrow("input.s");
+  await expect(plonk.fullProve({ p: 2, s: 3 }, wasm, zkey)).rejects.toThrow("zkey file is not plonk");
+  await expect(groth16.prove(wasm, wasm)).rejects.toThrow("invalid format");
+  vi.stubEnv("TROIKA_SEAL", "off");
+  await expect(groth16.fullProve({ p: 2, s: 13 }, wasm, zkey)).rejects.toThrow("Assert Failed");
+});
+
+test("an unknown key names the command that registers it, after which the call works", async () => {
+  const files = circuitFiles("single");
+  const call = () => groth16.fullProve({ s: 3 }, files.wasm, files.zkey);
+  await expect(call()).rejects.toThrow(/troika circuits add single.groth16 --wasm .*single.wasm'? --zkey/);
+  await add("single.groth16", files);
+  await cluster.client.circuits.pause("single.groth16");
+  const waiting = call();
+  expect(await openTask()).toMatchObject({ circuit: "single.groth16", sealed_to: recipient });
+  await cluster.client.circuits.resume("single.groth16");
+  expect((await waiting).publicSignals).toEqual(["6"]);
+});
+
+test("a circuit that would prove something else is refused", async () => {
+  await expect(groth16.fullProve({ p: 2, s: 3 }, circuitFiles("mul2").wasm, zkey)).rejects.toThrow(
+    "another wasm",
+  );
+  const bits = circuitFiles("bits");
+  await expect(groth16.fullProve(CIRCUITS.bits.input, bits.wasm, bits.zkey)).rejects.toThrow("--context");
+});
+
+test("among circuits with one key, the variable chooses, and a retired one is left", async () => {
+  const files = circuitFiles("nopub");
+  const call = () => groth16.fullProve(CIRCUITS.nopub.input, files.wasm, files.zkey);
+  await expect(call()).rejects.toThrow(/twin-a, twin-b have the same zkey.*TROIKA_CIRCUITS/);
+  vi.stubEnv("TROIKA_CIRCUITS", "other,twin-a");
+  expect((await call()).publicSignals).toEqual([]);
+  await cluster.client.circuits.retire("twin-a");
+  expect((await call()).publicSignals).toEqual([]);
+});
+
+test("unsealed calls with one input all get their proof", async () => {
+  vi.stubEnv("TROIKA_SEAL", "off");
+  const all = await Promise.all(
+    Array.from({ length: 8 }, () => groth16.fullProve({ p: 2, s: 5 }, wasm, zkey)),
+  );
+  expect(all.map(({ publicSignals }) => publicSignals)).toEqual(Array(8).fill(["10", "2"]));
+});
+
+test("a call leaves a task that it has found", async () => {
+  vi.stubEnv("TROIKA_SEAL", "off");
+  const { task_id } = await cluster.client.tasks.submit("groth16", { input: { p: ["2"], s: ["6"] } });
+  await groth16.fullProve({ p: 2, s: 6 }, wasm, zkey);
+  expect(await tasks()).toMatchObject([{ task_id, status: "completed" }]);
+  await cluster.client.tasks.delete(task_id);
+});
+
+test("a call outlasts the time limit of the call whose task it shares", async () => {
+  await cluster.client.circuits.pause("groth16");
+  vi.stubEnv("TROIKA_SEAL", "off").stubEnv("TROIKA_TIMEOUT_MS", "3000");
+  const first = groth16.fullProve({ p: 2, s: 7 }, wasm, zkey).catch(String);
+  await openTask();
+  vi.stubEnv("TROIKA_TIMEOUT_MS", "");
+  const second = groth16.fullProve({ p: 2, s: 7 }, wasm, zkey);
+  expect(await first).toContain("no proof after 3000 ms");
+  await cluster.client.circuits.resume("groth16");
+  expect((await second).publicSignals).toEqual(["14", "2"]);
+});
+
+test("a call says why it waits, and survives the loss of the leader", async () => {
+  const said = vi.spyOn(console, "error").mockImplementation(() => {});
+  await cluster.client.circuits.pause("groth16");
+  const call = groth16.fullProve({ p: 2, s: 8 }, wasm, zkey);
+  await openTask();
+  const leader = await cluster.leader();
+  await cluster.stop(leader);
+  await eventually(
+    "the call reports",
+    async () => said.mock.calls.join().includes("groth16 is paused"),
+    50_000,
+  );
+  await cluster.client.circuits.resume("groth16");
+  expect((await call).publicSignals).toEqual(["16", "2"]);
+  await cluster.start(leader);
+}, 90_000);

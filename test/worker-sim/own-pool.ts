@@ -1,0 +1,37 @@
+/** A pool in the process of the test, which reads the list of circuits often. */
+import { createClient } from "../../src/client/index.ts";
+import { readPoolConfiguration } from "../../worker-sim/pool/configuration.ts";
+import { PoolMetrics } from "../../worker-sim/pool/metrics.ts";
+import { createPoolGroup } from "../../worker-sim/pool/pool-group.ts";
+
+export interface OwnPool {
+  /** Each line has the message, and then its fields as JSON. */
+  readonly log: string[];
+  stop(): Promise<void>;
+}
+
+export async function startPool(
+  url: string,
+  variables: NodeJS.ProcessEnv,
+  artifacts_bytes = 1e9,
+): Promise<OwnPool> {
+  const env = { PATH: process.env.PATH, TROIKA_URL: url, CONCURRENCY: "1", DRAIN_MS: "0", ...variables };
+  const log: string[] = [];
+  const { TROIKA_TOKEN: token } = variables;
+  const pool = await createPoolGroup({
+    configuration: { ...readPoolConfiguration(env), artifacts_gb: artifacts_bytes / 1e9 },
+    client: createClient({ url, ...(token && { token }) }),
+    metrics: new PoolMetrics(),
+    log: (message, fields) => void log.push(`${message} ${JSON.stringify(fields)}`),
+    env,
+    read_every_ms: 500,
+  });
+  const running = pool.run();
+  return {
+    log,
+    stop() {
+      pool.drain();
+      return running;
+    },
+  };
+}
