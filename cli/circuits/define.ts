@@ -14,7 +14,14 @@ import { type Calculator, loadCalculator } from "../../worker-sim/prover/calcula
 import { sizeWarning } from "../../worker-sim/prover/common/limits.ts";
 import { clientFor, orProblem, type Target } from "../connection/target.ts";
 import { publish } from "./publish.ts";
-import { listedSignals, type Signal, symbolSignals, unnamedSignals, withWholeLists } from "./signals.ts";
+import {
+  assertOrder,
+  listedSignals,
+  type Signal,
+  symbolSignals,
+  unnamedSignals,
+  withWholeLists,
+} from "./signals.ts";
 import { isUrl, openSource, reading } from "./source.ts";
 import type { TriedSignal } from "./trial.ts";
 
@@ -150,7 +157,13 @@ async function publicSignals(
   calculator: Calculator | undefined,
 ): Promise<readonly Signal[]> {
   const { sym, unchecked, wasm, zkey, key } = options;
-  if (options.public !== undefined) return listedSignals(options.public, total, calculator);
+  if (options.public !== undefined) {
+    const listed = listedSignals(options.public, total, calculator);
+    // A calculator has confirmed the order already.
+    const found = calculator === undefined ? symbolsNear(options) : [];
+    for (const file of sym === undefined ? found : [sym]) await assertOrder(listed, file, sym !== undefined);
+    return listed;
+  }
   if (unchecked || total === 0) return unnamedSignals(total);
   if (wasm === undefined) {
     const choices = options.nativeWitness
@@ -174,6 +187,16 @@ async function publicSignals(
   throw new Problem(
     `The names of the public signals are missing, so proofs could not be compared with the input of their task: give the file ${name}, which circom writes with \`--sym\`, in --sym. Or name the public inputs, like --public a,b[3]. If a prover may choose all public signals, add --unchecked.`,
   );
+}
+
+/** Keys are called `age.zkey`, `age_final.zkey` or `age.groth16.zkey`, and circom writes `age.sym`. */
+function symbolsNear({ name, zkey }: Addition): readonly string[] {
+  if (isUrl(zkey)) return [`${name}.sym`].filter(existsSync);
+  const stem = basename(zkey, ".zkey");
+  const stems = new Set([stem, stem.replace(/[._-][^._-]*$/, ""), name]);
+  return Array.from(stems, (one) => join(dirname(zkey), `${one}.sym`))
+    .filter(existsSync)
+    .slice(0, 1);
 }
 
 export function withContext(

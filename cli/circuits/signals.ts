@@ -2,6 +2,7 @@
 // `--public`. The witness calculator confirms each input's place, because an input with a wrong name would be the prover's choice.
 
 import { Problem, UsageProblem } from "../../process/problem.ts";
+import { rootOf } from "../../src/proofs/signal-input.ts";
 import type { Calculator } from "../../worker-sim/prover/calculator.ts";
 import { chunksOf, reading } from "./source.ts";
 
@@ -140,4 +141,32 @@ export async function symbolSignals(
   if (others.size > 0 && named !== input_size)
     throw stale(`it names ${named} of the ${input_size} input values`);
   return signals;
+}
+
+/**
+ * Throws unless the `.sym` file has each listed input at its place.
+ * @param is_given false for a file that was only found nearby. It is ignored unless it has all the names, because it may be of another circuit
+ */
+export async function assertOrder(listed: readonly Signal[], file: string, is_given: boolean): Promise<void> {
+  const total = sizeOf(listed);
+  const { public_names } = await reading(file, () => readSymbols(file, total, 0));
+  const actual = Array.from({ length: total }, (_, index) => public_names.get(index) ?? "");
+  const isPart = (name: string, whole: string) => name === whole || rootOf(name) === whole;
+  const places = listed.flatMap(({ name, count, from }) =>
+    Array<string | undefined>(count).fill(from && name),
+  );
+  if (places.every((name, index) => name === undefined || isPart(actual[index] ?? "", name))) return;
+  const inputs = listed.filter(({ from }) => from !== undefined).map(({ name }) => name);
+  const unknown = inputs.find((input) => !actual.some((name) => isPart(name, input)));
+  if (unknown !== undefined && !is_given) return;
+  if (unknown !== undefined)
+    throw new Problem(`--public names ${unknown}, which is no public signal in ${file}.`);
+  // The inputs follow the outputs, so every signal after the first listed one is an input.
+  const first = actual.findIndex((name) => inputs.some((input) => isPart(name, input)));
+  const right = Array.from(Map.groupBy(actual.slice(first), String), ([name, { length }]) =>
+    length > 1 ? `${name}[${length}]` : name,
+  );
+  throw new Problem(
+    `--public does not have the order and lengths of ${file}. The template's declarations count, and not the list of the main component: --public ${right.join(",")}`,
+  );
 }

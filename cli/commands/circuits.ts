@@ -306,8 +306,8 @@ export function circuitsCommand(command: Command): void {
     .addOption(
       new Option(
         "--public <names>",
-        "instead of --sym: the public inputs in order of declaration, like a,b[3]",
-      ).conflicts(["sym", "unchecked"]),
+        "the public inputs in order of declaration, like a,b[3]; a .sym file confirms the order",
+      ).conflicts(["unchecked"]),
     )
     .option("--unchecked", "without names: a prover may choose all public signals")
     .option("--context <signal>", "the public input that ties a proof to its task")

@@ -1,4 +1,4 @@
-/** `pool --try`: runs one entry of the provers file as the pool would, but without a task, and shows what it does. */
+/** `pool --try`: runs one entry of the provers file as the pool would, with a given input or that of a task, and shows what it does. It changes no task. */
 import { randomUUID } from "node:crypto";
 import { lstatSync, statSync } from "node:fs";
 import { constants, copyFile, mkdtemp, readFile, rm, stat } from "node:fs/promises";
@@ -11,8 +11,13 @@ import { type Client, createClient } from "../../src/client/index.ts";
 import { taskContext } from "../../src/proofs/context.ts";
 import { writeExactJson } from "../../src/proofs/exact-numbers.ts";
 import { compiled } from "../../src/proofs/poseidon/poseidon.ts";
-import { circuitDefinition, registeredVerifier, statementOf } from "../../src/proofs/registered/index.ts";
-import { isVerified } from "../../src/proofs/systems/catalog.ts";
+import {
+  type CircuitDefinition,
+  circuitDefinition,
+  registeredVerifier,
+  statementOf,
+} from "../../src/proofs/registered/index.ts";
+import { isProvedByPool, isVerified } from "../../src/proofs/systems/catalog.ts";
 import { signalDifference } from "../../src/proofs/systems/circom/statement.ts";
 import { systemOf } from "../../src/proofs/systems/index.ts";
 import { PROOF_BYTES_MAX } from "../../src/proofs/systems/sp1-compressed/proof-file.ts";
@@ -21,9 +26,11 @@ import {
   SP1_WASM_FILE,
   withMemoryLimit,
 } from "../../src/proofs/systems/sp1-compressed/verifier-wasm.ts";
+import type { RegisteredStatement } from "../../src/proofs/systems/system.ts";
 import { printable, withoutControls } from "../../src/telemetry/printable.ts";
 import type { ArtifactCache } from "../../worker-sim/artifacts/cache.ts";
 import { type CommandProverOptions, createCommandProver } from "../../worker-sim/commands/command-prover.ts";
+import { entryFor } from "../../worker-sim/commands/entry-names.ts";
 import { createWitnessProver } from "../../worker-sim/commands/witness-prover.ts";
 import { readPoolConfiguration } from "../../worker-sim/pool/configuration.ts";
 import { withoutSecrets } from "../../worker-sim/pool/pool-group.ts";
@@ -34,24 +41,32 @@ import { ProverError } from "../../worker-sim/prover/prover-error.ts";
 import { filesOf, registeredCircuit } from "../../worker-sim/prover/registered-circuit.ts";
 import { OUTPUT_FILE } from "../../worker-sim/prover/task-files.ts";
 import type { ProofJob } from "../../worker-sim/prover/witness.ts";
+import { openEnvelope } from "../../worker-sim/sealed/envelope.ts";
+import { poolIdentities } from "../../worker-sim/sealed/unsealing.ts";
 import { withExtensions } from "../circuits/extensions.ts";
 import { readInput } from "../circuits/input.ts";
 import { registeredSubmission } from "../circuits/submission.ts";
 import { orProblem } from "../connection/target.ts";
 import type { NamedPaths } from "../connection/transfers.ts";
 import { checkArgument } from "../submit/bare-input.ts";
+import { storedJob } from "../tasks/stored-task.ts";
+import { wholeId } from "../tasks/task-id.ts";
 import { shellWord, warn } from "../terminal/output.ts";
 import { fileSize, withProgress } from "../terminal/progress.ts";
 
 export interface Trial {
-  readonly circuit: string;
+  /** The name of a circuit, or the id of a task. */
+  readonly subject: string;
   /** As for `submit`. */
-  readonly input: string;
+  readonly input: string | undefined;
   readonly files: NamedPaths;
 }
 
 /** Stands in the place of the hash of a file that is on this machine. */
 const LOCAL = "local";
+
+/** A task's id, or its short form. */
+const TASK_ID = /^[0-9a-f]{8}(?:-[0-9a-f-]{27}|(?:…|\.\.\.)[0-9a-f]+)$/i;
 
 const SILENCE_MS = 2_000;
 
@@ -66,13 +81,14 @@ async function loadSp1Verifier(): Promise<void> {
   installSp1Verifier(compiled(withMemoryLimit(module)));
 }
 
-/** Returns the lease that a task with this input would have, and the function that says why the cluster would refuse a proof. */
-async function taskFor(client: Client, view: Extract<CircuitAnswer, { source: "registered" }>, trial: Trial) {
+type View = Extract<CircuitAnswer, { source: "registered" }>;
+
+function definitionOf(view: View): CircuitDefinition {
   const {
     request_id: _i,
     source: _s,
     name,
-    vk_hash,
+    vk_hash: _h,
     paused: _p,
     retired: _r,
     binds: _b,
@@ -81,8 +97,13 @@ async function taskFor(client: Client, view: Extract<CircuitAnswer, { source: "r
   } = view;
   const parsed = circuitDefinition.safeParse(stored);
   if (!parsed.success) throw new Problem(`This version cannot read the definition of ${name}.`);
-  const definition = parsed.data;
-  const given = readInput(trial.input);
+  return parsed.data;
+}
+
+/** Returns the lease that a task with this input would have, and what its proof must state. */
+async function newTask(client: Client, view: View, trial: Trial) {
+  const { name, vk_hash } = view;
+  const given = readInput(trial.input ?? "{}");
   checkArgument(given, view);
   const submission = registeredSubmission(given);
   if (["files", "after", "sealed"].some((field) => field in submission))
@@ -91,7 +112,7 @@ async function taskFor(client: Client, view: Extract<CircuitAnswer, { source: "r
     );
   const task_id = randomUUID();
   const context = taskContext(name, vk_hash, task_id);
-  const result = statementOf(definition, { ...submission, context });
+  const result = statementOf(definitionOf(view), { ...submission, context });
   if (!result.ok) throw new Problem(`The cluster would refuse this task: ${result.field} ${result.detail}.`);
   const { statement } = result;
   const local = Object.entries(trial.files).map(
@@ -109,6 +130,38 @@ async function taskFor(client: Client, view: Extract<CircuitAnswer, { source: "r
     files:
       local.length === 0 ? undefined : await withExtensions(client, trial.files, Object.fromEntries(local)),
   };
+  return { job, statement };
+}
+
+/** A sealed task is opened with the pool's key. Its errors are shown, because they do not leave this machine. */
+async function existingTask(client: Client, view: View, task_id: string, identity_file: string | undefined) {
+  const { expected_values, ...stored } = await storedJob(client, task_id);
+  const statement = {
+    public_inputs: stored.public_inputs ?? [],
+    ...(expected_values && { public_values: expected_values }),
+  };
+  const job = { ...stored, max_runtime_ms: stored.max_runtime_ms ?? view.max_runtime_ms };
+  if (job.sealed === undefined) return { job, statement };
+  const identities = await poolIdentities(identity_file);
+  if (!identities.has(job.sealed.recipient))
+    throw new Problem(
+      `The task is sealed: give the file with the key of ${job.sealed.recipient} in --identity.`,
+    );
+  const opened = await openEnvelope(job, job.sealed, identities).catch((error: unknown) => {
+    throw error instanceof ProverError ? failureProblem(error) : error;
+  });
+  return { job: { ...opened.job, sealed: undefined }, statement };
+}
+
+function failureProblem(error: ProverError): Problem {
+  const effect = error.retryable ? EFFECTS[error.fault] : "A task would fail at once";
+  return new Problem(`The attempt failed as ${error.code}. ${effect}.\n${withoutControls(error.message)}`);
+}
+
+/** Returns the function that says why the cluster would refuse a proof, or undefined if the cluster verifies nothing. */
+function judgeOf(client: Client, view: View, statement: RegisteredStatement) {
+  const { name } = view;
+  const definition = definitionOf(view);
   async function refusalOf({ proof, public_inputs, output }: Proved): Promise<string | undefined> {
     if (output !== undefined) {
       const found = await stat(output);
@@ -129,7 +182,7 @@ async function taskFor(client: Client, view: Extract<CircuitAnswer, { source: "r
       difference ?? (await orProblem("The proof cannot be verified", client.circuits.verify(check))).reason
     );
   }
-  return { job, refusalOf: isVerified(definition.system) ? refusalOf : undefined };
+  return isVerified(definition.system) ? refusalOf : undefined;
 }
 
 /** Its one attempt has a directory that stays, and can have files of this machine. */
@@ -168,24 +221,38 @@ function report(began_ms: number, { peak_memory_bytes }: Measured = {}): void {
 
 /** @throws {Problem} unless the cluster would accept the result */
 export async function tryEntry(env: NodeJS.ProcessEnv, trial: Trial): Promise<void> {
-  const { circuit: name } = trial;
   const configuration = readPoolConfiguration(env);
-  const { urls, token, provers } = configuration;
-  if (provers === undefined) throw new UsageProblem("--try needs --provers-file.");
-  const group = provers.groups.find(({ commands }) => Object.hasOwn(commands, name));
-  const command = group?.commands[name];
-  const entry = provers.witnesses.get(name);
-  if (command === undefined && entry === undefined)
-    throw new Problem(`${env.PROVERS_FILE} has no entry ${name} in "circuits".`);
+  const { urls, token, provers, identity_file } = configuration;
   const client = createClient({ urls, ...(token === undefined ? {} : { token }) });
+  const { subject } = trial;
+  const is_task = TASK_ID.test(subject) && !provers?.names.includes(subject);
+  if (is_task && (trial.input !== undefined || Object.keys(trial.files).length > 0))
+    throw new UsageProblem("--try with a task takes no input and no --file: it uses those of the task.");
+  if (!is_task && provers === undefined) throw new UsageProblem("--try needs --provers-file.");
+  const task = is_task
+    ? await orProblem(`Task ${subject} cannot be read`, client.tasks.get(await wholeId(client, subject)))
+    : undefined;
+  const name = task?.circuit ?? subject;
+  const entry_name = entryFor(provers?.names ?? [], name) ?? "";
+  const group = provers?.groups.find(({ commands }) => Object.hasOwn(commands, entry_name));
+  const command = group?.commands[entry_name];
+  const entry = provers?.witnesses.get(entry_name);
+  if (!is_task && entry_name === "")
+    throw new Problem(`${env.PROVERS_FILE} has no entry ${name} in "circuits".`);
   const view = await orProblem("The circuit cannot be read", client.circuits.get(name));
   if (view.source !== "registered") throw new Problem(`${name} is a built-in circuit.`);
-  const { job, refusalOf } = await taskFor(client, view, trial);
+  const { job, statement } =
+    task === undefined
+      ? await newTask(client, view, trial)
+      : await existingTask(client, view, task.task_id, identity_file);
+  const refusalOf = judgeOf(client, view, statement);
   const circuit = registeredCircuit.parse(view);
+  if (entry_name === "" && !isProvedByPool(circuit.system, circuit.artifacts, circuit.witness_only))
+    throw new Problem(`The task needs a command: give --provers-file with an entry for ${name}.`);
 
   const log = (text: string) => warn(text);
   const { cache } = await openStorage(
-    { ...configuration, hosts: provers.hosts, store: client.files },
+    { ...configuration, hosts: provers?.hosts ?? {}, store: client.files },
     env,
     log,
   );
@@ -246,8 +313,7 @@ export async function tryEntry(env: NodeJS.ProcessEnv, trial: Trial): Promise<vo
     interrupted.signal.throwIfAborted();
     if (!(error instanceof ProverError)) throw error;
     if (began_ms !== undefined) report(began_ms, error.measured);
-    const effect = error.retryable ? EFFECTS[error.fault] : "A task would fail at once";
-    throw new Problem(`The attempt failed as ${error.code}. ${effect}.\n${withoutControls(error.message)}`);
+    throw failureProblem(error);
   } finally {
     for (const part of [prover, threads, cache]) await part.close();
     process.off("SIGINT", interrupt);

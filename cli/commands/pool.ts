@@ -93,7 +93,7 @@ async function pool(
       return await install(flags.install, { ...env, TROIKA_URL: flags.url as string | undefined });
     if (flags.try === undefined) return await (await import("../../worker-sim/pool/run.ts")).runPool(env);
     const { tryEntry } = await import("./pool-try.ts");
-    await tryEntry(env, { circuit: flags.try, input: input ?? "{}", files: flags.file ?? {} });
+    await tryEntry(env, { subject: flags.try, input, files: flags.file ?? {} });
   } catch (error) {
     if (!(error instanceof UsageProblem)) throw error;
     const wrong = given.find(({ variable }) => error.message.startsWith(`${variable} `));
@@ -115,8 +115,8 @@ export function poolCommand(command: Command): void {
       "\nFor hosts with their own certificate authority, set NODE_EXTRA_CA_CERTS to the path of ca.pem.",
     )
     .option(
-      "--try <circuit>",
-      "run this entry of the provers file once, without a task, and show what it does",
+      "--try <circuit|task>",
+      "run a circuit's entry of the provers file once, or the input of a failed task, and show what happens",
     )
     .option("--file <name=path>", "with --try: a file of the task; can be repeated", namedPath)
     .argument("[input]", "with --try: JSON, @file, or - for standard input")

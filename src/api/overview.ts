@@ -141,7 +141,7 @@ export const overview = z
       .record(taskStatus, count)
       .optional()
       .describe(
-        "Tasks by status. Ended tasks are counted since the cluster was founded. With `TENANTS=separate` only operators see `tasks`, `backlog` and `circuits`.",
+        "Tasks by status. Ended tasks are counted since the cluster was founded. With `TENANTS=separate` only operators see `tasks` and `backlog`, and only they and provers see `circuits`.",
       ),
     backlog: z
       .object({ tasks: count, bytes: z.int().describe("Size of the inputs of these tasks.") })

@@ -1,6 +1,7 @@
 /** Combines what the replicas answer into the overview. A replica that does not answer is part of it, and never an error. */
 import type { Overview, ReplicaOverview } from "../api/overview.ts";
 import type { ReplicaReport } from "../protocol/rpc.ts";
+import { type Caller, mayUseCircuit } from "../state-machine/owners.ts";
 import { backupWarnings } from "./backup-warnings.ts";
 import type { Reported } from "./cluster-client/cluster-client.ts";
 import { type FaultTolerance, faultToleranceOf } from "./fault-tolerance.ts";
@@ -16,7 +17,10 @@ export async function readOverview({
   cluster,
   configuration,
   caller,
-}: Pick<RequestContext, "cluster" | "configuration" | "caller">): Promise<Omit<Overview, "request_id">> {
+  role,
+}: Pick<RequestContext, "cluster" | "configuration" | "caller" | "role">): Promise<
+  Omit<Overview, "request_id">
+> {
   const { version, cluster_id } = configuration;
   const [reports, refusals] = await Promise.all([
     cluster.reports(ANSWER_MS),
@@ -33,8 +37,19 @@ export async function readOverview({
     version,
     cluster_id,
     ...withRefusals(group, refusals),
+    ...(role === "prover" && circuitsFor(caller, groupOf(reported, configuration.replicas, false))),
     replicas: reported.map(replicaOf),
   };
+}
+
+/** A prover gets the tasks of all tenants. It must see which of its circuits have tasks, because it may be unable to offer all at once. */
+function circuitsFor(
+  caller: Caller | undefined,
+  { circuits, circuits_omitted }: GroupFacts,
+): Partial<GroupFacts> {
+  if (circuits === undefined) return {};
+  const allowed = Object.entries(circuits).filter(([name]) => mayUseCircuit(name, caller));
+  return { circuits: Object.fromEntries(allowed), circuits_omitted };
 }
 
 /** How many more replicas may fail, as `GET /api/v1/overview` says it too. */

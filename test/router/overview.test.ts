@@ -105,10 +105,11 @@ test.each(ROLES)(
       "leader",
     ]);
     expect(seen.workers).toMatchObject({ total: 0 });
-    // With TENANTS=separate, only operators see what includes tasks or workers of others.
+    // With TENANTS=separate, only operators see what includes tasks or workers of others. Provers see which circuits have tasks.
     const { tasks, backlog, circuits, failing_workers } = seen;
     const facts = [tasks, backlog, circuits, failing_workers].map((fact) => fact !== undefined);
-    expect(facts).toEqual(Array(4).fill(role === "operator"));
+    const all = role === "operator";
+    expect(facts).toEqual([all, all, all || role === "prover", all]);
   },
 );
 

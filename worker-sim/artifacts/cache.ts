@@ -30,7 +30,9 @@ import {
   makeRoom,
   type Need,
   privateDirectory,
+  type Room,
   removeStale,
+  roomIn,
   statOf,
   TOUCH_MS,
 } from "./room.ts";
@@ -52,6 +54,7 @@ export interface ArtifactCache {
    */
   take(artifact: Artifact): Promise<string>;
   release(sha256: string): Promise<void>;
+  room(): Promise<Room>;
   /**
    * Gives `use` an empty private directory, and removes it afterwards. If the result names a file or folder as its `output`, that is
    * first moved to {@link scratch}.
@@ -296,6 +299,7 @@ export async function openArtifactCache(options: ArtifactCacheOptions): Promise<
     async release(sha256) {
       await rm(join(held, sha256), { force: true });
     },
+    room: () => roomIn(directory, bytes_max),
     async attempt(use) {
       await makeDirectories();
       const place = await mkdtemp(join(held, "proof-"));

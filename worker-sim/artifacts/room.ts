@@ -103,6 +103,39 @@ export interface Need {
   readonly bytes_max: number;
 }
 
+type Files = readonly { readonly sha256: string; readonly bytes: number }[];
+
+/** The state of the cache at one moment. */
+export interface Room {
+  /** The bytes of these files that are not stored. */
+  absent(files: Files): number;
+  /** The bytes that must be released before all these files fit. It is 0 or less if they fit now. */
+  lacking(files: Files): number;
+}
+
+const sum = (all: readonly Entry[]): number => all.reduce((total, entry) => total + entry.size, 0);
+
+/** A file with more than one link is in use by a pool. */
+const isUnused = ({ nlink }: Entry): boolean => nlink === 1;
+
+/** A directory that cannot be read counts as empty. The first download then reports it. */
+export async function roomIn(directory: string, bytes_max: number): Promise<Room> {
+  const files = await entries(join(directory, "files")).catch(() => []);
+  const parts = await entries(join(directory, "parts")).catch(() => []);
+  const in_use = [...files.filter((file) => !isUnused(file)), ...parts.filter((part) => !isStale(part))];
+  const spare = sum([...files, ...parts]) - sum(in_use);
+  const available = Math.min(bytes_max - sum(in_use), (await freeBytes(directory)) + spare);
+  function missingFrom(present: readonly Entry[]): (wanted: Files) => number {
+    const sizes = new Map(present.map(({ name, size }) => [name.split(".")[0], size]));
+    return (wanted) => {
+      const missing = new Map(wanted.map(({ sha256, bytes }) => [sha256, bytes - (sizes.get(sha256) ?? 0)]));
+      return [...missing.values()].reduce((total, bytes) => total + bytes, 0);
+    };
+  }
+  const unheld = missingFrom(in_use);
+  return { absent: missingFrom(files), lacking: (wanted) => unheld(wanted) - Math.max(0, available) };
+}
+
 /** Deletes unused files until the download fits. If it cannot fit, nothing is deleted, and the problem is returned. */
 export async function makeRoom(
   directory: string,
@@ -111,9 +144,7 @@ export async function makeRoom(
   await removeStale(directory);
   const files = await entries(join(directory, "files"));
   const parts = await entries(join(directory, "parts"));
-  // A file with more than one link is in use by a pool.
-  const unused = [...files.filter(({ nlink }) => nlink === 1), ...parts.filter(isStale)];
-  const sum = (all: readonly Entry[]) => all.reduce((total, entry) => total + entry.size, 0);
+  const unused = [...files.filter(isUnused), ...parts.filter(isStale)];
   const [stored, spare] = [sum([...files, ...parts]), sum(unused)];
   const free = (await freeBytes(directory)) - promised;
   const noRoom = (why: string) =>

@@ -33,7 +33,9 @@ import { fetchTaskFiles, INPUTS_FOLDER, OUTPUT_FILE } from "../prover/task-files
 import type { Turn } from "../prover/turn.ts";
 import { changeSince } from "../prover/whole-result.ts";
 import type { ProofJob } from "../prover/witness.ts";
+import { type CalculatorTrust, FULL_TRUST } from "./calculator-trust.ts";
 import { failureOf, measurementsOf, type StepEnded, timeLimitText } from "./command-failure.ts";
+import { entryFor } from "./entry-names.ts";
 import type { FailedOutputs } from "./failed-outputs.ts";
 import {
   assertWitnessFiles,
@@ -50,7 +52,7 @@ import { type CommandEnded, type Launch, runCommand, type Spectator } from "./ru
 import { createSlots, endResident, type Slot } from "./slots.ts";
 import { pathsWithoutFolder, whyNotStartable } from "./startable.ts";
 import { otherProgramError, statementFields } from "./statement-fields.ts";
-import { calculateWitness, WITNESS_FILE } from "./witness-command.ts";
+import { WITNESS_FILE } from "./witness-command.ts";
 
 /** A circuit is not announced for so long after its command failed to start for a hidden reason, such as a missing loader. */
 const NOT_STARTED_MS = 30_000;
@@ -81,6 +83,7 @@ export interface CommandProverOptions {
   readonly log?: PoolLog;
   readonly failed_outputs?: FailedOutputs | undefined;
   readonly spectator?: Spectator;
+  readonly trust?: CalculatorTrust;
 }
 
 export interface CommandProver extends OpenProver {
@@ -108,6 +111,8 @@ interface Run {
   readonly load_allowance_ms: number | undefined;
   /** How its commands have ended. They stay until the verdict, so they lack stdout, which can have megabytes. */
   readonly ends: StepEnded[];
+  /** Set once the witness command has calculated the witness. */
+  onAccepted?: (() => void) | undefined;
 }
 
 /** The devices of a group; undefined stands for a slot without one. */
@@ -121,7 +126,9 @@ function loadAllowanceOf({ load_s = LOAD_S_DEFAULT }: Command): number {
 }
 
 export function createCommandProver(options: CommandProverOptions): CommandProver {
-  const { group, cache, threads, env, log, failed_outputs, spectator } = options;
+  const { group, cache, threads, env, log, failed_outputs, spectator, trust = FULL_TRUST } = options;
+  const entryOf = (circuit: string) => entryFor(Object.keys(group.commands), circuit) ?? "";
+  const commandOf = (circuit: string): Command | undefined => group.commands[entryOf(circuit)];
   const circuits = new Map<string, RegisteredCircuit>();
   const slots = createSlots(devicesOf(group), (circuit) => circuits.has(circuit));
   const over = new AbortController();
@@ -139,7 +146,6 @@ export function createCommandProver(options: CommandProverOptions): CommandProve
   const seen_files = new Map<string, Set<string>>();
   for (const [circuit, command] of Object.entries(group.commands)) {
     const { witness = [], run, check = [] } = command;
-    seen_files.set(circuit, new Set());
     const foreign = foreignGpus(command, env);
     if (foreign !== undefined) log?.(foreign, { circuit }, "warn");
     const found = [witness, run, check].flatMap((line) =>
@@ -167,7 +173,7 @@ export function createCommandProver(options: CommandProverOptions): CommandProve
   ) {
     if (slot.resident === undefined) {
       const directory = await mkdtemp(join(cache.scratch, "program-"));
-      const { done, strict } = group.commands[circuit] ?? {};
+      const { done, strict } = commandOf(circuit) ?? {};
       const answers = {
         isResult: (object: unknown) => isPrintedResult(system, object),
         onIgnored: () => warnOnce(circuit, "ignored"),
@@ -178,8 +184,7 @@ export function createCommandProver(options: CommandProverOptions): CommandProve
     const { resident } = slot;
     if (sealed !== undefined) resident.knows_secrets = true;
     const asked_ms = performance.now();
-    const is_helper =
-      group.commands[circuit]?.job?.trim() === "{job}" && !circuits.get(circuit)?.artifacts.job;
+    const is_helper = commandOf(circuit)?.job?.trim() === "{job}" && !circuits.get(circuit)?.artifacts.job;
     const answered = await resident.program.prove({
       ...asked,
       must_answer: is_helper || answering.has(circuit),
@@ -200,7 +205,7 @@ export function createCommandProver(options: CommandProverOptions): CommandProve
   async function fetchInto(place: string, job: ProofJob, signal: AbortSignal, turn?: Turn): Promise<Fetched> {
     const { circuit: name } = job;
     const circuit = circuits.get(name);
-    const command = group.commands[name];
+    const command = commandOf(name);
     if (circuit === undefined || command === undefined) {
       throw new ProverError("unknown-circuit", `this prover does not serve ${JSON.stringify(name)}`);
     }
@@ -224,12 +229,14 @@ export function createCommandProver(options: CommandProverOptions): CommandProve
   }
 
   async function proveIn(
-    { slot, spare, load_allowance_ms = 0, ends }: Run,
+    run: Run,
     { circuit, command, place, input, input_bytes, files, task_files }: Fetched,
     job: ProofJob,
     { signal, onProgress, turn }: ProveOptions & { readonly signal: AbortSignal },
   ): Promise<Proved> {
     const { circuit: name, task_id, attempt } = job;
+    const { slot, spare, ends } = run;
+    let { load_allowance_ms = 0 } = run;
     const began_ms = performance.now();
     const output = hasResultFile(circuit.system) ? join(place, OUTPUT_FILE) : undefined;
     const paths = {
@@ -284,8 +291,8 @@ export function createCommandProver(options: CommandProverOptions): CommandProve
       const order = { ...threadJobOf(circuit, job, { zkey: "", ...files }), task_files };
       if (witness === undefined || task_files.witness !== undefined)
         await threads.writeWitness({ ...order, witness_file: paths.witness }, signal);
-      else
-        await calculateWitness({
+      else {
+        const calculated = await trust.calculate({
           command: { ...command, witness },
           job: order,
           files,
@@ -293,6 +300,8 @@ export function createCommandProver(options: CommandProverOptions): CommandProve
           launch: { ...once, runtimeLimit: taskLimit, onProgress: undefined },
           onEnded: (ended) => ends.push(ended),
         });
+        run.onAccepted = calculated.onAccepted;
+      }
     }
     const expected = {
       paths: output === undefined ? [paths.proof, paths.public] : [output],
@@ -399,6 +408,7 @@ export function createCommandProver(options: CommandProverOptions): CommandProve
       if (result instanceof ProverError) throw Object.assign(afterFailure(slot, job, result), { measured });
       const proved_at = performance.now();
       async function onVerdict(accepted: boolean): Promise<Measured> {
+        if (accepted) run.onAccepted?.();
         if (accepted) slots.accepted(slot, proved_at);
         else suspect(slot, resident, "task");
         return measure(run, is_secret, !accepted);
@@ -410,12 +420,12 @@ export function createCommandProver(options: CommandProverOptions): CommandProve
   /** Returns the failure as the cluster may see it. */
   function afterFailure(slot: Slot, { circuit, sealed }: ProofJob, error: ProverError): ProverError {
     // The program works, and a restart would only load the same key again.
-    if (error.code === "other-program") return error;
+    if (error.code === "other-program" || error.code === "input-unconfirmed") return error;
     const { resident } = slot;
     if (error.code === "not-started")
       not_started.set(circuit, { reason: error.message, until: Date.now() + NOT_STARTED_MS });
     // A program that has answered too early may answer again, which would be taken for the success of its next job.
-    if (resident && group.commands[circuit]?.strict && error.code === "no-proof") resident.broken = true;
+    if (resident && commandOf(circuit)?.strict && error.code === "no-proof") resident.broken = true;
     // That an input has no proof says nothing about the program or its GPU.
     const rests = error.retryable && suspect(slot, resident, error.fault);
     const message = resident?.knows_secrets && sealed === undefined ? MAY_QUOTE_SECRETS : error.message;
@@ -423,17 +433,13 @@ export function createCommandProver(options: CommandProverOptions): CommandProve
     return error.withMessage(message, rests ? "machine" : error.fault);
   }
 
-  async function startProblem(circuit: string): Promise<string | undefined> {
-    if (missing_scripts.has(circuit)) return missing_scripts.get(circuit);
+  async function entryProblem(entry: string): Promise<string | undefined> {
+    if (missing_scripts.has(entry)) return missing_scripts.get(entry);
     for (const field of ["witness", "run", "check"] as const) {
-      const obstacle = await whyNotStartable(group.commands[circuit]?.[field] ?? [], field, env.PATH);
-      if (!obstacle) continue;
-      // This obstacle can be checked, so the circuit returns as soon as it is gone.
-      not_started.delete(circuit);
-      return obstacle;
+      const obstacle = await whyNotStartable(group.commands[entry]?.[field] ?? [], field, env.PATH);
+      if (obstacle) return obstacle;
     }
-    const failed = not_started.get(circuit);
-    return failed !== undefined && Date.now() < failed.until ? failed.reason : undefined;
+    return undefined;
   }
 
   return {
@@ -448,15 +454,22 @@ export function createCommandProver(options: CommandProverOptions): CommandProve
         reason: `GPU ${gpu} rests, because it failed three times in a row while another GPU proved. It is tried again within ten minutes.`,
         partial: true,
       }));
+      const of_entries = new Map<string, string | undefined>();
       for (const circuit of [...circuits.keys()]) {
-        const reason = await startProblem(circuit);
+        const entry = entryOf(circuit);
+        if (!of_entries.has(entry)) of_entries.set(entry, await entryProblem(entry));
+        // An entry's problem can be checked, so the circuit returns as soon as it is gone.
+        if (of_entries.get(entry) !== undefined) not_started.delete(circuit);
+        const failed = not_started.get(circuit);
+        const reason =
+          of_entries.get(entry) ?? (failed && Date.now() < failed.until ? failed.reason : undefined);
         if (reason !== undefined) problems.push({ circuit, reason });
       }
       return problems;
     },
     takesTurn: () => true,
     changeCosts(coming) {
-      const staying = [...circuits.keys()].filter((name) => group.commands[name]?.job !== undefined);
+      const staying = [...circuits.keys()].filter((name) => commandOf(name)?.job !== undefined);
       if (circuits.size < 2 || staying.length === 0) return {};
       const known = new Map(staying.map((name) => [name, timings.get(name) ?? {}]));
       const costs = changeCosts(known, [...slots.loaded, ...coming], slots.count);
@@ -467,7 +480,7 @@ export function createCommandProver(options: CommandProverOptions): CommandProve
       return Array.from(circuits.values(), ({ name, vk_hash }) => ({ name, vk_hash }));
     },
     add(circuit) {
-      const command = group.commands[circuit.name];
+      const command = commandOf(circuit.name);
       if (command === undefined) throw new Error(`no command for ${circuit.name}`);
       assertWitnessFiles(command, circuit);
       const missing = missingFiles(command, circuit);
@@ -478,6 +491,7 @@ export function createCommandProver(options: CommandProverOptions): CommandProve
         );
       }
       circuits.set(circuit.name, circuit);
+      seen_files.set(circuit.name, seen_files.get(circuit.name) ?? new Set());
       if (!isVerified(circuit.system) && !command.strict && !command.check)
         warnOnce(circuit.name, "unguarded");
     },

@@ -113,8 +113,10 @@ const s3 = z.strictObject({
   region: z.string().min(1).optional(),
 });
 
+const entryName = z.string().refine((name) => identifier.safeParse(name.replaceAll("*", "x")).success);
+
 const file = z.strictObject({
-  circuits: z.record(identifier, command).default({}),
+  circuits: z.record(entryName, command).default({}),
   hosts: z
     .record(
       z.string(),
@@ -125,7 +127,7 @@ const file = z.strictObject({
 
 /** Commands that share their slots, and so are one worker for the coordinator. */
 export interface CommandGroup {
-  /** A group is named after the first of its circuits. */
+  /** A group is named after its first entry, with `_` in the place of `*`. */
   readonly name: string;
   readonly commands: Readonly<Record<string, Command>>;
   /** The folder of the provers file. */
@@ -136,6 +138,8 @@ export interface ProversFile {
   readonly groups: readonly CommandGroup[];
   /** The circuits that the pool's own prover proves after a witness command. */
   readonly witnesses: ReadonlyMap<string, WitnessEntry>;
+  /** The names and patterns of all entries, in the order of the file. */
+  readonly names: readonly string[];
   readonly hosts: AllowedHosts;
 }
 
@@ -182,6 +186,7 @@ export function readProversFile(path: string, env: NodeJS.ProcessEnv = process.e
   }
   return {
     witnesses,
+    names: Object.keys(parsed.data.circuits),
     groups: groupsOf(commands, wrong).map((group) => ({ ...group, folder })),
     hosts: parsed.data.hosts,
   };
@@ -231,9 +236,15 @@ function groupsOf(
       }
       owners.set(gpu, key);
     }
-    const group = groups.get(key) ?? { name: circuit, commands: {} };
+    const group = groups.get(key) ?? { name: circuit.replaceAll("*", "_"), commands: {} };
     group.commands[circuit] = command;
     groups.set(key, group);
   }
-  return [...groups.values()];
+  const all = [...groups.values()];
+  const twin = all.find(({ name }, i) => all.findIndex((other) => other.name === name) < i);
+  if (twin !== undefined)
+    throw wrong(
+      `two of its entries would be the worker ${twin.name}, because "_" replaces "*" there. Change the pattern`,
+    );
+  return all;
 }

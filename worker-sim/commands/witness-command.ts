@@ -26,6 +26,8 @@ const BAD_INPUT = [
   /\bError loading signal [\w$.[\]]+: (?:Not enough|Too many) values/,
   /^(?:Signals? not found|Signal assigned twice|No more signals to be assigned)/m,
 ];
+/** GMP raises SIGFPE for a division by zero. A shell around the calculator reports it by its exit code, or only by this line. */
+const DIVIDED_BY_ZERO = { signal: "SIGFPE", code: 136, line: /\bFloating point exception\b/ };
 /** The calculator also prints the file's name, but aborts before it has flushed that line. */
 const NO_DAT_FILE = /'std::system_error'\s+what\(\):\s+open: /;
 
@@ -97,7 +99,8 @@ function readCalculated(path: string, public_count: number): Promise<Witness> {
   });
 }
 
-function circomFailure(circuit: string, { stdout, stderr, stopped }: CommandEnded): ProverError | undefined {
+function circomFailure(circuit: string, ended: CommandEnded): ProverError | undefined {
+  const { stdout, stderr, stopped, signal, code } = ended;
   if (stopped !== undefined) return undefined;
   const output = `${stdout}\n${stderr}`;
   if (NO_DAT_FILE.test(stderr))
@@ -105,6 +108,8 @@ function circomFailure(circuit: string, { stdout, stderr, stopped }: CommandEnde
       "files-missing",
       "The calculator cannot open its .dat file. Keep that file beside the calculator, and name the calculator by its path.",
     );
+  if (signal === DIVIDED_BY_ZERO.signal || code === DIVIDED_BY_ZERO.code || DIVIDED_BY_ZERO.line.test(stderr))
+    return noWitnessError(circuit, "the calculator has divided by zero");
   const [line] = BAD_INPUT.flatMap((pattern) => pattern.exec(output) ?? []);
   if (line === undefined) return undefined;
   const hint = line.endsWith("not found") ? ". The input has a name that the circuit lacks" : "";

@@ -11,12 +11,13 @@ import { ProverError } from "../prover/prover-error.ts";
 import { filesOf, type RegisteredCircuit, threadJobOf } from "../prover/registered-circuit.ts";
 import { assertReadableFiles, fetchTaskFiles } from "../prover/task-files.ts";
 import type { ProofJob } from "../prover/witness.ts";
+import { FULL_TRUST } from "./calculator-trust.ts";
 import { measurementsOf, type StepEnded } from "./command-failure.ts";
 import type { CommandProver, CommandProverOptions } from "./command-prover.ts";
+import { entryFor } from "./entry-names.ts";
 import { assertWitnessFiles } from "./placeholders.ts";
 import type { WitnessEntry } from "./provers-file.ts";
 import { pathsWithoutFolder, whyNotStartable } from "./startable.ts";
-import { calculateWitness } from "./witness-command.ts";
 
 export interface WitnessProverOptions extends Omit<CommandProverOptions, "group" | "threads"> {
   readonly entries: ReadonlyMap<string, WitnessEntry>;
@@ -32,7 +33,7 @@ export function provesFromWitness({ system, artifacts }: RegisteredCircuit): boo
 }
 
 export function createWitnessProver(options: WitnessProverOptions): WitnessProver {
-  const { entries, threads, cache, env, log, failed_outputs, spectator } = options;
+  const { entries, threads, cache, env, log, failed_outputs, spectator, trust = FULL_TRUST } = options;
   const served = new Map<string, readonly [RegisteredCircuit, WitnessEntry]>();
   const over = new AbortController();
   const running = new Set<Promise<unknown>>();
@@ -72,21 +73,26 @@ export function createWitnessProver(options: WitnessProverOptions): WitnessProve
       },
     };
     try {
-      const witness =
-        task_files.witness ??
-        (await calculateWitness({
-          command,
-          job: { ...threadJobOf(circuit, job, { zkey: "", ...files }), task_files },
-          files,
-          threads,
-          launch,
-          onEnded: (ended) => ends.push(ended),
-        }));
+      const { path: witness, onAccepted } =
+        task_files.witness !== undefined
+          ? { path: task_files.witness }
+          : await trust.calculate({
+              command,
+              job: { ...threadJobOf(circuit, job, { zkey: "", ...files }), task_files },
+              files,
+              threads,
+              launch,
+              onEnded: (ended) => ends.push(ended),
+            });
       const proved = await threads.prove(job, { signal, files: { witness }, beforeSnarkjs });
       return {
         ...proved,
         duration_ms: Math.round(performance.now() - began_ms),
         measured: await measure(false),
+        async onVerdict(accepted) {
+          if (accepted) onAccepted?.();
+          return {};
+        },
       };
     } catch (error) {
       throw error instanceof ProverError ? Object.assign(error, { measured: await measure(true) }) : error;
@@ -107,7 +113,7 @@ export function createWitnessProver(options: WitnessProverOptions): WitnessProve
       return threads.circuits;
     },
     add(circuit) {
-      const entry = entries.get(circuit.name);
+      const entry = entries.get(entryFor(entries.keys(), circuit.name) ?? "");
       if (entry !== undefined) {
         if (!provesFromWitness(circuit))
           throw new ProverError(
@@ -126,8 +132,10 @@ export function createWitnessProver(options: WitnessProverOptions): WitnessProve
     async findProblems() {
       const full = served.size === 0 ? undefined : await cache.diskProblem();
       const problems: WorkerProblem[] = [];
+      const of_entries = new Map<WitnessEntry, string | undefined>();
       for (const [circuit, [, entry]] of [...served]) {
-        const reason = full ?? (await startProblem(entry));
+        if (!of_entries.has(entry)) of_entries.set(entry, full ?? (await startProblem(entry)));
+        const reason = of_entries.get(entry);
         if (reason !== undefined) problems.push({ circuit, reason });
       }
       return problems;

@@ -9,25 +9,31 @@ const ADVICE = "Restart the pool with the right program, or register this one an
 
 export class CircuitPauses {
   readonly #pauses = new Map<string, { reason: string; until: number; count: number }>();
+  /** The circuits that the pool is about to drop. Their leases are given back like those of a paused circuit, but they are no problem to report. */
+  readonly withdrawn = new Set<string>();
 
   /**
    * Pauses a circuit whose prover runs the wrong program. Calls during a pause are ignored, because proofs that were already under way fail
    * for the same reason, and must not lengthen the backoff.
    */
   begin(circuit: string, reason: string): void {
-    if (this.has(circuit)) return;
+    if (this.#isPaused(circuit)) return;
     const count = this.#pauses.get(circuit)?.count ?? 0;
     this.#pauses.set(circuit, { reason, until: performance.now() + circuitPauseMs(count), count: count + 1 });
   }
 
   has(circuit: string): boolean {
+    return this.withdrawn.has(circuit) || this.#isPaused(circuit);
+  }
+
+  #isPaused(circuit: string): boolean {
     return performance.now() < (this.#pauses.get(circuit)?.until ?? 0);
   }
 
   /** Returns the reason and the remedy for each of these circuits that is paused now. The pool reports them to the cluster. */
   problemsOf(circuits: readonly { readonly name: string }[]): readonly WorkerProblem[] {
     return circuits
-      .filter(({ name }) => this.has(name))
+      .filter(({ name }) => this.#isPaused(name))
       .map(({ name }) => ({ circuit: name, reason: `${this.#pauses.get(name)?.reason}. ${ADVICE}` }));
   }
 }

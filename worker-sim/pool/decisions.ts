@@ -14,6 +14,7 @@ export const INTERRUPTED: readonly string[] = [
 /** After these failures, no other attempt can succeed. */
 const FINAL: readonly string[] = [
   "invalid-input",
+  "wrong-registration",
   "input-gone",
   "envelope-unreadable",
   "envelope-invalid",

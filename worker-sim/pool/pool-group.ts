@@ -7,7 +7,9 @@ import { randomUUID } from "node:crypto";
 import { availableParallelism, hostname } from "node:os";
 import type { Client } from "../../src/client/index.ts";
 import { isProvedByPool, isVerified } from "../../src/proofs/systems/catalog.ts";
+import { calculatorTrust } from "../commands/calculator-trust.ts";
 import { createCommandProver } from "../commands/command-prover.ts";
+import { entryFor, isPattern } from "../commands/entry-names.ts";
 import { openFailedOutputs } from "../commands/failed-outputs.ts";
 import { killOrphansOfDeadPools } from "../commands/orphans.ts";
 import type { CommandGroup, WitnessEntry } from "../commands/provers-file.ts";
@@ -26,7 +28,8 @@ import type { PoolLog } from "./log.ts";
 import { allowedMemory, type Demand, Machine, NO_DEMAND } from "./machine.ts";
 import type { PoolMetrics } from "./metrics.ts";
 import { createPool, type Pool } from "./pool.ts";
-import { followCircuits, type Subpool } from "./registered-circuits.ts";
+import { followCircuits } from "./registered-circuits.ts";
+import type { Subpool } from "./served-circuits.ts";
 import { openStorage } from "./storage.ts";
 
 const NO_ENTRY =
@@ -48,7 +51,8 @@ export type PoolGroup = Pick<Pool, "ready" | "held" | "slots" | "run" | "drain">
 export async function createPoolGroup(options: PoolGroupOptions): Promise<PoolGroup> {
   const { configuration, client, metrics, log, env, read_every_ms } = options;
   const { worker_id, threads, circuits, provers, drain_ms, idle_exit_ms, prefetch } = configuration;
-  const { groups = [], witnesses = new Map<string, WitnessEntry>(), hosts = {} } = provers ?? {};
+  const { groups = [], witnesses = new Map<string, WitnessEntry>(), hosts = {}, names = [] } = provers ?? {};
+  const entryOf = (circuit: string) => entryFor(names, circuit) ?? "";
   const has_commands = groups.length + witnesses.size > 0;
   const thread_cores = configuration.proof_cores ?? affordableCores(allowedMemory(configuration));
   const addresses = divideAddresses(threads, thread_cores);
@@ -118,9 +122,13 @@ export async function createPoolGroup(options: PoolGroupOptions): Promise<PoolGr
   });
   const failed_outputs = has_commands ? openFailedOutputs(common.unsealing.logs_errors) : undefined;
   const for_commands = { cache, threads: thread_prover, env: withoutSecrets(env), log, failed_outputs };
-  const prover = createWitnessProver({ ...for_commands, entries: witnesses });
+  const prover = createWitnessProver({
+    ...for_commands,
+    entries: witnesses,
+    trust: calculatorTrust(client, worker_id, log),
+  });
   const inThreads = ({ name, system, artifacts, witness_only }: RegisteredCircuit): boolean =>
-    witnesses.has(name) || isProvedByPool(system, artifacts, witness_only);
+    witnesses.has(entryOf(name)) || isProvedByPool(system, artifacts, witness_only);
   function memoryOf(circuit: string): Demand {
     const demand = demands.get(circuit) ?? NO_DEMAND;
     const { built_in } = demand;
@@ -142,7 +150,7 @@ export async function createPoolGroup(options: PoolGroupOptions): Promise<PoolGr
         wasm_bytes: addresses?.wasm_bytes,
       };
       const { demand, warning } = await estimateOf(
-        { zkey, wasm: witnesses.has(name) ? undefined : wasm },
+        { zkey, wasm: witnesses.has(entryOf(name)) ? undefined : wasm },
         has,
       );
       demands.set(name, demand);
@@ -164,12 +172,17 @@ export async function createPoolGroup(options: PoolGroupOptions): Promise<PoolGr
   const commands = new Map<string, Subpool>();
   const subpools: { readonly prover: OpenProver; readonly pool: Pool }[] = [first];
   for (const group of groups) {
-    const prover = createCommandProver({ ...for_commands, group });
+    const group_id = `${worker_id}.${group.name}`;
+    const prover = createCommandProver({
+      ...for_commands,
+      group,
+      trust: calculatorTrust(client, group_id, log),
+    });
     const { slots } = prover;
     const pool = createPool({
       ...common,
       prover,
-      worker_id: `${worker_id}.${group.name}`,
+      worker_id: group_id,
       threads: slots,
       prefetch: prefetch === 0 ? 0 : slots,
       prefetch_adapts: true,
@@ -190,7 +203,9 @@ export async function createPoolGroup(options: PoolGroupOptions): Promise<PoolGr
       demands.set(name, { bytes: (artifacts.zkey?.bytes ?? 0) + MEMORY_PER_ROW * rows });
     if (!isVerified(system)) external.add(name);
     abis.set(name, abi);
-    return commands.get(name) ?? (inThreads(circuit) || provesFromWitness(circuit) ? first : undefined);
+    return (
+      commands.get(entryOf(name)) ?? (inThreads(circuit) || provesFromWitness(circuit) ? first : undefined)
+    );
   }
 
   const held = () => subpools.reduce((sum, { pool }) => sum + pool.held, 0);
@@ -224,7 +239,7 @@ export async function createPoolGroup(options: PoolGroupOptions): Promise<PoolGr
         log,
         signal: over.signal,
         subpoolOf,
-        wanted: circuits ?? [...built_in, ...witnesses.keys(), ...commands.keys()],
+        wanted: circuits ?? [...built_in, ...names.filter((name) => !isPattern(name))],
         downloading,
         messages: () => subpools.reduce((sum, { pool }) => sum + (pool.hints?.messages ?? 0), 0),
         nextMessage: () => {

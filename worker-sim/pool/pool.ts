@@ -92,6 +92,10 @@ export interface Pool {
   setProblem(circuit: string, reason: string | undefined): Promise<void>;
   /** Resolves when no proof of this circuit runs or waits. */
   doneWith(circuit: string): Promise<void>;
+  /** Stops offering a circuit, and waits for its proofs. Then it calls `remove`, which must take the circuit from the prover. */
+  withdraw(circuit: string, remove: () => void): Promise<void>;
+  /** When the pool last held a lease of this circuit, by `Date.now()`. */
+  usedAt(circuit: string): number | undefined;
   /** Stops pulling, delivers the running proofs that finish within `drain_ms`, and gives all other tasks back. Then `run` resolves. */
   drain(): void;
   /** Ends at once, without a request to the coordinator. `run` rejects, unless it has ended. */
@@ -146,6 +150,8 @@ export function createPool(options: PoolOptions): Pool {
 
   const delivery: Delivery = { client, worker_id, boot_id, log, signal: ended.signal };
   const pauses = new CircuitPauses();
+  const offered = () => prover.circuits.filter(({ name }) => !pauses.withdrawn.has(name));
+  const used_at = new Map<string, number>();
   const runner = createJobRunner({
     delivery,
     jobs,
@@ -190,7 +196,7 @@ export function createPool(options: PoolOptions): Pool {
       ...(capabilities.includes("files") && { reads_parents: true }),
     },
     offer: () => ({
-      ...problems.applyTo(prover.circuits.map(({ name, vk_hash }) => ({ name, vk_hash }))),
+      ...problems.applyTo(offered().map(({ name, vk_hash }) => ({ name, vk_hash }))),
       max_concurrent_tasks: places(),
       prefetch: places() - threads(),
     }),
@@ -245,6 +251,19 @@ export function createPool(options: PoolOptions): Pool {
     hasNews.resolve();
     // Before the pool has `begun`, the function `work` is still going to make the first registration.
     if (begun) await session.announce();
+  }
+
+  async function doneWith(circuit: string): Promise<void> {
+    const proves = ({ lease, state }: Job) => lease.circuit === circuit && state !== "delivering";
+    while (jobs.all.some(proves)) await jobs.changed();
+  }
+
+  async function noteUse(): Promise<void> {
+    while (!draining) {
+      const circuits = new Set(jobs.all.map(({ lease }) => lease.circuit));
+      await jobs.changed();
+      for (const circuit of circuits) used_at.set(circuit, Date.now());
+    }
   }
 
   async function pullLoop(): Promise<void> {
@@ -328,7 +347,7 @@ export function createPool(options: PoolOptions): Pool {
     await Promise.race([session.register(), drainAsked.promise]);
     if (lease_ms === undefined) return;
     hints = client.workers.hints(worker_id, boot_id, ended.signal);
-    for (const loop of [pullLoop(), session.sendHeartbeats()]) loop.catch(broken.reject);
+    for (const loop of [pullLoop(), session.sendHeartbeats(), noteUse()]) loop.catch(broken.reject);
     await drainAsked.promise;
     await drainPool(options.drain_ms ?? lease_ms);
   }
@@ -356,10 +375,16 @@ export function createPool(options: PoolOptions): Pool {
     async setProblem(circuit, reason) {
       if (problems.set(circuit, reason) && reason !== undefined) await announce();
     },
-    async doneWith(circuit) {
-      const proves = ({ lease, state }: Job) => lease.circuit === circuit && state !== "delivering";
-      while (jobs.all.some(proves)) await jobs.changed();
+    doneWith,
+    async withdraw(circuit, remove) {
+      pauses.withdrawn.add(circuit);
+      await announce().catch(broken.reject);
+      await doneWith(circuit);
+      remove();
+      pauses.withdrawn.delete(circuit);
     },
+    usedAt: (circuit) =>
+      jobs.all.some(({ lease }) => lease.circuit === circuit) ? Date.now() : used_at.get(circuit),
     drain() {
       draining = true;
       drainAsked.resolve();

@@ -1,10 +1,28 @@
 import type { Witness } from "./binary-files.ts";
-import { noWitnessError } from "./prover-error.ts";
+import { noWitnessError, ProverError } from "./prover-error.ts";
 import type { ThreadJob } from "./thread-job.ts";
 
+const ORDER =
+  "Register the circuit under a new name, with --sym, or with --public in the order in which its template declares the inputs";
+
 /** Throws `ProverError` unless the witness has the public signals that its task states, so that no time goes into a proof of others. */
-export function assertExpected({ circuit, expected = [] }: ThreadJob, { public_inputs }: Witness): void {
+export function assertExpected(
+  { circuit, expected = [], task_files }: ThreadJob,
+  { public_inputs }: Witness,
+): void {
   const wrong = expected.find(({ value }, i) => value !== null && value !== public_inputs[i]);
   if (wrong === undefined) return;
-  throw noWitnessError(circuit, `the public signal ${wrong.name} has another value than the task expects`);
+  const reason = `the public signal ${wrong.name} has another value than the task expects`;
+  const is_misplaced = wrong.is_input && public_inputs.includes(wrong.value ?? "");
+  if (!is_misplaced) throw noWitnessError(circuit, reason);
+  // A calculator copies each input to its place, so only a witness that came with the task can be the caller's fault.
+  if (task_files?.witness !== undefined)
+    throw noWitnessError(
+      circuit,
+      `${reason}. The witness has that value at another place, so the registration may have the wrong order. ${ORDER}`,
+    );
+  throw new ProverError(
+    "wrong-registration",
+    `the registration of ${circuit} has the public input ${wrong.name} at another place than its calculator. ${ORDER}`,
+  );
 }

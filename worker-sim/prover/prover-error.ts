@@ -11,6 +11,8 @@ export type ProverErrorCode =
   | "key-mismatch"
   | "other-program"
   | "invalid-input"
+  | "input-unconfirmed"
+  | "wrong-registration"
   | "prover-crashed"
   | "files-missing"
   | "input-gone"

@@ -66,8 +66,10 @@ export function inputOf(circuit: RegisteredCircuit, job: ProofJob): Record<strin
 }
 
 export function threadJobOf(circuit: RegisteredCircuit, job: ProofJob, files?: CircuitFiles): ThreadJob {
+  const inputs = new Set(elementNames(circuit.signals.filter(({ from }) => from !== undefined)));
   const expected = elementNames(circuit.signals).map((name, i) => ({
     name,
+    is_input: inputs.has(name),
     value: job.public_inputs?.[i] ?? null,
   }));
   return {

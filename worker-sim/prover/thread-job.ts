@@ -27,7 +27,11 @@ export interface ThreadJob extends Pick<ProofJob, "circuit" | "task_id" | "input
   readonly noir?: string;
   readonly task_files?: TaskFiles | undefined;
   /** The public signals that the witness must have; null where any value is right. */
-  readonly expected?: readonly { readonly name: string; readonly value: string | null }[];
+  readonly expected?: readonly {
+    readonly name: string;
+    readonly value: string | null;
+    readonly is_input?: boolean;
+  }[];
   /** If set, the thread only writes the witness to this file. */
   readonly witness_file?: string;
   /** If set, the thread only writes the input for a witness command, with all values reduced modulo `order`. */

@@ -9,6 +9,10 @@ const REASONS = {
     "The envelope does not hold JSON of the form {circuit, input, public?, expect?, files?, result_to?}.",
   "envelope-mismatch":
     "The envelope was sealed for another task: the circuit, the public inputs, expect or the files differ.",
+  "input-unconfirmed":
+    "A calculator without an accepted proof has rejected the input, so another worker checks its verdict.",
+  "wrong-registration":
+    "The circuit is registered with its public inputs in another order than its calculator has them.",
   "result-to-missing": "The result of an external circuit is sealed too, so the envelope needs result_to.",
 } as const satisfies Partial<Record<ProverErrorCode, string>>;
 

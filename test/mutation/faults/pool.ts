@@ -112,7 +112,7 @@ export const pool: readonly Mutation[] = [
     id: "file-in-use-deleted",
     fault: "the cache deletes a file that another pool uses",
     file: "worker-sim/artifacts/room.ts",
-    before: "...files.filter(({ nlink }) => nlink === 1)",
+    before: "...files.filter(isUnused)",
     after: "...files",
     killer: test(
       "test/worker-sim/artifacts/cache.test.ts",

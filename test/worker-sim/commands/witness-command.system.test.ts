@@ -62,6 +62,8 @@ const ENTRIES = {
   cut: script('"$0" "$1" "$2"; truncate -s -1 "$2"'),
   "no-dat": script('cp "$0" lone; ./lone "$1" "$2"'),
   "other-key": { witness: MUL },
+  share: { witness: ["./share_cpp/share", ...FILES] },
+  "share-in-script": { witness: ["sh", "-c", '"$0" "$1" "$2"; true', "{folder}/share_cpp/share", ...FILES] },
   absent: { witness: ["./absent", ...FILES] },
 };
 
@@ -93,7 +95,7 @@ describe.skipIf(!canBuild)("a witness command", () => {
 
   beforeAll(async () => {
     folder = mkdtempSync(join(tmpdir(), "troika witness "));
-    for (const name of ["mul", "shapes"]) await build(name);
+    for (const name of ["mul", "shapes", "share"]) await build(name);
     cluster = await startCluster();
     await ready(cluster);
     client = createClient({ url: cluster.url });
@@ -104,6 +106,8 @@ describe.skipIf(!canBuild)("a witness command", () => {
       plonk: native(circuitFiles("mul", { protocol: "plonk", curve: "bn128" }).zkey),
       bound: [...native(zkey), "--context", "p"],
       shapes: native(circuitFiles("shapes").zkey, "line[6],m[2][2],one"),
+      share: native(zkey, "total"),
+      "share-in-script": native(zkey, "total"),
       external: ["--external"],
       "with-wasm": ["--zkey", zkey, "--wasm", wasm],
       "other-key": native(circuitFiles("bits").zkey),
@@ -214,6 +218,12 @@ describe.skipIf(!canBuild)("a witness command", () => {
       expect(task.attempt).toBe(1);
     }
     expect(JSON.stringify(log)).not.toMatch(/\bs is \d/);
+  });
+
+  test.each(["share", "share-in-script"])("a division by zero in %s is an invalid input", async (name) => {
+    await expect(tryEntry(name, '{"total":7,"parts":0}')).rejects.toThrow(
+      /invalid-input. A task would fail at once.*divided by zero/s,
+    );
   });
 
   test("proves a sealed task, and withholds why one fails", async () => {

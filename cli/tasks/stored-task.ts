@@ -1,0 +1,52 @@
+/** Reads a task with its input, which only an export contains. */
+import { Problem } from "../../process/problem.ts";
+import { renderCondition } from "../../src/api/render.ts";
+import type { SealedInput } from "../../src/api/sealed.ts";
+import { type Client, ClientError } from "../../src/client/index.ts";
+import type { ExportLine } from "../../src/state-machine/export-format.ts";
+import type { TaskRecord } from "../../src/state-machine/records.ts";
+import type { ProofJob } from "../../worker-sim/prover/witness.ts";
+import { orProblem } from "../connection/target.ts";
+
+async function recordOf(client: Client, task_id: string): Promise<TaskRecord> {
+  try {
+    for await (const text of client.cluster.export()) {
+      const line: ExportLine | undefined = text.includes(task_id) ? JSON.parse(text) : undefined;
+      if (line?.type === "task" && line.record.task_id === task_id) return line.record;
+    }
+  } catch (error) {
+    if (!(error instanceof ClientError && error.status === 403)) throw error;
+    throw new Problem(
+      "Only an operator or a backup may read a task's input: set TROIKA_TOKEN to such a token.",
+    );
+  }
+  throw new Problem(`The task ${task_id} was deleted.`);
+}
+
+/** Returns what a pool would get as the lease of this task of a registered circuit. */
+export async function storedJob(
+  client: Client,
+  task_id: string,
+): Promise<ProofJob & Pick<TaskRecord, "expected_values">> {
+  const task = await orProblem(`The input of ${task_id} cannot be read`, recordOf(client, task_id));
+  const { circuit, context, public_inputs, files, sealed_to, max_runtime_ms } = task;
+  if (task.input == null)
+    throw new Problem(`The input of ${task_id} was erased when the task was completed.`);
+  const sealed = sealed_to === undefined ? undefined : (task.input as SealedInput);
+  const stored = sealed === undefined ? task.input : sealed.input;
+  const input_json = typeof stored === "string" ? stored : JSON.stringify(stored);
+  return {
+    circuit,
+    task_id,
+    context,
+    public_inputs,
+    files,
+    max_runtime_ms,
+    input: JSON.parse(input_json),
+    input_json,
+    ...(task.expected_values && { expected_values: task.expected_values }),
+    expect: sealed === undefined ? renderCondition(task).expect : sealed.expect,
+    sealed:
+      sealed_to === undefined ? undefined : { recipient: sealed_to, envelope: sealed?.troika_envelope ?? "" },
+  };
+}

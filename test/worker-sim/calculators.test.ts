@@ -1,0 +1,198 @@
+/** Pools whose witness commands are of different versions of a circuit, with a real cluster. Scripts stand for the calculators. */
+import { copyFileSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { afterAll, beforeAll, expect, onTestFinished, test, vi } from "vitest";
+import { seal } from "../../src/client/sealed.ts";
+import { readSignals } from "../../src/proofs/signal-input.ts";
+import { startCluster, type TestCluster } from "../../testing/index.ts";
+import { loadCalculator } from "../../worker-sim/prover/calculator.ts";
+import { CIRCUITS, circuitFiles } from "../circuits/index.ts";
+import { troika } from "../cli/in-process.ts";
+import { eventually } from "../cluster/harness.ts";
+import { startPool } from "./own-pool.ts";
+
+const folder = mkdtempSync(join(tmpdir(), "troika calculators "));
+const at = (name: string) => join(folder, name);
+const mul = circuitFiles("mul");
+const REJECT = 'echo "Failed assert in template/function T line 2."; exit 134';
+const script = (text: string) => ({ witness: ["sh", "-c", text, "{input}", "{witness}", "{folder}"] });
+/** It rejects s = 13, as the circuit does, and else delivers the witness of 6 = 2·3. The pause lets other workers go first. */
+const RIGHT = script(`if grep -q '"s":"13"' "$0"; then ${REJECT}; fi; sleep 0.1; cp "$2/mul.wtns" "$1"`);
+const STALE = script(REJECT);
+const NATIVE = ["--zkey", mul.zkey, "--public", "p", "--native-witness"];
+let cluster: TestCluster;
+let recipient: string;
+
+beforeAll(async () => {
+  cluster = await startCluster({ variables: { REPLICAS: "1" } });
+  vi.stubEnv("TROIKA_URL", cluster.url).stubEnv("ARTIFACTS_DIR", at("cache")).stubEnv("TMPDIR", folder);
+  recipient = (await troika("key", at("pool.key"))).output.trim();
+  for (const name of ["mul", "batch"] as const) {
+    const calculator = await loadCalculator(readFileSync(circuitFiles(name).wasm));
+    writeFileSync(
+      at(`${name}.wtns`),
+      calculator?.calculate(readSignals(CIRCUITS[name].input, "input")) ?? "",
+    );
+  }
+});
+
+afterAll(async () => {
+  vi.unstubAllEnvs();
+  await cluster.close();
+  rmSync(folder, { recursive: true });
+});
+
+function proversFile(name: string, circuits: object): string {
+  writeFileSync(at(`${name}.json`), JSON.stringify({ circuits }));
+  return at(`${name}.json`);
+}
+
+async function machine(WORKER_ID: string, circuits: object, serves: string, variables: object = {}) {
+  const PROVERS_FILE = proversFile(WORKER_ID, circuits);
+  const pool = await startPool(cluster.url, {
+    WORKER_ID,
+    PROVERS_FILE,
+    ARTIFACTS_DIR: at("cache"),
+    ...variables,
+  });
+  onTestFinished(pool.stop);
+  await eventually(`${WORKER_ID} serves ${serves}`, async () => {
+    const { items } = await cluster.client.workers.list({ circuit: serves, state: "active" });
+    return items.some(({ worker_id }) => worker_id.startsWith(WORKER_ID));
+  });
+  return pool;
+}
+
+async function ended(circuit: string, body: object) {
+  return cluster.client.tasks.wait((await cluster.client.tasks.submit(circuit, body)).task_id);
+}
+
+test("beside a working machine, calculators of another version fail no right input", async () => {
+  await troika("circuits", "add", "native", ...NATIVE);
+  await machine("stale-1", { native: STALE }, "native");
+  await machine("stale-2", { native: { ...STALE, run: ["false", "{witness}"] } }, "native");
+  await machine("right", { native: RIGHT }, "native");
+  expect((await ended("native", { input: { p: 2, s: 13 } })).error).toMatch(/^invalid-input/);
+  const all = await Promise.all(
+    Array.from({ length: 10 }, (_, n) => ended("native", { input: { p: 2, s: 3, n }, max_attempts: 1 })),
+  );
+  expect(all.map(({ status }) => status)).toEqual(Array(10).fill("completed"));
+  expect(all.some(({ attempt = 1 }) => attempt > 1)).toBe(true);
+}, 90_000);
+
+test("a bad input fails at once if no other worker could take it, or if the calculator has an accepted proof", async () => {
+  await troika("circuits", "add", "alone", ...NATIVE);
+  const failed = { attempt: 1, error: expect.stringMatching(/^invalid-input/) };
+  await machine("first", { alone: RIGHT }, "alone", {
+    LABELS: "size=large",
+    TROIKA_IDENTITY_FILE: at("pool.key"),
+  });
+  expect(await ended("alone", { input: { p: 2, s: 13 } })).toMatchObject(failed);
+
+  const large = { requires: { size: "large" } };
+  await machine("second", { alone: RIGHT }, "alone");
+  expect(await ended("alone", { input: { p: 2, s: 13 }, ...large })).toMatchObject(failed);
+  const sealed = await seal("alone", { input: { p: 2, s: 13 } }, { recipient, public: ["p"] });
+  expect(await ended("alone", sealed)).toMatchObject(failed);
+
+  const workers = new Set<unknown>();
+  for (let n = 0; workers.size < 2; n += 4) {
+    const all = await Promise.all(
+      [0, 1, 2, 3].map((i) => ended("alone", { input: { p: 2, s: 3, n: n + i } })),
+    );
+    for (const { worker_id } of all) workers.add(worker_id);
+  }
+  expect(await ended("alone", { input: { p: 2, s: 13 } })).toMatchObject(failed);
+});
+
+test("the wasm overrules a calculator that has no accepted proof, or confirms it", async () => {
+  await troika("circuits", "add", "with-wasm", "--zkey", mul.zkey, "--wasm", mul.wasm);
+  const { log } = await machine("only", { "with-wasm": STALE }, "with-wasm");
+  expect(await ended("with-wasm", { input: { p: 2, s: 5 } })).toMatchObject({
+    attempt: 1,
+    public_inputs: ["10", "2"],
+  });
+  expect(log.join()).toContain("Build the calculator from this version");
+  expect((await ended("with-wasm", { input: { p: 2, s: 13 } })).error).toMatch(
+    /^invalid-input.*Assert Failed/,
+  );
+});
+
+test("--public in the order of the main component is refused by a .sym file, and without one the tasks' error names the registration", async () => {
+  const { zkey, sym } = circuitFiles("batch");
+  copyFileSync(zkey, at("lone.zkey"));
+  const add = (key: string, names: string, ...flags: string[]) =>
+    troika("circuits", "add", "batched", "--zkey", key, "--native-witness", "--public", names, ...flags);
+  await expect(add(zkey, "index,root")).rejects.toThrow("--public root,index");
+  await expect(add(at("lone.zkey"), "index,root", "--sym", sym)).rejects.toThrow("--public root,index");
+  await expect(add(at("lone.zkey"), "root,secret", "--sym", sym)).rejects.toThrow(
+    "secret, which is no public",
+  );
+  await add(zkey, "root,index", "--dry-run");
+  // A file of another circuit that happens to lie beside the key decides nothing.
+  copyFileSync(mul.sym, at("lone.sym"));
+  await add(at("lone.zkey"), "index,root");
+
+  const entries = { batched: script('cp "$2/batch.wtns" "$1"') };
+  await machine("batches", entries, "batched", { TROIKA_IDENTITY_FILE: at("pool.key") });
+  const { input } = CIRCUITS.batch;
+  for (const body of [{ input }, await seal("batched", { input }, { recipient, public: ["root", "index"] })])
+    expect((await ended("batched", body)).error).toMatch(/^wrong-registration: .*regist/);
+});
+
+test("a pattern serves new versions without an edit, and an exact name or a longer pattern wins", async () => {
+  const writes = (text: string) => ({ run: ["sh", "-c", `printf ${text} > "$0"`, "{output}"], strict: true });
+  const entries = {
+    "e*": writes("short"),
+    "email-*": writes("long"),
+    "email-v1": writes("exact"),
+    "*-zk": RIGHT,
+  };
+  await cluster.client.circuits.put("email-v1", { system: "external" });
+  await machine("patterns", entries, "email-v1");
+  for (const [name, text] of Object.entries({ "email-v1": "exact", "email-v2": "long", echo: "short" })) {
+    await cluster.client.circuits.put(name, { system: "external" });
+    const { proof } = await ended(name, { input: {} });
+    expect(Buffer.from(await cluster.client.files.bytes(Object(proof).file_id)).toString()).toBe(text);
+  }
+  await troika("circuits", "add", "age-zk", ...NATIVE);
+  expect(await ended("age-zk", { input: { p: 2, s: 3 } })).toMatchObject({ status: "completed" });
+  const tried = await troika(
+    "pool",
+    "--provers-file",
+    at("patterns.json"),
+    "--try",
+    "age-zk",
+    '{"p":2,"s":3}',
+  );
+  expect(tried.output).toContain("The proof is valid.");
+});
+
+test("pool --try runs the input of a failed task, with its files and its envelope", async () => {
+  await troika("circuits", "add", "failing", ...NATIVE);
+  await machine("broken", { failing: STALE }, "failing", { TROIKA_IDENTITY_FILE: at("pool.key") });
+  const shows = { failing: script('cat "$0"; echo; cp "$2/mul.wtns" "$1"') };
+  const tryTask = (id: string, ...flags: string[]) =>
+    troika("pool", "--provers-file", proversFile("repaired", shows), "--try", id, ...flags);
+  const { file_id } = await cluster.client.files.upload(new Blob(['{"s":9007199254740993}']));
+  const plain = await ended("failing", { input: { p: 2 }, files: { input: { file_id } } });
+  expect((await tryTask(plain.task_id)).output).toMatch(/"s":"9007199254740993".*The proof is valid/s);
+  await expect(tryTask(plain.task_id, "{}")).rejects.toThrow("takes no input");
+  await expect(troika("pool", "--try", plain.task_id)).rejects.toThrow("give --provers-file");
+  expect(await cluster.client.tasks.get(plain.task_id)).toMatchObject({ status: "failed", attempt: 1 });
+
+  const sealed = await ended(
+    "failing",
+    await seal("failing", { input: { p: 2, s: 77 } }, { recipient, public: ["p"] }),
+  );
+  await expect(tryTask(sealed.task_id)).rejects.toThrow("--identity");
+  const short_id = `${sealed.task_id.slice(0, 8)}…${sealed.task_id.slice(-4)}`;
+  expect((await tryTask(short_id, "--identity", at("pool.key"))).output).toContain('"s":"77"');
+});
+
+test("pool --try needs no provers file for a task of a circuit with a wasm", async () => {
+  await troika("circuits", "add", "plain", "--zkey", mul.zkey, "--wasm", mul.wasm);
+  const { task_id } = await cluster.client.tasks.submit("plain", { input: { p: 2, s: 13 } });
+  await expect(troika("pool", "--try", task_id)).rejects.toThrow(/invalid-input.*Assert Failed/s);
+});

@@ -1,0 +1,118 @@
+/** A pool with more circuits than its disk or its registration holds, with a real cluster. One command proves all circuits. */
+import { createHash } from "node:crypto";
+import { mkdtempSync, readdirSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { expect, onTestFinished, test } from "vitest";
+import { createClient } from "../../src/client/index.ts";
+import { startCluster } from "../../testing/index.ts";
+import { eventually } from "../cluster/harness.ts";
+import { startPool } from "./own-pool.ts";
+
+const KEY_BYTES = 10_000;
+const names = (count: number) => Array.from({ length: count }, (_, n) => `c-${n}`);
+
+/** With `tokens`, the tenants are separate, and the pool has a prover's token. */
+async function setting(count: number, room_for: number, { tokens = false, has_keys = true } = {}) {
+  const folder = mkdtempSync(join(tmpdir(), "troika circuits "));
+  const entries = ["operator", "prover"].map((role) => ({
+    name: role,
+    role,
+    sha256: createHash("sha256").update(role).digest("hex"),
+  }));
+  const access = tokens ? { TROIKA_TOKENS: JSON.stringify(entries), TENANTS: "separate" } : {};
+  const cluster = await startCluster({
+    variables: { REPLICAS: "1", ...access },
+    ...(tokens && { token: "operator" }),
+  });
+  const client = createClient({ url: cluster.url, ...(tokens && { token: "operator" }) });
+  for (const name of names(count)) {
+    const key = has_keys && (await client.files.upload(Buffer.from(name.padEnd(KEY_BYTES))));
+    await client.circuits.put(name, {
+      system: "external",
+      ...(key && { artifacts: { key: { file_id: key.file_id } } }),
+    });
+  }
+  const run = has_keys ? ["cp", "{key}", "{output}"] : ["cp", "{input}", "{output}"];
+  writeFileSync(join(folder, "provers.json"), JSON.stringify({ circuits: { "c-*": { run, strict: true } } }));
+  const pool = await startPool(
+    cluster.url,
+    {
+      PROVERS_FILE: join(folder, "provers.json"),
+      ARTIFACTS_DIR: folder,
+      ...(tokens && { TROIKA_TOKEN: "prover" }),
+    },
+    (room_for + 0.5) * KEY_BYTES,
+  );
+  onTestFinished(async () => {
+    await pool.stop();
+    await cluster.close();
+    rmSync(folder, { recursive: true });
+  });
+  const loads = () => pool.log.filter((line) => line.startsWith("circuit ready")).length;
+  await eventually("the pool is full", async () => loads() >= Math.min(count, room_for, 100));
+  let serial = 0;
+  async function prove(circuit: string) {
+    const { task_id } = await client.tasks.submit(circuit, { input: { n: serial++ } });
+    const { status, attempts_spent, error } = await client.tasks.wait(task_id, { timeout_ms: 80_000 });
+    expect({ circuit, status, attempts_spent, error }).toEqual({
+      circuit,
+      status: "completed",
+      attempts_spent: 0,
+    });
+  }
+  return { client, pool, loads, prove, stored: () => readdirSync(join(folder, "files")).length };
+}
+
+test("a pool drops unused keys for a circuit that has a task, also with separate tenants", async () => {
+  const { prove, stored, pool } = await setting(5, 2, { tokens: true });
+  for (const name of [...names(5), "c-0"]) await prove(name);
+  expect(stored()).toBe(2);
+  expect(pool.log.filter((line) => /^(circuit not ready|failed)/.test(line))).toEqual([]);
+}, 90_000);
+
+test("a circuit that is in use keeps its key, while others come and go", async () => {
+  const { prove, pool } = await setting(5, 2);
+  for (const name of names(5).slice(1)) {
+    await prove("c-0");
+    await prove(name);
+  }
+  expect(pool.log.filter((line) => line.startsWith("circuit dropped")).join()).not.toContain("c-0");
+});
+
+test("two busy circuits take long turns in the room for one key", async () => {
+  const { prove, loads } = await setting(2, 1);
+  const began_ms = performance.now();
+  const proofs = [0, 0];
+  // Each circuit has tasks until both have had 12 proofs, so neither gets its turn because the other has run out.
+  const keepBusy = async (n: number) => {
+    for (; Math.min(...proofs) < 12; proofs[n] = (proofs[n] ?? 0) + 1) await prove(`c-${n}`);
+  };
+  await Promise.all([0, 0, 0, 0, 1, 1, 1, 1].map(keepBusy));
+  // A turn takes at least 1.5 s here. The first load, and the change for the last tasks, need none.
+  expect(loads()).toBeLessThanOrEqual(3 + (performance.now() - began_ms) / 1_500);
+}, 90_000);
+
+test("keys that fit are fetched in advance, and one that can never fit is reported without dropping them", async () => {
+  const { client, pool, prove, stored } = await setting(2, 2);
+  expect(stored()).toBe(2);
+  const { file_id } = await client.files.upload(Buffer.alloc(3 * KEY_BYTES));
+  await client.circuits.put("c-large", { system: "external", artifacts: { key: { file_id } } });
+  await client.tasks.submit("c-large", { input: {} });
+  await eventually("the pool says why", async () => /c-large.*Raise ARTIFACTS_GB/.test(pool.log.join("\n")));
+  for (const name of names(2)) await prove(name);
+  expect(pool.log.join()).not.toContain("circuit dropped");
+});
+
+test("a pool serves each of 105 circuits that has a task", async () => {
+  const { client, prove } = await setting(105, 105, { has_keys: false });
+  const offered = await eventually("100 circuits are offered", async () => {
+    const { items } = await client.workers.list();
+    return items.find(({ circuits }) => circuits.length === 100)?.circuits;
+  });
+  await Promise.all(
+    names(105)
+      .filter((name) => !offered.includes(name))
+      .map(prove),
+  );
+}, 90_000);
