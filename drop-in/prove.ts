@@ -56,7 +56,6 @@ async function proveOn(
   return { proof: proof as ProofResult["proof"], publicSignals: public_inputs as string[] };
 }
 
-/** Copies the input at once, because the caller may change it while the call waits. */
 function reader(input: object): (order: bigint) => Signals {
   const signals = [...readSignals(input, "input")].filter(([, values]) => values.length > 0);
   return (order) =>

@@ -91,7 +91,7 @@ const circuitOverview = z.object({
     .object({ worker_id: z.string(), error: z.string().optional() })
     .optional()
     .describe(
-      "All workers of the circuit seem broken. This is one of them, with one line of its last error.",
+      "All workers of the circuit seem broken. This is one of them, with one line of its last error. A limited or separate prover gets `hidden` as the id, and no error.",
     ),
 });
 export type CircuitOverview = z.output<typeof circuitOverview>;
@@ -153,7 +153,9 @@ export const overview = z
       .describe("The circuits that have open tasks or workers, or are paused, by name."),
     circuits_omitted: count
       .optional()
-      .describe("Number of such circuits that are not in `circuits`, because there are too many."),
+      .describe(
+        "Number of such circuits that are not in `circuits`, because there are too many. A limited or separate prover gets only 1, and only if they may have tasks.",
+      ),
     workers: z.object({ total: count, active: count, suspect: count, dead: count }).optional(),
     failing_workers: z
       .array(

@@ -27,17 +27,16 @@ export async function readOverview({
     storeRefusals({ cluster, configuration }),
   ]);
   const reported = withOneLeader(reports);
-  const group = groupOf(
-    reported,
-    configuration.replicas,
-    (caller?.separate ?? caller?.circuits) !== undefined,
-  );
+  const separate = (caller?.separate ?? caller?.circuits) !== undefined;
+  const group = groupOf(reported, configuration.replicas, separate);
   return {
     now: new Date().toISOString(),
     version,
     cluster_id,
     ...withRefusals(group, refusals),
-    ...(role === "prover" && circuitsFor(caller, groupOf(reported, configuration.replicas, false))),
+    ...(separate &&
+      role === "prover" &&
+      circuitsFor(caller, groupOf(reported, configuration.replicas, false))),
     replicas: reported.map(replicaOf),
   };
 }
@@ -48,8 +47,14 @@ function circuitsFor(
   { circuits, circuits_omitted }: GroupFacts,
 ): Partial<GroupFacts> {
   if (circuits === undefined) return {};
-  const allowed = Object.entries(circuits).filter(([name]) => mayUseCircuit(name, caller));
-  return { circuits: Object.fromEntries(allowed), circuits_omitted };
+  const allowed = Object.entries(circuits)
+    .filter(([name]) => mayUseCircuit(name, caller))
+    // The worker may be another token's, and its last error may be of another circuit.
+    .map(([name, one]) => [name, { ...one, repair: one.repair && { worker_id: "hidden" } }] as const);
+  // The busiest circuits are listed, so none with tasks is omitted if an idle one is listed.
+  const hides_tasks =
+    circuits_omitted !== undefined && Object.values(circuits).every((one) => one.waiting + one.leased > 0);
+  return { circuits: Object.fromEntries(allowed), circuits_omitted: hides_tasks ? 1 : undefined };
 }
 
 /** How many more replicas may fail, as `GET /api/v1/overview` says it too. */

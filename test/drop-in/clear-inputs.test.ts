@@ -62,6 +62,15 @@ test("fullProve shows the public inputs, and nothing else", async () => {
   expect(seen.wire).not.toContain(SECRET);
 });
 
+test("fullProve reads its input before it returns, so a loop can reuse the object", async () => {
+  const seen = await lyingCluster(mul.zkey, [OUT, input("p")]);
+  const given = { p: [2], s: 3 };
+  const call = groth16.fullProve(given, mul.wasm, mul.zkey);
+  given.p[0] = 5;
+  await expect(call).rejects.toThrow("seen");
+  expect(seen.clear).toEqual([{ p: ["2"] }]);
+});
+
 test("a call without TROIKA_SEAL sends nothing", async () => {
   const seen = await lyingCluster(mul.zkey, [OUT, input("p")]);
   for (const value of [undefined, "", "on", "OFF ", (await newIdentity()).identity]) {

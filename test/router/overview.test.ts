@@ -1,7 +1,7 @@
 /** The overview with a replica that hangs, and what tenants see of it. */
 import { createHash } from "node:crypto";
 import { afterEach, beforeEach, expect, test, vi } from "vitest";
-import type { Overview } from "../../src/api/overview.ts";
+import type { CircuitOverview, Overview } from "../../src/api/overview.ts";
 import type { Answer, ReplicaReport } from "../../src/protocol/rpc.ts";
 import { routerTransport } from "../../src/router/cluster-client/transport.ts";
 import { route } from "../../src/router/router.ts";
@@ -11,7 +11,7 @@ import { fakeGroup, NAMES, timed } from "./fake-group.ts";
 beforeEach(() => void vi.spyOn(console, "log").mockImplementation(() => undefined));
 afterEach(() => void vi.useRealTimers().restoreAllMocks());
 
-const ROLES = ["submitter", "viewer", "operator"];
+const ROLES = ["submitter", "prover", "viewer", "operator"];
 const TROIKA_TOKENS = JSON.stringify(
   ROLES.map((role) => ({ name: role, role, sha256: createHash("sha256").update(role).digest("hex") })),
 );
@@ -112,6 +112,39 @@ test.each(ROLES)(
     expect(facts).toEqual([all, all, all || role === "prover", all]);
   },
 );
+
+const BUSY = { waiting: 1, leased: 0, provers: 1, slots: 1 };
+
+/** What a prover that is limited to `mine-*` sees, if the leader lists these circuits and omits 77. */
+async function limitedView(circuits: Record<string, CircuitOverview>): Promise<Overview> {
+  const sha256 = createHash("sha256").update("restricted limited").digest("hex");
+  const tokens = [{ name: "gpu", role: "prover", sha256, circuits: ["mine-*"] }];
+  const headers = { authorization: "Bearer limited" };
+  const response = await route(new Request("http://localhost/api/v1/overview", { headers }), {
+    env: { TROIKA_TOKENS: JSON.stringify(tokens), CLUSTER_ID: "overview-limited" },
+    pages: { viewer: "", dashboard: {} },
+    transport: () =>
+      routerTransport((name) => ({
+        async ask() {
+          const report = answerOf(name, 1);
+          Object.assign(Object(report).result.cluster, { circuits, circuits_omitted: 77 });
+          return JSON.stringify(report);
+        },
+        fetch: () => Promise.reject(new Error("the overview needs no stream")),
+      })),
+  });
+  return (await response.json()) as Overview;
+}
+
+test("a limited prover sees neither other circuits, nor their number, nor the errors of their tasks", async () => {
+  const repair = { worker_id: "gpu.secret", error: "the last failed task was of the circuit secret" };
+  const seen = await limitedView({ secret: BUSY, "mine-1": { ...BUSY, repair } });
+  expect(seen.circuits).toMatchObject({ "mine-1": { ...BUSY, repair: {} } });
+  expect(JSON.stringify(seen)).not.toContain("secret");
+  // Its own circuits may have tasks that the full list has no room for.
+  expect(seen.circuits_omitted).toBe(1);
+  expect((await limitedView({ secret: { ...BUSY, waiting: 0 } })).circuits_omitted).toBeUndefined();
+});
 
 test("it warns 30 days before a certificate expires, also if its host does not have the leader", async () => {
   const { warnings } = await overview("operator");

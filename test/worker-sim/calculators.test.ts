@@ -1,4 +1,5 @@
 /** Pools whose witness commands are of different versions of a circuit, with a real cluster. Scripts stand for the calculators. */
+import { createHash } from "node:crypto";
 import { copyFileSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -104,6 +105,38 @@ test("a bad input fails at once if no other worker could take it, or if the calc
     for (const { worker_id } of all) workers.add(worker_id);
   }
   expect(await ended("alone", { input: { p: 2, s: 13 } })).toMatchObject(failed);
+});
+
+test("with separate tenants, a pool of another token confirms a verdict, and a bad input still ends", async () => {
+  const tokens = Object.entries({ root: "operator", stale: "prover", right: "prover" }).map(
+    ([name, role]) => ({
+      name,
+      role,
+      sha256: createHash("sha256").update(name).digest("hex"),
+    }),
+  );
+  const { url, client, close } = await startCluster({
+    variables: { REPLICAS: "1", TENANTS: "separate", TROIKA_TOKENS: JSON.stringify(tokens) },
+    token: "root",
+  });
+  onTestFinished(close);
+  vi.stubEnv("TROIKA_URL", url).stubEnv("TROIKA_TOKEN", "root");
+  onTestFinished(() => void vi.stubEnv("TROIKA_URL", cluster.url).stubEnv("TROIKA_TOKEN", undefined));
+  await troika("circuits", "add", "hidden", ...NATIVE);
+  for (const [name, hidden] of Object.entries({ stale: STALE, right: RIGHT })) {
+    const PROVERS_FILE = proversFile(`tenant-${name}`, { hidden });
+    const variables = { WORKER_ID: name, TROIKA_TOKEN: name, PROVERS_FILE, ARTIFACTS_DIR: at("cache") };
+    onTestFinished((await startPool(url, variables)).stop);
+  }
+  await eventually(
+    "both pools serve",
+    async () => (await client.workers.list({ circuit: "hidden", state: "active" })).items.length === 2,
+  );
+  const run = async (input: object) =>
+    client.tasks.wait((await client.tasks.submit("hidden", { input })).task_id, { timeout_ms: 60_000 });
+  expect((await run({ p: 2, s: 13 })).error).toMatch(/^invalid-input/);
+  const all = await Promise.all(Array.from({ length: 10 }, (_, n) => run({ p: 2, s: 3, n })));
+  expect(all.map(({ status }) => status)).toEqual(Array(10).fill("completed"));
 });
 
 test("the wasm overrules a calculator that has no accepted proof, or confirms it", async () => {

@@ -44,15 +44,21 @@ export function calculatorTrust(client: Client, worker_id: string, log: PoolLog)
   const trusted = new Map<string, string>();
   const warned = new Set<string>();
 
-  /** Whether another worker can take the task, and has not rejected it yet. A tenant's task can be hidden from this token. */
+  /** Whether another worker can take the task, and has not rejected it yet. */
   async function hasSecondOpinion({
     job: { circuit, task_id },
+    attempt = 1,
     launch: { signal },
   }: WitnessRun): Promise<boolean> {
     const [task, attempts] = await Promise.all([
       client.tasks.get(task_id, { signal }).catch(ignoring("task-not-found")),
       client.tasks.attempts(task_id, { signal }).catch(ignoring("task-not-found")),
     ]);
+    if (task === undefined) {
+      // Separate tenants hide the attempts and the workers of other tokens. Each other worker gets two turns, because one may be lost.
+      const provers = (await client.overview({ signal })).circuits?.[circuit]?.provers;
+      if (provers !== undefined) return attempt <= 2 * (provers - 1);
+    }
     const rejected = attempts?.items.filter(({ error }) => error?.startsWith(UNCONFIRMED)) ?? [];
     const asked = new Set([worker_id, ...rejected.map((attempt) => attempt.worker_id)]);
     const { sealed_to, requires = {} } = task ?? {};

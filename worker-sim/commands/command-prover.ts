@@ -295,6 +295,7 @@ export function createCommandProver(options: CommandProverOptions): CommandProve
         const calculated = await trust.calculate({
           command: { ...command, witness },
           job: order,
+          attempt,
           files,
           threads,
           launch: { ...once, runtimeLimit: taskLimit, onProgress: undefined },

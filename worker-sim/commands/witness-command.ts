@@ -34,6 +34,7 @@ const NO_DAT_FILE = /'std::system_error'\s+what\(\):\s+open: /;
 export interface WitnessRun {
   readonly command: WitnessCommand;
   readonly job: ThreadJob;
+  readonly attempt?: number | undefined;
   /** The paths of the circuit's files, by name. */
   readonly files: Readonly<Record<string, string>>;
   readonly threads: Pick<ThreadProver, "writeWitness">;

@@ -79,6 +79,7 @@ export function createWitnessProver(options: WitnessProverOptions): WitnessProve
           : await trust.calculate({
               command,
               job: { ...threadJobOf(circuit, job, { zkey: "", ...files }), task_files },
+              attempt: job.attempt,
               files,
               threads,
               launch,
