@@ -321,8 +321,11 @@ test("circuits add --try shows each name with its value, so that a wrong order s
   const { wasm, zkey } = circuitFiles("bus");
   const witness = join(folder, "bus.wtns");
   await wtns.calculate({ p: [11, 22], s: 3 }, wasm, witness);
+  // The `.sym` file beside the original key would refuse this order.
+  const lone = join(folder, "lone.zkey");
+  writeFileSync(lone, readFileSync(zkey));
   const add = (...flags: string[]) =>
-    troika("circuits", "add", "order", "--zkey", zkey, "--public", "p.y,p.x", "--dry-run", ...flags);
+    troika("circuits", "add", "order", "--zkey", lone, "--public", "p.y,p.x", "--dry-run", ...flags);
   expect((await add("--try", witness)).output).toMatch(/p.y = 11\n +p.x = 22\nCompare .*--native-witness/s);
   const { output } = await add("--try", witness, "--native-witness", "--context", "p.x", "--json");
   expect(JSON.parse(output).tried.at(-1)).toMatchObject({ name: "p.x", values: ["22"] });
