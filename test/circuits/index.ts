@@ -30,7 +30,7 @@ export const CIRCUITS = {
   busarr: { schemes: [GROTH16], input: { p: [1, 2, 3, 4], s: 5 } },
   grid: { schemes: [GROTH16], input: { m: [1, 2, 3, 4], unused: 5, s: 1200, gone: 1000 } },
   single: { schemes: [GROTH16], input: { s: 3 } },
-  batch: { schemes: [GROTH16], input: { root: 51, secret: 7, index: 2 } },
+  ordered: { schemes: [GROTH16], input: { root: 51, secret: 7, index: 2 } },
   mul2: { schemes: [], input: {} },
   power: { schemes: [], input: {} },
   mul3: { schemes: [], input: {} },

@@ -29,7 +29,7 @@ beforeAll(async () => {
   cluster = await startCluster({ variables: { REPLICAS: "1" } });
   vi.stubEnv("TROIKA_URL", cluster.url).stubEnv("ARTIFACTS_DIR", at("cache")).stubEnv("TMPDIR", folder);
   recipient = (await troika("key", at("pool.key"))).output.trim();
-  for (const name of ["mul", "batch"] as const) {
+  for (const name of ["mul", "ordered"] as const) {
     const calculator = await loadCalculator(readFileSync(circuitFiles(name).wasm));
     writeFileSync(
       at(`${name}.wtns`),
@@ -153,7 +153,7 @@ test("the wasm overrules a calculator that has no accepted proof, or confirms it
 });
 
 test("--public in the order of the main component is refused by a .sym file, and without one the tasks' error names the registration", async () => {
-  const { zkey, sym } = circuitFiles("batch");
+  const { zkey, sym } = circuitFiles("ordered");
   copyFileSync(zkey, at("lone.zkey"));
   const add = (key: string, names: string, ...flags: string[]) =>
     troika("circuits", "add", "batched", "--zkey", key, "--native-witness", "--public", names, ...flags);
@@ -167,9 +167,9 @@ test("--public in the order of the main component is refused by a .sym file, and
   copyFileSync(mul.sym, at("lone.sym"));
   await add(at("lone.zkey"), "index,root");
 
-  const entries = { batched: script('cp "$2/batch.wtns" "$1"') };
+  const entries = { batched: script('cp "$2/ordered.wtns" "$1"') };
   await machine("batches", entries, "batched", { TROIKA_IDENTITY_FILE: at("pool.key") });
-  const { input } = CIRCUITS.batch;
+  const { input } = CIRCUITS.ordered;
   for (const body of [{ input }, await seal("batched", { input }, { recipient, public: ["root", "index"] })])
     expect((await ended("batched", body)).error).toMatch(/^wrong-registration: .*regist/);
 });
