@@ -44,24 +44,33 @@ function copyDeclarations(from: string, to: string): void {
   }
 }
 
-await pack(README, async (folder, scratch) => {
-  const declarations = join(scratch, "declarations");
-  compile(declarations, "--emitDeclarationOnly");
-  copyDeclarations(declarations, join(folder, "types"));
-  await build({
+function bundle(
+  entries: readonly string[],
+  outdir: string,
+  platform: "neutral" | "browser",
+): Promise<unknown> {
+  return build({
     absWorkingDir: ROOT,
-    // On Node 20, `register.js` loads `module-hooks.js` by its path.
-    entryPoints: [ENTRY, SEALED, SNARKJS, REGISTER, "drop-in/module-hooks"].map((entry) => `${entry}.ts`),
+    entryPoints: entries.map((entry) => `${entry}.ts`),
     entryNames: "[name]",
-    outdir: folder,
+    outdir,
     // All entries must have the same classes.
     splitting: true,
     external: [AGE, "node:*"],
     bundle: true,
     format: "esm",
-    platform: "neutral",
+    platform,
     target: "es2022",
   });
+}
+
+await pack(README, async (folder, scratch) => {
+  const declarations = join(scratch, "declarations");
+  compile(declarations, "--emitDeclarationOnly");
+  copyDeclarations(declarations, join(folder, "types"));
+  // On Node 20, `register.js` loads `module-hooks.js` by its path.
+  await bundle([ENTRY, SEALED, SNARKJS, REGISTER, "drop-in/module-hooks"], folder, "neutral");
+  await bundle([ENTRY, SEALED], join(folder, "browser"), "browser");
   return {
     name: "troika-client",
     version: manifest.version,
@@ -72,8 +81,8 @@ await pack(README, async (folder, scratch) => {
     sideEffects: ["./register.js"],
     types: `./types/${ENTRY}.d.ts`,
     exports: {
-      ".": { types: `./types/${ENTRY}.d.ts`, default: "./index.js" },
-      "./sealed": { types: `./types/${SEALED}.d.ts`, default: "./sealed.js" },
+      ".": { types: `./types/${ENTRY}.d.ts`, browser: "./browser/index.js", default: "./index.js" },
+      "./sealed": { types: `./types/${SEALED}.d.ts`, browser: "./browser/sealed.js", default: "./sealed.js" },
       "./snarkjs": { types: `./types/${SNARKJS}.d.ts`, default: "./snarkjs.js" },
       "./snarkjs/register": { types: `./types/${REGISTER}.d.ts`, default: "./register.js" },
       "./package.json": "./package.json",

@@ -34,7 +34,7 @@ test.concurrent.for([
 ] as const)(
   "a retry after silence uses a new connection, %s",
   async ([, host], { expect, onTestFinished }) => {
-    const validity = { hostnames: [host], days: 1, now: Date.now() };
+    const validity = { hostnames: [host], days: 2, now: Date.now() };
     const issuer = await createIdentity({ name: "authority", ...validity });
     const { key, certificate } = await createIdentity({ name: "server", ...validity, issuer });
     let dropped: number | undefined;
