@@ -83,7 +83,7 @@ export const TESTED_ELSEWHERE: readonly Exception[] = [
   ["proving-server", "import json", "test/docs/proving-server.system.test.ts"],
   ["noir", "struct Payment", "test/proofs/noir/noir.system.test.ts"],
   ["noir", "balance = ", "test/proofs/noir/noir.system.test.ts"],
-  ...["generation=", "echo ", "troika import saved"].map(
+  ...["found=", "echo ", "troika import saved"].map(
     (start) => ["backup", start, "test/docs/deleted-proof.system.test.ts"] as const,
   ),
   ["disaster", "today=", "test/cli/hosts.test.ts"],
