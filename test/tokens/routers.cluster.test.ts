@@ -313,6 +313,7 @@ test("a wait that began in time gives a revoked token nothing", async () => {
   await revoke("ann");
   await pass(20_000);
   const waiting = site.send(TWO, "ann", "GET /events?after=latest&wait=25");
+  await time.until("the wait has begun", 1_000, () => site.calls.some(({ path }) => path === "/events"));
   await pass(22_000);
   await write(ONE, "root");
   expect((await time.outcome(waiting, 30_000)).status).toBe(401);
