@@ -59,6 +59,8 @@ export class TokenCopy {
   #confirmedAt = NEVER;
   #isOutdated = false;
   readonly #heard = new Map<ReplicaName, Heard>();
+  /** When each replica that takes part in no group was last asked. */
+  readonly #withoutTable = new Map<ReplicaName, number>();
   #ofMajority: Evidence | undefined;
   #ofQuorumRound: Holder | undefined;
 
@@ -85,6 +87,11 @@ export class TokenCopy {
     return (this.#ofMajority?.askedAt ?? NEVER) >= instant;
   }
 
+  /** Whether this replica has said since then that it has no table. */
+  hasNoTable(name: ReplicaName, since: number): boolean {
+    return (this.#withoutTable.get(name) ?? NEVER) >= since;
+  }
+
   /** Takes the answer to a write or a linearizable read. */
   committed(name: ReplicaName, version: TokenVersion | undefined, askedAt: number): void {
     this.#ofQuorumRound = { ...(version ?? EMPTY), name, askedAt };
@@ -94,6 +101,7 @@ export class TokenCopy {
   /** Takes a replica's own status. A replica of an older release has no tokens. One without a term takes part in no group. */
   heard(seen: Leadership, askedAt: number): void {
     const { name, term, tokens = { ...EMPTY, logged: 0 } } = seen;
+    if (term === 0) this.#withoutTable.set(name, askedAt);
     if (term === 0 || askedAt < (this.#heard.get(name)?.askedAt ?? NEVER)) return;
     const { founding_id, index, logged } = tokens;
     this.#heard.set(name, { founding_id, index, logged, name, askedAt, seen });

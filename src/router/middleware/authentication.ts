@@ -164,16 +164,25 @@ class TokenCheck {
     return this.check(() => stale).then((checked) => (checked.ok ? undefined : checked.problem));
   }
 
-  afterAnswer(has_waited: boolean, stale: boolean): Promise<Problem | undefined> | undefined {
-    if (!this.#passed.is_confirmed && !this.#questions.copy.isLoaded) return this.#checkAfterSilence();
+  afterAnswer(
+    replica: string,
+    has_waited: boolean,
+    stale: boolean,
+  ): Promise<Problem | undefined> | undefined {
+    if (!this.#passed.is_confirmed && !this.#questions.copy.isLoaded) return this.#checkAfterSilence(replica);
     return has_waited ? this.beforeCall(stale) : undefined;
   }
 
-  /** No replica answered the check, but one has answered a stale read now. Its table may have revoked the token. */
-  async #checkAfterSilence(): Promise<Problem | undefined> {
+  /**
+   * No replica has shown its table, but one has answered a stale read now. Its table may have revoked the token. A second cluster that
+   * has stopped shows none, and still exports its data.
+   */
+  async #checkAfterSilence(replica: string): Promise<Problem | undefined> {
     const { copy } = this.#questions;
-    await this.#questions.catchUp(() => copy.isLoaded);
-    if (!copy.isLoaded) return UNCONFIRMED;
+    const began = Date.now();
+    const isSettled = (): boolean => copy.isLoaded || copy.hasNoTable(replica, began);
+    await this.#questions.catchUp(isSettled);
+    if (!isSettled()) return UNCONFIRMED;
     const checked = await this.check(() => true);
     return checked.ok ? undefined : checked.problem;
   }
@@ -216,7 +225,7 @@ export async function authenticate(
       credential,
       expires_at: secret.expires_at,
       beforeCall: (stale) => token.beforeCall(stale),
-      afterAnswer: (has_waited, stale) => token.afterAnswer(has_waited, stale),
+      afterAnswer: (replica, has_waited, stale) => token.afterAnswer(replica, has_waited, stale),
     },
   };
 }

@@ -92,9 +92,8 @@ export const tokens: readonly Mutation[] = [
     id: "silence-admits-variable",
     fault: "a revoked token reads while its replica starts",
     file: AUTH,
-    before:
-      "if (!this.#passed.is_confirmed && !this.#questions.copy.isLoaded) return this.#checkAfterSilence();",
-    after: "",
+    before: "if (!this.#passed.is_confirmed && !this.#questions.copy.isLoaded)",
+    after: "if (false)",
     killer: test(
       ROUTERS,
       "a replica that is slow to start does not let a revoked token of the variable read",
