@@ -111,6 +111,7 @@ export const WITHOUT_TOKEN: Authenticated = {
   identity: { token: "-" },
   caller: undefined,
   credential: undefined,
+  checkNow: () => Promise.resolve(undefined),
   beforeCall: () => undefined,
   afterAnswer: () => undefined,
 };
@@ -161,7 +162,12 @@ class TokenCheck {
 
   beforeCall(stale: boolean): Promise<Problem | undefined> | undefined {
     if (isRecent(this.#passed.at, CHECK_HOLDS_MS) && (stale || this.#passed.is_confirmed)) return undefined;
-    return this.check(() => stale).then((checked) => (checked.ok ? undefined : checked.problem));
+    return this.checkNow(stale);
+  }
+
+  async checkNow(stale: boolean): Promise<Problem | undefined> {
+    const checked = await this.check(() => stale);
+    return checked.ok ? undefined : checked.problem;
   }
 
   afterAnswer(
@@ -182,9 +188,7 @@ class TokenCheck {
     const began = Date.now();
     const isSettled = (): boolean => copy.isLoaded || copy.hasNoTable(replica, began);
     await this.#questions.catchUp(isSettled);
-    if (!isSettled()) return UNCONFIRMED;
-    const checked = await this.check(() => true);
-    return checked.ok ? undefined : checked.problem;
+    return isSettled() ? this.checkNow(true) : UNCONFIRMED;
   }
 
   #outlastsQuorum({ is_stored }: Valid): boolean {
@@ -224,6 +228,7 @@ export async function authenticate(
       caller: callerOf(identity, configuration),
       credential,
       expires_at: secret.expires_at,
+      checkNow: (stale) => token.checkNow(stale),
       beforeCall: (stale) => token.beforeCall(stale),
       afterAnswer: (replica, has_waited, stale) => token.afterAnswer(replica, has_waited, stale),
     },
@@ -233,13 +238,13 @@ export async function authenticate(
 /** Ends an endless answer when its token ends. Such an answer has a heartbeat every few seconds. */
 export function whileAuthenticated(
   response: Response,
-  { credential, beforeCall }: Guard,
+  { credential, checkNow }: Guard,
   stale: boolean,
 ): Response {
   if (credential === undefined || response.body === null) return response;
   const guard = new TransformStream<Uint8Array, Uint8Array>({
     async transform(chunk, stream) {
-      if ((await beforeCall(stale)) === undefined) stream.enqueue(chunk);
+      if ((await checkNow(stale)) === undefined) stream.enqueue(chunk);
       else stream.terminate();
     },
   });

@@ -111,8 +111,8 @@ export const tokens: readonly Mutation[] = [
     id: "live-stream-needs-no-quorum",
     fault: "a revoked token gets new events at a router that can make no new calls",
     file: AUTH,
-    before: "await beforeCall(stale)",
-    after: "await beforeCall(true)",
+    before: "await checkNow(stale)",
+    after: "await checkNow(true)",
     killer: test(ROUTERS, "a live stream of %s ends in time at a router that can make no new calls"),
   },
   {
