@@ -38,7 +38,7 @@ export function orAdvice<Result>(what: string, call: Promise<Result>): Promise<R
         `${what}, because this cluster's release stores no tokens: upgrade it, and run \`${commandLine("cluster finalize")}\`. ${USE_FILE}`,
       );
     if (hasCode(error, "upgrade-pending")) throw notFinalized(what);
-    if (hasCode(error, "not-configured"))
+    if (hasCode(error, "tokens-off", "not-configured"))
       throw new Problem(
         `${what}, because this cluster has no TROIKA_TOKENS. Its first operator is created with --file (docs/reference/tokens.md, Tokens in a variable).`,
       );
@@ -59,7 +59,15 @@ export function connect(target: TargetFlags): Client {
 
 /** Each attempt of a request gets the same one of these answers, so no earlier attempt has had an effect. */
 const isUnchanged = (error: unknown): boolean =>
-  hasCode(error, "upgrade-pending", "not-configured", "not-found", "token-conflict", "token-unknown");
+  hasCode(
+    error,
+    "upgrade-pending",
+    "tokens-off",
+    "not-configured",
+    "not-found",
+    "token-conflict",
+    "token-unknown",
+  );
 
 /** Whether the cluster accepts the token under this name. That needs no other token, which a rotation may have ended. */
 function isAccepted(options: Options, token: string): Promise<boolean> {

@@ -24,6 +24,7 @@ export const problemCodes = [
   "circuit-exists",
   "circuit-retired",
   "circuit-limit",
+  "tokens-off",
   "token-conflict",
   "token-limit",
   "boot-superseded",

@@ -40,6 +40,7 @@ const kinds = {
   "circuit-exists": { status: 409, title: "Name of another circuit", retryable: false },
   "circuit-retired": { status: 409, title: "Circuit retired", retryable: false },
   "circuit-limit": { status: 409, title: "Too many circuits", retryable: false },
+  "tokens-off": { status: 409, title: "Cluster runs without tokens", retryable: false },
   "token-conflict": { status: 409, title: "Conflict with a token", retryable: false },
   "token-limit": { status: 409, title: "Too many tokens", retryable: false },
   "boot-superseded": { status: 409, title: "Worker process superseded", retryable: false },

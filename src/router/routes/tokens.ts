@@ -25,7 +25,7 @@ async function secretsOfVariable({ configuration }: RequestContext): Promise<Res
   if (entries !== undefined) return { ok: true, value: entries.map(secretOf) };
   const detail =
     "this cluster runs without tokens, and serves only its own machine; the first operator's token must be in TROIKA_TOKENS";
-  return { ok: false, problem: problem("not-configured", detail) };
+  return { ok: false, problem: problem("tokens-off", detail) };
 }
 
 /** The fields that every command about a name has. */
@@ -75,7 +75,13 @@ async function listTokens(context: RequestContext): Promise<HandlerResult> {
   });
 }
 
-const CHANGE_PROBLEMS = ["token-unknown", "token-conflict", "upgrade-pending", ...WRITE_PROBLEMS] as const;
+const CHANGE_PROBLEMS = [
+  "tokens-off",
+  "token-unknown",
+  "token-conflict",
+  "upgrade-pending",
+  ...WRITE_PROBLEMS,
+] as const;
 
 export const tokenRoutes: readonly Route[] = [
   createRoute({
@@ -90,7 +96,7 @@ export const tokenRoutes: readonly Route[] = [
     responses: {
       200: { description: "The tokens of the cluster and of `TROIKA_TOKENS`.", body: tokensListed },
     },
-    problems: ["no-leader"],
+    problems: ["tokens-off", "no-leader"],
     handle: listTokens,
   }),
   createRoute({
