@@ -3,7 +3,7 @@
 import { Problem } from "../../process/problem.ts";
 import { VERSION } from "../../src/config/version.ts";
 import { localUrl } from "../host-settings/public-names.ts";
-import { askOwn } from "../server/hand-over.ts";
+import { askOwn } from "../server/ask-host.ts";
 import { listeningAt } from "../server/host-process.ts";
 import { asOwnerOf } from "../system/ownership.ts";
 import { pathsIn } from "../system/paths.ts";

@@ -10,7 +10,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { type TestContext, vi } from "vitest";
 import { readSettings, readVariables } from "../../cli/host-settings/settings.ts";
-import { askOwn } from "../../cli/server/hand-over.ts";
+import { askOwn } from "../../cli/server/ask-host.ts";
 import { writeConfiguration } from "../../cli/server/host-process.ts";
 import { watchTokens } from "../../cli/server/token-watch.ts";
 import { buildWorker, HOST_WORKER } from "../../cli/worker/build-worker.ts";

@@ -1,0 +1,67 @@
+/** Calls a replica at its host's address for other hosts. That needs the keys of a host, and no token. */
+import { readFileSync } from "node:fs";
+import { request as requestHttp } from "node:http";
+import { request as requestHttps } from "node:https";
+import { join } from "node:path";
+import { text } from "node:stream/consumers";
+import { ASK_PREFIX, KEY_HEADER, SENDER_HEADER } from "../../src/protocol/remote-replica.ts";
+import type { ReplicaCalls } from "../../src/protocol/rpc.ts";
+import type { HostSettings } from "../host-settings/settings.ts";
+
+/** The host for which a call speaks. */
+export interface Caller extends Pick<HostSettings, "replica" | "keys"> {
+  /** The files of its folder `tls`, by their names. */
+  readonly tls: Readonly<Record<string, string>>;
+}
+
+export interface Addressee {
+  readonly name: string;
+  readonly address: string;
+}
+
+/** @throws if there is no answer in time */
+export function callHost<Answer>(
+  { replica, keys, tls }: Caller,
+  { name, address }: Addressee,
+  path: string,
+  body: object,
+  timeout_ms: number,
+): Promise<Answer> {
+  return new Promise<string>((resolve, reject) => {
+    const url = new URL(path, address);
+    const headers = { [SENDER_HEADER]: replica, [KEY_HEADER]: keys[name] };
+    const options = { method: "POST", headers, agent: false, signal: AbortSignal.timeout(timeout_ms) };
+    const request =
+      url.protocol === "http:"
+        ? requestHttp(url, options)
+        : requestHttps(url, { ...options, ca: tls["ca.pem"], cert: tls["host.pem"], key: tls["host.key"] });
+    request.on("error", reject);
+    request.on("response", (response) => {
+      text(response).then((answer) => {
+        if (response.statusCode === 200) resolve(answer);
+        else reject(new Error(`${path} answers ${response.statusCode}: ${answer}`));
+      }, reject);
+    });
+    request.end(JSON.stringify(body));
+  }).then((answer) => JSON.parse(answer));
+}
+
+export interface OwnReplica {
+  readonly directory: string;
+  readonly settings: HostSettings;
+}
+
+/** @throws if there is no answer in time */
+export async function askOwn<Path extends keyof ReplicaCalls>(
+  { directory, settings }: OwnReplica,
+  path: Path,
+  body: ReplicaCalls[Path]["request"],
+  timeout_ms: number,
+): Promise<ReplicaCalls[Path]["response"]> {
+  const own = { name: settings.replica, address: settings.peers[settings.replica] ?? "" };
+  const names = own.address.startsWith("https:") ? ["ca.pem", "host.pem", "host.key"] : [];
+  const tls = Object.fromEntries(
+    names.map((name) => [name, readFileSync(join(directory, "tls", name), "utf8")]),
+  );
+  return callHost({ ...settings, tls }, own, `${ASK_PREFIX}${path}`, body, timeout_ms);
+}
