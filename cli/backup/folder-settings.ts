@@ -6,7 +6,6 @@ import { writePrivate } from "../../process/files/private-folder.ts";
 import { warn } from "../terminal/output.ts";
 
 export const SETTINGS = "backup.settings.json";
-export const KEEP_DAYS = 7;
 
 const settingsFile = z.object({
   /** Absent in a folder of an older release, until `--keep` is given. */

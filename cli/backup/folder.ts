@@ -20,13 +20,7 @@ import { type Absence, downloadFiles, type Target } from "./download.ts";
 import { fetchExport, type Origin, saveLines } from "./export.ts";
 import { EXPORT, linesIn } from "./export-file.ts";
 import { copyFiles, removeOtherFiles, removeTree, requireCopied } from "./file-copy.ts";
-import {
-  type FolderSettings,
-  KEEP_DAYS,
-  readFolderSettings,
-  SETTINGS,
-  writeFolderSettings,
-} from "./folder-settings.ts";
+import { type FolderSettings, readFolderSettings, SETTINGS, writeFolderSettings } from "./folder-settings.ts";
 import {
   earlierIn,
   expired,
@@ -44,6 +38,7 @@ import { roomIn } from "./host-room.ts";
 import { FOUNDING, findLastBackup, type LastBackup } from "./last-backup.ts";
 import { isDiskFull, makeRoom, mayLackRoom } from "./make-room.ts";
 import { MANIFEST, type Manifest } from "./manifest.ts";
+import { defaultSettings, warnIfOnlyNewestIsKept } from "./retention.ts";
 import { type Next, reasonToHold, scanNext } from "./succession.ts";
 
 export type BackupFlags = TargetFlags & { readonly filesFrom?: string; readonly keep?: number };
@@ -215,17 +210,14 @@ async function report({ folder, flags, settings }: Run, { next, absent }: Collec
   }
 }
 
-function printResult({ folder, flags, settings }: Run, { next, origin, absent }: Collected): void {
+function printResult({ folder, flags }: Run, { next, origin, absent }: Collected): void {
   for (const [file_id, why] of absent)
     warn(
       `the backup lacks file ${file_id}, which ${why === "damaged" ? "is damaged in the cluster's store" : "the cluster no longer has"}`,
     );
   if (origin.founding_id === undefined)
     warn("upgrade the cluster: until then, one that is founded anew can replace this backup");
-  if (settings.keep_days === undefined)
-    warn(
-      `${folder} is from an older release, so it keeps only its newest backup. Run the backup once with --keep ${KEEP_DAYS} to keep a week, which also keeps erased inputs that long, or with --keep 0`,
-    );
+  warnIfOnlyNewestIsKept(folder);
   const { lines, bytes } = next;
   const [files, earlier] = [next.files.length - absent.size, earlierIn(folder)];
   if (flags.json)
@@ -237,10 +229,7 @@ function printResult({ folder, flags, settings }: Run, { next, origin, absent }:
 async function begin(folder: string, flags: BackupFlags): Promise<Run> {
   const saved = readFolderSettings(folder);
   const last = await findLastBackup(folder, saved?.is_new === true);
-  // A folder that has lost its settings must not lose its generations too.
-  const days = new Set(generationsIn(folder).map((path) => path.replace(/T[^T]*$/, ""))).size;
-  const is_older = last !== undefined && days === 0 && !existsSync(join(folder, MANIFEST));
-  const usual: FolderSettings = saved ?? (is_older ? {} : { keep_days: Math.max(KEEP_DAYS, days + 1) });
+  const usual = saved ?? defaultSettings(folder, last !== undefined);
   const { folder_id = randomUUID(), reported_ms } = usual;
   const settings = { keep_days: flags.keep ?? usual.keep_days, folder_id, reported_ms };
   const target: Target = {

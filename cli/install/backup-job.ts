@@ -2,10 +2,11 @@
 
 import { existsSync, mkdirSync, readFileSync, statSync } from "node:fs";
 import { join, resolve } from "node:path";
-import { readJson } from "../../process/files/read-json.ts";
+import { readJson, readText } from "../../process/files/read-json.ts";
 import { Problem } from "../../process/problem.ts";
 import { BACKUP_STATUS_FILE } from "../../src/config/backup-status.ts";
 import { GENERATIONS } from "../backup/generations.ts";
+import { warnIfOnlyNewestIsKept } from "../backup/retention.ts";
 import { type InstallRecord, updateRecord } from "../hosts/record.ts";
 import { asOwnerOf, requireProtected } from "../system/ownership.ts";
 import { pathsIn } from "../system/paths.ts";
@@ -77,7 +78,7 @@ export async function writeBackupUnits(
 }
 
 /** Whether `backup --install` has installed the job, which then saves no server's settings. */
-export function hasClusterJob(machine: Machine): boolean {
+export function hasClusterJob(machine: Pick<Machine, "root">): boolean {
   const unit = join(pathsIn(machine.root).units, BACKUP_UNIT);
   return (
     existsSync(unit) &&
@@ -86,11 +87,27 @@ export function hasClusterJob(machine: Machine): boolean {
   );
 }
 
+/**
+ * A machine has one job. One that shares no address with the new job is of another cluster, which would be left without backups.
+ * @param urls the addresses of the new job's cluster
+ */
+export function requireNoOtherJob(root: string, urls: readonly string[]): void {
+  const { job } = pathsIn(root);
+  if (!hasClusterJob({ root }) || !existsSync(join(job, "url"))) return;
+  const current = readText(join(job, "url")).trim();
+  const wanted = urls.map((url) => URL.parse(url)?.href);
+  if (current.split(/[\s,]+/).some((url) => wanted.includes(URL.parse(url)?.href))) return;
+  throw new Problem(
+    `This machine already backs up the cluster at ${current}, and it can have only one job. Use another machine. If that cluster is gone or has new addresses, delete ${join(job, "url")}, and repeat the command.`,
+  );
+}
+
 export async function installBackupJob(machine: Machine, backup: BackupPlace): Promise<void> {
   const paths = pathsIn(machine.root);
   if (!existsSync(join(paths.host, BACKUP_STATUS_FILE))) await reportBackup(paths, 0);
   await updateRecord(paths.hosts, { backup });
   await writeBackupUnits(machine, backup, true);
+  warnIfOnlyNewestIsKept(backup.folder);
 }
 
 /** @param evidence returns what changes when the job succeeds, or undefined if it finds none */
@@ -103,8 +120,13 @@ export async function runBackupJob(
   mkdirSync(folder, { recursive: true, mode: 0o700 });
   const before = await evidence();
   // With `start`, systemd would wait for the next attempt of a job that has failed.
-  await machine.run("systemctl", "restart", BACKUP_UNIT).catch(() => {});
-  if ([before, undefined].includes(await evidence())) throw await failureOf(machine, BACKUP_UNIT, failure);
+  const has_failed = await machine.run("systemctl", "restart", BACKUP_UNIT).then(
+    () => false,
+    () => true,
+  );
+  // The evidence alone is not enough, because another machine's job may use the same folder.
+  if (has_failed || [before, undefined].includes(await evidence()))
+    throw await failureOf(machine, BACKUP_UNIT, failure);
 }
 
 export function backUpNow(machine: Machine, { folder }: BackupPlace): Promise<void> {

@@ -3,14 +3,14 @@ import { existsSync, mkdirSync, rmSync } from "node:fs";
 import { join, resolve } from "node:path";
 import { writePrivate } from "../../process/files/private-folder.ts";
 import { Problem } from "../../process/problem.ts";
-import { readFolderSettings, writeFolderSettings } from "../backup/folder-settings.ts";
 import { readManifest } from "../backup/manifest.ts";
+import { setKeepDays, warnIfOnlyNewestIsKept } from "../backup/retention.ts";
 import { readRecord } from "../hosts/record.ts";
 import { asOwnerOf, requireProtected } from "../system/ownership.ts";
 import { pathsIn } from "../system/paths.ts";
 import { print, warn } from "../terminal/output.ts";
 import { credentialFiles, readCredentials } from "../tokens/credentials.ts";
-import { BACKUP_UNIT, backupPlace, runBackupJob, writeBackupUnits } from "./backup-job.ts";
+import { BACKUP_UNIT, backupPlace, requireNoOtherJob, runBackupJob, writeBackupUnits } from "./backup-job.ts";
 import { type Machine, perform, provideNode } from "./machine.ts";
 import { mountOf } from "./mounts.ts";
 import { acceptedSession } from "./session.ts";
@@ -31,16 +31,16 @@ export async function installBackup(
   const place = backupPlace(machine.root, given);
   const { folder } = place;
   const credentials = await asOwnerOf(token_folder, () => readCredentials(token_folder));
+  requireNoOtherJob(machine.root, credentials.url.split(","));
   const { token, role = "backup" } = await acceptedSession(credentials);
   if (role !== "backup" && role !== "operator")
     throw new Problem(`The token ${token} has the role ${role}, but the job needs the role backup.`);
 
   async function writeSettings(): Promise<void> {
+    if (keep_days !== undefined) await setKeepDays(folder, keep_days);
     mkdirSync(paths.etc, { recursive: true });
     await writePrivate(paths.job, credentialFiles(credentials));
     if (credentials.authority === undefined) rmSync(join(paths.job, "ca.pem"), { force: true });
-    if (keep_days !== undefined)
-      await writeFolderSettings(folder, { ...readFolderSettings(folder), keep_days });
   }
   const newest = async () => (await readManifest(folder).catch(() => undefined))?.export_id;
 
@@ -57,6 +57,7 @@ export async function installBackup(
   print(
     `${folder} has a backup of ${credentials.url}, and gets one each night. Its log: journalctl -u ${BACKUP_UNIT}`,
   );
+  warnIfOnlyNewestIsKept(folder);
   if (resolve(token_folder) !== paths.job)
     print(`Delete ${token_folder} and its other copies, because it has the token.`);
   if (existsSync(paths.host) && place.mount === mountOf(machine.root, paths.host))

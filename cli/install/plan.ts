@@ -7,13 +7,14 @@ import { bareHost } from "../../worker-sim/artifacts/proxy.ts";
 import { EXPORT } from "../backup/export-file.ts";
 import { backupWith } from "../backup/generations.ts";
 import { checkFiles, requireWhole, withExport } from "../backup/opened-backup.ts";
+import { clientUrls } from "../host-settings/public-names.ts";
 import { readVariables } from "../host-settings/settings.ts";
 import { PUBLIC_PORT } from "../hosts/init.ts";
 import { asOwnerOf } from "../system/ownership.ts";
 import { type Paths, pathsIn } from "../system/paths.ts";
 import { portState } from "../system/ports.ts";
 import { configurationIn } from "../tokens/secrets-file.ts";
-import { type BackupPlace, backupPlace } from "./backup-job.ts";
+import { type BackupPlace, backupPlace, requireNoOtherJob } from "./backup-job.ts";
 import { type HostFiles, readHost, type Texts, textsIn } from "./host-files.ts";
 import { type Found, inspect, type RestoreRecord } from "./inspect.ts";
 import { mountOf, realPath } from "./mounts.ts";
@@ -231,13 +232,14 @@ async function planBackup(
   const { paths, record } = found;
   const own = found.type === "empty" ? undefined : { host: found.host, admin: paths.admin };
   const { folder, mount } = backupPlace(root, given);
+  const restored = restore?.record ?? record?.restore;
+  requireNoOtherJob(root, [...(own ? clientUrls(own.host.settings) : []), ...(restored?.old_urls ?? [])]);
   const last = await exportIn(folder);
   if (last === undefined && record?.backup?.folder !== folder && existsSync(join(folder, "files")))
     throw new Problem(
       `${folder} has an entry files, whose content a backup would replace: choose another folder.`,
     );
   if (last === undefined || last.cluster_id === own?.host.settings.cluster_id) return { folder, mount };
-  const restored = restore?.record ?? record?.restore;
   if (restored === undefined || (await backupWith(folder, restored.export_id)) === undefined)
     throw new Problem(
       `${folder} has a backup of another cluster. Choose another folder, or restore that cluster with --restore.`,

@@ -9,6 +9,7 @@ import { Problem } from "../../process/problem.ts";
 import { BACKUP_STATUS_FILE } from "../../src/config/backup-status.ts";
 import { EXPORT, type Head, headOf } from "../backup/export-file.ts";
 import { SERVER_FILE } from "../backup/generations.ts";
+import { replaceFile } from "../backup/replace-file.ts";
 import { clientUrls } from "../host-settings/public-names.ts";
 import { jsonText, readRecord } from "../hosts/record.ts";
 import { listeningAt } from "../server/host-process.ts";
@@ -96,7 +97,7 @@ export async function completeBackup(paths: Paths): Promise<void> {
     throw new Problem(
       `Every user can read the secrets in ${folder}: mount its disk so that only root has access.`,
     );
-  await writePrivate(folder, { [SERVER_FILE]: jsonText(backup) });
+  await replaceFile(folder, SERVER_FILE, jsonText(backup), encodeURIComponent(settings.replica));
   await flush(folder);
   await reportBackup(paths, Date.now());
 }

@@ -30,7 +30,7 @@ export function shippedUnit(path: string): string {
   return readFileSync(join(INSTALLATION, "deploy", path), "utf8");
 }
 
-export function isHandWritten({ root }: Machine, name: string): boolean {
+export function isHandWritten({ root }: Pick<Machine, "root">, name: string): boolean {
   const path = join(pathsIn(root).units, name);
   return existsSync(path) && !readFileSync(path, "utf8").startsWith(HEADER);
 }

@@ -75,8 +75,9 @@ export function folderMachine(): FolderMachine {
     for (const stream of [child.stdout, child.stderr])
       for (const sink of [own, machine.visible]) stream.on("data", (chunk) => sink.push(String(chunk)));
     services.set(unit, child);
-    const hasSucceeded = text.includes("Type=oneshot") && (await once(child, "close"))[0] === 0;
-    if (hasSucceeded && text.includes("hosts complete-backup")) await completeBackup(paths);
+    if (!text.includes("Type=oneshot")) return;
+    if ((await once(child, "close"))[0] !== 0) throw new Error(`Job for ${unit} failed`);
+    if (text.includes("hosts complete-backup")) await completeBackup(paths);
   }
 
   const machine: FolderMachine = {

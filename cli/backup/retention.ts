@@ -1,0 +1,35 @@
+/** How many days a folder keeps. */
+import { existsSync } from "node:fs";
+import { mkdir } from "node:fs/promises";
+import { join } from "node:path";
+import { commandLine } from "../../process/installation.ts";
+import { withFolderLock } from "../system/folder-lock.ts";
+import { shellWord, warn } from "../terminal/output.ts";
+import { EXPORT } from "./export-file.ts";
+import { type FolderSettings, readFolderSettings, writeFolderSettings } from "./folder-settings.ts";
+import { generationsIn } from "./generations.ts";
+import { MANIFEST } from "./manifest.ts";
+
+const KEEP_DAYS = 7;
+
+/** The settings of a folder that has none. One that has lost them must not lose its generations too. */
+export function defaultSettings(folder: string, has_backup: boolean): FolderSettings {
+  const days = new Set(generationsIn(folder).map((path) => path.replace(/T[^T]*$/, ""))).size;
+  const is_older = has_backup && days === 0 && !existsSync(join(folder, MANIFEST));
+  return is_older ? {} : { keep_days: Math.max(KEEP_DAYS, days + 1) };
+}
+
+export function warnIfOnlyNewestIsKept(folder: string): void {
+  const settings = readFolderSettings(folder) ?? defaultSettings(folder, existsSync(join(folder, EXPORT)));
+  if (settings.keep_days !== undefined) return;
+  warn(
+    `${folder} is from an older release, so it keeps only its newest backup. To keep a week, which also keeps erased inputs that long, run \`${commandLine(`backup ${shellWord(folder)} --keep ${KEEP_DAYS}`)}\` once. With --keep 0, it stays as it is`,
+  );
+}
+
+export async function setKeepDays(folder: string, keep_days: number): Promise<void> {
+  await mkdir(folder, { recursive: true, mode: 0o700 });
+  await withFolderLock({ folder, name: "backup", busy: `Another backup into ${folder} is running.` }, () =>
+    writeFolderSettings(folder, { ...readFolderSettings(folder), keep_days }),
+  );
+}

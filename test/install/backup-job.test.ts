@@ -1,0 +1,103 @@
+/** What the installers do with a backup job or a folder that is already there. No host runs. */
+import { linkSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
+import promises from "node:fs/promises";
+import { syncBuiltinESMExports } from "node:module";
+import { join } from "node:path";
+import { beforeEach, expect, onTestFinished, test, vi } from "vitest";
+import { readSettings } from "../../cli/host-settings/settings.ts";
+import { installBackup } from "../../cli/install/backup.ts";
+import { installBackupJob, runBackupJob, writeBackupUnits } from "../../cli/install/backup-job.ts";
+import { installHost } from "../../cli/install/host.ts";
+import { planInstallation } from "../../cli/install/plan.ts";
+import { completeBackup } from "../../cli/install/server-backup.ts";
+import { writePrivate } from "../../process/files/private-folder.ts";
+import { freePort } from "../support/ports.ts";
+import { contentsOf, type FolderMachine, folderMachine, printedBy } from "./folder-machine.ts";
+
+let machine: FolderMachine;
+beforeEach(() => {
+  machine = folderMachine();
+  return () => machine.remove();
+});
+
+const place = () => ({ folder: machine.disk, mount: machine.disk });
+
+/** Leaves a server that has never started, and a backup of it as release 0.7.0 writes it. */
+async function installServer(): Promise<void> {
+  machine.after = (command) => {
+    if (command.startsWith("systemctl")) throw new Error("interrupted");
+  };
+  const options = { publicName: ["localhost"], publicPort: await freePort(1_000) };
+  await expect(printedBy(() => installHost(machine, options))).rejects.toThrow("interrupted");
+  machine.after = () => {};
+  await writePrivate(machine.paths.job, { url: "https://localhost", token: "job" });
+  const { cluster_id } = readSettings(machine.paths.host);
+  await writePrivate(machine.disk, { "backup.jsonl": JSON.stringify({ type: "export", cluster_id }) });
+}
+
+test("no installer replaces the job of another cluster", async () => {
+  const { root, paths, disk } = machine;
+  const [first, other] = [`http://127.0.0.1:${await freePort()}`, `http://127.0.0.1:${await freePort()}`];
+  await writePrivate(paths.job, { url: first, token: "first" });
+  await writeBackupUnits(machine, place(), false);
+  await writePrivate(root, { "other/url": other, "grown/url": `${other},${first}/` });
+  await writePrivate(root, { "other/token": "other", "grown/token": "grown" });
+  const before = contentsOf(root);
+  const refusal = `already backs up the cluster at ${first}`;
+  const installing = (name: string) => installBackup(machine, join(disk, name), join(root, name), undefined);
+  await expect(installing("other")).rejects.toThrow(refusal);
+  await expect(planInstallation(root, { publicName: ["localhost"], backupTo: disk })).rejects.toThrow(
+    refusal,
+  );
+  await expect(installing("grown")).rejects.toThrow("has not accepted the token");
+  expect(contentsOf(root)).toEqual(before);
+});
+
+test("a job that has failed does not pass because another machine has renewed the folder", async () => {
+  let backups = 0;
+  const failing = { ...machine, run: () => Promise.reject(new Error("the job has failed")) };
+  await expect(runBackupJob(failing, machine.disk, "No backup.", async () => ++backups)).rejects.toThrow(
+    "No backup.",
+  );
+});
+
+test("an upgrade says that the folder keeps one backup, until it is told otherwise", async () => {
+  await installServer();
+  const upgrade = () => printedBy(() => installBackupJob(machine, place()));
+  expect(await upgrade()).toMatch(/keeps only its newest backup.* backup '.*100% backup' --keep 7/);
+  writeFileSync(join(machine.disk, "backup.settings.json"), "{}");
+  expect(await upgrade()).toContain("keeps only its newest backup");
+  writeFileSync(join(machine.disk, "backup.settings.json"), '{"keep_days":0}');
+  expect(await upgrade()).toBe("");
+});
+
+test.each(["chown", "rename"] as const)(
+  "a generation keeps its server.json on a share that refuses %s",
+  async (call) => {
+    await installServer();
+    await printedBy(() => installBackupJob(machine, place()));
+    const [newest, earlier] = [
+      join(machine.disk, "server.json"),
+      join(machine.disk, "earlier-1/server.json"),
+    ];
+    writeFileSync(newest, "{}", { mode: 0o600 });
+    mkdirSync(join(earlier, ".."));
+    linkSync(newest, earlier);
+    const real = promises[call] as (...args: unknown[]) => Promise<void>;
+    const spy = vi.spyOn(promises, call).mockImplementation(async (path: unknown, ...rest: unknown[]) => {
+      if (!String(path).startsWith(machine.disk)) return real(path, ...rest);
+      throw Object.assign(new Error("EPERM"), { code: "EPERM", syscall: call });
+    });
+    syncBuiltinESMExports();
+    onTestFinished(() => {
+      spy.mockRestore();
+      syncBuiltinESMExports();
+    });
+    const has_succeeded = await completeBackup(machine.paths).then(
+      () => true,
+      () => false,
+    );
+    expect(readFileSync(earlier, "utf8")).toBe("{}");
+    expect([has_succeeded, readFileSync(newest, "utf8") !== "{}"]).toEqual(Array(2).fill(call === "chown"));
+  },
+);
