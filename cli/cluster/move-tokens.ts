@@ -1,16 +1,13 @@
 /** `token --move`: moves the entries of a secrets file into the cluster. Their secrets, names and tasks stay the same. */
 import { Problem } from "../../process/problem.ts";
 import { ignoring } from "../../src/client/errors.ts";
-import { roleOf, type TokenEntry } from "../../src/config/tokens.ts";
+import { isTokenOfHost, roleOf, type TokenEntry } from "../../src/config/tokens.ts";
 import type { TargetFlags } from "../connection/flags.ts";
 import { asOwnerOf } from "../system/ownership.ts";
 import { print, printJson } from "../terminal/output.ts";
 import { outlasts, stepsFor } from "../tokens/file-tokens.ts";
 import { readTokens, withTokensLocked, writeTokens } from "../tokens/secrets-file.ts";
 import { connect, type Listed, orAdvice } from "./tokens.ts";
-
-/** The installer gives its own tokens these names, and looks for them in the file. */
-const OF_HOST = /^(?:admin|nightly-backup)(?:-\d+)?$/;
 
 const namesOf = (entries: readonly TokenEntry[]): readonly string[] => [
   ...new Set(entries.map(({ name }) => name)),
@@ -42,7 +39,7 @@ async function move(file: string, target: TargetFlags): Promise<void> {
     throw new Problem(
       `Nothing was moved, because ${file} has no operator of this cluster's variable TROIKA_TOKENS. Name the file that the cluster has now.`,
     );
-  const kept = entries.filter(({ name }) => name === first.name || OF_HOST.test(name));
+  const kept = entries.filter(({ name }) => name === first.name || isTokenOfHost(name));
   const [moved, ended]: [TokenEntry[], TokenEntry[]] = [[], []];
   for (const entry of entries.filter((one) => !kept.includes(one))) {
     const { name, sha256, circuits, expires } = entry;

@@ -32,12 +32,14 @@ export function listeningHost(own: string, public_names: readonly string[], host
   );
 }
 
-function urlAt(host: string, settings: HostSettings): string {
+export function urlAt(host: string, settings: Pick<HostSettings, "public">): string {
   return Object.assign(new URL(settings.public), { hostname: host }).origin;
 }
 
 /** The addresses at which other machines reach the cluster. The public names come first. */
-export function clientUrls(settings: HostSettings): readonly string[] {
+export function clientUrls(
+  settings: Pick<HostSettings, "public" | "public_names" | "peers">,
+): readonly string[] {
   const named = (settings.public_names ?? []).map(urlHost);
   const hosts = Object.values(settings.peers).map((url) => new URL(url).hostname);
   const all = named.length > 0 && hosts.length === 1 ? named : [...named, ...hosts];

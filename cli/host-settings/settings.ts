@@ -66,7 +66,7 @@ export function noTokensWarning(urls: readonly string[]): string {
   const consequence = urls.every((url) => isLoopback(new URL(url).hostname))
     ? "every user and program on this machine can read and change all data"
     : "all requests are refused";
-  return `there are no tokens, so ${consequence}: see docs/hosts.md#write-a-directory-for-each-host`;
+  return `there are no tokens, so ${consequence}: see docs/reference/hosts.md#write-the-directories`;
 }
 
 /** Without TLS, keys and tokens would be readable on the way. */

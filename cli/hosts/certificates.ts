@@ -52,18 +52,31 @@ export async function ensureAuthority(directory: string, cluster_id: string): Pr
     await write(directory, "ca", await createIdentity({ ...request, name, key }));
 }
 
-/** Writes `host.key` and `host.pem`, a new certificate for the host of a replica, to `directory`. */
-export async function issueCertificate(
-  authority: string,
-  directory: string,
-  { replica, hostname }: { readonly replica: string; readonly hostname: string },
+interface Host {
+  readonly replica: string;
+  /** The name or address at which other hosts reach it. */
+  readonly hostname: string;
+}
+
+export function hostCertificate(
+  issuer: Identity,
+  { replica, hostname }: Host,
   public_names: readonly string[] = [],
-): Promise<void> {
-  const issuer = readAuthority(authority);
+): Promise<Identity> {
   // A host with a name listens on all addresses. Its own machine also reaches it on loopback, as at a container's published port.
   // All hosts have the name localhost, because nginx checks one name for all of them, and no addresses.
   const hostnames = [
     ...new Set([hostname, ...public_names, "localhost", ...(isIP(hostname) === 0 ? ["127.0.0.1"] : [])]),
   ];
-  await write(directory, "host", await createIdentity({ name: replica, hostnames, days: HOST_DAYS, issuer }));
+  return createIdentity({ name: replica, hostnames, days: HOST_DAYS, issuer });
+}
+
+/** Writes `host.key` and `host.pem`, a new certificate for the host of a replica, to `directory`. */
+export async function issueCertificate(
+  authority: string,
+  directory: string,
+  host: Host,
+  public_names: readonly string[] = [],
+): Promise<void> {
+  await write(directory, "host", await hostCertificate(readAuthority(authority), host, public_names));
 }

@@ -42,6 +42,8 @@ export interface InitOptions {
   readonly variables: string | undefined;
   /** Address at which the replicas of a running cluster are reached until they have moved to the hosts. */
   readonly from?: string | undefined;
+  /** The folder is new, but its cluster exists. */
+  readonly is_joining?: boolean;
 }
 
 /** Hosts get keys for replicas with these names in advance, so that one can be added without a change of the others' files. */
@@ -61,10 +63,30 @@ function requireInitialMembers(names: readonly string[]): void {
     );
 }
 
+/** The keys that the host of `replica` shares with each other host. */
+export function keysOf(secret: string, replica: string, more: readonly string[] = []): HostSettings["keys"] {
+  return Object.fromEntries(
+    [...NAMES, ...more].map((name) => [name, sharedKey(secret.trim(), replica, name)]),
+  );
+}
+
+/** @param urls where the hosts reach each other */
+export function requireAddresses(urls: readonly string[], publicPort: number): void {
+  for (const url of urls) requireSafe(url);
+  if (new Set(urls).size < urls.length) throw new UsageProblem("Two replicas have the same address.");
+  if (new Set(urls.map((url) => new URL(url).protocol)).size > 1)
+    throw new UsageProblem("Either all addresses begin with https://, or none does.");
+  const taken = urls.find((url) => listeningAt(url).port === publicPort);
+  if (taken !== undefined)
+    throw new UsageProblem(
+      `${taken} has the port for clients, ${publicPort}: use another port between hosts, or choose --public-port.`,
+    );
+}
+
 async function clusterSecret(authority: string): Promise<string> {
   const path = join(authority, "cluster.key");
   if (!existsSync(path)) await writeSecret(path, randomBytes(SECRET_BYTES).toString("hex"));
-  return readFileSync(path, "utf8").trim();
+  return readFileSync(path, "utf8");
 }
 
 function checkedVariables(path: string | undefined, loopback: boolean): Readonly<Record<string, string>> {
@@ -109,18 +131,12 @@ export async function initHosts(options: InitOptions): Promise<readonly string[]
   const names = Object.keys(peers);
   const urls = Object.values(peers);
   const addresses = from === undefined ? urls : [...urls, from];
-  for (const url of addresses) requireSafe(url);
-  if (new Set(urls).size < urls.length) throw new UsageProblem("Two replicas have the same address.");
+  if (from !== undefined) requireSafe(from);
+  requireAddresses(urls, publicPort);
   const secure = urls.every((url) => url.startsWith("https:"));
-  if (!secure && urls.some((url) => url.startsWith("https:")))
-    throw new UsageProblem("Either all addresses begin with https://, or none does.");
-  const taken = urls.find((url) => listeningAt(url).port === publicPort);
-  if (taken !== undefined)
-    throw new UsageProblem(
-      `${taken} has the port for clients, ${publicPort}: use another port between hosts, or choose --public-port.`,
-    );
   const authority = join(directory, "authority");
-  if (earlier.length === 0) requireInitialMembers(names);
+  const isNew = earlier.length === 0 && options.is_joining !== true;
+  if (isNew) requireInitialMembers(names);
   const public_names = options.public_names ?? earlier[0]?.public_names ?? [];
   if (public_names.length > 0 && !secure)
     throw new UsageProblem("--public-name needs addresses that begin with https://.");
@@ -133,7 +149,7 @@ export async function initHosts(options: InitOptions): Promise<readonly string[]
   // An existing cluster keeps its retention of inputs.
   const { INPUT_RETENTION } =
     existing === undefined
-      ? { INPUT_RETENTION: "until-proved" }
+      ? { INPUT_RETENTION: options.is_joining ? undefined : "until-proved" }
       : await asOwnerOf(existing, () => readVariables(existing));
   const file = variables ?? existing;
   const isLocal = [...urls.map((url) => new URL(url).hostname), ...public_names.map(urlHost)].every(
@@ -152,7 +168,7 @@ export async function initHosts(options: InitOptions): Promise<readonly string[]
     mkdirSync(own, { recursive: true, mode: 0o700 });
     // This directory is copied to another machine.
     ignoreInGit(own);
-    if (earlier.length === 0 && names.length === 1 && from === undefined && !given.S3_URL)
+    if (isNew && names.length === 1 && from === undefined && !given.S3_URL)
       mkdirSync(storeFolder(own), { recursive: true, mode: 0o700 });
     const { protocol, hostname } = new URL(url);
     const settings: HostSettings = {
@@ -163,7 +179,7 @@ export async function initHosts(options: InitOptions): Promise<readonly string[]
       ...(public_names.length > 0 && { public_names }),
       peers,
       ...(from === undefined ? {} : { from }),
-      keys: Object.fromEntries([...NAMES, ...names].map((name) => [name, sharedKey(secret, replica, name)])),
+      keys: keysOf(secret, replica, names),
     };
     await writeSecret(join(own, "host.json"), `${JSON.stringify(settings, undefined, 2)}\n`);
     if (replica !== installed?.replica)

@@ -53,9 +53,8 @@ const network: S3Settings["network"] = {
     }),
 };
 
-function bucketOf(directory: string): FileStore {
-  const file = join(directory, "variables.json");
-  const { file_store } = configurationIn(file, readVariables(file));
+export function bucketIn(file: string, variables = readVariables(file)): FileStore {
+  const { file_store } = configurationIn(file, variables);
   if (file_store !== undefined && "s3" in file_store) return s3Store({ ...file_store.s3, network });
   throw new Problem(`${file} names no bucket: add S3_URL, S3_ACCESS_KEY_ID and S3_SECRET_ACCESS_KEY to it.`);
 }
@@ -125,7 +124,7 @@ async function removeStore(folder: string): Promise<void> {
 export async function moveFiles(directory: string): Promise<string> {
   await becomeOwnerOf(directory);
   const settings = readSettings(directory);
-  const bucket = bucketOf(directory);
+  const bucket = bucketIn(join(directory, "variables.json"));
   await requireStopped(settings);
   const folder = storeFolder(directory);
   await requireSameStore(folder);
@@ -148,5 +147,5 @@ export async function moveFiles(directory: string): Promise<string> {
     throw new Problem(`${folder} has changed during the move: stop the host, and repeat the command.`);
   await removeStore(folder);
   const files = new Set(keys.map((key) => key.split("/")[1])).size;
-  return `Moved and checked ${files} ${files === 1 ? "file" : "files"} (${megabytes(bytes)}). Start the host: it now uses the bucket.`;
+  return `Moved and checked ${files} ${files === 1 ? "file" : "files"} (${megabytes(bytes)}). The host uses the bucket from its next start.`;
 }

@@ -9,10 +9,20 @@ import { pathsIn } from "../system/paths.ts";
 
 const FILE = "installation.json";
 
+export const pendingJoin = z.object({
+  founding_id: z.string(),
+  /** The incarnations that had the invited name when the invitation was written. The join replaces no other. */
+  replaces: z.array(z.string()),
+});
+
+export type PendingJoin = z.output<typeof pendingJoin>;
+
 const record = z.looseObject({
   /** It is set once the host's directory is complete. From then on, that directory has the only file of tokens. */
   host: z.object({ directory: z.string(), replica: z.string() }).optional(),
   backup: z.object({ folder: z.string(), mount: z.string() }).optional(),
+  /** It is set until an invited host is a member. */
+  join: pendingJoin.optional(),
   restore: z
     .object({
       folder: z.string(),

@@ -3,6 +3,7 @@ import { existsSync, mkdirSync } from "node:fs";
 import { join } from "node:path";
 import { writePrivate } from "../../process/files/private-folder.ts";
 import { readText } from "../../process/files/read-json.ts";
+import { INVITED_MARKER } from "../../src/replica/membership/joined-marker.ts";
 import { storeFolder } from "../disk-store/folder.ts";
 import { type HostSettings, readSettings, readVariables } from "../host-settings/settings.ts";
 import { jsonText } from "../hosts/record.ts";
@@ -38,6 +39,12 @@ export function readHost(directory: string): Promise<HostFiles> {
 /** The certificate that the operator has added for clients, if the host uses one. */
 export function publicCertificate({ tls }: HostFiles): string | undefined {
   return tls["public.key"] === undefined ? undefined : tls["public.pem"];
+}
+
+/** An invited host must found no cluster, even if all others have lost their storage too. */
+export function forbidFounding(directory: string): Promise<void> {
+  const content = "This host has joined its cluster by an invitation, so it never founds one.\n";
+  return asOwnerOf(directory, () => writePrivate(join(directory, "joined"), { [INVITED_MARKER]: content }));
 }
 
 /** Writes `host.json` last, so a directory that has it is complete. Such a directory keeps its variables and its store. */

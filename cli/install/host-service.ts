@@ -14,7 +14,7 @@ import { probe } from "./probe.ts";
 import { restart, troikaCommand, writeUnit } from "./systemd.ts";
 
 export const HOST_USER = "troika";
-const UNIT = "troika.service";
+export const HOST_UNIT = "troika.service";
 const START_MS = 180_000;
 const ANSWER_MS = 5_000;
 const FIRST_UNPRIVILEGED_PORT = 1_024;
@@ -53,6 +53,6 @@ export async function startService(machine: Machine): Promise<void> {
     command: troikaCommand(machine, "serve", directory),
     settings: isLowPort ? ["AmbientCapabilities=CAP_NET_BIND_SERVICE"] : [],
   });
-  await writeUnit(machine, UNIT, unit);
-  await restart(machine, UNIT, START_MS, () => requireAnswer(directory, host));
+  await writeUnit(machine, HOST_UNIT, unit);
+  await restart(machine, HOST_UNIT, START_MS, () => requireAnswer(directory, host));
 }

@@ -1,29 +1,30 @@
-/** `hosts install`: installs, upgrades or restores a host as a service. */
+/** `hosts install`: installs, upgrades, restores or joins a host as a service. */
 
-import { randomBytes } from "node:crypto";
-import { chmodSync, mkdirSync, rmSync, statSync } from "node:fs";
+import { chmodSync, existsSync, mkdirSync, rmSync, statSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { writePrivate } from "../../process/files/private-folder.ts";
 import { VERSION } from "../../src/config/version.ts";
-import { remindOfFinalizing } from "../cluster/finalize-reminder.ts";
-import { clientUrls, localUrl } from "../host-settings/public-names.ts";
-import { initHosts } from "../hosts/init.ts";
-import { jsonText, updateRecord } from "../hosts/record.ts";
+import { updateRecord } from "../hosts/record.ts";
 import { type Paths, pathsIn } from "../system/paths.ts";
 import { freePort } from "../system/ports.ts";
 import { print, warn } from "../terminal/output.ts";
+import { readTokens } from "../tokens/secrets-file.ts";
 import { BACKUP_UNIT, backUpNow, hasClusterJob, installBackupJob } from "./backup-job.ts";
-import { type HostFiles, readHost, textsIn, writeHost } from "./host-files.ts";
+import { moveToBucket } from "./bucket.ts";
+import { forbidFounding, type HostFiles, readHost, textsIn, writeHost } from "./host-files.ts";
 import { HOST_USER, isAlone, startService } from "./host-service.ts";
+import { removeInvitation } from "./invitation.ts";
+import { type Joined, joinCluster } from "./join.ts";
 import { ensureUser, type Machine, perform, provideNode, type Step } from "./machine.ts";
 import { realPath } from "./mounts.ts";
-import { dropRefusedToken, ensureToken, writeAddress } from "./own-tokens.ts";
-import { type InstallOptions, type NewCluster, type Plan, planInstallation, type Restore } from "./plan.ts";
-import { probe } from "./probe.ts";
+import { printNextSteps } from "./next-steps.ts";
+import type { InstallOptions } from "./options.ts";
+import { dropRefusedToken, ensureToken, tokenName, writeAddress } from "./own-tokens.ts";
+import { type Plan, planInstallation } from "./plan.ts";
+import type { Restore } from "./plan-restore.ts";
 import { importBackup } from "./restore.ts";
+import { acceptInvitation, adopt, createCluster, FIRST_REPLICA, renewHosts } from "./root-folder.ts";
 import { isHandWritten } from "./systemd.ts";
-
-const FIRST_REPLICA = "coordinator-1";
 
 async function createDirectories(machine: Machine, paths: Paths): Promise<void> {
   await ensureUser(machine, HOST_USER);
@@ -37,75 +38,48 @@ async function createDirectories(machine: Machine, paths: Paths): Promise<void> 
     await machine.run("chown", "-R", "-P", `${HOST_USER}:`, realPath(paths.host));
 }
 
-/** Writes the cluster into root's folder. What an interrupted run has left there was never in use. */
-async function createCluster(paths: Paths, cluster: NewCluster, restore: Plan["restore"]): Promise<void> {
-  const variables = join(paths.hosts, "variables.json");
-  rmSync(join(paths.hosts, FIRST_REPLICA), { recursive: true, force: true });
-  await writePrivate(paths.authority, restore?.server.authority ?? {});
-  await writePrivate(paths.hosts, { "variables.json": jsonText(cluster.variables) });
-  await ensureToken(variables, paths.admin, "admin", "operator");
-  await initHosts({
-    directory: paths.hosts,
-    cluster_id: `troika-${randomBytes(4).toString("hex")}`,
-    // The host must reach itself, wherever its public name points.
-    peers: { [FIRST_REPLICA]: `https://127.0.0.1:${cluster.peerPort}` },
-    public_names: cluster.public_names,
-    publicPort: cluster.publicPort,
-    variables,
-  });
-  rmSync(variables);
-}
-
-/** From now on the host's directory has the only file of tokens, and `hosts init` reads that one. */
-async function adopt(paths: Paths, replica: string): Promise<void> {
-  await updateRecord(paths.hosts, { host: { directory: paths.host, replica } });
-  rmSync(join(paths.hosts, replica, "variables.json"), { force: true });
+function replicaOf(source: Plan["source"]): string {
+  if (source.type === "invited") return source.invitation.replica;
+  return source.type === "renewed" ? source.replica : FIRST_REPLICA;
 }
 
 function stepsOf(
   machine: Machine,
-  { source, restore, refill, backup }: Plan,
+  { source, restore, refill, join: pending, bucket, backup }: Plan,
   options: InstallOptions,
+  onJoined: (joined: Joined) => void,
 ): readonly Step[] {
   const paths = pathsIn(machine.root);
-  const replica = source.type === "renewed" ? source.replica : FIRST_REPLICA;
+  const replica = replicaOf(source);
   const sync = () => machine.run("sync", "-f", paths.etc, paths.host);
 
-  async function writeCredentials(folder: string, name: string, role: "operator" | "backup"): Promise<void> {
+  async function writeCredentials(folder: string, stem: string, role: "operator" | "backup"): Promise<void> {
     const host = await readHost(paths.host);
+    // A first token would lock out the clients of a host that has none.
+    if (source.type === "given" && readTokens(paths.variables, host.variables).length === 0) return;
     await dropRefusedToken(folder);
-    if ((await ensureToken(paths.variables, folder, name, role)) && !isAlone(host))
-      warn(
-        `${paths.variables} has a new token, so copy that file to the other hosts, and over your own copy`,
-      );
+    const name = isAlone(host) ? stem : tokenName(stem, host.settings.replica);
+    await ensureToken(paths.variables, folder, name, role);
     await writeAddress(folder, host);
   }
 
   async function place(host: HostFiles): Promise<void> {
     await sync();
+    if (pending !== undefined) await forbidFounding(paths.host);
     await writeHost(paths.host, host);
-    if (source.type !== "given") {
-      await adopt(paths, replica);
-      await writeCredentials(paths.admin, "admin", "operator");
-    }
+    if (source.type !== "given") await adopt(paths, replica);
+    await writeCredentials(paths.admin, "admin", "operator");
     if (backup !== undefined) await writeCredentials(paths.job, "nightly-backup", "backup");
     await sync();
   }
 
   async function prepare(): Promise<void> {
-    await updateRecord(paths.hosts, restore === undefined ? {} : { restore: restore.record });
-    if (source.type === "new") await createCluster(paths, source, restore);
-    if (source.type !== "renewed") return;
-    await adopt(paths, replica);
-    const { publicName: public_names, publicPort } = options;
-    await initHosts({
-      directory: paths.hosts,
-      cluster_id: undefined,
-      peers: {},
-      public_names,
-      publicPort,
-      variables: undefined,
-    });
+    await updateRecord(paths.hosts, { join: pending, ...(restore && { restore: restore.record }) });
+    if (source.type === "given") return;
+    if (existsSync(join(paths.host, "host.json"))) await adopt(paths, replica);
+    if (source.type === "new") await createCluster(paths, source, restore?.server.authority);
+    else if (source.type === "invited") await acceptInvitation(paths, source.invitation);
+    else await renewHosts(paths, replica, options);
   }
 
   /** A client's write would end the import for good. So the host listens where no client looks, even after a reboot. */
@@ -135,6 +109,7 @@ function stepsOf(
 
   const preparation = {
     new: `Create a cluster with its certificates in ${paths.hosts}, and an operator's token in ${paths.admin}`,
+    invited: `Take the cluster's authority into ${paths.hosts}, and create an operator's token in ${paths.admin}`,
     renewed: "Renew the host's certificate",
     given: `Use the settings and certificates of ${options.directory ?? paths.host}`,
   }[source.type];
@@ -143,7 +118,15 @@ function stepsOf(
     ...provideNode(machine),
     [preparation, prepare],
     restore && [`Import ${restore.record.folder}, before clients are admitted`, () => importUnseen(restore)],
+    bucket && ["Stop the server, and move its files to the bucket", () => moveToBucket(machine, bucket)],
     [`Install troika.service, and start version ${VERSION}`, start],
+    pending && [
+      "Join the cluster, and catch up",
+      async () => {
+        onJoined(await joinCluster(await readHost(paths.host), pending));
+        await updateRecord(paths.hosts, { join: undefined });
+      },
+    ],
     refill === undefined
       ? undefined
       : [
@@ -161,36 +144,26 @@ function stepsOf(
       ? ["Make a backup", () => backUpNow(machine, backup)]
       : undefined,
     ["Save the changes to the disk", sync],
+    source.type === "invited"
+      ? [`Delete the invitation in ${source.folder}`, () => removeInvitation(source.folder)]
+      : undefined,
   ];
   return steps.filter((step) => step !== undefined);
 }
 
-async function printNextSteps(paths: Paths, { source, restore }: Plan): Promise<void> {
-  const host = await readHost(paths.host);
-  const [url] = clientUrls(host.settings);
-  print("");
-  print(`Troika ${VERSION} runs. Its dashboard is at ${url}/dashboard`);
-  if (source.type !== "given") print(`To sign in, use the token in ${join(paths.admin, "token")}.`);
-  if (restore !== undefined) print(`Pools and clients go on when ${url} leads to this server.`);
-  else if (isAlone(host)) print(`To add a proving machine: sudo troika token gpu-1 prover --out gpu-1`);
-  else
-    print(
-      "This is one of several hosts. Before you stop another one, check the whole cluster: troika cluster --check",
-    );
-  const health = probe(`${localUrl(host.settings)}/replicas/${host.settings.replica}/health`);
-  await remindOfFinalizing(health.then(({ body }) => JSON.parse(body)));
-}
-
 export async function installHost(machine: Machine, options: InstallOptions): Promise<void> {
   const plan = await planInstallation(machine.root, options);
-  const steps = stepsOf(machine, plan, options);
+  let joined: Joined | undefined;
+  const steps = stepsOf(machine, plan, options, (outcome) => {
+    joined = outcome;
+  });
   try {
     if (options.dryRun) {
       print("Nothing is changed. Without --dry-run, the command takes these steps:");
       for (const [description] of steps) print(`- ${description}`);
     } else {
       await perform(machine, steps);
-      await printNextSteps(pathsIn(machine.root), plan);
+      await printNextSteps(pathsIn(machine.root), plan, joined);
     }
   } finally {
     // The run that completes a failed one may no longer know that it follows a restore.

@@ -42,3 +42,36 @@ export async function inspect(paths: Paths): Promise<Found> {
     );
   return { type: "empty", paths, record };
 }
+
+export type Installed = Exclude<Found, { type: "empty" }>;
+
+const identity = ({ settings }: HostFiles) => `${settings.replica} of the cluster ${settings.cluster_id}`;
+const ownKey = ({ settings }: HostFiles) => settings.keys[settings.replica];
+
+export const isSameHost = (one: HostFiles, other: HostFiles): boolean =>
+  identity(one) === identity(other) && ownKey(one) === ownKey(other);
+
+export function anotherHost({ paths, record, host }: Installed, folder: string): Problem {
+  return new Problem(
+    `This machine is ${identity(host)}, and ${folder} belongs to another host or cluster. To replace it, stop troika.service, and move ${paths.host}${record?.host ? ` and ${paths.hosts}` : ""} away.`,
+  );
+}
+
+/** Returns the name under which root's folder has this host, or undefined if the operator keeps the authority elsewhere. */
+export async function replicaWithAuthority({ paths, record, host }: Installed): Promise<string | undefined> {
+  // The name comes from root's folder, because the service could put a path into its host.json.
+  const replica = record && readdirSync(paths.hosts).find((name) => name === host.settings.replica);
+  if (replica === undefined || !existsSync(join(paths.hosts, replica, "host.json"))) return undefined;
+  const kept = await readHost(join(paths.hosts, replica));
+  // Once the folder is this host's, other keys in it replace the host's.
+  const isOwn =
+    record?.host?.replica === replica ? identity(kept) === identity(host) : isSameHost(kept, host);
+  if (!isOwn) return undefined;
+  // `hosts init` would create what is missing, and so lock out all clients, pools or other hosts.
+  const needed = [...("ca.pem" in host.tls ? ["ca.pem", "ca.key"] : []), "cluster.key"];
+  const missing = needed.filter((name) => !existsSync(join(paths.authority, name)));
+  if (missing.length === 0) return replica;
+  throw new Problem(
+    `${paths.authority} lacks ${missing.join(", ")}. Put your copy back; the backup's server.json has ca.pem and ca.key. To replace what is lost for good, run \`troika hosts init ${paths.hosts}\` first.`,
+  );
+}

@@ -5,7 +5,7 @@ import { existsSync, mkdirSync, readFileSync, realpathSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { text } from "node:stream/consumers";
 import { writeWhole } from "../../process/files/write-whole.ts";
-import { INSTALLATION } from "../../process/installation.ts";
+import { INSTALLATION, LAUNCHER } from "../../process/installation.ts";
 import { Problem } from "../../process/problem.ts";
 import { withFolderLock } from "../system/folder-lock.ts";
 import { entriesTo, requireProtected } from "../system/ownership.ts";
@@ -46,6 +46,18 @@ async function run(program: string, ...args: readonly string[]): Promise<string>
   return output.trim();
 }
 
+/** Runs a command of this installation, without the caller's variables, which could name another cluster. Returns whether it has succeeded. */
+export async function runTroika(
+  args: readonly string[],
+  env: Readonly<Record<string, string>>,
+): Promise<boolean> {
+  const child = spawn(process.execPath, [...LAUNCHER, ...args], {
+    env,
+    stdio: ["ignore", "inherit", "inherit"],
+  });
+  return (await once(child, "exit"))[0] === 0;
+}
+
 /** Returns the first folder or file on the way to `path` that a service cannot use. */
 function closedOnWayTo(path: string): string | undefined {
   return [...entriesTo(path)].find((entry) => HIDDEN.test(entry.path) || (entry.stats.mode & 0o005) !== 0o005)
@@ -76,7 +88,7 @@ export interface Facts {
 export function requireInstallable({ uid, hasSystemd, execPath, installation }: Facts): string {
   if (!hasSystemd)
     throw new Problem(
-      "This machine does not run systemd. Let your own service manager start `troika serve` or the pool: see docs/hosts.md and docs/containers.md.",
+      "This machine does not run systemd. Let your own service manager start `troika serve` or the pool: see docs/reference/hosts.md and docs/containers.md.",
     );
   if (uid !== 0) throw new Problem("Only root can install a service: repeat the command with sudo.");
   const [closedNode, closedPackage] = [execPath, installation].map(closedOnWayTo);

@@ -1,12 +1,13 @@
 /** The tokens that a server itself uses: one for root's commands, and one for the backup job. */
 
+import { X509Certificate } from "node:crypto";
 import { existsSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { writePrivate } from "../../process/files/private-folder.ts";
 import { hasCode } from "../../src/client/errors.ts";
 import { createClient } from "../../src/client/index.ts";
 import type { Role } from "../../src/config/tokens.ts";
-import { clientUrls, localUrl } from "../host-settings/public-names.ts";
+import { clientUrls, localUrl, urlAt } from "../host-settings/public-names.ts";
 import { asOwnerOf } from "../system/ownership.ts";
 import { readCredentials, trustAuthority } from "../tokens/credentials.ts";
 import {
@@ -17,6 +18,9 @@ import {
   writeTokens,
 } from "../tokens/secrets-file.ts";
 import { type HostFiles, publicCertificate, textsIn } from "./host-files.ts";
+
+/** Each of several hosts has tokens of its own, which end with it. Their names tell them apart in logs and lists. */
+export const tokenName = (stem: string, replica: string): string => `${stem}-${replica}`;
 
 /** The cluster can revoke a token that the file still has. Only a running host can tell, and silence keeps the token. */
 export async function dropRefusedToken(folder: string): Promise<void> {
@@ -30,8 +34,8 @@ export async function dropRefusedToken(folder: string): Promise<void> {
   }
 }
 
-/** Adds a new token to `file`, unless the one in `folder` is valid there. No other token changes. Returns whether it has added one. */
-export async function ensureToken(file: string, folder: string, stem: string, role: Role): Promise<boolean> {
+/** Adds a new token to `file`, unless the one in `folder` is valid there. No other token changes. */
+export async function ensureToken(file: string, folder: string, stem: string, role: Role): Promise<void> {
   const { sha256 } = tokenEntry(stem, role, textsIn(folder, ["token"]).token?.trim() ?? "");
   async function add(): Promise<string | undefined> {
     const entries = readTokens(file);
@@ -44,13 +48,21 @@ export async function ensureToken(file: string, folder: string, stem: string, ro
   }
   const token = await withTokensLocked(file, () => asOwnerOf(file, add));
   if (token !== undefined) await writePrivate(folder, { token });
-  return token !== undefined;
 }
 
-/** Completes the credentials in `folder`. An operator's own certificate covers only the public name. */
+/** A host's own token works only there, and an operator's own certificate may cover only a public name. */
+function ownUrl(host: HostFiles): string {
+  const { settings } = host;
+  const certificate = publicCertificate(host);
+  if (certificate === undefined) return localUrl(settings);
+  const { hostname } = new URL(settings.peers[settings.replica] ?? "");
+  const isCovered = new X509Certificate(certificate).checkHost(hostname) !== undefined;
+  return isCovered ? urlAt(hostname, settings) : clientUrls(settings).join(",");
+}
+
+/** Completes the credentials in `folder`. */
 export function writeAddress(folder: string, host: HostFiles): Promise<void> {
-  const url =
-    publicCertificate(host) === undefined ? localUrl(host.settings) : clientUrls(host.settings).join(",");
+  const url = ownUrl(host);
   const authority = host.tls["ca.pem"];
   return writePrivate(folder, { url, ...(authority !== undefined && { "ca.pem": authority }) });
 }

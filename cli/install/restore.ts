@@ -1,13 +1,14 @@
 /** The parts of `hosts install --restore` that protect the old cluster, and its import. */
-import { spawn } from "node:child_process";
-import { once } from "node:events";
-import { LAUNCHER } from "../../process/installation.ts";
 import { Problem } from "../../process/problem.ts";
 import { createChannel } from "../../src/client/channel.ts";
 import { json } from "../../src/client/paths.ts";
+import { bareHost } from "../../worker-sim/artifacts/proxy.ts";
+import { portState } from "../system/ports.ts";
 import { credentialVariables, readCredentials, trustAuthority } from "../tokens/credentials.ts";
 import type { HostFiles, Texts } from "./host-files.ts";
+import { runTroika } from "./machine.ts";
 import { probe } from "./probe.ts";
+import type { ServerBackup } from "./server-backup.ts";
 
 const BAD_GATEWAY = 502;
 
@@ -46,7 +47,7 @@ export async function requireOldServerGone(
   const at = (await Promise.all(urls.map((url) => isAnotherAt(url, own)))).indexOf(true);
   if (at >= 0)
     throw new Problem(
-      `The old server still answers at ${urls[at]}, so this one cannot take over its ${shared}. Stop the old server for good, or use another ${shared}.`,
+      `The old server still answers at ${urls[at]}, so this one cannot take over its ${shared}. If that cluster has lost only one of three hosts, do not restore it, but replace that host: see docs/hosts.md#replace-a-host. Otherwise stop its hosts for good, or use another ${shared}.`,
     );
 }
 
@@ -75,21 +76,21 @@ export function restoredVariables(old: Texts, given: Texts, reuseBucket: boolean
   };
 }
 
-/** The import gets none of the caller's variables, which could name another cluster. */
+/** Of the old hosts' own addresses, only this machine's becomes a public name. The other hosts get theirs with their invitations. */
+export async function restoredNames({ urls, public_names = [] }: ServerBackup): Promise<readonly string[]> {
+  const all = urls.map((url) => bareHost(new URL(url)));
+  const isHere = async (name: string) => (await portState(0, name).catch(() => undefined)) === "free";
+  const kept = await Promise.all(all.map(async (name) => public_names.includes(name) || isHere(name)));
+  return public_names.length > 0 ? all.filter((_, at) => kept[at]) : all;
+}
+
 export async function importBackup(
   folder: string,
   credentials: string,
   accepts_loss: boolean,
   failure: string,
 ): Promise<void> {
-  const child = spawn(
-    process.execPath,
-    [...LAUNCHER, "import", folder, ...(accepts_loss ? ["--accept-loss"] : [])],
-    {
-      env: credentialVariables(credentials),
-      stdio: ["ignore", "inherit", "inherit"],
-    },
-  );
-  const [code] = await once(child, "exit");
-  if (code !== 0) throw new Problem(`${failure} Remove the cause, and repeat the command.`);
+  const args = ["import", folder, ...(accepts_loss ? ["--accept-loss"] : [])];
+  if (!(await runTroika(args, credentialVariables(credentials))))
+    throw new Problem(`${failure} Remove the cause, and repeat the command.`);
 }

@@ -15,6 +15,7 @@ import { jsonText, readRecord } from "../hosts/record.ts";
 import { listeningAt } from "../server/host-process.ts";
 import { asOwnerOf, requireProtected } from "../system/ownership.ts";
 import type { Paths } from "../system/paths.ts";
+import { ownHost, ownView, peersIn } from "./cluster-link.ts";
 import { readHost, textsIn } from "./host-files.ts";
 
 /** Release 0.7.0 gave a restored export this name during the new server's first backup into the same folder. */
@@ -23,6 +24,8 @@ const RESTORED_FILE = "restored.jsonl";
 const serverBackup = z.object({
   v: z.literal(1),
   urls: z.array(z.url({ protocol: /^https?$/ })),
+  /** Those of `urls` that are not the hosts' own addresses. Release 0.7.0 did not save them. */
+  public_names: z.array(z.string()).readonly().optional(),
   public_port: z.int(),
   variables: z.record(z.string(), z.string()),
   authority: z.partialRecord(z.enum(["ca.pem", "ca.key"]), z.string()),
@@ -81,12 +84,16 @@ export async function completeBackup(paths: Paths): Promise<void> {
     );
   const path = join(folder, SERVER_FILE);
   requireProtected(path);
-  const { settings, variables, tls } = await readHost(paths.host);
+  const host = await readHost(paths.host);
+  const { settings, variables, tls } = host;
+  // host.json does not name the hosts that have joined later.
+  const view = await ownView(ownHost(host));
   if ((await exportIn(folder))?.cluster_id !== settings.cluster_id)
     throw new Problem(`${folder} has no backup of this cluster.`);
   const backup: ServerBackup = {
     v: 1,
-    urls: [...clientUrls(settings)],
+    urls: [...clientUrls({ ...settings, peers: view ? peersIn(view) : settings.peers })],
+    public_names: settings.public_names,
     public_port: listeningAt(settings.public).port,
     variables,
     authority: authorityFor(paths, path, tls["ca.pem"]),

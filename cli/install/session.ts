@@ -5,7 +5,7 @@ import { type Client, ClientError, createClient } from "../../src/client/index.t
 import { type Credentials, trustAuthority } from "../tokens/credentials.ts";
 
 /** A host accepts a new token after this time. */
-const NEW_TOKEN_MS = 2_000;
+export const NEW_TOKEN_MS = 2_000;
 
 export function acceptedSession(credentials: Credentials): ReturnType<Client["session"]> {
   const { url, token } = credentials;

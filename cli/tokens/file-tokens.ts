@@ -23,7 +23,7 @@ export const outlasts = ({ expires }: TokenEntry, time: number): boolean =>
 /** Says how to give the file to the cluster: each host has a copy of its own, and Cloudflare has secrets. */
 export function stepsFor(file: string): string {
   if (existsSync(join(dirname(file), "host.json")))
-    return "This host follows its file within two seconds. If there are other hosts, copy the file to them too; none needs a restart.";
+    return "This host follows its file within two seconds. If there are other hosts, copy the file to them too. On an installed host, then run `sudo troika hosts install`, which adds its own tokens again.";
   // Without --config, wrangler may choose the configuration of another Worker.
   const project = [dirname(file), ROOT].map((folder) => resolve(folder)).find(isConfigured);
   const quoted = shellWord(file);

@@ -65,7 +65,7 @@ function secretsIn(file: string): Secrets {
 }
 
 export function readTokens(file: string, secrets: Secrets = secretsIn(file)): readonly TokenEntry[] {
-  const own = Object.entries(secrets).filter(([name]) => name === FIRST || MORE_TOKENS.test(name));
+  const own = Object.entries(secrets).filter(([name]) => isOfTokens(name));
   return configurationIn(file, Object.fromEntries(own)).tokens ?? [];
 }
 
@@ -75,8 +75,10 @@ export async function withTokensLocked<Result>(file: string, change: () => Promi
   return withFolderLock({ folder: dirname(file), name: "tokens", busy, wait_ms: LOCK_MS }, change);
 }
 
-/** Spreads the tokens over as many secrets as they need. Other secrets stay. */
-export async function writeTokens(file: string, tokens: readonly TokenEntry[]): Promise<void> {
+const isOfTokens = (name: string): boolean => name === FIRST || MORE_TOKENS.test(name);
+
+/** Spreads the tokens over as many secrets as they need. */
+function secretsOf(tokens: readonly TokenEntry[]): Readonly<Record<string, string>> {
   const parts: TokenEntry[][] = [];
   for (const token of tokens) {
     const last = parts.at(-1);
@@ -85,11 +87,28 @@ export async function writeTokens(file: string, tokens: readonly TokenEntry[]): 
   }
   if (parts.length > TOKEN_SECRETS_MAX)
     throw new Problem(`${tokens.length} tokens do not fit into ${TOKEN_SECRETS_MAX} secrets: revoke some.`);
+  return Object.fromEntries(
+    parts.map((part, at) => [at === 0 ? FIRST : `${FIRST}_${at + 1}`, JSON.stringify(part)]),
+  );
+}
+
+/** Returns the variables with these tokens in place of their own. */
+export function withTokens(
+  variables: Readonly<Record<string, string>>,
+  tokens: readonly TokenEntry[],
+): Readonly<Record<string, string>> {
+  return {
+    ...Object.fromEntries(Object.entries(variables).filter(([name]) => !isOfTokens(name))),
+    ...secretsOf(tokens),
+  };
+}
+
+/** Other secrets stay. */
+export async function writeTokens(file: string, tokens: readonly TokenEntry[]): Promise<void> {
   const secrets = { ...secretsIn(file) };
   // An upload leaves secrets alone that the file does not name, so their revoked tokens would stay valid.
   for (const name of Object.keys(secrets)) if (MORE_TOKENS.test(name)) secrets[name] = "[]";
-  for (const [at, part] of parts.entries())
-    secrets[at === 0 ? FIRST : `${FIRST}_${at + 1}`] = JSON.stringify(part);
+  Object.assign(secrets, secretsOf(tokens));
   try {
     await writeWhole(new Map([[file, `${JSON.stringify(secrets, undefined, 2)}\n`]]), 0o600);
   } catch (error) {

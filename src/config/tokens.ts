@@ -11,6 +11,9 @@ export const ROLES = ["submitter", "prover", "viewer", "backup", "operator"] as 
 export type Role = (typeof ROLES)[number];
 
 export const TOKEN_NAME = /^[A-Za-z0-9._-]{1,64}$/;
+/** The installer gives these names to the tokens that only one host has: root's, and that of its backup job. */
+export const isTokenOfHost = (name: string): boolean =>
+  /^(?:admin|nightly-backup)(?:-coordinator-\d+)?(?:-\d+)?$/.test(name);
 /** The name of a circuit, in which `*` stands for any text. */
 export const CIRCUIT_PATTERN = /^[A-Za-z0-9._:*-]{1,128}$/;
 /** An entry must fit into one secret of Cloudflare. */

@@ -19,7 +19,8 @@ export type FaultTolerance = Pick<Overview, "failures_tolerated_now" | "degraded
 
 export function faultToleranceOf(view: GroupView): FaultTolerance {
   const failures_tolerated_now = toleratedNow(view);
-  const suffices = failures_tolerated_now !== 0 || view.configured === 1;
+  // The first hosts of a cluster that has grown are still configured for one replica.
+  const suffices = failures_tolerated_now !== 0 || (view.configured === 1 && (view.voters ?? 1) < 3);
   return { failures_tolerated_now, degraded: suffices ? undefined : weaknessOf(view) };
 }
 

@@ -137,7 +137,7 @@ test("a file of this machine is uploaded, and the local cluster serves it to old
   writeFileSync(path("local.wasm"), content);
   const router_url = `http://localhost:${new URL(cluster.url).port}`;
   const lock = takeLock(path("3"), { router_url, members: [], log_directory: path("3/logs") });
-  // As TROIKA_URL in docs/hosts.md has several.
+  // As TROIKA_URL in docs/reference/hosts.md has several.
   const urls = `https://127.0.0.1:2,${cluster.url}`;
   await add("local", { wasm: path("local.wasm"), url: urls }).finally(() => lock.release());
   const { body } = await cluster.json<{ artifacts: { wasm: { url: string; file_id: string } } }>(

@@ -109,7 +109,7 @@ describe("hosts init", () => {
     await init((nth) => `https://10.0.0.${nth}:9443`, "--variables", await tokensFile());
     const trusted = new X509Certificate(readFileSync(join(host("authority"), "ca.pem")));
     const old = readSettings(host("coordinator-1"));
-    const manual = readFileSync(join(ROOT, "docs", "disaster.md"), "utf8");
+    const manual = readFileSync(join(ROOT, "docs/reference/hosts.md"), "utf8");
     const [steps] = /today=\$\(date[^`]+/.exec(manual) ?? [];
     execFileSync("sh", ["-ec", `troika() { "$NODE" "$TROIKA" "$@"; }\n${steps}`], {
       cwd: directory,
@@ -175,7 +175,7 @@ test("only its owner can read a token that was written to a file", () => {
 });
 
 test("git ignores the files with secrets that the guides write into a clone", async () => {
-  const guides = ["hosts", "operations", "disaster", "deploy"].map((name) =>
+  const guides = ["reference/hosts", "operations", "disaster", "deploy"].map((name) =>
     readFileSync(join(ROOT, "docs", `${name}.md`), "utf8"),
   );
   const written = guides.flatMap((text) =>

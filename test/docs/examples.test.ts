@@ -134,6 +134,7 @@ describe("data", () => {
   function faultsOfJson(text: string): readonly string[] {
     const value = JSON.parse(text);
     if ("system" in value) return faultsOf(circuitDefinition, value);
+    if ("S3_URL" in value) return faultsOf(variables, value);
     if ("leases" in value) return faultsOf(pulled.omit({ request_id: true }), value);
     if ("circuits" in value || "hosts" in value) {
       writeFileSync(join(directory, "provers.json"), text);

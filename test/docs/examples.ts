@@ -51,7 +51,7 @@ export function commandsOf(script: string): readonly string[] {
 
 /** guides.system.test.ts gives the transcript of each of these pages a cluster of its own. */
 export const DEPLOYED_GUIDES = [
-  "hosts",
+  "reference/hosts",
   "deploy",
   "operations",
   "security",
@@ -71,7 +71,7 @@ export const TESTED_ELSEWHERE: readonly Exception[] = [
   ["containers", "cp -r node_modules/troika/deploy", "test/package/package.test.ts"],
   ["containers", "printf", "test/package/package.test.ts"],
   ["reference/testing", "import { startCluster }", "test/package/package.test.ts"],
-  ["hosts", "upstream troika", "test/hosts/nginx.test.ts"],
+  ["reference/hosts", "upstream troika", "test/hosts/nginx.test.ts"],
   ["languages", "import json", "test/clients/manual.system.test.ts"],
   ["languages", "use troika::", "test/clients/manual.system.test.ts"],
   ["languages", "package main", "test/clients/manual.system.test.ts"],
@@ -86,7 +86,7 @@ export const TESTED_ELSEWHERE: readonly Exception[] = [
   ...["found=", "echo ", "troika import saved"].map(
     (start) => ["backup", start, "test/docs/deleted-proof.system.test.ts"] as const,
   ),
-  ["disaster", "today=", "test/cli/hosts.test.ts"],
+  ["reference/hosts", "today=", "test/cli/hosts.test.ts"],
   ["reference/formats", "age-keygen", "test/cluster/sealed.system.test.ts"],
 ];
 
@@ -102,9 +102,7 @@ const NEEDS: readonly (readonly [command: RegExp, need: string])[] = [
 /** Nor do these. */
 export const NOT_RUN: readonly Exception[] = [
   ["containers", "export TROIKA_URL=", "Docker or Kubernetes"],
-  ["hosts", "troika serve", "the hosts of its transcript, whose harness starts the same processes"],
-  ["hosts", "troika pool", "the hosts of its transcript, whose harness starts the same processes"],
-  ["hosts", "troika hosts init hosts --name coordinator-2", "a further machine"],
+  ["reference/hosts", "troika serve", "the hosts of its transcript, whose harness starts the same processes"],
   ["loaded-keys", "troika pool", "the files of its transcript, whose harness starts the same pool"],
   ["native-witness", "circom email.circom", "an outside toolchain"],
   ["native-witness", "troika circuits add", "an outside toolchain"],

@@ -1,4 +1,4 @@
-/** The processes of docs/hosts.md, which its reader starts in terminals of their own. */
+/** The processes of docs/reference/hosts.md, which its reader starts in terminals of their own. */
 
 import { type ChildProcess, spawn } from "node:child_process";
 import { on, once } from "node:events";

@@ -17,7 +17,7 @@ import { GuideHosts } from "./guide-hosts.ts";
 
 const ROOT = fileURLToPath(new URL("../..", import.meta.url)).replace(/\/$/, "");
 /** This one starts its own cluster, with commands that it shows. */
-const HOSTS_GUIDE = "hosts";
+const HOSTS_GUIDE = "reference/hosts";
 const TOKEN = "of-the-operator-who-reads-guides";
 const POOL = "guide-pool";
 const TROIKA = join(ROOT, "cli", "troika.js");

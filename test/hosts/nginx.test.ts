@@ -1,4 +1,4 @@
-/** Three real hosts with a real S3 store behind a real nginx, which has the block of docs/hosts.md, or its own defaults. */
+/** Three real hosts with a real S3 store behind a real nginx, which has the block of docs/reference/hosts.md, or its own defaults. */
 
 import { type ChildProcess, execFile, spawn, spawnSync } from "node:child_process";
 import { once } from "node:events";
@@ -54,7 +54,7 @@ const smoke = (url: string) =>
   promisify(execFile)(process.execPath, [...LAUNCHER, "smoke", url, "--no-proof"], { env });
 
 async function nginxConfiguration(hosts_port: number): Promise<string> {
-  const block = examplesOf("hosts").find(({ language }) => language === "nginx")?.text ?? "";
+  const block = examplesOf("reference/hosts").find(({ language }) => language === "nginx")?.text ?? "";
   const [upstream, guide = ""] = block
     .replaceAll(":8443", `:${hosts_port}`)
     .replace("/etc/nginx/troika/ca.pem", "hosts/authority/ca.pem")

@@ -91,7 +91,8 @@ export function folderMachine(): FolderMachine {
     async run(...words) {
       const [command, unit = ""] = [words.join(" "), words.at(-1)];
       machine.visible.push(command);
-      if (command.startsWith("systemctl restart")) await restart(unit);
+      if (/^systemctl (re)?start/.test(command)) await restart(unit);
+      if (command.startsWith("systemctl stop")) await stop(unit);
       await machine.after(command);
       if (command.includes("SubState")) return isRunning(unit) ? "running" : "dead";
       return command.startsWith("journalctl") ? log.join("") : "";

@@ -9,7 +9,7 @@ import { updateRecord } from "../../cli/hosts/record.ts";
 import { installBackup } from "../../cli/install/backup.ts";
 import { installHost } from "../../cli/install/host.ts";
 import { lastingNode, requireInstallable } from "../../cli/install/machine.ts";
-import type { InstallOptions } from "../../cli/install/plan.ts";
+import type { InstallOptions } from "../../cli/install/options.ts";
 import { listeningAt } from "../../cli/server/host-process.ts";
 import { readCredentials } from "../../cli/tokens/credentials.ts";
 import { troika } from "../cli/in-process.ts";

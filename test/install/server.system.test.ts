@@ -9,7 +9,7 @@ import { defaultToServer } from "../../cli/connection/default-target.ts";
 import { readSettings } from "../../cli/host-settings/settings.ts";
 import { installBackup } from "../../cli/install/backup.ts";
 import { installHost } from "../../cli/install/host.ts";
-import type { InstallOptions } from "../../cli/install/plan.ts";
+import type { InstallOptions } from "../../cli/install/options.ts";
 import { installPool } from "../../cli/install/pool.ts";
 import { probe } from "../../cli/install/probe.ts";
 import { exportIn, reportBackup } from "../../cli/install/server-backup.ts";

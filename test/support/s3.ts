@@ -10,6 +10,7 @@ import { directoryEndsWithUs, endsWithUs } from "./children.ts";
 import { freePort } from "./ports.ts";
 
 const WEED = process.env.WEED ?? "weed";
+const READER = "troika-reader";
 const PARTS = ["s3", "master", "volume", "filer"];
 
 export function hasS3(): boolean {
@@ -18,6 +19,8 @@ export function hasS3(): boolean {
 
 export interface S3Server {
   readonly variables: Readonly<Record<"S3_URL" | "S3_ACCESS_KEY_ID" | "S3_SECRET_ACCESS_KEY", string>>;
+  /** With this variable, the bucket refuses writes. */
+  readonly reader: Readonly<Record<"S3_ACCESS_KEY_ID", string>>;
   /** A signed request; `path` follows the address of the bucket. */
   fetch(path: string, init?: RequestInit): Promise<Response>;
   stop(): Promise<void>;
@@ -28,6 +31,7 @@ export async function startS3(): Promise<S3Server> {
   const [accessKey, secretKey] = ["troika-test", crypto.randomUUID()];
   const identities = [
     { name: "test", credentials: [{ accessKey, secretKey }], actions: ["Admin", "Read", "Write", "List"] },
+    { name: "reader", credentials: [{ accessKey: READER, secretKey }], actions: ["Read", "List"] },
   ];
   await writeFile(join(directory, "s3.json"), JSON.stringify({ identities }));
   const port = await freePort(1, 2, 3, 4, 5, 6, 7);
@@ -60,6 +64,7 @@ export async function startS3(): Promise<S3Server> {
   });
   const server: S3Server = {
     variables: { S3_URL: url, S3_ACCESS_KEY_ID: accessKey, S3_SECRET_ACCESS_KEY: secretKey },
+    reader: { S3_ACCESS_KEY_ID: READER },
     fetch: (path, init) => client.fetch(url + path, init),
     async stop() {
       child.kill("SIGKILL");

@@ -162,6 +162,12 @@ export class Identity {
         "replace its replica, or restore the cluster if no majority is left: see docs/disaster.md";
       return { code: "storage-lost", reason };
     }
+    if (await marker?.isInvited()) {
+      const reason =
+        "this host was invited into a cluster, so it founds none; repeat `hosts install` with an invitation, " +
+        "or restore the cluster if no majority is left: see docs/hosts.md";
+      return { code: "storage-lost", reason };
+    }
     const reason = await claim();
     return reason === undefined ? undefined : { code: "not-founded", reason };
   }

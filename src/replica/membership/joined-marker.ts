@@ -8,6 +8,9 @@ export interface MarkerFolder {
   fetch(url: string, init: { readonly method: string; readonly body?: string }): Promise<Response>;
 }
 
+/** The installer writes this file beside it for a host that joins by an invitation. */
+export const INVITED_MARKER = "by-invitation";
+
 const RETRY_MS = 10_000;
 /** This text is for operators. Only the file's existence counts. */
 const CONTENT =
@@ -26,9 +29,18 @@ export class JoinedMarker {
   }
 
   /** Rejects if the folder cannot be read. */
-  async exists(): Promise<boolean> {
-    const { ok, status } = await this.#folder.fetch(`http://${this.#path}`, { method: "HEAD" });
-    if (!ok && status !== 404) throw new Error(`${this.#path} cannot be read: ${status}`);
+  exists(): Promise<boolean> {
+    return this.#has(this.#path);
+  }
+
+  /** Rejects if the folder cannot be read. */
+  isInvited(): Promise<boolean> {
+    return this.#has(`joined/${INVITED_MARKER}`);
+  }
+
+  async #has(path: string): Promise<boolean> {
+    const { ok, status } = await this.#folder.fetch(`http://${path}`, { method: "HEAD" });
+    if (!ok && status !== 404) throw new Error(`${path} cannot be read: ${status}`);
     return ok;
   }
 

@@ -1,0 +1,65 @@
+/** Gives an installed server a bucket, and moves the files of its disk there. */
+import { writePrivate } from "../../process/files/private-folder.ts";
+import { Problem } from "../../process/problem.ts";
+import { keysIn, storeFolder } from "../disk-store/folder.ts";
+import { readVariables } from "../host-settings/settings.ts";
+import { bucketIn } from "../hosts/move-files.ts";
+import { jsonText } from "../hosts/record.ts";
+import { asOwnerOf } from "../system/ownership.ts";
+import { type Paths, pathsIn } from "../system/paths.ts";
+import { withTokensLocked } from "../tokens/secrets-file.ts";
+import type { HostFiles, Texts } from "./host-files.ts";
+import { HOST_UNIT } from "./host-service.ts";
+import { type Machine, runTroika } from "./machine.ts";
+
+const isOfBucket = ([name]: readonly [string, string]): boolean => name.startsWith("S3_");
+
+export function hasFilesOnDisk(directory: string): Promise<boolean> {
+  return asOwnerOf(directory, async () => !(await keysIn(storeFolder(directory), "files/").next()).done);
+}
+
+/**
+ * Returns the variables to add, or undefined if the host keeps its store. They are empty if an interrupted run has added them.
+ * @param given the variables in `file`, the file of `--variables`
+ */
+export async function planBucket(
+  paths: Paths,
+  { variables }: HostFiles,
+  file: string,
+  given: Texts,
+): Promise<Texts | undefined> {
+  if (variables.S3_URL) return (await hasFilesOnDisk(paths.host)) ? {} : undefined;
+  if (!given.S3_URL) return undefined;
+  const added = Object.fromEntries(Object.entries(given).filter(isOfBucket));
+  await bucketIn(file, added)
+    .list("files/")
+    .catch(({ message, cause }: Error) => {
+      throw new Problem(
+        `The bucket of ${file} cannot be used: ${cause instanceof Error ? cause.message : message}.`,
+      );
+    });
+  return added;
+}
+
+function changeVariables(paths: Paths, change: (variables: Texts) => Texts): Promise<void> {
+  const write = () =>
+    writePrivate(paths.host, { "variables.json": jsonText(change(readVariables(paths.variables))) });
+  return withTokensLocked(paths.variables, () => asOwnerOf(paths.variables, write));
+}
+
+/** Leaves the host stopped. After a failure, the host runs with its disk as before. */
+export async function moveToBucket(machine: Machine, added: Texts): Promise<void> {
+  const paths = pathsIn(machine.root);
+  await machine.run("systemctl", "stop", HOST_UNIT);
+  await changeVariables(paths, (variables) => ({ ...variables, ...added }));
+  // That command gives up root's rights for good.
+  if (await runTroika(["hosts", "move-files", paths.host], {})) return;
+  if (await hasFilesOnDisk(paths.host))
+    await changeVariables(paths, (variables) =>
+      Object.fromEntries(Object.entries(variables).filter(([name]) => !(name in added))),
+    );
+  await machine.run("systemctl", "start", HOST_UNIT);
+  throw new Problem(
+    "The move to the bucket has failed, and no file is lost. Remove the cause, and repeat the command.",
+  );
+}

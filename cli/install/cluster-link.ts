@@ -1,0 +1,161 @@
+/** The installer's way to the members of a cluster. It speaks for a host, so it needs neither a token nor a router that is a member. */
+import { setTimeout as sleep } from "node:timers/promises";
+import { Problem } from "../../process/problem.ts";
+import { type ClusterView, NODE_ID } from "../../src/api/members.ts";
+import { ASK_PREFIX } from "../../src/protocol/remote-replica.ts";
+import type { Change, Changed, ChangeRefused, Declined, Observations } from "../../src/protocol/rpc.ts";
+import type { Introduction } from "../../src/replica/bootstrap.ts";
+import { type Addressee, type Caller, callHost } from "../server/ask-host.ts";
+import type { HostFiles } from "./host-files.ts";
+
+export type Member = ClusterView["members"][number];
+
+/** A new connection between continents needs several round trips. */
+const ANSWER_MS = 5_000;
+const CHANGE_MS = 45_000;
+/** This time covers several elections. */
+const LEADER_MS = 20_000;
+export const PAUSE_MS = 250;
+
+export const votes = ({ role }: Member): boolean => role !== "learner";
+
+export function addressees(peers: Readonly<Record<string, string>>): readonly Addressee[] {
+  return Object.entries(peers).map(([name, address]) => ({ name, address }));
+}
+
+/** The members' addresses for other hosts. A view comes from a service, so only names of replicas and URLs count. */
+export function peersIn({ members }: ClusterView): Readonly<Record<string, string>> {
+  const valid = members.filter(
+    ({ node_id, address }) => NODE_ID.test(node_id) && URL.canParse(address ?? ""),
+  );
+  // While a member is being replaced, the voter's address counts.
+  const ordered = [...valid.filter((member) => !votes(member)), ...valid.filter(votes)];
+  return Object.fromEntries(ordered.map(({ node_id, address }) => [node_id, new URL(address ?? "").origin]));
+}
+
+export class HostLink {
+  readonly #caller: Caller;
+
+  constructor(caller: Caller) {
+    this.#caller = caller;
+  }
+
+  ask<Answer>(to: Addressee, path: string, body: object, timeout_ms = ANSWER_MS): Promise<Answer | Declined> {
+    return callHost(this.#caller, to, `${ASK_PREFIX}${path}`, body, timeout_ms);
+  }
+
+  introduction(to: Addressee): Promise<Introduction> {
+    return callHost(this.#caller, to, "/peer/hello", {}, ANSWER_MS);
+  }
+
+  async observe<What extends keyof Observations>(to: Addressee, what: What): Promise<Observations[What]> {
+    const answer = await this.ask<{ type: "answer"; result: Observations[What] }>(to, "/observe", { what });
+    if (answer.type !== "answer") throw new Error(`it answers ${JSON.stringify(answer)}`);
+    return answer.result;
+  }
+
+  /** Wakes an idle cluster. Resolves when a majority has confirmed that this replica has all committed entries. */
+  async read(to: Addressee): Promise<void> {
+    const query = { type: "circuit-keys", names: [] };
+    const answer = await this.ask<{ type: "answer" }>(to, "/read", { query, consistency: "linearizable" });
+    if (answer.type !== "answer") throw new Error("detail" in answer ? answer.detail : "it knows no leader");
+  }
+}
+
+export interface OwnHost {
+  readonly link: HostLink;
+  readonly own: Addressee;
+}
+
+export function ownHost({ settings, tls }: HostFiles): OwnHost {
+  const own = { name: settings.replica, address: settings.peers[settings.replica] ?? "" };
+  return { link: new HostLink({ ...settings, tls }), own };
+}
+
+/** Returns undefined if this machine's host does not answer, or is no member. */
+export async function ownView({ link, own }: OwnHost): Promise<ClusterView | undefined> {
+  const view = await link.observe(own, "cluster").catch(() => undefined);
+  return view?.members.length ? view : undefined;
+}
+
+interface Seen {
+  readonly at: Addressee;
+  readonly view: ClusterView;
+}
+
+/** Believes only hosts with the expected founding, and learns further addresses from them. */
+export class ClusterLink extends HostLink {
+  readonly #founding_id: string;
+  readonly #known = new Map<string, Addressee>();
+
+  constructor(caller: Caller, founding_id: string, peers: Readonly<Record<string, string>>) {
+    super(caller);
+    this.#founding_id = founding_id;
+    this.#learn(peers);
+  }
+
+  #learn(peers: Readonly<Record<string, string>>): void {
+    for (const one of addressees(peers)) this.#known.set(`${one.name} ${one.address}`, one);
+  }
+
+  async #seenAt(at: Addressee, must_lead: boolean): Promise<Seen> {
+    const { founding } = await this.introduction(at);
+    if (founding?.founding_id !== this.#founding_id)
+      throw new Error(founding === undefined ? "it is no member" : "it belongs to another cluster");
+    if (must_lead) await this.read(at);
+    const view = await this.observe(at, "cluster");
+    this.#learn(peersIn(view));
+    if (must_lead && view.leader !== at.name) throw new Error("it does not lead");
+    return { at, view };
+  }
+
+  async #find(must_lead: boolean): Promise<Seen> {
+    for (const until = performance.now() + LEADER_MS; ; await sleep(PAUSE_MS)) {
+      const asked = [...this.#known.values()];
+      try {
+        return await Promise.any(asked.map((at) => this.#seenAt(at, must_lead)));
+      } catch (error) {
+        if (performance.now() < until) continue;
+        const reasons = (error as AggregateError).errors.map(
+          (one: Error, nth) => `${asked[nth]?.name} at ${asked[nth]?.address}: ${reasonOf(one)}`,
+        );
+        throw new Problem(
+          `No ${must_lead ? "leader" : "member"} of the cluster answers (${reasons.join("; ")}). Open the port between the hosts, and repeat the command. If most hosts are lost, restore the cluster: see docs/hosts.md#restore.`,
+        );
+      }
+    }
+  }
+
+  /** The view of any member, which may be cut off. */
+  async anyView(): Promise<ClusterView> {
+    return (await this.#find(false)).view;
+  }
+
+  /** The view of a leader that a majority has just confirmed. */
+  async leaderView(): Promise<ClusterView> {
+    return (await this.#find(true)).view;
+  }
+
+  /** Repeats the change until a leader has judged it. Repeating one that was made is harmless. */
+  async change(change: Change): Promise<Changed | ChangeRefused> {
+    for (const until = performance.now() + CHANGE_MS; ; await sleep(PAUSE_MS)) {
+      const { at } = await this.#find(true);
+      const answer = await this.ask<Changed | ChangeRefused>(at, "/membership", change, CHANGE_MS).catch(
+        (error: Error) => ({ type: "failed", detail: error.message }) as const,
+      );
+      if (answer.type === "changed") return answer;
+      if (answer.type === "change-refused" && answer.code !== "change-in-progress") return answer;
+      if (performance.now() > until)
+        throw new Problem(
+          `The leader has not confirmed the change: ${"detail" in answer ? answer.detail : answer.type}. Repeat the command.`,
+        );
+    }
+  }
+}
+
+function reasonOf(error: NodeJS.ErrnoException): string {
+  if (error.name === "AbortError") return "no answer in time";
+  if (/ answers 403|certificate/.test(error.message))
+    return `it has other keys, so write a new invitation there (${error.message})`;
+  return error.message || (error.code ?? "no answer");
+}

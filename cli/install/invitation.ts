@@ -1,0 +1,71 @@
+/** The folder that `hosts invite` writes, and `hosts install` reads on the new machine. It has all keys of the cluster. */
+import { existsSync, rmdirSync, rmSync } from "node:fs";
+import { join } from "node:path";
+import { z } from "zod";
+import { GITIGNORE } from "../../process/files/git-ignore.ts";
+import { readText } from "../../process/files/read-json.ts";
+import { Problem } from "../../process/problem.ts";
+import { NODE_ID } from "../../src/api/members.ts";
+import { jsonText, pendingJoin } from "../hosts/record.ts";
+import { asOwnerOf } from "../system/ownership.ts";
+import { createFolder } from "../tokens/token-out.ts";
+
+const FILE = "invitation.json";
+const name = z.string().regex(NODE_ID);
+
+const invitation = z.object({
+  v: z.literal(1),
+  cluster_id: z.string(),
+  ...pendingJoin.shape,
+  replica: name,
+  /** The members at the time of the invitation, and the invited host. */
+  peers: z.record(name, z.url({ protocol: /^https$/ })),
+  public_names: z.array(z.string()).readonly(),
+  public_port: z.int(),
+  variables: z.record(z.string(), z.string()),
+  /** The digest of all tokens in the inviter's file, which is what a host of 0.7.0 reports. */
+  tokens_digest: z.string(),
+  authority: z.record(z.enum(["ca.pem", "ca.key", "cluster.key"]), z.string()),
+  /** The machine and the folder of the first copy. */
+  written_to: z.string(),
+});
+
+export type Invitation = z.output<typeof invitation>;
+
+export function writeInvitation(folder: string, content: Invitation): Promise<void> {
+  return createFolder(folder, { [FILE]: jsonText(content) });
+}
+
+function parsed(text: string): unknown {
+  try {
+    return JSON.parse(text);
+  } catch {
+    // The parser's message could quote a key.
+    return undefined;
+  }
+}
+
+/** Returns undefined if the folder has no invitation. */
+export function readInvitation(folder: string): Promise<Invitation | undefined> {
+  const path = join(folder, FILE);
+  return asOwnerOf(path, () => {
+    if (!existsSync(path)) return undefined;
+    const { data } = invitation.safeParse(parsed(readText(path)));
+    if (data?.peers[data.replica] !== undefined) return data;
+    throw new Problem(
+      `${path} is cut, damaged or of a newer release: copy it again, or write a new invitation.`,
+    );
+  });
+}
+
+/** Deletes only what `hosts invite` has written. */
+export function removeInvitation(folder: string): Promise<void> {
+  return asOwnerOf(folder, () => {
+    for (const file of [FILE, GITIGNORE]) rmSync(join(folder, file), { force: true });
+    try {
+      rmdirSync(folder);
+    } catch {
+      // The folder has other files, or is the working directory.
+    }
+  });
+}

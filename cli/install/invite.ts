@@ -1,0 +1,147 @@
+/** `hosts invite`: writes the folder with which another machine joins this host's cluster. */
+import { createSocket } from "node:dgram";
+import { lookup } from "node:dns/promises";
+import { once } from "node:events";
+import { existsSync } from "node:fs";
+import { hostname } from "node:os";
+import { basename, join, resolve } from "node:path";
+import { Problem, UsageProblem } from "../../process/problem.ts";
+import { isLoopback } from "../../src/api/loopback.ts";
+import { digestOfTokens } from "../../src/config/token-folder.ts";
+import { isTokenOfHost } from "../../src/config/tokens.ts";
+import { bareHost } from "../../worker-sim/artifacts/proxy.ts";
+import { urlHost } from "../host-settings/public-names.ts";
+import { readSettings } from "../host-settings/settings.ts";
+import { requireAddresses } from "../hosts/init.ts";
+import type { Addressee } from "../server/ask-host.ts";
+import { listeningAt } from "../server/host-process.ts";
+import { type Paths, pathsIn } from "../system/paths.ts";
+import { print, shellWord, warn } from "../terminal/output.ts";
+import { readTokens, withTokens } from "../tokens/secrets-file.ts";
+import { folderExists } from "../tokens/token-out.ts";
+import { hasFilesOnDisk } from "./bucket.ts";
+import { ownHost, ownView, peersIn } from "./cluster-link.ts";
+import { installHost } from "./host.ts";
+import { type HostFiles, publicCertificate, readHost, textsIn } from "./host-files.ts";
+import { inspect, replicaWithAuthority } from "./inspect.ts";
+import { writeInvitation } from "./invitation.ts";
+import type { Machine } from "./machine.ts";
+
+export interface InviteOptions {
+  readonly invited: Addressee;
+  readonly out: string;
+  /** A single server's own address for other hosts. */
+  readonly address?: string | undefined;
+}
+
+const BUCKET_STEP =
+  "Put S3_URL, S3_ACCESS_KEY_ID and S3_SECRET_ACCESS_KEY into a JSON file, and run `sudo troika hosts install --variables FILE`";
+
+const isLocal = (url: string): boolean => isLoopback(new URL(url).hostname);
+
+/** Returns `own` with the address from which this machine reaches `other`. No packet is sent. */
+async function addressTowards(other: string, own: string): Promise<string> {
+  try {
+    const { address, family } = await lookup(bareHost(new URL(other)));
+    const socket = createSocket(family === 6 ? "udp6" : "udp4").unref();
+    socket.connect(listeningAt(other).port, address);
+    await once(socket, "connect");
+    const url = Object.assign(new URL(own), { hostname: urlHost(socket.address().address) });
+    socket.close();
+    return url.origin;
+  } catch (error) {
+    throw new Problem(
+      `This machine finds no way to ${other} (${(error as Error).message}). Correct that, or name this server's own address with --address.`,
+    );
+  }
+}
+
+/** Returns this host's files, and the name under which root's folder has its settings. */
+async function requireInviter(paths: Paths): Promise<readonly [HostFiles, string]> {
+  const found = await inspect(paths);
+  if (found.type === "empty" || found.type === "restoring")
+    throw new Problem("This machine has no complete host. Run the command on a host of the cluster.");
+  const replica = await replicaWithAuthority(found);
+  if (replica === undefined)
+    throw new Problem(
+      "This host does not have the cluster's authority, so run the command on one that has: see docs/reference/hosts.md#make-hosts-equal.",
+    );
+  return [found.host, replica];
+}
+
+async function clusterOf(host: HostFiles) {
+  const { link, own } = ownHost(host);
+  // The read brings this replica up to date, if the cluster has a majority.
+  await link.read(own).catch(() => {});
+  const view = await ownView({ link, own });
+  const founding = view && (await link.introduction(own)).founding;
+  if (view === undefined || founding === undefined)
+    throw new Problem(
+      "This host does not run, or is no member. Run `sudo troika hosts install` first, or invite from another host.",
+    );
+  return { members: view.members, peers: peersIn(view), founding_id: founding.founding_id };
+}
+
+export async function inviteHost(machine: Machine, { invited, out, address }: InviteOptions): Promise<void> {
+  const paths = pathsIn(machine.root);
+  const [host, replica] = await requireInviter(paths);
+  const settings = readSettings(join(paths.hosts, replica));
+  if (existsSync(out)) throw folderExists(out);
+  if (invited.name === replica)
+    throw new UsageProblem(`This machine is ${replica}. Choose another name, or invite from another host.`);
+  if (host.settings.keys[invited.name] === undefined)
+    throw new UsageProblem(`The hosts have no key for ${invited.name}: choose a name up to coordinator-9.`);
+  const { members, peers: known, founding_id } = await clusterOf(host);
+  const is_single = members.length === 1;
+  if (address !== undefined && !is_single)
+    throw new UsageProblem(
+      "--address is only for a single server: see docs/reference/hosts.md#change-addresses.",
+    );
+  if (!host.variables.S3_URL && is_single && (await hasFilesOnDisk(paths.host)))
+    throw new Problem(`This server has files on its disk, and several hosts need a bucket. ${BUCKET_STEP}.`);
+
+  const current = host.settings.peers[replica] ?? "";
+  const is_hidden = is_single && isLocal(current) && !isLocal(invited.address);
+  const own = address ?? (is_hidden ? await addressTowards(invited.address, current) : current);
+  const peers = { ...known, [replica]: own, [invited.name]: invited.address };
+  const public_port = listeningAt(settings.public).port;
+  requireAddresses(Object.values(peers), public_port);
+  if (!own.startsWith("https:") || isLocal(own) !== isLocal(invited.address))
+    throw new UsageProblem(`The hosts cannot reach each other at ${own} and ${invited.address} with TLS.`);
+  if (own !== current) {
+    print(`This server gets the address ${own} for other hosts, and restarts.`);
+    await installHost(machine, { peerAddress: own });
+    print("");
+  }
+
+  const { variables } = await readHost(paths.host);
+  const tokens = readTokens(paths.variables, variables);
+  const authority = textsIn(paths.authority, ["ca.pem", "ca.key", "cluster.key"]);
+  const replaces = members.filter(({ node_id }) => node_id === invited.name);
+  await writeInvitation(out, {
+    v: 1,
+    cluster_id: settings.cluster_id,
+    founding_id,
+    replaces: replaces.map(({ incarnation }) => incarnation),
+    replica: invited.name,
+    peers,
+    public_names: settings.public_names ?? [],
+    public_port,
+    variables: withTokens(
+      variables,
+      tokens.filter(({ name }) => !isTokenOfHost(name)),
+    ),
+    tokens_digest: digestOfTokens(tokens),
+    authority: { "ca.pem": "", "ca.key": "", "cluster.key": "", ...authority },
+    written_to: `${resolve(out)} on ${hostname()}`,
+  });
+  print(`${out} invites ${invited.name}. Copy it to that machine, and run there:`);
+  print(`  sudo troika hosts install ${shellWord(basename(resolve(out)))} --backup-to FOLDER`);
+  if (replaces.length > 0)
+    print(`${invited.name} is a member. Another machine replaces it only if it no longer answers.`);
+  print(`Then delete ${out}. It gives full control of the cluster, also after it has been used.`);
+  if (!variables.S3_URL)
+    warn(`without a bucket, several hosts accept no files. To get one first: ${BUCKET_STEP}`);
+  if (publicCertificate(host) !== undefined)
+    warn("the invitation lacks this host's public.pem: see docs/hosts.md#certificates");
+}

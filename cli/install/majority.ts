@@ -1,0 +1,42 @@
+/** Keeps the installer from restarting a host that the majority needs. */
+import { setTimeout as sleep } from "node:timers/promises";
+import { Problem } from "../../process/problem.ts";
+import type { Health } from "../../src/api/cluster.ts";
+import { type OwnHost, ownHost, ownView, PAUSE_MS, votes } from "./cluster-link.ts";
+import type { HostFiles } from "./host-files.ts";
+
+/** A cluster that has just woken, or whose last host has just restarted, is healthy after this time. */
+const SETTLE_MS = 5_000;
+
+/** Returns the other voters that are not healthy, if the cluster works and would stop without this host. */
+async function missingVoters(host: OwnHost): Promise<readonly string[]> {
+  const { link, own } = host;
+  const voters = (await ownView(host))?.members.filter(votes) ?? [];
+  if (voters.length < 2 || !voters.some(({ node_id }) => node_id === own.name)) return [];
+  await link.read(own).catch(() => {});
+  const healths = await Promise.all(
+    voters.map(async ({ node_id: name, address, incarnation }): Promise<Health | undefined> => {
+      const at = name === own.name ? own : { name, address: address ?? "" };
+      const seen = await Promise.all([link.introduction(at), link.observe(at, "health")]).catch(() => {});
+      return seen?.[0].incarnation === incarnation ? seen[1] : undefined;
+    }),
+  );
+  const quorum = Math.floor(voters.length / 2) + 1;
+  if (healths.filter((health) => health !== undefined).length < quorum) return [];
+  const missing = voters.filter(
+    ({ node_id }, at) => node_id !== own.name && healths[at]?.status !== "healthy",
+  );
+  return voters.length - 1 - missing.length >= quorum ? [] : missing.map(({ node_id }) => node_id);
+}
+
+/** @throws {Problem} if a restart of this host would stop a cluster that works */
+export async function requireSpare(host: HostFiles): Promise<void> {
+  for (const until = performance.now() + SETTLE_MS; ; await sleep(PAUSE_MS)) {
+    const missing = await missingVoters(ownHost(host));
+    if (missing.length === 0) return;
+    if (performance.now() > until)
+      throw new Problem(
+        `${missing.join(" and ")} ${missing.length === 1 ? "is" : "are"} not healthy, so the cluster would stop while this host restarts. Repair that first, or add --force.`,
+      );
+  }
+}

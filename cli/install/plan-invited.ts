@@ -1,0 +1,119 @@
+/** Checks an invitation against this machine and the running cluster, before anything changes. */
+import { setTimeout as sleep } from "node:timers/promises";
+import { Problem, UsageProblem } from "../../process/problem.ts";
+import { digestOfTokens } from "../../src/config/token-folder.ts";
+import { bareHost } from "../../worker-sim/artifacts/proxy.ts";
+import { hostCertificate } from "../hosts/certificates.ts";
+import { keysOf } from "../hosts/init.ts";
+import type { Addressee } from "../server/ask-host.ts";
+import { listeningAt } from "../server/host-process.ts";
+import { portState } from "../system/ports.ts";
+import { configurationIn } from "../tokens/secrets-file.ts";
+import { addressees, ClusterLink, ownHost, PAUSE_MS, peersIn } from "./cluster-link.ts";
+import { Eviction } from "./eviction.ts";
+import { anotherHost, type Found, type Installed } from "./inspect.ts";
+import type { Invitation } from "./invitation.ts";
+import type { InstallOptions } from "./options.ts";
+import { NEW_TOKEN_MS } from "./session.ts";
+
+export interface Invited {
+  readonly type: "invited";
+  readonly folder: string;
+  /** Its peers are those of now. */
+  readonly invitation: Invitation;
+}
+
+async function requireFreePorts({ peers, replica, public_port }: Invitation): Promise<void> {
+  const { host, port: peerPort } = listeningAt(peers[replica] ?? "");
+  for (const port of [peerPort, public_port]) {
+    const state = await portState(port, host.replace(/^\[(.*)\]$/, "$1"));
+    if (state === "no-such-address")
+      throw new Problem(
+        `This invitation is for ${host}, which is not an address of this machine. Invite it with its own address, or behind NAT with its name.`,
+      );
+    if (state !== "free") throw new Problem(`Port ${port} is in use by another program.`);
+  }
+}
+
+/** The invitation's keys replace those of an installed host. So that host must have them already, or must belong to no other cluster. */
+async function requireSameHost(
+  found: Installed,
+  { cluster_id, replica, authority, founding_id }: Invitation,
+  folder: string,
+): Promise<void> {
+  const { settings } = found.host;
+  if (settings.cluster_id !== cluster_id || settings.replica !== replica) throw anotherHost(found, folder);
+  if (settings.keys[replica] === keysOf(authority["cluster.key"], replica)[replica]) return;
+  const { link, own } = ownHost(found.host);
+  const { founding } = await link.introduction(own).catch(() => {
+    throw new Problem(
+      `This host has other keys than ${folder}, and does not answer. Start it, and repeat the command.`,
+    );
+  });
+  if ((founding?.founding_id ?? founding_id) !== founding_id) throw anotherHost(found, folder);
+}
+
+/** A token that was revoked in the hosts' files would work again on this one. */
+async function requireCurrentTokens(
+  link: ClusterLink,
+  invitation: Invitation,
+  folder: string,
+): Promise<void> {
+  const own = [
+    digestOfTokens(configurationIn(folder, invitation.variables).tokens),
+    invitation.tokens_digest,
+  ];
+  const asked = addressees(invitation.peers).filter(({ name }) => name !== invitation.replica);
+  const agrees = async (at: Addressee): Promise<void> => {
+    const report = await link.observe(at, "overview");
+    if (!own.includes(report.tokens_digest ?? "")) throw new Error("it has other tokens");
+  };
+  for (const until = performance.now() + NEW_TOKEN_MS; ; await sleep(PAUSE_MS)) {
+    const isLast = performance.now() > until;
+    if (
+      await Promise.any(asked.map(agrees)).then(
+        () => true,
+        () => false,
+      )
+    )
+      return;
+    if (isLast) throw new Problem(`The hosts have other tokens than ${folder}. Write a new invitation.`);
+  }
+}
+
+export async function planInvited(
+  found: Found,
+  folder: string,
+  written: Invitation,
+  options: InstallOptions,
+): Promise<Invited> {
+  if ((options.variables ?? options.restore ?? options.publicPort) !== undefined)
+    throw new UsageProblem(
+      "An invitation has the cluster's variables and port, so leave out --variables, --public-port and --restore.",
+    );
+  const { replica, authority, founding_id, replaces } = written;
+  const address = written.peers[replica] ?? "";
+  if (found.type === "empty") await requireFreePorts(written);
+  else await requireSameHost(found, written, folder);
+
+  const { key, certificate } = await hostCertificate(
+    { key: authority["ca.key"], certificate: authority["ca.pem"] },
+    { replica, hostname: bareHost(new URL(address)) },
+  );
+  const tls = { "ca.pem": authority["ca.pem"], "host.key": key, "host.pem": certificate };
+  const caller = { replica, keys: keysOf(authority["cluster.key"], replica), tls };
+  const link = new ClusterLink(caller, founding_id, written.peers);
+  // A host that gets new keys may be one that the majority lacks.
+  const view = await (found.type === "empty" ? link.leaderView() : link.anyView());
+  const invitation = {
+    ...written,
+    peers: { ...peersIn(view), [replica]: address },
+    public_names: options.publicName ?? written.public_names,
+  };
+  if (found.type === "empty")
+    await Promise.all([
+      new Eviction(link, replica, replaces).check(),
+      requireCurrentTokens(link, invitation, folder),
+    ]);
+  return { type: "invited", folder, invitation };
+}

@@ -1,0 +1,90 @@
+/** Decides which backup `hosts install` imports. */
+import { join, resolve } from "node:path";
+import { Problem } from "../../process/problem.ts";
+import { EXPORT } from "../backup/export-file.ts";
+import { backupWith } from "../backup/generations.ts";
+import { checkFiles, requireWhole, withExport } from "../backup/opened-backup.ts";
+import type { Paths } from "../system/paths.ts";
+import { textsIn } from "./host-files.ts";
+import type { Found, Installed, RestoreRecord } from "./inspect.ts";
+import { realPath } from "./mounts.ts";
+import type { InstallOptions } from "./options.ts";
+import { requireOldServerGone } from "./restore.ts";
+import { exportIn, readServerBackup, type ServerBackup } from "./server-backup.ts";
+
+export interface Restore {
+  readonly record: RestoreRecord;
+  readonly server: ServerBackup;
+}
+
+/** @param begun the export that this machine has begun to import. A later backup may have made it a generation. */
+async function readRestore(given: string, begun?: string): Promise<Restore> {
+  const named = realPath(resolve(given));
+  const folder = (begun && (await backupWith(named, begun))) || named;
+  const server = readServerBackup(folder);
+  const { export_id = "" } = (await exportIn(folder)) ?? {};
+  return { record: { folder, export_id, old_urls: server.urls, is_imported: false }, server };
+}
+
+/** A machine with a host accepts only the backup from which that host comes. */
+function requireOwnBackup(found: Installed, { record }: Restore): void {
+  if (found.type !== "installed" && found.restore.export_id === record.export_id) return;
+  throw new Problem(
+    `This machine has a server already, and a restore replaces no data. To restore ${record.folder} here, stop troika.service, and move ${found.paths.host} and ${found.paths.hosts} away. To upgrade the server, leave out --restore.`,
+  );
+}
+
+async function requireImportable(paths: Paths, { server }: Restore, usesOldBucket: boolean): Promise<void> {
+  const [key, saved] = [textsIn(paths.authority, ["ca.key"])["ca.key"], server.authority["ca.key"]];
+  const isAnotherAuthority = key !== undefined && saved !== undefined && key !== saved;
+  if (isAnotherAuthority)
+    throw new Problem(`${paths.authority} has another authority than the backup: move ${paths.hosts} away.`);
+  if (server.variables.S3_URL && usesOldBucket) await requireOldServerGone(server.urls, "bucket");
+}
+
+/** Returns undefined if nothing is left to import. */
+export async function planRestore(found: Found, options: InstallOptions): Promise<Restore | undefined> {
+  const { restore: given, reuseBucket = false } = options;
+  switch (found.type) {
+    case "empty": {
+      const begun = found.record?.restore;
+      const folder = given ?? (begun?.is_imported === false ? begun.folder : undefined);
+      if (folder === undefined) return undefined;
+      const restore = await readRestore(folder);
+      await requireImportable(found.paths, restore, reuseBucket);
+      return restore;
+    }
+    case "installed":
+      if (given !== undefined) requireOwnBackup(found, await readRestore(given));
+      return undefined;
+    case "restoring": {
+      const restore = await readRestore(given ?? found.restore.folder, found.restore.export_id);
+      requireOwnBackup(found, restore);
+      const hasOldBucket = found.host.variables.S3_URL === restore.server.variables.S3_URL;
+      await requireImportable(found.paths, restore, reuseBucket || hasOldBucket);
+      return restore;
+    }
+    case "restored":
+      return undefined;
+  }
+}
+
+/** Returns the backup whose files a repeated restore adds. The server's own backups may have replaced it by now. */
+export async function planRefill(
+  found: Found,
+  { restore: given }: InstallOptions,
+): Promise<string | undefined> {
+  if (found.type !== "restored" || given === undefined) return undefined;
+  const restore = await readRestore(given, found.restore.export_id);
+  const isReplaced = (await exportIn(restore.record.folder))?.cluster_id === found.host.settings.cluster_id;
+  if (isReplaced && restore.record.folder === found.restore.folder) return undefined;
+  requireOwnBackup(found, restore);
+  return restore.record.folder;
+}
+
+/** The import checks the same, but only when the server has been created. */
+export function requireWholeBackup(folder: string, { acceptLoss }: InstallOptions): Promise<void> {
+  return withExport(join(folder, EXPORT), async (backup) => {
+    if (!acceptLoss) requireWhole(folder, backup, await checkFiles(folder, backup));
+  });
+}

@@ -1,0 +1,85 @@
+/** Root's folder of `hosts init`, from which the installer takes the host's settings and certificate. */
+import { randomBytes } from "node:crypto";
+import { readdirSync, rmSync } from "node:fs";
+import { join } from "node:path";
+import { writePrivate } from "../../process/files/private-folder.ts";
+import { NODE_ID } from "../../src/api/members.ts";
+import { type InitOptions, initHosts } from "../hosts/init.ts";
+import { installedHost, jsonText, updateRecord } from "../hosts/record.ts";
+import type { Paths } from "../system/paths.ts";
+import type { Texts } from "./host-files.ts";
+import type { Invitation } from "./invitation.ts";
+import type { InstallOptions } from "./options.ts";
+import { ensureToken, tokenName } from "./own-tokens.ts";
+import type { NewCluster } from "./plan.ts";
+
+export const FIRST_REPLICA = "coordinator-1";
+
+type Settings = Omit<InitOptions, "directory" | "variables">;
+
+/**
+ * Replaces the hosts in the folder.
+ * @param first the variables, and the name of root's token, if the machine has no host yet
+ */
+async function rewrite(
+  paths: Paths,
+  authority: Texts,
+  settings: Settings,
+  first?: { readonly admin: string; readonly variables: Texts },
+): Promise<void> {
+  for (const name of readdirSync(paths.hosts).filter((entry) => NODE_ID.test(entry)))
+    rmSync(join(paths.hosts, name), { recursive: true });
+  await writePrivate(paths.authority, authority);
+  const variables = join(paths.hosts, "variables.json");
+  if (first !== undefined) {
+    await writePrivate(paths.hosts, { "variables.json": jsonText(first.variables) });
+    await ensureToken(variables, paths.admin, first.admin, "operator");
+  }
+  await initHosts({ ...settings, directory: paths.hosts, variables: first && variables });
+  rmSync(variables, { force: true });
+}
+
+/** What an interrupted run has left in the folder was never in use. */
+export function createCluster(paths: Paths, cluster: NewCluster, authority: Texts = {}): Promise<void> {
+  const settings = {
+    cluster_id: `troika-${randomBytes(4).toString("hex")}`,
+    // The host must reach itself, wherever its public name points.
+    peers: { [FIRST_REPLICA]: `https://127.0.0.1:${cluster.peerPort}` },
+    public_names: cluster.public_names,
+    publicPort: cluster.publicPort,
+  };
+  return rewrite(paths, authority, settings, { admin: "admin", variables: cluster.variables });
+}
+
+export function acceptInvitation(paths: Paths, invitation: Invitation): Promise<void> {
+  const {
+    authority,
+    cluster_id,
+    peers,
+    public_names,
+    public_port: publicPort,
+    replica,
+    variables,
+  } = invitation;
+  const settings = { cluster_id, peers, public_names, publicPort, is_joining: true };
+  const first = installedHost(paths.hosts) ? undefined : { admin: tokenName("admin", replica), variables };
+  return rewrite(paths, authority, settings, first);
+}
+
+export async function renewHosts(paths: Paths, replica: string, options: InstallOptions): Promise<void> {
+  const { publicName: public_names, publicPort, peerAddress } = options;
+  await initHosts({
+    directory: paths.hosts,
+    cluster_id: undefined,
+    peers: peerAddress === undefined ? {} : { [replica]: peerAddress },
+    public_names,
+    publicPort,
+    variables: undefined,
+  });
+}
+
+/** From now on the host's directory has the only file of tokens, and `hosts init` reads that one. */
+export async function adopt(paths: Paths, replica: string): Promise<void> {
+  await updateRecord(paths.hosts, { host: { directory: paths.host, replica } });
+  rmSync(join(paths.hosts, replica, "variables.json"), { force: true });
+}

@@ -1,0 +1,252 @@
+/** The life of three installed hosts, with real processes, a real bucket and backups. Each test continues the one before it. */
+import { randomBytes } from "node:crypto";
+import { cpSync, existsSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { getCACertificates, setDefaultCACertificates } from "node:tls";
+import { afterAll, afterEach, describe, expect, test, vi } from "vitest";
+import { readSettings } from "../../cli/host-settings/settings.ts";
+import { installHost } from "../../cli/install/host.ts";
+import { inviteHost } from "../../cli/install/invite.ts";
+import type { InstallOptions } from "../../cli/install/options.ts";
+import { probe } from "../../cli/install/probe.ts";
+import { exportIn } from "../../cli/install/server-backup.ts";
+import { readCredentials, trustAuthority } from "../../cli/tokens/credentials.ts";
+import { createClient } from "../../src/client/index.ts";
+import { troika } from "../cli/in-process.ts";
+import { eventually } from "../cluster/harness.ts";
+import { freePort } from "../support/ports.ts";
+import { hasS3, startS3 } from "../support/s3.ts";
+import { contentsOf, type FolderMachine, folderMachine, printedBy } from "./folder-machine.ts";
+
+const [ONE, TWO, THREE] = ["coordinator-1", "coordinator-2", "coordinator-3"] as const;
+const UNIT = "troika.service";
+
+describe.skipIf(!hasS3())("three hosts", async () => {
+  const machines = Array.from({ length: 6 }, folderMachine);
+  const [first, second, third, fourth, spare, restored] = machines as [
+    ...[FolderMachine, FolderMachine, FolderMachine],
+    ...[FolderMachine, FolderMachine, FolderMachine],
+  ];
+  const authorities = getCACertificates("default");
+  const publicPort = await freePort(1_000);
+  const bytes = new Uint8Array(randomBytes(1_000));
+  const accepted: string[] = [];
+  let s3: Awaited<ReturnType<typeof startS3>>;
+  let file_id: string;
+  let folders = 0;
+
+  afterEach(() => void vi.unstubAllEnvs());
+  afterAll(async () => {
+    setDefaultCACertificates(authorities);
+    await Promise.all([...machines.map((machine) => machine.remove()), s3?.stop()]);
+  });
+
+  const read = (...path: readonly string[]) => readFileSync(join(...path), "utf8");
+  const install = (machine: FolderMachine, options: InstallOptions = {}) =>
+    printedBy(() => installHost(machine, options));
+  const clientAt = ({ paths }: FolderMachine) => createClient(readCredentials(paths.admin));
+  const rolesAt = async (machine: FolderMachine) =>
+    (await clientAt(machine).cluster.get()).members
+      .map(({ node_id, role }) => `${node_id} ${role === "learner" ? role : "voter"}`)
+      .sort();
+
+  /** Runs a command as root would on that machine. */
+  async function sudo({ paths }: FolderMachine, ...args: readonly string[]): Promise<string> {
+    vi.stubEnv("TROIKA_URL", read(paths.admin, "url")).stubEnv(
+      "TROIKA_TOKEN_FILE",
+      join(paths.admin, "token"),
+    );
+    return (await troika(...args)).output;
+  }
+
+  /** Returns the invitation's copy on the machine `to`, whose address ends with `nth`. */
+  async function invite(from: FolderMachine, name: string, nth: number, to: FolderMachine): Promise<string> {
+    const [out, copy] = [from, to].map(({ root }) => join(root, `host-${++folders}`)) as [string, string];
+    const invited = { name, address: `https://127.0.0.${nth}:${publicPort + 1_000}` };
+    await printedBy(() => inviteHost(from, { invited, out }));
+    cpSync(out, copy, { recursive: true });
+    return copy;
+  }
+
+  async function expectRefusal(machine: FolderMachine, options: InstallOptions, text: string): Promise<void> {
+    const files = () => [
+      existsSync(machine.paths.etc) && contentsOf(machine.paths.etc),
+      [...machine.visible].filter((line) => line.startsWith("systemctl")),
+    ];
+    const before = files();
+    await expect(install(machine, options)).rejects.toThrow(text);
+    expect(files()).toEqual(before);
+  }
+
+  async function expectWhole(...hosts: readonly FolderMachine[]): Promise<void> {
+    for (const host of hosts) {
+      const client = clientAt(host);
+      accepted.push(
+        (await client.tasks.submit("preimage", { preimage: ["7", `${accepted.length}`] })).task_id,
+      );
+      for (const task_id of accepted) await client.tasks.get(task_id);
+      expect(await client.files.bytes(file_id)).toEqual(bytes);
+      expect(await eventually("the check passes", () => sudo(host, "cluster", "--check"))).not.toContain(
+        "tokens",
+      );
+    }
+  }
+
+  test("one command moves a server's files to a bucket, and a failed move leaves the server as it was", async () => {
+    [s3] = await Promise.all([
+      startS3(),
+      install(first, { publicName: ["localhost"], publicPort, backupTo: first.disk }),
+    ]);
+    trustAuthority(readCredentials(first.paths.admin));
+    ({ file_id } = await clientAt(first).files.upload(bytes));
+    await expect(invite(first, TWO, 2, second)).rejects.toThrow("hosts install --variables");
+
+    const variables = join(first.root, "bucket.json");
+    writeFileSync(variables, JSON.stringify({ ...s3.variables, S3_SECRET_ACCESS_KEY: "wrong" }));
+    await expectRefusal(first, { variables }, "cannot be used");
+
+    const before = read(first.paths.variables);
+    writeFileSync(variables, JSON.stringify({ ...s3.variables, ...s3.reader }));
+    await expect(install(first, { variables })).rejects.toThrow("no file is lost");
+    expect(read(first.paths.variables)).toBe(before);
+    expect(await clientAt(first).files.bytes(file_id)).toEqual(bytes);
+
+    writeFileSync(variables, JSON.stringify(s3.variables));
+    await install(first, { variables });
+    expect(await clientAt(first).files.bytes(file_id)).toEqual(bytes);
+    expect(await (await s3.fetch("?list-type=2")).text()).toContain(file_id);
+  });
+
+  test("the second host waits as a learner, and an interrupted join is repeated", async () => {
+    await troika("token", "app", "submitter", "--file", first.paths.variables);
+    const directory = await invite(first, TWO, 2, second);
+    const whole = read(directory, "invitation.json");
+    for (const secret of [read(first.paths.admin, "token"), '\\"admin\\"'])
+      expect(whole).not.toContain(secret);
+    writeFileSync(join(directory, "invitation.json"), whole.slice(0, -9));
+    await expectRefusal(second, { directory }, "copy it again");
+    writeFileSync(join(directory, "invitation.json"), `\uFEFF${whole.replaceAll("\n", "\r\n")}`);
+
+    for (const start of ["sync", "systemctl restart"]) {
+      second.after = (command) => {
+        if (command.startsWith(start)) throw new Error("interrupted");
+      };
+      await expect(install(second, { directory })).rejects.toThrow("interrupted");
+      if (start === "sync")
+        await expect(install(second, { publicName: ["localhost"] })).rejects.toThrow("begun to join");
+    }
+    second.after = () => {};
+    const output = await install(second, { directory, backupTo: second.disk });
+    expect(output).toMatch(/is a learner[\s\S]*third host[\s\S]*Delete .*host-\d+ on /);
+    expect(existsSync(directory)).toBe(false);
+    expect(await rolesAt(first)).toEqual([`${ONE} voter`, `${TWO} learner`]);
+    const [, key = ""] = read(second.paths.authority, "ca.key").split("\n");
+    expect(
+      [output, ...second.visible, ...Object.values(contentsOf(second.paths.host))].join().includes(key),
+    ).toBe(false);
+    expect(statSync(second.paths.hosts).mode & 0o077).toBe(0);
+  });
+
+  test("an invitation with a token that was revoked since is refused", async () => {
+    const directory = await invite(first, THREE, 3, third);
+    for (const host of [first, second]) {
+      await troika("token", "app", "--revoke", "--file", host.paths.variables);
+      await eventually("the host has read its file", async () =>
+        host.visible.join().includes("have changed, and 2"),
+      );
+    }
+    await eventually("the invitation is refused", () =>
+      expectRefusal(third, { directory, dryRun: true }, "other tokens").then(() => true),
+    );
+  });
+
+  test("the third host brings both in, but never itself alone", async () => {
+    const directory = await invite(second, THREE, 3, third);
+    await second.stop(UNIT);
+    await expect(install(third, { directory })).rejects.toThrow(`${TWO} does not answer`);
+    expect((await clientAt(first).cluster.get()).voters).toBe(1);
+    await install(second);
+    const output = await install(third, { directory });
+    for (const nth of [1, 2, 3]) expect(output).toContain(`https://127.0.0.${nth}:${publicPort}`);
+    expect(await rolesAt(first)).toEqual([ONE, TWO, THREE].map((name) => `${name} voter`));
+    await expectWhole(first, second, third);
+  });
+
+  test("a member that answers is not replaced", async () => {
+    await expectRefusal(fourth, { directory: await invite(third, TWO, 4, fourth) }, "still answers");
+  });
+
+  test("while a host is down, the installer restarts no other", async () => {
+    await first.stop(UNIT);
+    await expectRefusal(second, {}, `${ONE} is not healthy`);
+    expect(await install(second, { force: true, dryRun: true })).toContain("Renew the host's certificate");
+    await expectRefusal(
+      spare,
+      { restore: second.disk, reuseBucket: true },
+      "do not restore it, but replace that host",
+    );
+  });
+
+  test("the first server is replaced at a new address, and its token and older invitations end", async () => {
+    const [older, directory] = [await invite(second, ONE, 5, spare), await invite(third, ONE, 4, fourth)];
+    cpSync(first.disk, fourth.disk, { recursive: true });
+    await install(fourth, { directory, backupTo: fourth.disk });
+    await expectWhole(fourth, second, third);
+    const token = read(first.paths.admin, "token");
+    for (const { paths } of [fourth, second, third])
+      await expect(createClient({ url: read(paths.admin, "url"), token }).session()).rejects.toMatchObject({
+        code: "unauthorized",
+      });
+
+    await fourth.stop(UNIT);
+    await expectRefusal(spare, { directory: older }, "Another machine has become");
+    await install(fourth);
+  });
+
+  test("an installed host gets a new cluster.key by an invitation, and keeps its data", async () => {
+    const before = (await clientAt(second).cluster.get()).members
+      .map(({ incarnation }) => incarnation)
+      .sort();
+    const outdated = await invite(second, THREE, 3, third);
+    rmSync(join(second.paths.authority, "cluster.key"));
+    await troika("hosts", "init", second.paths.hosts);
+    await install(second);
+    await install(third, { directory: await invite(second, THREE, 3, third), force: true });
+    await install(fourth, { directory: await invite(second, ONE, 4, fourth) });
+    await expectWhole(fourth, second, third);
+    expect(
+      (await clientAt(second).cluster.get()).members.map(({ incarnation }) => incarnation).sort(),
+    ).toEqual(before);
+    expect(read(third.paths.authority, "cluster.key")).not.toBe(
+      JSON.parse(read(outdated, "invitation.json")).authority["cluster.key"],
+    );
+  });
+
+  test("a host's own token works without a quorum, and the backup of an invited host restores the cluster", async () => {
+    await second.run("systemctl", "restart", "troika-backup.service");
+    await Promise.all([second.stop(UNIT), third.stop(UNIT)]);
+    await sudo(fourth, "export", join(fourth.root, "saved.jsonl"), "--stale");
+    expect(read(fourth.root, "saved.jsonl")).toContain(accepted[0]);
+    await fourth.stop(UNIT);
+
+    cpSync(second.disk, restored.disk, { recursive: true });
+    await install(restored, { restore: restored.disk, reuseBucket: true, backupTo: restored.disk });
+    const settings = readSettings(restored.paths.host);
+    expect(settings.public_names).toContain("localhost");
+    expect((await exportIn(restored.disk))?.cluster_id).toBe(settings.cluster_id);
+    expect(read(restored.paths.authority, "ca.pem")).toBe(read(first.paths.authority, "ca.pem"));
+    await expectWhole(restored);
+    await restored.stop(UNIT);
+  });
+
+  test("invited hosts found no cluster, even if all have lost their storage", async () => {
+    for (const host of [second, third, fourth]) {
+      rmSync(join(host.paths.host, "storage"), { recursive: true });
+      await host.run("systemctl", "restart", UNIT);
+    }
+    const health = () =>
+      probe(`${read(fourth.paths.admin, "url")}/replicas/${ONE}/health`).then(({ body }) => body, String);
+    await expect.poll(health, { timeout: 60_000 }).toMatch(/founds none|founding_id/);
+    expect(await health()).not.toContain("founding_id");
+  });
+});
