@@ -225,8 +225,9 @@ describe.skipIf(!hasS3())("three hosts", async () => {
   test("a host's own token works without a quorum, and the backup of an invited host restores the cluster", async () => {
     await second.run("systemctl", "restart", "troika-backup.service");
     await Promise.all([second.stop(UNIT), third.stop(UNIT)]);
-    await sudo(fourth, "export", join(fourth.root, "saved.jsonl"), "--stale");
-    expect(read(fourth.root, "saved.jsonl")).toContain(accepted[0]);
+    const saved = join(fourth.disk, "saved");
+    cpSync(join(fourth.disk, "server.json"), join(saved, "server.json"));
+    await sudo(fourth, "export", join(saved, "backup.jsonl"), "--stale");
     await fourth.stop(UNIT);
 
     cpSync(second.disk, restored.disk, { recursive: true });
@@ -237,6 +238,13 @@ describe.skipIf(!hasS3())("three hosts", async () => {
     expect(read(restored.paths.authority, "ca.pem")).toBe(read(first.paths.authority, "ca.pem"));
     await expectWhole(restored);
     await restored.stop(UNIT);
+  });
+
+  test("the export of the last host is restored too", async () => {
+    await install(spare, { restore: join(fourth.disk, "saved"), reuseBucket: true });
+    accepted.pop();
+    await expectWhole(spare);
+    await spare.stop(UNIT);
   });
 
   test("invited hosts found no cluster, even if all have lost their storage", async () => {

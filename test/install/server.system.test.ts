@@ -14,6 +14,7 @@ import { installPool } from "../../cli/install/pool.ts";
 import { probe } from "../../cli/install/probe.ts";
 import { exportIn, reportBackup } from "../../cli/install/server-backup.ts";
 import { readCredentials, trustAuthority } from "../../cli/tokens/credentials.ts";
+import { readTokens } from "../../cli/tokens/secrets-file.ts";
 import { type Client, createClient } from "../../src/client/index.ts";
 import { troika } from "../cli/in-process.ts";
 import { freePort } from "../support/ports.ts";
@@ -251,11 +252,12 @@ test("the server grows by a host, which gets today's tokens", async () => {
   await troika("hosts", "init", hosts, "--name", `coordinator-1=${own}`, "--name", `coordinator-2=${other}`);
   await install(successor);
   await install(second, { directory: join(hosts, "coordinator-2") });
-  expect(read(second.paths.variables)).toBe(read(variables));
+  const shared = readTokens(second.paths.variables).filter(({ name }) => name !== "admin-coordinator-2");
+  expect(shared).toEqual(readTokens(variables));
   vi.stubEnv("TROIKA_URL", url).stubEnv("TROIKA_TOKEN_FILE", join(successor.paths.admin, "token"));
   await troika("cluster", "add", "coordinator-2", "--address", other);
   await troika("cluster", "promote", "coordinator-2");
-  expect((await client.cluster.get()).voters).toBe(2);
+  expect((await createClient(readCredentials(second.paths.admin)).cluster.get()).voters).toBe(2);
 
   await expect(install(second, { directory: join(hosts, "coordinator-1") })).rejects.toThrow("another host");
   await troika("token", "newest", "--revoke", "--file", second.paths.variables);
