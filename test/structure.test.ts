@@ -8,7 +8,7 @@ const ROOT = fileURLToPath(new URL("..", import.meta.url));
 
 /** Lowest first. A part imports only itself and lower layers, so parts of one layer do not know each other. */
 const LAYERS = [
-  ["src/raft", "src/state-machine", "src/proofs", "src/telemetry"],
+  ["src/raft", "src/state-machine", "src/proofs", "src/telemetry", "src/runtime"],
   ["src/config"],
   ["src/api", "src/files"],
   ["src/protocol", "src/client", "process"],

@@ -1,5 +1,7 @@
 /** A folder on this machine. The process that has started the Worker serves it (`cli/disk-store`), because workerd cannot sync files. */
+
 import type { DiskSettings } from "../config/file-store.ts";
+import { LazyTimer } from "../runtime/lazy-timer.ts";
 import { PART_MS_MAX } from "../state-machine/file-records.ts";
 import { type Bytes, type FileStore, StoreFull } from "./store.ts";
 
@@ -23,10 +25,10 @@ export function diskStore({ url, secret, network }: DiskSettings, for_results = 
     const late = new AbortController();
     const ms = call === "put" ? PART_MS_MAX : STALL_MS;
     // `putPart` watches the time of a stream.
-    const timer = setTimeout(
+    const timer = new LazyTimer(
       () => typeof body === "object" || late.abort(new Error(`the disk gave no answer within ${ms} ms`)),
-      ms,
     );
+    timer.set(ms);
     const init = {
       method: "POST",
       headers: { authorization: secret },
@@ -35,7 +37,7 @@ export function diskStore({ url, secret, network }: DiskSettings, for_results = 
     };
     const response = await (network ?? globalThis)
       .fetch(`${url}/${call}?${query}`, init)
-      .finally(() => clearTimeout(timer));
+      .finally(() => timer.stop());
     if (response.ok) return response;
     const reason = await response.text();
     if (response.status === 404 && call === "get") return undefined;

@@ -1,6 +1,8 @@
 /** A bucket of any service with the API of S3. */
+
 import { AwsV4Signer } from "aws4fetch";
 import type { S3Settings } from "../config/file-store.ts";
+import { LazyTimer } from "../runtime/lazy-timer.ts";
 import { log } from "../telemetry/log.ts";
 import type { Bytes, FileStore } from "./store.ts";
 
@@ -41,12 +43,10 @@ export function s3Store({ url, region, accessKeyId, secretAccessKey, network }: 
   async function send(path: string, { body, ...request }: S3Request): Promise<Response | undefined> {
     const { method, headers } = await new AwsV4Signer({ ...signing, ...request, url: url + path }).sign();
     const late = new AbortController();
-    const timer = setTimeout(
-      () => body ?? late.abort(new Error(`no answer within ${ANSWER_MS} ms`)),
-      ANSWER_MS,
-    );
+    const timer = new LazyTimer(() => body ?? late.abort(new Error(`no answer within ${ANSWER_MS} ms`)));
+    timer.set(ANSWER_MS);
     const init = { method, headers, body: body ?? null, redirect: "manual", signal: late.signal } as const;
-    const response = await (network ?? globalThis).fetch(url + path, init).finally(() => clearTimeout(timer));
+    const response = await (network ?? globalThis).fetch(url + path, init).finally(() => timer.stop());
     if (response.ok) return response;
     // Only the code of an error is passed on, because the rest can quote the access key.
     const [code = ""] = elements(await response.text(), "Code");

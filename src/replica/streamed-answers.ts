@@ -1,8 +1,10 @@
 /** Answers that may be too large for memory. They are streamed, and only one piece is in memory at a time. */
+
 import { HEARTBEAT_HEADER } from "../api/constants.ts";
 import { renderOperation, renderTime } from "../api/render.ts";
 import { nextTurn } from "../protocol/next-turn.ts";
 import type { Compacted, Declined, QueryAnswers, ReadEvents } from "../protocol/rpc.ts";
+import { LazyTimer } from "../runtime/lazy-timer.ts";
 import type { Caller, FeedCursor, FeedReader, StateMachine } from "../state-machine/index.ts";
 import type { Engine } from "./engine.ts";
 import { noFreeSlot } from "./events/client-slots.ts";
@@ -149,11 +151,11 @@ export function streamExport(engine: ExportSource, cluster_id: string, export_id
   const { appliedIndex, stateMachine } = engine;
   const overflow = engine.overflowOf(export_id);
   const exported = stateMachine.export({ export_id, cluster_id, applied_index: appliedIndex, overflow });
-  let timer: ReturnType<typeof setTimeout> | undefined;
+  const timer = new LazyTimer(() => close());
   let isClosed = false;
   const close = (): void => {
     isClosed = true;
-    if (timer !== undefined) clearTimeout(timer);
+    timer.stop();
     exported.close();
     overflow.clear();
   };
@@ -169,8 +171,7 @@ export function streamExport(engine: ExportSource, cluster_id: string, export_id
     return piece;
   };
   const next = () => {
-    if (timer !== undefined) clearTimeout(timer);
-    timer = setTimeout(close, EXPORT_PAUSE_MS_MAX);
+    timer.set(EXPORT_PAUSE_MS_MAX);
     let goesOn = false;
     try {
       const piece = read();

@@ -115,6 +115,21 @@ describe("a stream", () => {
     expect(decoder.decode((await next).value)).toBe(": heartbeat\n\n");
   });
 
+  test("sets no timer for each event, because workerd never frees one that was cleared", async () => {
+    const listened = new Listened();
+    const readings = Array.from({ length: 4 }, () => serverSentEvents(listened.open()));
+    const set = vi.spyOn(globalThis, "setTimeout");
+    for (let n = 1; n <= 50; n++) {
+      const taken = Promise.all(readings.map((reading) => take(reading, 1)));
+      await vi.advanceTimersByTimeAsync(1);
+      listened.append(n);
+      expect((await taken).flat()).toHaveLength(4);
+    }
+    const timers = set.mock.calls.length;
+    set.mockRestore();
+    expect(timers).toBe(1);
+  });
+
   test("ends with a reason if its client is too slow for Ephemeral events, and other streams continue", async () => {
     const listened = new Listened();
     const slow = serverSentEvents(listened.open());

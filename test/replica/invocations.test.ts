@@ -85,6 +85,15 @@ test("calls between replicas stay within the limit of nesting through minutes wi
   );
 });
 
+test("a group under load clears no timer, because workerd would never free it", async () => {
+  group = await Group.founded();
+  const before = group.time.timersCleared;
+  const stop = group.load(2);
+  await group.time.pass(2_500);
+  stop();
+  expect(group.time.timersCleared - before).toBe(0);
+});
+
 describe("a leader without requests runs its timer only for heartbeats", () => {
   const WORKER = { worker_id: "worker", boot_id: "boot" };
   const task = (task_id: string): Body => ({

@@ -29,6 +29,7 @@ export class VirtualTime {
   readonly ahead = new Map<string, number>();
   /** Timers that have run, by owner. */
   readonly timersRun = new Map<string, number>();
+  timersCleared = 0;
   readonly #ownerOfTimers: () => string | undefined;
   /** Sorted by instant; at one instant timers first. */
   readonly #due: Due[] = [];
@@ -61,7 +62,10 @@ export class VirtualTime {
         run();
       });
     });
-    vi.stubGlobal("clearTimeout", (timer: Due | undefined) => this.#cancel(timer));
+    vi.stubGlobal("clearTimeout", (timer: Due | undefined) => {
+      this.timersCleared++;
+      this.#cancel(timer);
+    });
     vi.spyOn(AbortSignal, "timeout").mockImplementation((ms) => {
       const controller = new AbortController();
       this.#add(ms, "timer", undefined, () =>

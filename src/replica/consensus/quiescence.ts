@@ -3,12 +3,14 @@
  * instance that starts is quiescent until something arrives. A client's request wakes the group; reading health, status or
  * metrics does not. The last leader goes on or campaigns at once; any other replica wakes the last leader first.
  */
+
 import type { Configuration } from "../../config/configuration.ts";
 import { type Raft, type Status, votersOf } from "../../raft/index.ts";
 import type { Command } from "../../state-machine/commands.ts";
 import type { Store } from "../storage/store.ts";
 import { IdlePosition } from "./idle-position.ts";
 import type { LeadershipState } from "./leadership.ts";
+import { Timeouts } from "./timeouts.ts";
 
 /**
  * A leader that was interrupted may fail again, so it waits this many heartbeat intervals for another leader before it
@@ -42,6 +44,7 @@ export class Quiescence {
   #since: number | undefined;
   #waking: Promise<void> | undefined;
   /** Requests that wait for a leader. */
+  readonly #timeouts = new Timeouts();
   #waiting: (() => void)[] = [];
   #closed = false;
 
@@ -162,9 +165,9 @@ export class Quiescence {
   #untilLed(timeout_ms: number): Promise<void> {
     if (this.#isLed(this.#options.raft.status)) return Promise.resolve();
     return new Promise((resolve) => {
-      const timer = setTimeout(resolve, timeout_ms);
+      const cancel = this.#timeouts.add(timeout_ms, resolve);
       this.#waiting.push(() => {
-        clearTimeout(timer);
+        cancel();
         resolve();
       });
     });

@@ -9,6 +9,7 @@ import type { Raft, ReadResult, Requester } from "../../raft/index.ts";
 import type { Command } from "../../state-machine/commands.ts";
 import type { Store } from "../storage/store.ts";
 import { declinedBy } from "./raft-node.ts";
+import { Timeouts } from "./timeouts.ts";
 
 /** A read is linearizable if the state that it sees includes the entry at `index`. */
 export type Grant = { readonly type: "granted"; readonly index: number } | Declined;
@@ -36,6 +37,7 @@ export class ReadIndex {
   /** Quorum rounds of this leader, by id. */
   readonly #rounds = new Map<string, (grant: Grant) => void>();
   #count = 0;
+  readonly #timeouts = new Timeouts();
   #waiting: { readonly index: number; readonly resolve: (applied: boolean) => void }[] = [];
   #question: Promise<Grant> | undefined;
   #nextQuestion: Promise<Grant> | undefined;
@@ -121,14 +123,14 @@ export class ReadIndex {
       const waiter = {
         index,
         resolve: (applied: boolean) => {
-          clearTimeout(timer);
+          cancel();
           resolve(applied);
         },
       };
-      const timer = setTimeout(() => {
+      const cancel = this.#timeouts.add(timeout_ms, () => {
         this.#waiting = this.#waiting.filter((other) => other !== waiter);
         resolve(false);
-      }, timeout_ms);
+      });
       this.#waiting.push(waiter);
     });
   }

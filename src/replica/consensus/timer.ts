@@ -6,6 +6,8 @@
  * gets one from the platform's alarm. An event from another replica would not do: the platform also limits how deep calls between
  * objects are nested, and a timer inherits the depth of the call that set it.
  */
+import { LazyTimer } from "../../runtime/lazy-timer.ts";
+
 export interface InvocationLimits {
   /** Without an incoming event for so long, the timer needs a new invocation. */
   readonly age_ms: number;
@@ -22,7 +24,7 @@ export class InvocationTimer {
   readonly #limits: InvocationLimits;
   readonly #run: () => void;
   readonly #renew: (now: number) => void;
-  #timer: ReturnType<typeof setTimeout> | undefined;
+  #timer: LazyTimer;
   #due = Number.POSITIVE_INFINITY;
   #startedAt: number;
   #subrequests = 0;
@@ -35,6 +37,7 @@ export class InvocationTimer {
     this.#startedAt = now;
     this.#limits = limits;
     this.#run = run;
+    this.#timer = new LazyTimer(run);
     this.#renew = renew;
   }
 
@@ -50,6 +53,8 @@ export class InvocationTimer {
     this.#renewedAt = Number.NEGATIVE_INFINITY;
     const due = this.#due;
     this.stop();
+    // The old one would go on with a timer of the earlier invocation.
+    this.#timer = new LazyTimer(this.#run);
     if (due !== Number.POSITIVE_INFINITY) this.arm(due, now);
   }
 
@@ -78,21 +83,13 @@ export class InvocationTimer {
       this.#renewedAt = now;
       this.#renew(now);
     }
-    if (this.#timer !== undefined && this.#due <= due + 1 && this.#due >= now) return;
-    this.stop();
+    if (this.#timer.isSet && this.#due <= due + 1 && this.#due >= now) return;
     this.#due = due;
-    this.#timer = setTimeout(
-      () => {
-        this.#timer = undefined;
-        this.#run();
-      },
-      Math.max(1, due - now),
-    );
+    this.#timer.set(Math.max(1, due - now));
   }
 
   stop(): void {
-    if (this.#timer !== undefined) clearTimeout(this.#timer);
-    this.#timer = undefined;
+    this.#timer.stop();
     this.#due = Number.POSITIVE_INFINITY;
   }
 }

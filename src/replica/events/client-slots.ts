@@ -3,7 +3,7 @@
  * client whose token has fewer than another's gets the other's oldest slot.
  */
 import type { Declined } from "../../protocol/rpc.ts";
-import { Timeouts } from "./timeouts.ts";
+import { Timeouts } from "../consensus/timeouts.ts";
 
 export const CLIENT_SLOTS_MAX = 1_000;
 

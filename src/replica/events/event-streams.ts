@@ -8,6 +8,7 @@ import type { EphemeralEvent } from "../../protocol/codec.ts";
 import { nextTurn } from "../../protocol/next-turn.ts";
 import type { FeedCursor, FeedReader } from "../../state-machine/index.ts";
 import { type Caller, maySee } from "../../state-machine/owners.ts";
+import { Timeouts } from "../consensus/timeouts.ts";
 import type { Observation } from "../local-events.ts";
 import type { ClientSlots, WaitEnd } from "./client-slots.ts";
 
@@ -53,6 +54,7 @@ export class EventStreams {
   readonly #streams = new Set<EventStream>();
   readonly #movable = new WeakSet<EventStream>();
   readonly #waitingReads = new Set<() => void>();
+  readonly #heartbeats = new Timeouts();
   #length: number;
   #closed = false;
   /** Set while new events are collected. `is_behind`: there are some. */
@@ -153,7 +155,15 @@ export class EventStreams {
       release();
     };
     // What was written before the headers of the answer is durable when the body begins.
-    const stream = new EventStream({ feed, now, cursor, id, gone, safe_index: appliedIndex() });
+    const stream = new EventStream({
+      heartbeats: this.#heartbeats,
+      feed,
+      now,
+      cursor,
+      id,
+      gone,
+      safe_index: appliedIndex(),
+    });
     this.#streams.add(stream);
     if (movable === true) this.#movable.add(stream);
     return stream.body;
@@ -201,6 +211,7 @@ class EventStream {
   readonly #feed: () => FeedReader;
   readonly #now: () => number;
   readonly #gone: () => void;
+  readonly #heartbeats: Timeouts;
   readonly #encoder = new TextEncoder();
   #cursor: FeedCursor;
   /** Later entries may not be durable here, and are not sent yet. */
@@ -220,6 +231,7 @@ class EventStream {
       readonly cursor: FeedCursor;
       readonly id: string | undefined;
       readonly gone: () => void;
+      readonly heartbeats: Timeouts;
     },
   ) {
     const { feed, now, cursor, id, gone, safe_index } = options;
@@ -227,6 +239,7 @@ class EventStream {
     this.#feed = feed;
     this.#now = now;
     this.#gone = gone;
+    this.#heartbeats = options.heartbeats;
     this.#cursor = cursor;
     this.reports = cursor.ordinal !== undefined;
     this.by = cursor.by;
@@ -313,11 +326,11 @@ class EventStream {
   #somethingNew(): Promise<boolean> {
     return new Promise((resolve) => {
       const finish = (something: boolean): void => {
-        clearTimeout(timer);
+        cancel();
         this.#wake = undefined;
         resolve(something);
       };
-      const timer = setTimeout(() => finish(false), HEARTBEAT_MS);
+      const cancel = this.#heartbeats.add(HEARTBEAT_MS, () => finish(false));
       this.#wake = () => finish(true);
     });
   }

@@ -116,6 +116,7 @@ export class LinkCheck {
 
   close(): void {
     this.#closed = true;
+    // biome-ignore lint/style/noRestrictedGlobals: it happens once, when the engine ends
     if (this.#timer !== undefined) clearTimeout(this.#timer);
   }
 

@@ -5,6 +5,7 @@
 
 import { SENDER_HEADER } from "../../protocol/remote-replica.ts";
 import type { ReplicaName } from "../../protocol/rpc.ts";
+import { LazyTimer } from "../../runtime/lazy-timer.ts";
 
 /** `series.oldest.number`: the sender still waits for the answer to `oldest`, and for none before it. */
 export const ORDER_HEADER = "x-troika-order";
@@ -35,7 +36,7 @@ class Series {
   readonly #gap_timeout_ms: number;
   #next = 0;
   readonly #waiting = new Map<number, { readonly until: number; readonly resolve: () => void }>();
-  #timer: ReturnType<typeof setTimeout> | undefined;
+  readonly #timer = new LazyTimer(() => this.#takeOverdue());
 
   constructor(gap_timeout_ms: number) {
     this.#gap_timeout_ms = gap_timeout_ms;
@@ -46,7 +47,7 @@ class Series {
     if (number > this.#next) {
       await new Promise<void>((resolve) => {
         this.#waiting.set(number, { until: Date.now() + this.#gap_timeout_ms, resolve });
-        this.#timer ??= setTimeout(() => this.#takeOverdue(), this.#gap_timeout_ms);
+        if (!this.#timer.isSet) this.#timer.set(this.#gap_timeout_ms);
       });
     }
     this.#advance(number + 1);
@@ -61,9 +62,7 @@ class Series {
       this.#waiting.delete(number);
       resolve();
     }
-    if (this.#waiting.size > 0 || this.#timer === undefined) return;
-    clearTimeout(this.#timer);
-    this.#timer = undefined;
+    if (this.#waiting.size === 0) this.#timer.stop();
   }
 
   /**
@@ -71,7 +70,6 @@ class Series {
    * partition loses many.
    */
   #takeOverdue(): void {
-    this.#timer = undefined;
     const now = Date.now();
     const waiting = [...this.#waiting].sort(([one], [other]) => one - other);
     const last = waiting.findLastIndex(([, { until }]) => until <= now);
@@ -81,7 +79,7 @@ class Series {
     }
     if (this.#waiting.size === 0) return;
     const next = Math.min(...Array.from(this.#waiting.values(), ({ until }) => until));
-    this.#timer = setTimeout(() => this.#takeOverdue(), next - now);
+    this.#timer.set(next - now);
   }
 }
 

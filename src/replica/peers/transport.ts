@@ -3,6 +3,7 @@
 import type { JsonText } from "../../protocol/json-text.ts";
 import type { ReplicaName, ReplicaStub } from "../../protocol/rpc.ts";
 import { type GetStub, isOverloaded } from "../../protocol/stubs.ts";
+import { LazyTimer } from "../../runtime/lazy-timer.ts";
 import type { CallDepth } from "./call-depth.ts";
 import type { PeerCalls } from "./calls.ts";
 
@@ -164,7 +165,7 @@ function msOf(timeout: Timeout): number {
  */
 export class Timeouts {
   readonly #waiting = new Set<Waiting>();
-  #timer: ReturnType<typeof setTimeout> | undefined;
+  readonly #timer = new LazyTimer(() => this.#giveUpOverdue());
   #due = Number.POSITIVE_INFINITY;
 
   limit<Answer>(call: Promise<Answer>, timeout: Timeout): Promise<Answer> {
@@ -180,10 +181,9 @@ export class Timeouts {
   /** The timer fires at `until` or earlier. */
   #arm(until: number): void {
     if (until >= this.#due) return;
-    if (this.#timer !== undefined) clearTimeout(this.#timer);
     const now = Date.now();
     this.#due = Math.min(until, now + TIMER_MS_MAX);
-    this.#timer = setTimeout(() => this.#giveUpOverdue(), this.#due - now);
+    this.#timer.set(this.#due - now);
   }
 
   #giveUpOverdue(): void {

@@ -1,0 +1,47 @@
+import { afterEach, beforeEach, expect, test, vi } from "vitest";
+import { LazyTimer, SLICE_MS } from "../../src/runtime/lazy-timer.ts";
+
+let fired: number[];
+let timer: LazyTimer;
+beforeEach(() => {
+  vi.useFakeTimers({ now: 0 });
+  fired = [];
+  timer = new LazyTimer(() => fired.push(performance.now()));
+});
+afterEach(() => void vi.useRealTimers());
+
+test.each([
+  [10, 2_500],
+  [2_500, 10],
+  [500, 495],
+])("a deadline in %i ms is replaced by one in %i ms", (first_ms, second_ms) => {
+  timer.set(first_ms);
+  vi.advanceTimersByTime(5);
+  timer.set(second_ms);
+  vi.runAllTimers();
+  expect([fired, timer.isSet]).toEqual([[5 + second_ms], false]);
+});
+
+test("a stopped timer does not run, and leaves nothing after a slice", () => {
+  timer.set(600_000);
+  timer.stop();
+  vi.advanceTimersByTime(SLICE_MS);
+  expect([fired, vi.getTimerCount()]).toEqual([[], 0]);
+});
+
+test("short and long deadlines in turn share the timers of the runtime", () => {
+  for (let turn = 0; turn < 500; turn++) {
+    timer.set(60_000);
+    timer.set(1);
+    vi.advanceTimersByTime(1);
+  }
+  expect([fired.length, vi.getTimerCount()]).toEqual([500, 1]);
+});
+
+test.each([3_600_000, -3_600_000])("a clock step of %i ms moves a deadline by a slice at most", (step_ms) => {
+  timer.set(30_000);
+  vi.setSystemTime(step_ms);
+  vi.runAllTimers();
+  expect(fired).toHaveLength(1);
+  expect(Math.abs((fired[0] ?? 0) - 30_000)).toBeLessThanOrEqual(SLICE_MS);
+});
