@@ -46,9 +46,23 @@ export function clientUrls(
   return [...new Set(all)].map((host) => urlAt(host, settings));
 }
 
+/** A host that listens on one IP address is reached only there. */
+function soleAddress(settings: HostSettings): string | undefined {
+  const { hostname } = new URL(settings.public);
+  return /^(\[.*|[\d.]+)$/.test(hostname) && !["0.0.0.0", "[::]"].includes(hostname) ? hostname : undefined;
+}
+
+/**
+ * The addresses at which this host serves clients: at its first public name, and at the host name of its peer address. The second one is
+ * needed because several hosts can share a public name.
+ */
+export function ownClientUrls(settings: HostSettings): readonly string[] {
+  const named = (settings.public_names ?? []).map(urlHost).filter((name) => !isLoopback(name));
+  const own = soleAddress(settings) ?? new URL(settings.peers[settings.replica] ?? settings.public).hostname;
+  return [...new Set([...named.slice(0, 1), own])].map((host) => urlAt(host, settings));
+}
+
 /** The address at which a host's own machine reaches it, wherever its names point. `host.pem` covers it. */
 export function localUrl(settings: HostSettings): string {
-  const { hostname } = new URL(settings.public);
-  const isOneAddress = /^(\[.*|[\d.]+)$/.test(hostname) && !["0.0.0.0", "[::]"].includes(hostname);
-  return urlAt(isOneAddress ? hostname : "localhost", settings);
+  return urlAt(soleAddress(settings) ?? "localhost", settings);
 }

@@ -7,6 +7,7 @@ import { join, relative } from "node:path";
 import type { Guarded } from "../../process/guarded.ts";
 import { Problem } from "../../process/problem.ts";
 import { isLoopback } from "../../src/api/loopback.ts";
+import { ownClientUrls } from "../host-settings/public-names.ts";
 import { HOST_CERTIFICATE, type HostSettings, PUBLIC_CERTIFICATE } from "../host-settings/settings.ts";
 import { restartedByClock } from "../system/clock-watch.ts";
 import { type KeptRunning, keepRunning } from "../system/kept-running.ts";
@@ -117,6 +118,7 @@ export function writeConfiguration(options: HostOptions): string {
       REPLICAS: String(initialVoters(Object.keys(peers).length)),
       HOST_REPLICA: replica,
       HOST_URL: settings.public,
+      HOST_CLIENT_URLS: ownClientUrls(settings).join(","),
       PEERS: peersOf(new Map(places)),
       PEER_KEYS: peersOf(new Map(Object.entries(keys))),
       CERTIFICATE_EXPIRES: certificateExpires(options),

@@ -88,6 +88,18 @@ export const clusterView = z
           .string()
           .nullable()
           .describe("The URL of a host, or the name of a binding. Null: the binding `REPLICA`."),
+        client_url: z
+          .string()
+          .optional()
+          .describe(
+            "Where the member's host serves clients. Without `client_urls`, it is derived from `address` and the port of the host that answers. Only on hosts, and not for the roles `viewer` and `submitter`.",
+          ),
+        client_urls: z
+          .array(z.string())
+          .optional()
+          .describe(
+            "All addresses for clients that the host itself has reported. Absent while it does not answer, and up to release 0.7.0.",
+          ),
         match_index: z.number().nullable(),
         last_contact_ms_ago: z.number().nullable(),
         reachable: z.boolean().nullable(),

@@ -25,6 +25,8 @@ export interface Hosts {
   readonly own?: string;
   /** Where clients reach this host. */
   readonly url?: string;
+  /** The addresses that this host tells to pools. `url` may only say where it listens, like `0.0.0.0`. */
+  readonly client_urls?: readonly string[];
   /** Returns the secret that only the processes of these two replicas know. `own` is in this process. */
   readonly keyOf: (own: string, other: string) => string | undefined;
   /** When the first of this host's certificates ends, in seconds since 1970. Absent: the hosts do without TLS. */
@@ -272,6 +274,7 @@ function withDefaults(given: Variables): Configuration {
           hosts: {
             ...(given.HOST_REPLICA === undefined ? {} : { own: given.HOST_REPLICA }),
             ...(given.HOST_URL === undefined ? {} : { url: given.HOST_URL }),
+            ...(given.HOST_CLIENT_URLS ? { client_urls: given.HOST_CLIENT_URLS.split(",") } : {}),
             keyOf: keysFrom(given),
             ...(given.CERTIFICATE_EXPIRES === undefined
               ? {}

@@ -184,6 +184,7 @@ export const variables = z.object({
   DEPLOYMENT: deployment,
   HOST_REPLICA: hostReplica,
   HOST_URL: z.url({ error: "the address for clients, like https://10.0.0.1:8443" }).optional(),
+  HOST_CLIENT_URLS: z.string().optional(),
   PEERS: peers,
   PEER_KEYS: peerKeys,
   PEER_SECRET: peerSecret,

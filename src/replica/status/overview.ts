@@ -37,6 +37,7 @@ export async function reportOf(view: ReplicaView, engine: Engine): Promise<Repli
       refusals,
       ...queueOf(view, engine),
     },
+    client_urls: view.configuration.hosts?.client_urls,
     distance: engine.roundTrips.excessive,
     backup: backups[0] ?? (expects_backup ? null : undefined),
     // This comes last, because the engine may change while the file is read. A host that cannot read it accepts no token.

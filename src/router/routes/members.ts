@@ -12,6 +12,7 @@ import {
 import { problem } from "../../api/problem.ts";
 import { withoutUndefined } from "../../api/render.ts";
 import type { Change } from "../../protocol/rpc.ts";
+import { withClientUrls } from "../client-urls.ts";
 import { storeRefusals, withRefusals } from "../file-store.ts";
 import { ANSWER_MS, hostWarnings, toleranceOf } from "../overview.ts";
 import { json } from "../reply.ts";
@@ -90,6 +91,7 @@ export const memberRoutes: readonly Route[] = [
       return json(context, 200, {
         ...withRefusals(view.value, refusals),
         ...withoutUndefined(tolerance),
+        members: withClientUrls(view.value.members, reported, context),
         warnings,
       });
     },

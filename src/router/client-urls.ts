@@ -1,0 +1,35 @@
+/** Says where each member serves clients. Each host reports its own addresses, so the log stores none. */
+import type { ClusterView } from "../api/members.ts";
+import type { Role } from "../config/tokens.ts";
+import type { Reported } from "./cluster-client/cluster-client.ts";
+import type { RequestContext } from "./route.ts";
+
+type Members = ClusterView["members"];
+
+const INFORMED: readonly Role[] = ["operator", "backup", "prover"];
+
+export function withClientUrls(
+  members: Members,
+  reported: readonly Reported[],
+  { configuration, role }: Pick<RequestContext, "configuration" | "role">,
+): Members {
+  const [own] = configuration.hosts?.client_urls ?? [];
+  if (own === undefined || (role !== undefined && !INFORMED.includes(role))) return members;
+  const reports = reported.flatMap(({ seen }) => (seen.ok ? [seen.value] : []));
+  return members.map((member) => {
+    const { node_id, address } = member;
+    if (address === null || !URL.canParse(address)) return member;
+    // While a member is being replaced, two have its name.
+    const report = reports.find(({ replica }) => replica.node_id === node_id && replica.address === address);
+    const client_urls = report?.client_urls;
+    if (client_urls === undefined) {
+      // The hosts of a cluster usually have the same port for clients.
+      const { hostname } = new URL(address);
+      return { ...member, client_url: Object.assign(new URL(own), { hostname }).origin };
+    }
+    const isShared = (url: string): boolean =>
+      reports.some((other) => other !== report && other.client_urls?.includes(url));
+    const client_url = client_urls.find((url) => !isShared(url)) ?? client_urls[0];
+    return { ...member, client_url, client_urls: [...client_urls] };
+  });
+}

@@ -1,0 +1,60 @@
+/** The addresses for clients in the view of the cluster. */
+import { expect, test } from "vitest";
+import { ownClientUrls } from "../../cli/host-settings/public-names.ts";
+import type { ClusterView } from "../../src/api/members.ts";
+import { parseConfiguration } from "../../src/config/configuration.ts";
+import type { Role } from "../../src/config/tokens.ts";
+import { withClientUrls } from "../../src/router/client-urls.ts";
+import type { Reported } from "../../src/router/cluster-client/cluster-client.ts";
+
+const HOST = {
+  REPLICAS: "1",
+  HOST_REPLICA: "coordinator-1",
+  HOST_CLIENT_URLS: "https://shared:8443,https://10.0.0.1:8443",
+  PEERS: "coordinator-1=https://10.0.0.1:9443",
+};
+const placeOf = (at: number) => ({
+  node_id: `coordinator-${at + 1}`,
+  address: `https://10.0.0.${at + 1}:9443`,
+});
+
+/** @param told what each member reports; undefined for one of release 0.7.0 */
+function urlsFor(role: Role, told: readonly (readonly string[] | undefined)[], variables: object = HOST) {
+  const members = told.map((_, at) => placeOf(at)) as ClusterView["members"];
+  const reported = told.map((client_urls, at) => ({
+    seen: { ok: true, value: { replica: placeOf(at), client_urls } },
+  }));
+  const context = { configuration: parseConfiguration({ ...variables }), role };
+  return withClientUrls(members, reported as Reported[], context).map(({ client_url }) => client_url);
+}
+
+test("a member is shown with its own name, not with a shared one, and an old one with its peer address", () => {
+  const shared = [1, 2].map((host) => ["https://shared:8443", `https://10.0.0.${host}:8443`]);
+  expect(urlsFor("operator", [...shared, ["https://own", "https://10.0.0.3"], undefined])).toEqual([
+    "https://10.0.0.1:8443",
+    "https://10.0.0.2:8443",
+    "https://own",
+    "https://10.0.0.4:8443",
+  ]);
+});
+
+test("provers see the addresses, but not submitters and viewers, and Cloudflare tells none", () => {
+  const told = [["https://own"]];
+  expect(urlsFor("prover", told)).toEqual(["https://own"]);
+  expect([urlsFor("submitter", told), urlsFor("viewer", told), urlsFor("operator", told, {})]).toEqual([
+    [undefined],
+    [undefined],
+    [undefined],
+  ]);
+});
+
+test.each([
+  ["https://10.0.0.1:8443", [], ["https://10.0.0.1:8443"]],
+  ["https://0.0.0.0:8443", ["203.0.113.7", "b"], ["https://203.0.113.7:8443", "https://10.0.0.1:8443"]],
+  ["https://[::]:443", ["localhost", "2001:db8::7"], ["https://[2001:db8::7]", "https://10.0.0.1"]],
+  ["https://192.168.0.1:8443", [], ["https://192.168.0.1:8443"]],
+])("a host that listens at %s with the names %j tells %j", (url, public_names, told) => {
+  const peers = { "coordinator-1": "https://10.0.0.1:9443" };
+  const settings = { v: 1, replica: "coordinator-1", cluster_id: "c", peers, keys: {} } as const;
+  expect(ownClientUrls({ ...settings, public: url, public_names })).toEqual(told);
+});
