@@ -10,6 +10,11 @@ import { stateRootOf } from "../system/directories.ts";
 const SETTINGS: readonly (readonly [variable: string, flag: string, meaning: string])[] = [
   ["TROIKA_URL", "--url <url>", "addresses, separated by commas; by default the local cluster"],
   ["TROIKA_TOKEN_FILE", "--token-file <file>", "file with the token; TROIKA_TOKEN can hold the token itself"],
+  [
+    "LEARN_ADDRESSES",
+    "--learn-addresses <on|off>",
+    "use the other hosts while no given address answers; by default on",
+  ],
   ["TROIKA_IDENTITY_FILE", "--identity <file>", "the secret keys that open sealed tasks"],
   [
     "LOG_SEALED_ERRORS",

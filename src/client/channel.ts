@@ -8,7 +8,16 @@ import { transferMs } from "../api/transfer-time.ts";
 import { contentOf, type Expected, errorFrom, isExpected, NO_CONTENT, startOf } from "./answers.ts";
 import { backoff } from "./backoff.ts";
 import { checkHeaders, encodeBody, notSent } from "./encode.ts";
-import { askedPause, ClientError, hasCode, isUncertain, isUntrusted, unreachable } from "./errors.ts";
+import {
+  askedPause,
+  ClientError,
+  hasCode,
+  isRefusal,
+  isUncertain,
+  isUntrusted,
+  unreachable,
+} from "./errors.ts";
+import type { Fallback } from "./fallback.ts";
 import { clusterFetch, isNodeFetch, proxyOf } from "./node-fetch.ts";
 import { following } from "./redirects.ts";
 import { SilentHosts } from "./silent-hosts.ts";
@@ -81,7 +90,7 @@ export function addresses(options: ClientOptions): readonly string[] {
   throw new Error("createClient needs at least one address in url or urls, or a binding");
 }
 
-function fetchOf({ binding, fetch: own }: ClientOptions): typeof fetch {
+export function fetchOf({ binding, fetch: own }: ClientOptions): typeof fetch {
   return binding === undefined ? (own ?? clusterFetch()) : (binding.fetch.bind(binding) as typeof fetch);
 }
 
@@ -143,11 +152,11 @@ export async function deleting(
   });
 }
 
-export function createChannel(options: ClientOptions): Channel {
+export function createChannel(options: ClientOptions, fallback?: Fallback): Channel {
   const urls = addresses(options);
   if (options.token !== undefined) warnOfPlainHttp(urls);
   const send = fetchOf(options);
-  const silentHosts = new SilentHosts(urls, send);
+  const silentHosts = new SilentHosts(() => fallback?.known ?? urls, send);
   /** Calls that have left a silent host. They leave no second one, because their own work may be what keeps a host from answering. */
   const moved = new WeakSet<Call>();
   /** Calls that have met silence after their timeout. */
@@ -201,6 +210,7 @@ export function createChannel(options: ClientOptions): Channel {
       ? undefined
       : silentHosts.watch(url, (reason) => {
           moved.add(call);
+          fallback?.silent(url);
           own.abort(reason);
         });
     const signal = call.signal === undefined ? own.signal : AbortSignal.any([own.signal, call.signal]);
@@ -228,18 +238,26 @@ export function createChannel(options: ClientOptions): Channel {
   }
 
   /** Tries every address once. Returns the first response, or an error of a server rather than a connection error. */
-  async function round(call: Call, request: Prepared): Promise<Response | ClientError> {
+  async function round(
+    call: Call,
+    request: Prepared,
+    urls: readonly string[],
+  ): Promise<Response | ClientError> {
     let failure: ClientError | undefined;
     // Other calls change the preferred address while this one waits.
     const first = preferred;
     for (let i = 0; i < urls.length; i++) {
       const index = (first + i) % urls.length;
-      const result = await attempt(urls[index] ?? "", call, request);
+      const url = urls[index] ?? "";
+      // The attempts before this one may have taken long.
+      if (fallback?.urls.includes(url) === false) continue;
+      const result = await attempt(url, call, request);
       if (!(result instanceof ClientError)) {
         preferred = index;
         return result;
       }
       call.onFailure?.(result);
+      if (hasCode(result, "unreachable", "unexpected-answer")) fallback?.lost(url);
       // The other addresses belong to the same service and have the same rate limit.
       if (result.code === "rate-limited") return result;
       // A proxy speaks only for its own address.
@@ -252,13 +270,31 @@ export function createChannel(options: ClientOptions): Channel {
     );
   }
 
+  /** If all addresses in use have failed, the fallback may have others. */
+  async function roundWith(
+    fallback: Fallback,
+    call: Call,
+    request: Prepared,
+  ): Promise<Response | ClientError> {
+    const tried = fallback.urls;
+    const result = await round(call, request, tried);
+    if (!(result instanceof ClientError) || isRefusal(result) || result.code === "rate-limited")
+      return result;
+    const untried = (): readonly string[] => fallback.urls.filter((url) => !tried.includes(url));
+    // Another call may have found other addresses meanwhile.
+    if (untried().every((url) => urls.includes(url))) await fallback.review(call.signal);
+    call.signal?.throwIfAborted();
+    const others = untried();
+    return others.length === 0 ? result : round(call, request, others);
+  }
+
   return async (call) => {
     const request = requestOf(call);
     const { retry_for_ms = options.retry_for_ms ?? RETRY_FOR_MS } = call;
     // The time for repeats counts from the first failure, because a long poll or an upload can fail after any time.
     let deadline: number | undefined;
     for (let failures = 0; ; failures++) {
-      const result = await round(call, request);
+      const result = await (fallback ? roundWith(fallback, call, request) : round(call, request, urls));
       if (!(result instanceof ClientError)) return result;
       deadline ??= Date.now() + retry_for_ms;
       const pause_ms = backoff(failures, { retry_after_ms: askedPause(result) });

@@ -12,6 +12,7 @@ import type { CallOptions, Client, ClientOptions, ReadOptions, TaskFilter, Write
 import { notSent } from "./encode.ts";
 import { ClientError } from "./errors.ts";
 import { followEvents } from "./event-stream.ts";
+import type { Fallback } from "./fallback.ts";
 import { fileCalls } from "./files.ts";
 import { WorkHints } from "./hints.ts";
 import { idsOf, naming, namingEach } from "./holds.ts";
@@ -44,7 +45,11 @@ function timeFor({ public_inputs }: { readonly public_inputs?: unknown }): Parti
 }
 
 export function createClient(options: ClientOptions): Client {
-  const channel = createChannel(options);
+  return createClientWith(options, undefined);
+}
+
+export function createClientWith(options: ClientOptions, fallback: Fallback | undefined): Client {
+  const channel = createChannel(options, fallback);
 
   async function get<Body>(
     path: string,
@@ -204,7 +209,7 @@ export function createClient(options: ClientOptions): Client {
         if (response.status === 204) return [];
         return (await withLeases(response)).leases;
       },
-      hints: (worker_id, boot_id, signal) => new WorkHints(options, { worker_id, boot_id }, signal),
+      hints: (worker_id, boot_id, signal) => new WorkHints(options, { worker_id, boot_id }, signal, fallback),
       heartbeat: async (worker_id, beat, options) =>
         postJson(at`/api/v1/workers/${worker_id}/heartbeat`, beat, "leases", options),
       complete: async (lease_id, completion, options) =>

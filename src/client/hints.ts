@@ -6,6 +6,7 @@
 import { backoff } from "./backoff.ts";
 import { addresses, authorization, type ClientOptions, pause } from "./channel.ts";
 import { deferred } from "./deferred.ts";
+import type { Fallback } from "./fallback.ts";
 import { nodeOptions } from "./node-fetch.ts";
 import { at, query } from "./paths.ts";
 
@@ -36,6 +37,7 @@ export class WorkHints {
   readonly #options: ClientOptions;
   readonly #path: string;
   readonly #signal: AbortSignal;
+  readonly #fallback: Fallback | undefined;
   #open = false;
   #news = false;
   #nextMessage = deferred<void>();
@@ -45,7 +47,13 @@ export class WorkHints {
   /** How often the socket has opened. */
   connections = 0;
 
-  constructor(options: ClientOptions, { worker_id, boot_id }: Worker, signal: AbortSignal) {
+  constructor(
+    options: ClientOptions,
+    { worker_id, boot_id }: Worker,
+    signal: AbortSignal,
+    fallback?: Fallback,
+  ) {
+    this.#fallback = fallback;
     this.#options = options;
     this.#path = at`/api/v1/workers/${worker_id}/hints` + query({ boot_id });
     this.#signal = signal;
@@ -88,12 +96,14 @@ export class WorkHints {
   }
 
   async #keep(): Promise<void> {
-    const urls = addresses(this.#options);
     let failures = 0;
     for (let turn = 0; !this.#signal.aborted; turn++) {
+      const urls = this.#fallback?.urls ?? addresses(this.#options);
       const url = urls[turn % urls.length] ?? "";
       failures = (await this.#listen(url)) ? 0 : failures + 1;
+      this.#fallback?.lost(url);
       if (failures > 0) await pause(backoff(failures, PAUSES), this.#signal).catch(() => {});
+      await this.#fallback?.review(this.#signal);
     }
   }
 
@@ -108,6 +118,10 @@ export class WorkHints {
       const ping = (): void => {
         // `close` alone would wait for an answer that never comes.
         if (!opened || !answered) {
+          stop();
+          return;
+        }
+        if (this.#fallback?.urls.includes(url) === false) {
           stop();
           return;
         }
@@ -136,6 +150,7 @@ export class WorkHints {
         opened = true;
         // From the first ping on, the leader notices when they end.
         ping();
+        if (ended) return;
         this.connections++;
         this.#open = true;
         this.#tell();

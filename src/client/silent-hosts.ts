@@ -8,12 +8,12 @@ const ASK_AFTER_MS = 2_000;
 const ANSWER_MS = 3_000;
 
 export class SilentHosts {
-  readonly #urls: readonly string[];
+  readonly #urls: () => readonly string[];
   readonly #send: typeof fetch;
   /** All requests that wait at an address share a question. */
   readonly #questions = new Map<string, { readonly at: number; readonly answered: Promise<boolean> }>();
 
-  constructor(urls: readonly string[], send: typeof fetch) {
+  constructor(urls: () => readonly string[], send: typeof fetch) {
     this.#urls = urls;
     this.#send = send;
   }
@@ -23,7 +23,7 @@ export class SilentHosts {
    * request has no better place. Returns the function that ends the watch.
    */
   watch(url: string, leave: (reason: Error) => void): () => void {
-    const others = this.#urls.filter((other) => other !== url);
+    const others = this.#urls().filter((other) => other !== url);
     if (others.length === 0) return () => {};
     let isOver = false;
     const ask = async (): Promise<void> => {

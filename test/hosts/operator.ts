@@ -2,7 +2,7 @@
  * An operator who follows the manual, with real commands and a workerd process for each host. The processes get the configuration that
  * `troika serve` writes. They share one build of the Worker, because a clone's `serve` would build it at every start.
  */
-import { spawn } from "node:child_process";
+import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
 import { cpSync, mkdtempSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { createRequire } from "node:module";
@@ -50,6 +50,7 @@ export class Operator {
   readonly #port: number;
   readonly #variables = join(this.root, "variables.json");
   readonly #running = new Map<string, () => Promise<void>>();
+  readonly #processes = new Map<string, ChildProcess>();
   #addresses = 0;
   #tasks = 0;
 
@@ -60,14 +61,19 @@ export class Operator {
   }
 
   /** Starts a cluster that has accepted a task. It ends with the test. */
-  static async found(context: TestContext, worker: BuiltWorker, names: readonly string[]): Promise<Operator> {
+  static async found(
+    context: TestContext,
+    worker: BuiltWorker,
+    names: readonly string[],
+    variables: Readonly<Record<string, string>> = {},
+  ): Promise<Operator> {
     const operator = new Operator(worker, await freePort(1), context.expect);
     context.onTestFinished(async ({ task }) => {
       await operator.stop(...operator.#running.keys());
       if (task.result?.state === "fail") console.info(operator.log.split("\n").slice(-100).join("\n"));
       rmSync(operator.root, { recursive: true, force: true });
     });
-    writeFileSync(operator.#variables, JSON.stringify(VARIABLES));
+    writeFileSync(operator.#variables, JSON.stringify({ ...VARIABLES, ...variables }));
     await operator.newToken("operator");
     await operator.init(names);
     await operator.start(...names);
@@ -158,6 +164,7 @@ export class Operator {
     );
     const child = endsWithUs(spawn(WORKERD, ["serve", configuration]));
     for (const output of [child.stdout, child.stderr]) output.on("data", (text) => (this.log += text));
+    this.#processes.set(name, child);
     const closed = once(child, "close");
     this.#running.set(name, async () => {
       endWatch();
@@ -172,6 +179,11 @@ export class Operator {
 
   async stop(...names: readonly string[]): Promise<void> {
     await Promise.all(names.map((name) => this.#running.get(name)?.()));
+  }
+
+  /** The host's connections stay open, and nothing answers. */
+  freeze(name: string): void {
+    this.#processes.get(name)?.kill("SIGSTOP");
   }
 
   /** Runs `troika cluster` with the addresses of these hosts. */

@@ -13,6 +13,8 @@ import { tokenFile } from "./token-file.ts";
 export interface PoolConfiguration extends MachineLimits {
   /** Addresses of routers or replicas. If one fails, the next one is used. */
   readonly urls: readonly string[];
+  /** Turns off the use of the addresses that the hosts tell. */
+  readonly learn_addresses?: false;
   readonly token?: string | (() => string);
   /** Tasks can require these labels. */
   readonly labels?: Readonly<Record<string, string>>;
@@ -139,6 +141,7 @@ export function readPoolConfiguration(env: NodeJS.ProcessEnv): PoolConfiguration
   const proof_cores = wholeNumber("PROOF_CORES", env.PROOF_CORES, 1, THREADS_MAX);
   return {
     urls,
+    ...(oneOf("LEARN_ADDRESSES", env.LEARN_ADDRESSES, ["on", "off"]) === "off" && { learn_addresses: false }),
     worker_id,
     threads:
       wholeNumber("CONCURRENCY", env.CONCURRENCY, 1, THREADS_MAX) ??

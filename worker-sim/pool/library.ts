@@ -9,7 +9,7 @@ import type { CircuitAnswer } from "../../src/api/circuits.ts";
 import type { Identities } from "../../src/client/age.ts";
 import { addresses } from "../../src/client/channel.ts";
 import { isRefusal } from "../../src/client/errors.ts";
-import { type Client, ClientError, type ClientOptions, createClient } from "../../src/client/index.ts";
+import { type Client, ClientError, type ClientOptions } from "../../src/client/index.ts";
 import { hasResultFile } from "../../src/proofs/systems/catalog.ts";
 import type { Abi } from "../../src/proofs/systems/noir/abi.ts";
 import { externalResult } from "../prover/external-result.ts";
@@ -19,6 +19,7 @@ import { fetchTaskFiles, OUTPUT_FILE } from "../prover/task-files.ts";
 import { evidenceOf } from "../prover/whole-result.ts";
 import type { ProofJob } from "../prover/witness.ts";
 import { poolIdentities } from "../sealed/unsealing.ts";
+import { connect } from "./connection/connect.ts";
 import { deliverSpool } from "./delivery.ts";
 import { functionInput } from "./function-input.ts";
 import { drainWhenIdle } from "./idle-exit.ts";
@@ -27,8 +28,7 @@ import { Machine } from "./machine.ts";
 import { PoolMetrics } from "./metrics.ts";
 import { createPool } from "./pool.ts";
 import { pause } from "./session.ts";
-import { spread } from "./spread.ts";
-import { openStorage, type Storage } from "./storage.ts";
+import { openStorage, type Storage, spoolDirectory } from "./storage.ts";
 import { tokenFile } from "./token-file.ts";
 
 export type { PoolLog } from "./log.ts";
@@ -102,6 +102,8 @@ export interface PoolOptions extends ClientOptions {
   readonly empty_output?: boolean;
   /** The id is random by default. A second pool with the same id replaces the first. */
   readonly worker_id?: string;
+  /** Whether the pool uses the other hosts of the cluster while none of its own addresses answers; true by default. */
+  readonly learn_addresses?: boolean;
   /** A file with the token, which is read for each request. Without `token`, the default is `TROIKA_TOKEN_FILE`. */
   readonly token_file?: string;
   /** A file with the private keys that decrypt sealed (end-to-end encrypted) tasks; `TROIKA_IDENTITY_FILE` by default. */
@@ -132,14 +134,23 @@ export async function runPool(given: PoolOptions): Promise<void> {
   const options = file ? { ...given, token: tokenFile(file) } : given;
   const worker_id = options.worker_id ?? `pool-${randomBytes(4).toString("hex")}`;
   const log = options.log ?? createPoolLog(worker_id);
-  const client = createClient({ ...options, url: "", urls: spread(addresses(options), worker_id) });
   const identities = await poolIdentities(options.identity_file ?? process.env.TROIKA_IDENTITY_FILE);
+  const over = new AbortController();
+  const client = await connect(options, {
+    worker_id,
+    learn_addresses: options.learn_addresses,
+    directory: spoolDirectory(options, process.env),
+    log,
+    signal: over.signal,
+  });
   const storage = await openStorage(
     { ...options, urls: addresses(options), store: client.files },
     process.env,
     log,
-  );
-  const over = new AbortController();
+  ).catch((error: unknown) => {
+    over.abort();
+    throw error;
+  });
   const recovered = deliverSpool({ client, log, signal: over.signal }, storage.spool);
   try {
     await work(options, { ...storage, client, worker_id, log, recovered, identities });

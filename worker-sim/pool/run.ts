@@ -2,14 +2,14 @@
 import { fstatSync } from "node:fs";
 import { Problem } from "../../process/problem.ts";
 import { listenForStop } from "../../process/stop-signal.ts";
-import { createClient } from "../../src/client/index.ts";
 import { misspeltVariables } from "../../src/config/near-miss.ts";
 import { readPoolConfiguration } from "./configuration.ts";
+import { connect } from "./connection/connect.ts";
 import { createPoolLog } from "./log.ts";
 import { PoolMetrics, serveMetrics } from "./metrics.ts";
 import { createPoolGroup } from "./pool-group.ts";
 import { PoolRefused } from "./session.ts";
-import { spread } from "./spread.ts";
+import { spoolDirectory } from "./storage.ts";
 
 /**
  * Guesses whether the pool runs under `nohup`. Node resets the ignored SIGHUP, so the only sign is that the output goes to a file or to
@@ -32,11 +32,14 @@ export async function runPool(env: NodeJS.ProcessEnv): Promise<void> {
     return env[name];
   };
   const configuration = readPoolConfiguration(new Proxy<NodeJS.ProcessEnv>(env, { get }));
-  const { urls, token, worker_id, threads, metrics_port, metrics_host } = configuration;
+  const { urls, token, worker_id, learn_addresses, threads, metrics_port, metrics_host } = configuration;
   const log = createPoolLog(worker_id);
   for (const warning of misspeltVariables(Object.keys(env), known)) log(warning, {}, "warn");
   const metrics = new PoolMetrics();
-  const client = createClient({ urls: spread(urls, worker_id), ...(token === undefined ? {} : { token }) });
+  const client = await connect(
+    { urls, ...(token === undefined ? {} : { token }) },
+    { worker_id, learn_addresses, directory: spoolDirectory(configuration, env), log },
+  );
   const pool = await createPoolGroup({ configuration, client, metrics, log, env });
   const onHangup = outlivesTerminal() ? () => log("SIGHUP ignored") : undefined;
   listenForStop(undefined, () => process.exit(1), onHangup).signal.addEventListener("abort", pool.drain);

@@ -27,16 +27,26 @@ export interface Storage {
   readonly spool: Spool;
 }
 
+type Directories = Pick<StorageOptions, "artifacts_dir" | "spool_dir">;
+
+/** The path is absolute, because commands run in other directories. */
+function artifactsDirectory({ artifacts_dir }: Directories, env: NodeJS.ProcessEnv): string {
+  return resolve(
+    artifacts_dir || env.ARTIFACTS_DIR || join(env.XDG_CACHE_HOME || join(home(), ".cache"), "troika"),
+  );
+}
+
+export function spoolDirectory(options: Directories, env: NodeJS.ProcessEnv): string {
+  return resolve(options.spool_dir || env.SPOOL_DIR || join(artifactsDirectory(options, env), "spool"));
+}
+
 export async function openStorage(
   options: StorageOptions,
   env: NodeJS.ProcessEnv,
   log: PoolLog,
 ): Promise<Storage> {
-  const { urls, token, artifacts_dir, artifacts_gb = ARTIFACTS_GB_DEFAULT, spool_dir, hosts = {} } = options;
-  // The path is absolute, because commands run in other directories.
-  const directory = resolve(
-    artifacts_dir || env.ARTIFACTS_DIR || join(env.XDG_CACHE_HOME || join(home(), ".cache"), "troika"),
-  );
+  const { urls, token, artifacts_gb = ARTIFACTS_GB_DEFAULT, hosts = {} } = options;
+  const directory = artifactsDirectory(options, env);
   const cache = await openArtifactCache({
     directory,
     bytes_max: artifacts_gb * 1e9,
@@ -51,7 +61,7 @@ export async function openStorage(
   });
   return {
     cache,
-    spool: openSpool(resolve(spool_dir || env.SPOOL_DIR || join(directory, "spool")), urls, log),
+    spool: openSpool(spoolDirectory(options, env), urls, log),
   };
 }
 

@@ -1,0 +1,269 @@
+/** Where a pool's client sends its token. The hosts are small servers on this machine; test/hosts has the real ones. */
+import { once } from "node:events";
+import { chmodSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { createServer, type IncomingMessage } from "node:http";
+import type { AddressInfo } from "node:net";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { setTimeout as sleep } from "node:timers/promises";
+import { afterEach, beforeEach, expect, onTestFinished, test, vi } from "vitest";
+import type { ClusterView } from "../../src/api/members.ts";
+import { readPoolConfiguration } from "../../worker-sim/pool/configuration.ts";
+import { AddressBook } from "../../worker-sim/pool/connection/address-book.ts";
+import { type ConnectOptions, connect, pace } from "../../worker-sim/pool/connection/connect.ts";
+
+const USUAL = { ...pace };
+const NEVER = 3_600_000;
+const PATIENT = { timeout: 20_000 };
+let directory: string;
+beforeEach(() => {
+  directory = mkdtempSync(join(tmpdir(), "troika-learned-"));
+  Object.assign(pace, { learn_ms: NEVER, review_ms: NEVER });
+});
+afterEach(() => {
+  vi.useRealTimers();
+  Object.assign(pace, USUAL);
+  rmSync(directory, { recursive: true, force: true });
+});
+
+type Member = ClusterView["members"][number];
+
+function member(number: number, more: Partial<Member>): Member {
+  return {
+    ...{ node_id: `coordinator-${number}`, address: `https://10.0.0.${number}:9443`, incarnation: "a" },
+    ...{ role: "follower", region: null, match_index: 1, last_contact_ms_ago: 1, reachable: true },
+    ...more,
+  };
+}
+
+async function startHost() {
+  const host = {
+    url: "",
+    founding_id: "first",
+    state: "serves" as "serves" | "down" | "cut-off" | "refuses",
+    members: [] as Member[],
+    requests: 0,
+    /** The paths of the requests that had the token. */
+    trusted: [] as string[],
+  };
+  function note({ headers, url = "" }: IncomingMessage): void {
+    host.requests++;
+    if (headers.authorization !== undefined) host.trusted.push(url);
+  }
+  const server = createServer((request, response) => {
+    const { founding_id, state, members, url } = host;
+    if (state === "down") return void request.socket.destroy();
+    note(request);
+    const answer = (status: number, body: object) =>
+      void response.writeHead(status).end(JSON.stringify(body));
+    if (request.url === "/health")
+      return answer(200, { status: state === "cut-off" ? "unhealthy" : "healthy", raft: { founding_id } });
+    if (state === "cut-off") return answer(503, { code: "no-leader", retryable: true });
+    if (state === "refuses") return answer(404, { code: "worker-unknown", retryable: false });
+    answer(200, { request_id: url, members, leases: [], founding_id });
+  });
+  server.on("upgrade", (request, socket) => {
+    if (host.state !== "down") note(request);
+    socket.destroy();
+  });
+  await once(server.listen(0, "127.0.0.1"), "listening");
+  onTestFinished(() => server.close().closeAllConnections());
+  host.url = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
+  return host;
+}
+
+async function startCluster() {
+  const hosts = await Promise.all([startHost(), startHost()]);
+  for (const host of hosts) host.members = hosts.map(({ url }, at) => member(at + 1, { client_urls: [url] }));
+  return hosts;
+}
+
+async function startPool(url: string, more: Partial<ConnectOptions> = {}) {
+  const stop = new AbortController();
+  const { signal } = stop;
+  onTestFinished(() => stop.abort());
+  const lines: string[] = [];
+  const log = (message: string) => void lines.push(message);
+  const client = await connect({ url, token: "secret" }, { worker_id: "w", directory, log, signal, ...more });
+  return {
+    lines,
+    listen: () => client.workers.hints("w", "b", signal),
+    /** Resolves with the address that has answered. */
+    beat: () =>
+      client.workers.heartbeat("w", { boot_id: "b", leases: [] }, { retry_for_ms: 0 }).then(
+        ({ request_id }) => request_id,
+        (error) => error.code,
+      ),
+    logged: (text: string) => expect.poll(() => lines.join("\n"), PATIENT).toContain(text),
+  };
+}
+
+async function startLearned() {
+  const [first, second] = await startCluster();
+  const pool = await startPool(first.url);
+  await pool.logged("learned addresses");
+  return { first, second, pool, file: join(directory, readdirSync(directory)[0] ?? "") };
+}
+
+test.each(["down", "cut-off"] as const)(
+  "a pool leaves a configured host that is %s, and returns",
+  async (state) => {
+    pace.review_ms = 20;
+    const { first, second, pool } = await startLearned();
+    expect(await pool.beat()).toBe(first.url);
+    expect(second.requests).toBe(0);
+    first.state = state;
+    expect(await pool.beat()).toBe(second.url);
+    first.state = "serves";
+    await expect.poll(pool.beat, PATIENT).toBe(first.url);
+  },
+);
+
+test("a refusal is an answer, and another configured address comes before a learned one", async () => {
+  const [[first, second], other] = await Promise.all([startCluster(), startHost()]);
+  other.members = first.members;
+  const pool = await startPool(`${first.url},${other.url}`);
+  await pool.logged("learned addresses");
+  first.state = "down";
+  expect(await pool.beat()).toBe(other.url);
+  other.state = "refuses";
+  expect(await pool.beat()).toBe("worker-unknown");
+  expect(second.requests).toBe(0);
+});
+
+test("a learned address with another founding gets no token, not even on the socket, and the pool says what to do", async () => {
+  const { first, second, pool } = await startLearned();
+  first.state = "down";
+  second.founding_id = "restored";
+  expect(await pool.beat()).toBe("unreachable");
+  await pool.logged("another founding, so they get no token: if the cluster was restored, set TROIKA_URL");
+  const asked = second.requests;
+  pool.listen();
+  await expect.poll(() => second.requests, PATIENT).toBeGreaterThan(asked + 1);
+  expect(second.trusted).toEqual([]);
+});
+
+test("the socket goes to a learned address too", async () => {
+  const { first, second, pool } = await startLearned();
+  first.state = "down";
+  pool.listen();
+  await expect.poll(() => second.trusted.join(), PATIENT).toContain("/hints");
+});
+
+test.each(["it has failed", "much time has passed"])(
+  "a learned address is checked again after %s",
+  async (why) => {
+    const { first, second, pool } = await startLearned();
+    first.state = "down";
+    expect(await pool.beat()).toBe(second.url);
+    if (why === "it has failed") {
+      second.state = "down";
+      expect(await pool.beat()).toBe("unreachable");
+      await pool.logged("no configured or learned address answers: if the cluster has moved, set TROIKA_URL");
+    } else vi.setSystemTime(Date.now() + 60_000);
+    Object.assign(second, { state: "serves", founding_id: "older", trusted: [] });
+    expect(await pool.beat()).toBe("unreachable");
+    expect(second.trusted).toEqual([]);
+  },
+);
+
+test.each(["serves", "cut-off"] as const)(
+  "a new founding at a configured host (%s) ends the use of the old hosts",
+  async (state) => {
+    const { first, second, pool } = await startLearned();
+    Object.assign(first, { state, founding_id: "restored" });
+    await pool.beat();
+    first.state = "down";
+    expect(await pool.beat()).toBe("unreachable");
+    await expect.poll(() => readdirSync(directory), PATIENT).toEqual([]);
+    expect(second.trusted).toEqual([]);
+  },
+);
+
+test("a restarted pool remembers the addresses, unless it has other configured ones or does not learn", async () => {
+  const { first, second } = await startLearned();
+  first.state = "down";
+  expect(await (await startPool(`${first.url}/other`)).beat()).toBe("unreachable");
+  expect(await (await startPool(first.url, { learn_addresses: false })).beat()).toBe("unreachable");
+  expect(second.requests).toBe(0);
+  expect(await (await startPool(first.url)).beat()).toBe(second.url);
+});
+
+test.each<[string, (file: string) => void]>([
+  ["is cut", (file) => writeFileSync(file, readFileSync(file).subarray(0, 30))],
+  ["has another format", (file) => writeFileSync(file, '{"members":7}')],
+  ["others can change", (file) => chmodSync(file, 0o666)],
+])("a file that %s is ignored, and replaced", async (_, damage) => {
+  const { first, second, file } = await startLearned();
+  damage(file);
+  first.state = "down";
+  const pool = await startPool(first.url);
+  expect(await pool.beat()).toBe("unreachable");
+  await pool.logged("is ignored");
+  first.state = "serves";
+  await expect.poll(() => pool.lines, PATIENT).toContain("learned addresses");
+  first.state = "down";
+  expect(await (await startPool(first.url)).beat()).toBe(second.url);
+});
+
+test("a pool that cannot write the file warns, and uses what it has learned", async () => {
+  const [first, second] = await startCluster();
+  writeFileSync(join(directory, "file"), "");
+  const pool = await startPool(first.url, { directory: join(directory, "file", "spool") });
+  await pool.logged("set SPOOL_DIR");
+  first.state = "down";
+  expect(await pool.beat()).toBe(second.url);
+});
+
+test("on Cloudflare, a pool asks once and stores nothing", async () => {
+  pace.learn_ms = 5;
+  const host = await startHost();
+  host.members = [member(1, { address: null }), member(2, { address: "REPLICA_2" })];
+  await startPool(host.url);
+  await expect.poll(() => host.trusted, PATIENT).not.toEqual([]);
+  await sleep(200);
+  expect([host.trusted, readdirSync(directory)]).toEqual([["/api/v1/cluster"], []]);
+});
+
+function bookFor(url: string) {
+  const memory = { read: async () => undefined, write: async () => {} };
+  const probe = async () => undefined;
+  const book = new AddressBook({
+    configured: [url],
+    worker_id: "w",
+    memory,
+    learned: undefined,
+    probe,
+    log() {},
+  });
+  return async (...members: Member[]) => {
+    await book.learn("first", members);
+    return book.known.slice(1);
+  };
+}
+
+test("a member that is down keeps its addresses, and one that has moved or was removed does not", async () => {
+  const learn = bookFor("https://a");
+  const named = (number: number) => member(number, { client_urls: [`https://name-${number}`] });
+  await learn(named(2), named(3), named(4));
+  const down = member(2, { client_url: "https://10.0.0.2" });
+  const moved = member(3, { address: "https://10.0.1.3:9443", client_url: "https://10.0.1.3" });
+  expect(await learn(down, moved)).toEqual(["https://name-2", "https://10.0.1.3"]);
+});
+
+test("a pool learns no other scheme, no loopback address of a distant host, and nothing but origins", async () => {
+  const client_urls = [
+    "http://b",
+    "https://localhost:8443",
+    "https://user:word@b",
+    "https://b/path",
+    "b",
+    "https://c",
+  ];
+  expect(await bookFor("https://a")(member(2, { client_urls }))).toEqual(["https://c"]);
+});
+
+test("LEARN_ADDRESSES is on or off", () => {
+  expect(readPoolConfiguration({ LEARN_ADDRESSES: "off" }).learn_addresses).toBe(false);
+  expect(() => readPoolConfiguration({ LEARN_ADDRESSES: "no" })).toThrow("on or off");
+});

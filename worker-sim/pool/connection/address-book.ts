@@ -1,0 +1,191 @@
+/**
+ * Chooses between a pool's configured addresses and those that it has learned from the hosts.
+ *
+ * A learned address is used only while no configured one serves, and only shortly after its `/health` has shown the founding that the pool
+ * knows. A certificate is no such proof, because a host of the cluster before a restore still has a valid one. Only a configured address
+ * can introduce another founding.
+ */
+import { isLoopback } from "../../../src/api/loopback.ts";
+import type { ClusterView } from "../../../src/api/members.ts";
+import { deferred } from "../../../src/client/deferred.ts";
+import type { Fallback } from "../../../src/client/fallback.ts";
+import type { PoolLog } from "../log.ts";
+import { spread } from "../spread.ts";
+import type { Learned, Memory } from "./memory.ts";
+
+/** A check of the founding is valid for this long. Reviews renew it well before. */
+const CHECK_VALID_MS = 20_000;
+/** A review takes a silence that is at most this old as the result of its own probe. */
+const SILENCE_VALID_MS = 1_000;
+const ADVICE_EVERY_MS = 60_000;
+const LEARNED_MAX = 32;
+
+/** What `/health` has shown. */
+export interface Seen {
+  readonly founding_id: string | undefined;
+  /** False for a host that reaches no majority. */
+  readonly serves: boolean;
+}
+
+export interface AddressBookOptions {
+  readonly configured: readonly string[];
+  readonly worker_id: string;
+  readonly memory: Memory;
+  readonly learned: Learned | undefined;
+  /** Reads `/health` without a token. Resolves with undefined unless Troika answers. */
+  readonly probe: (url: string) => Promise<Seen | undefined>;
+  readonly log: PoolLog;
+}
+
+const isWithin = (ms: number, at: number): boolean => Math.abs(Date.now() - at) < ms;
+const isLocal = (url: string): boolean => URL.canParse(url) && isLoopback(new URL(url).hostname);
+
+export class AddressBook implements Fallback {
+  readonly #options: AddressBookOptions;
+  #learned: Learned | undefined;
+  /** The learned addresses that this pool may use at all. */
+  #spare: readonly string[] = [];
+  /** The learned addresses in use, and when their check began. It is undefined while the pool uses the configured ones. */
+  #checked: { readonly urls: readonly string[]; readonly at: number } | undefined;
+  #reviewing: Promise<void> | undefined;
+  readonly #silent_at = new Map<string, number>();
+  #advised = { message: "", at: 0 };
+
+  constructor(options: AddressBookOptions) {
+    this.#options = options;
+    this.#set(options.learned);
+  }
+
+  get urls(): readonly string[] {
+    const { urls = [], at = 0 } = this.#checked ?? {};
+    const valid = isWithin(CHECK_VALID_MS, at) ? urls.filter((url) => this.#spare.includes(url)) : [];
+    return valid.length > 0 ? valid : this.#options.configured;
+  }
+
+  get known(): readonly string[] {
+    return [...this.#options.configured, ...this.#spare];
+  }
+
+  get founding_id(): string | undefined {
+    return this.#learned?.founding_id;
+  }
+
+  /** Whether the pool has left its configured addresses. It then needs regular reviews. */
+  get isAway(): boolean {
+    return this.#checked !== undefined;
+  }
+
+  lost(url: string): void {
+    this.#checked &&= { ...this.#checked, urls: this.#checked.urls.filter((other) => other !== url) };
+  }
+
+  silent(url: string): void {
+    if (this.#options.configured.includes(url)) this.#silent_at.set(url, Date.now());
+  }
+
+  async review(signal?: AbortSignal): Promise<void> {
+    if (signal?.aborted || (this.#spare.length === 0 && !this.isAway)) return;
+    this.#reviewing ??= this.#choose().finally(() => {
+      this.#reviewing = undefined;
+    });
+    const aborted = deferred<void>();
+    const own = signal && AbortSignal.any([signal]);
+    const abort = (): void => aborted.resolve();
+    own?.addEventListener("abort", abort);
+    await Promise.race([this.#reviewing, aborted.promise]);
+    own?.removeEventListener("abort", abort);
+  }
+
+  /** Forgets all learned addresses if the cluster shows another founding, because they may now lead to hosts of the old one. */
+  noteFounding(founding_id: string | undefined): void {
+    if (founding_id === undefined || (this.founding_id ?? founding_id) === founding_id) return;
+    this.#options.log(
+      "the cluster has a new founding, so the pool forgets the learned addresses",
+      {},
+      "warn",
+    );
+    void this.forget();
+  }
+
+  async forget(): Promise<void> {
+    if (this.#learned === undefined) return;
+    this.#set(undefined);
+    await this.#options.memory.write(undefined);
+  }
+
+  /** Replaces the learned addresses. A member that has reported none keeps those that it had, unless it has moved. */
+  async learn(founding_id: string, members: ClusterView["members"]): Promise<void> {
+    const earlier = this.founding_id === founding_id ? this.#learned?.members : undefined;
+    const entries = members.map(({ node_id, address, client_url, client_urls }) => {
+      const key = `${node_id} ${address}`;
+      return [key, client_urls ?? earlier?.[key] ?? (client_url === undefined ? [] : [client_url])] as const;
+    });
+    const before = this.#spare.join();
+    this.#set({ founding_id, members: Object.fromEntries(entries.filter(([, urls]) => urls.length > 0)) });
+    const urls = this.#spare.join();
+    await this.#options.memory.write(this.#learned);
+    if (urls !== before) this.#options.log("learned addresses", { urls });
+  }
+
+  #set(learned: Learned | undefined): void {
+    const { configured } = this.#options;
+    const scheme = configured.some((url) => /^https:/i.test(url)) ? "https:" : "http:";
+    const isUsable = (url: string): boolean =>
+      URL.canParse(url) &&
+      new URL(url).origin === url &&
+      new URL(url).protocol === scheme &&
+      // A host's loopback address would lead to the pool's own machine.
+      (!isLocal(url) || configured.some(isLocal)) &&
+      !configured.includes(url);
+    if (learned?.founding_id !== this.founding_id) this.#checked &&= { urls: [], at: 0 };
+    this.#learned = learned;
+    this.#spare = [...new Set(Object.values(learned?.members ?? {}).flat())]
+      .filter(isUsable)
+      .slice(0, LEARNED_MAX);
+  }
+
+  /** Resolves as soon as a configured address serves. */
+  #askConfigured(): Promise<"serves" | "cut-off" | "silent"> {
+    const { configured, probe } = this.#options;
+    return new Promise((resolve) => {
+      const answers = configured.map(async (url) => {
+        const seen = isWithin(SILENCE_VALID_MS, this.#silent_at.get(url) ?? 0) ? undefined : await probe(url);
+        this.noteFounding(seen?.founding_id);
+        if (seen?.serves) resolve("serves");
+        return seen !== undefined;
+      });
+      void Promise.all(answers).then((all) => resolve(all.includes(true) ? "cut-off" : "silent"));
+    });
+  }
+
+  async #choose(): Promise<void> {
+    const { probe, worker_id, log } = this.#options;
+    const state = await this.#askConfigured();
+    const at = Date.now();
+    const asked = state === "serves" ? [] : this.#spare;
+    const answers = await Promise.all(asked.map(async (url) => ({ url, ...(await probe(url)) })));
+    const founded = answers.filter(({ founding_id }) => founding_id !== undefined);
+    const ours = founded.filter(({ founding_id }) => founding_id === this.founding_id);
+    const urls = ours.filter(({ serves }) => serves || state === "silent").map(({ url }) => url);
+    if (urls.length > 0) {
+      if (!this.isAway)
+        log("no configured address serves, so the pool uses learned ones", { urls: urls.join() }, "warn");
+      this.#checked = { urls: spread(urls, worker_id), at };
+      return;
+    }
+    if (this.isAway && state !== "silent") log("the pool uses its configured addresses again");
+    this.#checked = undefined;
+    if (state === "silent" && asked.length > 0) this.#advise(founded.map(({ url }) => url));
+  }
+
+  /** @param foreign the learned addresses that show another founding */
+  #advise(foreign: readonly string[]): void {
+    const message =
+      foreign.length > 0
+        ? "learned addresses show another founding, so they get no token: if the cluster was restored, set TROIKA_URL to its addresses and restart the pool"
+        : "no configured or learned address answers: if the cluster has moved, set TROIKA_URL to its addresses and restart the pool";
+    if (message === this.#advised.message && isWithin(ADVICE_EVERY_MS, this.#advised.at)) return;
+    this.#advised = { message, at: Date.now() };
+    this.#options.log(message, { urls: (foreign.length > 0 ? foreign : this.known).join() }, "warn");
+  }
+}

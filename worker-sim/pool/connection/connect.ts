@@ -1,0 +1,115 @@
+/** Creates the client of a pool, and keeps its address book up to date. */
+import { setTimeout as sleep } from "node:timers/promises";
+import { health } from "../../../src/api/cluster.ts";
+import { clusterView } from "../../../src/api/members.ts";
+import { startOf } from "../../../src/client/answers.ts";
+import { backoff } from "../../../src/client/backoff.ts";
+import { addresses, fetchOf } from "../../../src/client/channel.ts";
+import { createClientWith } from "../../../src/client/create.ts";
+import { type Client, type ClientOptions, createClient } from "../../../src/client/index.ts";
+import type { PoolLog } from "../log.ts";
+import { spread } from "../spread.ts";
+import { AddressBook, type Seen } from "./address-book.ts";
+import { openMemory } from "./memory.ts";
+
+/**
+ * How often a pool reads the members, how often it looks for a way back while it uses learned addresses, and how long `/health` may take.
+ * Neither request wakes an idle cluster. Tests shorten the times.
+ */
+export const pace = { learn_ms: 20_000, review_ms: 5_000, probe_ms: 4_000 };
+
+export interface ConnectOptions {
+  readonly worker_id: string;
+  readonly learn_addresses?: boolean | undefined;
+  /** The folder for the file of learned addresses. */
+  readonly directory: string;
+  readonly log: PoolLog;
+  /** Ends the learning. Without it, the learning ends with the process. */
+  readonly signal?: AbortSignal;
+}
+
+/** If no replica answers, the report has only a status. */
+const report = health.pick({ status: true }).extend({
+  raft: health.shape.raft.pick({ founding_id: true }).optional(),
+});
+
+async function readHealth(send: typeof fetch, url: string, signal: AbortSignal): Promise<Seen | undefined> {
+  const ended = new AbortController();
+  const timer = setTimeout(() => ended.abort(), pace.probe_ms);
+  try {
+    const init = { redirect: "manual", signal: AbortSignal.any([signal, ended.signal]) } as const;
+    const { status, raft } = report.parse((await startOf(await send(`${url}/health`, init))).value);
+    return { founding_id: raft?.founding_id, serves: status !== "unhealthy" };
+  } catch {
+    return undefined;
+  } finally {
+    clearTimeout(timer);
+  }
+}
+
+export async function connect(given: ClientOptions, pool: ConnectOptions): Promise<Client> {
+  const { worker_id, directory, log, signal = new AbortController().signal } = pool;
+  const configured = spread(addresses(given), worker_id);
+  const options = { ...given, url: "", urls: configured };
+  if (pool.learn_addresses === false || given.binding !== undefined) return createClient(options);
+  const send = fetchOf(options);
+  const probe = (url: string): Promise<Seen | undefined> => readHealth(send, url, signal);
+  const memory = openMemory(directory, configured, log);
+  const book = new AddressBook({
+    configured,
+    worker_id,
+    memory,
+    learned: await memory.read(),
+    probe,
+    log: (...line) => signal.aborted || log(...line),
+  });
+  const pause = (ms: number): Promise<void> => sleep(ms, undefined, { signal, ref: false }).catch(() => {});
+
+  /** The founding is read first. If a restore comes between the two requests, the new hosts are then not mistaken for checked ones. */
+  async function learnAt(url: string): Promise<"learned" | "no-hosts" | undefined> {
+    const { founding_id, serves } = (await probe(url)) ?? {};
+    if (configured.includes(url)) book.noteFounding(founding_id);
+    else if (founding_id !== book.founding_id) book.lost(url);
+    // A host that is cut off may have an old list of members.
+    if (founding_id === undefined || !serves || !book.urls.includes(url)) return undefined;
+    const known = book.founding_id;
+    const view = await createClient({ ...options, urls: [url] })
+      .cluster.get({ signal, retry_for_ms: 0 })
+      .catch(() => undefined);
+    const { members = [] } = clusterView.pick({ members: true }).safeParse(view).data ?? {};
+    if (members.length === 0 || known !== book.founding_id) return undefined;
+    if (!members.some(({ address }) => URL.canParse(address ?? ""))) return "no-hosts";
+    await book.learn(founding_id, members);
+    return "learned";
+  }
+
+  async function keepLearning(): Promise<void> {
+    for (let failures = 0; !signal.aborted; ) {
+      let outcome: Awaited<ReturnType<typeof learnAt>>;
+      for (const url of book.urls) outcome ??= await learnAt(url);
+      // On Cloudflare, each further request would be billed, and would load the replicas of an idle cluster.
+      if (outcome === "no-hosts") return book.forget();
+      failures = outcome === undefined ? failures + 1 : 0;
+      await pause(
+        failures === 0 ? pace.learn_ms : backoff(failures, { first_ms: 500, max_ms: pace.learn_ms }),
+      );
+    }
+  }
+
+  async function keepReviewing(): Promise<void> {
+    while (!signal.aborted) {
+      await pause(pace.review_ms);
+      if (book.isAway) await book.review(signal);
+    }
+  }
+
+  void keepLearning();
+  void keepReviewing();
+  const client = createClientWith(options, book);
+  const heartbeat: Client["workers"]["heartbeat"] = async (...request) => {
+    const answer = await client.workers.heartbeat(...request);
+    book.noteFounding(answer.founding_id);
+    return answer;
+  };
+  return { ...client, workers: { ...client.workers, heartbeat } };
+}
