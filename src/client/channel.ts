@@ -8,15 +8,7 @@ import { transferMs } from "../api/transfer-time.ts";
 import { contentOf, type Expected, errorFrom, isExpected, NO_CONTENT, startOf } from "./answers.ts";
 import { backoff } from "./backoff.ts";
 import { checkHeaders, encodeBody, notSent } from "./encode.ts";
-import {
-  askedPause,
-  ClientError,
-  hasCode,
-  isRefusal,
-  isUncertain,
-  isUntrusted,
-  unreachable,
-} from "./errors.ts";
+import { askedPause, ClientError, hasCode, isUncertain, isUntrusted, unreachable } from "./errors.ts";
 import type { Fallback } from "./fallback.ts";
 import { clusterFetch, isNodeFetch, proxyOf } from "./node-fetch.ts";
 import { following } from "./redirects.ts";
@@ -257,7 +249,7 @@ export function createChannel(options: ClientOptions, fallback?: Fallback): Chan
         return result;
       }
       call.onFailure?.(result);
-      if (hasCode(result, "unreachable", "unexpected-answer")) fallback?.lost(url);
+      fallback?.lost(url, result);
       // The other addresses belong to the same service and have the same rate limit.
       if (result.code === "rate-limited") return result;
       // A proxy speaks only for its own address.
@@ -270,31 +262,14 @@ export function createChannel(options: ClientOptions, fallback?: Fallback): Chan
     );
   }
 
-  /** If all addresses in use have failed, the fallback may have others. */
-  async function roundWith(
-    fallback: Fallback,
-    call: Call,
-    request: Prepared,
-  ): Promise<Response | ClientError> {
-    const tried = fallback.urls;
-    const result = await round(call, request, tried);
-    if (!(result instanceof ClientError) || isRefusal(result) || result.code === "rate-limited")
-      return result;
-    const untried = (): readonly string[] => fallback.urls.filter((url) => !tried.includes(url));
-    // Another call may have found other addresses meanwhile.
-    if (untried().every((url) => urls.includes(url))) await fallback.review(call.signal);
-    call.signal?.throwIfAborted();
-    const others = untried();
-    return others.length === 0 ? result : round(call, request, others);
-  }
-
   return async (call) => {
     const request = requestOf(call);
     const { retry_for_ms = options.retry_for_ms ?? RETRY_FOR_MS } = call;
     // The time for repeats counts from the first failure, because a long poll or an upload can fail after any time.
     let deadline: number | undefined;
     for (let failures = 0; ; failures++) {
-      const result = await (fallback ? roundWith(fallback, call, request) : round(call, request, urls));
+      const result = await (fallback?.send((urls) => round(call, request, urls), call.signal) ??
+        round(call, request, urls));
       if (!(result instanceof ClientError)) return result;
       deadline ??= Date.now() + retry_for_ms;
       const pause_ms = backoff(failures, { retry_after_ms: askedPause(result) });

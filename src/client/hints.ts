@@ -117,11 +117,7 @@ export class WorkHints {
       let answered = true;
       const ping = (): void => {
         // `close` alone would wait for an answer that never comes.
-        if (!opened || !answered) {
-          stop();
-          return;
-        }
-        if (this.#fallback?.urls.includes(url) === false) {
+        if (!opened || !answered || this.#fallback?.urls.includes(url) === false) {
           stop();
           return;
         }

@@ -16,6 +16,7 @@ import { firstDeployment } from "./first-deployment.ts";
 import { fleet } from "./fleet.ts";
 import { hosts } from "./hosts.ts";
 import { install } from "./install.ts";
+import { learnedAddresses } from "./learned-addresses.ts";
 import { links } from "./links.ts";
 import { membership } from "./membership.ts";
 import { memory } from "./memory.ts";
@@ -66,6 +67,7 @@ export const mutations: readonly Mutation[] = [
   ...dropIn,
   ...fleet,
   ...pool,
+  ...learnedAddresses,
   ...strict,
   ...files,
   ...diskStore,

@@ -8,7 +8,8 @@
 import { isLoopback } from "../../../src/api/loopback.ts";
 import type { ClusterView } from "../../../src/api/members.ts";
 import { deferred } from "../../../src/client/deferred.ts";
-import type { Fallback } from "../../../src/client/fallback.ts";
+import { ClientError, hasCode, isRefusal } from "../../../src/client/errors.ts";
+import type { Fallback, Round } from "../../../src/client/fallback.ts";
 import type { PoolLog } from "../log.ts";
 import { spread } from "../spread.ts";
 import type { Learned, Memory } from "./memory.ts";
@@ -75,7 +76,20 @@ export class AddressBook implements Fallback {
     return this.#checked !== undefined;
   }
 
-  lost(url: string): void {
+  async send(round: Round, signal: AbortSignal | undefined): Promise<Response | ClientError> {
+    const tried = this.urls;
+    const result = await round(tried);
+    if (!(result instanceof ClientError) || isRefusal(result) || result.code === "rate-limited")
+      return result;
+    const untried = (): readonly string[] => this.urls.filter((url) => !tried.includes(url));
+    // Another call may have found learned addresses meanwhile.
+    if (!untried().some((url) => this.#spare.includes(url))) await this.review(signal);
+    signal?.throwIfAborted();
+    return untried().length === 0 ? result : round(untried());
+  }
+
+  lost(url: string, error?: ClientError): void {
+    if (error !== undefined && !hasCode(error, "unreachable", "unexpected-answer")) return;
     this.#checked &&= { ...this.#checked, urls: this.#checked.urls.filter((other) => other !== url) };
   }
 

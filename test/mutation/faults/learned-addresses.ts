@@ -1,0 +1,77 @@
+/** Faults in a pool's use of the addresses that it has learned from the hosts. */
+import { type Mutation, test } from "../mutation.ts";
+
+const killer = (title: string) => test("test/worker-sim/learned-addresses.unit.test.ts", title);
+
+export const learnedAddresses: readonly Mutation[] = [
+  {
+    id: "learned-founding-unchecked",
+    fault: "a host of another founding gets the pool's token",
+    file: "worker-sim/pool/connection/address-book.ts",
+    before: "({ founding_id }) => founding_id === this.founding_id",
+    after: "() => true",
+    killer: killer(
+      "a learned address with another founding gets no token, not even on the socket, and the pool says what to do",
+    ),
+  },
+  {
+    id: "learned-check-kept",
+    fault: "a host that has failed gets the token without a new check",
+    file: "src/client/channel.ts",
+    before: "fallback?.lost(url, result);",
+    after: "",
+    killer: killer("a learned address is checked again after %s"),
+  },
+  {
+    id: "learned-check-never-ends",
+    fault: "a pool that was suspended trusts an old check",
+    file: "worker-sim/pool/connection/address-book.ts",
+    before: "isWithin(CHECK_VALID_MS, at)",
+    after: "at > 0",
+    killer: killer("a learned address is checked again after %s"),
+  },
+  {
+    id: "learned-kept-after-restore",
+    fault: "a pool returns to the old hosts after it has seen a restored cluster",
+    file: "worker-sim/pool/connection/address-book.ts",
+    before: "void this.forget();",
+    after: "",
+    killer: killer("a new founding at a configured host (%s) ends the use of the old hosts"),
+  },
+  {
+    id: "learned-never-left",
+    fault: "a pool does not return to its configured address",
+    file: "worker-sim/pool/connection/connect.ts",
+    before: "if (book.isAway) await book.review(signal);",
+    after: "",
+    killer: killer("a pool leaves a configured host that is %s, and returns"),
+  },
+  {
+    id: "learned-file-of-others",
+    fault: "another user can choose where a pool sends its token",
+    file: "worker-sim/pool/connection/memory.ts",
+    before: " || (stats.mode & 0o002) !== 0",
+    after: "",
+    killer: killer("a file that %s is ignored, and replaced"),
+  },
+  {
+    id: "learned-scheme-unchecked",
+    fault: "a pool sends its token without TLS",
+    file: "worker-sim/pool/connection/address-book.ts",
+    before: "new URL(url).protocol === scheme &&",
+    after: "",
+    killer: killer(
+      "a pool learns no other scheme, no loopback address of a distant host, and nothing but origins",
+    ),
+  },
+  {
+    id: "learned-down-member-forgotten",
+    fault: "a pool forgets the public name of a member that is down",
+    file: "worker-sim/pool/connection/address-book.ts",
+    before: "earlier?.[key] ?? ",
+    after: "",
+    killer: killer(
+      "a member that is down keeps its addresses, and one that has moved or was removed does not",
+    ),
+  },
+];
