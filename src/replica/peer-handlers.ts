@@ -1,5 +1,7 @@
 /** Answers the calls of other replicas. */
 
+import type { Configuration } from "../config/configuration.ts";
+import { findProbe } from "../files/same-store.ts";
 import {
   type AnswerNotes,
   encodeAnswer,
@@ -23,6 +25,7 @@ import type { Store } from "./storage/store.ts";
 export interface PeerCallContext {
   /** The replica on whose host the call was made, if it came from another host. */
   readonly sender: ReplicaName | undefined;
+  readonly configuration: Configuration;
   readonly identity: Identity;
   /** Undefined: this replica takes part in no group. */
   readonly engine: Engine | undefined;
@@ -51,11 +54,12 @@ const ANY_REPLICA: {
   readonly [Path in AnyReplicaPath]: (
     request: PeerCalls[Path]["request"],
     context: PeerCallContext,
-  ) => Reply<Path>;
+  ) => Reply<Path> | Promise<Reply<Path>>;
 } = {
-  "/peer/hello"(_, { store, identity }) {
+  "/peer/hello"({ probe }, { store, identity, configuration }) {
     store.assertCurrentInstance();
-    return identity.introduction;
+    if (probe === undefined) return identity.introduction;
+    return findProbe(configuration, probe).then((file_store) => ({ ...identity.introduction, file_store }));
   },
   "/peer/found"(founding, { identity }) {
     identity.receiveFounding(founding);
@@ -171,7 +175,7 @@ function answerAnyReplica<Path extends AnyReplicaPath>(
   path: Path,
   request: PeerCalls[Path]["request"],
   context: PeerCallContext,
-): Reply<Path> {
+): Reply<Path> | Promise<Reply<Path>> {
   return ANY_REPLICA[path](request, context);
 }
 

@@ -277,7 +277,7 @@ function answerOf<Result>(engine: Engine, result: Result): Answer<Result> {
   return { type: "answer", applied_index: engine.appliedIndex, result };
 }
 
-type Observed = Exclude<keyof Observations, "overview" | "requests">;
+type Observed = Exclude<keyof Observations, "overview" | "requests" | "store">;
 
 const OBSERVERS: {
   readonly [What in Observed]: (view: ReplicaView) => Observations[What] | Promise<Observations[What]>;

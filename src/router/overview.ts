@@ -4,6 +4,7 @@ import type { ReplicaReport } from "../protocol/rpc.ts";
 import { type Caller, mayUseCircuit } from "../state-machine/owners.ts";
 import { backupWarnings } from "./backup-warnings.ts";
 import type { Reported } from "./cluster-client/cluster-client.ts";
+import { DASHBOARD_MS, differingStores } from "./differing-stores.ts";
 import { type FaultTolerance, faultToleranceOf } from "./fault-tolerance.ts";
 import { storeRefusals, withRefusals } from "./file-store.ts";
 import type { RequestContext } from "./route.ts";
@@ -27,13 +28,14 @@ export async function readOverview({
     storeRefusals({ cluster, configuration }),
   ]);
   const reported = withOneLeader(reports);
+  const stores = await differingStores({ cluster, configuration }, reported, DASHBOARD_MS);
   const separate = (caller?.separate ?? caller?.circuits) !== undefined;
   const group = groupOf(reported, configuration.replicas, separate);
   return {
     now: new Date().toISOString(),
     version,
     cluster_id,
-    ...withRefusals(group, refusals),
+    ...withRefusals(group, [...refusals, ...stores]),
     ...(separate &&
       role === "prover" &&
       circuitsFor(caller, groupOf(reported, configuration.replicas, false))),

@@ -183,6 +183,9 @@ test("after an addition, the leader refuses a circuit with result files that a r
   const { client } = await runHost(first.directory);
   await client.files.list();
   const { directory, ...second } = await initHost(2, first.directory);
+  const joined = await runHost(directory);
+  await client.cluster.add(second);
+  await joined.kill();
   // With a bucket, which it never calls here, this router admits the circuit as the first one did just before the addition.
   setVariables(directory, {
     S3_URL: `${second.address}/b`,
@@ -190,7 +193,6 @@ test("after an addition, the leader refuses a circuit with result files that a r
     S3_SECRET_ACCESS_KEY: "b",
   });
   const other = await runHost(directory);
-  await client.cluster.add(second);
   await other.client.circuits.list();
   await expect(
     createClient({ url: other.url, retry_for_ms: 0 }).circuits.put("stark", { system: "external" }),

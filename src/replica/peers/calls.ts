@@ -3,6 +3,7 @@
  * Requests and responses carry a version, because replicas of two versions talk to each other during a deployment.
  */
 
+import type { Probe, StoreFinding } from "../../files/same-store.ts";
 import type { PeerAnswer, PeerBody, PeerRefusal } from "../../protocol/codec.ts";
 import type { Term } from "../../raft/index.ts";
 import type { Founding, Introduction } from "../bootstrap.ts";
@@ -39,8 +40,9 @@ export interface PeerCalls {
   };
   /** Who a replica is, whether it takes part in the group or not. */
   readonly "/peer/hello": {
-    readonly request: Readonly<Record<string, never>>;
-    readonly response: Introduction;
+    /** With `probe`, it also looks for that in its file store. Releases up to 0.7.0 ignore the field. */
+    readonly request: { readonly probe?: Probe };
+    readonly response: Introduction & { readonly file_store?: StoreFinding };
   };
   /** The group was founded, or the replica that is told has lost its storage. */
   readonly "/peer/found": { readonly request: FoundingMessage; readonly response: { readonly v: number } };

@@ -17,6 +17,14 @@ import { partitionState, type ReplicaView, reasonOf } from "./health.ts";
 const CIRCUITS_MAX = 200;
 const FAILING_WORKERS_MAX = 10;
 
+let process_id: string | undefined;
+
+/** The runtime gives no random numbers while a module loads. */
+function processId(): string {
+  process_id ??= crypto.randomUUID();
+  return process_id;
+}
+
 /** @param engine the engine of `view`. Only a replica that takes part in the cluster can report */
 export async function reportOf(view: ReplicaView, engine: Engine): Promise<ReplicaReport> {
   const { voters, quorum, failures_tolerated_now, warnings, refusals, members } = clusterOf(view);
@@ -38,6 +46,7 @@ export async function reportOf(view: ReplicaView, engine: Engine): Promise<Repli
       ...queueOf(view, engine),
     },
     client_urls: view.configuration.hosts?.client_urls,
+    process_id: view.configuration.hosts?.own && processId(),
     distance: engine.roundTrips.excessive,
     backup: backups[0] ?? (expects_backup ? null : undefined),
     // This comes last, because the engine may change while the file is read. A host that cannot read it accepts no token.

@@ -18,9 +18,9 @@ export async function observeOnce<What extends keyof Observations>(
   transport: Transport,
   replica: ReplicaName,
   what: What,
-  { doubt, ...options }: AttemptOptions & Pick<Observe, "doubt">,
+  { doubt, probe, ...options }: AttemptOptions & Pick<Observe, "doubt" | "probe">,
 ): Promise<AttemptResult<Observations[What]>> {
-  const request = encode({ what, ...(doubt && { doubt }) });
+  const request = encode({ what, ...(doubt && { doubt }), ...(probe && { probe }) });
   const answer = await startAttempt(transport, replica, "/observe", request, options).result;
   // The cast is needed because the type of the result depends on `what`, which `ReplicaCalls` cannot express.
   return answer.type === "answer"

@@ -13,6 +13,7 @@ import { problem } from "../../api/problem.ts";
 import { withoutUndefined } from "../../api/render.ts";
 import type { Change } from "../../protocol/rpc.ts";
 import { withClientUrls } from "../client-urls.ts";
+import { CHECK_MS, differingStores } from "../differing-stores.ts";
 import { storeRefusals, withRefusals } from "../file-store.ts";
 import { ANSWER_MS, hostWarnings, toleranceOf } from "../overview.ts";
 import { json } from "../reply.ts";
@@ -85,11 +86,12 @@ export const memberRoutes: readonly Route[] = [
         storeRefusals(context),
       ]);
       if (!view.ok) return view.problem;
+      const stores = await differingStores(context, reported, CHECK_MS);
       const warnings = [...view.value.warnings, ...hostWarnings(reported)];
       const tolerance =
         context.replica === undefined ? toleranceOf(reported, context.configuration.replicas) : {};
       return json(context, 200, {
-        ...withRefusals(view.value, refusals),
+        ...withRefusals(view.value, [...refusals, ...stores]),
         ...withoutUndefined(tolerance),
         members: withClientUrls(view.value.members, reported, context),
         warnings,
@@ -129,9 +131,9 @@ export const memberRoutes: readonly Route[] = [
     tag: "Cluster",
     summary: "Promote a learner to a voter",
     description:
-      "Refused until the learner has caught up with the log. `GET /api/v1/cluster` has a warning if the number of voters is even.",
+      "Refused until the learner has caught up with the log. For a replica that votes already, it succeeds only if that replica answers. `GET /api/v1/cluster` has a warning if the number of voters is even.",
     responses: { 200: { description: "The replica is a voter.", body: memberChanged } },
-    problems: ["member-unknown", "learner-behind", ...CHANGE_PROBLEMS],
+    problems: ["member-unknown", "member-exists", "learner-behind", "no-file-store", ...CHANGE_PROBLEMS],
     handle: (context, { params }) => changeMember(context, "promote", params.id),
   }),
   createRoute({

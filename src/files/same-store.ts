@@ -1,0 +1,107 @@
+/**
+ * Finds out whether hosts have the same file store. Addresses prove nothing: one bucket can have several, and one address on loopback
+ * can lead to several buckets. So one host writes a probe, a small object with a random name, and the others look for it.
+ */
+import type { Configuration } from "../config/configuration.ts";
+import { fileStoreOf } from "./index.ts";
+import type { Bytes, FileStore } from "./store.ts";
+
+/** The id of a probe. Null if the host that asks has no bucket. */
+export type Probe = string | null;
+
+/** What a host says of its store. Only `same` means that it has found the probe, and can write beside it. */
+export type StoreFinding =
+  | { readonly type: "same" | "other" | "none" }
+  | { readonly type: "fails"; readonly error: string };
+
+const STORE_MS = 3_000;
+/** The time that a host has for its finding. */
+export const FINDING_MS = STORE_MS + 1_000;
+const PROBE = /^[0-9a-f-]{36}$/;
+const ERROR_LENGTH_MAX = 200;
+const REMEDY =
+  "set S3_URL, S3_ACCESS_KEY_ID and S3_SECRET_ACCESS_KEY for one working bucket in the variables.json of every host, and restart the hosts that you change";
+
+type Settings = Pick<Configuration, "file_store">;
+
+/** A disk is no store of a cluster with several hosts. */
+function bucketOf(settings: Settings): FileStore | undefined {
+  return settings.file_store && "disk" in settings.file_store ? undefined : fileStoreOf(settings);
+}
+
+/** A policy of the bucket may allow only the prefix of files. */
+const keyOf = (probe: string): string => `files/probe-${probe}/0`;
+
+function write(bucket: FileStore, key: string): Promise<void> {
+  return bucket.put(key, new Response("probe").body as Bytes);
+}
+
+async function inTime(work: Promise<StoreFinding>): Promise<StoreFinding> {
+  const late = Promise.withResolvers<never>();
+  const timer = setTimeout(() => late.reject(new Error(`no answer within ${STORE_MS / 1_000} s`)), STORE_MS);
+  try {
+    return await Promise.race([work, late.promise]);
+  } catch (error) {
+    const text = error instanceof Error ? error.message : String(error);
+    return { type: "fails", error: text.slice(0, ERROR_LENGTH_MAX) };
+  } finally {
+    clearTimeout(timer);
+  }
+}
+
+const SAME: StoreFinding = { type: "same" };
+
+async function lookFor(bucket: FileStore, probe: string): Promise<StoreFinding> {
+  const found = await bucket.get(keyOf(probe));
+  if (found === undefined) return { type: "other" };
+  await found.cancel();
+  const own = keyOf(crypto.randomUUID());
+  await write(bucket, own);
+  await bucket.delete([own]);
+  return SAME;
+}
+
+/** Never rejects. */
+export async function findProbe(settings: Settings, probe: Probe): Promise<StoreFinding> {
+  const bucket = bucketOf(settings);
+  if (bucket === undefined) return { type: "none" };
+  return probe !== null && PROBE.test(probe) ? inTime(lookFor(bucket, probe)) : { type: "other" };
+}
+
+function differenceOf(own: string, probe: Probe, name: string, finding?: StoreFinding): string | undefined {
+  switch (finding?.type) {
+    case "none":
+      return probe === null ? undefined : `${name} has no bucket, unlike ${own}`;
+    case "other":
+      return probe === null
+        ? `${name} has a bucket, but ${own} has none`
+        : `${name} has another bucket than ${own}`;
+    case "fails":
+      return `${name} cannot use its bucket (${finding.error})`;
+    default:
+      return undefined;
+  }
+}
+
+/**
+ * Says how the stores of `others` differ from that of `own`, and what to do. Returns undefined if no difference is known.
+ * @param ask returns undefined for a host that tells nothing, as those up to release 0.7.0
+ */
+export async function storeDifference(
+  settings: Settings,
+  own: string,
+  others: readonly string[],
+  ask: (name: string, probe: Probe) => Promise<StoreFinding | undefined>,
+): Promise<string | undefined> {
+  const bucket = bucketOf(settings);
+  const id = crypto.randomUUID();
+  const probe = bucket === undefined ? null : id;
+  const written = bucket && (await inTime(write(bucket, keyOf(id)).then(() => SAME)));
+  if (written?.type === "fails") return `${differenceOf(own, probe, own, written)}: ${REMEDY}`;
+  const found = await Promise.all(
+    others.map(async (name) => differenceOf(own, probe, name, await ask(name, probe))),
+  );
+  if (bucket !== undefined) await inTime(bucket.delete([keyOf(id)]).then(() => SAME));
+  const differences = found.filter((difference) => difference !== undefined);
+  return differences.length === 0 ? undefined : `${differences.join(", and ")}: ${REMEDY}`;
+}

@@ -1,0 +1,118 @@
+/** A host joins only with the cluster's file store, and a promotion succeeds only for a machine that exists. */
+import { rmSync, writeFileSync } from "node:fs";
+import { afterAll, type TestContext, test, vi } from "vitest";
+import { readVariables } from "../../cli/host-settings/settings.ts";
+import { eventually } from "../cluster/harness.ts";
+import { type MemoryBucket, startMemoryBucket } from "../support/memory-bucket.ts";
+import { buildForOperator, ONE, Operator, THREE, TWO } from "./operator.ts";
+
+vi.setConfig({ testTimeout: 150_000 });
+
+const ALL = [ONE, TWO, THREE];
+const NO_STORE = { S3_URL: "" };
+const worker = await buildForOperator();
+afterAll(() => rmSync(worker.directory, { recursive: true }));
+
+/** The bucket refuses the access key `wrong`, and lets the key `reader` only read. */
+async function bucketOf({ onTestFinished }: TestContext): Promise<MemoryBucket> {
+  const bucket = await startMemoryBucket();
+  bucket.disturb = (method, _, response) => {
+    const [, key] = /Credential=(\w+)/.exec(response.req.headers.authorization ?? "") ?? [];
+    const isDenied = key === "wrong" || (key === "reader" && method !== "GET");
+    if (isDenied) response.writeHead(403).end("<Code>AccessDenied</Code>");
+    return isDenied;
+  };
+  onTestFinished(bucket.close);
+  return bucket;
+}
+
+async function restartWith(operator: Operator, name: string, more: Record<string, string>): Promise<void> {
+  const file = operator.path(name, "variables.json");
+  await operator.stop(name);
+  writeFileSync(file, JSON.stringify({ ...readVariables(file), ...more }));
+  await operator.start(name);
+}
+
+test.concurrent("a host joins only with the cluster's store, under any address of it", async (context) => {
+  const { expect } = context;
+  const [bucket, other] = [await bucketOf(context), await bucketOf(context)];
+  const operator = await Operator.found(context, worker, [ONE]);
+  await operator.init([TWO, THREE]);
+  const add = () => operator.cluster([ONE], "add", TWO, "--address", operator.address(TWO));
+  await restartWith(operator, TWO, bucket.variables);
+  await expect(add()).rejects.toThrow(/coordinator-2 has a bucket, but coordinator-1 has none.*S3_URL/);
+
+  await restartWith(operator, ONE, bucket.variables);
+  for (const [variables, reason] of [
+    [NO_STORE, /coordinator-2 has no bucket.*S3_URL/],
+    [other.variables, /coordinator-2 has another bucket.*S3_URL/],
+    [{ ...bucket.variables, S3_ACCESS_KEY_ID: "wrong" }, /coordinator-2 cannot use its bucket.*403.*S3_URL/],
+    [{ ...bucket.variables, S3_ACCESS_KEY_ID: "reader" }, /coordinator-2 cannot use its bucket.*PUT/],
+  ] as const) {
+    await restartWith(operator, TWO, variables);
+    await expect(add()).rejects.toThrow(reason);
+  }
+  expect((await operator.client(ONE).cluster.get()).members).toHaveLength(1);
+
+  const alias = { ...bucket.variables, S3_URL: `${bucket.variables.S3_URL}`.replace("bucket", "second") };
+  await restartWith(operator, TWO, alias);
+  await add();
+  await restartWith(operator, TWO, other.variables);
+  await expect(operator.cluster([ONE], "promote", TWO)).rejects.toThrow("coordinator-2 has another bucket");
+
+  await restartWith(operator, TWO, alias);
+  await operator.start(THREE);
+  const names = [TWO, THREE].flatMap((name) => ["--name", `${name}=${operator.address(name)}`]);
+  await expect(operator.cluster([ONE], "grow", ...names)).rejects.toThrow("coordinator-3 has no bucket");
+  await restartWith(operator, THREE, bucket.variables);
+  await operator.cluster([ONE], "grow", ...names);
+  await operator.expectWhole(ALL);
+  expect([...bucket.objects.keys(), ...other.objects.keys()]).toEqual([]);
+});
+
+test.concurrent("the check fails at every address while the members' stores differ", async (context) => {
+  const { expect } = context;
+  const [bucket, other] = [await bucketOf(context), await bucketOf(context)];
+  const operator = await Operator.found(context, worker, ALL);
+  async function expectFailure(reason: RegExp): Promise<void> {
+    for (const name of [ONE, THREE]) {
+      const check = () => operator.cluster([name], "--check").catch(String);
+      await expect.poll(check, { timeout: 30_000 }).toMatch(reason);
+      expect((await operator.client(name).overview()).refusals?.join()).toMatch(reason);
+    }
+  }
+  await restartWith(operator, ONE, bucket.variables);
+  await expectFailure(/has (no bucket|a bucket, but).*S3_URL/);
+  await restartWith(operator, TWO, bucket.variables);
+  await restartWith(operator, THREE, other.variables);
+  await expectFailure(/has another bucket.*S3_URL/);
+  await restartWith(operator, THREE, { ...bucket.variables, S3_ACCESS_KEY_ID: "wrong" });
+  await expectFailure(/coordinator-3 cannot use its bucket/);
+  await restartWith(operator, THREE, bucket.variables);
+  await eventually("the check passes", () => operator.cluster(ALL, "--check"));
+});
+
+test.concurrent("a promotion fails for a member that is gone, or has lost its storage", async (context) => {
+  const { expect } = context;
+  const operator = await Operator.found(context, worker, ALL);
+  const { cluster } = operator.client(ONE, 0);
+  const refusal = () => cluster.promote(THREE).then(JSON.stringify, String);
+  await operator.stop(THREE);
+  operator.lose(THREE, "storage");
+  await operator.submit(ONE);
+  await expect(cluster.add({ node_id: THREE })).rejects.toThrow("does not answer");
+  expect(await refusal()).toMatch(/coordinator-3 does not answer.*no replacement was added/);
+
+  await operator.start(THREE);
+  expect(await refusal()).toMatch(/coordinator-3 has lost its storage.*cluster add coordinator-3/);
+  await operator.cluster([ONE], "add", THREE);
+  // The replacement is lost too, before its promotion.
+  await operator.stop(THREE);
+  operator.lose(THREE, "storage");
+  await operator.start(THREE);
+  expect(await refusal()).toMatch(/coordinator-3 has lost its storage/);
+
+  await operator.admit([ONE], THREE);
+  expect(await operator.cluster([ONE], "promote", THREE)).toContain("is a voter");
+  await operator.expectWhole(ALL);
+});
