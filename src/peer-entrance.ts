@@ -7,6 +7,7 @@ import { WorkerEntrypoint } from "cloudflare:workers";
 import { NODE_ID } from "./api/members.ts";
 import { parseConfiguration } from "./config/configuration.ts";
 import { FOUNDING_HEADER, hostFounding } from "./protocol/host-founding.ts";
+import { refusedKey } from "./protocol/host-mismatch.ts";
 import { ADDRESSEE_HEADER, ASK_PREFIX, KEY_HEADER, SENDER_HEADER } from "./protocol/remote-replica.ts";
 import type { Leadership, ReplicaStub, Unavailable } from "./protocol/rpc.ts";
 import { stubsOf } from "./protocol/stubs.ts";
@@ -49,8 +50,10 @@ export class PeerEntrance extends WorkerEntrypoint<Env> {
     );
     const own = hosts?.own ?? addressee ?? "";
     const key = NODE_ID.test(own) ? hosts?.keyOf(own, sender ?? "") : undefined;
-    if (key === undefined || !equalDigests(key, given ?? ""))
+    if (key === undefined || !equalDigests(key, given ?? "")) {
+      if (key !== undefined && sender && NODE_ID.test(sender)) refusedKey(own, sender, own);
       return new Response("the key is not that of the sender", { status: 403 });
+    }
     const replica = stubsOf(env.REPLICA, configuration)(own);
     const { pathname } = new URL(request.url);
     const failed = (error: unknown): Response => {

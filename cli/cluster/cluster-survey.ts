@@ -2,6 +2,7 @@
 import type { Health } from "../../src/api/cluster.ts";
 import type { ClusterView } from "../../src/api/members.ts";
 import { type Client, ClientError } from "../../src/client/index.ts";
+import { namesMismatch } from "../../src/protocol/host-mismatch.ts";
 import { explained } from "../connection/target.ts";
 
 export type View =
@@ -31,6 +32,7 @@ async function viewOf(client: Client, name: string): Promise<View> {
     return { name, health: await client.health(name) };
   } catch (error) {
     if (!(error instanceof ClientError) || error.code === "unreachable") throw error;
+    if (namesMismatch(error.message)) return { name, trouble: "other key or authority" };
     return { name, trouble: TROUBLE[error.code] ?? error.message };
   }
 }

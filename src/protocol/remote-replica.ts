@@ -6,6 +6,7 @@
 
 import type { Hosts } from "../config/configuration.ts";
 import { FOUNDING_HEADER, hostFounding } from "./host-founding.ts";
+import { explainCertificate, refusedKey } from "./host-mismatch.ts";
 import type { ReplicaName, ReplicaStub } from "./rpc.ts";
 
 /** The replica that is called. */
@@ -33,6 +34,8 @@ export interface HostAccess {
 export class RemoteReplica implements ReplicaStub {
   readonly #network: HostNetwork;
   readonly #address: string;
+  readonly #name: ReplicaName;
+  readonly #own: ReplicaName;
   readonly #headers: Readonly<Record<string, string>>;
 
   /**
@@ -46,6 +49,8 @@ export class RemoteReplica implements ReplicaStub {
       throw new Error(`no key for the host of ${name} is configured`);
     this.#network = network;
     this.#address = address;
+    this.#name = name;
+    this.#own = own;
     this.#headers = { [SENDER_HEADER]: own, [KEY_HEADER]: key, [ADDRESSEE_HEADER]: name };
   }
 
@@ -70,13 +75,21 @@ export class RemoteReplica implements ReplicaStub {
     throw new Error(`it answers ${response.status}`);
   }
 
-  fetch(
+  async fetch(
     url: string,
     init: RequestInit & { readonly headers?: Readonly<Record<string, string>> },
   ): Promise<Response> {
     const { pathname, search } = new URL(url);
     const { id } = hostFounding;
     const headers = { ...init.headers, ...this.#headers, ...(id && { [FOUNDING_HEADER]: id }) };
-    return this.#network.fetch(`${this.#address}${pathname}${search}`, { ...init, headers });
+    let response: Response;
+    try {
+      response = await this.#network.fetch(`${this.#address}${pathname}${search}`, { ...init, headers });
+    } catch (error) {
+      throw explainCertificate(this.#own, this.#name, error);
+    }
+    if (response.status !== 403) return response;
+    await response.body?.cancel();
+    throw refusedKey(this.#own, this.#own, this.#name);
   }
 }

@@ -1,5 +1,6 @@
 /** Combines what the replicas answer into the overview. A replica that does not answer is part of it, and never an error. */
 import type { Overview, ReplicaOverview } from "../api/overview.ts";
+import { namesMismatch } from "../protocol/host-mismatch.ts";
 import type { ReplicaReport } from "../protocol/rpc.ts";
 import { type Caller, mayUseCircuit } from "../state-machine/owners.ts";
 import { backupWarnings } from "./backup-warnings.ts";
@@ -141,6 +142,7 @@ function groupOf(reported: readonly Reported[], configured: number, separate: bo
 /** Only the replica of a host knows its certificate, its tokens and its backup job. */
 export function hostWarnings(reported: readonly Reported[]): readonly string[] {
   return [
+    ...reported.flatMap(({ seen }) => (!seen.ok && namesMismatch(seen.problem.detail) ? seen.problem.detail : [])),
     ...tokenWarnings(reported),
     ...certificateWarnings(reported),
     ...backupWarnings(reported),

@@ -1,5 +1,6 @@
 /** Calls to replicas wherever they are, and by HTTP to those in other processes. */
 import type { Configuration } from "../../config/configuration.ts";
+import { HostMismatch } from "../../protocol/host-mismatch.ts";
 import type { JsonText } from "../../protocol/json-text.ts";
 import { RemoteReplica } from "../../protocol/remote-replica.ts";
 import { nameOf } from "../../protocol/replica-id.ts";
@@ -96,6 +97,7 @@ async function send(
   const headers: Record<string, string> = order === undefined ? {} : { [ORDER_HEADER]: order };
   const call = replica.fetch(`https://replica${path}`, { method: "POST", headers, body, signal });
   const response = await call.catch((error: unknown) => {
+    if (error instanceof HostMismatch) throw error;
     throw new NoConnection(error instanceof Error ? error.message : String(error));
   });
   if (response.ok) return response.text();

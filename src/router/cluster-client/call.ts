@@ -4,6 +4,7 @@
  * attempts.
  */
 
+import { HostMismatch } from "../../protocol/host-mismatch.ts";
 import { decode, type JsonText } from "../../protocol/json-text.ts";
 import type { Declined, ReplicaCalls, ReplicaName, ReplicaStreams } from "../../protocol/rpc.ts";
 import { isOverloaded } from "../../protocol/stubs.ts";
@@ -84,6 +85,7 @@ function resultOf<Value>(answer: Value | Declined): AttemptResult<Value> {
 }
 
 function brokenBy(replica: ReplicaName, error: unknown): Broken {
+  if (error instanceof HostMismatch) return { type: "broken", detail: error.message };
   const detail = `${replica}: ${error instanceof Error ? error.message : String(error)}`;
   if (!isOverloaded(error)) return { type: "broken", detail };
   // Cloudflare also sets `overloaded` when it resets a Durable Object that has run out of memory or storage time. That object may have written,

@@ -2,6 +2,7 @@
  * Turns the ways in which a request can fail to get an answer from the group into HTTP problems (RFC 9457) for the client.
  */
 import { type Problem, problem } from "../../api/problem.ts";
+import { namesMismatch } from "../../protocol/host-mismatch.ts";
 import type { Declined, ReplicaName } from "../../protocol/rpc.ts";
 
 export type Unanswered =
@@ -25,7 +26,7 @@ export function stoppedProblem(replica: ReplicaName): Problem {
 }
 
 export function unreachableProblem(replica: ReplicaName, detail: string): Problem {
-  return problem("replica-unreachable", `${replica} does not answer (${detail})`);
+  return problem("replica-unreachable", namesMismatch(detail) ? detail : `${replica} does not answer (${detail})`);
 }
 
 /** @param reads whether the request only reads. If so, the error recommends a stale read */

@@ -1,0 +1,62 @@
+/** A host that was set up with another cluster.key or another authority is told apart from one that is down. */
+import { randomBytes } from "node:crypto";
+import { copyFileSync } from "node:fs";
+import { join } from "node:path";
+import { afterAll, expect, test, vi } from "vitest";
+import { ensureAuthority, issueCertificate } from "../../cli/hosts/certificates.ts";
+import { createClient } from "../../src/client/index.ts";
+import { troika } from "../cli/in-process.ts";
+import { eventually } from "../cluster/harness.ts";
+import { ENTRY, type Host, startHosts } from "../support/hosts.ts";
+
+vi.setConfig({ testTimeout: 120_000 });
+
+const THREE = "coordinator-3";
+const REMEDY = "sudo troika hosts invite .*--out FOLDER.*sudo troika hosts install FOLDER";
+const PATIENT = { timeout: 20_000 };
+const { hosts, logs, group, close } = await startHosts({ variables: { PROFILE: "geo" } });
+afterAll(close);
+const [entry, three] = [hosts.get(ENTRY), hosts.get(THREE)] as [Host, Host];
+const shown = async () => (await troika("cluster", "--url", entry.url)).output;
+const add = () => createClient({ url: entry.url, retry_for_ms: 0 }).cluster.add({ node_id: THREE });
+
+async function expectNamed(cause: string): Promise<void> {
+  const message = new RegExp(`${cause}.*${REMEDY}`);
+  await eventually("the host runs", async () => (await fetch(`${three.url}/api/v1/overview`)).ok);
+  await eventually("another host leads", () => group.client.cluster.transferLeadership(ENTRY));
+  await expect.soft(add()).rejects.toThrow(message);
+  expect.soft(await shown()).toMatch(new RegExp(`warning: .*coordinator-3.*${message.source}`));
+  await expect.poll(() => logs.join("\n"), PATIENT).toMatch(new RegExp(`coordinator-1.*${message.source}`));
+  await expect
+    .poll(() => logs.join("\n"), PATIENT)
+    .toMatch(new RegExp(`coordinator-3.*coordinator-[12].*${cause}`));
+}
+
+test("a host that is down is not blamed for its key or its certificate", async () => {
+  await three.kill();
+  await eventually("another host leads", () => group.client.cluster.transferLeadership(ENTRY));
+  await expect(add()).rejects.toThrow(/does not answer the leader/);
+  expect(await shown()).not.toMatch(/cluster\.key|authority/);
+});
+
+test("another cluster.key is named, with the remedy", async ({ onTestFinished }) => {
+  const { keys } = three.settings;
+  const right = { ...keys };
+  onTestFinished(() => void Object.assign(keys, right));
+  await three.kill();
+  for (const name of Object.keys(keys)) keys[name] = randomBytes(32).toString("hex");
+  await three.start();
+  await expectNamed("cluster\\.key");
+  expect(logs.join()).not.toMatch(new RegExp([...Object.values(keys), ...Object.values(right)].join("|")));
+});
+
+test("a certificate of another authority is named, with the remedy", async () => {
+  const [authority, tls] = [join(three.directory, "other"), join(three.directory, "tls")];
+  await three.kill();
+  await ensureAuthority(authority, "another");
+  await issueCertificate(authority, tls, { replica: THREE, hostname: "127.0.0.3" });
+  copyFileSync(join(authority, "ca.pem"), join(tls, "ca.pem"));
+  logs.length = 0;
+  await three.start();
+  await expectNamed("another authority");
+});
