@@ -103,7 +103,9 @@ export async function checkRunning(
   const voters = members.filter(({ role }) => role !== "learner").map(({ node_id }) => node_id);
   const answered = voters.filter((voter) => statuses.some(({ node_id }) => node_id === voter));
   if (2 * answered.length <= voters.length)
-    throw new Problem(`${asking}: only ${answered.length} of ${voters.length} voters answered.`);
+    throw new Problem(
+      `${asking}: only ${answered.length} of ${voters.length} ${voters.length === 1 ? "voter" : "voters"} answered.`,
+    );
   for (const { node_id, versions } of statuses) {
     // Older code does not report its versions.
     if ((versions as RunningVersions | undefined) === undefined)

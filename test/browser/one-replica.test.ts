@@ -5,6 +5,20 @@ import { browserMissing } from "./browser.ts";
 import { faultlessVisit } from "./faultless-visit.ts";
 import { openStage, type Stage } from "./stage.ts";
 
+test.skipIf(browserMissing() !== undefined)(
+  "before the first task, the overview shows warnings beside its offer",
+  async ({ onTestFinished }) => {
+    const stage = await openStage({ variables: { REPLICAS: "1" } });
+    onTestFinished(() => stage.close());
+    const { page } = await faultlessVisit(stage);
+    await page.goto("/dashboard#/");
+    await page.getByRole("heading", { name: "Try it" }).waitFor();
+    expect(await page.locator(".problems").allInnerTexts()).toEqual([
+      expect.stringMatching(/Needs attention.*one voter: no failure is tolerated/is),
+    ]);
+  },
+);
+
 describe.skipIf(browserMissing() !== undefined)("the dashboard of one replica", () => {
   let stage: Stage;
   let task_id: string;

@@ -146,7 +146,10 @@ export function OverviewView() {
               <BeingProved {...slotsOf(seen)} />
             </>
           ) : (
-            <TryIt provers={seen.workers?.active ?? 0} />
+            <>
+              <Attention seen={seen} />
+              <TryIt provers={seen.workers?.active ?? 0} />
+            </>
           )}
           <Panel title="Replicas" name="of-replicas" aside={<a href={href("cluster")}>Details</a>}>
             <ReplicaList overview={seen} />
