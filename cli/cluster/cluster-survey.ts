@@ -103,17 +103,21 @@ export function summaryAt(seen: Survey): string {
   return `not usable: ${explained(seen.error)}`;
 }
 
-/** @param shown the address whose view is printed */
+/**
+ * @param shown the address whose view is printed
+ * @param is_token_of_host the token belongs to one host, so other hosts are expected to refuse it
+ */
 export function verdictOf(
   shown: Answered,
   all: readonly Survey[],
+  is_token_of_host = false,
 ): { readonly summary: string; readonly warnings: readonly string[] } {
   const own = summaryAt(shown);
   const differing = all.filter((seen) => ![own, "healthy"].includes(summaryAt(seen)));
   const warnings = [
     ...differing.map((seen) => `at ${seen.url}, the cluster is ${summaryAt(seen)}`),
     ...all
-      .filter(({ error }) => error?.code === "unauthorized")
+      .filter(({ error }) => error?.code === "unauthorized" && !is_token_of_host)
       .map(({ url }) => `${url} refuses this token, which ${shown.url} accepts`),
   ];
   // A member's address can lead to another cluster too.

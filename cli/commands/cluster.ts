@@ -4,6 +4,7 @@ import { Problem } from "../../process/problem.ts";
 import type { ClusterView } from "../../src/api/members.ts";
 import type { Overview } from "../../src/api/overview.ts";
 import type { Client } from "../../src/client/index.ts";
+import { isTokenOfHost } from "../../src/config/tokens.ts";
 import { printable } from "../../src/telemetry/printable.ts";
 import { type Answered, summaryAt, survey, type View, verdictOf } from "../cluster/cluster-survey.ts";
 import { roleOf } from "../cluster/replica-role.ts";
@@ -52,7 +53,12 @@ async function showCluster({
     const failed = all.find(({ error }) => error?.code !== "unreachable") ?? all[0];
     return orProblem("The cluster cannot be shown", Promise.reject(failed?.error));
   }
-  const { summary, warnings } = verdictOf(shown, all);
+  const session = all.some(({ error }) => error?.code === "unauthorized")
+    ? await clientAt(shown.url)
+        .session()
+        .catch(() => undefined)
+    : undefined;
+  const { summary, warnings } = verdictOf(shown, all, isTokenOfHost(session?.token ?? ""));
   if (json) {
     const { health, group, replicas } = shown;
     const addresses = all.map((seen) => ({
