@@ -203,6 +203,21 @@ groups:
         annotations:
           summary: "The certificate of the host of {{ $labels.node }} expires in less than 30 days"
           runbook: "docs/hosts.md, Certificates"
+      - alert: TroikaSettingDiffers
+        # A change that goes from host to host ends within this time.
+        expr: count by (name) (count by (name, value) (troika_setting)) > 1
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.name }} differs between the hosts"
+          runbook: "docs/reference/health.md, Hosts that differ"
+      - alert: TroikaRestartNeeded
+        expr: max by (node) (troika_restart_needed) > 0
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: "The host of {{ $labels.node }} does not run with its variables.json"
+          runbook: "docs/reference/health.md, Hosts that differ"
       - alert: TroikaBackupMissing
         # A backup reports to the cluster. Until an upgrade is finalized, the node exporter or kube-state-metrics must tell of it.
         expr: >-

@@ -23,6 +23,7 @@ import { handOver } from "./hand-over.ts";
 import { logTo } from "./host-log.ts";
 import { certificatesOf, listeningAt, startHost } from "./host-process.ts";
 import { openHostStore } from "./host-store.ts";
+import { watchSettings } from "./settings-watch.ts";
 import { watchTokens } from "./token-watch.ts";
 
 /**
@@ -87,6 +88,7 @@ export async function serve(directory: string): Promise<void> {
   const options = { directory, settings, worker, wasm, variables, tokens: join(worker, "tokens") };
   for (const warning of expiryWarnings(certificatesOf(options))) say(warning);
   const endWatch = watchTokens(file, options.tokens, say);
+  const endSettingsWatch = watchSettings(file, variables, options.tokens, say);
   symlinkSync(join(directory, BACKUP_STATUS_FILE), join(options.tokens, BACKUP_STATUS_FILE));
   const host = startHost({
     ...options,
@@ -114,6 +116,7 @@ export async function serve(directory: string): Promise<void> {
     await host.end();
     await store?.close();
     endWatch();
+    endSettingsWatch();
     stop.dispose();
   }
 }

@@ -7,6 +7,7 @@ import { type LogFormat, log } from "../telemetry/log.ts";
 import { type LastBackup, lastBackupIn } from "./backup-status.ts";
 import { S3_VARIABLES, type StoreSettings, storeSettings } from "./file-store.ts";
 import { misspeltVariables } from "./near-miss.ts";
+import { PendingSettings } from "./pending-settings.ts";
 import { HINTS_WITHIN, type Jurisdiction } from "./regions.ts";
 import { sharedKey } from "./shared-key.ts";
 import { type CurrentTokens, tokensIn } from "./token-folder.ts";
@@ -101,6 +102,8 @@ export interface Configuration {
   readonly currentTokens?: CurrentTokens<TokenEntry>;
   /** Only a host has it. */
   readonly lastBackup?: LastBackup;
+  /** Only a host has it. */
+  readonly pending?: PendingSettings;
   /**
    * Where replicas are that the group has recorded no address of: the URL of a host, without a path, or the name of a binding.
    * Replicas that are not named here are objects of the binding `REPLICA`.
@@ -425,6 +428,7 @@ export function parseConfiguration(env: Record<string, unknown>): Configuration 
     ...(env.TOKEN_FOLDER instanceof Object && {
       currentTokens: tokensIn<TokenEntry>(env.TOKEN_FOLDER),
       lastBackup: lastBackupIn(env.TOKEN_FOLDER),
+      pending: new PendingSettings(env.TOKEN_FOLDER),
     }),
   };
   const wrong = contradiction(configuration);

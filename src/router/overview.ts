@@ -8,6 +8,7 @@ import type { Reported } from "./cluster-client/cluster-client.ts";
 import { DASHBOARD_MS, differingStores } from "./differing-stores.ts";
 import { type FaultTolerance, faultToleranceOf } from "./fault-tolerance.ts";
 import { storeRefusals, withRefusals } from "./file-store.ts";
+import { settingWarnings, tokenWarnings } from "./host-differences.ts";
 import type { RequestContext } from "./route.ts";
 
 /** The timeout is long enough for an object that has to be loaded, far from the viewer. */
@@ -139,11 +140,14 @@ function groupOf(reported: readonly Reported[], configured: number, separate: bo
   };
 }
 
-/** Only the replica of a host knows its certificate, its tokens and its backup job. */
+/** Only the replica of a host knows its certificate, its tokens, its settings and its backup job. */
 export function hostWarnings(reported: readonly Reported[]): readonly string[] {
   return [
-    ...reported.flatMap(({ seen }) => (!seen.ok && namesMismatch(seen.problem.detail) ? seen.problem.detail : [])),
+    ...reported.flatMap(({ seen }) =>
+      !seen.ok && namesMismatch(seen.problem.detail) ? seen.problem.detail : [],
+    ),
     ...tokenWarnings(reported),
+    ...settingWarnings(reported),
     ...certificateWarnings(reported),
     ...backupWarnings(reported),
     ...distanceWarnings(reported),
@@ -157,23 +161,6 @@ function distanceWarnings(reported: readonly Reported[]): readonly string[] {
     .sort((one, other) => other.round_trip_ms - one.round_trip_ms)
     .slice(0, 1)
     .map(({ warning }) => warning);
-}
-
-/** No host can know which list is the newest, so the warning only groups the hosts that agree. */
-function tokenWarnings(reported: readonly Reported[]): readonly string[] {
-  const groups = new Map<string, readonly string[]>();
-  for (const { node_id, seen } of reported) {
-    const digest = seen.ok ? seen.value.tokens_digest : undefined;
-    if (digest !== undefined) groups.set(digest, [...(groups.get(digest) ?? []), node_id]);
-  }
-  if (groups.size < 2) return [];
-  const lists = Array.from(
-    groups.values(),
-    (names, at) => `${at === 0 ? "one list" : "another"} on ${names.join(" and ")}`,
-  );
-  return [
-    `the hosts have different tokens (${lists.join(", ")}), so a revoked token may still work: copy the newest variables.json to each host`,
-  ];
 }
 
 function certificateWarnings(reported: readonly Reported[]): readonly string[] {

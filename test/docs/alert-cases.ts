@@ -459,6 +459,34 @@ export const cases: readonly Case[] = [
     series: { ...nodes(3), 'troika_peer_silent{node="coordinator-1",peer="coordinator-2"}': [1] },
   },
   {
+    alert: "TroikaSettingDiffers",
+    when: "one of two settings differs",
+    series: {
+      'troika_setting{node="coordinator-1",name="RETENTION_MS",value="1000"}': [1],
+      'troika_setting{node="coordinator-2",name="RETENTION_MS",value="2000"}': [1],
+      'troika_setting{node="coordinator-1",name="TENANTS",value="shared"}': [1],
+      'troika_setting{node="coordinator-2",name="TENANTS",value="shared"}': [1],
+    },
+    after_s: 900,
+  },
+  {
+    alert: "TroikaSettingDiffers",
+    when: "only one host runs a release that tells its settings",
+    series: { 'troika_setting{node="coordinator-1",name="RETENTION_MS",value="1000"}': [1] },
+  },
+  {
+    alert: "TroikaRestartNeeded",
+    when: "two hosts have a changed file",
+    series: replicas("troika_restart_needed", 0, 1, 1),
+    after_s: 900,
+    alerts: 2,
+  },
+  {
+    alert: "TroikaRestartNeeded",
+    when: "no file has changed",
+    series: replicas("troika_restart_needed", 0, 0, 0),
+  },
+  {
     alert: "TroikaCertificateExpires",
     when: "two certificates expire in 29 days",
     series: replicas("troika_certificate_expiry_seconds", 29 * DAY_S, 29 * DAY_S, 800 * DAY_S),

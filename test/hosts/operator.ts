@@ -12,6 +12,7 @@ import { type TestContext, vi } from "vitest";
 import { readSettings, readVariables } from "../../cli/host-settings/settings.ts";
 import { askOwn } from "../../cli/server/ask-host.ts";
 import { writeConfiguration } from "../../cli/server/host-process.ts";
+import { watchSettings } from "../../cli/server/settings-watch.ts";
 import { watchTokens } from "../../cli/server/token-watch.ts";
 import { buildWorker, HOST_WORKER } from "../../cli/worker/build-worker.ts";
 import { type Client, createClient } from "../../src/client/index.ts";
@@ -46,7 +47,8 @@ export class Operator {
   token = "";
   /** The tasks that the original cluster has accepted. */
   readonly accepted: string[] = [];
-  readonly #worker: BuiltWorker;
+  /** Hosts that are started from now on run this. */
+  worker: BuiltWorker;
   readonly #port: number;
   readonly #variables = join(this.root, "variables.json");
   readonly #running = new Map<string, () => Promise<void>>();
@@ -56,7 +58,7 @@ export class Operator {
 
   private constructor(worker: BuiltWorker, port: number, expect: TestContext["expect"]) {
     this.expect = expect;
-    this.#worker = worker;
+    this.worker = worker;
     this.#port = port;
   }
 
@@ -156,18 +158,18 @@ export class Operator {
     const own = { directory, settings: readSettings(directory) };
     const [file, tokens] = [join(directory, "variables.json"), join(directory, "run", "tokens")];
     const endWatch = watchTokens(file, tokens, () => {});
-    const { directory: worker, wasm } = this.#worker;
+    const variables = readVariables(file);
+    const endSettingsWatch = watchSettings(file, variables, tokens, () => {});
+    const { directory: worker, wasm } = this.worker;
     const configuration = join(worker, `${this.#port}-${name}.capnp`);
-    renameSync(
-      writeConfiguration({ ...own, worker, wasm, tokens, variables: readVariables(file) }),
-      configuration,
-    );
+    renameSync(writeConfiguration({ ...own, worker, wasm, tokens, variables }), configuration);
     const child = endsWithUs(spawn(WORKERD, ["serve", configuration]));
     for (const output of [child.stdout, child.stderr]) output.on("data", (text) => (this.log += text));
     this.#processes.set(name, child);
     const closed = once(child, "close");
     this.#running.set(name, async () => {
       endWatch();
+      endSettingsWatch();
       child.kill("SIGKILL");
       await closed;
     });

@@ -305,7 +305,7 @@ export class Leader {
         if (this.#closed) return;
         event(() => {
           this.#inProgress.delete(job.type);
-          this.#maintain(body, now());
+          if (body !== undefined) this.#maintain(body, now());
         });
       });
     }

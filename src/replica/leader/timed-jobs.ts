@@ -20,8 +20,32 @@ export interface TimedJob {
   dueAt(state: StateMachine, configuration: Configuration): number;
   /** Whether the job may run before it is due, along with entries that are written anyway. */
   mayRun?(state: StateMachine, configuration: Configuration, time: number): boolean;
-  /** The command to propose. The promise never rejects. */
-  run(state: StateMachine, configuration: Configuration, time: number): CommandBody | Promise<CommandBody>;
+  /** The command to propose, if the job is still due. The promise never rejects. */
+  run(
+    state: StateMachine,
+    configuration: Configuration,
+    time: number,
+  ): CommandBody | Promise<CommandBody | undefined>;
+}
+
+/** The job pauses while the host's file names a longer retention than the host runs with. The file is read before each deletion. */
+function unlessKept(kept: "keeps_tasks" | "keeps_events", job: TimedJob): TimedJob {
+  function isPaused({ pending }: Configuration): boolean {
+    if (pending?.last[kept] !== true) return false;
+    // The edit may be taken back.
+    void pending.read();
+    return true;
+  }
+  return {
+    type: job.type,
+    dueAt: (state, configuration) => (isPaused(configuration) ? NEVER : job.dueAt(state, configuration)),
+    mayRun: (state, configuration, time) =>
+      !isPaused(configuration) && job.mayRun?.(state, configuration, time) === true,
+    run(state, configuration, time) {
+      const command = job.run(state, configuration, time);
+      return configuration.pending?.read().then((now) => (now[kept] ? undefined : command)) ?? command;
+    },
+  };
 }
 
 export const TIMED_JOBS: readonly TimedJob[] = [
@@ -30,7 +54,7 @@ export const TIMED_JOBS: readonly TimedJob[] = [
     dueAt: ({ nextAdvance = NEVER }) => nextAdvance,
     run: () => ({ type: "advance-tasks", limit: SLICE_TASKS }),
   },
-  {
+  unlessKept("keeps_tasks", {
     type: "forget-tasks",
     dueAt: ({ firstEnded = NEVER }, { retention_ms }) =>
       firstEnded + retention_ms + Math.min(Math.ceil(retention_ms / 10), PRUNE_LATE_MS_MAX),
@@ -40,19 +64,19 @@ export const TIMED_JOBS: readonly TimedJob[] = [
       ended_before: time - retention_ms,
       limit: SLICE_TASKS,
     }),
-  },
+  }),
   {
     type: "purge-copies",
     dueAt: ({ erasures: { since = NEVER } }, { log_tail_ms }) => since + log_tail_ms,
     run: (_, { log_tail_ms }, time) => ({ type: "purge-copies", erased_by: time - log_tail_ms }),
   },
-  {
+  unlessKept("keeps_events", {
     // A new event replaces the oldest one. More must go only after EVENT_RETENTION was lowered.
     type: "forget-events",
     dueAt: () => NEVER,
     mayRun: ({ eventCount }, { event_retention }) => eventCount > (event_retention ?? NEVER),
     run: (_, { event_retention }) => ({ type: "forget-events", retain: event_retention ?? NEVER }),
-  },
+  }),
   {
     type: "expire-tokens",
     dueAt: ({ tokens: { nextExpiry = NEVER } }) => nextExpiry,

@@ -12,6 +12,7 @@ import { recordLimits } from "../limits.ts";
 import { backlogMetrics } from "./backlog.ts";
 import { fileMetrics } from "./files.ts";
 import { partitionState, type ReplicaView } from "./health.ts";
+import { settingsMetrics } from "./settings.ts";
 
 /** Label of workers that are no longer registered. No worker can have this name. */
 const GONE = "(removed)";
@@ -35,7 +36,7 @@ export async function metricsOf(view: ReplicaView): Promise<string> {
     "Files that the last backup lacks.",
     reported === undefined ? [] : [[reported.lacking_files, { node: view.name }]],
   );
-  return text + backup + lacking;
+  return text + backup + lacking + (await settingsMetrics(view.name, view.configuration));
 }
 
 function stateMetrics(view: ReplicaView): string {

@@ -2,7 +2,6 @@
 import { headline } from "../../api/headline.ts";
 import type { CircuitOverview } from "../../api/overview.ts";
 import { validText } from "../../api/valid-text.ts";
-import { digestOfTokens } from "../../config/token-folder.ts";
 import { nameOf } from "../../protocol/replica-id.ts";
 import type { ClusterReport, ReplicaReport } from "../../protocol/rpc.ts";
 import type { StateMachine } from "../../state-machine/index.ts";
@@ -12,6 +11,7 @@ import type { CircuitCounts } from "../../state-machine/views.ts";
 import type { Engine } from "../engine.ts";
 import { clusterOf, leadershipOf } from "./cluster-view.ts";
 import { partitionState, type ReplicaView, reasonOf } from "./health.ts";
+import { settingsReport } from "./settings.ts";
 
 /** Bounds the size of the overview, in which a circuit needs at most 350 bytes. */
 const CIRCUITS_MAX = 200;
@@ -49,8 +49,8 @@ export async function reportOf(view: ReplicaView, engine: Engine): Promise<Repli
     process_id: view.configuration.hosts?.own && processId(),
     distance: engine.roundTrips.excessive,
     backup: backups[0] ?? (expects_backup ? null : undefined),
-    // This comes last, because the engine may change while the file is read. A host that cannot read it accepts no token.
-    tokens_digest: await view.configuration.currentTokens?.().then(digestOfTokens, () => undefined),
+    // This comes last, because the engine may change while the file is read.
+    ...(await settingsReport(view.configuration)),
     last_backup_ms: await view.configuration.lastBackup?.(),
   };
 }

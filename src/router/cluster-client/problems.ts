@@ -26,7 +26,10 @@ export function stoppedProblem(replica: ReplicaName): Problem {
 }
 
 export function unreachableProblem(replica: ReplicaName, detail: string): Problem {
-  return problem("replica-unreachable", namesMismatch(detail) ? detail : `${replica} does not answer (${detail})`);
+  return problem(
+    "replica-unreachable",
+    namesMismatch(detail) ? detail : `${replica} does not answer (${detail})`,
+  );
 }
 
 /** @param reads whether the request only reads. If so, the error recommends a stale read */

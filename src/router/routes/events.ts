@@ -14,6 +14,7 @@ import { exactJson, NESTING_MAX } from "../compute/exact-json.ts";
 import { whileAuthenticated } from "../middleware/authentication.ts";
 import { ITEM_BYTES_MAX, invalidBody } from "../middleware/request-body.ts";
 import { forwardStream, json } from "../reply.ts";
+import { retentionOf } from "../retention.ts";
 import {
   createRoute,
   READ_HEADERS,
@@ -83,7 +84,8 @@ export const eventRoutes: readonly Route[] = [
         }
         const key = await clientKey(context, "POST /events", received.bytes);
         if (!key.ok) return key.problem;
-        const optional = { retain: context.configuration.event_retention, client_key: key.value };
+        const { event_retention } = await retentionOf(context.configuration);
+        const optional = { retain: event_retention, client_key: key.value };
         const command = { type: "append-event", kind, body: text, ...withoutUndefined(optional) } as const;
         const result = await propose(context, command, "event-appended");
         if (!result.ok) return result.problem;

@@ -32,6 +32,7 @@ import { FORWARD_MS } from "../cluster-client/cluster-client.ts";
 import { newTimedId } from "../compute/timed-id.ts";
 import { storeOf } from "../file-store.ts";
 import { json } from "../reply.ts";
+import { retentionOf } from "../retention.ts";
 import { createRoute, READ_PROBLEMS, type RequestContext, type Route, WRITE_PROBLEMS } from "../route.ts";
 import { fileRemovalRoutes } from "./file-removal.ts";
 import { clientKey, propose, refusal } from "./requests.ts";
@@ -94,7 +95,8 @@ async function openFile(
   content: FileContent,
   more: { readonly client_key?: ClientKey; readonly instead_of?: string },
 ): Promise<Result<Found>> {
-  const { file_part_kib, file_hold_ms, max_files, file_storage_mb } = context.configuration;
+  const { file_part_kib, max_files, file_storage_mb } = context.configuration;
+  const { file_hold_ms } = await retentionOf(context.configuration);
   const part_bytes = 1_024 * Math.max(file_part_kib, Math.ceil(content.bytes / PARTS_MAX / 1_024));
   const share = context.role === "prover" ? PROVERS_SHARE : 1;
   const limits = { files: max_files * share, bytes: file_storage_mb * 1_000_000 * share };

@@ -133,7 +133,14 @@ export const memberRoutes: readonly Route[] = [
     description:
       "Refused until the learner has caught up with the log. For a replica that votes already, it succeeds only if that replica answers. `GET /api/v1/cluster` has a warning if the number of voters is even.",
     responses: { 200: { description: "The replica is a voter.", body: memberChanged } },
-    problems: ["member-unknown", "member-exists", "member-of-another-group", "learner-behind", "no-file-store", ...CHANGE_PROBLEMS],
+    problems: [
+      "member-unknown",
+      "member-exists",
+      "member-of-another-group",
+      "learner-behind",
+      "no-file-store",
+      ...CHANGE_PROBLEMS,
+    ],
     handle: (context, { params }) => changeMember(context, "promote", params.id),
   }),
   createRoute({

@@ -18,6 +18,7 @@ import { canonicalJson, sha256Hex } from "../compute/digest.ts";
 import { exactJson, NESTING_MAX } from "../compute/exact-json.ts";
 import { ITEM_BYTES_MAX, invalidBody, type JsonBody } from "../middleware/request-body.ts";
 import { forwardStream, json, jsonText } from "../reply.ts";
+import { retentionOf } from "../retention.ts";
 import { createRoute, READ_HEADERS, READ_PROBLEMS, type Route, WRITE_PROBLEMS } from "../route.ts";
 import { command, outcomeOf, readHeaders, replayHeader, requestedWaitMs } from "./requests.ts";
 
@@ -80,7 +81,7 @@ FAILED applies to one attempt, and a PUT with the same id starts a new one. An o
     },
     problems: ["not-owner", "operation-id-reused", "operation-failed", ...WRITE_PROBLEMS],
     handle: async (context, { params: { operation_id }, query, body, received }) => {
-      const ttl_ms = body.ttl_ms ?? context.configuration.operation_ttl_ms;
+      const ttl_ms = body.ttl_ms ?? (await retentionOf(context.configuration)).operation_ttl_ms;
       const put = await putCommand(operation_id, body, { received, ttl_ms });
       if (!put.ok) return put.problem;
       const wait_ms = requestedWaitMs(context, query.wait);

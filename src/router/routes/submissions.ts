@@ -43,6 +43,7 @@ import { singleTask, taskOfBatch } from "../compute/submitted-task.ts";
 import { circuitProblem } from "../middleware/authorization.ts";
 import { BODY_BYTES_MAX, ITEM_BYTES_MAX, type JsonBody, readJson } from "../middleware/request-body.ts";
 import { json } from "../reply.ts";
+import { retentionOf } from "../retention.ts";
 import { createRoute, type RequestContext, type Route, WRITE_PROBLEMS } from "../route.ts";
 import { clientKey, propose, refusal, replayHeader } from "./requests.ts";
 
@@ -61,9 +62,8 @@ const QUICK_CHARACTERS_PER_STEP = 100_000;
 
 type BatchResult = BatchSubmitted["items"][number];
 
-function retentionOf({
-  configuration: { input_retention },
-}: RequestContext): Pick<SubmitTask, "input_retention"> {
+async function erasureOf({ configuration }: RequestContext): Promise<Pick<SubmitTask, "input_retention">> {
+  const { input_retention } = await retentionOf(configuration);
   return input_retention === "until-proved" ? { input_retention } : {};
 }
 
@@ -186,7 +186,7 @@ async function submitEntry(
   context.cluster.extend(Date.now() + FORWARD_MS - context.cluster.deadline);
   const command = {
     type: "submit-batch",
-    ...retentionOf(context),
+    ...(await erasureOf(context)),
     items,
     ...withoutUndefined({ client_key }),
   } as const;
@@ -332,7 +332,7 @@ const lenientRoutes: readonly Route[] = [
       if (!task.ok) return firstAnswerOr(task.problem, context, key.value);
       const command = {
         type: "submit-task",
-        ...retentionOf(context),
+        ...(await erasureOf(context)),
         ...withNameBeside(task.value),
         ...withoutUndefined({ client_key: key.value }),
       } as const;

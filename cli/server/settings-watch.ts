@@ -1,0 +1,81 @@
+/** Tells a host's running Worker how its `variables.json` differs from the variables that it was started with. */
+import { renameSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import type { Configuration } from "../../src/config/configuration.ts";
+import { NOTHING_PENDING, PENDING_FILE, type Pending } from "../../src/config/pending-settings.ts";
+import { variables } from "../../src/config/variables.ts";
+import { readVariables } from "../host-settings/settings.ts";
+import { configurationIn } from "../tokens/secrets-file.ts";
+
+const POLL_MS = 500;
+/** Tokens need no restart. */
+const NAMES = Object.keys(variables.shape).filter((name) => name !== "TROIKA_TOKENS");
+/** The faulty edit may be one that was meant to raise a retention. */
+const WRONG: Pending = { changed: [], is_wrong: true, keeps_tasks: true, keeps_events: true };
+
+type Values = Readonly<Record<string, string>>;
+
+function pendingOf(changed: readonly string[], running: Configuration, named: Configuration): Pending {
+  const all = Number.POSITIVE_INFINITY;
+  return {
+    changed,
+    keeps_tasks: named.retention_ms > running.retention_ms,
+    keeps_events: (named.event_retention ?? all) > (running.event_retention ?? all),
+    keeps_inputs: named.input_retention === "until-deleted",
+    operation_ttl_ms: named.operation_ttl_ms,
+    file_hold_ms: named.file_hold_ms,
+  };
+}
+
+/**
+ * Returns the function that stops the polling.
+ * @param folder the Worker reads the result from it
+ */
+export function watchSettings(
+  file: string,
+  running: Values,
+  folder: string,
+  say: (line: string) => void,
+): () => void {
+  const path = join(folder, PENDING_FILE);
+  const configuration = configurationIn(file, running);
+  let seen: string | undefined;
+  let passed: string | undefined;
+
+  /** Returns undefined if the file is as it was. */
+  function look(): readonly [Pending, line?: string] | undefined {
+    const before = seen;
+    seen = undefined;
+    try {
+      const named = readVariables(file);
+      seen = JSON.stringify(named);
+      if (seen === before) return undefined;
+      const changed = NAMES.filter((name) => (named[name] ?? "") !== (running[name] ?? ""));
+      const pending = pendingOf(changed, configuration, configurationIn(file, named));
+      if (changed.length === 0) return [NOTHING_PENDING];
+      return [pending, `restart this host, because ${file} has changed: ${changed.join(", ")}`];
+    } catch (error) {
+      return [WRONG, `this host would not start again: ${(error as Error).message}`];
+    }
+  }
+
+  function pass(): void {
+    const [pending, line] = look() ?? [];
+    const text = JSON.stringify(pending);
+    if (pending === undefined || text === passed) return;
+    writeFileSync(`${path}.new`, text);
+    renameSync(`${path}.new`, path);
+    passed = text;
+    if (line !== undefined) say(line);
+  }
+  pass();
+  const timer = setInterval(() => {
+    try {
+      pass();
+    } catch {
+      // The disk may be full. The next poll tries again.
+      seen = undefined;
+    }
+  }, POLL_MS).unref();
+  return () => clearInterval(timer);
+}

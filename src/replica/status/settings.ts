@@ -1,0 +1,45 @@
+/** What a host tells of its settings and tokens, so that routers and alerts can compare the hosts. */
+import type { Configuration } from "../../config/configuration.ts";
+import { sharedSettings } from "../../config/shared-settings.ts";
+import { digestOfTokens } from "../../config/token-folder.ts";
+import { isTokenOfHost } from "../../config/tokens.ts";
+import type { ReplicaReport } from "../../protocol/rpc.ts";
+import { family } from "../../telemetry/prometheus.ts";
+
+/** A host that cannot read its tokens accepts none, and reports no digest. */
+export async function settingsReport(
+  configuration: Configuration,
+): Promise<Pick<ReplicaReport, "settings" | "pending" | "tokens_digest" | "shared_tokens_digest">> {
+  const tokens = await configuration.currentTokens?.().then(
+    (entries) => entries ?? [],
+    () => undefined,
+  );
+  const shared = tokens?.filter(({ name }) => !isTokenOfHost(name));
+  const shared_tokens_digest = shared && digestOfTokens(shared);
+  const pending = await configuration.pending?.read();
+  return {
+    settings: sharedSettings(configuration),
+    pending: pending && { changed: pending.changed, is_wrong: pending.is_wrong === true },
+    shared_tokens_digest,
+    tokens_digest: shared?.length === tokens?.length ? shared_tokens_digest : undefined,
+  };
+}
+
+export async function settingsMetrics(node: string, configuration: Configuration): Promise<string> {
+  const pending = await configuration.pending?.read();
+  const settings = Object.entries(sharedSettings(configuration) ?? {});
+  return (
+    family(
+      "troika_setting",
+      "gauge",
+      "1 for each setting that must be equal on all hosts. The labels name and value say what this host runs with.",
+      settings.map(([name, value]) => [1, { node, name, value }]),
+    ) +
+    family(
+      "troika_restart_needed",
+      "gauge",
+      "1 while the variables.json of this host differs from what the host runs with, or is wrong.",
+      pending === undefined ? [] : [[pending.is_wrong || pending.changed.length > 0 ? 1 : 0, { node }]],
+    )
+  );
+}

@@ -1,0 +1,45 @@
+/** Warnings about hosts that differ from each other, or from their own files. A host that does not report a value is left out. */
+import type { ReplicaReport } from "../protocol/rpc.ts";
+import type { Reported } from "./cluster-client/cluster-client.ts";
+
+/** Returns the hosts that have each value, or nothing if all agree. */
+function disagreement(
+  reported: readonly Reported[],
+  read: (report: ReplicaReport) => string | undefined,
+): readonly (readonly [value: string, hosts: string])[] | undefined {
+  const groups = new Map<string, readonly string[]>();
+  for (const { node_id, seen } of reported) {
+    const value = seen.ok ? read(seen.value) : undefined;
+    if (value !== undefined) groups.set(value, [...(groups.get(value) ?? []), node_id]);
+  }
+  return groups.size < 2 ? undefined : Array.from(groups, ([value, names]) => [value, names.join(" and ")]);
+}
+
+/** No host can know which list is the newest, so the warning only groups the hosts that agree. */
+export function tokenWarnings(reported: readonly Reported[]): readonly string[] {
+  const groups =
+    disagreement(reported, (report) => report.shared_tokens_digest) ??
+    disagreement(reported, (report) => report.tokens_digest);
+  if (groups === undefined) return [];
+  const lists = groups.map(([, hosts], at) => `${at === 0 ? "one list" : "another"} on ${hosts}`);
+  return [
+    `the hosts have different tokens (${lists.join(", ")}), so a revoked token may still work: make the same change in the variables.json of each host`,
+  ];
+}
+
+export function settingWarnings(reported: readonly Reported[]): readonly string[] {
+  const names = new Set(reported.flatMap(({ seen }) => Object.keys((seen.ok && seen.value.settings) || {})));
+  const differing = [...names].flatMap((name) => {
+    const groups = disagreement(reported, ({ settings }) => settings?.[name]);
+    const values = groups?.map(([value, hosts]) => `${value} on ${hosts}`).join(", ");
+    return values ? `${name} differs between the hosts (${values}): give all of them the same value` : [];
+  });
+  const restarts = reported.flatMap(({ node_id, seen }) => {
+    const { changed = [], is_wrong = false } = (seen.ok && seen.value.pending) || {};
+    if (is_wrong)
+      return `the variables.json of ${node_id} is wrong, so that host would not start again: its log says why`;
+    if (changed.length === 0) return [];
+    return `the host of ${node_id} needs a restart, because its variables.json has changed: ${changed.join(", ")}`;
+  });
+  return [...differing, ...restarts];
+}

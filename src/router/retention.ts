@@ -1,0 +1,17 @@
+/** The retention that the router writes into a command: the longer one of what its host runs with, and what its file names. */
+import type { Configuration } from "../config/configuration.ts";
+import { NOTHING_PENDING } from "../config/pending-settings.ts";
+
+interface Retention extends Pick<Configuration, "input_retention" | "operation_ttl_ms" | "file_hold_ms"> {
+  readonly event_retention: number | undefined;
+}
+
+export async function retentionOf(configuration: Configuration): Promise<Retention> {
+  const pending = (await configuration.pending?.read()) ?? NOTHING_PENDING;
+  return {
+    input_retention: pending.keeps_inputs ? "until-deleted" : configuration.input_retention,
+    event_retention: pending.keeps_events ? undefined : configuration.event_retention,
+    operation_ttl_ms: Math.max(configuration.operation_ttl_ms, pending.operation_ttl_ms ?? 0),
+    file_hold_ms: Math.max(configuration.file_hold_ms, pending.file_hold_ms ?? 0),
+  };
+}
