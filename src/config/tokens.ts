@@ -22,11 +22,6 @@ export { LIMITED_ROLES };
 export const tokensAllowed =
   "a JSON list of {name, role, sha256} as `troika token` writes it, with role one of submitter, prover, viewer, operator and sha256 the 64 hex digits of the token's SHA-256";
 
-/** The installer gives these names to the tokens of one host: root's, and the backup job's. Other hosts need not have them. */
-export function isTokenOfHost(name: string): boolean {
-  return /^(?:(?:root|admin|nightly-backup)(?:-\d+)?$|root-coordinator-)/.test(name);
-}
-
 /** A bearer token. Only its hash is stored. */
 export interface TokenEntry {
   readonly name: string;

@@ -3,6 +3,7 @@
  * can lead to several buckets. So one host writes a probe, a small object with a random name, and the others look for it.
  */
 import type { Configuration } from "../config/configuration.ts";
+import { LazyTimer } from "../runtime/lazy-timer.ts";
 import { fileStoreOf } from "./index.ts";
 import type { Bytes, FileStore } from "./store.ts";
 
@@ -38,14 +39,15 @@ function write(bucket: FileStore, key: string): Promise<void> {
 
 async function inTime(work: Promise<StoreFinding>): Promise<StoreFinding> {
   const late = Promise.withResolvers<never>();
-  const timer = setTimeout(() => late.reject(new Error(`no answer within ${STORE_MS / 1_000} s`)), STORE_MS);
+  const timer = new LazyTimer(() => late.reject(new Error(`no answer within ${STORE_MS / 1_000} s`)));
+  timer.set(STORE_MS);
   try {
     return await Promise.race([work, late.promise]);
   } catch (error) {
     const text = error instanceof Error ? error.message : String(error);
     return { type: "fails", error: text.slice(0, ERROR_LENGTH_MAX) };
   } finally {
-    clearTimeout(timer);
+    timer.stop();
   }
 }
 

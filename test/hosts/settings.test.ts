@@ -105,9 +105,9 @@ test.concurrent("a host's own token causes no warning, writes at any leader, and
     const sha256 = createHash("sha256").update(`${name}@${host}`).digest("hex");
     edit(operator, host, { TROIKA_TOKENS: JSON.stringify([...known, { name, role: "operator", sha256 }]) });
   }
-  for (const name of ["root", "admin", "nightly-backup"]) addToken(ONE, name);
-  for (const name of [`root-${TWO}`, "nightly-backup"]) addToken(TWO, name);
-  const [url, token] = [operator.url(TWO), `root-${TWO}@${TWO}`];
+  for (const name of ["admin", "nightly-backup"]) addToken(ONE, name);
+  for (const name of [`admin-${TWO}`, `nightly-backup-${TWO}`]) addToken(TWO, name);
+  const [url, token] = [operator.url(TWO), `admin-${TWO}@${TWO}`];
   const root = createClient({ url, token, retry_for_ms: 30_000 });
   await eventually("the token is valid", () => root.session());
   await eventually("another host leads", () => root.cluster.transferLeadership(ONE));
@@ -118,7 +118,7 @@ test.concurrent("a host's own token causes no warning, writes at any leader, and
   expect(await operator.cluster([TWO, ONE], "--check")).not.toMatch(/token/);
 
   operator.token = shared;
-  addToken(THREE, "rootless");
+  addToken(THREE, "admin-of-sales");
   await expect.poll(() => operator.cluster(ALL), PATIENT).toContain("different tokens");
 
   await operator.stop(ONE, THREE);

@@ -30,7 +30,7 @@ test("a new host beside hosts of the last release", { timeout: 240_000 }, async 
   for (const name of ALL) {
     const file = operator.path(name, "variables.json");
     const variables = readVariables(file);
-    const root = { name: "root", role: "operator", sha256: "a".repeat(64) };
+    const root = { name: "admin", role: "operator", sha256: "a".repeat(64) };
     const own = name === ONE && {
       TROIKA_TOKENS: JSON.stringify([...JSON.parse(variables.TROIKA_TOKENS ?? ""), root]),
     };
