@@ -66,7 +66,8 @@ async function requireCurrentTokens(
   const asked = addressees(invitation.peers).filter(({ name }) => name !== invitation.replica);
   const agrees = async (at: Addressee): Promise<void> => {
     const report = await link.observe(at, "overview");
-    if (!own.includes(report.tokens_digest ?? "")) throw new Error("it has other tokens");
+    if (!own.includes(report.shared_tokens_digest ?? report.tokens_digest ?? ""))
+      throw new Error("it has other tokens");
   };
   for (const until = performance.now() + NEW_TOKEN_MS; ; await sleep(PAUSE_MS)) {
     const isLast = performance.now() > until;

@@ -33,9 +33,8 @@ function textOf(value: Configuration[Lowercase<(typeof SHARED)[number]>]): strin
   return typeof value === "object" ? value.join("-") : String(value ?? "unset");
 }
 
-/** The values in effect, by the name of the variable. Undefined except on a host, because other replicas share one configuration. */
-export function sharedSettings(configuration: Configuration): Readonly<Record<string, string>> | undefined {
-  if (configuration.hosts?.own === undefined) return undefined;
+/** The values in effect, by the name of the variable. */
+export function sharedSettings(configuration: Configuration): Readonly<Record<string, string>> {
   return Object.fromEntries(
     SHARED.map((name) => [name, textOf(configuration[name.toLowerCase() as Lowercase<typeof name>])]),
   );

@@ -26,7 +26,7 @@ const FOREIGN: ReadonlySet<string> = new Set([
 
 /** Keywords and functions of PromQL. */
 const LANGUAGE: ReadonlySet<string> = new Set(
-  "absent and by count histogram_quantile increase le max max_over_time min on or rate scalar sum time unless node peer status circuit route job".split(
+  "absent and by count histogram_quantile increase le max max_over_time min on or rate scalar sum time unless node peer status circuit route job name value".split(
     " ",
   ),
 );

@@ -1,5 +1,6 @@
 /** What a host tells of its settings and tokens, so that routers and alerts can compare the hosts. */
 import type { Configuration } from "../../config/configuration.ts";
+import { NOTHING_PENDING } from "../../config/pending-settings.ts";
 import { sharedSettings } from "../../config/shared-settings.ts";
 import { digestOfTokens } from "../../config/token-folder.ts";
 import { isTokenOfHost } from "../../config/tokens.ts";
@@ -18,7 +19,7 @@ export async function settingsReport(
   const shared_tokens_digest = shared && digestOfTokens(shared);
   const pending = await configuration.pending?.read();
   return {
-    settings: sharedSettings(configuration),
+    settings: configuration.hosts?.own === undefined ? undefined : sharedSettings(configuration),
     pending: pending && { changed: pending.changed, is_wrong: pending.is_wrong === true },
     shared_tokens_digest,
     tokens_digest: shared?.length === tokens?.length ? shared_tokens_digest : undefined,
@@ -26,8 +27,8 @@ export async function settingsReport(
 }
 
 export async function settingsMetrics(node: string, configuration: Configuration): Promise<string> {
-  const pending = await configuration.pending?.read();
-  const settings = Object.entries(sharedSettings(configuration) ?? {});
+  const { is_wrong, changed } = (await configuration.pending?.read()) ?? NOTHING_PENDING;
+  const settings = Object.entries(sharedSettings(configuration));
   return (
     family(
       "troika_setting",
@@ -39,7 +40,7 @@ export async function settingsMetrics(node: string, configuration: Configuration
       "troika_restart_needed",
       "gauge",
       "1 while the variables.json of this host differs from what the host runs with, or is wrong.",
-      pending === undefined ? [] : [[pending.is_wrong || pending.changed.length > 0 ? 1 : 0, { node }]],
+      [[is_wrong || changed.length > 0 ? 1 : 0, { node }]],
     )
   );
 }
