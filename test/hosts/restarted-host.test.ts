@@ -21,7 +21,7 @@ let hosts: GuideHosts;
 beforeAll(async () => {
   directory = await mkdtemp(join(tmpdir(), "troika-restarted-"));
   const variables = join(directory, "variables.json");
-  await writeFile(variables, JSON.stringify({ SLEEP_AFTER_MS: "500" }));
+  await writeFile(variables, JSON.stringify({ SLEEP_AFTER_MS: "500", INPUT_RETENTION: "until-proved" }));
   const names = NAMES.flatMap((name, at) => ["--name", `${name}=http://${ADDRESSES}.${at + 1}:9443`]);
   await troika("hosts", "init", join(directory, "hosts"), "--variables", variables, ...names);
   hosts = new GuideHosts(TROIKA, directory, ADDRESSES);
