@@ -1,7 +1,8 @@
 /** A host joins only with the cluster's file store, and a promotion succeeds only for a machine that exists. */
 import { rmSync, writeFileSync } from "node:fs";
 import { afterAll, type TestContext, test, vi } from "vitest";
-import { readVariables } from "../../cli/host-settings/settings.ts";
+import { readSettings, readVariables } from "../../cli/host-settings/settings.ts";
+import { askOwn } from "../../cli/server/ask-host.ts";
 import { eventually } from "../cluster/harness.ts";
 import { type MemoryBucket, startMemoryBucket } from "../support/memory-bucket.ts";
 import { buildForOperator, ONE, Operator, THREE, TWO } from "./operator.ts";
@@ -115,4 +116,24 @@ test.concurrent("a promotion fails for a member that is gone, or has lost its st
   await operator.admit([ONE], THREE);
   expect(await operator.cluster([ONE], "promote", THREE)).toContain("is a voter");
   await operator.expectWhole(ALL);
+});
+
+test.concurrent("two learners get their votes together, or neither does", async (context) => {
+  const { expect } = context;
+  const operator = await Operator.found(context, worker, [ONE]);
+  await operator.init([TWO, THREE]);
+  await operator.start(TWO, THREE);
+  for (const name of [TWO, THREE])
+    await operator.cluster([ONE], "add", name, "--address", operator.address(name));
+  const leader = { directory: operator.path(ONE), settings: readSettings(operator.path(ONE)) };
+  const promote = () =>
+    askOwn(leader, "/membership", { change: "promote", node_id: TWO, with: THREE }, 60_000);
+  const voters = async () => (await operator.client(ONE).cluster.get()).voters;
+
+  await operator.stop(THREE);
+  expect(await promote()).toMatchObject({ type: "change-refused", code: "learner-behind" });
+  expect(await voters()).toBe(1);
+  await operator.start(THREE);
+  await eventually("both have caught up", async () => (await promote()).type === "changed");
+  expect(await voters()).toBe(3);
 });

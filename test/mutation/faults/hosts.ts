@@ -32,6 +32,14 @@ const RESTORED = test(
 
 export const hosts: readonly Mutation[] = [
   {
+    id: "partner-left-behind",
+    fault: "the second of two learners does not get its vote with the first",
+    file: "src/replica/membership/membership-changes.ts",
+    before: "[change.node_id, change.with ?? []].flat()",
+    after: "[change.node_id]",
+    killer: test("test/hosts/joins.test.ts", "two learners get their votes together, or neither does"),
+  },
+  {
     id: "marker-ignored",
     fault: "a host that has lost its storage founds a second cluster",
     file: "src/replica/membership/identity.ts",

@@ -75,15 +75,15 @@ export const install: readonly Mutation[] = [
   {
     id: "upgrade-makes-new-keys",
     fault: "an upgrade replaces a lost authority, and locks all clients out",
-    file: "cli/install/plan.ts",
-    before: "  requireAuthority(paths, installed);\n",
-    after: "",
+    file: "cli/install/inspect.ts",
+    before: "missing.length === 0",
+    after: "true",
     killer: test(LOSSES, "an upgrade makes no new keys if %s is missing"),
   },
   {
     id: "restore-over-server",
     fault: "a restore is accepted on a server that has other data",
-    file: "cli/install/plan.ts",
+    file: "cli/install/plan-restore.ts",
     before: 'found.type !== "installed" && found.restore.export_id === record.export_id',
     after: "true",
     killer: test(
