@@ -73,7 +73,7 @@ export async function prove(client: Client, options: ProofOptions): Promise<stri
   const is_own = status !== "cached";
   if (!is_own && (await client.tasks.get(task_id)).status === "completed")
     throw new Problem(
-      `This input was proved before, which does not show that proving works now. Give another input. If nobody needs the old proof, you can also remove it: ${commandLine("delete")} ${task_id} --url ${target.url}`,
+      `This input was proved before, which does not show that proving works now. Give another input. If the old proof is not needed, you can also remove it: ${commandLine("delete")} ${task_id} --url ${target.url}`,
     );
   const task = await awaited(client, task_id, options.timeout_ms);
   if (typeof task !== "string" && task.status === "completed") return task_id;

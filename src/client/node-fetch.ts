@@ -1,5 +1,5 @@
 /**
- * Adapts Node's `fetch` in four ways. Node gives up after five minutes without headers, whatever the signal allows, but a part of a file may
+ * Adapts Node's `fetch` in four ways. Node gives up after five minutes without headers, even if the signal allows more, but a part of a file may
  * take longer. With `NODE_USE_ENV_PROXY`, Node would send requests for this machine to the proxy, with their tokens and inputs.
  * Under HTTP/2, which Node 26 speaks, a timeout ends only its stream, so each retry would enter the same dead connection.
  * And Node gives up on the addresses of a distant server before they can answer.

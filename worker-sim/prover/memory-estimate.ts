@@ -29,7 +29,7 @@ const BYTES_PER_DOMAIN_ELEMENT = 210;
 const PLONK_KEY_BYTES_PER_GATE = 2_250;
 /** A PLONK proof allocates the FFT's matrix, four polynomials on cosets, 17 columns and the scalars of nine MSMs. */
 const PLONK_PROOF_BYTES_PER_GATE = 2_200;
-/** Adding up the results of those MSMs takes this much, whatever their size is. */
+/** Adding up the results of those MSMs takes this much at any size. */
 const PLONK_SUMS_BYTES = 2e6;
 
 /** snarkjs takes 2.6 to 4 times the size of the key. */

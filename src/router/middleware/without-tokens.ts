@@ -8,7 +8,7 @@ export function refusalWithoutTokens(
   { launcher_secret, hosts, addresses }: Pick<Configuration, "launcher_secret" | "hosts" | "addresses">,
 ): string | undefined {
   const address = hosts?.own === undefined ? undefined : addresses.get(hosts.own);
-  // On a host, the hostname of a request is whatever the client says. Cloudflare passes on only hostnames that lead to the Worker.
+  // On a host, the client chooses the hostname of a request. Cloudflare passes on only hostnames that lead to the Worker.
   if ([hosts?.url, address].some((url) => url !== undefined && !isLoopback(new URL(url).hostname)))
     return "this host has no tokens, so it refuses all requests; add TROIKA_TOKENS to its variables";
   if (!isLoopback(new URL(request.url).hostname))

@@ -1,5 +1,5 @@
 /**
- * A task can get every pool drained, for example if its proof takes so much memory that the machine is evicted. It would be handed out
+ * A task can get every pool drained, for example if its proof exhausts the memory, and the machine is evicted. It would be handed out
  * first forever. A long proof on spot machines looks the same, so the task never fails for this reason, and only loses its place.
  */
 import type { AttemptRecord, TaskRecord } from "../records.ts";

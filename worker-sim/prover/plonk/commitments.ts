@@ -31,7 +31,7 @@ function createWork(
   polynomials: Readonly<Record<string, Column>>,
   cores: number,
 ): CommitmentWork {
-  // The coefficients look random, whatever the values of the witness are.
+  // The coefficients look random for every witness.
   const size = powers.indexes.length;
   const msms = Object.entries(polynomials).map(([msm, polynomial]) => ({
     msm,
