@@ -29,3 +29,6 @@ export const KEY_CHECK_MS_MAX = 30_000;
 
 /** This header of an event stream has the time between its heartbeats. */
 export const HEARTBEAT_HEADER = "x-heartbeat-ms";
+
+/** The number of hexadecimal digits in the fingerprint of a witness calculator. */
+export const CALCULATOR_DIGITS = 16;

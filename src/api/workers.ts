@@ -10,6 +10,7 @@ import {
 } from "../state-machine/records.ts";
 import { shortened } from "../state-machine/shortened.ts";
 import type * as shown from "../state-machine/views.ts";
+import { CALCULATOR_DIGITS } from "./constants.ts";
 import {
   ANY_OBJECT,
   consistencyParameter,
@@ -144,6 +145,12 @@ const leaseOffer = z
       .optional()
       .describe("For a registered circuit with a signal from the context: the value of that signal."),
     expires_at: time.describe("Without a heartbeat, the lease ends at this time."),
+    calculators: z
+      .array(z.string())
+      .optional()
+      .describe(
+        "The fingerprints of the native witness calculators that have accepted proofs of this circuit.",
+      ),
     ...startAdvice,
     max_runtime_ms: z.int().optional(),
   })
@@ -274,6 +281,13 @@ export const completion = z.object({
     .min(0)
     .optional()
     .describe("How long the proof took. It is shown with the attempt, as `proved_ms`."),
+  calculator: z
+    .string()
+    .regex(new RegExp(`^[0-9a-f]{${CALCULATOR_DIGITS}}$`))
+    .optional()
+    .describe(
+      "A fingerprint of the native program that calculated the witness. Later leases of the circuit list it in `calculators`.",
+    ),
   peak_memory_bytes: peakMemory,
   next: z
     .object({
@@ -341,6 +355,7 @@ export const reportRepairs: Repairs = {
   load_allowance_ms: (given) =>
     typeof given === "number" && given > 0 ? Math.min(Math.ceil(given), LOAD_ALLOWANCE_MS_MAX) : undefined,
   duration_ms: dropped,
+  calculator: dropped,
   peak_memory_bytes: dropped,
   next: dropped,
   error_code: errorCodeLike,

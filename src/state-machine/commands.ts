@@ -170,6 +170,8 @@ export interface CompleteLease extends CommandBase {
   readonly proved_ms?: number;
   /** How long the router took to verify the proof. */
   readonly verified_ms?: number;
+  /** The fingerprint of the witness calculator, as the worker says. */
+  readonly calculator?: string;
   readonly peak_memory_bytes?: number | undefined;
   /**
    * Also grants up to `max` tasks to the worker. The `boot_id` must match, because the other fields of a completion are not

@@ -32,6 +32,8 @@ export interface LeaseGrant extends StartAdvice {
   readonly granted_at: Instant;
   /** Added by the leader when it answers; not part of the state. */
   readonly expires_at?: Instant;
+  /** Those of the circuit. The leader adds them too. */
+  readonly calculators?: readonly string[];
   readonly max_runtime_ms?: number;
 }
 

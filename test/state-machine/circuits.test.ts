@@ -2,6 +2,8 @@
 import { describe, expect, test } from "vitest";
 import { CIRCUIT_NAMES_MAX, CIRCUITS_MAX } from "../../src/state-machine/apply/circuits.ts";
 import type { Outcome, Refused } from "../../src/state-machine/index.ts";
+import { CALCULATORS_MAX } from "../../src/state-machine/records.ts";
+import { lineVersion } from "../../src/state-machine/versions.ts";
 import { leaseIds, Machine, putCircuit, taskOf } from "./machine.ts";
 
 const REGISTERED = { circuit: "age", registered: true, public_inputs: ["5", null] } as const;
@@ -126,6 +128,43 @@ describe("a task", () => {
     expect(shown(machine)).toMatchObject({ retired: true, definition: putCircuit("age").definition });
     expect(machine.coordinator.query({ type: "circuits", limit: 9 })).toEqual({ items: [] });
     expect(codeOf(machine.apply({ type: "retry-task", task_id: "a" }).outcome)).toBe("circuit-retired");
+  });
+});
+
+describe("the calculators of accepted proofs", () => {
+  function prove(machine: Machine, calculator: string): void {
+    machine.submit({ ...REGISTERED, task_id: `t${machine.log.length}` });
+    const [lease_id = ""] = machine.grant("w", 1);
+    const proof = { proof: {}, proof_digest: "d", public_inputs: ["5", "6"] };
+    const { outcome } = machine.apply({
+      type: "complete-lease",
+      lease_id,
+      worker_id: "w",
+      ...proof,
+      calculator,
+    });
+    expect(outcome.type).toBe("completed");
+  }
+
+  test("are listed once each up to a bound, stay when the URLs change, and go with the circuit", () => {
+    const machine = machineWithCircuit();
+    const all = Array.from({ length: CALCULATORS_MAX + 1 }, (_, n) => `c${n}`);
+    for (const calculator of [...all, "c5"]) prove(machine, calculator);
+    machine.apply(putCircuit("age", { url: "moved" }));
+    expect(machine.records.get("circuits", "age")?.calculators).toEqual(all.slice(1));
+    machine.apply({ type: "retire-circuit", name: "age" });
+    expect(machine.records.get("circuits", "age")).not.toHaveProperty("calculators");
+  });
+
+  test("are neither stored nor imported by rules 12", () => {
+    const machine = new Machine();
+    machine.v = 12;
+    machine.apply(putCircuit("age"));
+    machine.register("w", { circuits: ["age"] });
+    prove(machine, "c");
+    expect(machine.records.get("circuits", "age")).not.toHaveProperty("calculators");
+    const record = { v: 1, name: "age", vk_hash: "h", calculators: ["c"] } as const;
+    expect(lineVersion({ type: "circuit", record })).toBe(13);
   });
 });
 

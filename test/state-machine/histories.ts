@@ -217,7 +217,9 @@ function withFleetFields(body: CommandBody, pick: number | undefined): CommandBo
     case "grant-leases":
       return { ...body, change_ms };
     case "complete-lease":
-      return body.next ? { ...body, next: { ...body.next, change_ms } } : body;
+      return body.next
+        ? { ...body, next: { ...body.next, change_ms } }
+        : { ...body, calculator: String(pick).padStart(16, "0") };
     case "fail-lease":
       return { ...body, fault_wait_ms: DELAYS_MS[pick % 4] ?? 0, ...(pick % 3 === 0 && { lacks: "memory" }) };
     case "put-circuit":

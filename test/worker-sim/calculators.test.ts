@@ -1,12 +1,13 @@
 /** Pools whose witness commands are of different versions of a circuit, with a real cluster. Scripts stand for the calculators. */
 import { createHash } from "node:crypto";
-import { copyFileSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { copyFileSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, onTestFinished, test, vi } from "vitest";
 import { seal } from "../../src/client/sealed.ts";
 import { readSignals } from "../../src/proofs/signal-input.ts";
 import { startCluster, type TestCluster } from "../../testing/index.ts";
+import { readProvingKey } from "../../worker-sim/prover/binary-files.ts";
 import { loadCalculator } from "../../worker-sim/prover/calculator.ts";
 import { CIRCUITS, circuitFiles } from "../circuits/index.ts";
 import { troika } from "../cli/in-process.ts";
@@ -105,6 +106,83 @@ test("a bad input fails at once if no other worker could take it, or if the calc
     for (const { worker_id } of all) workers.add(worker_id);
   }
   expect(await ended("alone", { input: { p: 2, s: 13 } })).toMatchObject(failed);
+});
+
+/** Submits a right input, and returns the task once its first attempt has ended. */
+async function afterOneAttempt(circuit: string) {
+  const { task_id } = await cluster.client.tasks.submit(circuit, { input: { p: 2, s: 3, n: 1 } });
+  return eventually("an attempt has ended", async () => {
+    const task = await cluster.client.tasks.get(task_id);
+    return task.error !== undefined && task;
+  });
+}
+
+test("a right input waits while the only right calculator is down", async () => {
+  await troika("circuits", "add", "spot", ...NATIVE);
+  /** Each machine has the same command, and its calculator in another folder. */
+  function installed(place: string, { witness: [, , text = ""] }: typeof RIGHT) {
+    mkdirSync(at(place));
+    writeFileSync(at(`${place}/calculator`), `exec sh -c '${text.replaceAll("'", "'\\''")}' "$@"`);
+    return { spot: { witness: ["sh", at(`${place}/calculator`), "{input}", "{witness}", "{folder}"] } };
+  }
+  const first = await machine("spot-1", installed("one", RIGHT), "spot");
+  expect(await ended("spot", { input: { p: 2, s: 3 } })).toMatchObject({ status: "completed" });
+  await first.stop();
+
+  const stale = await machine("outdated", installed("two", STALE), "spot");
+  const { task_id, status, error } = await afterOneAttempt("spot");
+  expect(status).not.toBe("failed");
+  expect(error).toMatch(/^input-unconfirmed: .*another calculator/);
+  await stale.stop();
+
+  await machine("spot-2", installed("three", RIGHT), "spot");
+  expect(await cluster.client.tasks.wait(task_id)).toMatchObject({ status: "completed" });
+}, 90_000);
+
+test("a calculator with accepted proofs ends a bad input at once on a new pool", async () => {
+  await troika("circuits", "add", "moved", ...NATIVE);
+  for (const place of ["here", "there"]) writeFileSync(at(place), "");
+  const entryAt = (place: string) => ({ moved: { witness: [...RIGHT.witness, at(place)] } });
+  const first = await machine("here", entryAt("here"), "moved");
+  expect(await ended("moved", { input: { p: 2, s: 3 } })).toMatchObject({ status: "completed" });
+  await first.stop();
+  await machine("there", entryAt("there"), "moved");
+  expect(await ended("moved", { input: { p: 2, s: 13 } })).toMatchObject({
+    attempt: 1,
+    error: expect.stringMatching(/^invalid-input/),
+  });
+});
+
+test("a rebuilt calculator ends a bad input once it has a proof of its own", async () => {
+  await troika("circuits", "add", "rebuilt", ...NATIVE);
+  const first = await machine("old-build", { rebuilt: RIGHT }, "rebuilt");
+  await ended("rebuilt", { input: { p: 2, s: 3 } });
+  await first.stop();
+  await machine("new-build", { rebuilt: { witness: [...RIGHT.witness, "-O2"] } }, "rebuilt");
+  const bad = ended("rebuilt", { input: { p: 2, s: 13 } });
+  expect(await ended("rebuilt", { input: { p: 2, s: 3, n: 1 } })).toMatchObject({ status: "completed" });
+  expect((await bad).error).toMatch(/^invalid-input/);
+});
+
+test("before any proof, a calculator whose .dat file is for another key fails no task", async () => {
+  const { witness_size } = await readProvingKey(mul.zkey);
+  /** The file has a hash map of the inputs, the signal of each witness value, and then constants. */
+  function withDat(name: string, values: number) {
+    const words = [...Array(3 * 256).fill(0), ...Array(values).keys(), 2 ** 62];
+    writeFileSync(at(`${name}.dat`), BigUint64Array.from(words, BigInt));
+    writeFileSync(at(name), "");
+    return { [name]: { witness: [...STALE.witness, at(name)] } };
+  }
+  const sizes = { smaller: witness_size - 1, larger: witness_size + 1, fitting: witness_size };
+  for (const name of Object.keys(sizes)) await troika("circuits", "add", name, ...NATIVE);
+  const entries = Object.entries(sizes).map(([name, values]) => withDat(name, values));
+  await machine("lone", Object.assign({}, ...entries), "fitting");
+  for (const name of ["smaller", "larger"] as const) {
+    const { status, error } = await afterOneAttempt(name);
+    expect(status).not.toBe("failed");
+    expect(error).toContain(`${sizes[name]} values, but the key needs ${witness_size}`);
+  }
+  expect((await afterOneAttempt("fitting")).error).toMatch(/^invalid-input/);
 });
 
 test("with separate tenants, a pool of another token confirms a verdict, and a bad input still ends", async () => {

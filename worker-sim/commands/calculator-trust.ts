@@ -1,15 +1,16 @@
 /**
  * A calculator that was built from another version of its circuit rejects right inputs, and a rejection ends a task for good. So a
- * calculator's verdict is final only after one of its witnesses has led to an accepted proof. Until then the circuit's wasm decides, or
- * else every other worker that can take the task gets its try.
+ * calculator's verdict is final at once only after one of its witnesses has led to an accepted proof in this process. Until then the
+ * circuit's wasm decides. Without one, the verdict is final only if nothing speaks against it: see `doubtOf`.
  */
-import { stat } from "node:fs/promises";
-import { isAbsolute, join } from "node:path";
+import { join } from "node:path";
 import { ignoring } from "../../src/client/errors.ts";
 import { type Client, ClientError } from "../../src/client/index.ts";
 import { pagesOf } from "../../src/client/pages.ts";
 import type { PoolLog } from "../pool/log.ts";
+import { readProvingKey } from "../prover/binary-files.ts";
 import { ProverError } from "../prover/prover-error.ts";
+import { fingerprintOf, witnessSizeOf } from "./calculator-files.ts";
 import { calculateWitness, WITNESS_FILE, type WitnessRun } from "./witness-command.ts";
 
 const UNCONFIRMED = "input-unconfirmed";
@@ -17,6 +18,8 @@ const VERDICTS: readonly string[] = ["invalid-input", "wrong-registration"];
 
 export interface Calculated {
   readonly path: string;
+  /** The fingerprint of the calculator that wrote the witness. */
+  readonly calculator?: string;
   /** Call it when the cluster has accepted the proof of this witness. */
   readonly onAccepted?: () => void;
 }
@@ -31,16 +34,8 @@ export const FULL_TRUST: CalculatorTrust = {
   calculate: async (run) => ({ path: await calculateWitness(run) }),
 };
 
-/** Identifies the files that a command names, so that a replaced calculator must earn its trust anew. */
-async function versionOf({ command }: WitnessRun): Promise<string> {
-  const found = await Promise.all(
-    command.witness.filter(isAbsolute).map((path) => stat(path).catch(() => undefined)),
-  );
-  return found.map((file) => (file?.isFile() ? `${file.ino} ${file.mtimeMs}` : "")).join();
-}
-
 export function calculatorTrust(client: Client, worker_id: string, log: PoolLog): CalculatorTrust {
-  /** By circuit, the version of the calculator that has an accepted proof. */
+  /** By circuit, the fingerprint of the calculator that has an accepted proof. */
   const trusted = new Map<string, string>();
   const warned = new Set<string>();
 
@@ -76,6 +71,26 @@ export function calculatorTrust(client: Client, worker_id: string, log: PoolLog)
     return false;
   }
 
+  /** Returns why a rejection may be the calculator's fault, or undefined if it is final. */
+  async function doubtOf(run: WitnessRun, calculator: string): Promise<string | undefined> {
+    const { command, files, calculators: proven = [] } = run;
+    if (!proven.includes(calculator)) {
+      const size = await witnessSizeOf(command.witness).catch(() => undefined);
+      const key = await readProvingKey(files.zkey ?? "").catch(() => undefined);
+      if (size !== undefined && key !== undefined && size !== key.witness_size)
+        return `This calculator is of another version of the circuit: its witness has ${size} values, but the key needs ${key.witness_size}. The task waits for a right one.`;
+      if (proven.length > 0)
+        return "Only another calculator has accepted proofs of this circuit. The task waits for that one, or until this one has proved another task.";
+    }
+    // Equal fingerprints do not spare this step, because equal scripts can call different calculators.
+    const waits = await hasSecondOpinion(run).catch((cause: unknown) => {
+      if (cause instanceof ClientError) return true;
+      throw cause;
+    });
+    if (!waits) return undefined;
+    return "This calculator has no accepted proof since its pool's start, so another worker checks its verdict.";
+  }
+
   /** Returns undefined if the wasm cannot decide, for example because the circuit is too large for it. */
   async function byWasm({ job, threads, launch }: WitnessRun): Promise<Calculated | undefined> {
     const path = join(launch.directory, WITNESS_FILE);
@@ -98,7 +113,7 @@ export function calculatorTrust(client: Client, worker_id: string, log: PoolLog)
   return {
     async calculate(run) {
       const { circuit } = run.job;
-      const version = await versionOf(run);
+      const calculator = await fingerprintOf(run.command.witness);
       let has_run = false;
       try {
         const path = await calculateWitness({
@@ -108,19 +123,17 @@ export function calculatorTrust(client: Client, worker_id: string, log: PoolLog)
             run.onEnded(ended);
           },
         });
-        return { path, onAccepted: () => void trusted.set(circuit, version) };
+        // The proof says nothing about files that were replaced meanwhile.
+        if (calculator !== (await fingerprintOf(run.command.witness))) return { path };
+        return { path, calculator, onAccepted: () => void trusted.set(circuit, calculator) };
       } catch (error) {
         const is_verdict = has_run && error instanceof ProverError && VERDICTS.includes(error.code);
-        if (!is_verdict || trusted.get(circuit) === version) throw error;
+        if (!is_verdict || trusted.get(circuit) === calculator) throw error;
         const calculated = run.files.wasm === undefined ? undefined : await byWasm(run);
         if (calculated !== undefined) return calculated;
-        const waits = await hasSecondOpinion(run).catch((cause: unknown) => {
-          if (cause instanceof ClientError) return true;
-          throw cause;
-        });
-        if (!waits) throw error;
-        const message = `This calculator has no accepted proof yet, and may be of another version of the circuit, so another worker checks its verdict: ${error.message}`;
-        throw new ProverError(UNCONFIRMED, message, { fault: "machine" });
+        const doubt = await doubtOf(run, calculator);
+        if (doubt === undefined) throw error;
+        throw new ProverError(UNCONFIRMED, `${doubt} Its verdict: ${error.message}`, { fault: "machine" });
       }
     },
   };

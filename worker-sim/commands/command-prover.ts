@@ -33,7 +33,7 @@ import { fetchTaskFiles, INPUTS_FOLDER, OUTPUT_FILE } from "../prover/task-files
 import type { Turn } from "../prover/turn.ts";
 import { changeSince } from "../prover/whole-result.ts";
 import type { ProofJob } from "../prover/witness.ts";
-import { type CalculatorTrust, FULL_TRUST } from "./calculator-trust.ts";
+import { type Calculated, type CalculatorTrust, FULL_TRUST } from "./calculator-trust.ts";
 import { failureOf, measurementsOf, type StepEnded, timeLimitText } from "./command-failure.ts";
 import { entryFor } from "./entry-names.ts";
 import type { FailedOutputs } from "./failed-outputs.ts";
@@ -112,7 +112,7 @@ interface Run {
   /** How its commands have ended. They stay until the verdict, so they lack stdout, which can have megabytes. */
   readonly ends: StepEnded[];
   /** Set once the witness command has calculated the witness. */
-  onAccepted?: (() => void) | undefined;
+  calculated?: Calculated;
 }
 
 /** The devices of a group; undefined stands for a slot without one. */
@@ -292,16 +292,16 @@ export function createCommandProver(options: CommandProverOptions): CommandProve
       if (witness === undefined || task_files.witness !== undefined)
         await threads.writeWitness({ ...order, witness_file: paths.witness }, signal);
       else {
-        const calculated = await trust.calculate({
+        run.calculated = await trust.calculate({
           command: { ...command, witness },
           job: order,
           attempt,
+          calculators: job.calculators,
           files,
           threads,
           launch: { ...once, runtimeLimit: taskLimit, onProgress: undefined },
           onEnded: (ended) => ends.push(ended),
         });
-        run.onAccepted = calculated.onAccepted;
       }
     }
     const expected = {
@@ -409,12 +409,13 @@ export function createCommandProver(options: CommandProverOptions): CommandProve
       if (result instanceof ProverError) throw Object.assign(afterFailure(slot, job, result), { measured });
       const proved_at = performance.now();
       async function onVerdict(accepted: boolean): Promise<Measured> {
-        if (accepted) run.onAccepted?.();
+        if (accepted) run.calculated?.onAccepted?.();
         if (accepted) slots.accepted(slot, proved_at);
         else suspect(slot, resident, "task");
         return measure(run, is_secret, !accepted);
       }
-      return { ...result, measured, onVerdict };
+      const calculator = run.calculated?.calculator;
+      return { ...result, ...(calculator && { calculator }), measured, onVerdict };
     });
   }
 

@@ -35,6 +35,7 @@ export interface WitnessRun {
   readonly command: WitnessCommand;
   readonly job: ThreadJob;
   readonly attempt?: number | undefined;
+  readonly calculators?: readonly string[] | undefined;
   /** The paths of the circuit's files, by name. */
   readonly files: Readonly<Record<string, string>>;
   readonly threads: Pick<ThreadProver, "writeWitness">;

@@ -73,21 +73,26 @@ export function createWitnessProver(options: WitnessProverOptions): WitnessProve
       },
     };
     try {
-      const { path: witness, onAccepted } =
-        task_files.witness !== undefined
-          ? { path: task_files.witness }
-          : await trust.calculate({
-              command,
-              job: { ...threadJobOf(circuit, job, { zkey: "", ...files }), task_files },
-              attempt: job.attempt,
-              files,
-              threads,
-              launch,
-              onEnded: (ended) => ends.push(ended),
-            });
+      const {
+        path: witness,
+        calculator,
+        onAccepted,
+      } = task_files.witness !== undefined
+        ? { path: task_files.witness }
+        : await trust.calculate({
+            command,
+            job: { ...threadJobOf(circuit, job, { zkey: "", ...files }), task_files },
+            attempt: job.attempt,
+            calculators: job.calculators,
+            files,
+            threads,
+            launch,
+            onEnded: (ended) => ends.push(ended),
+          });
       const proved = await threads.prove(job, { signal, files: { witness }, beforeSnarkjs });
       return {
         ...proved,
+        ...(calculator && { calculator }),
         duration_ms: Math.round(performance.now() - began_ms),
         measured: await measure(false),
         async onVerdict(accepted) {

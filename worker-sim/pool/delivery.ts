@@ -111,7 +111,7 @@ interface Completing extends Repeating {
 
 export async function deliverProof(
   { client, log, signal }: Sender,
-  { worker_id, lease_id, founding_id, proof, public_inputs, duration_ms, output }: Finished,
+  { worker_id, lease_id, founding_id, proof, public_inputs, duration_ms, calculator, output }: Finished,
   { next, peak_memory_bytes, ...repeating }: Completing = {},
 ): Promise<Delivered> {
   const { cancelled = signal } = repeating;
@@ -133,7 +133,11 @@ export async function deliverProof(
       completion.proof = { file_id: (await uploadResult(client, lease_id, output, upload)).file_id };
     }
     // This request is not cancelled: it may itself have ended the task, and its answer brings the next lease.
-    return client.workers.complete(lease_id, { ...completion, peak_memory_bytes, next: next?.() }, options);
+    return client.workers.complete(
+      lease_id,
+      { ...completion, calculator, peak_memory_bytes, next: next?.() },
+      options,
+    );
   }
   try {
     return {

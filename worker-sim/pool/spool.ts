@@ -45,6 +45,7 @@ const stored = z.object({
   proof: z.unknown(),
   public_inputs: z.array(z.unknown()).readonly(),
   duration_ms: z.number(),
+  calculator: z.string().optional(),
   /** Path of a result that is a file or a folder. */
   output: z.string().optional(),
 });

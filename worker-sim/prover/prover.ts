@@ -23,6 +23,8 @@ export interface Proved {
   readonly duration_ms: number;
   /** Path of the file or folder that is the result of an external circuit. It takes the place of `proof`. */
   readonly output?: string;
+  /** The fingerprint of the witness command, if one has calculated the witness. */
+  readonly calculator?: string;
   readonly measured?: Measured;
   /** Call it with the cluster's verdict, because a program or a GPU can begin to make invalid proofs. */
   readonly onVerdict?: (accepted: boolean) => Promise<Measured>;

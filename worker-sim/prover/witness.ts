@@ -29,6 +29,8 @@ export interface ProofJob {
   /** Only a registered circuit with a signal for the context gets it here. Its `input` does not contain it. */
   readonly context?: string | undefined;
   readonly attempt?: number;
+  /** The fingerprints of the witness commands that have accepted proofs of the circuit. */
+  readonly calculators?: readonly string[] | undefined;
   readonly max_runtime_ms?: number | undefined;
 }
 

@@ -170,7 +170,7 @@ export const leaseRoutes: readonly Route[] = [
     tag: "Provers",
     summary: "Complete a task with its proof",
     description:
-      "The proof is verified against the coordinator's own key and the statement that was computed when the task was submitted. Sending the same proof again returns 200 with `duplicate`. A proof for an expired lease is accepted while the task is open, or has failed and was not submitted anew, with `accepted_late`. The problem `lease-unknown` has a `founding_id`: keep the proof if heartbeats named another one for this lease, because a restored cluster may yet import it. Once an import has finished, `import_age_ms` says how long ago. An invalid `duration_ms`, `peak_memory_bytes` or `next` is ignored, and named in `warnings`.",
+      "The proof is verified against the coordinator's own key and the statement that was computed when the task was submitted. Sending the same proof again returns 200 with `duplicate`. A proof for an expired lease is accepted while the task is open, or has failed and was not submitted anew, with `accepted_late`. The problem `lease-unknown` has a `founding_id`: keep the proof if heartbeats named another one for this lease, because a restored cluster may yet import it. Once an import has finished, `import_age_ms` says how long ago. An invalid `duration_ms`, `calculator`, `peak_memory_bytes` or `next` is ignored, and named in `warnings`.",
     body: completion,
     repairs: reportRepairs,
     bodyBytesMax: BODY_BYTES_MAX,
@@ -195,7 +195,7 @@ export const leaseRoutes: readonly Route[] = [
     handle: async (context, { params: { lease_id }, body }) => {
       const invalidId = checkLeaseId(lease_id);
       if (invalidId !== undefined) return invalidId;
-      const { worker_id, proof, public_inputs, duration_ms, peak_memory_bytes, next } = body;
+      const { worker_id, proof, public_inputs, duration_ms, calculator, peak_memory_bytes, next } = body;
       const measured = withoutUndefined({ peak_memory_bytes });
       const lease = await readLease(context.cluster, lease_id);
       if (!lease.ok) return lease.problem;
@@ -242,6 +242,7 @@ export const leaseRoutes: readonly Route[] = [
       }
       const completing = {
         ...{ lease_id, worker_id, ...verified.accepted, ...measured, ...nextPull(next) },
+        ...withoutUndefined({ calculator }),
         ...(duration_ms === undefined ? {} : { proved_ms: wholeMs(duration_ms) }),
       };
       const done = await propose(context, { type: "complete-lease", ...completing }, "completed");

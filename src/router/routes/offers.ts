@@ -50,6 +50,7 @@ function renderOffer(grant: LeaseGrant, lease_ms: number): LeaseOffer {
       ...filesAndParents(grant),
       context: grant.context,
       max_runtime_ms,
+      calculators: grant.calculators && [...grant.calculators],
       ahead_of: grant.ahead_of,
       halted: grant.halted,
     }),

@@ -44,7 +44,8 @@ export function putCircuit(state: State, { circuit, definition, files, revives, 
   const file_ids = storedIds(files);
   state.files.endHold(file_ids);
   state.files.refer(CIRCUITS, before?.files, file_ids);
-  circuits.put({ v: 1, ...circuit, ...(files && { files: file_ids }) }, definition);
+  const kept = before?.calculators && { calculators: before.calculators };
+  circuits.put({ v: 1, ...circuit, ...(files && { files: file_ids }), ...kept }, definition);
   if (before !== undefined && before.max_runtime_ms !== circuit.max_runtime_ms)
     for (const { task, attempt } of state.leases()) state.tasks.setTimeLimit(task, attempt);
   return { type: "circuit-put", created: before === undefined || before.retired === true };

@@ -37,7 +37,10 @@ export class LeaseQueries {
   }
 
   advised(grants: readonly LeaseGrant[]): readonly LeaseGrant[] {
-    return advised(this.#state, grants);
+    return advised(this.#state, grants).map((grant) => {
+      const { calculators } = this.#state.circuits.get(grant.circuit) ?? {};
+      return calculators === undefined ? grant : { ...grant, calculators };
+    });
   }
 
   startAdvice(unstarted: readonly LeaseView[]): (lease: LeaseView) => StartAdvice {

@@ -4,7 +4,7 @@
  */
 
 import type { RecordTypes, Table } from "../record-store.ts";
-import type { CircuitDefinition, CircuitRecord } from "../records.ts";
+import { CALCULATORS_MAX, type CircuitDefinition, type CircuitRecord } from "../records.ts";
 import { RULE } from "../rules.ts";
 import { CIRCUITS, type FileRegister } from "./file-register.ts";
 
@@ -62,6 +62,16 @@ export class CircuitRegister {
     this.#records.put("circuits", name, { v, name, vk_hash, retired: true });
     this.#records.setPaused(name, false);
     if (this.#records.rules < RULE.keepsRetiredKeys) this.#records.delete("circuit_definitions", name);
+  }
+
+  /** A proof from this calculator's witness was accepted. Only leases show calculators, so the list of circuits has not changed. */
+  addCalculator(name: string, calculator: string): void {
+    const circuit = this.get(name);
+    if (this.#records.rules < RULE.listsCalculators || circuit?.digest === undefined) return;
+    const { calculators: known = [] } = circuit;
+    if (known.includes(calculator)) return;
+    const calculators = [...known, calculator].slice(-CALCULATORS_MAX);
+    this.#records.put("circuits", name, { ...circuit, calculators });
   }
 
   /** An open task of this circuit has ended. */

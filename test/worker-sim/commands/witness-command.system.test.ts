@@ -19,9 +19,11 @@ import { lives } from "../../../process/proc.ts";
 import { type Client, createClient } from "../../../src/client/index.ts";
 import { seal } from "../../../src/client/sealed.ts";
 import { FIELD_ORDER } from "../../../src/proofs/field.ts";
+import { witnessSizeOf } from "../../../worker-sim/commands/calculator-files.ts";
 import { readPoolConfiguration } from "../../../worker-sim/pool/configuration.ts";
 import { PoolMetrics } from "../../../worker-sim/pool/metrics.ts";
 import { createPoolGroup } from "../../../worker-sim/pool/pool-group.ts";
+import { readProvingKey } from "../../../worker-sim/prover/binary-files.ts";
 import { CIRCUITS, circuitFiles, recorded } from "../../circuits/index.ts";
 import { troika } from "../../cli/in-process.ts";
 import { type Cluster, eventually, ready, startCluster } from "../../cluster/harness.ts";
@@ -218,6 +220,20 @@ describe.skipIf(!canBuild)("a witness command", () => {
       expect(task.attempt).toBe(1);
     }
     expect(JSON.stringify(log)).not.toMatch(/\bs is \d/);
+  });
+
+  test("a real .dat file shows that a calculator is for another key, so its verdict fails no task", async () => {
+    for (const name of ["mul", "shapes"] as const) {
+      const { witness_size } = await readProvingKey(circuitFiles(name).zkey);
+      expect(await witnessSizeOf([at(`${name}_cpp/${name}`)])).toBe(witness_size);
+    }
+    const { task_id } = await client.tasks.submit("other-key", { input: { p: 2, s: 13 } });
+    const error = await eventually(
+      "an attempt has ended",
+      async () => (await client.tasks.get(task_id)).error,
+    );
+    expect(error).toMatch(/^input-unconfirmed: .*another version.* 4 values/);
+    await client.tasks.cancel(task_id);
   });
 
   test.each(["share", "share-in-script"])("a division by zero in %s is an invalid input", async (name) => {
