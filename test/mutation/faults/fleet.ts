@@ -26,7 +26,7 @@ export const fleet: readonly Mutation[] = [
   {
     id: "slot-not-taken",
     fault: "a pool proves its prefetched tasks at once, beside those in its slots",
-    file: "worker-sim/pool/job-runner.ts",
+    file: "worker-sim/pool/job-turns.ts",
     before: "in_slot.add(job);",
     after: "",
     killer,
@@ -34,7 +34,7 @@ export const fleet: readonly Mutation[] = [
   {
     id: "consent-not-awaited",
     fault: "a prefetched task starts although the cluster has taken it back",
-    file: "worker-sim/pool/job-runner.ts",
+    file: "worker-sim/pool/job-turns.ts",
     before: 'await until(job, () => job.reported?.phase === "proving");',
     after: "",
     killer,

@@ -2,7 +2,7 @@
 import { type Mutation, test } from "../mutation.ts";
 
 const MISTAKES = "test/proofs/sp1-compressed/mistakes.cluster.test.ts";
-const RUNNER = "worker-sim/pool/job-runner.ts";
+const OUTCOMES = "worker-sim/pool/job-outcomes.ts";
 const ANSWERED = test(
   MISTAKES,
   "a program with another key pauses its circuit and keeps running, the tasks wait, and a restart ends the pause",
@@ -35,7 +35,7 @@ export const sp1: readonly Mutation[] = [
   {
     id: "sp1-refusal-without-pause",
     fault: "a pool goes on proving with another program than its circuit's",
-    file: RUNNER,
+    file: OUTCOMES,
     before: "if (other !== undefined) await pauseCircuit(lease.circuit, other, true);",
     after: "",
     killer: REFUSED,
