@@ -1,6 +1,6 @@
 /** Reads the caller's zkey, witness and wasm, in the forms that snarkjs takes. Nothing here comes from the cluster. */
 import { createHash } from "node:crypto";
-import { open, stat } from "node:fs/promises";
+import { open } from "node:fs/promises";
 import { sha256Of } from "../src/client/files.ts";
 import { type FileSource, sourceOf } from "../src/client/node-files.ts";
 import {
@@ -15,6 +15,11 @@ export interface LocalKey extends WitnessShape {
   readonly protocol: Protocol;
   readonly public_count: number;
   readonly sha256: string;
+}
+
+interface LocalSource extends FileSource {
+  /** Changes with the content. A file's comes from its descriptor, because its path may name a newer file by now. */
+  readonly version?: string;
 }
 
 const HEAD_BYTES = 12;
@@ -47,7 +52,7 @@ function inMemory(pages: readonly Uint8Array[]): FileSource {
 
 export async function withSource<Result>(
   file: FileArgument,
-  use: (source: FileSource) => Promise<Result>,
+  use: (source: LocalSource) => Promise<Result>,
 ): Promise<Result> {
   const path = pathOf(file);
   if (path === undefined) {
@@ -57,7 +62,9 @@ export async function withSource<Result>(
   }
   const handle = await open(path);
   try {
-    return await use(await sourceOf(handle, path));
+    const { dev, ino, size, mtimeNs, ctimeNs } = await handle.stat({ bigint: true });
+    const version = [dev, ino, size, mtimeNs, ctimeNs].join();
+    return await use({ ...(await sourceOf(handle, path)), version });
   } finally {
     await handle.close();
   }
@@ -68,10 +75,8 @@ export async function bytesAt(source: FileSource, at: number, length: number): P
 }
 
 /** A file is hashed again only after it has changed. Content in memory is recognised by `fingerprint`, if the caller has one. */
-export async function hashOf(file: FileArgument, source: FileSource, fingerprint?: string): Promise<string> {
-  const path = pathOf(file);
-  const found = path === undefined ? undefined : await stat(path, { bigint: true });
-  const key = found ? [found.dev, found.ino, found.size, found.mtimeNs, found.ctimeNs].join() : fingerprint;
+export async function hashOf(source: LocalSource, fingerprint?: string): Promise<string> {
+  const key = source.version ?? fingerprint;
   if (key === undefined) return sha256Of(source, {});
   if (hashes.size >= HASHES_MAX) hashes.clear();
   const hash = hashes.get(key) ?? sha256Of(source, {});
@@ -122,7 +127,7 @@ export function readKey(zkey: FileArgument): Promise<LocalKey> {
     const fingerprint = createHash("sha256").update(`${source.size}`).update(content);
     for (const at of [0, Math.max(0, source.size - SAMPLE_BYTES)])
       fingerprint.update(await bytesAt(source, at, SAMPLE_BYTES));
-    const sha256 = await hashOf(zkey, source, fingerprint.digest("hex"));
+    const sha256 = await hashOf(source, fingerprint.digest("hex"));
     return { protocol, order, witness_size, public_count, sha256 };
   });
 }

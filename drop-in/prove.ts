@@ -74,7 +74,7 @@ export async function fullProve(
   return withCall(protocol, zkey, async (call) => {
     const { settings, key } = call;
     const input = reduced(key.order);
-    const sha256 = await withSource(wasm, (source) => hashOf(wasm, source));
+    const sha256 = await withSource(wasm, hashOf);
     const wanted = { zkey: { sha256: key.sha256, path: pathOf(zkey) }, wasm: { sha256, path: pathOf(wasm) } };
     return proveOn(call, wanted, async (circuit) => {
       const clear = requestedInputs(circuit, input);

@@ -1,0 +1,65 @@
+/** A process hashes a large zkey once. The tests count the bytes that pass through any hash. */
+import { createHash, Hash } from "node:crypto";
+import { appendFileSync, mkdtempSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { afterAll, expect, test, vi } from "vitest";
+import { hashOf, readKey, withSource } from "../../drop-in/local-files.ts";
+import type { FileArgument } from "../../drop-in/types.ts";
+import { circuitFiles } from "../circuits/index.ts";
+
+const BYTES = 8_000_000;
+const folder = mkdtempSync(join(tmpdir(), "troika keys "));
+afterAll(() => rmSync(folder, { recursive: true }));
+
+const sha256 = (bytes: Uint8Array) => createHash("sha256").update(bytes).digest("hex");
+
+function largeKey(padding: string): Buffer {
+  const key = readFileSync(circuitFiles("mul").zkey);
+  return Buffer.concat([key, Buffer.alloc(BYTES - key.length, padding)]);
+}
+
+/** Reads all keys at once. Returns their distinct hashes, and how many whole keys were hashed for them. */
+async function read(...keys: readonly FileArgument[]) {
+  const update = vi.spyOn(Hash.prototype, "update");
+  try {
+    const found = await Promise.all(keys.map(readKey));
+    const bytes = update.mock.calls.reduce((sum, [data]) => sum + data.length, 0);
+    return { hashes: [...new Set(found.map((key) => key.sha256))], passes: Math.round(bytes / BYTES) };
+  } finally {
+    update.mockRestore();
+  }
+}
+
+test("a file is hashed once, also by concurrent first calls, and again after each change", async () => {
+  const path = join(folder, "changing.zkey");
+  writeFileSync(path, largeKey("a"));
+  const hashes = () => [sha256(readFileSync(path))];
+  expect(await read(path, path, path, path)).toEqual({ hashes: hashes(), passes: 1 });
+  expect(await read(path)).toEqual({ hashes: hashes(), passes: 0 });
+  writeFileSync(path, largeKey("b"));
+  expect(await read(path, path)).toEqual({ hashes: hashes(), passes: 1 });
+  appendFileSync(path, "c");
+  expect(await read(path, path)).toEqual({ hashes: hashes(), passes: 1 });
+});
+
+test("bytes are hashed once, also in new buffers and in pages, and another key of that size has its own hash", async () => {
+  const key = largeKey("d");
+  const hashes = [sha256(key)];
+  expect(await read(key, largeKey("d"), key)).toEqual({ hashes, passes: 1 });
+  const pages = [key.subarray(0, 100), key.subarray(100)];
+  expect(await read(largeKey("d"), { type: "mem", data: pages })).toEqual({ hashes, passes: 0 });
+  key.set(largeKey("e"));
+  expect(await read(key)).toEqual({ hashes: [sha256(key)], passes: 1 });
+});
+
+test("a file that is replaced during a call does not inherit the hash of the old one", async () => {
+  const [path, next] = [join(folder, "replaced.zkey"), join(folder, "next.zkey")];
+  writeFileSync(path, largeKey("f"));
+  writeFileSync(next, largeKey("g"));
+  await withSource(path, (source) => {
+    renameSync(next, path);
+    return hashOf(source);
+  });
+  expect((await readKey(path)).sha256).toBe(sha256(largeKey("g")));
+});
