@@ -170,7 +170,7 @@ export class ServedCircuits {
 
   /** Without a view of the demand, a dormant circuit would never be served. Its preparation fails, and tells the operator what to change. */
   async reportDormant(): Promise<void> {
-    for (const entry of this.#in("dormant")) if (this.#isDormant(entry)) await this.#start(entry);
+    for (const entry of this.#in("dormant")) if (this.#isDormant(entry)) await this.#start(entry, false);
   }
 
   #in(...states: readonly Known["state"][]): Known[] {
@@ -194,8 +194,8 @@ export class ServedCircuits {
   }
 
   /** A long download goes on in the background, and does not hold up the other circuits. */
-  async #start(entry: Known): Promise<void> {
-    await this.#within(this.#options.pause_ms, this.#prepare(entry));
+  async #start(entry: Known, can_wait = true): Promise<void> {
+    await this.#within(this.#options.pause_ms, this.#prepare(entry, can_wait));
   }
 
   #isFull({ subpool, circuit }: Known): boolean {
@@ -221,7 +221,7 @@ export class ServedCircuits {
       ? (other: Known) => other.subpool.prover === subpool.prover
       : undefined;
     if (bytes <= 0 && hasPlace === undefined) return undefined;
-    const others = this.#in("preparing", "served", "leaving");
+    const others = this.#in("preparing", "served", "leaving").filter((other) => other !== entry);
     return evictionsFor({ bytes, hasPlace }, others, [entry, ...others]) && { bytes, hasPlace };
   }
 
@@ -264,13 +264,26 @@ export class ServedCircuits {
     await subpool.pool.withdraw(circuit.name, () => {
       if (this.#isCurrent(entry)) subpool.prover.remove(circuit.name);
     });
+    await this.#releaseFiles(entry);
     entry.state = "dormant";
     entry.dropped_at = Date.now();
-    await this.#releaseFiles(entry);
     this.#options.log("circuit dropped for lack of room, until it has tasks", { circuit: circuit.name });
   }
 
-  async #prepare(entry: Known): Promise<void> {
+  /**
+   * Whether a download that has found no room needs no help from the operator. Another download can take the room after it was measured.
+   * Unused keys then make way for the circuit's tasks, or have done so already.
+   */
+  async #wasOvertaken(entry: Known): Promise<boolean> {
+    entry.state = "leaving";
+    await this.#releaseFiles(entry);
+    const room = await this.#options.cache.room();
+    if (this.#shortageOf(entry, room) !== undefined) return true;
+    return room.lacking(entry.files) <= 0 && entry.failures++ === 0;
+  }
+
+  /** @param can_wait whether the circuit can stay dormant until it has tasks */
+  async #prepare(entry: Known, can_wait: boolean): Promise<void> {
     const { cache, log, signal, downloading, pause_ms: first_ms } = this.#options;
     const { circuit, subpool } = entry;
     const { name } = circuit;
@@ -304,6 +317,10 @@ export class ServedCircuits {
       subpool.pool.announce().catch(() => {});
     } catch (error) {
       if (signal.aborted) return;
+      if (can_wait && lacksRoom(error) && (await this.#wasOvertaken(entry).catch(() => false))) {
+        entry.state = "dormant";
+        return;
+      }
       const message = error instanceof Error ? error.message : String(error);
       const max_ms = isOfDisk(error) ? DISK_RETRY_MS_MAX : RETRY_MS_MAX;
       const pause_ms = backoff(entry.failures++, { first_ms, max_ms });
@@ -354,4 +371,9 @@ export class ServedCircuits {
 
 function isOfDisk(error: unknown): boolean {
   return error instanceof Error && error.cause instanceof ArtifactProblem && error.cause.of_disk;
+}
+
+/** The cache has refused the download. A write that has failed has the system's error as its cause. */
+function lacksRoom(error: unknown): boolean {
+  return isOfDisk(error) && Object(error).cause.cause === undefined;
 }

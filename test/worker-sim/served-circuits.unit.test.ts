@@ -1,0 +1,67 @@
+/** When a pool tells its operator that its keys lack room. The cache and the downloads are real. */
+import { createHash } from "node:crypto";
+import { mkdtempSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { expect, onTestFinished, test } from "vitest";
+import { openArtifactCache } from "../../worker-sim/artifacts/cache.ts";
+import { ServedCircuits, type Subpool } from "../../worker-sim/pool/served-circuits.ts";
+import type { RegisteredCircuit } from "../../worker-sim/prover/registered-circuit.ts";
+import { startFileServer } from "./artifacts/file-server.ts";
+
+const KEY_BYTES = 10_000;
+
+/** The pool has room for one of two keys, and has measured that room before the first download ended. */
+async function overbooked() {
+  const directory = mkdtempSync(join(tmpdir(), "troika served "));
+  const server = await startFileServer();
+  const rules = { hosts: {}, loopback: true };
+  const cache = await openArtifactCache({ directory, bytes_max: 1.5 * KEY_BYTES, rules });
+  onTestFinished(async () => {
+    await cache.close();
+    await server.close();
+    rmSync(directory, { recursive: true });
+  });
+  const listed = ["a", "b"].map((name) => {
+    const content = Buffer.alloc(KEY_BYTES, name);
+    server.files.set(`/${name}`, content);
+    const sha256 = createHash("sha256").update(content).digest("hex");
+    return { name, artifacts: { key: { url: `${server.url}/${name}`, sha256, bytes: KEY_BYTES } } };
+  });
+  const circuits: RegisteredCircuit[] = [];
+  const problems: string[] = [];
+  const subpool = {
+    prover: { circuits, add: (one: RegisteredCircuit) => circuits.push(one), remove: () => circuits.pop() },
+    pool: {
+      announce: async () => {},
+      setProblem: async (_: string, problem?: string) => problem && problems.push(problem),
+      withdraw: async (_: string, remove: () => void) => remove(),
+      usedAt() {},
+    },
+  } as unknown as Subpool;
+  const outdated = Array(2).fill(await cache.room());
+  const served = new ServedCircuits({
+    cache: { ...cache, room: async () => outdated.pop() ?? cache.room() },
+    log: (message, _fields, level) => void (level === "warn" && problems.push(message)),
+    signal: new AbortController().signal,
+    subpoolOf: () => subpool,
+    downloading: new Set(),
+    pause_ms: 60_000,
+    patience: { idle_ms: 60_000, turn_ms_min: 0 },
+  });
+  await served.follow(listed as unknown as RegisteredCircuit[]);
+  return { served, circuits, problems };
+}
+
+test("a key whose room another download has taken causes no warning, and replaces an unused key for a task", async () => {
+  const { served, circuits, problems } = await overbooked();
+  expect(problems).toEqual([]);
+  await served.meet({ waiting: new Map([["b", { waited_ms: 0, has_provers: false }]]), is_partial: false });
+  expect({ circuits, problems }).toMatchObject({ circuits: [{ name: "b" }], problems: [] });
+});
+
+test("a pool that cannot see which circuits have tasks still asks for more room", async () => {
+  const { served, problems } = await overbooked();
+  await served.reportDormant();
+  expect(problems.join()).toContain("Raise ARTIFACTS_GB");
+});
