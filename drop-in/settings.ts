@@ -16,7 +16,6 @@ export interface Settings {
 const TIMEOUT_MS_MAX = 2 ** 31 - 1;
 
 let connected: { readonly key: string; readonly client: Client } | undefined;
-let checked_recipient: string | undefined;
 
 function clientOf({ TROIKA_URL: url, TROIKA_TOKEN, TROIKA_TOKEN_FILE }: NodeJS.ProcessEnv): Client {
   if (!url) throw new Error("Set TROIKA_URL to the address of the cluster that proves for this program.");
@@ -31,7 +30,6 @@ function clientOf({ TROIKA_URL: url, TROIKA_TOKEN, TROIKA_TOKEN_FILE }: NodeJS.P
 /** The error never quotes the value, which may be a secret key. */
 async function recipientOf({ TROIKA_SEAL: value = "" }: NodeJS.ProcessEnv): Promise<string | undefined> {
   if (value === "off") return undefined;
-  if (value === checked_recipient) return value;
   if (value !== "")
     await import("age-encryption").catch((cause: unknown) => {
       throw new Error("TROIKA_SEAL needs a library: run `npm install age-encryption`.", { cause });
@@ -40,7 +38,6 @@ async function recipientOf({ TROIKA_SEAL: value = "" }: NodeJS.ProcessEnv): Prom
     throw new Error(
       "Nothing was sent, because a proof's secret inputs would leave this process. Set TROIKA_SEAL to the pools' recipient (age1…, as `troika key` prints it), or to off if the cluster may read the inputs.",
     );
-  checked_recipient = value;
   return value;
 }
 

@@ -57,16 +57,22 @@ export async function parseIdentities(
   return identities;
 }
 
+/** A check costs as much as sealing a task, and most programs have one recipient. */
+let last_recipient: string | undefined;
+
 /**
  * Whether the text is a recipient with a valid checksum. The errors of the library are dropped, because they would quote a
  * secret key that was given by mistake.
  */
 export async function isRecipient(text: string): Promise<boolean> {
   if (!/^age1[a-z0-9]{58}$/.test(text)) return false;
-  return encryptText("", text).then(
+  if (text === last_recipient) return true;
+  const is_valid = await encryptText("", text).then(
     () => true,
     () => false,
   );
+  if (is_valid) last_recipient = text;
+  return is_valid;
 }
 
 async function encrypterFor(recipient: string) {
