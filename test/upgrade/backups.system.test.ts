@@ -2,15 +2,18 @@
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
+import { CIRCUITS_MAX } from "../../src/state-machine/apply/circuits.ts";
 import { troika } from "../cli/in-process.ts";
 import { exportIn, newFolder } from "../files/backup-setting.ts";
 import { COMMITS } from "../release/releases.ts";
 import { Group, REPLICAS } from "../support/group.ts";
+import { startMemoryBucket } from "../support/memory-bucket.ts";
 import { startOlder } from "./older-replicas.ts";
 
-test("what needs the newest rules waits until the upgrade is finalized, and a backup does not", async () => {
-  const workerd = await startOlder(COMMITS.at(-1) ?? "");
-  onTestFinished(() => workerd.close());
+async function upgraded() {
+  const bucket = await startMemoryBucket();
+  const workerd = await startOlder(COMMITS.at(-1) ?? "", bucket.variables);
+  onTestFinished(() => workerd.close().finally(() => bucket.close()));
   const group = new Group(workerd.url);
   await group.ready();
   for (const name of REPLICAS) {
@@ -19,6 +22,11 @@ test("what needs the newest rules waits until the upgrade is finalized, and a ba
     await expect.poll(async () => (await group.client.health(name)).raft.rules).toBeDefined();
     await group.ready();
   }
+  return { workerd, group };
+}
+
+test("what needs the newest rules waits until the upgrade is finalized, and a backup does not", async () => {
+  const { workerd, group } = await upgraded();
   const [{ circuits, cluster }, folder] = [group.client, newFolder()];
   const cli = (...args: readonly string[]) => troika(...args, "--url", workerd.url);
   expect((await cli("backup", folder)).errors).toBe("");
@@ -41,4 +49,20 @@ test("what needs the newest rules waits until the upgrade is finalized, and a ba
   expect((await cli("import", file)).output).toContain("All 3 lines are imported");
   await register();
   for (const _ of [1, 2]) expect((await cli("backup", folder)).errors).toBe("");
+});
+
+test("a retired circuit asks for finalizing, which cannot be undone, only if it can then be registered", async () => {
+  const { circuits, files } = (await upgraded()).group.client;
+  const key = await files.upload(new Uint8Array(1));
+  const put = (name: string, artifacts = {}) => circuits.put(name, { system: "external", artifacts });
+  await Promise.all([put("keyed", { key }), put("plain")]);
+  for (const name of ["keyed", "plain"]) await circuits.retire(name);
+  await expect.poll(async () => (await files.list()).items).toEqual([]);
+  await expect.soft(put("keyed", { key })).rejects.toMatchObject({ code: "file-not-found" });
+  await expect.soft(put("keyed")).rejects.toMatchObject({ code: "circuit-exists" });
+  for (let first = 0; first < CIRCUITS_MAX; first += 50)
+    await Promise.all(Array.from({ length: 50 }, (_, nth) => put(`other-${first + nth}`)));
+  await expect.soft(put("plain")).rejects.toMatchObject({ code: "circuit-limit" });
+  await circuits.retire("other-0");
+  await expect(put("plain")).rejects.toMatchObject({ code: "upgrade-pending" });
 });

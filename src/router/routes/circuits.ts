@@ -32,6 +32,7 @@ import { circuitProblem } from "../middleware/authorization.ts";
 import { BODY_BYTES_MAX } from "../middleware/request-body.ts";
 import { json, NO_CONTENT } from "../reply.ts";
 import { createRoute, READ_HEADERS, READ_PROBLEMS, type Route, WRITE_PROBLEMS } from "../route.ts";
+import { refusalAfterFinalizing } from "./circuit-revival.ts";
 import { propose, readHeaders } from "./requests.ts";
 
 const LIST_LIMIT_DEFAULT = 100;
@@ -198,6 +199,8 @@ export const circuitRoutes: readonly Route[] = [
         const before = read.value.result?.definition as typeof definition | undefined;
         if (before !== undefined && immutablePart(before) === immutablePart(definition))
           put = await propose(context, { ...command, revives: true }, "circuit-put");
+        if (!put.ok && put.problem.code === "upgrade-pending")
+          return (await refusalAfterFinalizing(context, name, definition)) ?? put.problem;
       }
       if (!put.ok) return put.problem;
       const view = renderRegistered({ name, vk_hash: circuit.vk_hash, definition: stored });

@@ -13,6 +13,7 @@ import { giveBackIfHalted } from "./prefetching.ts";
 
 /** The limit for circuits that take tasks or have open ones. */
 export const CIRCUITS_MAX = 1_000;
+export const TOO_MANY_CIRCUITS = `${CIRCUITS_MAX} circuits are registered or have open tasks, and no more are allowed: retire one that is not needed`;
 /** This limit includes retired circuits, because each of them keeps about 500 bytes of memory forever. */
 export const CIRCUIT_NAMES_MAX = 10_000;
 
@@ -55,8 +56,7 @@ function refusalIfFull(known: ReturnType<State["circuits"]["all"]>): string | un
   if (known.length >= CIRCUIT_NAMES_MAX)
     return `${CIRCUIT_NAMES_MAX} names of circuits have been used, and no more are allowed`;
   const defined = known.filter(({ digest }) => digest !== undefined).length;
-  if (defined < CIRCUITS_MAX) return undefined;
-  return `${CIRCUITS_MAX} circuits are registered or have open tasks, and no more are allowed: retire one that is not needed`;
+  return defined < CIRCUITS_MAX ? undefined : TOO_MANY_CIRCUITS;
 }
 
 /** Retires a circuit. A circuit that is already retired stays as it is. */

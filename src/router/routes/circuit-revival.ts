@@ -1,0 +1,33 @@
+import { type Problem, problem } from "../../api/problem.ts";
+import type { CircuitDefinition } from "../../proofs/registered/index.ts";
+import { CIRCUITS_MAX, TOO_MANY_CIRCUITS } from "../../state-machine/apply/circuits.ts";
+import { fileNotFound } from "../../state-machine/file-access.ts";
+import { storedIds } from "../../state-machine/file-records.ts";
+import { contentsOf } from "../compute/named-files.ts";
+import type { RequestContext } from "../route.ts";
+import { refusal } from "./requests.ts";
+
+/** Returns what the state machine would say against a retired circuit after the upgrade was finalized, which cannot be undone. */
+export async function refusalAfterFinalizing(
+  context: RequestContext,
+  name: string,
+  { artifacts }: CircuitDefinition,
+): Promise<Problem | undefined> {
+  const contents = await contentsOf(context, [artifacts]);
+  if (!contents.ok) return contents.problem;
+  const gone = storedIds(artifacts).find((file_id) => !contents.value.has(file_id));
+  if (gone !== undefined) return refusal(fileNotFound(gone));
+  let [others, page] = [0, {}];
+  for (;;) {
+    const read = await context.cluster.read(
+      { type: "circuits", limit: CIRCUITS_MAX, ...page },
+      "linearizable",
+    );
+    if (!read.ok) return read.problem;
+    const { items, next_cursor } = read.value.result;
+    others += items.filter((circuit) => circuit.name !== name).length;
+    if (next_cursor === undefined)
+      return others < CIRCUITS_MAX ? undefined : problem("circuit-limit", TOO_MANY_CIRCUITS);
+    page = { cursor: next_cursor };
+  }
+}
