@@ -76,7 +76,9 @@ if (Number(values.runs) > 0) {
   const backUp = () => checkouts.map((checkout, at) => timed(checkout, "backup", `${at}`, "--url", url));
   console.log(`first backup: ${timed(INSTALLATION, "backup", "0", "--url", url).toFixed(1)} s`);
   cpSync(join(root, "0/files"), join(root, "1/files"), { recursive: true });
-  // From the third backup on, each one also deletes a generation.
+  const [first_generation = 0] = backUp();
+  console.log(`backup that adds a generation: ${first_generation.toFixed(2)} s`);
+  // From the fourth backup on, each one reuses the links of a generation that has expired.
   backUp();
   const runs = Array.from({ length: Number(values.runs) }, backUp);
   console.log(`backup without new files: ${summary(runs.map(([ours = 0]) => ours))} s`);

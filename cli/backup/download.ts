@@ -1,7 +1,6 @@
 /** Downloads the files that a backup lacks through the API. */
 
 import { createHash } from "node:crypto";
-import { lstatSync } from "node:fs";
 import { type FileHandle, mkdir, open, readdir, rename, rm } from "node:fs/promises";
 import { join } from "node:path";
 import { flush } from "../../process/files/flush.ts";
@@ -10,6 +9,7 @@ import type { FileRecord } from "../../src/state-machine/file-records.ts";
 import { warn } from "../terminal/output.ts";
 import { flawOf, isServed, partName, type Transfer, transferEach } from "./file-copy.ts";
 import type { RequireRoom } from "./host-room.ts";
+import { isFolder } from "./shared-files.ts";
 
 /** Why a backup lacks a file: the cluster has deleted it since the export, or the store has lost or changed its bytes. */
 export type Absence = "deleted" | "lost" | "damaged";
@@ -53,13 +53,13 @@ async function writeParts(
 
 /** The new parts go beside the old ones. After a server was set back, the last backup may need other parts of the same file. */
 async function moveIn(partial: string, whole: string): Promise<void> {
-  if (lstatSync(whole, { throwIfNoEntry: false })?.isDirectory() !== true) {
+  if (!isFolder(whole)) {
     await rm(whole, { force: true });
     await flush(partial);
     return rename(partial, whole);
   }
   for (const part of await readdir(partial)) {
-    await rm(join(whole, part), { recursive: true, force: true });
+    if (isFolder(join(whole, part))) await rm(join(whole, part), { recursive: true });
     await rename(join(partial, part), join(whole, part));
   }
   await flush(whole);

@@ -3,25 +3,14 @@
 import { spawn } from "node:child_process";
 import { createHash } from "node:crypto";
 import { once } from "node:events";
-import {
-  constants,
-  createReadStream,
-  linkSync,
-  mkdirSync,
-  readdirSync,
-  readFileSync,
-  rmSync,
-  statSync,
-} from "node:fs";
-import { copyFile, readdir, readFile } from "node:fs/promises";
+import { readFileSync, rmSync, statSync } from "node:fs";
+import { readdir, readFile } from "node:fs/promises";
 import { join } from "node:path";
-import { finished } from "node:stream/promises";
 import { setImmediate, setTimeout as sleep } from "node:timers/promises";
-import { flush, flushSync } from "../../process/files/flush.ts";
+import { flush } from "../../process/files/flush.ts";
 import { Problem } from "../../process/problem.ts";
 import { type Client, ClientError } from "../../src/client/index.ts";
 import { type FileRecord, partLength } from "../../src/state-machine/file-records.ts";
-import { warn } from "../terminal/output.ts";
 import { megabytes, reportingTo, withProgress } from "../terminal/progress.ts";
 import type { RequireRoom } from "./host-room.ts";
 
@@ -199,56 +188,24 @@ export async function fileIdsIn(folder: string): Promise<readonly string[]> {
   return (await readdir(folder)).filter((name) => FILE_ID.test(name));
 }
 
-/** Otherwise the backup would keep every secret input that the cluster has erased. */
-export async function removeOtherFiles(folder: string, file_ids: readonly string[]): Promise<void> {
+/**
+ * Otherwise the backup would keep every secret input that the cluster has erased.
+ * @param beforeEach may throw to stop the deletions
+ */
+export async function removeOtherFiles(
+  folder: string,
+  file_ids: readonly string[],
+  beforeEach?: () => void,
+): Promise<void> {
   const needed = new Set(file_ids);
-  for (const name of await fileIdsIn(folder)) if (!needed.has(name)) await removeTree(join(folder, name));
+  for (const name of (await fileIdsIn(folder)).filter((name) => !needed.has(name))) {
+    beforeEach?.();
+    await removeTree(join(folder, name));
+  }
 }
 
 /** Follows no link. */
 export async function removeTree(path: string): Promise<void> {
   await yieldSometimes();
   rmSync(path, { recursive: true, force: true });
-}
-
-/** Objects never change, so both folders share them where the file system has hard links. */
-export async function duplicateFiles(from: string, to: string, file_ids: readonly string[]): Promise<void> {
-  const wanted = new Set(file_ids);
-  const present = readdirSync(from, { withFileTypes: true }).filter(
-    (entry) => entry.isDirectory() && wanted.has(entry.name),
-  );
-  for (const { name } of present) {
-    await yieldSometimes();
-    mkdirSync(join(to, name), { mode: 0o700 });
-    for (const part of readdirSync(join(from, name), { withFileTypes: true }))
-      if (part.isFile()) await duplicate(join(from, name, part.name), join(to, name, part.name));
-  }
-  // After the first sync, the others find little to write.
-  await flush(to);
-  for (const { name } of present) {
-    await yieldSometimes();
-    flushSync(join(to, name));
-  }
-}
-
-function hasBadBlock(path: string): Promise<boolean> {
-  return finished(createReadStream(path).resume()).then(
-    () => false,
-    ({ code }: NodeJS.ErrnoException) => code === "EIO",
-  );
-}
-
-export async function duplicate(from: string, to: string): Promise<void> {
-  try {
-    linkSync(from, to);
-  } catch {
-    try {
-      await copyFile(from, to, constants.COPYFILE_EXCL | constants.COPYFILE_FICLONE);
-    } catch (error) {
-      // A write can fail with the same code, and the original is deleted after this.
-      if ((error as NodeJS.ErrnoException).code !== "EIO" || !(await hasBadBlock(from))) throw error;
-      return warn(`${from} cannot be read, so its generation lacks it: check the backup's disk`);
-    }
-    await flush(to);
-  }
 }

@@ -2,8 +2,8 @@
 import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { z } from "zod";
-import { writePrivate } from "../../process/files/private-folder.ts";
 import { warn } from "../terminal/output.ts";
+import { replaceFile } from "./replace-file.ts";
 
 export const SETTINGS = "backup.settings.json";
 
@@ -32,5 +32,5 @@ export function readFolderSettings(folder: string): FolderSettings | undefined {
 }
 
 export function writeFolderSettings(folder: string, settings: FolderSettings): Promise<void> {
-  return writePrivate(folder, { [SETTINGS]: `${JSON.stringify(settings)}\n` });
+  return replaceFile(folder, SETTINGS, `${JSON.stringify(settings)}\n`, "backup");
 }

@@ -12,7 +12,6 @@ import { createChannel } from "../../src/client/channel.ts";
 import { ClientError } from "../../src/client/index.ts";
 import type { TargetFlags } from "../connection/flags.ts";
 import { clientFor, clientOptions, explained } from "../connection/target.ts";
-import { withFolderLock } from "../system/folder-lock.ts";
 import { refuseRootIn } from "../system/ownership.ts";
 import { print, printJson, warn } from "../terminal/output.ts";
 import { fileSize, withProgress } from "../terminal/progress.ts";
@@ -22,20 +21,24 @@ import { EXPORT, linesIn } from "./export-file.ts";
 import { copyFiles, removeOtherFiles, removeTree, requireCopied } from "./file-copy.ts";
 import { type FolderSettings, readFolderSettings, SETTINGS, writeFolderSettings } from "./folder-settings.ts";
 import {
+  discard,
+  discardSpare,
   earlierIn,
   expired,
   GENERATIONS,
   generationPath,
   generationsIn,
   heldPath,
+  holdPredecessor,
   keepLast,
-  removeGeneration,
   SCRATCH,
   SERVER_FILE,
+  saveAsSpare,
   shareRepair,
 } from "./generations.ts";
 import { roomIn } from "./host-room.ts";
 import { FOUNDING, findLastBackup, type LastBackup } from "./last-backup.ts";
+import { type RequireLease, withLease } from "./lease.ts";
 import { isDiskFull, makeRoom, mayLackRoom } from "./make-room.ts";
 import { MANIFEST, type Manifest } from "./manifest.ts";
 import { defaultSettings, warnIfOnlyNewestIsKept } from "./retention.ts";
@@ -62,6 +65,7 @@ interface Run {
   readonly settings: FolderSettings;
   readonly last: LastBackup | undefined;
   readonly target: Target;
+  readonly requireLease: RequireLease;
 }
 
 interface Collected {
@@ -73,21 +77,27 @@ interface Collected {
 
 const idsOf = ({ files }: Next): readonly string[] => files.map(({ file_id }) => file_id);
 
-async function clearScratch(folder: string): Promise<void> {
-  for (const name of [SCRATCH, `${SCRATCH}-expired`]) await removeTree(join(folder, name));
+async function clearScratch(folder: string, requireLease: RequireLease): Promise<void> {
+  requireLease();
+  await discard(folder, join(folder, SCRATCH));
 }
 
 /** The files of a failed backup stay for the next one, but only as long as the cluster has them. */
-function removeLeftovers({ last, target }: Run, next?: Next): Promise<void> {
-  return removeOtherFiles(target.folder, [...(last?.file_ids ?? []), ...(next ? idsOf(next) : [])]);
+function removeLeftovers({ last, target, requireLease }: Run, next?: Next): Promise<void> {
+  const needed = [...(last?.file_ids ?? []), ...(next ? idsOf(next) : [])];
+  return removeOtherFiles(target.folder, needed, requireLease);
 }
 
 /** This happens at once, because the signs of a loss can fade before a backup succeeds. Returns whether the last backup is held. */
-async function holdIfLost({ folder, last, settings }: Run, next: Next, origin: Origin): Promise<boolean> {
+async function holdIfLost(
+  { folder, last, settings, target }: Run,
+  next: Next,
+  origin: Origin,
+): Promise<boolean> {
   const reason = last && reasonToHold(folder, last, settings, next, origin);
   if (last === undefined || reason === undefined) return false;
   const path = heldPath(folder, last);
-  await keepLast(folder, last, path);
+  await keepLast(folder, target.scratch, last, path);
   const lacks = last.path === undefined ? ` Put its export there as ${EXPORT}.` : "";
   warn(
     `the last backup is kept in ${path}, because ${reason}.${lacks} Delete it when you have checked that the cluster has its data`,
@@ -124,7 +134,9 @@ async function collect(run: Run): Promise<Collected> {
 /** Does all that needs room. Afterwards, renames make the new backup the newest. */
 async function prepare(run: Run, keeps_last: boolean): Promise<Collected & { readonly manifest: Manifest }> {
   const { folder, settings, last, target } = run;
-  await mkdir(target.scratch, { mode: 0o700 });
+  await mkdir(target.scratch, { recursive: true, mode: 0o700 });
+  // A machine that takes the lease after this check deletes the scratch folder first. No later step of this run can then add or replace anything.
+  run.requireLease();
   ignoreInGit(folder, IGNORED);
   if (last === undefined) await writeFolderSettings(folder, { ...settings, is_new: true });
   const collected = await collect(run);
@@ -148,19 +160,22 @@ async function prepare(run: Run, keeps_last: boolean): Promise<Collected & { rea
   for (const [name, note] of Object.entries(notes))
     await writeFile(join(target.scratch, name), `${JSON.stringify(note)}\n`, { mode: 0o600, flush: true });
   if (keeps_last && last !== undefined && !is_held)
-    await withProgress("Keeping the last backup", () => keepLast(folder, last, generationPath(folder, last)));
+    await withProgress("Keeping the last backup", () =>
+      keepLast(folder, target.scratch, last, generationPath(folder, last)),
+    );
   return { ...collected, manifest };
 }
 
 async function prepareWithRoom(run: Run): ReturnType<typeof prepare> {
-  const { folder, flags, settings, last } = run;
+  const { folder, flags, settings, last, requireLease } = run;
   const keeps_last = Boolean(settings.keep_days);
   try {
     return await prepare(run, keeps_last);
   } catch (error) {
     if (!mayLackRoom(error)) throw error;
     try {
-      await clearScratch(folder);
+      await clearScratch(folder, requireLease);
+      await discardSpare(folder);
       // This export is only measured.
       const { taken: next, origin } = await fetchExport({ ...flags, stale: false }, (lines) =>
         scanNext(lines, last),
@@ -169,13 +184,7 @@ async function prepareWithRoom(run: Run): ReturnType<typeof prepare> {
       await removeLeftovers(run, next);
       const path = last && (is_held ? heldPath : generationPath)(folder, last);
       const is_to_keep = path !== undefined && (is_held || keeps_last) && !existsSync(path);
-      const room = await makeRoom(
-        folder,
-        next,
-        is_to_keep ? last : undefined,
-        is_held,
-        last?.state.type === "whole",
-      );
+      const room = await makeRoom(folder, next, is_to_keep ? last : undefined, is_held, requireLease);
       if (room === "full") throw error;
       run.target.intact.clear();
       return await prepare(run, keeps_last && room === "fits");
@@ -226,46 +235,69 @@ function printResult({ folder, flags }: Run, { next, origin, absent }: Collected
     print(`${folder} has an export of ${fileSize(bytes)}, and ${files} ${files === 1 ? "file" : "files"}.`);
 }
 
-async function begin(folder: string, flags: BackupFlags): Promise<Run> {
+async function begin(folder: string, flags: BackupFlags, requireLease: RequireLease): Promise<Run> {
   const saved = readFolderSettings(folder);
   const last = await findLastBackup(folder, saved?.is_new === true);
   const usual = saved ?? defaultSettings(folder, last !== undefined);
   const { folder_id = randomUUID(), reported_ms } = usual;
   const settings = { keep_days: flags.keep ?? usual.keep_days, folder_id, reported_ms };
+  const scratch = join(folder, SCRATCH, randomUUID());
   const target: Target = {
     folder: join(folder, "files"),
-    scratch: join(folder, SCRATCH),
+    scratch,
     requireRoom: roomIn(folder),
     intact: new Set(),
-    onRepair: (file) => shareRepair(folder, file),
+    onRepair: (file) => shareRepair(folder, scratch, file),
   };
-  return { folder, flags, last, target, settings };
+  return { folder, flags, last, target, settings, requireLease };
 }
 
-async function replaceBackup(folder: string, flags: BackupFlags): Promise<void> {
-  await clearScratch(folder);
-  const run = await begin(folder, flags);
-  const { last, settings, target } = run;
+async function removeExpired(
+  { folder, last, settings, requireLease }: Run,
+  next: Next,
+  today: string,
+): Promise<void> {
+  const [generations, days] = [generationsIn(folder), settings.keep_days ?? 0];
+  const second = last && generationPath(folder, last);
+  await discardSpare(folder);
+  for (const path of expired(
+    generations,
+    days,
+    today,
+    generations.find((path) => path === second),
+  )) {
+    requireLease();
+    await discard(
+      folder,
+      path,
+      days === 0 ? undefined : (doomed) => saveAsSpare(folder, doomed, idsOf(next)),
+    );
+  }
+}
+
+async function replaceBackup(folder: string, flags: BackupFlags, requireLease: RequireLease): Promise<void> {
+  await clearScratch(folder, requireLease);
+  const run = await begin(folder, flags, requireLease);
+  const { last, target } = run;
+  const held = last && last.state.type !== "whole" && (await holdPredecessor(folder, last));
+  if (held)
+    warn(
+      `the last backup cannot be compared with the cluster, so the one before it stays in ${held}. Delete it when you have checked that the cluster has its data`,
+    );
   try {
     const prepared = await prepareWithRoom(run);
     const { next, manifest } = prepared;
     for (const name of [SETTINGS, EXPORT, MANIFEST, FOUNDING])
       await rename(join(target.scratch, name), join(folder, name));
     await flush(folder);
-    await removeOtherFiles(target.folder, idsOf(next));
-    const generations = generationsIn(folder);
-    const second = generations.find((path) => last !== undefined && path === generationPath(folder, last));
-    for (const path of expired(
-      generations,
-      settings.keep_days ?? 0,
-      manifest.created_at.slice(0, 10),
-      second,
-    ))
-      await removeGeneration(folder, path);
+    await removeOtherFiles(target.folder, idsOf(next), requireLease);
+    await removeExpired(run, next, manifest.created_at.slice(0, 10));
+    requireLease();
     await report(run, prepared);
     printResult(run, prepared);
   } finally {
-    await clearScratch(folder);
+    await removeTree(target.scratch);
+    await clearScratch(folder, requireLease);
   }
 }
 
@@ -275,7 +307,5 @@ export async function backUp(folder: string, flags: BackupFlags): Promise<void> 
   // Git ignores all of a folder that is still empty.
   if (!existsSync(join(folder, "files"))) ignoreInGit(folder, IGNORED);
   await mkdir(join(folder, "files"), { recursive: true, mode: 0o700 });
-  // Two runs would remove each other's files.
-  const busy = `Another backup into ${folder} is running.`;
-  await withFolderLock({ folder, name: "backup", busy }, () => replaceBackup(folder, flags));
+  await withLease(folder, (requireLease) => replaceBackup(folder, flags, requireLease));
 }

@@ -8,15 +8,20 @@ import { basename, dirname, join } from "node:path";
 import { flush } from "../../process/files/flush.ts";
 import type { FileRecord } from "../../src/state-machine/file-records.ts";
 import { EXPORT, headOf } from "./export-file.ts";
-import { duplicate, duplicateFiles, flawOf, partPath, removeTree } from "./file-copy.ts";
-import { FOUNDING, type LastBackup } from "./last-backup.ts";
+import { fileIdsIn, flawOf, partPath, removeOtherFiles, removeTree } from "./file-copy.ts";
+import { FOUNDING, findLastBackup, type LastBackup } from "./last-backup.ts";
 import { MANIFEST } from "./manifest.ts";
+import { duplicate, duplicateFiles, isFolder, sharesParts } from "./shared-files.ts";
 
 export const GENERATIONS = "generations";
 export const SERVER_FILE = "server.json";
 /** What this folder has is never needed after its run has ended. */
 export const SCRATCH = ".incomplete";
-const EXPIRING = /^\d{4}-\d\d-\d\dT\d{6}Z-[\w-]{1,8}$/;
+/** Links to files of the newest backup. The next generation begins with them, which saves a new folder and a sync for each file. */
+const SPARE = join(GENERATIONS, ".spare");
+/** The number gives the order, because a clock can be set back. */
+const EXPIRING = /^\d{7}-\d{4}-\d\d-\d\dT\d{6}Z-[\w-]{1,8}$/;
+const NUMBER_DIGITS = 7;
 const HELD = /^earlier-/;
 
 function foldersIn(parent: string, pattern: RegExp): readonly string[] {
@@ -39,8 +44,20 @@ export function hasGenerationOf(folder: string, export_id: string): boolean {
   return earlierIn(folder).some((path) => path.endsWith(suffixOf(export_id)));
 }
 
+export const dayOf = (generation: string): string =>
+  basename(generation)
+    .slice(NUMBER_DIGITS + 1)
+    .slice(0, 10);
+
+/** Returns where the backup is, or else will be, as a generation. */
 export function generationPath(folder: string, { created_at, export_id }: LastBackup): string {
-  return join(folder, GENERATIONS, `${created_at.slice(0, 19).replaceAll(":", "")}Z${suffixOf(export_id)}`);
+  const name = `${created_at.slice(0, 19).replaceAll(":", "")}Z${suffixOf(export_id)}`;
+  const generations = generationsIn(folder);
+  const number = Number.parseInt(basename(generations.at(-1) ?? "0"), 10) + 1;
+  return (
+    generations.find((path) => path.endsWith(name)) ??
+    join(folder, GENERATIONS, `${String(number).padStart(NUMBER_DIGITS, "0")}-${name}`)
+  );
 }
 
 export function heldPath(folder: string, { created_at, export_id }: LastBackup): string {
@@ -48,8 +65,13 @@ export function heldPath(folder: string, { created_at, export_id }: LastBackup):
 }
 
 /** Leaves the last backup in place too, so the folder has one at every moment. */
-export async function keepLast(folder: string, last: LastBackup, path: string): Promise<void> {
-  const partial = join(folder, SCRATCH, basename(path));
+export async function keepLast(
+  folder: string,
+  scratch: string,
+  last: LastBackup,
+  path: string,
+): Promise<void> {
+  const partial = join(scratch, basename(path));
   if (existsSync(path)) {
     // An earlier run may have kept the files while a person had moved their export away.
     if (last.path === undefined || existsSync(join(path, EXPORT))) return;
@@ -57,7 +79,9 @@ export async function keepLast(folder: string, last: LastBackup, path: string): 
     if (existsSync(partial)) await rename(partial, join(path, EXPORT));
     return flush(path);
   }
-  await mkdir(join(partial, "files"), { recursive: true, mode: 0o700 });
+  await mkdir(partial, { mode: 0o700 });
+  if (isFolder(join(folder, SPARE))) await rename(join(folder, SPARE), join(partial, "files"));
+  else await mkdir(join(partial, "files"), { mode: 0o700 });
   await duplicateFiles(join(folder, "files"), join(partial, "files"), last.file_ids);
   if (last.path !== undefined) await duplicate(last.path, join(partial, EXPORT));
   for (const name of [MANIFEST, FOUNDING, SERVER_FILE])
@@ -69,18 +93,65 @@ export async function keepLast(folder: string, last: LastBackup, path: string): 
   await flush(folder);
 }
 
-/** The generation is renamed first, so that an interrupted deletion leaves nothing that looks like a backup. */
-export async function removeGeneration(folder: string, path: string): Promise<void> {
+/**
+ * If the last export is damaged or gone, nothing shows whether the cluster has lost data. So the newest generation with a whole export is held.
+ * Returns its new path, unless there is none, or an earlier run has held it.
+ */
+export async function holdPredecessor(folder: string, last: LastBackup): Promise<string | undefined> {
+  const prefix = `earlier-before${suffixOf(last.export_id)}-`;
+  if (heldIn(folder).some((path) => basename(path).startsWith(prefix))) return undefined;
+  for (const path of generationsIn(folder).toReversed()) {
+    if (!isFolder(join(path, "files")) || (await findLastBackup(path, false))?.state.type !== "whole")
+      continue;
+    const held = join(folder, prefix + basename(path).slice(NUMBER_DIGITS + 1));
+    await rename(path, held);
+    await flush(folder);
+    await flush(dirname(path));
+    return held;
+  }
+  return undefined;
+}
+
+/**
+ * The folder is renamed first, so that an interrupted deletion leaves nothing that looks like a backup, and a run that has lost its lease cannot write to it.
+ * @param salvage may take something out of it
+ */
+export async function discard(
+  folder: string,
+  path: string,
+  salvage?: (doomed: string) => Promise<void>,
+): Promise<void> {
   const doomed = join(folder, `${SCRATCH}-expired`);
   await removeTree(doomed);
+  if (!existsSync(path)) return;
   await rename(path, doomed);
+  await salvage?.(doomed);
   await removeTree(doomed);
+}
+
+export const discardSpare = (folder: string): Promise<void> => discard(folder, join(folder, SPARE));
+
+/** @param file_ids those of the newest backup. The spare keeps no other file, because it may be an erased input. */
+export async function saveAsSpare(
+  folder: string,
+  doomed: string,
+  file_ids: readonly string[],
+): Promise<void> {
+  const files = join(doomed, "files");
+  if (!isFolder(files) || existsSync(join(folder, SPARE))) return;
+  await removeOtherFiles(files, file_ids);
+  // Copies would only take room.
+  const sample = (await fileIdsIn(files)).find((name) =>
+    [files, join(folder, "files")].every((parent) => isFolder(join(parent, name))),
+  );
+  if (sample !== undefined && sharesParts(join(folder, "files", sample), join(files, sample)))
+    await rename(files, join(folder, SPARE));
 }
 
 /**
  * Returns the generations that are neither the second newest backup, nor the last one of a day that is kept.
+ * A day passes only when a backup has a later date than the one before it, and each date counts once. So a clock that goes back pushes nothing out.
  * @param today the day of the newest backup, which is not among `paths`
- * @param second the backup before it, which a wrong clock may have given any date
  */
 export function expired(
   paths: readonly string[],
@@ -89,20 +160,23 @@ export function expired(
   second = paths.at(-1),
 ): readonly string[] {
   if (days === 0) return paths;
-  const lastOfDay = new Map(paths.map((path) => [basename(path).slice(0, 10), path]));
-  const dates = [...lastOfDay.keys()].reverse();
-  // Dates of a clock that was ahead must not keep the real days out.
-  const ranked = [...dates.filter((date) => date < today), ...dates.filter((date) => date > today)];
-  const kept = new Set([second, ...ranked.slice(0, days - 1).map((date) => lastOfDay.get(date))]);
+  const [kept, begun] = [new Set([second]), new Set<string>()];
+  let next_day = today;
+  for (const path of paths.toReversed()) {
+    const day = dayOf(path);
+    if (day < next_day) begun.add(next_day);
+    if (day !== next_day && begun.size < days) kept.add(path);
+    next_day = day;
+  }
   return paths.filter((path) => !kept.has(path));
 }
 
 /** Generations share a damaged copy with the newest backup. This gives them its new one. */
-export async function shareRepair(folder: string, file: FileRecord): Promise<void> {
+export async function shareRepair(folder: string, scratch: string, file: FileRecord): Promise<void> {
   for (const files of earlierIn(folder).map((path) => join(path, "files"))) {
     if (((await flawOf(files, file)) ?? "missing") === "missing") continue;
     for (const part of file.parts.keys()) {
-      const partial = join(folder, SCRATCH, `${file.file_id}.repair`);
+      const partial = join(scratch, `${file.file_id}.repair`);
       await duplicate(partPath(join(folder, "files"), file, part), partial);
       await rename(partial, partPath(files, file, part));
       // A rename does nothing if both names are links to one file.

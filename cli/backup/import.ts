@@ -18,7 +18,14 @@ import { withProgress } from "../terminal/progress.ts";
 import { EXPORT, isPipe, linesIn } from "./export-file.ts";
 import { flawOf } from "./file-copy.ts";
 import { heldIn } from "./generations.ts";
-import { checkFiles, type Findings, type OpenedExport, requireWhole, withExport } from "./opened-backup.ts";
+import {
+  checkFiles,
+  exportPathIn,
+  type Findings,
+  type OpenedExport,
+  requireWhole,
+  withExport,
+} from "./opened-backup.ts";
 import { cleanUp, type PartHashes, restoreFiles } from "./restore.ts";
 import { unservedFiles } from "./unserved-files.ts";
 
@@ -179,10 +186,11 @@ async function importWith(run: Import): Promise<void> {
     if (!is_folder) return importExport(backup.read(), backup.lines);
     return (flags.filesOnly ? repairFiles : importFolder)(run, backup);
   };
-  const importing = withExport(is_folder ? join(path, EXPORT) : path, (backup) =>
-    orProblem("The import stopped", use(backup)),
-  );
-  return orProblem(`${path} cannot be read`, importing);
+  const importing = async () =>
+    withExport(is_folder ? exportPathIn(path) : path, (backup) =>
+      orProblem("The import stopped", use(backup)),
+    );
+  return orProblem(`${path} cannot be read`, importing());
 }
 
 /** Root reads its token first, and then a service's backup as that service. */

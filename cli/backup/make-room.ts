@@ -5,9 +5,10 @@ import { partLength } from "../../src/state-machine/file-records.ts";
 import { warn } from "../terminal/output.ts";
 import type { Contents } from "./export-file.ts";
 import { NotCopied, partPath, sizeOf } from "./file-copy.ts";
-import { generationsIn, removeGeneration, SCRATCH } from "./generations.ts";
+import { discard, generationsIn, SCRATCH } from "./generations.ts";
 import { HostNeedsRoom, roomIn } from "./host-room.ts";
 import type { LastBackup } from "./last-backup.ts";
+import type { RequireLease } from "./lease.ts";
 
 /** The manifest, the settings and the growth of directories need some blocks too. */
 const SPARE_BLOCKS = 16;
@@ -95,15 +96,14 @@ export async function makeRoom(
   next: Contents,
   kept: LastBackup | undefined,
   is_held: boolean,
-  is_last_whole: boolean,
+  requireLease: RequireLease,
 ): Promise<"fits" | "fits-without-last" | "full"> {
   const [generations, freedBy] = [generationsIn(folder), deletions()];
-  // The new backup can still fail, so the folder must have a good one until then.
-  const spare = (is_last_whole ? generations : generations.slice(0, -1)).map((path) => ({
+  const expiring = generations.map((path) => ({
     path,
     bytes: freedBy(path),
   }));
-  const freeable = spare.reduce((sum, { bytes }) => sum + bytes, 0);
+  const freeable = expiring.reduce((sum, { bytes }) => sum + bytes, 0);
   const [for_next, for_last] = [
     bytesToSave(folder, next),
     kept === undefined ? 0 : bytesToKeep(folder, kept),
@@ -112,13 +112,14 @@ export async function makeRoom(
   if (!keeps_last && (is_held || !fits(folder, for_next - freeable))) return "full";
   let needed = for_next + (keeps_last ? for_last : 0);
   const doomed: string[] = [];
-  for (const { path, bytes } of spare) {
+  for (const { path, bytes } of expiring) {
     if (fits(folder, needed)) break;
     needed -= bytes;
     doomed.push(path);
   }
   for (const path of doomed) {
-    await removeGeneration(folder, path);
+    requireLease();
+    await discard(folder, path);
     warn(`the disk is too full, so ${path} is deleted to make room for the new backup`);
   }
   if (!keeps_last) warn("the disk is too full, so the last backup is not kept once the new one is complete");

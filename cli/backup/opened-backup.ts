@@ -1,5 +1,6 @@
 /** Reads one backup throughout, even if the nightly job renews its folder meanwhile. */
 import { createHash } from "node:crypto";
+import { statSync } from "node:fs";
 import { open, stat } from "node:fs/promises";
 import { basename, dirname, join } from "node:path";
 import { Problem } from "../../process/problem.ts";
@@ -19,6 +20,13 @@ export interface OpenedExport extends Contents {
   read(): AsyncGenerator<string>;
   /** @throws {Problem} if another export has the name by now */
   requireCurrent(): Promise<void>;
+}
+
+/** @throws {Problem} if the folder has no export */
+export function exportPathIn(folder: string): string {
+  const path = join(folder, EXPORT);
+  if (statSync(path, { throwIfNoEntry: false }) !== undefined) return path;
+  throw new Problem(`${folder} has no ${EXPORT}. Is it the folder of a backup, and is its disk mounted?`);
 }
 
 /** Checks the whole export before `use` gets it: a cluster that has half of a damaged export takes no other one. */

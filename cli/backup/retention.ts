@@ -3,18 +3,18 @@ import { existsSync } from "node:fs";
 import { mkdir } from "node:fs/promises";
 import { join } from "node:path";
 import { commandLine } from "../../process/installation.ts";
-import { withFolderLock } from "../system/folder-lock.ts";
 import { shellWord, warn } from "../terminal/output.ts";
 import { EXPORT } from "./export-file.ts";
 import { type FolderSettings, readFolderSettings, writeFolderSettings } from "./folder-settings.ts";
-import { generationsIn } from "./generations.ts";
+import { dayOf, generationsIn } from "./generations.ts";
+import { withLease } from "./lease.ts";
 import { MANIFEST } from "./manifest.ts";
 
 const KEEP_DAYS = 7;
 
 /** The settings of a folder that has none. One that has lost them must not lose its generations too. */
 export function defaultSettings(folder: string, has_backup: boolean): FolderSettings {
-  const days = new Set(generationsIn(folder).map((path) => path.replace(/T[^T]*$/, ""))).size;
+  const days = new Set(generationsIn(folder).map(dayOf)).size;
   const is_older = has_backup && days === 0 && !existsSync(join(folder, MANIFEST));
   return is_older ? {} : { keep_days: Math.max(KEEP_DAYS, days + 1) };
 }
@@ -29,7 +29,5 @@ export function warnIfOnlyNewestIsKept(folder: string): void {
 
 export async function setKeepDays(folder: string, keep_days: number): Promise<void> {
   await mkdir(folder, { recursive: true, mode: 0o700 });
-  await withFolderLock({ folder, name: "backup", busy: `Another backup into ${folder} is running.` }, () =>
-    writeFolderSettings(folder, { ...readFolderSettings(folder), keep_days }),
-  );
+  await withLease(folder, () => writeFolderSettings(folder, { ...readFolderSettings(folder), keep_days }));
 }

@@ -9,11 +9,13 @@ import { print, printJson } from "../terminal/output.ts";
 import { EXPORT } from "./export-file.ts";
 import { flawOf, partPath } from "./file-copy.ts";
 import { earlierIn } from "./generations.ts";
-import { checkFiles, withExport } from "./opened-backup.ts";
+import { checkFiles, exportPathIn, type OpenedExport, withExport } from "./opened-backup.ts";
+
+const WORDS = { whole: "whole", unchecked: "not fully checked", flawed: "NOT whole" } as const;
 
 interface Verdict {
   readonly folder: string;
-  readonly whole: boolean;
+  readonly state: keyof typeof WORDS;
   readonly summary: string;
   /** One sentence for each file that is not there or not intact. */
   readonly files: readonly string[];
@@ -45,7 +47,7 @@ function sharedCheck(): typeof flawOf {
 }
 
 async function verdictOf(folder: string, check: typeof flawOf): Promise<Verdict> {
-  const checking = withExport(join(folder, EXPORT), async (backup) => {
+  async function judge(backup: OpenedExport): Promise<Verdict> {
     const { known, flaws } = await checkFiles(folder, backup, check);
     const files = [
       ...Array.from(flaws, ([{ file_id }, flaw]) => `file ${file_id} is ${flaw}`).sort(),
@@ -55,12 +57,14 @@ async function verdictOf(folder: string, check: typeof flawOf): Promise<Verdict>
     const counts = `${lines} lines, ${backup.files.length - files.length} of ${backup.files.length} files`;
     const origin = manifest
       ? `from ${manifest.created_at}`
-      : "without a manifest, so the export's hash could not be checked";
-    return { folder, whole: flaws.size === 0, summary: `${counts}, ${origin}.`, files };
-  });
-  return orProblem("It cannot be read", checking).catch((error: unknown) => {
+      : "but no manifest, so damage to the export could go unnoticed. The folder is of an older release, or a cut copy";
+    const state = flaws.size > 0 ? "flawed" : manifest ? "whole" : "unchecked";
+    return { folder, state, summary: `${counts}, ${origin}.`, files };
+  }
+  const checking = async () => withExport(exportPathIn(folder), judge);
+  return orProblem("It cannot be read", checking()).catch((error: unknown) => {
     if (!(error instanceof Problem)) throw error;
-    return { folder, whole: false, summary: error.message, files: [] };
+    return { folder, state: "flawed", summary: error.message, files: [] };
   });
 }
 
@@ -68,17 +72,18 @@ export async function verify(folder: string, json: boolean): Promise<void> {
   const check = sharedCheck();
   const verdicts: Verdict[] = [];
   async function checkAll(): Promise<void> {
-    for (const path of [folder, ...earlierIn(folder).toReversed()])
-      verdicts.push(await verdictOf(path, check));
+    const earlier = earlierIn(folder).toReversed();
+    if (earlier.length === 0) exportPathIn(folder);
+    for (const path of [folder, ...earlier]) verdicts.push(await verdictOf(path, check));
   }
   await (isRootAmongOthers() ? asOwnerOf(join(folder, EXPORT), checkAll) : checkAll());
   if (json) printJson({ backups: verdicts });
   else
-    for (const { folder, whole, summary, files } of verdicts) {
-      print(`${folder} is ${whole ? "whole" : "NOT whole"}: ${summary}`);
+    for (const { folder, state, summary, files } of verdicts) {
+      print(`${folder} is ${WORDS[state]}: ${summary}`);
       for (const sentence of files) print(`  ${sentence}`);
     }
-  const flawed = verdicts.filter(({ whole }) => !whole).length;
+  const flawed = verdicts.filter(({ state }) => state === "flawed").length;
   if (flawed > 0)
     throw new Problem(
       `${flawed} of the ${verdicts.length} backups in ${folder} ${flawed === 1 ? "is" : "are"} not whole.`,

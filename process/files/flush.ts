@@ -1,4 +1,4 @@
-import { closeSync, fstatSync, fsyncSync, openSync } from "node:fs";
+import { fstatSync } from "node:fs";
 import { open } from "node:fs/promises";
 
 /** Network shares and some other file systems cannot sync a folder. Nothing more can be done for its entries there. */
@@ -15,15 +15,4 @@ export async function flush(path: string): Promise<void> {
     .sync()
     .catch((error: unknown) => requireUnsupportedFolder(error, file.fd))
     .finally(() => file.close());
-}
-
-export function flushSync(path: string): void {
-  const descriptor = openSync(path, "r");
-  try {
-    fsyncSync(descriptor);
-  } catch (error) {
-    requireUnsupportedFolder(error, descriptor);
-  } finally {
-    closeSync(descriptor);
-  }
 }

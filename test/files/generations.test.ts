@@ -1,5 +1,14 @@
 /** A folder keeps earlier backups, and loses none that the cluster may need. */
-import fs, { cpSync, existsSync, mkdirSync, renameSync, rmSync, statSync } from "node:fs";
+import fs, {
+  cpSync,
+  existsSync,
+  mkdirSync,
+  readdirSync,
+  renameSync,
+  rmSync,
+  statSync,
+  writeFileSync,
+} from "node:fs";
 import promises from "node:fs/promises";
 import { syncBuiltinESMExports } from "node:module";
 import { basename, join } from "node:path";
@@ -21,6 +30,7 @@ import {
   newCluster,
   newFolder,
   refuseHardLinks,
+  type Work,
 } from "./backup-setting.ts";
 import { initHost, runHost } from "./one-host.ts";
 import { hashOfStored, TROIKA_TOKENS } from "./support.ts";
@@ -28,7 +38,7 @@ import { hashOfStored, TROIKA_TOKENS } from "./support.ts";
 const datesIn = (folder: string) =>
   backupsIn(folder)
     .slice(1)
-    .map((path) => basename(path).slice(8, 15));
+    .map((path) => /\d\dT\d{4}/.exec(basename(path))?.[0]);
 const refuseReports = () =>
   interceptRequests((url) =>
     url.endsWith("/cluster/backups") ? new Response(null, { status: 403 }) : undefined,
@@ -79,11 +89,69 @@ test("the folder remembers --keep, and one of an older release keeps one backup 
   expect([datesIn(folder), existsSync(own)]).toEqual([[], true]);
 });
 
+test("a generation that reuses the links of an expired one has its own files, and no erased input stays", async () => {
+  const [{ cli, client }, folder] = [await newCluster(), newFolder()];
+  const [erased, kept, cut] = [
+    await addWork(client, "a"),
+    await addWork(client, "b"),
+    await addWork(client, "c"),
+  ];
+  const backUp = () => at("2030-01-01T03:00Z", () => cli("backup", folder));
+  const placesOf = ({ file_id }: Work) =>
+    readdirSync(folder, { recursive: true, encoding: "utf8" }).filter((path) => path.endsWith(file_id));
+  await backUp();
+  await deleteWork(client, erased);
+  const added = await addWork(client, "d");
+  await backUp();
+  const [, expiring = ""] = backupsIn(folder);
+  const [own_copy, reused] = [firstPartIn(expiring, cut), statSync(join(expiring, "files", kept.file_id))];
+  await backUp();
+  expect(placesOf(erased)).toEqual([]);
+  const spare = own_copy.replace(join(expiring, "files"), join(folder, "generations/.spare"));
+  rmSync(spare);
+  writeFileSync(spare, "cut");
+  await backUp();
+  const [, generation = ""] = backupsIn(folder);
+  expect(readdirSync(join(generation, "files")).sort()).toEqual(
+    [kept, cut, added].map(({ file_id }) => file_id),
+  );
+  expect(intactFilesIn(generation)).toHaveLength(3);
+  expect(statSync(join(generation, "files", kept.file_id)).birthtimeMs).toBe(reused.birthtimeMs);
+  await cli("backup", folder, "--keep", "0");
+  expect(placesOf(kept)).toHaveLength(1);
+});
+
 test("a clock that was ahead does not keep the real days out", async () => {
   const [{ cli }, folder] = [await newCluster(), newFolder()];
-  for (const date of ["2040-01-08", "2040-01-09", "2030-01-01", "2030-01-02", "2030-01-03"])
+  for (const date of ["2040-01-08", "2040-01-09", "2030-01-01", "2030-01-02", "2030-01-03", "2030-01-04"])
     await at(`${date}T03:00Z`, () => cli("backup", folder, "--keep", "3"));
-  expect(datesIn(folder)).toEqual(["02T0300", "01T0300"]);
+  expect(datesIn(folder)).toEqual(["03T0300", "02T0300"]);
+});
+
+test.each(["2030-01-02", "2020-01-09"])(
+  "a clock that is set back to %s pushes no generation out",
+  async (date) => {
+    const [{ cli }, folder] = [await newCluster(), newFolder()];
+    const made: string[] = [];
+    async function backUp(date: string): Promise<readonly number[]> {
+      await at(`${date}T03:00Z`, () => cli("backup", folder, "--keep", "4"));
+      made.push(exportIn(folder));
+      return backupsIn(folder).map((path) => made.indexOf(exportIn(path)) + 1);
+    }
+    for (const day of [1, 2, 3, 4]) await backUp(`2030-01-0${day}`);
+    expect(await backUp(date)).toEqual([5, 4, 3, 2, 1]);
+    expect(await backUp("2030-01-06")).toEqual([6, 5, 4, 3, 2]);
+  },
+);
+
+test("machines whose clocks show different days do not push out the week", async () => {
+  const [{ cli, client }, folder] = [await newCluster(), newFolder()];
+  const backUp = (date: string) => at(`${date}T03:00Z`, () => cli("backup", folder, "--keep", "3"));
+  const deleted = await addWork(client, "deleted");
+  await backUp("2030-01-01");
+  await deleteWork(client, deleted);
+  for (const _ of [1, 2, 3]) for (const date of ["2030-01-02", "2020-01-01"]) await backUp(date);
+  expect(backupsWith(folder, deleted)).toHaveLength(1);
 });
 
 async function renameOnAdvice(where: "in the folder" | "elsewhere"): Promise<void> {
@@ -170,6 +238,30 @@ test("a server that is set back loses no backup while its log is shorter", () =>
 test("nor when its log has caught up", () => setBack(30, true));
 test("nor when its log has caught up, and it takes no reports", () => setBack(30, false));
 
+test("nor when the last export is damaged, and the night fails too", async () => {
+  const [{ directory }, folder, snapshot] = [await initHost(), newFolder(), newFolder()];
+  let host = await runHost(directory);
+  const backUp = (day: number) =>
+    at(`2030-01-0${day}T03:00Z`, () => troika("backup", folder, "--keep", "3", "--url", host.url));
+  await backUp(1);
+  await host.kill();
+  cpSync(directory, snapshot, { recursive: true });
+  host = await runHost(directory);
+  const lost = await addWork(host.client, "lost");
+  for (const day of [2, 3]) await backUp(day);
+  await host.kill();
+  rmSync(directory, { recursive: true });
+  cpSync(snapshot, directory, { recursive: true });
+  writeFileSync(join(folder, "backup.jsonl"), "damaged");
+  host = await runHost(directory);
+  const allow = interceptRequests(() => new Response(null, { status: 403 }));
+  await expect(backUp(4)).rejects.toThrow("403");
+  allow();
+  for (const day of [4, 5, 6, 7]) await backUp(day);
+  const held = backupsIn(folder).filter((path) => path.includes("earlier-"));
+  expect([held.length, backupsWith(folder, lost).length]).toEqual([2, 1]);
+});
+
 test("many folders of one cluster do not take each other's reports for a loss", async () => {
   const { cli } = await newCluster();
   const folders = Array.from({ length: 18 }, newFolder);
@@ -202,6 +294,7 @@ test("a share that can neither sync a folder nor link a file keeps generations",
   for (const _ of [1, 2, 3]) expect((await cli("backup", folder)).errors).toBe("");
   expect(backupsIn(folder).map(intactFilesIn)).toEqual([[work.file_id], [work.file_id]]);
   expect(statSync(firstPartIn(folder, work)).nlink).toBe(1);
+  expect(readdirSync(join(folder, "generations"))).toHaveLength(1);
 });
 
 test("a share that fails to write a generation stops the backup, and the last one stays", async () => {

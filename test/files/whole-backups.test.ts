@@ -101,13 +101,24 @@ test("without a manifest, a short file stops the import, and a missing one is a 
   const [{ folder, works }, { cli, client }] = [await backedUp(), await newCluster()];
   const [file] = works;
   const copy = asOfOlderRelease(copyOf(folder));
-  expect((await troika("backup", "--verify", copy)).output).toContain("could not be checked");
   truncateSync(firstPartIn(copy, file), 10);
   await expect(cli("import", copy)).rejects.toThrow(`${file.file_id} is cut`);
   removeFile(copy, file);
   expect((await cli("import", copy)).errors).toMatch(/could not be checked.* repeat the import/);
   await cli("import", asOfOlderRelease(folder));
   expect(await hashOfStored(client, file.file_id)).toBe(file.sha256);
+});
+
+test("--verify calls no folder whole that has no manifest, and says so if it has no backup", async () => {
+  const { old, folder } = await backedUp();
+  const { output } = await troika("backup", "--verify", asOfOlderRelease(folder));
+  expect(output).toMatch(/ is not fully checked: .* 3 of 3 files, .*no manifest/);
+  const { backups } = JSON.parse((await troika("backup", "--verify", folder, "--json")).output);
+  expect(backups).toMatchObject([{ state: "unchecked" }]);
+  rmSync(join(folder, "backup.jsonl"));
+  for (const path of [folder, join(folder, "absent")])
+    await expect(troika("backup", "--verify", path)).rejects.toThrow(`${path} has no backup.jsonl`);
+  await expect(old.cli("import", folder)).rejects.toThrow(`${folder} has no backup.jsonl`);
 });
 
 test("the folders of all releases are imported", async () => {

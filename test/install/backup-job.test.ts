@@ -1,5 +1,5 @@
 /** What the installers do with a backup job or a folder that is already there. No host runs. */
-import { linkSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
+import { linkSync, mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import promises from "node:fs/promises";
 import { syncBuiltinESMExports } from "node:module";
 import { join } from "node:path";
@@ -59,6 +59,17 @@ test("a job that has failed does not pass because another machine has renewed th
   await expect(runBackupJob(failing, machine.disk, "No backup.", async () => ++backups)).rejects.toThrow(
     "No backup.",
   );
+});
+
+test("a job that cannot save the server's settings fails, and says so", async () => {
+  await installServer();
+  await printedBy(() => installBackupJob(machine, place()));
+  // With a `-` before the command, systemd would ignore its failure.
+  expect(readFileSync(join(machine.paths.units, "troika-backup.service"), "utf8")).toMatch(
+    /^ExecStartPost=\+.*complete-backup/m,
+  );
+  rmSync(machine.paths.hosts, { recursive: true });
+  await expect(completeBackup(machine.paths)).rejects.toThrow("but not the server's settings");
 });
 
 test("an upgrade says that the folder keeps one backup, until it is told otherwise", async () => {
