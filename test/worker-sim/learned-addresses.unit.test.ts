@@ -180,6 +180,21 @@ test.each(["serves", "cut-off"] as const)(
   },
 );
 
+test("a learned address that has failed is checked again, although another one has answered meanwhile", async () => {
+  const [[first, second], third] = await Promise.all([startCluster(), startHost()]);
+  first.members.push(member(3, { client_urls: [third.url] }));
+  const pool = await startPool(first.url);
+  await pool.logged("learned addresses");
+  first.state = "down";
+  const [used, other] = (await pool.beat()) === second.url ? [second, third] : [third, second];
+  used.state = "down";
+  expect(await pool.beat()).toBe(other.url);
+  Object.assign(used, { state: "serves", founding_id: "older", trusted: [] });
+  other.state = "down";
+  expect(await pool.beat()).toBe("unreachable");
+  expect(used.trusted).toEqual([]);
+});
+
 test("a restarted pool remembers the addresses, unless it has other configured ones or does not learn", async () => {
   const { first, second } = await startLearned();
   first.state = "down";

@@ -20,7 +20,9 @@ export const learnedAddresses: readonly Mutation[] = [
     file: "src/client/channel.ts",
     before: "fallback?.lost(url, result);",
     after: "",
-    killer: killer("a learned address is checked again after %s"),
+    killer: killer(
+      "a learned address that has failed is checked again, although another one has answered meanwhile",
+    ),
   },
   {
     id: "learned-check-never-ends",
