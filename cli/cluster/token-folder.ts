@@ -26,8 +26,13 @@ export async function allAddresses(given: readonly string[], members: Members, h
   const settings = existsSync(join(host, "host.json"))
     ? await asOwnerOf(host, () => readSettings(host))
     : undefined;
-  const known = given.flatMap((url) => (settings && url === localUrl(settings) ? clientUrls(settings) : url));
-  const hostnames = members.flatMap(({ address }) => URL.parse(address ?? "")?.hostname || []);
+  const peers = Object.fromEntries(
+    members.flatMap(({ address }, nth) => (address && URL.canParse(address) ? [[nth, address]] : [])),
+  );
+  const known = given.flatMap((url) =>
+    settings && url === localUrl(settings) ? clientUrls({ ...settings, peers }) : url,
+  );
+  const hostnames = Object.values(peers).map((address) => new URL(address).hostname);
   const direct = known.map((url) => new URL(url)).find(({ hostname }) => hostnames.includes(hostname));
   const others = direct
     ? hostnames.map((hostname) => Object.assign(new URL(direct), { hostname }).origin)

@@ -200,4 +200,9 @@ test("--out has every host, an installed host's public name, and no host behind 
   expect(await allAddresses(["https://localhost:8443"], members.slice(0, 1), host)).toEqual([
     "https://queue.example:8443",
   ]);
+  // The first server's host.json does not name the hosts that have joined by invitation.
+  expect(await allAddresses(["https://localhost:8443"], members, host)).toEqual([
+    "https://queue.example:8443",
+    ...all,
+  ]);
 });
