@@ -124,12 +124,24 @@ test("the last round awaits the fit worker among 50 machines with a pool for eac
   expect(machine.task("t").error).toMatch(/^no-capable-worker/);
 });
 
-test.each([
-  [12, 128],
-  [13, 512],
-])("by rules %i, the last round of a larger fleet ends when %i workers have failed it", (rules, most) => {
-  const machine = machineOf(rules, "x", "fit");
-  expect(1 + triesOfRound(machine, 520)).toBe(most);
+test("by rules 12, the last round of a larger fleet ends when 128 workers have failed it", () => {
+  const machine = machineOf(12, "x", "fit");
+  expect(1 + triesOfRound(machine, 520)).toBe(128);
+  expect(machine.task("t").error).toMatch(/^no-capable-worker/);
+});
+
+test("a fleet that is too large for a last round does not fail a task before its fit worker has tried it", () => {
+  const machine = machineOf(13, "x", "fit");
+  triesOfRound(machine, 520);
+  expect(machine.task("t").status).toBe("pending");
+  expect(machine.task("t").failing?.workers.length).toBeLessThanOrEqual(512);
+  expect(machine.grant("fit", 1)).toHaveLength(1);
+});
+
+test("a task that fails on each of 512 workers ends", () => {
+  const machine = machineOf(13, "x", "fit");
+  triesOfRound(machine, 510);
+  expect(fails(machine, "fit")).toBe(true);
   expect(machine.task("t").error).toMatch(/^no-capable-worker/);
 });
 

@@ -71,13 +71,18 @@ function usedRoom({ tasks: { queue } }: State): number {
 
 /**
  * While memory is short, a task remembers only the worker that has just failed it. A last round that forgot a worker could not tell when
- * all have tried, so it either keeps them all or is postponed.
+ * all have tried, so it either keeps them all or is postponed. The same holds if it awaits more workers than a task can remember.
  */
 export function withinBound(state: State, failing: Failing, worker_id: string): Failing {
-  if (state.rules < RULE.exactRounds || !isFull(state)) return failing;
-  if (failing.overdue_at !== undefined && usedRoom(state) < 1) return failing;
+  if (state.rules < RULE.exactRounds || hasRoom(state, failing)) return failing;
   const kept = failing.workers.filter((one) => one.worker_id === worker_id);
   return keeping({ ...withoutRound(failing), ...(failing.forgot && { forgot: true }) }, kept);
+}
+
+function hasRoom(state: State, failing: Failing): boolean {
+  if (failing.overdue_at === undefined) return !isFull(state);
+  const settled = failing.workers.filter((one) => settlesRound(state, failing, one));
+  return usedRoom(state) < 1 && settled.length < ROUND_WORKERS_MAX;
 }
 
 function keeping(failing: Failing, kept: readonly WorkerFailure[]): Failing {
@@ -129,10 +134,8 @@ export function isRoundOver(state: State, task: TaskRecord, failing: Failing, wa
   if (overdue_at === undefined) return false;
   const workers = failing.workers.filter((one) => !one.awaited);
   const is_given_up =
-    state.rules < RULE.exactRounds
-      ? workers.length >= FAILED_WORKERS_MAX || (forgot && hasWaitedTwice(state, failing, wait_ms))
-      : workers.filter((one) => settlesRound(state, failing, one)).length >= ROUND_WORKERS_MAX;
-  if (is_given_up) return true;
+    workers.length >= FAILED_WORKERS_MAX || (forgot && hasWaitedTwice(state, failing, wait_ms));
+  if (state.rules < RULE.exactRounds && is_given_up) return true;
   const failed = new Set(workers.map((one) => one.worker_id));
   const online = [...state.capacity.serving(task.circuit, needsOf(task))];
   return online.every(

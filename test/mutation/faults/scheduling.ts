@@ -121,8 +121,8 @@ export const scheduling: readonly Mutation[] = [
     id: "round-forgets-when-full",
     fault: "a last round never ends while memory is short",
     file: "src/state-machine/apply/last-round.ts",
-    before: "  if (failing.overdue_at !== undefined && usedRoom(state) < 1) return failing;\n",
-    after: "",
+    before: "return usedRoom(state) < 1 && ",
+    after: "return !isFull(state) && ",
     killer: test(
       "test/state-machine/last-round.test.ts",
       "by rules %i with full memory, a task is %s while its only fit machine is busy",
@@ -170,6 +170,17 @@ export const scheduling: readonly Mutation[] = [
     killer: test(
       "test/state-machine/last-round.test.ts",
       "the last round awaits the fit worker among 50 machines with a pool for each of 8 GPUs",
+    ),
+  },
+  {
+    id: "round-gives-up-large-fleet",
+    fault: "a last round with too many workers fails a task that its fit worker has not tried",
+    file: "src/state-machine/apply/last-round.ts",
+    before: "state.rules < RULE.exactRounds && is_given_up",
+    after: "workers.length >= ROUND_WORKERS_MAX",
+    killer: test(
+      "test/state-machine/last-round.test.ts",
+      "a fleet that is too large for a last round does not fail a task before its fit worker has tried it",
     ),
   },
   {
