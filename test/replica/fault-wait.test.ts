@@ -85,6 +85,22 @@ test.each([2, 12, 50])(
   },
 );
 
+test("from rules 13 on, the leader writes the configured wait into the log", () => {
+  const machine = new Machine();
+  for (const worker_id of ["small", "large"]) machine.register(worker_id);
+  machine.submit({ task_id: "t" });
+  const report = { error_code: "prover", message: "failed", retryable: true, fault_wait_ms: MINUTE };
+  for (let nth = 0; nth < 2; nth++) {
+    const [lease_id = ""] = machine.grant("small", 1);
+    machine.apply({ type: "fail-lease", lease_id, worker_id: "small", cause: "machine", ...report });
+    machine.pass(HOUR);
+  }
+  expect(machine.task("t").failing?.overdue_at).toBeDefined();
+  const [lease_id = ""] = machine.grant("large", 1);
+  const failure = { lease_id, cause: "transient", fault_wait_ms: MINUTE } as const;
+  expect(withExtendedWait(failure, machine.coordinator)).toEqual(failure);
+});
+
 test("a small machine that tries again before a deadline does not use up the time for lost connections", () => {
   const failAfter = lastRound(1, 129 * DAY);
   for (let ms = 64 * DAY; ms > DAY; ms /= 2) failAfter(ms, "small-0", "machine");

@@ -7,6 +7,7 @@ const BESIDE_OLDER = test(
   "test/upgrade/finalize.system.test.ts",
   "a cluster keeps the old rules and can go back until every member has confirmed the new ones",
 );
+const unfinalized = (title: string) => test("test/upgrade/unfinalized.system.test.ts", title);
 const ADMISSION = "src/replica/leader/admission.ts";
 const FINALIZE = "src/replica/membership/finalize.ts";
 
@@ -69,5 +70,40 @@ export const finalizing: readonly Mutation[] = [
     before: "if (tooOld !== undefined) return tooOld;",
     after: "",
     killer: BESIDE_OLDER,
+  },
+  {
+    id: "older-cluster-keeps-its-rules",
+    fault: "a cluster of an older release does not rise to the rules of the last one",
+    file: "src/state-machine/rules.ts",
+    before: "Math.max(AUTOMATIC_RULES, founded ?? 1, applied)",
+    after: "Math.max(founded ?? 1, applied)",
+    killer: WAITS,
+  },
+  {
+    id: "cluster-does-not-remind",
+    fault: "`troika cluster` does not remind the operator to finalize",
+    file: "src/replica/status/cluster-view.ts",
+    before: "? [NOT_FINALIZED] : []",
+    after: "? [] : []",
+    killer: unfinalized("`cluster --check` reminds the operator, and passes"),
+  },
+  {
+    id: "deploy-does-not-remind",
+    fault: "`deploy` does not remind the operator to finalize",
+    file: "cli/commands/deploy.ts",
+    before: "await remindOfFinalizing(",
+    after: "await (",
+    killer: unfinalized("`deploy` reminds the operator"),
+  },
+  {
+    id: "installer-does-not-remind",
+    fault: "the installer does not remind the operator to finalize",
+    file: "cli/install/next-steps.ts",
+    before: "await remindOfFinalizing(",
+    after: "await (",
+    killer: test(
+      "test/install/unfinalized.system.test.ts",
+      "the installer reminds the operator to finalize an upgrade, but not a new cluster",
+    ),
   },
 ];

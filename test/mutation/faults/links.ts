@@ -178,4 +178,15 @@ export const links: readonly Mutation[] = [
     after: "Math.max(...samples)",
     killer: slow("are not confused with a host that pauses"),
   },
+  {
+    id: "nat64-is-private",
+    fault: "a pool behind NAT64 refuses public downloads",
+    file: "worker-sim/artifacts/hosts.ts",
+    before: "96 + prefix",
+    after: "96",
+    killer: test(
+      "test/worker-sim/artifacts/hosts.test.ts",
+      "behind NAT64, %s is public like the IPv4 address inside",
+    ),
+  },
 ];

@@ -118,6 +118,17 @@ export const scheduling: readonly Mutation[] = [
     ),
   },
   {
+    id: "leader-extends-counted-wait",
+    fault: "the leader adds its estimate to a wait that the state machine counts",
+    file: "src/replica/leader/fault-wait.ts",
+    before: " || state.rules >= RULE.exactRounds",
+    after: "",
+    killer: test(
+      "test/replica/fault-wait.test.ts",
+      "from rules 13 on, the leader writes the configured wait into the log",
+    ),
+  },
+  {
     id: "round-forgets-when-full",
     fault: "a last round never ends while memory is short",
     file: "src/state-machine/apply/last-round.ts",

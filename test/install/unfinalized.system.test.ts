@@ -1,0 +1,26 @@
+/** The installer on a server whose cluster the last release has founded. */
+import { globSync } from "node:fs";
+import { join } from "node:path";
+import { DatabaseSync } from "node:sqlite";
+import { expect, onTestFinished, test } from "vitest";
+import { installHost } from "../../cli/install/host.ts";
+import { AUTOMATIC_RULES } from "../../src/state-machine/rules.ts";
+import { freePort } from "../support/ports.ts";
+import { folderMachine, printedBy } from "./folder-machine.ts";
+
+test("the installer reminds the operator to finalize an upgrade, but not a new cluster", async () => {
+  const server = folderMachine();
+  onTestFinished(() => server.remove());
+  const options = { publicName: ["localhost"], publicPort: await freePort(1_000) };
+  expect(await printedBy(() => installHost(server, options))).not.toContain("finalize");
+
+  await server.stop("troika.service");
+  for (const file of globSync("**/*.sqlite", { cwd: server.paths.host })) {
+    using database = new DatabaseSync(join(server.paths.host, file));
+    if (database.prepare("SELECT 1 FROM sqlite_schema WHERE name = 'state'").get() === undefined) continue;
+    database.exec(
+      `UPDATE state SET body = json_set(body, '$.rules', ${AUTOMATIC_RULES}) WHERE key = 'founding'`,
+    );
+  }
+  expect(await printedBy(() => installHost(server, {}))).toContain("troika cluster finalize");
+});
