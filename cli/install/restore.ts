@@ -5,8 +5,10 @@ import { json } from "../../src/client/paths.ts";
 import { bareHost } from "../../worker-sim/artifacts/proxy.ts";
 import { portState } from "../system/ports.ts";
 import { credentialVariables, readCredentials, trustAuthority } from "../tokens/credentials.ts";
+import { readTokens, withTokens } from "../tokens/secrets-file.ts";
 import type { HostFiles, Texts } from "./host-files.ts";
 import { runTroika } from "./machine.ts";
+import { endsWithHost } from "./own-tokens.ts";
 import { probe } from "./probe.ts";
 import type { ServerBackup } from "./server-backup.ts";
 
@@ -57,7 +59,7 @@ function bucketOf({ S3_URL = "" }: Texts): string | undefined {
   return url === null ? undefined : `${url.host}${url.pathname}`.split(/[./]/).filter(Boolean).sort().join();
 }
 
-/** The old server's variables without its store, and over them those of `--variables`. A newer file of tokens replaces all old tokens. */
+/** The old server's variables without its store and an invited host's own tokens, and over them those of `--variables`. A newer file of tokens replaces all old tokens. */
 export function restoredVariables(old: Texts, given: Texts, reuseBucket: boolean): Texts {
   if (reuseBucket && !old.S3_URL)
     throw new Problem("The old server had no bucket: leave out --reuse-bucket.");
@@ -68,12 +70,10 @@ export function restoredVariables(old: Texts, given: Texts, reuseBucket: boolean
   const isDropped = (name: string) =>
     (name.startsWith("S3_") && !reuseBucket) ||
     (name.startsWith("TROIKA_TOKENS") && "TROIKA_TOKENS" in given);
+  const kept = Object.fromEntries(Object.entries(old).filter(([name]) => !isDropped(name)));
+  const tokens = readTokens("the backup", kept).filter(({ name }) => !endsWithHost(name));
   // `hosts init` would choose another retention than the default that the old server had.
-  return {
-    INPUT_RETENTION: "until-deleted",
-    ...Object.fromEntries(Object.entries(old).filter(([name]) => !isDropped(name))),
-    ...given,
-  };
+  return { INPUT_RETENTION: "until-deleted", ...withTokens(kept, tokens), ...given };
 }
 
 /** Of the old hosts' own addresses, only this machine's becomes a public name. The other hosts get theirs with their invitations. */

@@ -237,6 +237,10 @@ describe.skipIf(!hasS3())("three hosts", async () => {
     expect((await exportIn(restored.disk))?.cluster_id).toBe(settings.cluster_id);
     expect(read(restored.paths.authority, "ca.pem")).toBe(read(first.paths.authority, "ca.pem"));
     await expectWhole(restored);
+    for (const folder of [second.paths.admin, second.paths.job]) {
+      const lost = createClient({ ...readCredentials(restored.paths.admin), token: read(folder, "token") });
+      await expect(lost.session()).rejects.toMatchObject({ code: "unauthorized" });
+    }
     await restored.stop(UNIT);
   });
 
