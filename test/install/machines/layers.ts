@@ -111,7 +111,7 @@ export class Layers {
 /** Adds Node and the files of `guest.sh` to the root of a machine. */
 export function addGuest(root: string): void {
   cpSync(process.execPath, join(root, "usr/local/bin/node"));
-  for (const name of ["guest.sh", "uploads.mjs"])
+  for (const name of globSync("*.{sh,mjs}", { cwd: import.meta.dirname }))
     cpSync(join(import.meta.dirname, name), join(root, "trial", name));
   for (const name of ["mul.wasm", "mul.groth16.zkey"])
     cpSync(join(INSTALLATION, "test/circuits/made/bn128", name), join(root, "trial", name));

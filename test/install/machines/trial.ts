@@ -1,28 +1,20 @@
 /**
- * Installs the packed files under a real systemd, in containers. `guest.sh` has the steps and their checks.
+ * Installs the packed files under a real systemd, in containers. The shell scripts have the stages and their checks.
  * Arguments: `--only STORY` runs one story. `--machines N` only starts fresh machines, until this process is ended.
  * `--cache FOLDER` keeps Debian and the packages between runs.
  */
-import { spawn } from "node:child_process";
-import { once } from "node:events";
 import { parseArgs } from "node:util";
 import { COMMITS } from "../../release/releases.ts";
-import { endsWithUs } from "../../support/children.ts";
-import { type Container, createMachines } from "./containers.ts";
+import { createMachines } from "./containers.ts";
 import { Layers, run } from "./layers.ts";
+import { on, type Story } from "./story.ts";
+import { equal, hosts } from "./three-hosts.ts";
 
 const { values } = parseArgs({
   options: { cache: { type: "string" }, only: { type: "string" }, machines: { type: "string" } },
 });
 
-async function on(machine: Container, ...stage: readonly string[]): Promise<void> {
-  console.log(`== ${machine.name}: ${stage.join(" ")}`);
-  const args = ["bash", "/trial/guest.sh", ...stage];
-  const child = endsWithUs(spawn(machine.enter, args, { stdio: ["ignore", "inherit", "inherit"] }));
-  if ((await once(child, "exit"))[0] !== 0) throw new Error(`${stage[0]} has failed on ${machine.name}.`);
-}
-
-const STORIES: Readonly<Record<string, (fresh: () => Promise<Container>) => Promise<void>>> = {
+const STORIES: Readonly<Record<string, Story>> = {
   /** A server is installed, reboots, crashes, and is restored on another machine. */
   async server(fresh) {
     const first = await fresh();
@@ -82,6 +74,9 @@ const STORIES: Readonly<Record<string, (fresh: () => Promise<Container>) => Prom
     await on(machine, "takeover");
     await machine.crash();
   },
+
+  hosts,
+  equal,
 };
 
 const chosen = Object.entries(STORIES).filter(([name]) => name === (values.only ?? name));

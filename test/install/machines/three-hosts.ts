@@ -1,0 +1,119 @@
+/** The stories of three installed hosts, with a store, a pool and a client that submits all the time. They need `WEED`. */
+import type { Container } from "./containers.ts";
+import { on, type Story } from "./story.ts";
+
+async function storeAndWorkplace(fresh: () => Promise<Container>): Promise<readonly [Container, Container]> {
+  if (!process.env.WEED) throw new Error("This story needs the path of SeaweedFS's program in WEED.");
+  const store = await fresh();
+  await on(store, "store");
+  return [store, await fresh()];
+}
+
+/** Invites `machine` as the coordinator with this number, and installs it. The installer must print `says`. */
+async function add(inviter: Container, nth: number, machine: Container, says: string): Promise<void> {
+  await on(inviter, "invite", `${nth}`, machine.name);
+  await on(machine, "accept", `${nth}`, says);
+  await on(inviter, "delete_invitation", `${nth}`);
+}
+
+async function lose(machine: Container): Promise<void> {
+  await on(machine, "give_away_tokens");
+  await machine.crash();
+}
+
+/** Checks all promises on the hosts that run. */
+async function check(
+  workplace: Container,
+  hosts: readonly Container[],
+  state: "whole" | "degraded" = "whole",
+): Promise<void> {
+  await on(workplace, "check_service", ...hosts.map(({ name }) => name));
+  await Promise.all(hosts.map((host) => on(host, "check_host", state)));
+}
+
+/** One server grows to three hosts, loses and replaces the first, revokes a token, upgrades, and is restored. */
+export const hosts: Story = async (fresh) => {
+  const [store, workplace] = await storeAndWorkplace(fresh);
+  const first = await fresh();
+  await on(first, "first_server", "current");
+  await on(workplace, "pool_and_client", "current");
+  await check(workplace, [first]);
+  await on(first, "get_bucket");
+  await check(workplace, [first]);
+
+  const second = await fresh();
+  await add(first, 2, second, "is a learner");
+  await check(workplace, [first, second]);
+  const third = await fresh();
+  await add(first, 3, third, "is one of 3 voters");
+  await check(workplace, [first, second, third]);
+
+  await on(workplace, "pool_knows", third.name);
+  await lose(first);
+  await check(workplace, [second, third], "degraded");
+  await workplace.reboot();
+  await on(second, "is_needed");
+  await check(workplace, [second, third], "degraded");
+  const heir = await fresh();
+  await add(third, 1, heir, "is one of 3 voters");
+  const all = [heir, second, third];
+  await check(workplace, all);
+
+  await on(heir, "create_token", "leaked");
+  await on(workplace, "token_works", "leaked", ...all.map(({ name }) => name));
+  await third.crash();
+  await on(second, "revoke_token", "leaked");
+  await Promise.all([on(workplace, "never_accepts", "leaked", third.name), third.boot()]);
+  await check(workplace, all);
+
+  for (const host of all) await on(host, "upgrade_host", "current");
+  await check(workplace, all);
+  await second.reboot();
+  await check(workplace, all);
+
+  await on(second, "last_backup");
+  await Promise.all(all.map(lose));
+  const restored = await fresh();
+  await on(restored, "restore_host", second.name);
+  await check(workplace, [restored]);
+  const [fifth, sixth] = [await fresh(), await fresh()];
+  await add(restored, 2, fifth, "is a learner");
+  await add(restored, 3, sixth, "is one of 3 voters");
+  await check(workplace, [restored, fifth, sixth]);
+  await Promise.all([store, workplace, restored, fifth, sixth].map((machine) => machine.crash()));
+};
+
+/** Three hosts of the last release become equal, and replace their first one, before the upgrade is finalized. */
+export const equal: Story = async (fresh) => {
+  const [store, workplace] = await storeAndWorkplace(fresh);
+  const [first, second, third] = [await fresh(), await fresh(), await fresh()];
+  await on(first, "first_server", "released");
+  await on(first, "released_directories", second.name, third.name);
+  await on(second, "released_host", "2");
+  await on(third, "released_host", "3");
+  await on(first, "released_growth", second.name, third.name);
+  await on(workplace, "pool_and_client", "released");
+  await on(workplace, "check_service", first.name, second.name, third.name);
+
+  for (const host of [second, first, third]) {
+    await on(host, "upgrade_from_release");
+    await on(workplace, "check_service", first.name, second.name, third.name);
+  }
+  await add(first, 2, second, "is one of 3 voters");
+  await add(first, 3, third, "is one of 3 voters");
+  await check(workplace, [first, second, third]);
+
+  await lose(first);
+  const heir = await fresh();
+  await add(second, 1, heir, "If it was installed with 0.7.0");
+  const all = [heir, second, third];
+  for (const host of [second, third]) await on(host, "end_shared_tokens");
+  await check(workplace, all);
+
+  await on(heir, "upgrade_host", "released");
+  await check(workplace, all);
+  await on(heir, "upgrade_host", "current");
+  await on(third, "finalize");
+  await check(workplace, all);
+  await Promise.all([store, workplace, ...all].map((machine) => machine.crash()));
+};
