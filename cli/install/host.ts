@@ -19,7 +19,7 @@ import { ensureUser, type Machine, perform, provideNode, type Step } from "./mac
 import { realPath } from "./mounts.ts";
 import { printNextSteps } from "./next-steps.ts";
 import type { InstallOptions } from "./options.ts";
-import { dropRefusedToken, ensureToken, tokenName, writeAddress } from "./own-tokens.ts";
+import { dropRefusedToken, dropTokensOfOthers, ensureToken, tokenName, writeAddress } from "./own-tokens.ts";
 import { type Plan, planInstallation } from "./plan.ts";
 import type { Restore } from "./plan-restore.ts";
 import { importBackup } from "./restore.ts";
@@ -70,6 +70,7 @@ function stepsOf(
     if (source.type !== "given") await adopt(paths, replica);
     await writeCredentials(paths.admin, "admin", "operator");
     if (backup !== undefined) await writeCredentials(paths.job, "nightly-backup", "backup");
+    await dropTokensOfOthers(paths.variables, host.settings.replica);
     await sync();
   }
 

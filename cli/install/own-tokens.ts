@@ -53,6 +53,16 @@ export async function ensureToken(file: string, folder: string, stem: string, ro
   if (token !== undefined) await writePrivate(folder, { token });
 }
 
+/** A file that was copied from another host has that host's own tokens, which would then outlive it. */
+export function dropTokensOfOthers(file: string, replica: string): Promise<void> {
+  async function drop(): Promise<void> {
+    const entries = readTokens(file);
+    const kept = entries.filter(({ name }) => !endsWithHost(name) || `${name}-`.includes(`-${replica}-`));
+    if (kept.length < entries.length) await writeTokens(file, kept);
+  }
+  return withTokensLocked(file, () => asOwnerOf(file, drop));
+}
+
 /** A host's own token works only there, and an operator's own certificate may cover only a public name. */
 function ownUrl(host: HostFiles): string {
   const { settings } = host;

@@ -165,7 +165,13 @@ describe.skipIf(!hasS3())("three hosts", async () => {
     await second.stop(UNIT);
     await expect(install(third, { directory })).rejects.toThrow(`${TWO} does not answer`);
     expect((await clientAt(first).cluster.get()).voters).toBe(1);
+    // `token --file` advises such a copy, which must not keep a token alive beyond its host.
+    writeFileSync(second.paths.variables, read(third.paths.variables));
     await install(second);
+    expect(read(second.paths.variables).match(/[\w-]+-coordinator-\d/g)).toEqual([
+      `admin-${TWO}`,
+      `nightly-backup-${TWO}`,
+    ]);
     const output = await install(third, { directory });
     for (const nth of [1, 2, 3]) expect(output).toContain(`https://127.0.0.${nth}:${publicPort}`);
     expect(await rolesAt(first)).toEqual([ONE, TWO, THREE].map((name) => `${name} voter`));
