@@ -40,6 +40,8 @@ export class LazyTimer {
     this.#running.delete(at);
     if (this.#wanted === undefined) return;
     const { since, due } = this.#wanted;
+    // This timer is from before the clock was set back, and the deadline has another one.
+    if (at > since + SLICE_MS) return;
     // A step of the wall clock must not end a long wait, so a timer counts as late by one slice at most.
     const earliest = Math.max(at, since);
     const left_ms = due - Math.min(Math.max(earliest, Date.now()), earliest + SLICE_MS);

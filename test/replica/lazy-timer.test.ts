@@ -45,3 +45,11 @@ test.each([3_600_000, -3_600_000])("a clock step of %i ms moves a deadline by a 
   expect(fired).toHaveLength(1);
   expect(Math.abs((fired[0] ?? 0) - 30_000)).toBeLessThanOrEqual(SLICE_MS);
 });
+
+test("a deadline that is set just after the clock was set back does not end at once", () => {
+  timer.set(600_000);
+  vi.setSystemTime(-3_600_000);
+  timer.set(600_000);
+  vi.runAllTimers();
+  expect(fired).toEqual([600_000]);
+});
