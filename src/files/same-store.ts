@@ -88,20 +88,26 @@ function differenceOf(own: string, probe: Probe, name: string, finding?: StoreFi
 /**
  * Says how the stores of `others` differ from that of `own`, and what to do. Returns undefined if no difference is known.
  * @param ask returns undefined for a host that tells nothing, as those up to release 0.7.0
+ * @param excuses_outage if the bucket of `own` fails, only a host without any bucket counts as different
  */
 export async function storeDifference(
   settings: Settings,
   own: string,
   others: readonly string[],
   ask: (name: string, probe: Probe) => Promise<StoreFinding | undefined>,
+  excuses_outage = false,
 ): Promise<string | undefined> {
   const bucket = bucketOf(settings);
   const id = crypto.randomUUID();
   const probe = bucket === undefined ? null : id;
   const written = bucket && (await inTime(write(bucket, keyOf(id)).then(() => SAME)));
-  if (written?.type === "fails") return `${differenceOf(own, probe, own, written)}: ${REMEDY}`;
+  const is_out = written?.type === "fails";
+  if (is_out && !excuses_outage) return `${differenceOf(own, probe, own, written)}: ${REMEDY}`;
   const found = await Promise.all(
-    others.map(async (name) => differenceOf(own, probe, name, await ask(name, probe))),
+    others.map(async (name) => {
+      const finding = await ask(name, probe);
+      return is_out && finding?.type !== "none" ? undefined : differenceOf(own, probe, name, finding);
+    }),
   );
   if (bucket !== undefined) await inTime(bucket.delete([keyOf(id)]).then(() => SAME));
   const differences = found.filter((difference) => difference !== undefined);

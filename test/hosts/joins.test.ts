@@ -1,8 +1,11 @@
 /** A host joins only with the cluster's file store, and a promotion succeeds only for a machine that exists. */
+import { createHash } from "node:crypto";
 import { rmSync, writeFileSync } from "node:fs";
+import { setTimeout as sleep } from "node:timers/promises";
 import { afterAll, type TestContext, test, vi } from "vitest";
 import { readSettings, readVariables } from "../../cli/host-settings/settings.ts";
 import { askOwn } from "../../cli/server/ask-host.ts";
+import { createClient } from "../../src/client/index.ts";
 import { eventually } from "../cluster/harness.ts";
 import { type MemoryBucket, startMemoryBucket } from "../support/memory-bucket.ts";
 import { buildForOperator, ONE, Operator, THREE, TWO } from "./operator.ts";
@@ -91,6 +94,35 @@ test.concurrent("the check fails at every address while the members' stores diff
   await expectFailure(/coordinator-3 cannot use its bucket/);
   await restartWith(operator, THREE, bucket.variables);
   await eventually("the check passes", () => operator.cluster(ALL, "--check"));
+});
+
+test.concurrent("pools cause no steady writes to the bucket, and its outage stops no repair", async (context) => {
+  const { expect } = context;
+  const bucket = await bucketOf(context);
+  const operator = await Operator.found(context, worker, ALL, bucket.variables);
+  const sha256 = createHash("sha256").update("of-a-pool").digest("hex");
+  await operator.client(ONE).tokens.put("pool", { role: "prover", sha256 });
+  const pool = createClient({ url: operator.url(ONE), token: "of-a-pool" });
+  await eventually("the stores agree", () => operator.cluster([ONE], "--check"));
+  let requests = 0;
+  bucket.disturb = (_, __, response) => {
+    requests++;
+    response.writeHead(503).end("<Code>ServiceUnavailable</Code>");
+    return true;
+  };
+  // The result that a check may use has ended by then.
+  await sleep(5_100);
+  await pool.cluster.get();
+  expect.soft(requests).toBe(0);
+
+  await operator.stop(THREE);
+  operator.lose(THREE, "storage");
+  await restartWith(operator, THREE, NO_STORE);
+  await expect.soft(operator.cluster([ONE], "add", THREE)).rejects.toThrow("coordinator-3 has no bucket");
+  await restartWith(operator, THREE, bucket.variables);
+  await operator.admit([ONE], THREE);
+  expect(await operator.client(ONE).cluster.get()).toMatchObject({ voters: 3, members: { length: 3 } });
+  await expect(operator.cluster([ONE], "--check")).rejects.toThrow("cannot use its bucket");
 });
 
 test.concurrent("a promotion fails for a member that is gone, or has lost its storage", async (context) => {
