@@ -78,7 +78,7 @@ export const TESTED_ELSEWHERE: readonly Exception[] = [
   ["loaded-keys", "import subprocess", "test/clients/helpers.system.test.ts"],
   ["loaded-keys", "use std::process", "test/clients/helpers.system.test.ts"],
   ["loaded-keys", "package main", "test/clients/helpers.system.test.ts"],
-  ["proving-server", "TROIKA_URL=", "test/package/client.test.ts"],
+  ["proving-server", "TROIKA_SEAL=", "test/package/client.test.ts"],
   ["proving-server", "import { ClientError", "test/docs/proving-server.system.test.ts"],
   ["proving-server", "import json", "test/docs/proving-server.system.test.ts"],
   ["noir", "struct Payment", "test/proofs/noir/noir.system.test.ts"],

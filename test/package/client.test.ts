@@ -103,10 +103,7 @@ describe("troika-client/snarkjs", () => {
   const program = user.folder("a snarkjs program");
   const { wasm, zkey } = circuitFiles("mul");
   /** The command of proving-server.md. */
-  const hooked = (examplesOf("proving-server")[0]?.text ?? "").replace(
-    /.*node --import troika/,
-    "--import troika-client",
-  );
+  const hooked = (examplesOf("proving-server")[0]?.text ?? "").replace(/.*node /, "");
   const USE = `(async () => {
     const { proof, publicSignals } = await groth16.fullProve({ p: 2, s: 3 }, "mul.wasm", "mul.zkey");
     const key = await zKey.exportVerificationKey("mul.zkey");

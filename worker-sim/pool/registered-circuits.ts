@@ -5,6 +5,7 @@ import { askedPause } from "../../src/client/errors.ts";
 import type { Client } from "../../src/client/index.ts";
 import { ClientError } from "../../src/client/index.ts";
 import { pagesOf } from "../../src/client/pages.ts";
+import { noop } from "../../src/proofs/noop/circuit.ts";
 import { mayUseCircuit } from "../../src/state-machine/owners.ts";
 import { type RegisteredCircuit, registeredCircuit } from "../prover/registered-circuit.ts";
 import { demandReader } from "./circuit-demand.ts";
@@ -80,7 +81,10 @@ async function followList(
   let reported_unknown = "";
   function reportUnknown(names: ReadonlySet<string>, circuits: readonly string[] | undefined): void {
     const isAllowed = (name: string): boolean => circuits === undefined || mayUseCircuit(name, { circuits });
-    const unknown = wanted.filter((name) => isAllowed(name) && !names.has(name)).join(",");
+    // Every pool can prove the circuit for load tests, which most clusters turn off.
+    const unknown = wanted
+      .filter((name) => name !== noop.name && isAllowed(name) && !names.has(name))
+      .join(",");
     if (unknown !== "" && unknown !== reported_unknown)
       log("the pool's settings name circuits that the cluster does not have yet", { unknown });
     reported_unknown = unknown;
