@@ -4,7 +4,7 @@ import { lookup } from "node:dns/promises";
 import { once } from "node:events";
 import { existsSync } from "node:fs";
 import { hostname } from "node:os";
-import { basename, join, resolve } from "node:path";
+import { basename, dirname, join, resolve } from "node:path";
 import { Problem, UsageProblem } from "../../process/problem.ts";
 import { isLoopback } from "../../src/api/loopback.ts";
 import { digestOfTokens } from "../../src/config/token-folder.ts";
@@ -15,6 +15,7 @@ import { readSettings } from "../host-settings/settings.ts";
 import { requireAddresses } from "../hosts/init.ts";
 import type { Addressee } from "../server/ask-host.ts";
 import { listeningAt } from "../server/host-process.ts";
+import { serviceEntryTo } from "../system/ownership.ts";
 import { type Paths, pathsIn } from "../system/paths.ts";
 import { print, shellWord, warn } from "../terminal/output.ts";
 import { readTokens, withTokens } from "../tokens/secrets-file.ts";
@@ -83,6 +84,10 @@ async function clusterOf(host: HostFiles) {
 }
 
 export async function inviteHost(machine: Machine, { invited, out, address }: InviteOptions): Promise<void> {
+  if (serviceEntryTo(dirname(out)) !== undefined)
+    throw new Problem(
+      `A service could read the cluster's keys in ${resolve(out)}. Choose another place with --out, such as your home folder.`,
+    );
   const paths = pathsIn(machine.root);
   const [host, replica] = await requireInviter(paths);
   const settings = readSettings(join(paths.hosts, replica));

@@ -20,6 +20,7 @@ import { join } from "node:path";
 import { promisify } from "node:util";
 import { afterEach, beforeEach, describe, expect, onTestFinished, test, vi } from "vitest";
 import { localClusters } from "../../cli/connection/running.ts";
+import { inviteHost } from "../../cli/install/invite.ts";
 import { LAUNCHER } from "../../process/installation.ts";
 import { takeLock } from "../../process/lock.ts";
 import { freePort } from "../support/ports.ts";
@@ -117,6 +118,14 @@ describe.runIf(process.getuid?.() === 0)("root", () => {
       return localClusters(at("service")).length;
     });
     expect(found).toEqual([0, 0, 1, 1]);
+  });
+
+  test("writes no invitation into a service's folder", async () => {
+    const machine = { root: cwd, node: process.execPath, run: async () => "" };
+    const invited = { name: "coordinator-2", address: "https://127.0.0.2:9443" };
+    await expect(inviteHost(machine, { invited, out: at("service/host-2") })).rejects.toThrow(
+      "A service could read",
+    );
   });
 
   test("moves no files through a service's link", () => {
