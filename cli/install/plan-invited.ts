@@ -23,7 +23,11 @@ export interface Invited {
   readonly invitation: Invitation;
 }
 
-async function requireFreePorts({ peers, replica, public_port }: Invitation): Promise<void> {
+/** @param is_installed whether this machine's host may be using the ports */
+async function requireListenable(
+  { peers, replica, public_port }: Invitation,
+  is_installed: boolean,
+): Promise<void> {
   const { host, port: peerPort } = listeningAt(peers[replica] ?? "");
   for (const port of [peerPort, public_port]) {
     const state = await portState(port, host.replace(/^\[(.*)\]$/, "$1"));
@@ -31,7 +35,7 @@ async function requireFreePorts({ peers, replica, public_port }: Invitation): Pr
       throw new Problem(
         `This invitation is for ${host}, which is not an address of this machine. Invite it with its own address, or behind NAT with its name.`,
       );
-    if (state !== "free") throw new Problem(`Port ${port} is in use by another program.`);
+    if (state !== "free" && !is_installed) throw new Problem(`Port ${port} is in use by another program.`);
   }
 }
 
@@ -94,8 +98,8 @@ export async function planInvited(
     );
   const { replica, authority, founding_id, replaces } = written;
   const address = written.peers[replica] ?? "";
-  if (found.type === "empty") await requireFreePorts(written);
-  else await requireSameHost(found, written, folder);
+  if (found.type !== "empty") await requireSameHost(found, written, folder);
+  await requireListenable(written, found.type !== "empty");
 
   const { key, certificate } = await hostCertificate(
     { key: authority["ca.key"], certificate: authority["ca.pem"] },
