@@ -8,6 +8,7 @@ import { listeningAt } from "../server/host-process.ts";
 import { asOwnerOf } from "../system/ownership.ts";
 import { pathsIn } from "../system/paths.ts";
 import { hostUnit } from "../system/units.ts";
+import { ownHost, ownView } from "./cluster-link.ts";
 import { type HostFiles, publicCertificate, readHost } from "./host-files.ts";
 import type { Machine } from "./machine.ts";
 import { probe } from "./probe.ts";
@@ -39,6 +40,8 @@ async function requireAnswer(directory: string, host: HostFiles): Promise<void> 
   );
   // A host of a larger cluster may be the first one, or not yet a member.
   if (!isAlone(host)) return;
+  // The first server's host.json does not name the hosts that it has invited.
+  if (((await ownView(ownHost(host)))?.voters ?? 1) > 1) return;
   const ready = await probe(`${url}/readyz`);
   if (ready.status !== 200) throw new Error(JSON.parse(ready.body).detail);
 }

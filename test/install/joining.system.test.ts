@@ -182,6 +182,20 @@ describe.skipIf(!hasS3())("three hosts", async () => {
     await expectRefusal(fourth, { directory: await invite(third, TWO, 4, fourth) }, "still answers");
   });
 
+  test("a host does not take the address of its replacement", async () => {
+    const directory = await invite(third, TWO, 4, second);
+    const elsewhere = read(directory, "invitation.json").replace("127.0.0.4", "192.0.2.4");
+    writeFileSync(join(directory, "invitation.json"), elsewhere);
+    await expectRefusal(second, { directory }, "not an address of this machine");
+  });
+
+  test("the first server, like any other, can be installed again without a majority", async () => {
+    await Promise.all([second.stop(UNIT), third.stop(UNIT)]);
+    expect(await install(first)).toContain("one of several hosts");
+    for (const host of [second, third]) await host.run("systemctl", "restart", UNIT);
+    await eventually("the check passes", () => sudo(first, "cluster", "--check"));
+  });
+
   test("while a host is down, the installer restarts no other", async () => {
     await first.stop(UNIT);
     await expectRefusal(second, {}, `${ONE} is not healthy`);
