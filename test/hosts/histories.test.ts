@@ -1,16 +1,39 @@
 /** Random histories of an operator on real host processes. `FROM` and `TO` choose the seeds, and `STEPS` their length. */
 import { rmSync } from "node:fs";
-import { afterAll, test } from "vitest";
+import { afterAll, beforeAll, describe, test } from "vitest";
+import { Random } from "../simulation/random.ts";
+import type { BuiltWorker } from "../support/hosts.ts";
+import { hasS3, type S3Server, startS3 } from "../support/s3.ts";
 import { runHistory } from "./history.ts";
+import { HistoryByHand } from "./history-by-hand.ts";
+import { InstalledHistory } from "./history-installed.ts";
 import { buildForOperator } from "./operator.ts";
 
-const { FROM = "3", TO = FROM, STEPS = "4" } = process.env;
-const seeds = Array.from({ length: Number(TO) - Number(FROM) + 1 }, (_, nth) => Number(FROM) + nth);
-const worker = await buildForOperator();
-afterAll(() => rmSync(worker.directory, { recursive: true }));
+/** In CI, each kind grows a single server, and replaces it. */
+const KINDS = [
+  { kind: "installed", begin: InstalledHistory.begin, seed: "2", length: "3" },
+  { kind: "manual", begin: HistoryByHand.begin, seed: "3", length: "4" },
+];
 
-test.concurrent.for(seeds)(
-  "history %i loses no accepted task, and the check never passes over two clusters",
-  { timeout: 60_000 * (1 + Number(STEPS)) },
-  (seed, context) => runHistory(context, worker, seed, Number(STEPS)),
-);
+describe.skipIf(!hasS3())("no accepted task is lost, and a passed check keeps its promises", () => {
+  let worker: BuiltWorker;
+  let s3: S3Server;
+  beforeAll(async () => {
+    [worker, s3] = await Promise.all([buildForOperator(), startS3()]);
+  });
+  afterAll(async () => {
+    rmSync(worker.directory, { recursive: true });
+    await s3.stop();
+  });
+
+  for (const { kind, begin, seed: usual, length } of KINDS) {
+    const { FROM = usual, TO = FROM, STEPS = length } = process.env;
+    const seeds = Array.from({ length: Number(TO) - Number(FROM) + 1 }, (_, nth) => Number(FROM) + nth);
+    const timeout = 90_000 * (1 + Number(STEPS));
+    test.concurrent.for(seeds)(`${kind} history %i`, { timeout }, async (seed, context) => {
+      const [bucket, otherBucket] = [await s3.addBucket(`${kind}-${seed}`), s3.variables];
+      const random = new Random(seed);
+      await runHistory(begin, { context, worker, random, bucket, otherBucket }, Number(STEPS));
+    });
+  }
+});

@@ -1,165 +1,143 @@
-/** A random history of an operator. At most one host lacks its storage at a time, so a majority always keeps it. */
-import { rmSync } from "node:fs";
-import { join } from "node:path";
+/** A random history of an operator, and what a cluster that passes `--check` promises after each step. */
+import { randomBytes } from "node:crypto";
+import { readFileSync, writeFileSync } from "node:fs";
 import type { TestContext } from "vitest";
-import { Random } from "../simulation/random.ts";
+import { eventually } from "../cluster/harness.ts";
+import type { Random } from "../simulation/random.ts";
 import type { BuiltWorker } from "../support/hosts.ts";
-import { ONE, Operator } from "./operator.ts";
+import { ONE, type Operator } from "./operator.ts";
 
-const NAMES = [1, 2, 3, 4, 5].map((nth) => `coordinator-${nth}`);
+type Variables = Readonly<Record<string, string>>;
 
-class History {
-  members: readonly string[];
-  readonly transcript: string[] = [];
-  readonly #operator: Operator;
-  readonly #random: Random;
-  /** The first directory of each host, and how often addresses had changed by then. */
-  readonly #old = new Map<string, { readonly use: (name: string) => void; readonly moves: number }>();
-  #moves = 0;
+export interface Setting {
+  readonly context: TestContext;
+  readonly worker: BuiltWorker;
+  /** It decides the operator's steps, but not the timing of the processes. */
+  readonly random: Random;
+  /** The variables of this history's bucket, and of one that is not the cluster's. */
+  readonly bucket: Variables;
+  readonly otherBucket: Variables;
+  /** Adds a detail of the current step to the transcript. */
+  readonly note: (detail: string) => void;
+}
 
-  constructor(operator: Operator, random: Random, members: readonly string[]) {
-    this.#operator = operator;
-    this.#random = random;
-    this.members = members;
-    this.#keepDirectories();
+/** A method of the history. */
+export type Step = () => Promise<void>;
+
+export interface History {
+  readonly operator: Operator;
+  readonly members: readonly string[];
+  /** The steps that are possible now. One that is named twice is twice as likely. */
+  steps(): readonly [Step, ...Step[]];
+  /** Further checks after each step. */
+  check?(): Promise<void>;
+}
+
+/** The first host is chosen more often, because only it can found a cluster. */
+export function pickVictim(
+  { random, note }: Setting,
+  members: readonly string[],
+): readonly [name: string, others: readonly string[]] {
+  const name = members.includes(ONE) && random.chance(0.5) ? ONE : (random.pick(members) ?? ONE);
+  note(`of ${name}`);
+  return [name, members.filter((member) => member !== name)];
+}
+
+const CIRCUIT = "with-file";
+const PASSES = "passes";
+
+class Checks {
+  readonly #history: History;
+  /** The text in each file of an accepted task. */
+  readonly #files = new Map<string, string>();
+
+  constructor(history: History) {
+    this.#history = history;
   }
 
-  #keepDirectories(): void {
-    const operator = this.#operator;
-    for (const name of this.members.filter((member) => !this.#old.has(member)))
-      this.#old.set(name, { use: operator.save(join(operator.root, "hosts", name)), moves: this.#moves });
+  /** Each of these hosts takes a task with a file, and serves the files of all tasks. */
+  async files(names: readonly string[]): Promise<void> {
+    const { operator } = this.#history;
+    for (const name of names) {
+      const [client, text] = [operator.client(name), randomBytes(16).toString("hex")];
+      const file = await client.files.upload(new Blob([text]));
+      operator.accepted.push((await client.tasks.submit(CIRCUIT, { files: { file } })).task_id);
+      this.#files.set(file.file_id, text);
+    }
+    for (const name of names) {
+      const { files } = operator.client(name);
+      for (const [file_id, text] of this.#files)
+        operator.expect(Buffer.from(await files.bytes(file_id)).toString(), `a file at ${name}`).toBe(text);
+    }
   }
 
-  /** The first host is chosen more often, because only it can found a cluster. */
-  #victim(): readonly [name: string, others: readonly string[]] {
-    const { members } = this;
-    const name =
-      members.includes(ONE) && this.#random.chance(0.5) ? ONE : (this.#random.pick(members) ?? ONE);
-    this.transcript.push(`  of ${name}`);
-    return [name, members.filter((member) => member !== name)];
+  /** With three or more voters, the others go on without this host, and have lost nothing. */
+  async loss(name: string): Promise<void> {
+    const { operator, members } = this.#history;
+    if (members.length < 3) return;
+    const others = members.filter((member) => member !== name);
+    await operator.stop(name);
+    await this.files(others);
+    await operator.expectStored(others);
+    await operator.start(name);
+    await operator.untilChecked(members);
   }
 
-  async grow(): Promise<void> {
-    const added = NAMES.filter((name) => !this.members.includes(name)).slice(0, 2);
-    await this.#operator.grow(this.members, added);
-    this.members = [...this.members, ...added];
-    this.#keepDirectories();
-  }
-
-  async shrink(): Promise<void> {
-    const operator = this.#operator;
-    for (let removed = 0; removed < 2; removed++) {
-      const [name, others] = this.#victim();
-      await operator.cluster(this.members, "remove", name);
+  /** Restarts a host with another bucket or without one. The check must fail then, or keep its promise. */
+  async wrongStore(setting: Setting): Promise<void> {
+    const { operator, members } = this.#history;
+    const [name] = pickVictim(setting, members);
+    const hasBucket = setting.random.chance(0.5);
+    setting.note(hasBucket ? "another bucket" : "no bucket");
+    const file = operator.path(name, "variables.json");
+    const right = readFileSync(file, "utf8");
+    async function restartWith(variables: string): Promise<void> {
       await operator.stop(name);
-      rmSync(join(operator.root, "hosts", name), { recursive: true });
-      this.members = others;
+      writeFileSync(file, variables);
+      await operator.start(name);
     }
-    if (this.members.length === 1) await this.#distribute([]);
-  }
-
-  /** Writes new files, with new addresses for these hosts, and restarts all hosts with them. */
-  async #distribute(moving: readonly string[]): Promise<void> {
-    const operator = this.#operator;
-    await operator.stop(...this.members);
-    await operator.init(moving);
-    for (const name of this.members) operator.copy(name, "host.json");
-    await operator.start(...this.members);
-  }
-
-  async changeAddresses(): Promise<void> {
-    this.#moves++;
-    await this.#distribute(this.#random.chance(0.5) ? this.members : [this.#victim()[0]]);
-  }
-
-  async replace(): Promise<void> {
-    const [name, others] = this.#victim();
-    await this.#operator.stop(name);
-    await this.#operator.grow(others, [name]);
-  }
-
-  async loseStorage(): Promise<void> {
-    const operator = this.#operator;
-    const [name, others] = this.#victim();
-    await operator.stop(name);
-    operator.lose(name, "storage");
-    await operator.start(name);
-    await this.#goOnWith(others);
-    await operator.admit(others, name);
-  }
-
-  async startFromOldDirectory(): Promise<void> {
-    const operator = this.#operator;
-    const [name, others] = this.#victim();
-    const [old, address] = [this.#old.get(name), operator.address(name)];
-    await operator.stop(name);
-    old?.use(name);
-    operator.copy(name, "variables.json");
-    await operator.start(name);
-    await this.#goOnWith(others);
-    const hasOldAddresses = old?.moves !== this.#moves || operator.address(name) !== address;
-    if (!hasOldAddresses) {
-      const health = () => operator.text(name, `/replicas/${name}/health`);
-      await operator.expect.poll(health, { timeout: 30_000 }).toContain('"status":"unhealthy"');
-    }
-    await operator.stop(name);
-    operator.lose(name, "storage");
-    if (hasOldAddresses) operator.copy(name);
-    await operator.start(name);
-    await operator.admit(others, name);
-  }
-
-  /** Clients use the other hosts at once. The check fails, because one address has no cluster or a second one. */
-  async #goOnWith(others: readonly string[]): Promise<void> {
-    const operator = this.#operator;
-    await Promise.all([
-      operator.expect(operator.cluster(this.members, "--check")).rejects.toThrow("The cluster is"),
-      ...others.map(async (name) => operator.accepted.push(await operator.submit(name))),
-    ]);
-  }
-
-  async rotateToken(): Promise<void> {
-    const operator = this.#operator;
-    const headers = { authorization: `Bearer ${operator.token}` };
-    await operator.newToken("--rotate", "--overlap", "0");
-    await operator.init([]);
-    for (const name of this.members) {
-      const status = async () =>
-        (await fetch(`${operator.url(name)}/api/v1/session`, { method: "HEAD", headers })).status;
-      operator.expect(await status()).toBe(200);
-      operator.copy(name, "variables.json");
-      await operator.expect.poll(status).toBe(401);
-    }
+    await restartWith(
+      JSON.stringify({ ...JSON.parse(right), ...(hasBucket ? setting.otherBucket : { S3_URL: "" }) }),
+    );
+    const verdict = await eventually("the check passes, or names the store", async () => {
+      const said = await operator.cluster(members, "--check").then(() => PASSES, String);
+      if (said !== PASSES) operator.expect(said).toContain("S3_URL");
+      return said;
+    });
+    if (verdict === PASSES) await this.files(members);
+    await restartWith(right);
   }
 }
 
-type Step = Exclude<keyof History, "members" | "transcript">;
-
-function stepsFor(hosts: number): readonly [Step, ...Step[]] {
-  if (hosts === 1) return ["grow", "grow", "grow", "grow", "changeAddresses", "rotateToken"];
-  const losses = ["replace", "loseStorage", "startFromOldDirectory", "startFromOldDirectory"] as const;
-  return [hosts < NAMES.length ? "grow" : "shrink", "shrink", "changeAddresses", "rotateToken", ...losses];
-}
-
-/** The seed decides the operator's steps, but not the timing of the processes. */
+/** Prints the steps when the test ends. */
 export async function runHistory(
-  context: TestContext,
-  worker: BuiltWorker,
-  seed: number,
+  begin: (setting: Setting) => Promise<History>,
+  given: Omit<Setting, "note">,
   steps: number,
 ): Promise<void> {
-  const random = new Random(seed);
-  const founders = NAMES.slice(0, random.chance(0.75) ? 1 : 3);
-  const operator = await Operator.found(context, worker, founders);
-  const history = new History(operator, random, founders);
-  context.onTestFinished(() => console.info([`seed ${seed}`, ...history.transcript].join("\n")));
-  for (let done = 0; done < steps; done++) {
+  const { context, random } = given;
+  const transcript = [context.task.name];
+  context.onTestFinished(() => console.info(transcript.join("\n")));
+  const setting = { ...given, note: (detail: string) => void transcript.push(`    ${detail}`) };
+  const history = await begin(setting);
+  const { operator } = history;
+  await operator.client(ONE).circuits.put(CIRCUIT, { system: "external" });
+  const checks = new Checks(history);
+  const wrongStore = () => checks.wrongStore(setting);
+
+  for (let left = steps; left > 0; left--) {
+    const [first = ONE, second] = history.members;
+    const step = random.pick([...history.steps(), ...(second ? [wrongStore] : [])]);
+    const isIdle = second !== undefined && random.chance(0.3);
+    transcript.push(`  ${history.members.join(" ")}${isIdle ? ", idle" : ""}: ${step.name}`);
+    if (isIdle) await operator.untilIdle(first);
+    await step.call(history);
+
     const { members } = history;
-    const step = random.pick(stepsFor(members.length));
-    const isIdle = members.length > 1 && random.chance(0.3);
-    history.transcript.push(`${members.join(" ")}${isIdle ? ", idle" : ""}: ${step}`);
-    if (isIdle) await operator.untilIdle(members[0] ?? ONE);
-    await history[step]();
-    await operator.expectWhole(history.members);
+    await operator.expectWhole(members);
+    await checks.files(members);
+    await history.check?.();
+    // If every host restarted after every step, no step would meet a host that has run since an earlier one.
+    for (const name of left === 1 ? members : [random.pick(members) ?? ONE]) await checks.loss(name);
   }
 }

@@ -11,6 +11,7 @@ import { join } from "node:path";
 import { type TestContext, vi } from "vitest";
 import { readSettings, readVariables } from "../../cli/host-settings/settings.ts";
 import { askOwn } from "../../cli/server/ask-host.ts";
+import { handOver } from "../../cli/server/hand-over.ts";
 import { writeConfiguration } from "../../cli/server/host-process.ts";
 import { watchSettings } from "../../cli/server/settings-watch.ts";
 import { watchTokens } from "../../cli/server/token-watch.ts";
@@ -18,6 +19,7 @@ import { buildWorker, HOST_WORKER } from "../../cli/worker/build-worker.ts";
 import { type Client, createClient } from "../../src/client/index.ts";
 import { troika } from "../cli/in-process.ts";
 import { eventually } from "../cluster/harness.ts";
+import type { HostRunner } from "../install/folder-machine.ts";
 import { faultPlugins } from "../mutation/bundled.ts";
 import { endsWithUs } from "../support/children.ts";
 import type { BuiltWorker } from "../support/hosts.ts";
@@ -26,7 +28,7 @@ import { freePort } from "../support/ports.ts";
 
 const { default: WORKERD } = createRequire(import.meta.url)("workerd") as { readonly default: string };
 const NETWORK = `127.${(process.pid >> 8) % 256}.${process.pid % 256}`;
-const VARIABLES = { PROFILE: "geo", SLEEP_AFTER_MS: "1000" };
+export const VARIABLES = { PROFILE: "geo", SLEEP_AFTER_MS: "1000" };
 export const [ONE, TWO, THREE] = ["coordinator-1", "coordinator-2", "coordinator-3"] as const;
 
 /** Builds the Worker into a new folder, which the caller removes. */
@@ -47,10 +49,13 @@ export class Operator {
   token = "";
   /** The tasks that the original cluster has accepted. */
   readonly accepted: string[] = [];
+  /** The directories of hosts that an installer has written. */
+  readonly installed = new Map<string, string>();
   /** Hosts that are started from now on run this. */
   worker: BuiltWorker;
   readonly #port: number;
   readonly #variables = join(this.root, "variables.json");
+  /** Ends the process of a host's directory. */
   readonly #running = new Map<string, () => Promise<void>>();
   readonly #processes = new Map<string, ChildProcess>();
   #addresses = 0;
@@ -62,19 +67,25 @@ export class Operator {
     this.#port = port;
   }
 
-  /** Starts a cluster that has accepted a task. It ends with the test. */
+  /** Returns an operator without hosts. Those that it starts end with the test. */
+  static async create(context: TestContext, worker: BuiltWorker): Promise<Operator> {
+    const operator = new Operator(worker, await freePort(1), context.expect);
+    context.onTestFinished(async ({ task }) => {
+      await Promise.all(Array.from(operator.#running.values(), (end) => end()));
+      if (task.result?.state === "fail") console.info(operator.log.split("\n").slice(-100).join("\n"));
+      rmSync(operator.root, { recursive: true, force: true });
+    });
+    return operator;
+  }
+
+  /** Starts a cluster that has accepted a task. */
   static async found(
     context: TestContext,
     worker: BuiltWorker,
     names: readonly string[],
     variables: Readonly<Record<string, string>> = {},
   ): Promise<Operator> {
-    const operator = new Operator(worker, await freePort(1), context.expect);
-    context.onTestFinished(async ({ task }) => {
-      await operator.stop(...operator.#running.keys());
-      if (task.result?.state === "fail") console.info(operator.log.split("\n").slice(-100).join("\n"));
-      rmSync(operator.root, { recursive: true, force: true });
-    });
+    const operator = await Operator.create(context, worker);
     writeFileSync(operator.#variables, JSON.stringify({ ...VARIABLES, ...variables }));
     await operator.newToken("operator");
     await operator.init(names);
@@ -95,12 +106,18 @@ export class Operator {
 
   async newToken(...args: readonly string[]): Promise<void> {
     const output = await this.run("token", "ops", ...args, "--file", this.#variables, "--json");
-    this.token = JSON.parse(output).token;
+    // The installer of a concurrent test may print meanwhile.
+    this.token = /"token": ?"(.+?)"/.exec(output)?.[1] ?? "";
+  }
+
+  /** Returns an address of this machine that no host has had. */
+  newIp(): string {
+    return `${NETWORK}.${++this.#addresses}`;
   }
 
   /** Runs `hosts init`, with a new address for each of these hosts. */
   async init(names: readonly string[], ...more: readonly string[]): Promise<void> {
-    const address = () => `http://${NETWORK}.${++this.#addresses}:${this.#port + 1}`;
+    const address = () => `http://${this.newIp()}:${this.#port + 1}`;
     await this.run(
       ...["hosts", "init", join(this.root, "hosts"), "--variables", this.#variables, ...more],
       ...["--public-port", `${this.#port}`, ...names.flatMap((name) => ["--name", `${name}=${address()}`])],
@@ -108,7 +125,7 @@ export class Operator {
   }
 
   path(name: string, file = "."): string {
-    return join(machineOf(this.root, name), file);
+    return join(this.installed.get(name) ?? machineOf(this.root, name), file);
   }
 
   copy(name: string, ...files: readonly string[]): void {
@@ -150,42 +167,59 @@ export class Operator {
   }
 
   async start(...names: readonly string[]): Promise<void> {
-    await Promise.all(names.map((name) => this.#start(name)));
+    await Promise.all(names.map((name) => this.#start(this.path(name))));
   }
 
-  async #start(name: string): Promise<void> {
-    const directory = this.path(name);
+  /** Runs the host of a folder machine, with the hand-over that `serve` makes when systemd stops it. */
+  readonly runner: HostRunner = {
+    start: (directory) => this.#start(directory),
+    isRunning: (directory) => this.#running.has(directory),
+    stop: async (directory) => {
+      if (this.#running.has(directory))
+        await handOver({ directory, settings: readSettings(directory) }, () => {});
+      await this.kill(directory);
+    },
+  };
+
+  async #start(directory: string): Promise<void> {
     const own = { directory, settings: readSettings(directory) };
     const [file, tokens] = [join(directory, "variables.json"), join(directory, "run", "tokens")];
     const endWatch = watchTokens(file, tokens, () => {});
     const variables = readVariables(file);
     const endSettingsWatch = watchSettings(file, variables, tokens, () => {});
     const { directory: worker, wasm } = this.worker;
-    const configuration = join(worker, `${this.#port}-${name}.capnp`);
+    const configuration = join(worker, `${crypto.randomUUID()}.capnp`);
     renameSync(writeConfiguration({ ...own, worker, wasm, tokens, variables }), configuration);
     const child = endsWithUs(spawn(WORKERD, ["serve", configuration]));
     for (const output of [child.stdout, child.stderr]) output.on("data", (text) => (this.log += text));
-    this.#processes.set(name, child);
+    this.#processes.set(directory, child);
     const closed = once(child, "close");
-    this.#running.set(name, async () => {
+    this.#running.set(directory, async () => {
+      this.#running.delete(directory);
       endWatch();
       endSettingsWatch();
       child.kill("SIGKILL");
       await closed;
     });
     // `serve` makes the same two calls.
-    await eventually(`${name} answers`, () => askOwn(own, "/observe", { what: "leadership" }, 10_000));
+    await eventually(`${own.settings.replica} answers`, () =>
+      askOwn(own, "/observe", { what: "leadership" }, 10_000),
+    );
     const query = { type: "circuit-keys", names: [] } as const;
     askOwn(own, "/read", { query, consistency: "linearizable" }, 2_000).catch(() => {});
   }
 
   async stop(...names: readonly string[]): Promise<void> {
-    await Promise.all(names.map((name) => this.#running.get(name)?.()));
+    await Promise.all(names.map((name) => this.kill(this.path(name))));
+  }
+
+  async kill(directory: string): Promise<void> {
+    await this.#running.get(directory)?.();
   }
 
   /** The host's connections stay open, and nothing answers. */
   freeze(name: string): void {
-    this.#processes.get(name)?.kill("SIGSTOP");
+    this.#processes.get(this.path(name))?.kill("SIGSTOP");
   }
 
   /** Runs `troika cluster` with the addresses of these hosts. */
@@ -222,10 +256,18 @@ export class Operator {
     await eventually("the cluster is idle", async () => (await this.client(name).overview()).asleep);
   }
 
+  async untilChecked(names: readonly string[]): Promise<void> {
+    await eventually("the check passes", () => this.cluster(names, "--check"));
+  }
+
   /** These hosts pass the check, and each accepts a task and has all accepted ones. */
   async expectWhole(names: readonly string[]): Promise<void> {
     for (const name of names) this.accepted.push(await this.submit(name));
-    await eventually("the check passes", () => this.cluster(names, "--check"));
+    await this.untilChecked(names);
+    await this.expectStored(names);
+  }
+
+  async expectStored(names: readonly string[]): Promise<void> {
     for (const name of names) {
       const missing = async () => {
         const stored = await this.text(name, `/replicas/${name}/api/v1/cluster/export?consistency=stale`);

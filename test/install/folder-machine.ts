@@ -18,6 +18,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { parseEnv } from "node:util";
 import { vi } from "vitest";
+import { HOST_UNIT } from "../../cli/install/host-service.ts";
 import type { Machine } from "../../cli/install/machine.ts";
 import { completeBackup } from "../../cli/install/server-backup.ts";
 import { type Paths, pathsIn } from "../../cli/system/paths.ts";
@@ -34,7 +35,14 @@ export interface FolderMachine extends Machine {
   remove(): Promise<void>;
 }
 
-export function folderMachine(): FolderMachine {
+/** Runs a host's directory in place of `troika serve`, which in a clone builds the Worker at every start. */
+export interface HostRunner {
+  start(directory: string): Promise<void>;
+  stop(directory: string): Promise<void>;
+  isRunning(directory: string): boolean;
+}
+
+export function folderMachine({ runner }: { readonly runner?: HostRunner } = {}): FolderMachine {
   const root = realpathSync(mkdtempSync(join(tmpdir(), "troika machine-")));
   const [paths, disk] = [pathsIn(root), join(root, "mnt/100% backup")];
   for (const folder of [paths.units, disk, join(root, "proc/self")])
@@ -42,16 +50,20 @@ export function folderMachine(): FolderMachine {
   writeFileSync(join(root, "proc/self/mounts"), `/dev/b ${disk.replaceAll(" ", "\\040")} ext4 rw 0 0\n`);
   const services = new Map<string, ChildProcess>();
   let log: string[] = [];
-  const isRunning = (unit: string) =>
+  const runnerOf = (unit: string) => (unit === HOST_UNIT ? runner : undefined);
+  const hasProcess = (unit: string) =>
     services.get(unit)?.exitCode === null && !services.get(unit)?.signalCode;
+  const isRunning = (unit: string) => runnerOf(unit)?.isRunning(paths.host) ?? hasProcess(unit);
 
   async function stop(unit: string): Promise<void> {
+    await runnerOf(unit)?.stop(paths.host);
     const child = services.get(unit);
     if (isRunning(unit) && child?.kill()) await once(child, "exit");
   }
 
   async function restart(unit: string): Promise<void> {
     await stop(unit);
+    if (runnerOf(unit)) return runner?.start(paths.host);
     const text = readFileSync(join(paths.units, unit), "utf8");
     const values = (key: string) =>
       Array.from(text.matchAll(new RegExp(`^${key}=(.*)`, "gm")), ([, value = ""]) => value);
@@ -99,6 +111,7 @@ export function folderMachine(): FolderMachine {
     },
     async remove() {
       for (const unit of [...services.keys()].reverse()) await stop(unit);
+      await runner?.stop(paths.host);
       rmSync(root, { recursive: true });
     },
   };

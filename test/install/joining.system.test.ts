@@ -22,7 +22,7 @@ const [ONE, TWO, THREE] = ["coordinator-1", "coordinator-2", "coordinator-3"] as
 const UNIT = "troika.service";
 
 describe.skipIf(!hasS3())("three hosts", async () => {
-  const machines = Array.from({ length: 6 }, folderMachine);
+  const machines = Array.from({ length: 6 }, () => folderMachine());
   const [first, second, third, fourth, spare, restored] = machines as [
     ...[FolderMachine, FolderMachine, FolderMachine],
     ...[FolderMachine, FolderMachine, FolderMachine],

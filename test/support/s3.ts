@@ -23,6 +23,8 @@ export interface S3Server {
   readonly reader: Readonly<Record<"S3_ACCESS_KEY_ID", string>>;
   /** A signed request; `path` follows the address of the bucket. */
   fetch(path: string, init?: RequestInit): Promise<Response>;
+  /** Creates another bucket, and returns its variables. */
+  addBucket(name: string): Promise<S3Server["variables"]>;
   stop(): Promise<void>;
 }
 
@@ -44,14 +46,16 @@ export async function startS3(): Promise<S3Server> {
       "-s3.localSocket=s3.sock",
       "-filer.localSocket=filer.sock",
     ],
-    ...["-master.raftHashicorp", "-master.electionTimeout=1s", "-volume.max=32"],
+    ...["-master.raftHashicorp", "-master.electionTimeout=1s", "-volume.max=1000"],
     ...PARTS.flatMap((part, nth) => [
       `-${part}.port=${port + 2 * nth}`,
       `-${part}.port.grpc=${port + 2 * nth + 1}`,
     ]),
   ];
+  // A bucket gets one volume, and not seven.
+  const env = { ...process.env, WEED_MASTER_VOLUME_GROWTH_COPY_1: "1" };
   const child = endsWithUs(
-    spawn(WEED, ["-logtostderr", "server", ...flags], { cwd: directory, stdio: "ignore" }),
+    spawn(WEED, ["-logtostderr", "server", ...flags], { cwd: directory, env, stdio: "ignore" }),
   );
   await once(child, "spawn");
   const ended = once(child, "exit");
@@ -66,6 +70,15 @@ export async function startS3(): Promise<S3Server> {
     variables: { S3_URL: url, S3_ACCESS_KEY_ID: accessKey, S3_SECRET_ACCESS_KEY: secretKey },
     reader: { S3_ACCESS_KEY_ID: READER },
     fetch: (path, init) => client.fetch(url + path, init),
+    async addBucket(name) {
+      const S3_URL = new URL(name, url).href;
+      const put = async (path: string, body = "") =>
+        (await client.fetch(S3_URL + path, { method: "PUT", body })).ok;
+      await eventually("S3 has a bucket", () => put(""), 90_000);
+      // The first write starts the creation of volumes, during which others wait for some 13 s or fail.
+      for (const key of ["/first", "/second", "/third"]) await eventually("S3 stores", () => put(key, "."));
+      return { ...server.variables, S3_URL };
+    },
     async stop() {
       child.kill("SIGKILL");
       await ended;
@@ -74,9 +87,6 @@ export async function startS3(): Promise<S3Server> {
       await rm(directory, { recursive: true, force: true });
     },
   };
-  await eventually("S3 has a bucket", async () => (await server.fetch("", { method: "PUT" })).ok, 90_000);
-  // The first write starts the creation of volumes, during which others wait for some 13 s or fail.
-  for (const key of ["/first", "/second", "/third"])
-    await eventually("S3 stores", async () => (await server.fetch(key, { method: "PUT", body: "." })).ok);
+  await server.addBucket("troika");
   return server;
 }

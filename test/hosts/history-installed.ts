@@ -1,0 +1,282 @@
+/** The steps of an operator who uses the installer and invitations. */
+import { cpSync } from "node:fs";
+import { join } from "node:path";
+import { BACKUP_UNIT } from "../../cli/install/backup-job.ts";
+import { readCredentials } from "../../cli/tokens/credentials.ts";
+import { createClient } from "../../src/client/index.ts";
+import type { FolderMachine } from "../install/folder-machine.ts";
+import { type History, pickVictim, type Setting, type Step } from "./history.ts";
+import { InstalledHosts, type Invitation } from "./installed-hosts.ts";
+import { ONE, Operator, THREE, TWO } from "./operator.ts";
+
+const ALL = [ONE, TWO, THREE];
+/** The manual promises that a revoked token ends within this time. */
+const REVOCATION = { timeout: 40_000 };
+/** An installation is interrupted after a program or a change of members that begins with one of these. */
+const INTERRUPTIONS = ["sync", "systemctl restart", "add", "systemctl enable --now"] as const;
+
+export class InstalledHistory implements History {
+  readonly operator: Operator;
+  readonly #setting: Setting;
+  readonly #hosts: InstalledHosts;
+  /** Invitations that were written ahead, for names that are no members yet. */
+  readonly #waiting = new Map<string, Invitation>();
+  /** The invitation with which each member has joined. */
+  readonly #used = new Map<string, Invitation>();
+  /** Invitations that must bring no further machine in. */
+  readonly #old: Invitation[] = [];
+  /** The tokens that were revoked or belong to lost hosts, each with a description. */
+  readonly #ended = new Map<string, string>();
+  /** This token is in the variables of all hosts and invitations, also after the cluster has revoked it. */
+  #inVariable: string | undefined;
+
+  private constructor(operator: Operator, setting: Setting) {
+    this.operator = operator;
+    this.#setting = setting;
+    this.#hosts = new InstalledHosts(operator, setting.context);
+  }
+
+  static async begin(setting: Setting): Promise<History> {
+    const operator = await Operator.create(setting.context, setting.worker);
+    const history = new InstalledHistory(operator, setting);
+    await history.#hosts.installFirst(setting.bucket);
+    const { admin, variables } = history.#hosts.machine(ONE).paths;
+    operator.token = readCredentials(admin).token;
+    operator.token = await history.#createToken(ONE, "ops", "operator");
+    const token = await history.#createToken(ONE, "in-variable", "submitter", "--file", variables);
+    await operator.expect.poll(() => history.#statusAt(ONE, token)).toBe(200);
+    history.#inVariable = token;
+    return history;
+  }
+
+  get members(): readonly string[] {
+    return this.#hosts.names;
+  }
+
+  /** The cluster goes on without any one of these hosts. */
+  get #spare(): readonly string[] {
+    return this.members.length === 3 ? this.members : this.members.filter((name) => name !== ONE);
+  }
+
+  steps(): readonly [Step, ...Step[]] {
+    const { grow, replace, useOldInvitation, revokeToken, upgrade, restore } = this;
+    const others = [replace, useOldInvitation, revokeToken, upgrade, restore] as const;
+    if (this.members.length === 1) return [grow];
+    if (this.members.length === 2) return [...others, ...Array.from({ length: 10 }, () => grow)];
+    return [...others, replace, replace, useOldInvitation];
+  }
+
+  async check(): Promise<void> {
+    const { expect } = this.operator;
+    expect((await this.operator.client(ONE).cluster.get()).voters).toBe(this.members.length === 3 ? 3 : 1);
+    for (const name of this.members) {
+      await createClient(readCredentials(this.#hosts.machine(name).paths.admin)).tokens.list();
+      await this.#expectRefusals(name);
+    }
+  }
+
+  #pick(names: readonly string[]): string {
+    return this.#setting.random.pick(names) ?? ONE;
+  }
+
+  async #createToken(at: string, name: string, ...args: readonly string[]): Promise<string> {
+    const out = join(this.operator.root, name);
+    await this.operator.run("token", name, ...args, "--out", out, "--url", this.operator.url(at));
+    return readCredentials(out).token;
+  }
+
+  async #statusAt(name: string, token: string): Promise<number> {
+    const headers = { authorization: `Bearer ${token}` };
+    return (await fetch(`${this.operator.url(name)}/api/v1/tasks`, { method: "HEAD", headers })).status;
+  }
+
+  /** A host that has just started may answer 503 first. */
+  async #expectRefusals(name: string): Promise<void> {
+    const { expect } = this.operator;
+    for (const [token, what] of this.#ended) {
+      const seen = new Set<number>();
+      const message = `${what} at ${name}`;
+      await expect
+        .poll(async () => [...seen.add(await this.#statusAt(name, token))], { ...REVOCATION, message })
+        .toContain(401);
+      expect(seen, message).not.toContain(200);
+    }
+  }
+
+  async #identities(at: string): Promise<readonly string[]> {
+    const { members } = await this.operator.client(at).cluster.get();
+    return members
+      .map(({ node_id, incarnation, address, role }) =>
+        [node_id, incarnation, address, role === "learner"].join(),
+      )
+      .sort();
+  }
+
+  /** The installer must refuse. It must restart nothing, and leave the members as the host `at` knows them. */
+  async #expectRefusal(machine: FolderMachine, at: string, install: Step, reason: RegExp): Promise<void> {
+    const state = async () => [await this.#identities(at), [...machine.visible]];
+    const before = await state();
+    await this.operator.expect(install()).rejects.toThrow(reason);
+    this.operator.expect(await state()).toEqual(before);
+  }
+
+  #expectNoEviction(invitation: Invitation, at: string, reason: RegExp): Promise<void> {
+    const machine = this.#hosts.newMachine();
+    return this.#expectRefusal(machine, at, () => this.#hosts.accept(invitation, machine), reason);
+  }
+
+  async #lose(name: string, keepsTokens = false): Promise<void> {
+    if (!keepsTokens)
+      for (const token of this.#hosts.ownTokens(name)) this.#ended.set(token, `a token of the lost ${name}`);
+    await this.#hosts.lose(name);
+  }
+
+  /** Brings a new machine in. There are never two voters, also if the installer ends after any of its actions. */
+  async #join(first: Invitation): Promise<void> {
+    const { operator, members } = this;
+    const { random, note } = this.#setting;
+    const hosts = this.#hosts;
+    const { name } = first;
+    const unused = await hosts.invite(this.#pick(members), name);
+    const expectVoters = async () =>
+      operator.expect((await operator.client(members[0] ?? ONE).cluster.get()).voters).not.toBe(2);
+    let [invitation, machine] = [first, hosts.newMachine()];
+
+    if (random.chance(0.5)) {
+      const point = random.pick([...INTERRUPTIONS, ...(members.length === 2 ? ["promote"] : [])]);
+      note(`interrupted after ${point}`);
+      machine.after = (action) => {
+        if (action.startsWith(point)) throw new Error("interrupted");
+      };
+      await operator.expect(hosts.accept(invitation, machine)).rejects.toThrow("interrupted");
+      await expectVoters();
+      const outcome = random.pick(["repeated", "repeated after a power cut", "begun on another machine"]);
+      note(outcome);
+      if (outcome !== "repeated") await operator.kill(machine.paths.host);
+      if (outcome === "begun on another machine") {
+        this.#old.push(invitation);
+        [invitation, machine] = [await hosts.invite(this.#pick(members), name), hosts.newMachine()];
+      }
+    }
+    machine.after = expectVoters;
+    await hosts.accept(invitation, machine);
+    machine.after = () => {};
+    this.#used.set(name, invitation);
+    this.#old.push(invitation, unused);
+  }
+
+  async grow(): Promise<void> {
+    const { random, note } = this.#setting;
+    const missing = ALL.filter((name) => !this.members.includes(name));
+    const [name, from] = [this.#pick(missing), this.#pick(this.members)];
+    const waiting = this.#waiting.get(name);
+    note(`${name}, invited ${waiting ? "ahead" : `by ${from}`}`);
+    const invitation = waiting ?? (await this.#hosts.invite(from, name));
+    for (const later of missing.filter((other) => other !== name && random.chance(0.5)))
+      this.#waiting.set(later, await this.#hosts.invite(from, later));
+    this.#waiting.delete(name);
+    await this.#join(invitation);
+  }
+
+  async replace(): Promise<void> {
+    const { random, note } = this.#setting;
+    const [name] = pickVictim(this.#setting, this.#spare);
+    const address = random.chance(0.5) ? this.operator.address(name) : undefined;
+    await this.#lose(name);
+    const from = this.#pick(this.members);
+    note(`invited by ${from}`);
+    note(address ? "at the same address" : "at a new address");
+    await this.#join(await this.#hosts.invite(from, name, address));
+  }
+
+  async useOldInvitation(): Promise<void> {
+    const { operator, members } = this;
+    const { random, note } = this.#setting;
+    const hosts = this.#hosts;
+    const name = this.#pick(this.#spare);
+    const at = this.#pick(members.filter((member) => member !== name));
+    note(`of ${name}`);
+    await this.#expectNoEviction(await hosts.invite(at, name), at, /still answers/);
+
+    const used = this.#used.get(name);
+    if (used !== undefined && random.chance(0.5)) {
+      note("used again on its own machine");
+      const before = await this.#identities(at);
+      await hosts.accept(used, hosts.machine(name));
+      operator.expect(await this.#identities(at)).toEqual(before);
+    }
+
+    const old = random.pick(this.#old.filter((invitation) => invitation.name === name));
+    if (old === undefined) return;
+    // Another machine can have the member's address only while the member is off.
+    const isOff = old.address === operator.address(name) || random.chance(0.5);
+    note(
+      `${old === used ? "its own" : "an older one"} on another machine, while it ${isOff ? "is off" : "runs"}`,
+    );
+    if (isOff) await operator.stop(name);
+    // The hosts that an old invitation names may all be gone.
+    await this.#expectNoEviction(old, at, /Another machine has become|No leader of the cluster answers/);
+    if (isOff) await operator.start(name);
+  }
+
+  async revokeToken(): Promise<void> {
+    const { operator, members } = this;
+    const { random, note } = this.#setting;
+    const [off] = pickVictim(this.#setting, this.#spare);
+    const others = members.filter((member) => member !== off);
+    const inVariable = random.chance(0.5) ? this.#inVariable : undefined;
+    note(inVariable ? "in the variable" : "in the cluster");
+    if (inVariable) this.#inVariable = undefined;
+    const name = inVariable ? "in-variable" : `stored-${this.#ended.size}`;
+    const token = inVariable ?? (await this.#createToken(this.#pick(members), name, "submitter"));
+    for (const at of members) await operator.expect.poll(() => this.#statusAt(at, token)).toBe(200);
+
+    await operator.stop(off);
+    await operator.run("token", name, "--revoke", "--url", operator.url(this.#pick(others)));
+    for (const at of others)
+      await operator.expect.poll(() => this.#statusAt(at, token), REVOCATION).toBe(401);
+    this.#ended.set(token, `the revoked token ${name}`);
+    await operator.start(off);
+    await this.#expectRefusals(off);
+  }
+
+  async upgrade(): Promise<void> {
+    const { operator, members } = this;
+    const hosts = this.#hosts;
+    if (members.length === 3) {
+      const [off, others] = pickVictim(this.#setting, members);
+      const name = this.#pick(others);
+      this.#setting.note("refused while that host is off");
+      await operator.stop(off);
+      const machine = hosts.machine(name);
+      await this.#expectRefusal(
+        machine,
+        name,
+        () => hosts.install(machine),
+        new RegExp(`${off} is not healthy`),
+      );
+      await operator.start(off);
+    }
+    const before = await this.#identities(ONE);
+    for (const name of this.#setting.random.chance(0.5) ? members : members.toReversed()) {
+      await operator.untilChecked(members);
+      await hosts.install(hosts.machine(name));
+    }
+    operator.expect(await this.#identities(ONE)).toEqual(before);
+  }
+
+  async restore(): Promise<void> {
+    const hosts = this.#hosts;
+    const from = this.#pick(this.members);
+    this.#setting.note(`from the backup of ${from}`);
+    const [saved, machine] = [hosts.machine(from), hosts.newMachine()];
+    await saved.run("systemctl", "restart", BACKUP_UNIT);
+    // A backup has the tokens of the host that has made it.
+    for (const name of this.members) await this.#lose(name, name === from);
+    cpSync(saved.disk, machine.disk, { recursive: true });
+    await hosts.install(machine, { restore: machine.disk, reuseBucket: true, backupTo: machine.disk });
+    this.#old.push(...this.#waiting.values());
+    this.#waiting.clear();
+    this.#used.clear();
+  }
+}

@@ -1,0 +1,114 @@
+/** Folder machines on which the real installer runs. The operator runs their hosts, and knows each under its name once it is installed. */
+import { AsyncLocalStorage } from "node:async_hooks";
+import { cpSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { vi } from "vitest";
+import { readSettings } from "../../cli/host-settings/settings.ts";
+import { ClusterLink } from "../../cli/install/cluster-link.ts";
+import { installHost } from "../../cli/install/host.ts";
+import { inviteHost } from "../../cli/install/invite.ts";
+import type { InstallOptions } from "../../cli/install/options.ts";
+import { readCredentials, trustAuthority } from "../../cli/tokens/credentials.ts";
+import { type FolderMachine, folderMachine } from "../install/folder-machine.ts";
+import { freePort } from "../support/ports.ts";
+import type { Setting } from "./history.ts";
+import { ONE, type Operator, VARIABLES } from "./operator.ts";
+
+/** The installer puts the port for other hosts this far above the one for clients. */
+const PEER_OFFSET = 1_000;
+/** `freePort` has room for only two such pairs, so the clusters of this process take turns in one pair of ranges. */
+const PORTS = Array.from({ length: 50 }, (_, nth) => nth + 1);
+const portBefore = await freePort(...PORTS, ...PORTS.map((nth) => nth + PEER_OFFSET));
+let clusters = 0;
+
+/** The installer changes the members without a program, so `after` of its machine is also called after each such change. */
+const installing = new AsyncLocalStorage<FolderMachine>();
+const { change } = ClusterLink.prototype;
+vi.spyOn(ClusterLink.prototype, "change").mockImplementation(async function (this: ClusterLink, asked) {
+  const answer = await change.call(this, asked);
+  await installing.getStore()?.after(asked.change);
+  return answer;
+});
+
+export interface Invitation {
+  readonly name: string;
+  readonly address: string;
+  /** The inviter's copy, which the operator has not deleted. */
+  readonly folder: string;
+}
+
+export class InstalledHosts {
+  readonly #operator: Operator;
+  readonly #context: Setting["context"];
+  readonly #port = portBefore + 1 + (clusters++ % PORTS.length);
+  readonly #machines = new Map<string, FolderMachine>();
+  #invitations = 0;
+
+  constructor(operator: Operator, context: Setting["context"]) {
+    this.#operator = operator;
+    this.#context = context;
+  }
+
+  get names(): readonly string[] {
+    return [...this.#machines.keys()].sort();
+  }
+
+  machine(name: string): FolderMachine {
+    const machine = this.#machines.get(name);
+    if (machine === undefined) throw new Error(`${name} is not installed`);
+    return machine;
+  }
+
+  newMachine(): FolderMachine {
+    const machine = folderMachine({ runner: this.#operator.runner });
+    this.#context.onTestFinished(() => machine.remove());
+    return machine;
+  }
+
+  newAddress(): string {
+    return `https://${this.#operator.newIp()}:${this.#port + PEER_OFFSET}`;
+  }
+
+  /** The tokens of root's commands and of the backup job. */
+  ownTokens(name: string): readonly string[] {
+    const { admin, job } = this.machine(name).paths;
+    return [admin, job].map((folder) => readCredentials(folder).token);
+  }
+
+  async install(machine: FolderMachine, options: InstallOptions = {}): Promise<void> {
+    await installing.run(machine, () => installHost(machine, options));
+    const name = readSettings(machine.paths.host).replica;
+    this.#machines.set(name, machine);
+    this.#operator.installed.set(name, machine.paths.host);
+    trustAuthority(readCredentials(machine.paths.admin));
+  }
+
+  installFirst(bucket: Setting["bucket"]): Promise<void> {
+    const machine = this.newMachine();
+    const variables = join(machine.root, "bucket.json");
+    writeFileSync(variables, JSON.stringify({ ...VARIABLES, ...bucket }));
+    const options = { publicName: ["localhost"], publicPort: this.#port, variables };
+    return this.install(machine, { ...options, backupTo: machine.disk });
+  }
+
+  async invite(from: string, name: string, address = this.newAddress()): Promise<Invitation> {
+    const folder = join(this.#operator.root, `invitation-${++this.#invitations}`);
+    // A single server restarts with an address of its own, as it does when the other host is not on loopback.
+    const isHidden = this.#operator.address(ONE).includes("//127.0.0.1:");
+    const own = isHidden ? this.newAddress() : undefined;
+    await inviteHost(this.machine(from), { invited: { name, address }, out: folder, address: own });
+    return { name, address, folder };
+  }
+
+  accept({ folder }: Invitation, machine: FolderMachine): Promise<void> {
+    const directory = join(machine.root, "invitation");
+    cpSync(folder, directory, { recursive: true });
+    return this.install(machine, { directory, backupTo: machine.disk });
+  }
+
+  /** The machine never starts again. */
+  async lose(name: string): Promise<void> {
+    await this.#operator.stop(name);
+    this.#machines.delete(name);
+  }
+}
