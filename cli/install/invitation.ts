@@ -8,6 +8,7 @@ import { Problem } from "../../process/problem.ts";
 import { NODE_ID } from "../../src/api/members.ts";
 import { jsonText, pendingJoin } from "../hosts/record.ts";
 import { asOwnerOf } from "../system/ownership.ts";
+import { warn } from "../terminal/output.ts";
 import { createFolder } from "../tokens/token-out.ts";
 
 const FILE = "invitation.json";
@@ -23,8 +24,6 @@ const invitation = z.object({
   public_names: z.array(z.string()).readonly(),
   public_port: z.int(),
   variables: z.record(z.string(), z.string()),
-  /** The digest of all tokens in the inviter's file, which is what a host of 0.7.0 reports. */
-  tokens_digest: z.string(),
   authority: z.record(z.enum(["ca.pem", "ca.key", "cluster.key"]), z.string()),
   /** The machine and the folder of the first copy. */
   written_to: z.string(),
@@ -61,11 +60,12 @@ export function readInvitation(folder: string): Promise<Invitation | undefined> 
 /** Deletes only what `hosts invite` has written. */
 export function removeInvitation(folder: string): Promise<void> {
   return asOwnerOf(folder, () => {
-    for (const file of [FILE, GITIGNORE]) rmSync(join(folder, file), { force: true });
     try {
+      for (const file of [FILE, GITIGNORE]) rmSync(join(folder, file), { force: true });
       rmdirSync(folder);
-    } catch {
-      // The folder has other files, or is the working directory.
+    } catch (error) {
+      // The folder may have other files, or be the working directory.
+      if (existsSync(join(folder, FILE))) warn(`delete ${folder} yourself: ${(error as Error).message}`);
     }
   });
 }

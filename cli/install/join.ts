@@ -6,7 +6,8 @@ import type { Change } from "../../src/protocol/rpc.ts";
 import type { PendingJoin } from "../hosts/record.ts";
 import type { Addressee } from "../server/ask-host.ts";
 import { withProgress } from "../terminal/progress.ts";
-import { ClusterLink, type Member, PAUSE_MS, votes } from "./cluster-link.ts";
+import { addressees, ClusterLink, type Member, PAUSE_MS, peersIn, votes } from "./cluster-link.ts";
+import { differenceFrom } from "./current-variables.ts";
 import { Eviction } from "./eviction.ts";
 import type { HostFiles } from "./host-files.ts";
 
@@ -56,8 +57,8 @@ async function partnerAmong(link: ClusterLink, learners: readonly Member[]): Pro
 }
 
 export async function joinCluster(
-  { settings, tls }: HostFiles,
-  { founding_id, replaces }: PendingJoin,
+  { settings, tls, variables }: HostFiles,
+  { founding_id, replaces, tokens_digest }: PendingJoin,
 ): Promise<Joined> {
   const { replica: node_id, peers } = settings;
   const own = { name: node_id, address: peers[node_id] ?? "" };
@@ -68,7 +69,16 @@ export async function joinCluster(
     members.find((member) => member.node_id === node_id && member.incarnation === incarnation);
 
   await eviction.check(incarnation);
-  if (ownIn(await link.leaderView())?.address !== own.address)
+  let view = await link.leaderView();
+  // A repeated join keeps the variables of the first attempt.
+  const difference = ownIn(view)
+    ? undefined
+    : await differenceFrom(link, addressees(peersIn(view)), variables, tokens_digest);
+  if (difference !== undefined)
+    throw new Problem(
+      `${node_id} has not joined, because ${difference}. Copy a member's /var/lib/troika/variables.json to this host, and repeat the command.`,
+    );
+  if (ownIn(view)?.address !== own.address)
     await make(link, { change: "add", node_id, address: own.address }, own);
   await untilDone(node_id, () =>
     link.read(own).then(
@@ -77,7 +87,6 @@ export async function joinCluster(
     ),
   );
 
-  let view = await link.leaderView();
   await untilDone("the promotion", async () => {
     view = await link.leaderView();
     const member = ownIn(view);

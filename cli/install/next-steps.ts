@@ -23,7 +23,7 @@ function printJoined({ settings }: HostFiles, { view, is_voter, has_replaced }: 
   print(`  TROIKA_URL=${clientUrls({ ...settings, peers: peersIn(view) }).join(",")}`);
   if (has_replaced)
     print(
-      `The tokens that only the earlier ${settings.replica} had end with it. If it was installed with 0.7.0, or someone else may have its disk, see docs/hosts.md#a-lost-or-stolen-disk.`,
+      `The tokens that only the earlier ${settings.replica} had end with it. If other hosts have copies of them, or someone else may have its disk, see docs/hosts.md#a-lost-or-stolen-disk.`,
     );
 }
 
@@ -46,10 +46,9 @@ export async function printNextSteps(
   else if (restore !== undefined) print(`Pools and clients go on when ${url} leads to this server.`);
   else if (isAlone) print(`To add a proving machine: sudo troika token gpu-1 prover --out gpu-1`);
   else print("This is one of several hosts. To check all of them: sudo troika cluster --check");
-  if (source.type === "invited")
-    print(
-      `Delete ${source.invitation.written_to}, and any other copy: it still gives full control of the cluster.`,
-    );
+  const invitation = source.type === "invited" ? source.invitation.written_to : "the invitation";
+  if (joined !== undefined)
+    print(`Delete ${invitation}, and any other copy: it still gives full control of the cluster.`);
   const health = probe(`${localUrl(settings)}/replicas/${settings.replica}/health`);
   await remindOfFinalizing(health.then(({ body }) => JSON.parse(body)));
 }

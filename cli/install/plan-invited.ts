@@ -1,20 +1,16 @@
 /** Checks an invitation against this machine and the running cluster, before anything changes. */
-import { setTimeout as sleep } from "node:timers/promises";
 import { Problem, UsageProblem } from "../../process/problem.ts";
-import { digestOfTokens } from "../../src/config/token-folder.ts";
 import { bareHost } from "../../worker-sim/artifacts/proxy.ts";
 import { hostCertificate } from "../hosts/certificates.ts";
 import { keysOf } from "../hosts/init.ts";
-import type { Addressee } from "../server/ask-host.ts";
 import { listeningAt } from "../server/host-process.ts";
 import { portState } from "../system/ports.ts";
-import { configurationIn } from "../tokens/secrets-file.ts";
-import { addressees, ClusterLink, ownHost, PAUSE_MS, peersIn } from "./cluster-link.ts";
+import { addressees, ClusterLink, ownHost, peersIn } from "./cluster-link.ts";
+import { differenceFrom } from "./current-variables.ts";
 import { Eviction } from "./eviction.ts";
 import { anotherHost, type Found, type Installed } from "./inspect.ts";
 import type { Invitation } from "./invitation.ts";
 import type { InstallOptions } from "./options.ts";
-import { NEW_TOKEN_MS } from "./session.ts";
 
 export interface Invited {
   readonly type: "invited";
@@ -57,35 +53,6 @@ async function requireSameHost(
   if ((founding?.founding_id ?? founding_id) !== founding_id) throw anotherHost(found, folder);
 }
 
-/** A token that was revoked in the hosts' files would work again on this one. */
-async function requireCurrentTokens(
-  link: ClusterLink,
-  invitation: Invitation,
-  folder: string,
-): Promise<void> {
-  const own = [
-    digestOfTokens(configurationIn(folder, invitation.variables).tokens),
-    invitation.tokens_digest,
-  ];
-  const asked = addressees(invitation.peers).filter(({ name }) => name !== invitation.replica);
-  const agrees = async (at: Addressee): Promise<void> => {
-    const report = await link.observe(at, "overview");
-    if (!own.includes(report.shared_tokens_digest ?? report.tokens_digest ?? ""))
-      throw new Error("it has other tokens");
-  };
-  for (const until = performance.now() + NEW_TOKEN_MS; ; await sleep(PAUSE_MS)) {
-    const isLast = performance.now() > until;
-    if (
-      await Promise.any(asked.map(agrees)).then(
-        () => true,
-        () => false,
-      )
-    )
-      return;
-    if (isLast) throw new Problem(`The hosts have other tokens than ${folder}. Write a new invitation.`);
-  }
-}
-
 export async function planInvited(
   found: Found,
   folder: string,
@@ -115,10 +82,13 @@ export async function planInvited(
     peers: { ...peersIn(view), [replica]: address },
     public_names: options.publicName ?? written.public_names,
   };
-  if (found.type === "empty")
-    await Promise.all([
+  if (found.type === "empty") {
+    const [difference] = await Promise.all([
+      differenceFrom(link, addressees(peersIn(view)), written.variables, written.tokens_digest),
       new Eviction(link, replica, replaces).check(),
-      requireCurrentTokens(link, invitation, folder),
     ]);
+    if (difference !== undefined)
+      throw new Problem(`${folder} is outdated, because ${difference}. Write a new invitation.`);
+  }
   return { type: "invited", folder, invitation };
 }

@@ -7,7 +7,7 @@ import { backupWith } from "../backup/generations.ts";
 import { clientUrls } from "../host-settings/public-names.ts";
 import { readVariables } from "../host-settings/settings.ts";
 import { PUBLIC_PORT } from "../hosts/init.ts";
-import type { PendingJoin } from "../hosts/record.ts";
+import { type PendingJoin, pendingJoin } from "../hosts/record.ts";
 import { asOwnerOf } from "../system/ownership.ts";
 import { pathsIn } from "../system/paths.ts";
 import { portState } from "../system/ports.ts";
@@ -214,7 +214,9 @@ export async function planInstallation(root: string, options: InstallOptions): P
   const restore = await planRestore(found, options);
   const refill = await planRefill(found, options);
   const source = await planSource(found, options, restore);
-  const given = await givenVariables(options);
+  // The command that has installed a server can be repeated without its file.
+  const isGone = found.type !== "empty" && !existsSync(options.variables ?? root);
+  const given = isGone ? {} : await givenVariables(options);
   const bucket =
     found.type === "empty" ? undefined : await planBucket(paths, found.host, options.variables ?? "", given);
   const backup =
@@ -240,6 +242,7 @@ export async function planInstallation(root: string, options: InstallOptions): P
         (name) => bucket?.[name] === undefined && given[name] !== found.host.variables[name],
       ) &&
       `an installed server takes only its first bucket from --variables: make other changes in ${paths.variables}`,
+    isGone && `there is no file ${options.variables}, so the server's variables stay as they are`,
     source.type === "given" &&
       options.directory === undefined &&
       "the certificate is not renewed, because this machine does not have the authority: see docs/reference/hosts.md#make-hosts-equal",
@@ -249,7 +252,7 @@ export async function planInstallation(root: string, options: InstallOptions): P
   const pending = source.type === "invited" ? source.invitation : record?.join;
   return {
     ...{ source, restore, refill, bucket, backup },
-    join: pending && { founding_id: pending.founding_id, replaces: pending.replaces },
+    join: pending && pendingJoin.parse(pending),
     warnings: warnings.filter((warning) => warning !== false),
   };
 }

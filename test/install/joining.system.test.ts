@@ -147,8 +147,21 @@ describe.skipIf(!hasS3())("three hosts", async () => {
     expect(statSync(second.paths.hosts).mode & 0o077).toBe(0);
   });
 
-  test("an invitation with a token that was revoked since is refused", async () => {
-    const directory = await invite(first, THREE, 3, third);
+  test("no host joins with a shorter retention, or with a token that was revoked since", async () => {
+    const [directory, begun] = [await invite(first, THREE, 4, fourth), await invite(first, THREE, 3, third)];
+    const whole = read(directory, "invitation.json");
+    writeFileSync(
+      join(directory, "invitation.json"),
+      whole.replace('"S3_URL"', '"RETENTION_MS": "60000", "S3_URL"'),
+    );
+    await expectRefusal(fourth, { directory }, "another RETENTION_MS");
+    writeFileSync(join(directory, "invitation.json"), whole);
+    third.after = (command) => {
+      if (command.startsWith("systemctl daemon-reload")) throw new Error("interrupted");
+    };
+    await expect(install(third, { directory: begun })).rejects.toThrow("interrupted");
+    third.after = () => {};
+
     for (const host of [first, second]) {
       await troika("token", "app", "--revoke", "--file", host.paths.variables);
       await eventually("the host has read its file", async () =>
@@ -156,8 +169,10 @@ describe.skipIf(!hasS3())("three hosts", async () => {
       );
     }
     await eventually("the invitation is refused", () =>
-      expectRefusal(third, { directory, dryRun: true }, "other tokens").then(() => true),
+      expectRefusal(fourth, { directory, dryRun: true }, "other tokens").then(() => true),
     );
+    await expect(install(third)).rejects.toThrow("other tokens. Copy");
+    writeFileSync(third.paths.variables, read(second.paths.variables));
   });
 
   test("the third host brings both in, but never itself alone", async () => {

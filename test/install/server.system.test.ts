@@ -145,6 +145,9 @@ test("an upgrade renews the certificate, and keeps data, tokens and the authorit
   const kept = () => [read(variables), contentsOf(authority), contentsOf(admin)];
   const [before, certificate] = [kept(), read(host, "tls/host.pem")];
   await install(server, { variables: older, backupTo: server.disk });
+  expect(await install(server, { variables: `${older}.deleted`, dryRun: true })).toContain(
+    "there is no file",
+  );
   expect(kept()).toEqual(before);
   expect((await probe(url)).shows(certificate)).toBe(false);
   expect(await client.files.bytes(file_id)).toEqual(bytes);
