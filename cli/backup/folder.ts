@@ -64,6 +64,8 @@ interface Run {
   readonly flags: BackupFlags;
   readonly settings: FolderSettings;
   readonly last: LastBackup | undefined;
+  /** An earlier run has found no last backup, and has failed. */
+  readonly is_new: boolean;
   readonly target: Target;
   readonly requireLease: RequireLease;
 }
@@ -237,7 +239,8 @@ function printResult({ folder, flags }: Run, { next, origin, absent }: Collected
 
 async function begin(folder: string, flags: BackupFlags, requireLease: RequireLease): Promise<Run> {
   const saved = readFolderSettings(folder);
-  const last = await findLastBackup(folder, saved?.is_new === true);
+  const is_new = saved?.is_new === true;
+  const last = await findLastBackup(folder, is_new);
   const usual = saved ?? defaultSettings(folder, last !== undefined);
   const { folder_id = randomUUID(), reported_ms } = usual;
   const settings = { keep_days: flags.keep ?? usual.keep_days, folder_id, reported_ms };
@@ -249,7 +252,7 @@ async function begin(folder: string, flags: BackupFlags, requireLease: RequireLe
     intact: new Set(),
     onRepair: (file) => shareRepair(folder, scratch, file),
   };
-  return { folder, flags, last, target, settings, requireLease };
+  return { folder, flags, last, is_new, target, settings, requireLease };
 }
 
 async function removeExpired(
@@ -278,8 +281,9 @@ async function removeExpired(
 async function replaceBackup(folder: string, flags: BackupFlags, requireLease: RequireLease): Promise<void> {
   await clearScratch(folder, requireLease);
   const run = await begin(folder, flags, requireLease);
-  const { last, target } = run;
-  const held = last && last.state.type !== "whole" && (await holdPredecessor(folder, last));
+  const { last, is_new, target } = run;
+  const is_unchecked = last === undefined ? !is_new : last.state.type !== "whole";
+  const held = is_unchecked && (await holdPredecessor(folder, last?.export_id ?? randomUUID()));
   if (held)
     warn(
       `the last backup cannot be compared with the cluster, so the one before it stays in ${held}. Delete it when you have checked that the cluster has its data`,

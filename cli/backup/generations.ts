@@ -97,8 +97,8 @@ export async function keepLast(
  * If the last export is damaged or gone, nothing shows whether the cluster has lost data. So the newest generation with a whole export is held.
  * Returns its new path, unless there is none, or an earlier run has held it.
  */
-export async function holdPredecessor(folder: string, last: LastBackup): Promise<string | undefined> {
-  const prefix = `earlier-before${suffixOf(last.export_id)}-`;
+export async function holdPredecessor(folder: string, export_id: string): Promise<string | undefined> {
+  const prefix = `earlier-before${suffixOf(export_id)}-`;
   if (heldIn(folder).some((path) => basename(path).startsWith(prefix))) return undefined;
   for (const path of generationsIn(folder).toReversed()) {
     if (!isFolder(join(path, "files")) || (await findLastBackup(path, false))?.state.type !== "whole")

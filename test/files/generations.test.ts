@@ -171,6 +171,19 @@ async function renameOnAdvice(where: "in the folder" | "elsewhere"): Promise<voi
 test("an export that is renamed on our advice keeps its files", () => renameOnAdvice("in the folder"));
 test("so does one that is moved elsewhere", () => renameOnAdvice("elsewhere"));
 
+test("a folder that has only its generations left keeps the newest from another cluster's backups", async () => {
+  const [old, empty, folder] = [await newCluster(), await newCluster(), newFolder()];
+  const work = await addWork(old.client, "only copy");
+  for (const day of [1, 2, 3]) await at(`2030-01-0${day}T03:00Z`, () => old.cli("backup", folder));
+  for (const name of readdirSync(folder))
+    if (name !== "generations") rmSync(join(folder, name), { recursive: true });
+  const allow = interceptRequests(() => new Response(null, { status: 403 }));
+  await expect(empty.cli("backup", folder)).rejects.toThrow("403");
+  allow();
+  await empty.cli("backup", folder, "--keep", "0");
+  expect(backupsWith(folder, work)).toEqual([expect.stringMatching(/earlier-.*2030-01-02/)]);
+});
+
 test("an export that is put back after a failed night joins the files that await a person", async () => {
   const [old, restored, folder] = [await newCluster(), await newCluster(), newFolder()];
   await old.cli("backup", folder);
