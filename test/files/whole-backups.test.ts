@@ -121,6 +121,17 @@ test("--verify calls no folder whole that has no manifest, and says so if it has
   await expect(old.cli("import", folder)).rejects.toThrow(`${folder} has no backup.jsonl`);
 });
 
+test("--verify calls no folder whole whose server.json is cut", async () => {
+  const { folder } = await backedUp();
+  const [file, text] = [join(folder, "server.json"), JSON.stringify({ v: 1, urls: [] })];
+  writeFileSync(file, text);
+  expect((await troika("backup", "--verify", folder)).output).toContain(" is whole");
+  for (const cut of ["", text.slice(0, -3)]) {
+    writeFileSync(file, cut);
+    await expect(troika("backup", "--verify", folder)).rejects.toThrow("not whole");
+  }
+});
+
 test("the folders of all releases are imported", async () => {
   for (const { commit } of releases) {
     const [folder, { cli }] = [newFolder(), await newCluster()];
