@@ -139,6 +139,21 @@ test("a right input waits while the only right calculator is down", async () => 
   expect(await cluster.client.tasks.wait(task_id)).toMatchObject({ status: "completed" });
 }, 90_000);
 
+test("a calculator that is replaced during a task does not reject it with the trust of the old one", async () => {
+  await troika("circuits", "add", "replaced", ...NATIVE);
+  writeFileSync(at("build"), "old");
+  const replaces = `if grep -q '"n":' "$0"; then echo new > "$3"; ${REJECT}; fi; cp "$2/mul.wtns" "$1"`;
+  await machine(
+    "upgraded",
+    { replaced: { witness: [...script(replaces).witness, at("build")] } },
+    "replaced",
+  );
+  expect(await ended("replaced", { input: { p: 2, s: 3 } })).toMatchObject({ status: "completed" });
+  const { status, error } = await afterOneAttempt("replaced");
+  expect(status).not.toBe("failed");
+  expect(error).toMatch(/^input-unconfirmed/);
+});
+
 test("a calculator with accepted proofs ends a bad input at once on a new pool", async () => {
   await troika("circuits", "add", "moved", ...NATIVE);
   for (const place of ["here", "there"]) writeFileSync(at(place), "");

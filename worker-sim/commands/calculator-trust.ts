@@ -72,9 +72,9 @@ export function calculatorTrust(client: Client, worker_id: string, log: PoolLog)
   }
 
   /** Returns why a rejection may be the calculator's fault, or undefined if it is final. */
-  async function doubtOf(run: WitnessRun, calculator: string): Promise<string | undefined> {
+  async function doubtOf(run: WitnessRun, calculator: string | undefined): Promise<string | undefined> {
     const { command, files, calculators: proven = [] } = run;
-    if (!proven.includes(calculator)) {
+    if (calculator === undefined || !proven.includes(calculator)) {
       const size = await witnessSizeOf(command.witness).catch(() => undefined);
       const key = await readProvingKey(files.zkey ?? "").catch(() => undefined);
       if (size !== undefined && key !== undefined && size !== key.witness_size)
@@ -113,7 +113,10 @@ export function calculatorTrust(client: Client, worker_id: string, log: PoolLog)
   return {
     async calculate(run) {
       const { circuit } = run.job;
-      const calculator = await fingerprintOf(run.command.witness);
+      const before = await fingerprintOf(run.command.witness);
+      /** Returns undefined if the files were replaced meanwhile, because either version may then have run. */
+      const whichHasRun = async () =>
+        before === (await fingerprintOf(run.command.witness)) ? before : undefined;
       let has_run = false;
       try {
         const path = await calculateWitness({
@@ -123,12 +126,14 @@ export function calculatorTrust(client: Client, worker_id: string, log: PoolLog)
             run.onEnded(ended);
           },
         });
-        // The proof says nothing about files that were replaced meanwhile.
-        if (calculator !== (await fingerprintOf(run.command.witness))) return { path };
+        const calculator = await whichHasRun();
+        if (calculator === undefined) return { path };
         return { path, calculator, onAccepted: () => void trusted.set(circuit, calculator) };
       } catch (error) {
         const is_verdict = has_run && error instanceof ProverError && VERDICTS.includes(error.code);
-        if (!is_verdict || trusted.get(circuit) === calculator) throw error;
+        if (!is_verdict) throw error;
+        const calculator = await whichHasRun();
+        if (calculator !== undefined && trusted.get(circuit) === calculator) throw error;
         const calculated = run.files.wasm === undefined ? undefined : await byWasm(run);
         if (calculated !== undefined) return calculated;
         const doubt = await doubtOf(run, calculator);
