@@ -40,7 +40,7 @@ async function startHost() {
   const host = {
     url: "",
     founding_id: "first",
-    state: "serves" as "serves" | "down" | "cut-off" | "refuses",
+    state: "serves" as "serves" | "down" | "cut-off" | "refuses" | "lacks-token",
     members: [] as Member[],
     requests: 0,
     /** The paths of the requests that had the token. */
@@ -59,6 +59,7 @@ async function startHost() {
     if (request.url === "/health")
       return answer(200, { status: state === "cut-off" ? "unhealthy" : "healthy", raft: { founding_id } });
     if (state === "cut-off") return answer(503, { code: "no-leader", retryable: true });
+    if (state === "lacks-token") return answer(401, { code: "unauthorized", retryable: false });
     if (state === "refuses") return answer(404, { code: "worker-unknown", retryable: false });
     answer(200, { request_id: url, members, leases: [], founding_id });
   });
@@ -87,6 +88,7 @@ async function startPool(url: string, more: Partial<ConnectOptions> = {}) {
   const client = await connect({ url, token: "secret" }, { worker_id: "w", directory, log, signal, ...more });
   return {
     lines,
+    client,
     listen: () => client.workers.hints("w", "b", signal),
     /** Resolves with the address that has answered. */
     beat: () =>
@@ -118,6 +120,24 @@ test.each(["down", "cut-off"] as const)(
     await expect.poll(pool.beat, PATIENT).toBe(first.url);
   },
 );
+
+test("only a configured host refuses the token for good, and another learned one may have it", async () => {
+  const hosts = await Promise.all([startHost(), startHost(), startHost()]);
+  const [first, second, third] = hosts;
+  first.members = hosts.map(({ url }, at) => member(at + 1, { client_urls: [url] }));
+  const pool = await startPool(first.url);
+  await pool.logged("learned addresses");
+  const beat = (retry_for_ms: number) =>
+    pool.client.workers.heartbeat("w", { boot_id: "b", leases: [] }, { retry_for_ms });
+  for (const host of hosts) host.state = "lacks-token";
+  await expect(beat(0)).rejects.toMatchObject({ code: "unauthorized", retryable: false });
+  first.state = "down";
+  await expect(beat(0)).rejects.toMatchObject({ retryable: true });
+  for (const accepting of [second, third]) {
+    for (const host of [second, third]) host.state = host === accepting ? "serves" : "lacks-token";
+    expect((await beat(20_000)).request_id).toBe(accepting.url);
+  }
+});
 
 test("a refusal is an answer, and another configured address comes before a learned one", async () => {
   const [[first, second], other] = await Promise.all([startCluster(), startHost()]);

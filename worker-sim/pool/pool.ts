@@ -308,7 +308,7 @@ export function createPool(options: PoolOptions): Pool {
         } else {
           // The token may have been revoked, so the WebSocket must authenticate again. An open socket would keep this worker listed as online,
           // and tasks that have failed on other workers would wait for it.
-          if (isRefusal(error)) hints?.reconnect();
+          if (isRefusal(error) || error.code === "unauthorized") hints?.reconnect();
           else may_miss_lease = true;
           log("pull failed", { code: error.code, error: error.message }, "warn");
           await pause(failures++, signal, error);

@@ -78,18 +78,28 @@ export class AddressBook implements Fallback {
 
   async send(round: Round, signal: AbortSignal | undefined): Promise<Response | ClientError> {
     const tried = this.urls;
-    const result = await round(tried);
+    const result = await this.#roundAt(tried, round);
     if (!(result instanceof ClientError) || isRefusal(result) || result.code === "rate-limited")
       return result;
     const untried = (): readonly string[] => this.urls.filter((url) => !tried.includes(url));
     // Another call may have found learned addresses meanwhile.
     if (!untried().some((url) => this.#spare.includes(url))) await this.review(signal);
     signal?.throwIfAborted();
-    return untried().length === 0 ? result : round(untried());
+    return untried().length === 0 ? result : this.#roundAt(untried(), round);
+  }
+
+  /** Each host has its own variable of tokens, so a refusal of the token is final only at a configured address. */
+  async #roundAt(urls: readonly string[], round: Round): Promise<Response | ClientError> {
+    const result = await round(urls);
+    const is_configured = urls.some((url) => this.#options.configured.includes(url));
+    if (is_configured || !hasCode(result, "unauthorized")) return result;
+    const others = urls.filter((url) => this.urls.includes(url));
+    if (others.length > 0 && others.length < urls.length) return this.#roundAt(others, round);
+    return new ClientError({ ...result, message: result.message, retryable: true });
   }
 
   lost(url: string, error?: ClientError): void {
-    if (error !== undefined && !hasCode(error, "unreachable", "unexpected-answer")) return;
+    if (error !== undefined && !hasCode(error, "unreachable", "unexpected-answer", "unauthorized")) return;
     this.#checked &&= { ...this.#checked, urls: this.#checked.urls.filter((other) => other !== url) };
   }
 
