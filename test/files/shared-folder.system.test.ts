@@ -6,6 +6,7 @@ import { join } from "node:path";
 import { text } from "node:stream/consumers";
 import { expect, onTestFinished, test, vi } from "vitest";
 import { LAUNCHER } from "../../process/installation.ts";
+import { THIS_PROCESS } from "../../process/proc.ts";
 import { troika } from "../cli/in-process.ts";
 import { endsWithUs } from "../support/children.ts";
 import {
@@ -81,7 +82,11 @@ test("a backup waits for that of another machine, however long it takes", async 
   const own = cli("backup", folder).finally(() => {
     has_ended = true;
   });
-  for (let round = 0; round < 5; round++) {
+  await vi.waitUntil(
+    () => has_ended || readdirSync(folder).some((name) => name.includes(THIS_PROCESS)),
+    WAIT,
+  );
+  for (let round = 0; round < 6; round++) {
     pass(20_000);
     const before = signsOfLife(folder);
     await vi.waitUntil(() => has_ended || signsOfLife(folder) > before, WAIT);

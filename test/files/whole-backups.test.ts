@@ -72,12 +72,13 @@ test("an export with one flipped bit is refused, wherever the bit is", async () 
 });
 
 test.each([
-  ["its first file", "/import/files"],
-  ["its first line", "/import$"],
-])("an import uses one backup or stops, if the folder is renewed before %s", async (_, route) => {
+  ["its first file", "/import/files", true],
+  ["its first file, and loses none", "/import/files", false],
+  ["its first line", "/import$", true],
+])("an import uses one backup or stops, if the folder is renewed before %s", async (_, route, deletes) => {
   const { old, folder, works } = await backedUp();
   const { cli, client } = await newCluster();
-  await deleteWork(old.client, works[2]);
+  if (deletes) await deleteWork(old.client, works[2]);
   await addWork(old.client, "new");
   let renewal: Promise<unknown> | undefined;
   interceptRequests(async (url) => {
