@@ -59,6 +59,8 @@ const tokenFiles = new Map<string, () => string>();
 export function currentToken(): string | undefined {
   const { TROIKA_TOKEN, TROIKA_TOKEN_FILE: path } = process.env;
   if (!path) return TROIKA_TOKEN || undefined;
+  if (TROIKA_TOKEN && !tokenFiles.has(path))
+    warn("TROIKA_TOKEN is ignored, because TROIKA_TOKEN_FILE is set too");
   const read = tokenFiles.get(path) ?? tokenFile(path);
   tokenFiles.set(path, read);
   return read();

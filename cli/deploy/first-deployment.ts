@@ -98,7 +98,7 @@ export class FirstDeployment {
     print(`Keep a copy of ${this.#folder}, because Cloudflare has only the token's hash.`);
     print("To use the cluster, and to add a proving machine:");
     print(
-      `  export TROIKA_URL=${shellWord(url)} TROIKA_TOKEN_FILE=${shellWord(join(this.#folder, "token"))}`,
+      `  export TROIKA_URL=${shellWord(url)} TROIKA_TOKEN=$(cat ${shellWord(join(this.#folder, "token"))})`,
     );
     print(`  ${commandLine("token")} gpu-1 prover --out gpu-1`);
   }

@@ -41,6 +41,7 @@ export function watchSettings(
   const configuration = configurationIn(file, running);
   let seen: string | undefined;
   let passed: string | undefined;
+  let lastRight = NOTHING_PENDING;
 
   /** Returns undefined if the file is as it was. */
   function look(): readonly [Pending, line?: string] | undefined {
@@ -52,10 +53,11 @@ export function watchSettings(
       if (seen === before) return undefined;
       const changed = NAMES.filter((name) => (named[name] ?? "") !== (running[name] ?? ""));
       const pending = pendingOf(changed, configuration, configurationIn(file, named));
+      lastRight = changed.length === 0 ? NOTHING_PENDING : pending;
       if (changed.length === 0) return [NOTHING_PENDING];
       return [pending, `restart this host, because ${file} has changed: ${changed.join(", ")}`];
     } catch (error) {
-      return [WRONG, `this host would not start again: ${(error as Error).message}`];
+      return [{ ...lastRight, ...WRONG }, `this host would not start again: ${(error as Error).message}`];
     }
   }
 

@@ -37,7 +37,7 @@ export async function readOverview({
     now: new Date().toISOString(),
     version,
     cluster_id,
-    ...withRefusals(group, [...refusals, ...stores]),
+    ...withRefusals(group, [...refusals, ...stores.refusals]),
     ...(separate &&
       role === "prover" &&
       circuitsFor(caller, groupOf(reported, configuration.replicas, false))),

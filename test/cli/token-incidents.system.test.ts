@@ -16,7 +16,7 @@ test.skipIf(!hasPromtool)(
     const { root, calls, deploy, read } = await openProject("real");
     const { output } = await deploy();
     const url = read("troika-admin/url");
-    expect(output).toContain(`export TROIKA_URL=${url} TROIKA_TOKEN_FILE=`);
+    expect(output).toContain(`export TROIKA_URL=${url} TROIKA_TOKEN=$(cat `);
     vi.stubEnv("TROIKA_URL", url).stubEnv("TROIKA_TOKEN", read("troika-admin/token"));
     const admin = createClient({ url, token: read("troika-admin/token") });
     const [deployed, { current_term }] = [calls.length, await admin.status()];

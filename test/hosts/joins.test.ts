@@ -90,8 +90,13 @@ test.concurrent("the check fails at every address while the members' stores diff
   await restartWith(operator, TWO, bucket.variables);
   await restartWith(operator, THREE, other.variables);
   await expectFailure(/has another bucket.*S3_URL/);
+  // A pool would not find its task's files at such a host.
+  const told = async () =>
+    (await operator.client(ONE).cluster.get()).members.map((one) => one.client_urls?.length);
+  expect(await told()).toEqual([0, 0, 0]);
   await restartWith(operator, THREE, { ...bucket.variables, S3_ACCESS_KEY_ID: "wrong" });
   await expectFailure(/coordinator-3 cannot use its bucket/);
+  expect(await told()).toEqual([1, 1, 1]);
   await restartWith(operator, THREE, bucket.variables);
   await eventually("the check passes", () => operator.cluster(ALL, "--check"));
 });

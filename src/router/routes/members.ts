@@ -93,9 +93,12 @@ export const memberRoutes: readonly Route[] = [
       const tolerance =
         context.replica === undefined ? toleranceOf(reported, context.configuration.replicas) : {};
       return json(context, 200, {
-        ...withRefusals(view.value, [...refusals, ...stores]),
+        ...withRefusals(view.value, [...refusals, ...stores.refusals]),
         ...withoutUndefined(tolerance),
-        members: withClientUrls(view.value.members, reported, context),
+        // A pool must not go on at a host that lacks its task's files.
+        members: stores.is_split
+          ? view.value.members.map((member) => ({ ...member, client_urls: [] }))
+          : withClientUrls(view.value.members, reported, context),
         warnings,
       });
     },
