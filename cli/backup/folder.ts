@@ -2,9 +2,8 @@
 
 import { randomUUID } from "node:crypto";
 import { existsSync } from "node:fs";
-import { mkdir, rename, writeFile } from "node:fs/promises";
+import { mkdir, writeFile } from "node:fs/promises";
 import { join } from "node:path";
-import { flush } from "../../process/files/flush.ts";
 import { ignoreInGit } from "../../process/files/git-ignore.ts";
 import { Problem } from "../../process/problem.ts";
 import { NO_CONTENT } from "../../src/client/answers.ts";
@@ -41,6 +40,7 @@ import { FOUNDING, findLastBackup, type LastBackup } from "./last-backup.ts";
 import { type RequireLease, withLease } from "./lease.ts";
 import { isDiskFull, makeRoom, mayLackRoom } from "./make-room.ts";
 import { MANIFEST, type Manifest } from "./manifest.ts";
+import { completePublishing, publish } from "./publish.ts";
 import { defaultSettings, warnIfOnlyNewestIsKept } from "./retention.ts";
 import { type Next, reasonToHold, scanNext } from "./succession.ts";
 
@@ -279,6 +279,7 @@ async function removeExpired(
 }
 
 async function replaceBackup(folder: string, flags: BackupFlags, requireLease: RequireLease): Promise<void> {
+  await completePublishing(folder);
   await clearScratch(folder, requireLease);
   const run = await begin(folder, flags, requireLease);
   const { last, is_new, target } = run;
@@ -291,9 +292,7 @@ async function replaceBackup(folder: string, flags: BackupFlags, requireLease: R
   try {
     const prepared = await prepareWithRoom(run);
     const { next, manifest } = prepared;
-    for (const name of [SETTINGS, EXPORT, MANIFEST, FOUNDING])
-      await rename(join(target.scratch, name), join(folder, name));
-    await flush(folder);
+    await publish(folder, target.scratch);
     await removeOtherFiles(target.folder, idsOf(next), requireLease);
     await removeExpired(run, next, manifest.created_at.slice(0, 10));
     requireLease();

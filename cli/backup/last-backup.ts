@@ -27,7 +27,7 @@ export interface LastBackup {
     | { readonly type: "renamed" };
 }
 
-async function notedFounding(
+export async function notedFounding(
   folder: string,
 ): Promise<{ export_id?: string; founding_id?: string } | undefined> {
   return readFile(join(folder, FOUNDING), "utf8")
