@@ -122,6 +122,7 @@ export async function inviteHost(machine: Machine, { invited, out, address }: In
   const { variables } = await readHost(paths.host);
   const tokens = readTokens(paths.variables, variables);
   const authority = textsIn(paths.authority, ["ca.pem", "ca.key", "cluster.key"]);
+  const hostnames = Object.values({ ...known, [replica]: own }).map((url) => bareHost(new URL(url)));
   const replaces = members.filter(({ node_id }) => node_id === invited.name);
   await writeInvitation(out, {
     v: 1,
@@ -130,7 +131,8 @@ export async function inviteHost(machine: Machine, { invited, out, address }: In
     replaces: replaces.map(({ incarnation }) => incarnation),
     replica: invited.name,
     peers,
-    public_names: settings.public_names ?? [],
+    // A host's own address is no name of the cluster, because it is lost with that host.
+    public_names: (settings.public_names ?? []).filter((name) => !hostnames.includes(name)),
     public_port,
     variables: withTokens(
       variables,

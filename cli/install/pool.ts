@@ -134,7 +134,9 @@ export async function installPool(machine: Machine, folder: string, given: Varia
     ...credentialFiles(credentials),
     ...(identity !== undefined && { identity: await asOwnerOf(identity, () => readText(identity)) }),
   };
-  const name = await requireProver(credentials);
+  // A pool may work through addresses that it has learned. If its credentials stay, only its own start tries them.
+  const isKept = isUpgrade && Boolean(earlier.WORKER_ID) && credentials.url === earlier.TROIKA_URL;
+  const name = isKept ? (earlier.WORKER_ID ?? "") : await requireProver(credentials);
   // Several machines may share a token, but not a worker's id.
   const WORKER_ID =
     wanted.WORKER_ID || `${name.replace(/^[\W_]+/, "pool-").slice(0, 32)}-${randomBytes(3).toString("hex")}`;
@@ -172,7 +174,7 @@ export async function installPool(machine: Machine, folder: string, given: Varia
     ["Save the changes to the disk", () => machine.run("sync", "-f", paths.etc)],
   ]);
   print(
-    `The cluster at ${credentials.url} has accepted the pool ${WORKER_ID}. Its log: journalctl -u troika-pool`,
+    `The cluster${isKept ? "" : ` at ${credentials.url}`} has accepted the pool ${WORKER_ID}. Its log: journalctl -u troika-pool`,
   );
   if (!isUpgrade) print(`Delete ${folder} and its other copies, because it has the token.`);
 }

@@ -77,11 +77,12 @@ export function restoredVariables(old: Texts, given: Texts, reuseBucket: boolean
 }
 
 /** Of the old hosts' own addresses, only this machine's becomes a public name. The other hosts get theirs with their invitations. */
-export async function restoredNames({ urls, public_names = [] }: ServerBackup): Promise<readonly string[]> {
+export async function restoredNames({ urls, public_names }: ServerBackup): Promise<readonly string[]> {
   const all = urls.map((url) => bareHost(new URL(url)));
+  if (public_names === undefined) return all;
   const isHere = async (name: string) => (await portState(0, name).catch(() => undefined)) === "free";
   const kept = await Promise.all(all.map(async (name) => public_names.includes(name) || isHere(name)));
-  return public_names.length > 0 ? all.filter((_, at) => kept[at]) : all;
+  return kept.includes(true) ? all.filter((_, at) => kept[at]) : all;
 }
 
 export async function importBackup(

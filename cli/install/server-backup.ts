@@ -93,7 +93,7 @@ export async function completeBackup(paths: Paths): Promise<void> {
   const backup: ServerBackup = {
     v: 1,
     urls: [...clientUrls({ ...settings, peers: view ? peersIn(view) : settings.peers })],
-    public_names: settings.public_names,
+    public_names: settings.public_names ?? [],
     public_port: listeningAt(settings.public).port,
     variables,
     authority: authorityFor(paths, path, tls["ca.pem"]),

@@ -95,7 +95,7 @@ describe.skipIf(!hasS3())("three hosts", async () => {
   test("one command moves a server's files to a bucket, and a failed move leaves the server as it was", async () => {
     [s3] = await Promise.all([
       startS3(),
-      install(first, { publicName: ["localhost"], publicPort, backupTo: first.disk }),
+      install(first, { publicName: ["localhost", "127.0.0.1"], publicPort, backupTo: first.disk }),
     ]);
     trustAuthority(readCredentials(first.paths.admin));
     ({ file_id } = await clientAt(first).files.upload(bytes));
@@ -225,7 +225,8 @@ describe.skipIf(!hasS3())("three hosts", async () => {
   test("the first server is replaced at a new address, and its token and older invitations end", async () => {
     const [older, directory] = [await invite(second, ONE, 5, spare), await invite(third, ONE, 4, fourth)];
     cpSync(first.disk, fourth.disk, { recursive: true });
-    await install(fourth, { directory, backupTo: fourth.disk });
+    const output = await install(fourth, { directory, backupTo: fourth.disk });
+    expect(/TROIKA_URL=.*/.exec(output)?.[0]).toMatch(/^(?!.*127\.0\.0\.1:).*127\.0\.0\.4:/);
     await expectWhole(fourth, second, third);
     const token = read(first.paths.admin, "token");
     for (const { paths } of [fourth, second, third])

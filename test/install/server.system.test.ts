@@ -115,7 +115,11 @@ test("a pool is installed from the folder of `token --out`, and wrong credential
   await expect(installPool(prover, folder, { CONCURRENCY: "many" })).rejects.toThrow("whole number");
   await expect(installPool(prover, folder, { SPOOL_DIR: "/tmp/spool" })).rejects.toThrow("outside /tmp");
   expect(read(prover.root, "etc/systemd/system/troika-pool.service")).toContain("\nPrivateTmp=yes\n");
+  // The pool may reach its cluster only at learned addresses, so the installer sends nothing itself.
+  const sent = vi.spyOn(globalThis, "fetch");
   await printedBy(() => installPool(prover, prover.paths.pool, {}));
+  expect(sent).not.toHaveBeenCalled();
+  sent.mockRestore();
   expect(contentsOf(prover.paths.etc)).toEqual(before);
 });
 
