@@ -93,14 +93,15 @@ export interface Target {
   readonly requireRoom: RequireRoom;
   /** Collects the ids of the files whose hash this run has seen, so that a second export does not have them read again. */
   readonly intact: Set<string>;
-  /** Is called when a damaged copy has been replaced. */
+  /** Is called before a damaged copy is replaced by that in `scratch`, because no later run would notice the damage. */
   readonly onRepair: (file: FileRecord) => Promise<void>;
 }
 
 async function download(
   client: Client,
   file: FileRecord,
-  { folder, scratch, requireRoom }: Target,
+  is_repair: boolean,
+  { folder, scratch, requireRoom, onRepair }: Target,
   { count, ...options }: Transfer & { readonly retry_for_ms?: number },
 ): Promise<Absence | undefined> {
   const partial = join(scratch, file.file_id);
@@ -112,6 +113,7 @@ async function download(
   try {
     if ((await writeParts(partial, file, client.files.read(file.file_id, options), admit)) !== file.sha256)
       return "damaged";
+    if (is_repair) await onRepair(file);
     await moveIn(partial, join(folder, file.file_id));
     return undefined;
   } catch (error) {
@@ -131,7 +133,7 @@ export async function downloadFiles(
   files: readonly FileRecord[],
   target: Target,
 ): Promise<ReadonlyMap<string, Absence>> {
-  const { folder, requireRoom, intact, onRepair } = target;
+  const { folder, requireRoom, intact } = target;
   const isNeeded = ({ file_id }: FileRecord) => !intact.has(file_id);
   const damaged = new Set<FileRecord>();
   await transferEach("Checking files", files.filter(isNeeded), async (file, { count }) => {
@@ -152,12 +154,12 @@ export async function downloadFiles(
     }
     // The probes wait for the end of an outage. A large file waits itself, because it would have to begin again.
     const options = { ...transfer, ...(file.bytes <= LARGE_BYTES && { retry_for_ms: RETRY_MS }) };
-    const absence = await download(client, file, target, options)
-      .catch((error) => requireOthersServed(error).then(() => download(client, file, target, options)))
+    const attempt = () => download(client, file, damaged.has(file), target, options);
+    const absence = await attempt()
+      .catch((error) => requireOthersServed(error).then(attempt))
       .catch((error) => requireOthersServed(error).then(() => "damaged" as const));
     if (absence !== undefined) return void absent.set(file.file_id, absence);
     intact.add(file.file_id);
-    if (damaged.has(file)) await onRepair(file);
   });
   await flush(folder);
   return absent;

@@ -5,7 +5,7 @@ import { createHash } from "node:crypto";
 import { once } from "node:events";
 import { readFileSync, rmSync, statSync } from "node:fs";
 import { readdir, readFile } from "node:fs/promises";
-import { join } from "node:path";
+import { dirname, join } from "node:path";
 import { setImmediate, setTimeout as sleep } from "node:timers/promises";
 import { flush } from "../../process/files/flush.ts";
 import { Problem } from "../../process/problem.ts";
@@ -174,7 +174,7 @@ export async function requireCopied(
   for (const file of files) {
     const paths = file.parts.map((_, part) => partPath(folder, file, part));
     const gap = paths.findIndex((path) => sizeOf(path) === undefined);
-    if (gap < 0) for (const path of paths) await flush(path);
+    if (gap < 0) for (const path of [...paths, ...new Set(paths.map(dirname))]) await flush(path);
     // The download judges a file that cannot be read.
     else if (await isServed(client, file.file_id, gap * file.part_bytes).catch(() => false))
       throw new NotCopied(

@@ -14,6 +14,7 @@ import { clientFor, clientOptions, explained } from "../connection/target.ts";
 import { refuseRootIn } from "../system/ownership.ts";
 import { print, printJson, warn } from "../terminal/output.ts";
 import { fileSize, withProgress } from "../terminal/progress.ts";
+import { stopAwaitingRoom } from "./awaited-room.ts";
 import { type Absence, downloadFiles, type Target } from "./download.ts";
 import { fetchExport, type Origin, saveLines } from "./export.ts";
 import { EXPORT, linesIn } from "./export-file.ts";
@@ -42,7 +43,7 @@ import { isDiskFull, makeRoom, mayLackRoom } from "./make-room.ts";
 import { MANIFEST, type Manifest } from "./manifest.ts";
 import { completePublishing, publish } from "./publish.ts";
 import { defaultSettings, warnIfOnlyNewestIsKept } from "./retention.ts";
-import { type Next, reasonToHold, scanNext } from "./succession.ts";
+import { lacksDataOf, type Next, reasonToHold, scanNext } from "./succession.ts";
 
 export type BackupFlags = TargetFlags & { readonly filesFrom?: string; readonly keep?: number };
 
@@ -278,22 +279,34 @@ async function removeExpired(
   }
 }
 
+/** The cluster is compared with the last backup only. That is not enough if it is damaged, or if an older release has made it without comparing. */
+async function holdGenerationIfLost({ folder, last, is_new }: Run): Promise<void> {
+  if (last === undefined ? is_new : last.state.type === "whole" && last.state.has_manifest) return;
+  const is_whole = last?.state.type === "whole";
+  const held = await holdPredecessor(
+    folder,
+    last?.export_id ?? randomUUID(),
+    async (generation) => !is_whole || lacksDataOf(generation, last),
+  );
+  if (held === undefined) return;
+  const reason = is_whole ? "may lack data that the cluster has lost" : "cannot be compared with the cluster";
+  warn(
+    `the last backup ${reason}, so the one before it stays in ${held}. Delete it when you have checked that the cluster has its data`,
+  );
+}
+
 async function replaceBackup(folder: string, flags: BackupFlags, requireLease: RequireLease): Promise<void> {
   await completePublishing(folder);
   await clearScratch(folder, requireLease);
   const run = await begin(folder, flags, requireLease);
-  const { last, is_new, target } = run;
-  const is_unchecked = last === undefined ? !is_new : last.state.type !== "whole";
-  const held = is_unchecked && (await holdPredecessor(folder, last?.export_id ?? randomUUID()));
-  if (held)
-    warn(
-      `the last backup cannot be compared with the cluster, so the one before it stays in ${held}. Delete it when you have checked that the cluster has its data`,
-    );
+  const { target } = run;
+  await holdGenerationIfLost(run);
   try {
     const prepared = await prepareWithRoom(run);
     const { next, manifest } = prepared;
     await publish(folder, target.scratch);
     await removeOtherFiles(target.folder, idsOf(next), requireLease);
+    await stopAwaitingRoom(folder);
     await removeExpired(run, next, manifest.created_at.slice(0, 10));
     requireLease();
     await report(run, prepared);

@@ -94,15 +94,20 @@ export async function keepLast(
 }
 
 /**
- * If the last export is damaged or gone, nothing shows whether the cluster has lost data. So the newest generation with a whole export is held.
+ * Holds the newest generation with a whole export, if the cluster may have lost its data.
  * Returns its new path, unless there is none, or an earlier run has held it.
  */
-export async function holdPredecessor(folder: string, export_id: string): Promise<string | undefined> {
+export async function holdPredecessor(
+  folder: string,
+  export_id: string,
+  mayBeLost: (generation: LastBackup) => Promise<boolean>,
+): Promise<string | undefined> {
   const prefix = `earlier-before${suffixOf(export_id)}-`;
   if (heldIn(folder).some((path) => basename(path).startsWith(prefix))) return undefined;
   for (const path of generationsIn(folder).toReversed()) {
-    if (!isFolder(join(path, "files")) || (await findLastBackup(path, false))?.state.type !== "whole")
-      continue;
+    const generation = isFolder(join(path, "files")) ? await findLastBackup(path, false) : undefined;
+    if (generation?.state.type !== "whole") continue;
+    if (!(await mayBeLost(generation))) break;
     const held = join(folder, prefix + basename(path).slice(NUMBER_DIGITS + 1));
     await rename(path, held);
     await flush(folder);
@@ -171,13 +176,13 @@ export function expired(
   return paths.filter((path) => !kept.has(path));
 }
 
-/** Generations share a damaged copy with the newest backup. This gives them its new one. */
+/** Generations share a damaged copy with the newest backup. This gives them the new one, which is in `scratch`. */
 export async function shareRepair(folder: string, scratch: string, file: FileRecord): Promise<void> {
   for (const files of earlierIn(folder).map((path) => join(path, "files"))) {
     if (((await flawOf(files, file)) ?? "missing") === "missing") continue;
     for (const part of file.parts.keys()) {
       const partial = join(scratch, `${file.file_id}.repair`);
-      await duplicate(partPath(join(folder, "files"), file, part), partial);
+      await duplicate(partPath(scratch, file, part), partial);
       await rename(partial, partPath(files, file, part));
       // A rename does nothing if both names are links to one file.
       await rm(partial, { force: true });

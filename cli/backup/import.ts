@@ -74,6 +74,13 @@ function validTokenIn(text: string): string | undefined {
   }
 }
 
+function ignoresTokens({ tokens }: Client): Promise<boolean> {
+  return tokens.list().then(
+    () => false,
+    (error: unknown) => hasCode(error, "tokens-off"),
+  );
+}
+
 async function importLines(
   { client, flags }: Import,
   texts: AsyncIterable<string>,
@@ -99,7 +106,7 @@ async function importLines(
   );
   if (flags.json) printJson(imported);
   else print(`All ${imported.lines} lines are imported.`);
-  if (tokens.size > 0)
+  if (tokens.size > 0 && !(await ignoresTokens(client)))
     warn(
       `the backup has brought back these tokens: ${[...tokens].sort().join(", ")}. If you revoked one of them after the backup, revoke it again`,
     );
@@ -169,7 +176,7 @@ async function repairFiles(run: Import, backup: OpenedExport): Promise<void> {
     if (!(await isIntactOrDeleted(client, file))) lost.push(file.file_id);
   if (lost.length === 0) return;
   const sentence = `${path} has no good copy of these files, which the cluster cannot serve either: ${lost.sort().join(", ")}`;
-  if (!flags.acceptLoss) throw new Problem(`${sentence}. Try another generation.`);
+  if (!flags.acceptLoss) throw new Problem(`${sentence}. Try another copy of the backup.`);
   warn(sentence);
 }
 

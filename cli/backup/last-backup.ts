@@ -21,7 +21,12 @@ export interface LastBackup {
   readonly file_ids: readonly string[];
   readonly founding_id: string | undefined;
   readonly state:
-    | { readonly type: "whole"; readonly head: Head; readonly work: WorkCounts }
+    | {
+        readonly type: "whole";
+        readonly head: Head;
+        readonly work: WorkCounts;
+        readonly has_manifest: boolean;
+      }
     | { readonly type: "damaged" }
     /** A person has renamed the export or moved it away. */
     | { readonly type: "renamed" };
@@ -49,15 +54,15 @@ async function wholeBackup(folder: string): Promise<LastBackup> {
   const work = new WorkCounts();
   const contents = await scanExport(linesIn(path), path, (line) => work.add(line));
   const { head, files } = contents;
-  const noted = await notedFounding(folder);
+  const [noted, manifest] = [await notedFounding(folder), await manifestOf(folder, contents)];
   return {
     export_id: head.export_id,
-    created_at: (await manifestOf(folder, contents))?.created_at ?? statSync(path).mtime.toISOString(),
+    created_at: manifest?.created_at ?? statSync(path).mtime.toISOString(),
     path,
     file_ids: files.map(({ file_id }) => file_id),
     // A crash, a user or an earlier release may have put another export beside the note.
     founding_id: noted?.export_id === head.export_id ? noted.founding_id : undefined,
-    state: { type: "whole", head, work },
+    state: { type: "whole", head, work, has_manifest: manifest !== undefined },
   };
 }
 

@@ -3,9 +3,10 @@ import { existsSync, linkSync, lstatSync, readdirSync, rmSync, statfsSync } from
 import { join } from "node:path";
 import { partLength } from "../../src/state-machine/file-records.ts";
 import { warn } from "../terminal/output.ts";
+import { giveWay, settleDeletion } from "./awaited-room.ts";
 import type { Contents } from "./export-file.ts";
 import { NotCopied, partPath, sizeOf } from "./file-copy.ts";
-import { discard, generationsIn, SCRATCH } from "./generations.ts";
+import { generationsIn, SCRATCH } from "./generations.ts";
 import { HostNeedsRoom, roomIn } from "./host-room.ts";
 import type { LastBackup } from "./last-backup.ts";
 import type { RequireLease } from "./lease.ts";
@@ -98,6 +99,7 @@ export async function makeRoom(
   is_held: boolean,
   requireLease: RequireLease,
 ): Promise<"fits" | "fits-without-last" | "full"> {
+  let awaits_room = await settleDeletion(folder);
   const [generations, freedBy] = [generationsIn(folder), deletions()];
   const expiring = generations.map((path) => ({
     path,
@@ -110,16 +112,17 @@ export async function makeRoom(
   ];
   const keeps_last = fits(folder, for_next + for_last - freeable);
   if (!keeps_last && (is_held || !fits(folder, for_next - freeable))) return "full";
-  let needed = for_next + (keeps_last ? for_last : 0);
-  const doomed: string[] = [];
+  const needed = for_next + (keeps_last ? for_last : 0);
   for (const { path, bytes } of expiring) {
     if (fits(folder, needed)) break;
-    needed -= bytes;
-    doomed.push(path);
-  }
-  for (const path of doomed) {
+    if (awaits_room) {
+      warn(
+        "the last deletion has freed no room, so no further generation gives way: check the disk's snapshots",
+      );
+      return "full";
+    }
     requireLease();
-    await discard(folder, path);
+    awaits_room = await giveWay(folder, path, bytes);
     warn(`the disk is too full, so ${path} is deleted to make room for the new backup`);
   }
   if (!keeps_last) warn("the disk is too full, so the last backup is not kept once the new one is complete");

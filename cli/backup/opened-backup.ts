@@ -99,6 +99,6 @@ function flawsText(flaws: Findings["flaws"], total: number): string {
 export function requireWhole(folder: string, { manifest, files }: OpenedExport, { flaws }: Findings): void {
   if ([...flaws.values()].every((flaw) => flaw === "missing" && manifest === undefined)) return;
   throw new Problem(
-    `Nothing was imported, because in ${folder}, ${flawsText(flaws, files.length)}. Complete the copy, or use another generation. With --accept-loss, the rest is imported.`,
+    `Nothing was imported, because in ${folder}, ${flawsText(flaws, files.length)}. Use another copy of the backup, because its generations may share these files. With --accept-loss, the rest is imported.`,
   );
 }

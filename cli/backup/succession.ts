@@ -4,7 +4,7 @@ import { Problem } from "../../process/problem.ts";
 import type { ExportLine } from "../../src/state-machine/export-format.ts";
 import { BACKUP_REPORTS_MAX } from "../../src/state-machine/records.ts";
 import type { Origin } from "./export.ts";
-import { type Contents, EXPORT, scanExport } from "./export-file.ts";
+import { type Contents, EXPORT, linesIn, scanExport } from "./export-file.ts";
 import type { FolderSettings } from "./folder-settings.ts";
 import { hasGenerationOf } from "./generations.ts";
 import type { LastBackup } from "./last-backup.ts";
@@ -44,6 +44,12 @@ export async function scanNext(lines: AsyncIterable<string>, last: LastBackup | 
   });
   if (last?.state.type === "whole") has_forked ||= work.isBelow(last.state.work, contents.head.applied_time);
   return { ...contents, has_forked };
+}
+
+/** Whether a later backup is of another founding, or of a cluster that was set back. */
+export async function lacksDataOf(earlier: LastBackup, { founding_id, path }: LastBackup): Promise<boolean> {
+  if (path === undefined || founding_id !== earlier.founding_id) return true;
+  return (await scanNext(linesIn(path), earlier)).has_forked;
 }
 
 /** A report follows its export in the log. So a cluster that still knows the report has had all of that backup's data. */

@@ -50,6 +50,7 @@ test("the proof of a deleted task comes back, also if it is older than the usual
   const shell = openShell(cwd, { TASK_ID: work.task_id });
   onTestFinished(shell.end);
   await shell.run(checkoutCommands());
+  expect((await shell.run(`(TASK_ID=unknown-task\n${copy})`)).output.trim()).toBe("No backup has this task.");
   expect(await shell.run(copy)).toMatchObject({ status: 0 });
   const local = groupEndsWithUs(
     spawn("bash", ["-c", `${checkoutCommands()}\n${start}`], { cwd, detached: true }),

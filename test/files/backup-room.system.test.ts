@@ -1,6 +1,6 @@
 /** Backups on a real disk of 8 MB. Mounting the disk needs root. */
 import { randomUUID } from "node:crypto";
-import { mkdirSync, renameSync, statfsSync, writeFileSync } from "node:fs";
+import { closeSync, mkdirSync, openSync, readdirSync, renameSync, statfsSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, test } from "vitest";
 import {
@@ -13,6 +13,7 @@ import {
   interceptRequests,
   newCluster,
   refuseHardLinks,
+  type Work,
 } from "./backup-setting.ts";
 import { fillUp, smallDisk } from "./small-disk.ts";
 
@@ -51,6 +52,31 @@ test("old generations give way only if the new backup then fits, and a held one 
   works.push(await addWork(client, "fits", 2.5 * MB));
   expect((await backUp(6)).errors).toMatch(/^[^\n]*2030-01-02\S* is deleted to make room[^\n]*\n$/);
   expect(works.map((work) => backupsWith(folder, work).length)).toEqual([1, 0, 1, 1, 1]);
+});
+
+test("a disk that keeps what is deleted costs one generation, until its room comes back", async (context) => {
+  const [folder, { cli, client }] = [smallDisk(context, 8 * MB), await newCluster()];
+  const backUp = (day: number) => at(`2030-01-0${day}T03:00Z`, () => cli("backup", folder));
+  const works: Work[] = [];
+  for (const day of [1, 2, 3, 4, 5]) {
+    const work = await addWork(client, `${day}`, 1.4 * MB);
+    await backUp(day);
+    await deleteWork(client, work);
+    works.push(work);
+  }
+  // Like a snapshot, an open file keeps its blocks, and has no link that shows it.
+  const snapshot = readdirSync(folder, { recursive: true, withFileTypes: true })
+    .filter((entry) => entry.isFile())
+    .map((entry) => openSync(join(entry.parentPath, entry.name), "r"));
+  const copies = () => works.map((work) => backupsWith(folder, work).length);
+  await addWork(client, "new", 3 * MB);
+  for (const _ of [1, 2, 3]) await expect(backUp(6)).rejects.toThrow("has no room");
+  expect(copies()).toEqual([0, 1, 1, 1, 1]);
+
+  for (const descriptor of snapshot) closeSync(descriptor);
+  await backUp(6);
+  expect(copies()).toEqual([0, 0, 1, 1, 1]);
+  expect(readdirSync(folder).filter((name) => name.startsWith(".incomplete"))).toEqual([]);
 });
 
 test("no generation gives way for a copy of the last backup that cannot fit", async (context) => {

@@ -275,6 +275,23 @@ test("nor when the last export is damaged, and the night fails too", async () =>
   expect([held.length, backupsWith(folder, lost).length]).toEqual([2, 1]);
 });
 
+test.each(["goes on", "is set back", "is founded anew"])(
+  "an older release renews the folder, and no lost data expires, if the cluster %s",
+  async (fate) => {
+    const [{ cli, client }, folder, renewed] = [await newCluster(), newFolder(), newFolder()];
+    if (fate === "is set back") await cli("backup", renewed);
+    const work = await addWork(client, "lost");
+    for (const _ of [1, 2]) await cli("backup", folder);
+    const later = fate === "is founded anew" ? (await newCluster()).cli : cli;
+    if (fate !== "is set back") await later("backup", renewed);
+    // Release 0.7.0 replaces these, and leaves the manifest.
+    for (const name of ["backup.jsonl", "founding.json"]) renameSync(join(renewed, name), join(folder, name));
+    for (const _ of [1, 2]) await later("backup", folder, "--keep", "0");
+    const held = backupsWith(folder, work).filter((path) => path !== folder);
+    expect(held).toEqual(fate === "goes on" ? [] : [expect.stringContaining("earlier-")]);
+  },
+);
+
 test("many folders of one cluster do not take each other's reports for a loss", async () => {
   const { cli } = await newCluster();
   const folders = Array.from({ length: 18 }, newFolder);

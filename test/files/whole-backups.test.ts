@@ -1,7 +1,11 @@
 /** An import that reports success is whole, and a later one can add what is missing. */
 import { existsSync, mkdirSync, readFileSync, rmSync, truncateSync, writeFileSync } from "node:fs";
-import { join } from "node:path";
-import { expect, test } from "vitest";
+import promises from "node:fs/promises";
+import { syncBuiltinESMExports } from "node:module";
+import { dirname, join } from "node:path";
+import { expect, onTestFinished, test, vi } from "vitest";
+import { linesIn, scanExport } from "../../cli/backup/export-file.ts";
+import { requireCopied } from "../../cli/backup/file-copy.ts";
 import { troika } from "../cli/in-process.ts";
 import releases from "../release/releases.json" with { type: "json" };
 import { recorded } from "../upgrade/recorded.ts";
@@ -20,7 +24,7 @@ import {
   newCluster,
   newFolder,
 } from "./backup-setting.ts";
-import { hashOfStored, sha256Of } from "./support.ts";
+import { hashOfStored, sha256Of, TROIKA_TOKENS } from "./support.ts";
 
 /** The last file is large enough for a request of its own. */
 async function backedUp() {
@@ -44,6 +48,7 @@ test("a cut copy is refused before anything changes, a flag accepts it, and a re
   await expect(cli("import", copy)).rejects.toThrow(`${missing.file_id} is missing`);
   truncateSync(firstPartIn(copy, cut), 10);
   await expect(cli("import", copy)).rejects.toThrow(`${cut.file_id} is cut`);
+  await expect(cli("import", copy)).rejects.toThrow("Use another copy");
   await expect(troika("backup", "--verify", copy)).rejects.toThrow("not whole");
   expect([bucket.objects.size, (await client.tasks.list()).items]).toEqual([0, []]);
 
@@ -173,6 +178,7 @@ test("--files-only repairs lost and damaged files, changes no record, and brings
     (await exportOf(client)).filter((line) => !line.includes(deleted.file_id)).slice(1, -1);
   const before = await records();
   await expect(cli("import", folder)).rejects.toThrow("group-not-empty");
+  await expect(cli("import", folder)).rejects.toThrow(/into a cluster .*start a new one/);
 
   const copy = copyOf(folder);
   flipBit(firstPartIn(copy, lost));
@@ -211,7 +217,41 @@ test("a damaged copy is repaired in every generation, and a damaged export stops
   expect(backupsIn(folder).map((path) => intactFilesIn(path).length)).toEqual([3, 3]);
 });
 
-test("an import names the tokens that it has brought back", async () => {
+function restoreAtEnd(spy: { mockRestore(): void }): void {
+  syncBuiltinESMExports();
+  onTestFinished(() => {
+    spy.mockRestore();
+    syncBuiltinESMExports();
+  });
+}
+
+test("a repair that is interrupted still reaches the generations", async () => {
+  const { old, folder, works } = await backedUp();
+  await old.cli("backup", folder);
+  flipBit(firstPartIn(folder, works[0]));
+  const { rename } = promises;
+  const spy = vi.spyOn(promises, "rename").mockImplementation(async (from, to) => {
+    await rename(from, to);
+    if (to === firstPartIn(folder, works[0])) throw new Error("interrupted");
+  });
+  restoreAtEnd(spy);
+  await expect(old.cli("backup", folder)).rejects.toThrow("interrupted");
+  expect(backupsIn(folder).map((path) => intactFilesIn(path).length)).toEqual([3, 3]);
+});
+
+test("the parts that rclone has copied are synced with their folders", async () => {
+  const { old, folder, works } = await backedUp();
+  const { files } = await scanExport(linesIn(join(folder, "backup.jsonl")), "the export");
+  const opened = vi.spyOn(promises, "open");
+  restoreAtEnd(opened);
+  await requireCopied(old.client, join(folder, "files"), files);
+  const parts = works.map((work) => firstPartIn(folder, work));
+  expect(opened.mock.calls.map(([path]) => path)).toEqual(
+    expect.arrayContaining([...parts, ...parts.map((part) => dirname(part))]),
+  );
+});
+
+test("an import names the tokens that it has brought back, unless the cluster ignores them", async () => {
   const [{ folder }, { cli }] = [await backedUp(), await newCluster()];
   const [head, ...rest] = exportIn(asOfOlderRelease(folder))
     .trim()
@@ -228,5 +268,9 @@ test("an import names the tokens that it has brought back", async () => {
     join(folder, "backup.jsonl"),
     [head, ...tokens, ...rest].map((line) => JSON.stringify(line)).join("\n"),
   );
-  expect((await cli("import", folder)).errors).toMatch(/these tokens: valid\. .*revoke it again/);
+  expect((await cli("import", folder)).errors).toBe("");
+  vi.stubEnv("TROIKA_TOKEN", "root");
+  onTestFinished(() => void vi.unstubAllEnvs());
+  const guarded = await newCluster({ TROIKA_TOKENS });
+  expect((await guarded.cli("import", folder)).errors).toMatch(/these tokens: valid\. .*revoke it again/);
 });

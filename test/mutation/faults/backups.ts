@@ -74,8 +74,8 @@ export const backups: readonly Mutation[] = [
     id: "backup-makes-room-in-vain",
     fault: "generations are deleted for a backup that does not fit",
     file: "cli/backup/make-room.ts",
-    before: 'return "full";',
-    after: "void 0;",
+    before: "!keeps_last && (is_held || !fits(folder, for_next - freeable))",
+    after: "false",
     killer: test(
       "test/files/backup-room.system.test.ts",
       "old generations give way only if the new backup then fits, and a held one never does",
@@ -90,6 +90,17 @@ export const backups: readonly Mutation[] = [
     killer: test(
       "test/files/backup-room.system.test.ts",
       "old generations give way only if the new backup then fits, and a held one never does",
+    ),
+  },
+  {
+    id: "backup-trusts-deletion",
+    fault: "every generation gives way on a share that keeps what is deleted",
+    file: "cli/backup/make-room.ts",
+    before: "if (awaits_room) {",
+    after: "if (false) {",
+    killer: test(
+      "test/files/backup-room.system.test.ts",
+      "a disk that keeps what is deleted costs one generation, until its room comes back",
     ),
   },
   {
