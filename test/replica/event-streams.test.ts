@@ -118,16 +118,17 @@ describe("a stream", () => {
   test("sets no timer for each event, because workerd never frees one that was cleared", async () => {
     const listened = new Listened();
     const readings = Array.from({ length: 4 }, () => serverSentEvents(listened.open()));
-    const set = vi.spyOn(globalThis, "setTimeout");
+    // A spy would put the fake back after this file, and stop the timers of the next one.
+    const set = vi.fn(setTimeout);
+    vi.stubGlobal("setTimeout", set);
     for (let n = 1; n <= 50; n++) {
       const taken = Promise.all(readings.map((reading) => take(reading, 1)));
       await vi.advanceTimersByTimeAsync(1);
       listened.append(n);
       expect((await taken).flat()).toHaveLength(4);
     }
-    const timers = set.mock.calls.length;
-    set.mockRestore();
-    expect(timers).toBe(1);
+    vi.unstubAllGlobals();
+    expect(set).toHaveBeenCalledTimes(1);
   });
 
   test("ends with a reason if its client is too slow for Ephemeral events, and other streams continue", async () => {
