@@ -13,8 +13,11 @@ test("smoke names the host that has a store of its own, or cannot reach one", as
   onTestFinished(() => cluster.close().finally(shared.close).finally(own.close));
   const [a, b, c] = Array.from(cluster.hosts.values(), ({ url }) => url);
   const smoke = (urls: string, ...more: string[]) => troika("smoke", urls, "--no-proof", ...more);
-  expect((await smoke(`${a},${c}`)).output).toContain("8 of 8 steps");
-  await expect(smoke(`${a},${b},${c}`)).rejects.toThrow(`cannot be read at ${b}`);
+  for (const urls of [`${a},${c}`, `${a},${b},${c}`])
+    await expect(smoke(urls)).rejects.toThrow("coordinator-2 has another bucket");
   own.close();
-  await expect(smoke(`${a},${b},${c}`, "--timeout", "3")).rejects.toThrow(`cannot be read at ${b}`);
+  // A host keeps its comparison of the stores for some seconds.
+  await expect
+    .poll(() => smoke(`${a},${b},${c}`, "--timeout", "3").catch(String), { timeout: 60_000 })
+    .toContain("coordinator-2 cannot use its bucket");
 });
