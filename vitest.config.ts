@@ -20,8 +20,10 @@ function projectOf(file: string): string {
   return layerOf(file) + (shares ? "-shared" : "");
 }
 
+/** A trial names its own file, which is in no layer. */
+const { TRIAL_FILE = "{test,bench/test}/**/*.test.ts" } = process.env;
 const projects = Map.groupBy(
-  globSync("{test,bench/test}/**/*.test.ts", { cwd: import.meta.dirname, exclude: ["**/node_modules"] }),
+  globSync(TRIAL_FILE, { cwd: import.meta.dirname, exclude: ["**/node_modules"] }),
   projectOf,
 );
 

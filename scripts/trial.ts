@@ -59,6 +59,11 @@ const TRIALS: Readonly<Record<string, Trial>> = {
       It needs git history and SeaweedFS`,
     run: ["test/upgrade/rollback.ts"],
   },
+  "released-hosts": {
+    about: "checks, replaces and promotes hosts of the last release beside a new one. It needs git history",
+    run: ["scripts/vitest.js", "run"],
+    variables: { TRIAL_FILE: "test/upgrade/differing-hosts.ts" },
+  },
   "released-pools": {
     about: `runs the pool of each release with this cluster, and this pool and the job helpers with the last release.
       It needs git history, Python, Rust and Go`,
