@@ -20,7 +20,7 @@ const VITAL = [
 ];
 
 /**
- * Returns what differs, or undefined as soon as one member has these variables.
+ * Returns what differs, or undefined if a member has these variables, and none has others.
  * @param tokens_digest what a member of 0.7.0 with these tokens reports
  */
 export async function differenceFrom(
@@ -35,19 +35,25 @@ export async function differenceFrom(
     tokens_digest,
   ];
   const own = sharedSettings(configuration);
-  let difference = "no member tells its tokens";
-  async function agrees(at: Addressee): Promise<true> {
-    const { settings = own, pending, ...report } = await link.observe(at, "overview");
-    // A member that awaits a restart does not tell the value in its file.
-    const name = VITAL.find((one) => settings[one] !== own[one] && !pending?.changed.includes(one));
-    const has_tokens = digests.includes(report.shared_tokens_digest ?? report.tokens_digest ?? "");
-    if (has_tokens && name === undefined) return true;
-    difference = `the members have ${has_tokens ? `another ${name}` : "other tokens"}`;
-    throw new Error(difference);
+  /** Returns true if the member agrees, and undefined if that is unknown. */
+  async function verdictOf(at: Addressee): Promise<true | string | undefined> {
+    const report = await link.observe(at, "overview").catch(() => undefined);
+    if (report === undefined) return undefined;
+    const { settings, pending, shared_tokens_digest } = report;
+    // A member of 0.7.0 counts its own tokens too, so another digest proves nothing.
+    if (settings === undefined) return digests.includes(report.tokens_digest ?? "") || undefined;
+    if (!digests.includes(shared_tokens_digest ?? "")) return "other tokens";
+    // A member that awaits a restart still runs with the outdated value.
+    const name = VITAL.find(
+      (one) => (settings[one] === own[one]) === (pending?.changed.includes(one) ?? false),
+    );
+    return name === undefined || `another ${name}`;
   }
   for (const until = performance.now() + NEW_TOKEN_MS; ; await sleep(PAUSE_MS)) {
     const isLast = performance.now() > until;
-    if (await Promise.any(members.map(agrees)).catch(() => false)) return undefined;
-    if (isLast) return difference;
+    const verdicts = await Promise.all(members.map(verdictOf));
+    const difference = verdicts.find((verdict) => typeof verdict === "string");
+    if (difference === undefined && verdicts.includes(true)) return undefined;
+    if (isLast) return difference ? `a member has ${difference}` : "no member confirms its tokens";
   }
 }

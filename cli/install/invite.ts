@@ -3,6 +3,7 @@ import { createSocket } from "node:dgram";
 import { lookup } from "node:dns/promises";
 import { once } from "node:events";
 import { existsSync } from "node:fs";
+import { isIP } from "node:net";
 import { hostname } from "node:os";
 import { basename, dirname, join, resolve } from "node:path";
 import { Problem, UsageProblem } from "../../process/problem.ts";
@@ -131,8 +132,10 @@ export async function inviteHost(machine: Machine, { invited, out, address }: In
     replaces: replaces.map(({ incarnation }) => incarnation),
     replica: invited.name,
     peers,
-    // A host's own address is no name of the cluster, because it is lost with that host.
-    public_names: (settings.public_names ?? []).filter((name) => !hostnames.includes(name)),
+    // A host's own IP address is lost with that host. A name can be pointed to another one.
+    public_names: (settings.public_names ?? []).filter(
+      (name) => isIP(name) === 0 || !hostnames.includes(name),
+    ),
     public_port,
     variables: withTokens(
       variables,

@@ -156,6 +156,15 @@ describe.skipIf(!hasS3())("three hosts", async () => {
     );
     await expectRefusal(fourth, { directory }, "another RETENTION_MS");
     writeFileSync(join(directory, "invitation.json"), whole);
+    const before = read(second.paths.variables);
+    writeFileSync(
+      second.paths.variables,
+      before.replace('"S3_URL"', '"RETENTION_MS": "9000000000", "S3_URL"'),
+    );
+    await eventually("one member's longer retention counts before its restart", () =>
+      expectRefusal(fourth, { directory, dryRun: true }, "another RETENTION_MS").then(() => true),
+    );
+    writeFileSync(second.paths.variables, before);
     third.after = (command) => {
       if (command.startsWith("systemctl daemon-reload")) throw new Error("interrupted");
     };
