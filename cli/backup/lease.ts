@@ -26,7 +26,10 @@ const HEARTBEAT_MS = 1_000;
 const SILENCE_MS = 60_000;
 const PAUSE_MS_MAX = 1_000;
 
-/** It has a thread of its own, because one call on a slow share can block the main thread for minutes. It needs no free block, and never creates the file. */
+/**
+ * It has a thread of its own, because one call on a slow share can block the main thread for minutes. It needs no free block, and never creates the file.
+ * A beat that fails is silence, so another machine may take the lease, which {@link RequireLease} then notices.
+ */
 const HEARTBEAT = `
   const [{ truncateSync }, { workerData }] = ["fs", "worker_threads"].map(process.getBuiltinModule);
   let size = 0;
