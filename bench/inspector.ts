@@ -1,4 +1,4 @@
-/** A session of the inspector's protocol with a workerd that was started with `--inspector-addr`. */
+/** A session of the inspector's protocol with Node, or with a workerd that was started with `--inspector-addr`. */
 import { WebSocket } from "undici";
 
 interface Waiting {
@@ -6,29 +6,38 @@ interface Waiting {
   readonly reject: (error: Error) => void;
 }
 
+interface Message {
+  readonly id?: number;
+  readonly result?: unknown;
+  readonly error?: { readonly message: string };
+  readonly method?: string;
+  readonly params: { readonly sessionId: string; readonly message: string };
+}
+
 export class Inspector {
   readonly #socket: WebSocket;
   readonly #waiting = new Map<number, Waiting>();
+  readonly #threads = new Set<string>();
   #next = 1;
 
   private constructor(socket: WebSocket) {
     this.#socket = socket;
-    socket.addEventListener("message", ({ data }) => {
-      const { id, result, error } = JSON.parse(String(data)) as {
-        readonly id?: number;
-        readonly result?: unknown;
-        readonly error?: { readonly message: string };
-      };
-      if (id === undefined) return;
-      const waiting = this.#waiting.get(id);
-      this.#waiting.delete(id);
-      if (error === undefined) waiting?.resolve(result);
-      else waiting?.reject(new Error(error.message));
-    });
+    socket.addEventListener("message", ({ data }) => this.#receive(String(data)));
     socket.addEventListener("close", () => {
       for (const { reject } of this.#waiting.values()) reject(new Error("the inspector's session is closed"));
       this.#waiting.clear();
     });
+  }
+
+  #receive(text: string): void {
+    const { id, result, error, method, params } = JSON.parse(text) as Message;
+    if (method === "NodeWorker.attachedToWorker") this.#threads.add(params.sessionId);
+    if (method === "NodeWorker.receivedMessageFromWorker") this.#receive(params.message);
+    if (id === undefined) return;
+    const waiting = this.#waiting.get(id);
+    this.#waiting.delete(id);
+    if (error === undefined) waiting?.resolve(result);
+    else waiting?.reject(new Error(error.message));
   }
 
   /** Connects to the one isolate that router and replicas share. */
@@ -44,13 +53,21 @@ export class Inspector {
     return new Inspector(socket);
   }
 
-  ask<Result>(method: string, params: object = {}): Promise<Result> {
+  /** Returns the ids of Node's worker threads. */
+  async threads(): Promise<readonly string[]> {
+    await this.ask("NodeWorker.enable", { waitForDebuggerOnStart: false });
+    return [...this.#threads];
+  }
+
+  ask<Result>(method: string, params: object = {}, thread?: string): Promise<Result> {
     if (this.#socket.readyState !== WebSocket.OPEN)
       return Promise.reject(new Error("the inspector's session is closed"));
     const id = this.#next++;
     return new Promise((resolve, reject) => {
       this.#waiting.set(id, { resolve: (result) => resolve(result as Result), reject });
-      this.#socket.send(JSON.stringify({ id, method, params }));
+      const message = JSON.stringify({ id, method, params });
+      if (thread === undefined) this.#socket.send(message);
+      else this.ask("NodeWorker.sendMessageToWorker", { sessionId: thread, message }).catch(reject);
     });
   }
 

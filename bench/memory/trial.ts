@@ -126,13 +126,18 @@ const began = performance.now();
 async function sample(phase: string, name: Name): Promise<Usage> {
   const pid = pids[name];
   const inspector = await Inspector.open(inspectors[name]);
+  // Each thread has a heap of its own.
+  const threads = [undefined, ...(name === "workerd" ? [] : await inspector.threads())];
+  const askAll = <Result>(method: string): Promise<Result[]> =>
+    Promise.all(threads.map((thread) => inspector.ask<Result>(method, {}, thread)));
+  const heaps = () => askAll<{ usedSize: number }>("Runtime.getHeapUsage");
   const read = async (): Promise<Usage> => ({
-    heap_mb: megabytes((await inspector.ask<{ usedSize: number }>("Runtime.getHeapUsage")).usedSize),
+    heap_mb: megabytes((await heaps()).reduce((sum, { usedSize }) => sum + usedSize, 0)),
     resident_mb: megabytes(rssBytes(pid)),
     descriptors: readdirSync(`/proc/${pid}/fd`).length,
   });
   const uncollected = await read();
-  await inspector.ask("HeapProfiler.collectGarbage");
+  await askAll("HeapProfiler.collectGarbage");
   const usage = await read();
   inspector.close();
   const minute = Math.round((performance.now() - began) / 6_000) / 10;

@@ -152,6 +152,30 @@ test("V8 frees no code of WebAssembly while threads prove, which can crash the w
   expect(output.match(/Starting GC|proved/g)).toEqual(["proved"]);
 });
 
+test.runIf(process.platform === "linux")(
+  "the prover's code does not grow with each shortage of memory",
+  () => {
+    const script = `(async () => {
+    const threads = (await import(process.argv[1])).startThreads(1, 1);
+    const prove = () => threads.run(JSON.parse(process.argv[2]));
+    const session = new (require("node:inspector/promises").Session)();
+    session.connect();
+    const code = () => fs.readFileSync("/proc/self/smaps", "utf8").matchAll(/ rwxp .*\\nSize: +(\\d+)/g);
+    for (let round = 0; round < 7; round++) {
+      await session.post("HeapProfiler.collectGarbage");
+      await prove();
+      console.log([...code()].reduce((sum, [, kb]) => sum + Number(kb), 0));
+    }
+    await threads.close();
+  })()`;
+    const module = new URL("../../worker-sim/prover/threads.ts", import.meta.url).href;
+    const { job } = builtIn("preimage", { preimage: ["1", "2"] });
+    const output = `${execFileSync(process.execPath, ["-e", script, module, JSON.stringify(job)])}`;
+    const code_kb = output.trim().split("\n").map(Number);
+    expect(Number(code_kb[6]) - Number(code_kb[1])).toBeLessThan(2_000);
+  },
+);
+
 describe("RAPIDSNARK", () => {
   const scratch = join(folder, "scratch");
   const SNARKJS = fileURLToPath(new URL("../../node_modules/snarkjs/build/cli.cjs", import.meta.url));
