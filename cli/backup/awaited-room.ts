@@ -5,11 +5,17 @@
 import { readdirSync, statfsSync } from "node:fs";
 import { rename } from "node:fs/promises";
 import { join } from "node:path";
+import { setTimeout as sleep } from "node:timers/promises";
 import { flush } from "../../process/files/flush.ts";
 import { removeTree } from "./file-copy.ts";
 import { SCRATCH } from "./generations.ts";
 
 const PREFIX = `${SCRATCH}-awaits-`;
+/** ZFS and btrfs free the room with a later commit, which btrfs makes every 30 s. */
+const LATE_MS = 35_000;
+const LOOK_MS = 250;
+/** The mark and the lease take some blocks. */
+const UNFREED_BYTES = 65_536;
 
 function freeBytes(folder: string): number {
   const { bfree, bsize } = statfsSync(folder);
@@ -34,9 +40,15 @@ export async function settleDeletion(folder: string): Promise<boolean> {
 
 /** Deletes a generation of that many bytes. Returns whether its room is still not free. */
 export async function giveWay(folder: string, generation: string, bytes: number): Promise<boolean> {
-  // Half is enough, because others write to the disk too.
-  await rename(generation, join(folder, `${PREFIX}${freeBytes(folder) + Math.ceil(bytes / 2)}`));
+  const before = freeBytes(folder);
+  // In the end half is enough, because others write to the disk too.
+  const enough = before + Math.ceil(bytes / 2);
+  await rename(generation, join(folder, `${PREFIX}${enough}`));
   await flush(folder);
+  await settleDeletion(folder);
+  const deadline = performance.now() + LATE_MS;
+  while (freeBytes(folder) < Math.max(enough, before + bytes - UNFREED_BYTES) && performance.now() < deadline)
+    await sleep(LOOK_MS);
   return settleDeletion(folder);
 }
 

@@ -41,6 +41,8 @@ type ExportFlags = TargetFlags & { readonly stale: boolean };
 
 /** What the cluster says of itself beside its export. */
 export interface Origin {
+  /** The leader's clock dates a backup, so that all machines that share a folder count the same days. Release 0.7.0 does not show it. */
+  readonly created_at: string;
   readonly founding_id: string | undefined;
   /** The export from which it was restored. */
   readonly imported: string | undefined;
@@ -51,6 +53,7 @@ export interface Origin {
 function originIn(headers: Headers): Origin {
   const reports = (headers.get("x-reported-backups") ?? "").matchAll(/([\w-]+)@(\d+)/g);
   return {
+    created_at: new Date(Date.parse(headers.get("date") ?? "") || Date.now()).toISOString(),
     founding_id: headers.get("x-founding-id") ?? undefined,
     imported: headers.get("x-imported-export") ?? undefined,
     reported: Array.from(reports, ([, folder_id = "", time]) => ({ folder_id, time: Number(time) })),

@@ -32,7 +32,6 @@ import {
   holdPredecessor,
   keepLast,
   SCRATCH,
-  SERVER_FILE,
   saveAsSpare,
   shareRepair,
 } from "./generations.ts";
@@ -43,6 +42,7 @@ import { isDiskFull, makeRoom, mayLackRoom } from "./make-room.ts";
 import { MANIFEST, type Manifest } from "./manifest.ts";
 import { completePublishing, publish } from "./publish.ts";
 import { defaultSettings, warnIfOnlyNewestIsKept } from "./retention.ts";
+import { SERVER_FILE } from "./server-file.ts";
 import { lacksDataOf, type Next, reasonToHold, scanNext } from "./succession.ts";
 
 export type BackupFlags = TargetFlags & { readonly filesFrom?: string; readonly keep?: number };
@@ -149,9 +149,10 @@ async function prepare(run: Run, keeps_last: boolean): Promise<Collected & { rea
   const manifest = {
     v: 1,
     export_id,
-    created_at: new Date().toISOString(),
+    created_at: origin.created_at,
     sha256: next.sha256,
     lacking,
+    has_server_file: existsSync(join(folder, SERVER_FILE)),
   } as const;
   // A report that this cluster cannot know must not hold the next backup too.
   const reported_ms = is_held || last?.founding_id !== origin.founding_id ? undefined : settings.reported_ms;

@@ -11,10 +11,10 @@ import { EXPORT, headOf } from "./export-file.ts";
 import { fileIdsIn, flawOf, partPath, removeOtherFiles, removeTree } from "./file-copy.ts";
 import { FOUNDING, findLastBackup, type LastBackup } from "./last-backup.ts";
 import { MANIFEST } from "./manifest.ts";
+import { SERVER_FILE } from "./server-file.ts";
 import { duplicate, duplicateFiles, isFolder, sharesParts } from "./shared-files.ts";
 
 export const GENERATIONS = "generations";
-export const SERVER_FILE = "server.json";
 /** What this folder has is never needed after its run has ended. */
 export const SCRATCH = ".incomplete";
 /** Links to files of the newest backup. The next generation begins with them, which saves a new folder and a sync for each file. */

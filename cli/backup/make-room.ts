@@ -117,7 +117,7 @@ export async function makeRoom(
     if (fits(folder, needed)) break;
     if (awaits_room) {
       warn(
-        "the last deletion has freed no room, so no further generation gives way: check the disk's snapshots",
+        "the last deletion has freed no room, so no further generation gives way. The disk's snapshots or its recycle bin may still have the deleted one",
       );
       return "full";
     }

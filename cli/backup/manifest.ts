@@ -16,6 +16,7 @@ const manifestFile = z.object({
   sha256: z.string(),
   /** The files of the export that the cluster could not serve. */
   lacking: z.array(z.string()),
+  has_server_file: z.boolean().optional(),
 });
 
 export type Manifest = z.output<typeof manifestFile>;

@@ -1,16 +1,16 @@
 /** `backup --verify`: checks every backup of a folder, without a cluster. */
-import { existsSync, readFileSync, statSync } from "node:fs";
+import { statSync } from "node:fs";
 import { join } from "node:path";
 import { Problem } from "../../process/problem.ts";
-import { parseJson } from "../../src/api/json-file.ts";
 import type { FileRecord } from "../../src/state-machine/file-records.ts";
 import { orProblem } from "../connection/target.ts";
 import { asOwnerOf, isRootAmongOthers } from "../system/ownership.ts";
 import { print, printJson } from "../terminal/output.ts";
 import { EXPORT } from "./export-file.ts";
 import { flawOf, partPath } from "./file-copy.ts";
-import { earlierIn, SERVER_FILE } from "./generations.ts";
+import { earlierIn } from "./generations.ts";
 import { checkFiles, exportPathIn, type OpenedExport, withExport } from "./opened-backup.ts";
+import { flawOfServerFile, SERVER_FILE } from "./server-file.ts";
 
 const WORDS = { whole: "whole", unchecked: "not fully checked", flawed: "NOT whole" } as const;
 
@@ -47,19 +47,6 @@ function sharedCheck(): typeof flawOf {
   };
 }
 
-/** The manifest cannot have this file's hash, because the job writes it after the backup. The parser's message could quote a secret. */
-function hasBrokenServerFile(folder: string): boolean {
-  const path = join(folder, SERVER_FILE);
-  if (!existsSync(path)) return false;
-  const bytes = readFileSync(path);
-  try {
-    parseJson(bytes);
-    return false;
-  } catch {
-    return true;
-  }
-}
-
 async function verdictOf(folder: string, check: typeof flawOf): Promise<Verdict> {
   async function judge(backup: OpenedExport): Promise<Verdict> {
     const { known, flaws } = await checkFiles(folder, backup, check);
@@ -72,8 +59,9 @@ async function verdictOf(folder: string, check: typeof flawOf): Promise<Verdict>
     const origin = manifest
       ? `from ${manifest.created_at}`
       : "but no manifest, so damage to the export could go unnoticed. The folder is of an older release, or a cut copy";
-    const lacks_server = hasBrokenServerFile(folder);
-    if (lacks_server) files.push(`${SERVER_FILE} is cut or damaged`);
+    const server_flaw = flawOfServerFile(folder);
+    const lacks_server = server_flaw === "missing" ? manifest?.has_server_file : server_flaw !== undefined;
+    if (lacks_server) files.push(`${SERVER_FILE} is ${server_flaw}`);
     const state = flaws.size > 0 || lacks_server ? "flawed" : manifest ? "whole" : "unchecked";
     return { folder, state, summary: `${counts}, ${origin}.`, files };
   }

@@ -1,6 +1,6 @@
 /** `server.json` in a backup's folder has what a new server needs besides the data. It lacks `cluster.key` and the keys derived from it. */
 import { existsSync, statSync } from "node:fs";
-import { join } from "node:path";
+import { dirname, join } from "node:path";
 import { z } from "zod";
 import { flush } from "../../process/files/flush.ts";
 import { writePrivate } from "../../process/files/private-folder.ts";
@@ -8,8 +8,8 @@ import { readJson } from "../../process/files/read-json.ts";
 import { Problem } from "../../process/problem.ts";
 import { BACKUP_STATUS_FILE } from "../../src/config/backup-status.ts";
 import { EXPORT, type Head, headOf } from "../backup/export-file.ts";
-import { SERVER_FILE } from "../backup/generations.ts";
 import { replaceFile } from "../backup/replace-file.ts";
+import { flawOfServerFile, SERVER_FILE, withHash } from "../backup/server-file.ts";
 import { clientUrls } from "../host-settings/public-names.ts";
 import { jsonText, readRecord } from "../hosts/record.ts";
 import { listeningAt } from "../server/host-process.ts";
@@ -44,6 +44,13 @@ export async function exportIn(folder: string): Promise<Head | undefined> {
   });
 }
 
+function requireIntact(folder: string): void {
+  if (flawOfServerFile(folder) !== undefined)
+    throw new Problem(
+      `${join(folder, SERVER_FILE)} is damaged: replace it with that of another generation. If you have changed it on purpose, remove its field "sha256".`,
+    );
+}
+
 export function readServerBackup(folder: string): ServerBackup {
   const path = join(folder, SERVER_FILE);
   if (!existsSync(join(folder, EXPORT))) {
@@ -59,6 +66,7 @@ export function readServerBackup(folder: string): ServerBackup {
   for (const name of [SERVER_FILE, EXPORT, "files"]) requireProtected(join(folder, name));
   const result = serverBackup.safeParse(readJson(path));
   if (!result.success) throw new Problem(`${path} is wrong: ${z.prettifyError(result.error)}`);
+  requireIntact(folder);
   return result.data;
 }
 
@@ -71,6 +79,7 @@ export function reportBackup({ host }: Paths, completed_ms: number): Promise<voi
 function authorityFor(paths: Paths, file: string, inUse: string | undefined): ServerBackup["authority"] {
   const own = textsIn(paths.authority, ["ca.pem", "ca.key"]);
   if ((own["ca.pem"] && own["ca.key"]) || !existsSync(file)) return own;
+  requireIntact(dirname(file));
   const saved = serverBackup.safeParse(readJson(file)).data?.authority;
   return saved !== undefined && saved["ca.pem"] === inUse ? saved : own;
 }
@@ -104,7 +113,7 @@ export async function completeBackup(paths: Paths): Promise<void> {
     throw new Problem(
       `Every user can read the secrets in ${folder}: mount its disk so that only root has access.`,
     );
-  await replaceFile(folder, SERVER_FILE, jsonText(backup), encodeURIComponent(settings.replica));
+  await replaceFile(folder, SERVER_FILE, jsonText(withHash(backup)), encodeURIComponent(settings.replica));
   await flush(folder);
   await reportBackup(paths, Date.now());
 }

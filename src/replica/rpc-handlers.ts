@@ -132,6 +132,7 @@ const HANDLERS: Handlers = {
     const exported = streamExport(context.engine, context.cluster_id, export_id);
     // The first line cannot have these, because earlier releases refuse to import a line with an unknown field.
     if (context.founding_id !== undefined) exported.headers.set("x-founding-id", context.founding_id);
+    exported.headers.set("date", new Date().toUTCString());
     const { importedExport, backups } = context.engine.stateMachine;
     if (importedExport !== undefined) exported.headers.set("x-imported-export", importedExport);
     const reported = backups.map((report) => `${report.folder_id}@${report.time}`).join();

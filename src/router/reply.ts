@@ -44,6 +44,7 @@ export function forwardStream({ body, headers }: Response): Response {
   for (const name of [
     "content-type",
     "cache-control",
+    "date",
     "x-raft-applied-index",
     "x-founding-id",
     "x-imported-export",

@@ -2,6 +2,7 @@
 import { randomUUID } from "node:crypto";
 import { closeSync, mkdirSync, openSync, readdirSync, renameSync, statfsSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
+import { setTimeout as sleep } from "node:timers/promises";
 import { expect, test } from "vitest";
 import {
   addWork,
@@ -54,7 +55,8 @@ test("old generations give way only if the new backup then fits, and a held one 
   expect(works.map((work) => backupsWith(folder, work).length)).toEqual([1, 0, 1, 1, 1]);
 });
 
-test("a disk that keeps what is deleted costs one generation, until its room comes back", async (context) => {
+/** The disk has five backups, and no room for the sixth. It keeps the blocks of what is deleted until `release` is called. */
+async function withKeptBlocks(context: Parameters<typeof smallDisk>[0]) {
   const [folder, { cli, client }] = [smallDisk(context, 8 * MB), await newCluster()];
   const backUp = (day: number) => at(`2030-01-0${day}T03:00Z`, () => cli("backup", folder));
   const works: Work[] = [];
@@ -70,10 +72,29 @@ test("a disk that keeps what is deleted costs one generation, until its room com
     .map((entry) => openSync(join(entry.parentPath, entry.name), "r"));
   const copies = () => works.map((work) => backupsWith(folder, work).length);
   await addWork(client, "new", 3 * MB);
+  const release = () => {
+    for (const descriptor of snapshot) closeSync(descriptor);
+  };
+  return { folder, backUp, copies, release };
+}
+
+test("a backup waits for a disk that frees its room late", async (context) => {
+  const { backUp, copies, release } = await withKeptBlocks(context);
+  const late = expect
+    .poll(() => copies()[0], { timeout: 30_000 })
+    .toBe(0)
+    .then(() => sleep(1_000))
+    .then(release);
+  await Promise.all([backUp(6), late]);
+  expect(copies()).toEqual([0, 0, 1, 1, 1]);
+});
+
+test("a disk that keeps what is deleted costs one generation, until its room comes back", async (context) => {
+  const { folder, backUp, copies, release } = await withKeptBlocks(context);
   for (const _ of [1, 2, 3]) await expect(backUp(6)).rejects.toThrow("has no room");
   expect(copies()).toEqual([0, 1, 1, 1, 1]);
 
-  for (const descriptor of snapshot) closeSync(descriptor);
+  release();
   await backUp(6);
   expect(copies()).toEqual([0, 0, 1, 1, 1]);
   expect(readdirSync(folder).filter((name) => name.startsWith(".incomplete"))).toEqual([]);

@@ -162,8 +162,15 @@ export function refuseHardLinks(): void {
   });
 }
 
-/** Sets the clock of this process while `action` runs. */
+/** Sets the clock of the cluster, as its answers show it to this process, while `action` runs. */
 export async function at<Result>(time: string | number, action: () => Promise<Result>): Promise<Result> {
+  const { parse } = Date;
+  Date.parse = (text) => (text.endsWith(" GMT") ? new Date(time).getTime() : parse(text));
+  return action().finally(() => Object.assign(Date, { parse }));
+}
+
+/** Sets the clock of this process while `action` runs. */
+export async function onMachineAt<Result>(time: string, action: () => Promise<Result>): Promise<Result> {
   const { Date: real } = globalThis;
   const offset = new Date(time).getTime() - Date.now();
   class Shifted extends real {

@@ -29,6 +29,7 @@ import {
   interceptRequests,
   newCluster,
   newFolder,
+  onMachineAt,
   refuseHardLinks,
   type Work,
 } from "./backup-setting.ts";
@@ -144,7 +145,17 @@ test.each(["2030-01-02", "2020-01-09"])(
   },
 );
 
-test("machines whose clocks show different days do not push out the week", async () => {
+test("a machine with a wrong date pushes no day out", async () => {
+  const [{ cli }, folder] = [await newCluster(), newFolder()];
+  for (const day of [1, 2, 3, 4])
+    for (const year of [2030, 2030, 2040, 2030])
+      await onMachineAt(`${year}-01-0${day}T03:00Z`, () =>
+        at(`2030-01-0${day}T03:00Z`, () => cli("backup", folder, "--keep", "4")),
+      );
+  expect(datesIn(folder)).toEqual(["04T0300", "03T0300", "02T0300", "01T0300"]);
+});
+
+test("hosts whose clocks show different days do not push out the week", async () => {
   const [{ cli, client }, folder] = [await newCluster(), newFolder()];
   const backUp = (date: string) => at(`${date}T03:00Z`, () => cli("backup", folder, "--keep", "3"));
   const deleted = await addWork(client, "deleted");

@@ -6,6 +6,7 @@ import { dirname, join } from "node:path";
 import { expect, onTestFinished, test, vi } from "vitest";
 import { linesIn, scanExport } from "../../cli/backup/export-file.ts";
 import { requireCopied } from "../../cli/backup/file-copy.ts";
+import { withHash } from "../../cli/backup/server-file.ts";
 import { troika } from "../cli/in-process.ts";
 import releases from "../release/releases.json" with { type: "json" };
 import { recorded } from "../upgrade/recorded.ts";
@@ -136,6 +137,20 @@ test("--verify calls no folder whole whose server.json is cut", async () => {
     writeFileSync(file, cut);
     await expect(troika("backup", "--verify", folder)).rejects.toThrow("not whole");
   }
+});
+
+test("--verify calls no folder whole whose server.json has a flipped bit, or is missing", async () => {
+  const { folder, old } = await backedUp();
+  const file = join(folder, "server.json");
+  const text = JSON.stringify(withHash({ v: 1, variables: { S3_SECRET_ACCESS_KEY: "secret" } }), null, 2);
+  writeFileSync(file, text);
+  await old.cli("backup", folder);
+  expect((await troika("backup", "--verify", folder)).output).toContain(" is whole");
+  flipBit(file, text.indexOf("secret"));
+  await expect(troika("backup", "--verify", folder)).rejects.toThrow("not whole");
+  rmSync(file);
+  rmSync(join(folder, "generations"), { recursive: true });
+  await expect(troika("backup", "--verify", folder)).rejects.toThrow("not whole");
 });
 
 test("the folders of all releases are imported", async () => {

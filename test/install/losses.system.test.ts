@@ -131,6 +131,11 @@ test("the backup keeps an authority that the server has lost", async () => {
   rmSync(machine.paths.authority, { recursive: true });
   await completeBackup(machine.paths);
   expect(read(machine.disk, "server.json")).toBe(before);
+
+  const damaged = before.replace("BEGIN", "BEGIM");
+  fs.writeFileSync(join(machine.disk, "server.json"), damaged);
+  await expect(completeBackup(machine.paths)).rejects.toThrow("server.json is damaged");
+  expect(read(machine.disk, "server.json")).toBe(damaged);
 });
 
 test.runIf(process.platform === "linux")("a full disk leaves no settings or keys half written", () => {

@@ -170,7 +170,9 @@ test("a repeated installation replaces the job's token if the cluster has revoke
 test("a rehearsal gets neither the backup folder nor the bucket of a server that answers", async () => {
   const { disk, root } = successor;
   cpSync(server.disk, disk, { recursive: true });
-  const saved = JSON.parse(read(disk, "server.json"));
+  const { sha256, ...saved } = JSON.parse(read(disk, "server.json"));
+  writeFileSync(join(disk, "server.json"), JSON.stringify({ ...saved, public_port: 1, sha256 }));
+  await expect(install(successor, { restore: disk })).rejects.toThrow("server.json is damaged");
   const bucket = { S3_URL: "http://localhost:1/proofs", S3_ACCESS_KEY_ID: "id", S3_SECRET_ACCESS_KEY: "key" };
   writeFileSync(
     join(disk, "server.json"),
