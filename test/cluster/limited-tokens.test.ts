@@ -26,6 +26,7 @@ const TROIKA_TOKENS = JSON.stringify([
   entryOf("gpu", "prover"),
   entryOf("gpu", "prover", MINE, "gpu-limited"),
   entryOf("rig", "prover"),
+  entryOf("own", "prover", ["own-*"]),
   entryOf("eye", "viewer", MINE),
 ]);
 
@@ -333,6 +334,34 @@ test("a pool names the circuits that its token excludes, and proves what a limit
   const { output } = await troika("submit", "preimage", '{"preimage":["1","2"]}', "--json");
   expect(JSON.parse(output)).toMatchObject({ status: "completed" });
   await expect(troika("submit", "merkle", '{"leaves":["01"]}')).rejects.toThrow("which excludes merkle");
+});
+
+test("a pool does not warn of built-in circuits that its token excludes", async () => {
+  const folder = mkdtempSync(join(tmpdir(), "troika-limited-"));
+  const env = {
+    WORKER_ID: "quiet-pool",
+    CONCURRENCY: "1",
+    ARTIFACTS_DIR: folder,
+    SPOOL_DIR: join(folder, "spool"),
+  };
+  const [log, configuration] = [vi.fn(), readPoolConfiguration(env)];
+  const pool = await createPoolGroup({
+    configuration,
+    client: as("own"),
+    metrics: new PoolMetrics(),
+    log,
+    env,
+  });
+  const running = pool.run();
+  onTestFinished(async () => {
+    pool.drain();
+    await running;
+    rmSync(folder, { recursive: true });
+  });
+  await expect
+    .poll(() => log.mock.calls.map(([message]) => message), { timeout: 20_000 })
+    .toEqual(expect.arrayContaining(["registered", expect.stringContaining("the token")]));
+  expect(log.mock.calls.filter(([, , level]) => level === "warn")).toEqual([]);
 });
 
 test("a backup reads the export and every file, and only it and operators see a task's owner", async () => {

@@ -239,7 +239,7 @@ export async function createPoolGroup(options: PoolGroupOptions): Promise<PoolGr
         log,
         signal: over.signal,
         subpoolOf,
-        wanted: circuits ?? [...built_in, ...names.filter((name) => !isPattern(name))],
+        wanted: circuits ?? names.filter((name) => !isPattern(name)),
         downloading,
         messages: () => subpools.reduce((sum, { pool }) => sum + (pool.hints?.messages ?? 0), 0),
         nextMessage: () => {

@@ -124,7 +124,9 @@ export function createSession(options: SessionOptions): Session {
           lease_ms,
           circuits: circuits.join(","),
         });
-        if (circuits.length === 0 && offer.circuits.length > 0) {
+        // The pool reports its token's limit once, where it knows which circuits its settings name.
+        const is_limited = registered.warnings?.every((text) => text.includes("is limited to the circuits"));
+        if (circuits.length === 0 && offer.circuits.length > 0 && !is_limited) {
           // The cluster's own warning is preferred, because the pool cannot tell whether the circuit is unregistered or has another key there.
           const reason =
             registered.warnings?.join(". ") ?? "they are not registered there, or have other keys";
