@@ -14,6 +14,14 @@ export const backups: readonly Mutation[] = [
     ),
   },
   {
+    id: "backup-dated-by-machine",
+    fault: "a machine with a wrong date pushes days out",
+    file: "cli/backup/folder.ts",
+    before: "created_at: origin.created_at,",
+    after: "created_at: new Date().toISOString(),",
+    killer: test("test/files/generations.test.ts", "a machine with a wrong date pushes no day out"),
+  },
+  {
     id: "backup-keeps-erased-inputs",
     fault: "no generation expires",
     file: "cli/backup/generations.ts",
