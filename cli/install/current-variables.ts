@@ -20,14 +20,16 @@ const VITAL = [
 ];
 
 /**
- * Returns what differs, or undefined if a member has these variables, and none has others.
+ * Returns the reason for a refusal and what to do, or undefined if a member has these variables, and none has others.
  * @param tokens_digest what a member of 0.7.0 with these tokens reports
+ * @param remedy how to get the members' variables
  */
 export async function differenceFrom(
   link: HostLink,
   members: readonly Addressee[],
   variables: Texts,
   tokens_digest: string,
+  remedy: string,
 ): Promise<string | undefined> {
   const configuration = configurationIn("the host's variables", variables);
   const digests = [
@@ -42,18 +44,19 @@ export async function differenceFrom(
     const { settings, pending, shared_tokens_digest } = report;
     // A member of 0.7.0 counts its own tokens too, so another digest proves nothing.
     if (settings === undefined) return digests.includes(report.tokens_digest ?? "") || undefined;
-    if (!digests.includes(shared_tokens_digest ?? "")) return "other tokens";
-    // A member that awaits a restart still runs with the outdated value.
-    const name = VITAL.find(
-      (one) => (settings[one] === own[one]) === (pending?.changed.includes(one) ?? false),
-    );
-    return name === undefined || `another ${name}`;
+    if (!digests.includes(shared_tokens_digest ?? "")) return `${at.name} has other tokens. ${remedy}`;
+    // Such a member does not show the value that it is going to have.
+    if (pending?.is_wrong) return `the variables of ${at.name} are wrong. Correct them first.`;
+    const changed = VITAL.find((one) => pending?.changed.includes(one));
+    if (changed !== undefined) return `a change of ${changed} is not in force yet. Restart ${at.name} first.`;
+    const name = VITAL.find((one) => settings[one] !== own[one]);
+    return name === undefined || `${at.name} has another ${name}. ${remedy}`;
   }
   for (const until = performance.now() + NEW_TOKEN_MS; ; await sleep(PAUSE_MS)) {
     const isLast = performance.now() > until;
     const verdicts = await Promise.all(members.map(verdictOf));
     const difference = verdicts.find((verdict) => typeof verdict === "string");
     if (difference === undefined && verdicts.includes(true)) return undefined;
-    if (isLast) return difference ? `a member has ${difference}` : "no member confirms its tokens";
+    if (isLast) return difference ?? `no member confirms its tokens. ${remedy}`;
   }
 }

@@ -71,13 +71,11 @@ export async function joinCluster(
   await eviction.check(incarnation);
   let view = await link.leaderView();
   // A repeated join keeps the variables of the first attempt.
+  const remedy = "Copy a member's /var/lib/troika/variables.json to this host, and repeat the command.";
   const difference = ownIn(view)
     ? undefined
-    : await differenceFrom(link, addressees(peersIn(view)), variables, tokens_digest);
-  if (difference !== undefined)
-    throw new Problem(
-      `${node_id} has not joined, because ${difference}. Copy a member's /var/lib/troika/variables.json to this host, and repeat the command.`,
-    );
+    : await differenceFrom(link, addressees(peersIn(view)), variables, tokens_digest, remedy);
+  if (difference !== undefined) throw new Problem(`${node_id} has not joined, because ${difference}`);
   if (ownIn(view)?.address !== own.address)
     await make(link, { change: "add", node_id, address: own.address }, own);
   await untilDone(node_id, () =>

@@ -83,12 +83,12 @@ export async function planInvited(
     public_names: options.publicName ?? written.public_names,
   };
   if (found.type === "empty") {
+    const remedy = "Write a new invitation, unless `troika cluster` says that the hosts differ.";
     const [difference] = await Promise.all([
-      differenceFrom(link, addressees(peersIn(view)), written.variables, written.tokens_digest),
+      differenceFrom(link, addressees(peersIn(view)), written.variables, written.tokens_digest, remedy),
       new Eviction(link, replica, replaces).check(),
     ]);
-    if (difference !== undefined)
-      throw new Problem(`${folder} is outdated, because ${difference}. Write a new invitation.`);
+    if (difference !== undefined) throw new Problem(`${folder} is refused, because ${difference}`);
   }
   return { type: "invited", folder, invitation };
 }

@@ -162,8 +162,24 @@ describe.skipIf(!hasS3())("three hosts", async () => {
       before.replace('"S3_URL"', '"RETENTION_MS": "9000000000", "S3_URL"'),
     );
     await eventually("one member's longer retention counts before its restart", () =>
-      expectRefusal(fourth, { directory, dryRun: true }, "another RETENTION_MS").then(() => true),
+      expectRefusal(fourth, { directory, dryRun: true }, "Restart coordinator-2").then(() => true),
     );
+    // Here every member is about to have another retention than it shows, and so has the invitation.
+    const first_before = read(first.paths.variables);
+    writeFileSync(
+      first.paths.variables,
+      first_before.replace('"S3_URL"', '"RETENTION_MS": "9000000000", "S3_URL"'),
+    );
+    await eventually("the host has read its file", async () =>
+      JSON.stringify(await clientAt(first).overview()).includes(`${ONE} needs a restart`),
+    );
+    writeFileSync(
+      join(directory, "invitation.json"),
+      whole.replace('"S3_URL"', '"RETENTION_MS": "60000", "S3_URL"'),
+    );
+    await expectRefusal(fourth, { directory, dryRun: true }, "Restart coordinator-");
+    writeFileSync(join(directory, "invitation.json"), whole);
+    writeFileSync(first.paths.variables, first_before);
     writeFileSync(second.paths.variables, before);
     third.after = (command) => {
       if (command.startsWith("systemctl daemon-reload")) throw new Error("interrupted");
