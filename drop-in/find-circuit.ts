@@ -46,7 +46,7 @@ function choose(
   const namesOf = (some: readonly RegisteredCircuit[]) => printable(some.map(({ name }) => name).join(", "));
   const with_key = all.filter(({ artifacts }) => artifacts?.zkey?.sha256 === zkey.sha256);
   if (with_key.length === 0)
-    return `No circuit that this token may use has the zkey with the SHA-256 ${zkey.sha256}. Register it: ${addCommand(wanted)}`;
+    return `No circuit that this token may use has the zkey with the SHA-256 ${zkey.sha256}. If it is of a retired version, use the current one. Otherwise register it: ${addCommand(wanted)}`;
   function flawOf({ signals = [], witness_only, artifacts }: RegisteredCircuit): string | undefined {
     if (signals.some(({ from }) => from === "context"))
       return "the cluster would replace its --context input";

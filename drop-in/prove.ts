@@ -56,8 +56,16 @@ async function proveOn(
   return { proof: proof as ProofResult["proof"], publicSignals: public_inputs as string[] };
 }
 
+/** The cluster refuses a number above 2^53, which JSON may have rounded. snarkjs takes it as it is. */
+function withBigInts(value: unknown): unknown {
+  if (Number.isInteger(value) && !Number.isSafeInteger(value)) return BigInt(value as number);
+  if (Array.isArray(value)) return value.map(withBigInts);
+  if (typeof value !== "object" || value === null) return value;
+  return Object.fromEntries(Object.entries(value).map(([key, part]) => [key, withBigInts(part)]));
+}
+
 function reader(input: object): (order: bigint) => Signals {
-  const signals = [...readSignals(input, "input")].filter(([, values]) => values.length > 0);
+  const signals = [...readSignals(withBigInts(input), "input")].filter(([, values]) => values.length > 0);
   return (order) =>
     Object.fromEntries(
       signals.map(([name, values]) => [name, values.map((value) => String(toElement(value, order)))]),

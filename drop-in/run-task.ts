@@ -23,6 +23,8 @@ export interface Order {
 /** A call that has waited this long says why, and looks at the reason again at this interval. */
 const REPORT_MS = 10_000;
 const PAUSE_MS = 1_000;
+/** A new cluster knows no stored token until its import. A refusal that lasts longer than this is a revocation. */
+const RESTORE_MS = 3_600_000;
 /** The time for each request that removes something. It covers an election. */
 const TIDY = { retry_for_ms: 10_000 };
 
@@ -42,12 +44,16 @@ class Patience {
     this.#reason = reason;
   }
 
-  async repeat<Answer>(request: () => Promise<Answer>): Promise<Answer> {
-    for (;;) {
+  /** @param refusal_ms how long the cluster may refuse the token */
+  async repeat<Answer>(request: () => Promise<Answer>, refusal_ms = 0): Promise<Answer> {
+    for (let refused_since = Infinity; ; ) {
       try {
         return await request();
       } catch (error) {
-        if (!(error instanceof ClientError && error.retryable)) throw error;
+        if (!(error instanceof ClientError)) throw error;
+        const is_refused = error.code === "unauthorized";
+        if (is_refused) refused_since = Math.min(refused_since, performance.now());
+        if (is_refused ? performance.now() - refused_since >= refusal_ms : !error.retryable) throw error;
         this.report(`The last request has failed: ${error.message}.`);
         await sleep(PAUSE_MS, undefined, { signal: this.signal });
       }
@@ -59,8 +65,9 @@ class Patience {
 async function ended(client: Client, task_id: string, patience: Patience): Promise<TaskAnswer | undefined> {
   const options = { timeout_ms: REPORT_MS, signal: patience.signal };
   for (;;) {
-    const task = await patience.repeat(() =>
-      client.tasks.wait(task_id, options).catch(ignoring("task-not-found")),
+    const task = await patience.repeat(
+      () => client.tasks.wait(task_id, options).catch(ignoring("task-not-found")),
+      RESTORE_MS,
     );
     if (task === undefined || endedStatuses.has(task.status)) return task;
     patience.report(`${task.waiting?.reason ?? `The task is ${task.status}.`} (task ${task_id})`);
@@ -74,7 +81,7 @@ async function removeTask(client: Client, task_id: string, is_open: boolean): Pr
   } catch (error) {
     if (!hasCode(error, "task-not-found"))
       say(
-        `the task ${task_id} stays in the cluster (${(error as Error).message}). Remove it with \`troika delete\`.`,
+        `the task ${task_id} may stay in the cluster (${(error as Error).message}). Remove it with \`troika delete\`.`,
       );
   }
 }

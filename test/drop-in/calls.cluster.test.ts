@@ -10,11 +10,18 @@ import { loadCalculator } from "../../worker-sim/prover/calculator.ts";
 import { CIRCUITS, circuitFiles, recorded, SCHEMES } from "../circuits/index.ts";
 import { troika } from "../cli/in-process.ts";
 import { eventually } from "../cluster/harness.ts";
+import { interceptRequests } from "../files/backup-setting.ts";
 import { type OwnPool, startPool } from "../worker-sim/own-pool.ts";
 
 const folder = mkdtempSync(join(tmpdir(), "troika drop-in "));
 const ON_BN254 = SCHEMES.filter(({ curve }) => curve === "bn128");
 const { wasm, zkey } = circuitFiles("mul");
+const UNAUTHORIZED = {
+  status: 401,
+  code: "unauthorized",
+  detail: "the token is not valid",
+  retryable: false,
+};
 let cluster: TestCluster;
 let pool: OwnPool;
 let recipient: string;
@@ -97,6 +104,11 @@ test("an input that is too large for a task reaches the pool", async () => {
   );
 });
 
+test("a number above 2^53 is the integer that JavaScript has, as in snarkjs", async () => {
+  const { publicSignals } = await groth16.fullProve({ p: [2 ** 60], s: 3 }, wasm, zkey);
+  expect(publicSignals).toEqual([`${3n * 2n ** 60n}`, `${2n ** 60n}`]);
+});
+
 test("a wrong input or key throws", async () => {
   await expect(groth16.fullProve({ p: 2, s: 13 }, wasm, zkey)).rejects.toThrow("invalid-input");
   await expect(groth16.fullProve({ s: 3 }, wasm, zkey)).rejects.toThrow("input.p");
@@ -135,6 +147,8 @@ test("among circuits with one key, the variable chooses, and a retired one is le
   expect((await call()).publicSignals).toEqual([]);
   await cluster.client.circuits.retire("twin-a");
   expect((await call()).publicSignals).toEqual([]);
+  await cluster.client.circuits.retire("twin-b");
+  await expect(call()).rejects.toThrow("retired version");
 });
 
 test("unsealed calls with one input all get their proof", async () => {
@@ -163,6 +177,24 @@ test("a call outlasts the time limit of the call whose task it shares", async ()
   expect(await first).toContain("no proof after 3000 ms");
   await cluster.client.circuits.resume("groth16");
   expect((await second).publicSignals).toEqual(["14", "2"]);
+});
+
+test("a call waits for its task while a restored cluster does not know the token yet", async () => {
+  const said = vi.spyOn(console, "error").mockImplementation(() => {});
+  let is_imported = false;
+  // Another address gives the call a new client, which takes this `fetch`.
+  vi.stubEnv("TROIKA_URL", `${cluster.url}/`);
+  interceptRequests((url) =>
+    url.includes("wait=") && !is_imported ? Response.json(UNAUTHORIZED, { status: 401 }) : undefined,
+  );
+  const call = groth16.fullProve({ p: 2, s: 9 }, wasm, zkey);
+  await Promise.race([
+    call,
+    eventually("the call reports", async () => said.mock.calls.join().includes("still waiting")),
+  ]);
+  expect(said.mock.calls.join()).toContain(UNAUTHORIZED.detail);
+  is_imported = true;
+  expect((await call).publicSignals).toEqual(["18", "2"]);
 });
 
 test("a call says why it waits, and survives the loss of the leader", async () => {
