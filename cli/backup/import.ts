@@ -31,6 +31,9 @@ import { unservedFiles } from "./unserved-files.ts";
 
 export type ImportFlags = TargetFlags & { readonly acceptLoss?: boolean; readonly filesOnly?: boolean };
 
+/** A file that the store has cut fails like an outage, so only the time tells them apart. */
+const UNSERVED_MS = 10_000;
+
 interface Import {
   readonly client: Client;
   readonly channel: Channel;
@@ -126,6 +129,10 @@ async function importFolder(run: Import, backup: OpenedExport): Promise<void> {
   const { channel, path, flags } = run;
   const findings = await hashFiles(path, backup);
   if (!flags.acceptLoss) requireWhole(path, backup, findings);
+  if (backup.manifest === undefined)
+    warn(
+      `${path} has no manifest for its export, so it could not be checked. It is of an older release, or a cut copy`,
+    );
   for (const held of heldIn(path))
     warn(`${held} may have data that this backup lacks, because the cluster had lost it`);
   const restore = { channel, export_id: backup.head.export_id, folder: join(path, "files") };
@@ -139,12 +146,8 @@ async function importFolder(run: Import, backup: OpenedExport): Promise<void> {
   await importLines(run, lines(), backup.lines);
   for (const { file_id } of [...findings.known, ...findings.flaws.keys()])
     warn(`the backup lacks file ${file_id}, so a task or circuit that needs it may fail`);
-  if (findings.flaws.size > 0) {
-    const unchecked = `${path} has no manifest, so it could not be checked, and may be a cut copy. `;
-    warn(
-      `${backup.manifest ? "" : unchecked}If you find a better copy, repeat the import with it: that adds the files`,
-    );
-  }
+  if (findings.flaws.size > 0)
+    warn("if you find a better copy, repeat the import with it: that adds the files");
   await finish(run, backup.files.length > 0);
   if (restored === undefined)
     throw new Problem(
@@ -155,7 +158,7 @@ async function importFolder(run: Import, backup: OpenedExport): Promise<void> {
 async function isIntactOrDeleted({ files }: Client, { file_id, sha256 }: FileRecord): Promise<boolean> {
   const whole = createHash("sha256");
   try {
-    for await (const chunk of files.read(file_id)) whole.update(chunk);
+    for await (const chunk of files.read(file_id, { retry_for_ms: UNSERVED_MS })) whole.update(chunk);
   } catch (error) {
     if (!(error instanceof ClientError)) throw error;
     return error.code === "file-not-found";
@@ -169,7 +172,10 @@ async function repairFiles(run: Import, backup: OpenedExport): Promise<void> {
   const needed = await restoreFiles({ channel, export_id: undefined, folder: join(path, "files") }, hashes);
   const repaired = [...needed].flatMap(([{ file_id }, is_written]) => (is_written ? file_id : [])).sort();
   if (flags.json) printJson({ repaired, intact: needed.size - repaired.length });
-  else print(`Of the backup's files, the cluster needs ${needed.size}. Repaired: ${repaired.length}.`);
+  else
+    print(
+      `Of the backup's files, the cluster needs ${needed.size}. Repaired: ${repaired.length}. Newer files were not checked.`,
+    );
   await finish(run, backup.files.length > 0);
   const lost: string[] = [];
   for (const file of [...known, ...flaws.keys()])

@@ -58,7 +58,7 @@ async function verdictOf(folder: string, check: typeof flawOf): Promise<Verdict>
     const counts = `${lines} lines, ${backup.files.length - files.length} of ${backup.files.length} files`;
     const origin = manifest
       ? `from ${manifest.created_at}`
-      : "but no manifest, so damage to the export could go unnoticed. The folder is of an older release, or a cut copy";
+      : "but no manifest for its export, so damage could go unnoticed. The folder is of an older release, or a cut copy";
     const server_flaw = flawOfServerFile(folder);
     const lacks_server = server_flaw === "missing" ? manifest?.has_server_file : server_flaw !== undefined;
     if (lacks_server) files.push(`${SERVER_FILE} is ${server_flaw}`);

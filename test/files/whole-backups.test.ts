@@ -111,9 +111,17 @@ test("without a manifest, a short file stops the import, and a missing one is a 
   truncateSync(firstPartIn(copy, file), 10);
   await expect(cli("import", copy)).rejects.toThrow(`${file.file_id} is cut`);
   removeFile(copy, file);
-  expect((await cli("import", copy)).errors).toMatch(/could not be checked.* repeat the import/);
+  expect((await cli("import", copy)).errors).toMatch(/could not be checked.* repeat the import/s);
   await cli("import", asOfOlderRelease(folder));
   expect(await hashOfStored(client, file.file_id)).toBe(file.sha256);
+});
+
+test("an import warns that it cannot check an export beside the manifest of another one", async () => {
+  const [{ old, folder }, { cli }] = [await backedUp(), await newCluster()];
+  const earlier = readFileSync(join(folder, "backup.manifest.json"));
+  await old.cli("backup", folder);
+  writeFileSync(join(folder, "backup.manifest.json"), earlier);
+  expect((await cli("import", folder)).errors).toContain("could not be checked");
 });
 
 test("--verify calls no folder whole that has no manifest, and says so if it has no backup", async () => {
@@ -283,7 +291,7 @@ test("an import names the tokens that it has brought back, unless the cluster ig
     join(folder, "backup.jsonl"),
     [head, ...tokens, ...rest].map((line) => JSON.stringify(line)).join("\n"),
   );
-  expect((await cli("import", folder)).errors).toBe("");
+  expect((await cli("import", folder)).errors).not.toContain("tokens");
   vi.stubEnv("TROIKA_TOKEN", "root");
   onTestFinished(() => void vi.unstubAllEnvs());
   const guarded = await newCluster({ TROIKA_TOKENS });
