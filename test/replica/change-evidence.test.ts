@@ -38,6 +38,15 @@ test("a removal does not count on a voter that answers heartbeats while its stor
   await group.apply(EVENT);
 });
 
+test("a learner that answers a greeting and stores no entry is not promoted", async () => {
+  const { platform, time } = group;
+  const node_id = "coordinator-4";
+  await time.outcome(ask({ change: "add", node_id }));
+  await time.pass(60_000);
+  platform.fate = ({ to, path }) => (to === node_id && path !== "/peer/hello" ? "kept" : "arrives");
+  expect(await time.outcome(ask({ change: "promote", node_id }))).toMatchObject({ code: "learner-behind" });
+});
+
 test("a leader that is cut off does not confirm that it leads", async () => {
   const { platform, time, leader } = group;
   // The group is awake, so the leader has no doubt yet.

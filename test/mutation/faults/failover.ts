@@ -127,7 +127,7 @@ export const failover: readonly Mutation[] = [
     file: CHANGES,
     before: "if (stored < barrier)",
     after: "if (!members.reaches(learner))",
-    killer: operator("an idle group refuses to promote a dead learner"),
+    killer: changes("a learner that answers a greeting and stores no entry is not promoted"),
   },
   {
     id: "removal-checked-once",
