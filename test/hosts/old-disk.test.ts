@@ -1,6 +1,7 @@
 /** A host comes back from an image of its whole disk, which is older than the cluster's growth. Both sides have the same founding. */
 import { rmSync } from "node:fs";
 import { test } from "vitest";
+import { createClient } from "../../src/client/index.ts";
 import { buildForOperator, ONE, Operator, TWO } from "./operator.ts";
 
 test("a host with an old disk gets no tasks from the others, and fails the check", async (context) => {
@@ -17,5 +18,19 @@ test("a host with an old disk gets no tasks from the others, and fails the check
   await operator.start(ONE, TWO);
   await operator.expectWhole([TWO]);
   await operator.submit(ONE);
+  // The router may have found the right leader first, so this asks it for the old one by name.
+  const named = createClient({
+    url: `${operator.url(TWO)}/replicas/${ONE}`,
+    token: operator.token,
+    retry_for_ms: 0,
+  });
+  const submitted = named.tasks.submit("preimage", { preimage: ["1", "2"] });
+  operator.accepted.push(
+    ...(await submitted.then(
+      ({ task_id }) => [task_id],
+      () => [],
+    )),
+  );
+  await operator.expectStored([TWO]);
   await context.expect(operator.cluster([ONE, TWO], "--check")).rejects.toThrow("different members");
 });

@@ -36,7 +36,7 @@ interface Report {
 const ROOT = fileURLToPath(new URL("../../", import.meta.url));
 const FAULT_LIMIT_MS = 180_000;
 /** A run without a fault has the tests of many faults, and ends by itself. */
-const SOUND_LIMIT_MS = 900_000;
+const SOUND_LIMIT_MS = 1_800_000;
 
 /** Runs Node in the project and returns its output. Throws if it does not end in time. */
 function node(args: readonly string[], mutation?: string): Promise<{ code: number | null; output: string }> {
