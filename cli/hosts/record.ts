@@ -13,8 +13,6 @@ export const pendingJoin = z.object({
   founding_id: z.string(),
   /** The incarnations that had the invited name when the invitation was written. The join replaces no other. */
   replaces: z.array(z.string()),
-  /** The digest of all tokens in the inviter's file, which is what a host of 0.7.0 reports. */
-  tokens_digest: z.string(),
 });
 
 export type PendingJoin = z.output<typeof pendingJoin>;

@@ -19,44 +19,44 @@ const VITAL = [
   "TENANTS",
 ];
 
+const UNCONFIRMED =
+  "no member confirms its variables. If all running members have version 0.7.0, upgrade one with `sudo troika hosts install --force`. Then repeat the command.";
+
 /**
  * Returns the reason for a refusal and what to do, or undefined if a member has these variables, and none has others.
- * @param tokens_digest what a member of 0.7.0 with these tokens reports
  * @param remedy how to get the members' variables
  */
 export async function differenceFrom(
   link: HostLink,
   members: readonly Addressee[],
   variables: Texts,
-  tokens_digest: string,
   remedy: string,
 ): Promise<string | undefined> {
   const configuration = configurationIn("the host's variables", variables);
-  const digests = [
-    digestOfTokens(configuration.tokens?.filter(({ name }) => !isTokenOfHost(name))),
-    tokens_digest,
-  ];
+  const digest = digestOfTokens(configuration.tokens?.filter(({ name }) => !isTokenOfHost(name)));
   const own = sharedSettings(configuration);
   /** Returns true if the member agrees, and undefined if that is unknown. */
   async function verdictOf(at: Addressee): Promise<true | string | undefined> {
     const report = await link.observe(at, "overview").catch(() => undefined);
-    if (report === undefined) return undefined;
+    // A member of 0.7.0 reports no settings.
+    if (report?.settings === undefined) return undefined;
     const { settings, pending, shared_tokens_digest } = report;
-    // A member of 0.7.0 counts its own tokens too, so another digest proves nothing.
-    if (settings === undefined) return digests.includes(report.tokens_digest ?? "") || undefined;
-    if (!digests.includes(shared_tokens_digest ?? "")) return `${at.name} has other tokens. ${remedy}`;
+    if (shared_tokens_digest !== digest) return `${at.name} has other tokens. ${remedy}`;
     // Such a member does not show the value that it is going to have.
     if (pending?.is_wrong) return `the variables of ${at.name} are wrong. Correct them first.`;
     const changed = VITAL.find((one) => pending?.changed.includes(one));
-    if (changed !== undefined) return `a change of ${changed} is not in force yet. Restart ${at.name} first.`;
+    if (changed !== undefined)
+      return `a change of ${changed} is not in force yet. Restart ${at.name} first. If the majority needs that host, undo the change until this one has joined.`;
     const name = VITAL.find((one) => settings[one] !== own[one]);
     return name === undefined || `${at.name} has another ${name}. ${remedy}`;
   }
+  let verdicts: readonly (true | string | undefined)[] = [];
   for (const until = performance.now() + NEW_TOKEN_MS; ; await sleep(PAUSE_MS)) {
     const isLast = performance.now() > until;
-    const verdicts = await Promise.all(members.map(verdictOf));
+    // A member that falls silent has not withdrawn its objection.
+    verdicts = await Promise.all(members.map(async (at, nth) => (await verdictOf(at)) ?? verdicts[nth]));
     const difference = verdicts.find((verdict) => typeof verdict === "string");
     if (difference === undefined && verdicts.includes(true)) return undefined;
-    if (isLast) return difference ?? `no member confirms its tokens. ${remedy}`;
+    if (isLast) return difference ?? UNCONFIRMED;
   }
 }

@@ -8,7 +8,6 @@ import { hostname } from "node:os";
 import { basename, dirname, join, resolve } from "node:path";
 import { Problem, UsageProblem } from "../../process/problem.ts";
 import { isLoopback } from "../../src/api/loopback.ts";
-import { digestOfTokens } from "../../src/config/token-folder.ts";
 import { isTokenOfHost } from "../../src/config/tokens.ts";
 import { bareHost } from "../../worker-sim/artifacts/proxy.ts";
 import { urlHost } from "../host-settings/public-names.ts";
@@ -141,7 +140,6 @@ export async function inviteHost(machine: Machine, { invited, out, address }: In
       variables,
       tokens.filter(({ name }) => !isTokenOfHost(name)),
     ),
-    tokens_digest: digestOfTokens(tokens),
     authority: { "ca.pem": "", "ca.key": "", "cluster.key": "", ...authority },
     written_to: `${resolve(out)} on ${hostname()}`,
   });

@@ -10,6 +10,8 @@ import { addressees, ClusterLink, type Member, PAUSE_MS, peersIn, votes } from "
 import { differenceFrom } from "./current-variables.ts";
 import { Eviction } from "./eviction.ts";
 import type { HostFiles } from "./host-files.ts";
+import { HOST_UNIT } from "./host-service.ts";
+import type { Machine } from "./machine.ts";
 
 /** A learner may have to download gigabytes. After this time, the operator looks at it and repeats the command. */
 const CATCH_UP_MS = 10 * 60_000;
@@ -57,8 +59,9 @@ async function partnerAmong(link: ClusterLink, learners: readonly Member[]): Pro
 }
 
 export async function joinCluster(
+  machine: Machine,
   { settings, tls, variables }: HostFiles,
-  { founding_id, replaces, tokens_digest }: PendingJoin,
+  { founding_id, replaces }: PendingJoin,
 ): Promise<Joined> {
   const { replica: node_id, peers } = settings;
   const own = { name: node_id, address: peers[node_id] ?? "" };
@@ -70,13 +73,19 @@ export async function joinCluster(
 
   await eviction.check(incarnation);
   let view = await link.leaderView();
-  // A repeated join keeps the variables of the first attempt.
-  const remedy = "Copy a member's /var/lib/troika/variables.json to this host, and repeat the command.";
-  const difference = ownIn(view)
-    ? undefined
-    : await differenceFrom(link, addressees(peersIn(view)), variables, tokens_digest, remedy);
-  if (difference !== undefined) throw new Problem(`${node_id} has not joined, because ${difference}`);
-  if (ownIn(view)?.address !== own.address)
+  const listed = ownIn(view);
+  if (listed === undefined || !votes(listed)) {
+    // A repeated join keeps the variables of the first attempt.
+    const remedy = "Copy a member's /var/lib/troika/variables.json to this host, and repeat the command.";
+    const others = addressees(peersIn(view)).filter(({ name }) => name !== node_id);
+    const difference = await differenceFrom(link, others, variables, remedy);
+    if (difference !== undefined) {
+      // The host would go on accepting its tokens.
+      await machine.run("systemctl", "disable", "--now", HOST_UNIT);
+      throw new Problem(`${node_id} has not joined, and is stopped, because ${difference}`);
+    }
+  }
+  if (listed?.address !== own.address)
     await make(link, { change: "add", node_id, address: own.address }, own);
   await untilDone(node_id, () =>
     link.read(own).then(

@@ -85,7 +85,7 @@ export async function planInvited(
   if (found.type === "empty") {
     const remedy = "Write a new invitation, unless `troika cluster` says that the hosts differ.";
     const [difference] = await Promise.all([
-      differenceFrom(link, addressees(peersIn(view)), written.variables, written.tokens_digest, remedy),
+      differenceFrom(link, addressees(peersIn(view)), written.variables, remedy),
       new Eviction(link, replica, replaces).check(),
     ]);
     if (difference !== undefined) throw new Problem(`${folder} is refused, because ${difference}`);

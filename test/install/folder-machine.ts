@@ -104,7 +104,7 @@ export function folderMachine({ runner }: { readonly runner?: HostRunner } = {})
       const [command, unit = ""] = [words.join(" "), words.at(-1)];
       machine.visible.push(command);
       if (/^systemctl (re)?start/.test(command)) await restart(unit);
-      if (command.startsWith("systemctl stop")) await stop(unit);
+      if (/^systemctl (stop|disable --now)/.test(command)) await stop(unit);
       await machine.after(command);
       if (command.includes("SubState")) return isRunning(unit) ? "running" : "dead";
       return command.startsWith("journalctl") ? log.join("") : "";

@@ -197,6 +197,8 @@ describe.skipIf(!hasS3())("three hosts", async () => {
       expectRefusal(fourth, { directory, dryRun: true }, "other tokens").then(() => true),
     );
     await expect(install(third)).rejects.toThrow("other tokens. Copy");
+    // A running host would still accept the revoked token.
+    await expect(probe(read(third.paths.admin, "url"))).rejects.toThrow("ECONNREFUSED");
     writeFileSync(third.paths.variables, read(second.paths.variables));
   });
 
@@ -212,6 +214,11 @@ describe.skipIf(!hasS3())("three hosts", async () => {
       `admin-${TWO}`,
       `nightly-backup-${TWO}`,
     ]);
+    const current = read(third.paths.variables);
+    writeFileSync(third.paths.variables, current.replace('"S3_URL"', '"RETENTION_MS": "60000", "S3_URL"'));
+    await expect(install(third, { directory })).rejects.toThrow("another RETENTION_MS");
+    expect((await clientAt(first).cluster.get()).voters).toBe(1);
+    writeFileSync(third.paths.variables, current);
     const output = await install(third, { directory });
     for (const nth of [1, 2, 3]) expect(output).toContain(`https://127.0.0.${nth}:${publicPort}`);
     expect(await rolesAt(first)).toEqual([ONE, TWO, THREE].map((name) => `${name} voter`));
