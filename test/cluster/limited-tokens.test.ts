@@ -300,17 +300,11 @@ test("another prover's token that knows the boot_id can deliver a result, but ge
   expect((await as("gpu").workers.complete(lease_id, completion)).leases).toHaveLength(1);
 });
 
-test("a pool names the circuits that its token excludes, and proves what a limited submitter sends", async () => {
+/** Returns the pool's log. */
+async function startPool(token: string, variables: Readonly<Record<string, string>>) {
   const folder = mkdtempSync(join(tmpdir(), "troika-limited-"));
-  const env = {
-    WORKER_ID: "pool",
-    CONCURRENCY: "1",
-    CIRCUITS: "secret-a,preimage,open-typo",
-    ARTIFACTS_DIR: folder,
-  };
-  const log = vi.fn();
-  const configuration = readPoolConfiguration({ ...env, SPOOL_DIR: join(folder, "spool") });
-  const client = as("gpu-limited");
+  const env = { CONCURRENCY: "1", ARTIFACTS_DIR: folder, SPOOL_DIR: join(folder, "spool"), ...variables };
+  const [log, configuration, client] = [vi.fn(), readPoolConfiguration(env), as(token)];
   const pool = await createPoolGroup({ configuration, client, metrics: new PoolMetrics(), log, env });
   const running = pool.run();
   onTestFinished(async () => {
@@ -318,6 +312,11 @@ test("a pool names the circuits that its token excludes, and proves what a limit
     await running;
     rmSync(folder, { recursive: true });
   });
+  return log;
+}
+
+test("a pool names the circuits that its token excludes, and proves what a limited submitter sends", async () => {
+  const log = await startPool("gpu-limited", { WORKER_ID: "pool", CIRCUITS: "secret-a,preimage,open-typo" });
   await expect
     .poll(() => log.mock.calls, { timeout: 20_000 })
     .toContainEqual([
@@ -337,27 +336,7 @@ test("a pool names the circuits that its token excludes, and proves what a limit
 });
 
 test("a pool does not warn of built-in circuits that its token excludes", async () => {
-  const folder = mkdtempSync(join(tmpdir(), "troika-limited-"));
-  const env = {
-    WORKER_ID: "quiet-pool",
-    CONCURRENCY: "1",
-    ARTIFACTS_DIR: folder,
-    SPOOL_DIR: join(folder, "spool"),
-  };
-  const [log, configuration] = [vi.fn(), readPoolConfiguration(env)];
-  const pool = await createPoolGroup({
-    configuration,
-    client: as("own"),
-    metrics: new PoolMetrics(),
-    log,
-    env,
-  });
-  const running = pool.run();
-  onTestFinished(async () => {
-    pool.drain();
-    await running;
-    rmSync(folder, { recursive: true });
-  });
+  const log = await startPool("own", { WORKER_ID: "quiet-pool" });
   await expect
     .poll(() => log.mock.calls.map(([message]) => message), { timeout: 20_000 })
     .toEqual(expect.arrayContaining(["registered", expect.stringContaining("the token")]));
