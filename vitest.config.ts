@@ -13,11 +13,15 @@ const SHARING =
   /^test\/(raft|state-machine|proofs|api|dashboard|simulation|replica|cluster|cli|client|files|upgrade|docs)\/|^test\/router\/.*\.cluster\./;
 const REPLACES_A_MODULE = /\bvi\.(mock|doMock)\(|\b(sharedThread|installPoseidon)\b/;
 
-/** The files of a project `…-shared` share their processes, which saves most of a second for each. */
+/**
+ * A process of its own costs a file most of a second. So the files of a project `…-shared` share processes and modules,
+ * and those of `unit-reloaded` share processes, but load our modules again.
+ */
 function projectOf(file: string): string {
-  const shares =
-    SHARING.test(file) && !REPLACES_A_MODULE.test(readFileSync(new URL(file, import.meta.url), "utf8"));
-  return layerOf(file) + (shares ? "-shared" : "");
+  const layer = layerOf(file);
+  if (REPLACES_A_MODULE.test(readFileSync(new URL(file, import.meta.url), "utf8"))) return layer;
+  if (SHARING.test(file)) return `${layer}-shared`;
+  return layer === "unit" ? "unit-reloaded" : layer;
 }
 
 /** A trial names its own file, which is in no layer. */
@@ -47,7 +51,12 @@ export default defineConfig({
     ...(TEST_REPORT && { outputFile: TEST_REPORT }),
     projects: Array.from(projects, ([name, include]) => ({
       extends: true,
-      test: { name, include, isolate: !name.endsWith("-shared") },
+      test: {
+        name,
+        include,
+        isolate: !name.includes("-"),
+        setupFiles: name === "unit-reloaded" ? ["test/support/reload.ts"] : [],
+      },
     })),
   },
 });

@@ -1,6 +1,8 @@
 /** What the installers do with a backup job or a folder that is already there. No host runs. */
+import { once } from "node:events";
 import { linkSync, mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import promises from "node:fs/promises";
+import { createServer } from "node:http";
 import { syncBuiltinESMExports } from "node:module";
 import { join } from "node:path";
 import { beforeEach, expect, onTestFinished, test, vi } from "vitest";
@@ -37,7 +39,13 @@ async function installServer(): Promise<void> {
 
 test("no installer replaces the job of another cluster", async () => {
   const { root, paths, disk } = machine;
-  const [first, other] = [`http://127.0.0.1:${await freePort()}`, `http://127.0.0.1:${await freePort()}`];
+  const port = await freePort();
+  const refusing = createServer((_, response) =>
+    response.writeHead(401).end(JSON.stringify({ code: "unauthorized", retryable: false })),
+  );
+  await once(refusing.listen(port, "127.0.0.1"), "listening");
+  onTestFinished(() => refusing.close().closeAllConnections());
+  const [first, other] = [`http://127.0.0.1:${port}`, `http://127.0.0.1:${port}/other`];
   await writePrivate(paths.job, { url: first, token: "first" });
   await writeBackupUnits(machine, place(), false);
   await writePrivate(root, { "other/url": other, "grown/url": `${other},${first}/` });

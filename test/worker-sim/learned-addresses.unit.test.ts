@@ -12,6 +12,12 @@ import { readPoolConfiguration } from "../../worker-sim/pool/configuration.ts";
 import { AddressBook } from "../../worker-sim/pool/connection/address-book.ts";
 import { type ConnectOptions, connect, pace } from "../../worker-sim/pool/connection/connect.ts";
 
+// These tests ask where a pool tries again, not when.
+vi.mock(import("../../src/client/backoff.ts"), async (original) => ({
+  ...(await original()),
+  backoff: () => 20,
+}));
+
 const USUAL = { ...pace };
 const NEVER = 3_600_000;
 const PATIENT = { timeout: 20_000 };
