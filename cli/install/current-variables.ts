@@ -19,18 +19,20 @@ const VITAL = [
   "TENANTS",
 ];
 
-const UNCONFIRMED =
-  "no member confirms its variables. If all running members have version 0.7.0, upgrade one with `sudo troika hosts install --force`. Then repeat the command.";
+const OF_0_7_0 =
+  "A member with version 0.7.0 cannot: install this version there, and run `sudo troika hosts install --force`. If a host is missing, the cluster pauses during that restart. Then repeat the command.";
 
 /**
  * Returns the reason for a refusal and what to do, or undefined if a member has these variables, and none has others.
  * @param remedy how to get the members' variables
+ * @param needed a member that must be among those that confirm
  */
 export async function differenceFrom(
   link: HostLink,
   members: readonly Addressee[],
   variables: Texts,
   remedy: string,
+  needed?: string,
 ): Promise<string | undefined> {
   const configuration = configurationIn("the host's variables", variables);
   const digest = digestOfTokens(configuration.tokens?.filter(({ name }) => !isTokenOfHost(name)));
@@ -56,7 +58,12 @@ export async function differenceFrom(
     // A member that falls silent has not withdrawn its objection.
     verdicts = await Promise.all(members.map(async (at, nth) => (await verdictOf(at)) ?? verdicts[nth]));
     const difference = verdicts.find((verdict) => typeof verdict === "string");
-    if (difference === undefined && verdicts.includes(true)) return undefined;
-    if (isLast) return difference ?? UNCONFIRMED;
+    const isConfirmed = members.some(({ name }, nth) => verdicts[nth] === true && name === (needed ?? name));
+    if (difference === undefined && isConfirmed) return undefined;
+    if (isLast)
+      return (
+        difference ??
+        `${needed === undefined ? "no member confirms" : `${needed} does not confirm`} its variables. ${OF_0_7_0}`
+      );
   }
 }

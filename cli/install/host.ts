@@ -124,7 +124,7 @@ function stepsOf(
     pending && [
       "Join the cluster, and catch up",
       async () => {
-        onJoined(await joinCluster(machine, await readHost(paths.host), pending));
+        onJoined(await joinCluster(machine, pending));
         await updateRecord(paths.hosts, { join: undefined });
       },
     ],

@@ -5,16 +5,20 @@ import type { ClusterView } from "../../src/api/members.ts";
 import type { Change } from "../../src/protocol/rpc.ts";
 import type { PendingJoin } from "../hosts/record.ts";
 import type { Addressee } from "../server/ask-host.ts";
+import { pathsIn } from "../system/paths.ts";
+import { warn } from "../terminal/output.ts";
 import { withProgress } from "../terminal/progress.ts";
 import { addressees, ClusterLink, type Member, PAUSE_MS, peersIn, votes } from "./cluster-link.ts";
 import { differenceFrom } from "./current-variables.ts";
 import { Eviction } from "./eviction.ts";
-import type { HostFiles } from "./host-files.ts";
+import { readHost } from "./host-files.ts";
 import { HOST_UNIT } from "./host-service.ts";
 import type { Machine } from "./machine.ts";
 
 /** A learner may have to download gigabytes. After this time, the operator looks at it and repeats the command. */
 const CATCH_UP_MS = 10 * 60_000;
+const REMEDY =
+  "Copy a member's /var/lib/troika/variables.json to this host, and repeat the command. If `troika cluster` says that the members differ, make them equal first.";
 
 export interface Joined {
   readonly view: ClusterView;
@@ -58,11 +62,9 @@ async function partnerAmong(link: ClusterLink, learners: readonly Member[]): Pro
   );
 }
 
-export async function joinCluster(
-  machine: Machine,
-  { settings, tls, variables }: HostFiles,
-  { founding_id, replaces }: PendingJoin,
-): Promise<Joined> {
+export async function joinCluster(machine: Machine, { founding_id, replaces }: PendingJoin): Promise<Joined> {
+  const directory = pathsIn(machine.root).host;
+  const { settings, tls } = await readHost(directory);
   const { replica: node_id, peers } = settings;
   const own = { name: node_id, address: peers[node_id] ?? "" };
   const link = new ClusterLink({ ...settings, tls }, founding_id, peers);
@@ -70,22 +72,34 @@ export async function joinCluster(
   const { incarnation } = await link.introduction(own);
   const ownIn = ({ members }: ClusterView) =>
     members.find((member) => member.node_id === node_id && member.incarnation === incarnation);
+  const isVoterIn = (view: ClusterView): boolean => {
+    const member = ownIn(view);
+    return member !== undefined && votes(member);
+  };
 
-  await eviction.check(incarnation);
-  let view = await link.leaderView();
-  const listed = ownIn(view);
-  if (listed === undefined || !votes(listed)) {
-    // A repeated join keeps the variables of the first attempt.
-    const remedy = "Copy a member's /var/lib/troika/variables.json to this host, and repeat the command.";
-    const others = addressees(peersIn(view)).filter(({ name }) => name !== node_id);
-    const difference = await differenceFrom(link, others, variables, remedy);
-    if (difference !== undefined) {
-      // The host would go on accepting its tokens.
-      await machine.run("systemctl", "disable", "--now", HOST_UNIT);
-      throw new Problem(`${node_id} has not joined, and is stopped, because ${difference}`);
+  /** @param partner gets its vote together with this host, so its silence is not enough */
+  async function requireAdmissible(view: ClusterView, partner?: string): Promise<void> {
+    try {
+      await eviction.check(incarnation);
+      if (isVoterIn(view)) return;
+      // A repeated join keeps the variables of the first attempt.
+      const { variables } = await readHost(directory);
+      const others = addressees(peersIn(view)).filter(({ name }) => name !== node_id);
+      const difference = await differenceFrom(link, others, variables, REMEDY, partner);
+      if (difference !== undefined) throw new Problem(`${node_id} has not joined, because ${difference}`);
+    } catch (error) {
+      // A host that is left out would go on accepting tokens that the members revoke.
+      if (!isVoterIn(await link.leaderView())) {
+        await machine.run("systemctl", "disable", "--now", HOST_UNIT);
+        warn(`${HOST_UNIT} is stopped until you repeat the command`);
+      }
+      throw error;
     }
   }
-  if (listed?.address !== own.address)
+
+  let view = await link.leaderView();
+  await requireAdmissible(view);
+  if (ownIn(view)?.address !== own.address)
     await make(link, { change: "add", node_id, address: own.address }, own);
   await untilDone(node_id, () =>
     link.read(own).then(
@@ -108,7 +122,7 @@ export async function joinCluster(
       // A leader of 0.7.0 promotes only the partner, and the next round this host.
       change = { change: "promote", node_id: partner, with: node_id };
     }
-    await eviction.check(incarnation);
+    await requireAdmissible(view, change.node_id === node_id ? undefined : change.node_id);
     return (await make(link, change, own)) ?? "the leader has not confirmed it";
   });
   return {

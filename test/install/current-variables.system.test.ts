@@ -22,7 +22,7 @@ function differenceBeside(...reports: (object | undefined)[][]) {
 }
 
 test.concurrent("members of 0.7.0 alone admit no host, because they do not show their retention", async () => {
-  expect(await differenceBeside([OF_0_7_0], [OF_0_7_0], [undefined])).toContain("upgrade one");
+  expect(await differenceBeside([OF_0_7_0], [OF_0_7_0], [undefined])).toContain("install this version there");
   expect(await differenceBeside([OF_0_7_0], [equal], [undefined])).toBeUndefined();
 });
 

@@ -3,8 +3,9 @@ import { randomBytes } from "node:crypto";
 import { cpSync, existsSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { getCACertificates, setDefaultCACertificates } from "node:tls";
-import { afterAll, afterEach, describe, expect, test, vi } from "vitest";
+import { afterAll, afterEach, describe, expect, onTestFinished, test, vi } from "vitest";
 import { readSettings } from "../../cli/host-settings/settings.ts";
+import { HostLink } from "../../cli/install/cluster-link.ts";
 import { installHost } from "../../cli/install/host.ts";
 import { inviteHost } from "../../cli/install/invite.ts";
 import type { InstallOptions } from "../../cli/install/options.ts";
@@ -22,10 +23,10 @@ const [ONE, TWO, THREE] = ["coordinator-1", "coordinator-2", "coordinator-3"] as
 const UNIT = "troika.service";
 
 describe.skipIf(!hasS3())("three hosts", async () => {
-  const machines = Array.from({ length: 6 }, () => folderMachine());
-  const [first, second, third, fourth, spare, restored] = machines as [
+  const machines = Array.from({ length: 7 }, () => folderMachine());
+  const [first, second, third, fourth, spare, restored, late] = machines as [
     ...[FolderMachine, FolderMachine, FolderMachine],
-    ...[FolderMachine, FolderMachine, FolderMachine],
+    ...[FolderMachine, FolderMachine, FolderMachine, FolderMachine],
   ];
   const authorities = getCACertificates("default");
   const publicPort = await freePort(1_000);
@@ -215,10 +216,24 @@ describe.skipIf(!hasS3())("three hosts", async () => {
       `nightly-backup-${TWO}`,
     ]);
     const current = read(third.paths.variables);
-    writeFileSync(third.paths.variables, current.replace('"S3_URL"', '"RETENTION_MS": "60000", "S3_URL"'));
+    const { observe } = HostLink.prototype;
+    const spy = vi.spyOn(HostLink.prototype, "observe");
+    onTestFinished(() => spy.mockRestore());
+    // The variables begin to differ after the first comparison.
+    spy.mockImplementation(function (this: HostLink, to, what) {
+      const shorter = current.replace('"S3_URL"', '"RETENTION_MS": "60000", "S3_URL"');
+      if (what === "overview" && to.name === ONE) writeFileSync(third.paths.variables, shorter);
+      return observe.call(this, to, what);
+    });
     await expect(install(third, { directory })).rejects.toThrow("another RETENTION_MS");
-    expect((await clientAt(first).cluster.get()).voters).toBe(1);
     writeFileSync(third.paths.variables, current);
+    spy.mockImplementation(function (this: HostLink, to, what) {
+      const isStarting = what === "overview" && to.name === TWO;
+      return isStarting ? Promise.reject(new Error("it starts")) : observe.call(this, to, what);
+    });
+    await expect(install(third, { directory })).rejects.toThrow(`${TWO} does not confirm`);
+    spy.mockRestore();
+    expect((await clientAt(first).cluster.get()).voters).toBe(1);
     const output = await install(third, { directory });
     for (const nth of [1, 2, 3]) expect(output).toContain(`https://127.0.0.${nth}:${publicPort}`);
     expect(await rolesAt(first)).toEqual([ONE, TWO, THREE].map((name) => `${name} voter`));
@@ -256,6 +271,13 @@ describe.skipIf(!hasS3())("three hosts", async () => {
 
   test("the first server is replaced at a new address, and its token and older invitations end", async () => {
     const [older, directory] = [await invite(second, ONE, 5, spare), await invite(third, ONE, 4, fourth)];
+    late.after = (command) => {
+      if (command.startsWith("systemctl daemon-reload")) throw new Error("interrupted");
+    };
+    await expect(install(late, { directory: await invite(second, ONE, 6, late) })).rejects.toThrow(
+      "interrupted",
+    );
+    late.after = () => {};
     cpSync(first.disk, fourth.disk, { recursive: true });
     const output = await install(fourth, { directory, backupTo: fourth.disk });
     expect(/TROIKA_URL=.*/.exec(output)?.[0]).toMatch(/^(?!.*127\.0\.0\.1:).*127\.0\.0\.4:/);
@@ -265,6 +287,9 @@ describe.skipIf(!hasS3())("three hosts", async () => {
       await expect(createClient({ url: read(paths.admin, "url"), token }).session()).rejects.toMatchObject({
         code: "unauthorized",
       });
+
+    await expect(install(late)).rejects.toThrow("Another machine has become");
+    await expect(probe(read(late.paths.admin, "url"))).rejects.toThrow("ECONNREFUSED");
 
     await fourth.stop(UNIT);
     await expectRefusal(spare, { directory: older }, "Another machine has become");
