@@ -353,8 +353,9 @@ export const WORST_CASES: Readonly<Record<Command["type"], Send>> = {
     await putToken(client, nth);
     await client.send("DELETE", `/api/v1/tokens/${tokenName(nth)}`);
   },
+  // The token must still be valid when its entry is applied.
   "expire-tokens": (client, nth) =>
-    putToken(client, nth, { expires: new Date(Date.now() + 500).toISOString() }),
+    putToken(client, nth, { expires: new Date(Date.now() + COMMITTED_WITHIN_MS).toISOString() }),
   "report-backup": async (client) => {
     const folder_id = crypto.randomUUID();
     await client.post("/api/v1/cluster/backups", { folder_id, lacking_files: 2 ** 53 - 1 });

@@ -79,10 +79,12 @@ async function withKeptBlocks(context: Parameters<typeof smallDisk>[0]) {
 }
 
 test("a backup waits for a disk that frees its room late", async (context) => {
-  const { backUp, copies, release } = await withKeptBlocks(context);
+  const { folder, backUp, copies, release } = await withKeptBlocks(context);
+  const isDeleted = (name: string) =>
+    name.includes("-awaits-") && readdirSync(join(folder, name)).length === 0;
   const late = expect
-    .poll(() => copies()[0], { timeout: 30_000 })
-    .toBe(0)
+    .poll(() => readdirSync(folder).some(isDeleted), { timeout: 30_000 })
+    .toBe(true)
     .then(() => sleep(1_000))
     .then(release);
   await Promise.all([backUp(6), late]);

@@ -74,7 +74,9 @@ test.each(COMMITS)("replicas of commit %s are upgraded one by one while clients 
     await expect.poll(() => group.client.status()).toMatchObject({ versions: { rules: AUTOMATIC_RULES } });
     await group.client.cluster.finalize();
     await expect.poll(() => group.client.status()).toMatchObject({ versions: { rules: RULES_VERSION } });
-    await pause(BETWEEN_MS);
+    const finalized = load.progress();
+    for (const kind of ["events", "operations", "tasks"] as const)
+      await expect.poll(() => load.progress()[kind], { timeout: 60_000 }).toBeGreaterThan(finalized[kind]);
     expect(await checkRunning(url)).toContain("3 of 3 replicas were checked");
     expect(await named("afterwards")).toBe("afterwards");
     const { broken, events, operations, tasks } = await load.stop();

@@ -19,9 +19,18 @@ const at = (name: string) => join(folder, name);
 const mul = circuitFiles("mul");
 const REJECT = 'echo "Failed assert in template/function T line 2."; exit 134';
 const script = (text: string) => ({ witness: ["sh", "-c", text, "{input}", "{witness}", "{folder}"] });
-/** It rejects s = 13, as the circuit does, and else delivers the witness of 6 = 2·3. The pause lets other workers go first. */
-const RIGHT = script(`if grep -q '"s":"13"' "$0"; then ${REJECT}; fi; sleep 0.1; cp "$2/mul.wtns" "$1"`);
-const STALE = script(REJECT);
+/** It rejects s = 13, as the circuit does, and else delivers the witness of 6 = 2·3. */
+const CALCULATE = `if grep -q '"s":"13"' "$0"; then ${REJECT}; fi; cp "$2/mul.wtns" "$1"`;
+const [RIGHT, STALE] = [script(CALCULATE), script(REJECT)];
+/** Of the inputs with the signal `n`, the right calculator delivers none before the stale one has rejected one. */
+function staleFirst(mark: string) {
+  const ifNumbered = (command: string) => `if grep -q '"n":' "$0"; then ${command}; fi`;
+  const wait = `for _ in $(seq 300); do [ -e "$2/${mark}" ] && break; sleep 0.1; done`;
+  return {
+    stale: script(`${ifNumbered(`touch "$2/${mark}"`)}; ${REJECT}`),
+    right: script(`${ifNumbered(wait)}; ${CALCULATE}`),
+  };
+}
 const NATIVE = ["--zkey", mul.zkey, "--public", "p", "--native-witness"];
 let cluster: TestCluster;
 let recipient: string;
@@ -72,9 +81,10 @@ async function ended(circuit: string, body: object) {
 
 test("beside a working machine, calculators of another version fail no right input", async () => {
   await troika("circuits", "add", "native", ...NATIVE);
-  await machine("stale-1", { native: STALE }, "native");
-  await machine("stale-2", { native: { ...STALE, run: ["false", "{witness}"] } }, "native");
-  await machine("right", { native: RIGHT }, "native");
+  const { stale, right } = staleFirst("native.mark");
+  await machine("stale-1", { native: stale }, "native");
+  await machine("stale-2", { native: { ...stale, run: ["false", "{witness}"] } }, "native");
+  await machine("right", { native: right }, "native");
   expect((await ended("native", { input: { p: 2, s: 13 } })).error).toMatch(/^invalid-input/);
   const all = await Promise.all(
     Array.from({ length: 10 }, (_, n) => ended("native", { input: { p: 2, s: 3, n }, max_attempts: 1 })),
@@ -216,7 +226,7 @@ test("with separate tenants, a pool of another token confirms a verdict, and a b
   vi.stubEnv("TROIKA_URL", url).stubEnv("TROIKA_TOKEN", "root");
   onTestFinished(() => void vi.stubEnv("TROIKA_URL", cluster.url).stubEnv("TROIKA_TOKEN", undefined));
   await troika("circuits", "add", "hidden", ...NATIVE);
-  for (const [name, hidden] of Object.entries({ stale: STALE, right: RIGHT })) {
+  for (const [name, hidden] of Object.entries(staleFirst("hidden.mark"))) {
     const PROVERS_FILE = proversFile(`tenant-${name}`, { hidden });
     const variables = { WORKER_ID: name, TROIKA_TOKEN: name, PROVERS_FILE, ARTIFACTS_DIR: at("cache") };
     onTestFinished((await startPool(url, variables)).stop);
@@ -230,6 +240,7 @@ test("with separate tenants, a pool of another token confirms a verdict, and a b
   expect((await run({ p: 2, s: 13 })).error).toMatch(/^invalid-input/);
   const all = await Promise.all(Array.from({ length: 10 }, (_, n) => run({ p: 2, s: 3, n })));
   expect(all.map(({ status }) => status)).toEqual(Array(10).fill("completed"));
+  expect(all.some(({ attempt = 1 }) => attempt > 1)).toBe(true);
 });
 
 test("the wasm overrules a calculator that has no accepted proof, or confirms it", async () => {
