@@ -1,11 +1,12 @@
 /** Keeps a host with old variables from joining. It would accept a token that was revoked in the hosts' files, or delete proofs too early. */
 import { setTimeout as sleep } from "node:timers/promises";
+import type { ClusterView } from "../../src/api/members.ts";
 import { sharedSettings } from "../../src/config/shared-settings.ts";
 import { digestOfTokens } from "../../src/config/token-folder.ts";
 import { isTokenOfHost } from "../../src/config/tokens.ts";
 import type { Addressee } from "../server/ask-host.ts";
 import { configurationIn } from "../tokens/secrets-file.ts";
-import { type HostLink, PAUSE_MS } from "./cluster-link.ts";
+import { type HostLink, PAUSE_MS, votes } from "./cluster-link.ts";
 import type { Texts } from "./host-files.ts";
 import { NEW_TOKEN_MS } from "./session.ts";
 
@@ -22,17 +23,24 @@ const VITAL = [
 const OF_0_7_0 =
   "A member with version 0.7.0 cannot: install this version there, and run `sudo troika hosts install --force`. If a host is missing, the cluster pauses during that restart. Then repeat the command.";
 
+/** A learner may be as outdated as the joining host, and a member with that host's name is about to be replaced. */
+export function votersBeside({ members }: ClusterView, replica: string): readonly string[] {
+  return members
+    .filter((member) => votes(member) && member.node_id !== replica)
+    .map(({ node_id }) => node_id);
+}
+
 /**
- * Returns the reason for a refusal and what to do, or undefined if a member has these variables, and none has others.
+ * Returns the reason for a refusal and what to do, or undefined if a witness has these variables, and no member has others.
+ * @param witnesses names of members
  * @param remedy how to get the members' variables
- * @param needed a member that must be among those that confirm
  */
 export async function differenceFrom(
   link: HostLink,
   members: readonly Addressee[],
+  witnesses: readonly string[],
   variables: Texts,
   remedy: string,
-  needed?: string,
 ): Promise<string | undefined> {
   const configuration = configurationIn("the host's variables", variables);
   const digest = digestOfTokens(configuration.tokens?.filter(({ name }) => !isTokenOfHost(name)));
@@ -58,12 +66,8 @@ export async function differenceFrom(
     // A member that falls silent has not withdrawn its objection.
     verdicts = await Promise.all(members.map(async (at, nth) => (await verdictOf(at)) ?? verdicts[nth]));
     const difference = verdicts.find((verdict) => typeof verdict === "string");
-    const isConfirmed = members.some(({ name }, nth) => verdicts[nth] === true && name === (needed ?? name));
+    const isConfirmed = members.some(({ name }, nth) => verdicts[nth] === true && witnesses.includes(name));
     if (difference === undefined && isConfirmed) return undefined;
-    if (isLast)
-      return (
-        difference ??
-        `${needed === undefined ? "no member confirms" : `${needed} does not confirm`} its variables. ${OF_0_7_0}`
-      );
+    if (isLast) return difference ?? `${witnesses.join(" or ")} must confirm its variables. ${OF_0_7_0}`;
   }
 }

@@ -9,7 +9,7 @@ import { pathsIn } from "../system/paths.ts";
 import { warn } from "../terminal/output.ts";
 import { withProgress } from "../terminal/progress.ts";
 import { addressees, ClusterLink, type Member, PAUSE_MS, peersIn, votes } from "./cluster-link.ts";
-import { differenceFrom } from "./current-variables.ts";
+import { differenceFrom, votersBeside } from "./current-variables.ts";
 import { Eviction } from "./eviction.ts";
 import { readHost } from "./host-files.ts";
 import { HOST_UNIT } from "./host-service.ts";
@@ -17,6 +17,7 @@ import type { Machine } from "./machine.ts";
 
 /** A learner may have to download gigabytes. After this time, the operator looks at it and repeats the command. */
 const CATCH_UP_MS = 10 * 60_000;
+/** A repeated join keeps the variables of the first attempt. */
 const REMEDY =
   "Copy a member's /var/lib/troika/variables.json to this host, and repeat the command. If `troika cluster` says that the members differ, make them equal first.";
 
@@ -45,7 +46,7 @@ async function make(link: ClusterLink, change: Change, own: Addressee): Promise<
   if (answer.type !== "change-refused") return undefined;
   if (answer.code === "learner-behind") return answer.detail;
   throw new Problem(
-    `${own.name} runs, but has not joined: ${answer.detail}. Remove the cause, and repeat the command.`,
+    `${own.name} has not joined: ${answer.detail}. Remove the cause, and repeat the command.`,
   );
 }
 
@@ -62,6 +63,8 @@ async function partnerAmong(link: ClusterLink, learners: readonly Member[]): Pro
   );
 }
 
+class OtherVariables extends Problem {}
+
 export async function joinCluster(machine: Machine, { founding_id, replaces }: PendingJoin): Promise<Joined> {
   const directory = pathsIn(machine.root).host;
   const { settings, tls } = await readHost(directory);
@@ -72,59 +75,64 @@ export async function joinCluster(machine: Machine, { founding_id, replaces }: P
   const { incarnation } = await link.introduction(own);
   const ownIn = ({ members }: ClusterView) =>
     members.find((member) => member.node_id === node_id && member.incarnation === incarnation);
-  const isVoterIn = (view: ClusterView): boolean => {
-    const member = ownIn(view);
-    return member !== undefined && votes(member);
-  };
 
-  /** @param partner gets its vote together with this host, so its silence is not enough */
-  async function requireAdmissible(view: ClusterView, partner?: string): Promise<void> {
-    try {
-      await eviction.check(incarnation);
-      if (isVoterIn(view)) return;
-      // A repeated join keeps the variables of the first attempt.
-      const { variables } = await readHost(directory);
-      const others = addressees(peersIn(view)).filter(({ name }) => name !== node_id);
-      const difference = await differenceFrom(link, others, variables, REMEDY, partner);
-      if (difference !== undefined) throw new Problem(`${node_id} has not joined, because ${difference}`);
-    } catch (error) {
-      // A host that is left out would go on accepting tokens that the members revoke.
-      if (!isVoterIn(await link.leaderView())) {
-        await machine.run("systemctl", "disable", "--now", HOST_UNIT);
-        warn(`${HOST_UNIT} is stopped until you repeat the command`);
-      }
-      throw error;
-    }
+  /** This host is asked too, because it may run with other values than its file has. */
+  async function difference(view: ClusterView, witnesses: readonly string[]): Promise<string | undefined> {
+    const hosts = addressees({ ...peersIn(view), [node_id]: own.address });
+    return differenceFrom(link, hosts, witnesses, (await readHost(directory)).variables, REMEDY);
   }
 
-  let view = await link.leaderView();
-  await requireAdmissible(view);
-  if (ownIn(view)?.address !== own.address)
-    await make(link, { change: "add", node_id, address: own.address }, own);
-  await untilDone(node_id, () =>
-    link.read(own).then(
-      () => undefined,
-      (error: Error) => error.message,
-    ),
-  );
+  async function requireCurrentVariables(view: ClusterView): Promise<void> {
+    const reason = await difference(view, votersBeside(view, node_id));
+    if (reason !== undefined) throw new OtherVariables(`${node_id} has not joined, because ${reason}`);
+  }
 
-  await untilDone("the promotion", async () => {
-    view = await link.leaderView();
+  /** Returns why the host has to wait. */
+  async function promote(view: ClusterView): Promise<string | undefined> {
     const member = ownIn(view);
     if (member === undefined)
       throw new Problem(`${node_id} was removed or replaced while it joined. Write a new invitation.`);
     if (votes(member)) return undefined;
-    let change: Change = { change: "promote", node_id };
-    if (view.voters === 1) {
-      const others = view.members.filter((other) => other !== member && !votes(other));
-      const partner = await partnerAmong(link, others);
-      if (partner === undefined) return undefined;
-      // A leader of 0.7.0 promotes only the partner, and the next round this host.
-      change = { change: "promote", node_id: partner, with: node_id };
+    const learners = view.members.filter((other) => other !== member && !votes(other));
+    const partner = view.voters === 1 ? await partnerAmong(link, learners) : undefined;
+    if (view.voters === 1 && partner === undefined) return undefined;
+    await eviction.check(incarnation);
+    await requireCurrentVariables(view);
+    // A leader of 0.7.0 promotes only the partner, and the next round this host.
+    const change: Change = {
+      change: "promote",
+      ...(partner ? { node_id: partner, with: node_id } : { node_id }),
+    };
+    const reason = partner && (await difference(view, [partner]));
+    return reason ?? (await make(link, change, own)) ?? "the leader has not confirmed it";
+  }
+
+  let view = await link.leaderView();
+  try {
+    await eviction.check(incarnation);
+    const listed = ownIn(view);
+    if (listed === undefined || !votes(listed)) await requireCurrentVariables(view);
+    if (listed?.address !== own.address)
+      await make(link, { change: "add", node_id, address: own.address }, own);
+    await untilDone(node_id, () =>
+      link.read(own).then(
+        () => undefined,
+        (error: Error) => error.message,
+      ),
+    );
+    await untilDone("the promotion", async () => {
+      view = await link.leaderView();
+      return promote(view);
+    });
+  } catch (error) {
+    // Such a host would go on accepting tokens that the members have revoked, or revoke later.
+    const member = ownIn(await link.leaderView());
+    if (member === undefined || (error instanceof OtherVariables && !votes(member))) {
+      await machine.run("systemctl", "disable", "--now", HOST_UNIT);
+      warn(`${HOST_UNIT} is stopped until you repeat the command`);
     }
-    await requireAdmissible(view, change.node_id === node_id ? undefined : change.node_id);
-    return (await make(link, change, own)) ?? "the leader has not confirmed it";
-  });
+    throw error;
+  }
   return {
     view,
     is_voter: ownIn(view)?.role !== "learner",

@@ -6,7 +6,7 @@ import { keysOf } from "../hosts/init.ts";
 import { listeningAt } from "../server/host-process.ts";
 import { portState } from "../system/ports.ts";
 import { addressees, ClusterLink, ownHost, peersIn } from "./cluster-link.ts";
-import { differenceFrom } from "./current-variables.ts";
+import { differenceFrom, votersBeside } from "./current-variables.ts";
 import { Eviction } from "./eviction.ts";
 import { anotherHost, type Found, type Installed } from "./inspect.ts";
 import type { Invitation } from "./invitation.ts";
@@ -85,7 +85,7 @@ export async function planInvited(
   if (found.type === "empty") {
     const remedy = "Write a new invitation, unless `troika cluster` says that the hosts differ.";
     const [difference] = await Promise.all([
-      differenceFrom(link, addressees(peersIn(view)), written.variables, remedy),
+      differenceFrom(link, addressees(peersIn(view)), votersBeside(view, replica), written.variables, remedy),
       new Eviction(link, replica, replaces).check(),
     ]);
     if (difference !== undefined) throw new Problem(`${folder} is refused, because ${difference}`);

@@ -227,14 +227,15 @@ describe.skipIf(!hasS3())("three hosts", async () => {
     });
     await expect(install(third, { directory })).rejects.toThrow("another RETENTION_MS");
     writeFileSync(third.paths.variables, current);
-    spy.mockImplementation(function (this: HostLink, to, what) {
-      const isStarting = what === "overview" && to.name === TWO;
-      return isStarting ? Promise.reject(new Error("it starts")) : observe.call(this, to, what);
+    // The second host gets no vote while it starts, and so shows no variables.
+    let [silences, voters] = [0, 0];
+    spy.mockImplementation(async function (this: HostLink, to, what) {
+      if (what !== "overview" || to.name !== TWO || ++silences > 15) return observe.call(this, to, what);
+      if (silences === 15) voters = (await clientAt(first).cluster.get()).voters ?? 0;
+      throw new Error("it starts");
     });
-    await expect(install(third, { directory })).rejects.toThrow(`${TWO} does not confirm`);
-    spy.mockRestore();
-    expect((await clientAt(first).cluster.get()).voters).toBe(1);
     const output = await install(third, { directory });
+    expect(voters).toBe(1);
     for (const nth of [1, 2, 3]) expect(output).toContain(`https://127.0.0.${nth}:${publicPort}`);
     expect(await rolesAt(first)).toEqual([ONE, TWO, THREE].map((name) => `${name} voter`));
     await expectWhole(first, second, third);
