@@ -105,7 +105,7 @@ export const equal: Story = async (fresh) => {
 
   await lose(first);
   const heir = await fresh();
-  await add(second, 1, heir, "If it was installed with 0.7.0");
+  await add(second, 1, heir, "If other hosts have copies of them");
   const all = [heir, second, third];
   for (const host of [second, third]) await on(host, "end_shared_tokens");
   await check(workplace, all);
