@@ -123,7 +123,8 @@ test.each(["down", "cut-off"] as const)(
     first.state = state;
     expect(await pool.beat()).toBe(second.url);
     first.state = "serves";
-    await expect.poll(pool.beat, PATIENT).toBe(first.url);
+    await pool.logged("uses its configured addresses again");
+    expect(await pool.beat()).toBe(first.url);
   },
 );
 
