@@ -2,6 +2,7 @@
  * Detects that the npm process which started this script has ended. npm runs scripts in a shell, which does not forward signals.
  * So without this check, the script would continue after npm was ended.
  */
+import { basename } from "node:path";
 import { listOf, statOf } from "./proc.ts";
 
 const RUNNERS = /npm|npx|yarn|pnpm|bun/;
@@ -19,6 +20,16 @@ function ancestry(): readonly (number | undefined)[] {
   // With a private Node, the parent is the same command on the system's Node (select-node.js).
   const parent = process.channel === undefined ? process.ppid : (parentOf(process.ppid) ?? process.ppid);
   return commandOf(parent)[1] === "-c" ? [parent, parentOf(parent)] : [parent];
+}
+
+/** Whether npm may have a signal that it has yet to forward. Once it is asleep, it has none. Always false outside Linux. */
+export function npmMayHoldSignal(): boolean {
+  const [parent = 0] = ancestry();
+  const [program = "", script = ""] = commandOf(parent).join(" ").split(" ");
+  const is_npm = RUNNERS.test(basename(program)) || RUNNERS.test(basename(script));
+  if (!is_npm || process.env.npm_lifecycle_event === undefined) return false;
+  // With a private Node, the signal passes through both processes, in this order.
+  return [parent, process.ppid].map(statOf).some((stat) => stat?.busy || stat?.suspended);
 }
 
 /** Returns a function that says whether npm has ended. Undefined unless npm runs the script `name`, or one that waits for Troika. */

@@ -32,6 +32,8 @@ export interface ProcessStat {
   readonly zombie: boolean;
   /** It is running, or is waiting for a core or for the disk. */
   readonly busy: boolean;
+  /** It was suspended by a signal. */
+  readonly suspended: boolean;
   readonly parent: number;
   readonly group: number;
   /** The start time, in clock ticks since boot. */
@@ -48,6 +50,7 @@ export function statOf(pid: number): ProcessStat | undefined {
   return {
     zombie: state === "Z" || state === "X",
     busy: state === "R" || state === "D",
+    suspended: state === "T",
     parent: Number(parent),
     group: Number(group),
     started: fields[19] ?? "",

@@ -1,10 +1,21 @@
 /** Stops a launcher or a pool after a signal, or when the npm process that started it has ended. */
-import { npmWatch } from "./npm-parent.ts";
+import { setImmediate as nextTurn, setTimeout as sleep } from "node:timers/promises";
+import { npmMayHoldSignal, npmWatch } from "./npm-parent.ts";
 
 const PARENT_POLL_MS = 250;
 const SIGNALS = ["SIGINT", "SIGTERM", "SIGHUP"] as const;
 /** One Ctrl-C or stop can arrive both directly and through npm or select-node.js. */
 const SAME_SIGNAL_MS = 1_000;
+const FORWARD_POLL_MS = 100;
+
+/** Waits until a forwarded copy of a signal would have reached the listeners, even if npm or this process stalls. */
+async function forwardingDone(): Promise<void> {
+  const pause = () => sleep(FORWARD_POLL_MS, undefined, { ref: false });
+  while (npmMayHoldSignal()) await pause();
+  await pause();
+  // After a stall, timers run before the signals that arrived during it.
+  await nextTurn();
+}
 
 export interface StopSignal {
   readonly signal: AbortSignal;
@@ -24,6 +35,7 @@ export function listenForStop(
   const controller = new AbortController();
   const stop = () => controller.abort(new Error("stopped by a signal"));
   let asked_at: number | undefined;
+  let expects_copy = true;
   function receive(name: NodeJS.Signals): void {
     if (name === "SIGHUP" && onHangup !== undefined) {
       // npm does not survive it.
@@ -34,8 +46,13 @@ export function listenForStop(
     stop();
     // A terminal that closes can send SIGHUP twice.
     if (name === "SIGHUP") return;
-    asked_at ??= performance.now();
-    if (performance.now() - asked_at >= SAME_SIGNAL_MS) onSecondSignal();
+    if (asked_at === undefined) {
+      asked_at = performance.now();
+      void forwardingDone().then(() => {
+        expects_copy = false;
+      });
+    } else if (expects_copy) expects_copy = false;
+    else if (performance.now() - asked_at >= SAME_SIGNAL_MS) onSecondSignal();
   }
   for (const name of SIGNALS) process.on(name, receive);
 
