@@ -6,10 +6,19 @@ import { STEP_BACK_MS_MAX } from "../../src/replica/consensus/steady-clock.ts";
 import type { KeptRunning } from "./kept-running.ts";
 
 const POLL_MS = 250;
+const READING_MS_MAX = 50;
+
+/** How far the wall clock is ahead of the monotonic one. A stall between the readings would look like a jump, so they are then repeated. */
+function offsetNow(): number {
+  for (;;) {
+    const began = performance.now();
+    const wall = Date.now();
+    if (performance.now() - began <= READING_MS_MAX) return wall - began;
+  }
+}
 
 /** Restarts a program that runs workerd when the wall clock goes back. */
 export function restartedByClock(kept: KeptRunning): KeptRunning {
-  const offsetNow = (): number => Date.now() - performance.now();
   let offset = offsetNow();
   const timer = setInterval(() => {
     const before = offset;

@@ -1,0 +1,33 @@
+import { afterEach, expect, test, vi } from "vitest";
+import { restartedByClock } from "../../cli/system/clock-watch.ts";
+import type { KeptRunning } from "../../cli/system/kept-running.ts";
+
+afterEach(() => {
+  vi.restoreAllMocks();
+  vi.useRealTimers();
+});
+
+/** Returns the reasons for all restarts if the process stalls before its `nth` reading of either clock. */
+function restartsWithStall(nth: number, back_ms: number): string[] {
+  vi.useFakeTimers({ toFake: ["setInterval", "clearInterval"] });
+  let [readings, offset] = [0, 1e12];
+  const elapsed = () => (++readings < nth ? 0 : 5_000);
+  vi.spyOn(performance, "now").mockImplementation(elapsed);
+  vi.spyOn(Date, "now").mockImplementation(() => offset + elapsed());
+  const reasons: string[] = [];
+  const restart = (reason: string): void => void reasons.push(reason);
+  restartedByClock({ restart, ending: new AbortController().signal } as KeptRunning);
+  offset -= back_ms;
+  vi.advanceTimersByTime(1_000);
+  return reasons;
+}
+
+const READINGS = [2, 3, 4, 5, 6];
+
+test.for(READINGS)("a stall before reading %i doesn't restart workerd", (nth) => {
+  expect(restartsWithStall(nth, 0)).toEqual([]);
+});
+
+test.for(READINGS)("a stall before reading %i doesn't hide a backward jump", (nth) => {
+  expect(restartsWithStall(nth, 3_000)).toEqual(["had its clock set back by 3 s"]);
+});
