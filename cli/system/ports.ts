@@ -1,5 +1,6 @@
 /** Finds out whether ports are free. */
-import { type AddressInfo, createServer } from "node:net";
+import { once } from "node:events";
+import { type AddressInfo, connect, createServer } from "node:net";
 import { setTimeout as sleep } from "node:timers/promises";
 
 const LOOPBACK = "127.0.0.1";
@@ -31,10 +32,17 @@ export async function portStateBy(deadline: number, port: number, host: string):
   }
 }
 
+/**
+ * Chooses a port for a program that is about to start, and reserves it by leaving a connection in TIME_WAIT. For a minute, Linux then
+ * doesn't assign the port to any other socket, but a server can still bind it by number with SO_REUSEADDR, as Node and workerd do.
+ */
 export async function freePort(): Promise<number> {
-  const probe = createServer();
+  // The side that closes first enters TIME_WAIT.
+  const probe = createServer((socket) => socket.destroy());
   await new Promise<void>((resolve) => probe.listen({ port: 0, host: LOOPBACK }, resolve));
   const { port } = probe.address() as AddressInfo;
+  // If the connection fails, the port is still usable without a reservation.
+  await once(connect(port, LOOPBACK).resume(), "close").catch(() => {});
   await new Promise((resolve) => probe.close(resolve));
   return port;
 }

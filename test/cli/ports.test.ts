@@ -7,7 +7,7 @@ import { makeCertificate } from "../../cli/local-cluster/certificate.ts";
 import { requireFreePorts } from "../../cli/local-cluster/free-ports.ts";
 import { layoutOf } from "../../cli/local-cluster/layout.ts";
 import { type LocalProxy, openLocalProxy } from "../../cli/local-cluster/local-proxy.ts";
-import { portState } from "../../cli/system/ports.ts";
+import { freePort, portState } from "../../cli/system/ports.ts";
 
 const servers: Server[] = [];
 const ports: LocalProxy[] = [];
@@ -71,6 +71,14 @@ describe("ports in use", () => {
     server.close();
     await expect(free).resolves.toBeUndefined();
   });
+});
+
+test.runIf(process.platform === "linux")("a chosen port can be bound, but isn't assigned again", async () => {
+  // Without a reservation, about a dozen of these would be repeats.
+  const chosen: number[] = [];
+  while (chosen.length < 400) chosen.push(await freePort());
+  expect(new Set(chosen).size).toBe(chosen.length);
+  expect(await portState(await freePort())).toBe("free");
 });
 
 test("an address of another machine is recognised", async () => {
