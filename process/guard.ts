@@ -3,8 +3,8 @@
  * group in three cases: on a signal, when the program ends (a killed wrangler does not end its workerd), and when the launcher
  * ends, also by SIGKILL. Only guarded.ts starts it.
  */
-import { spawn } from "node:child_process";
-import { setPriority } from "node:os";
+import { type ChildProcess, spawn } from "node:child_process";
+import { getPriority, setPriority } from "node:os";
 import { setImmediate as nextTurn, setTimeout as sleep } from "node:timers/promises";
 import { fileURLToPath } from "node:url";
 import { otherThreadIds, processIds, statOf } from "./proc.ts";
@@ -44,7 +44,6 @@ const POLL_MS = 40;
 /** The grace period is shorter if the launcher has ended, because its programs have nothing left to finish. */
 const ORPHAN_GRACE_MS = 1_000;
 const KILL_WAIT_MS = 2_000;
-const SIGNAL_WAIT_MS = 10_000;
 
 /** Whether a process of the group is still running. */
 export function groupLives(group: number): boolean {
@@ -86,8 +85,8 @@ export async function endGroup(group: number, grace_ms: number): Promise<void> {
  * loop, so on a busy machine, a child's exit or a message can overtake a signal that came before it.
  */
 async function signalsHandled(): Promise<void> {
-  const deadline = performance.now() + SIGNAL_WAIT_MS;
-  while (otherThreadIds().some((id) => statOf(id)?.busy) && performance.now() < deadline) await sleep(1);
+  // There is no time limit, because a stalled thread may hold a signal. The launcher can still stop the guard.
+  while (otherThreadIds().some((id) => statOf(id)?.busy)) await sleep(1);
   // The current turn of the loop may have polled for signals already.
   await nextTurn();
   await nextTurn();
@@ -97,20 +96,33 @@ function report(message: GuardMessage): void {
   if (process.connected) process.send?.(message, () => {});
 }
 
+function failToStart(error: Error): never {
+  report({ type: "failed", reason: error.message });
+  process.exit(1);
+}
+
+/** Node emits some errors of a start, but throws others, such as ENOMEM and ETXTBSY. Neither kind may pass for the program's own exit. */
+function start({ command, args, cwd, env = process.env, nice, stdin, temporary }: GuardOrder): ChildProcess {
+  try {
+    // Only root may lower its niceness.
+    if (nice > Math.max(0, getPriority())) setPriority(nice);
+    return spawn(command, args, {
+      cwd,
+      env: temporary === undefined ? env : { ...env, TMPDIR: shortPathOf(temporary) },
+      stdio: [stdin ? "inherit" : "ignore", "inherit", "inherit"],
+      detached: true,
+    }).on("error", failToStart);
+  } catch (error) {
+    return failToStart(error as Error);
+  }
+}
+
 function guard(order: GuardOrder): void {
   // The listeners come first, because a signal would otherwise end the guard and leave the new program running.
   for (const signal of ["SIGTERM", "SIGINT", "SIGHUP"] as const) {
     process.on(signal, () => interrupt(signal, order.grace_ms));
   }
-  if (order.nice > 0) setPriority(order.nice);
-  const stdin = order.stdin ? "inherit" : "ignore";
-  const { cwd, env = process.env, temporary } = order;
-  const child = spawn(order.command, order.args, {
-    cwd,
-    env: temporary === undefined ? env : { ...env, TMPDIR: shortPathOf(temporary) },
-    stdio: [stdin, "inherit", "inherit"],
-    detached: true,
-  });
+  const child = start(order);
   let ending: Promise<void> | undefined;
   let interrupted_by: string | undefined;
   const end = (grace_ms: number) => {
@@ -132,10 +144,6 @@ function guard(order: GuardOrder): void {
     resume();
   }
   child.on("spawn", () => report({ type: "running", group: child.pid ?? 0 }));
-  child.on("error", (error) => {
-    report({ type: "failed", reason: error.message });
-    process.exit(1);
-  });
   child.on("exit", (code, signal) => {
     if (!order.lingers || code !== 0 || ending !== undefined) return void finish(code, signal);
     resume = () => void finish(code, signal);

@@ -19,7 +19,9 @@ export function processIds(): readonly number[] {
 
 /** The threads of this process, apart from the main thread. {@link statOf} accepts their ids. */
 export function otherThreadIds(): readonly number[] {
-  return (onLinux(() => readdirSync("/proc/self/task")) ?? []).map(Number).filter((id) => id !== process.pid);
+  // This differs from `process.pid` if /proc belongs to another PID namespace.
+  const main = onLinux(() => readlinkSync("/proc/self"));
+  return (onLinux(() => readdirSync("/proc/self/task")) ?? []).filter((id) => id !== main).map(Number);
 }
 
 /** The arguments or the variables of a process. */

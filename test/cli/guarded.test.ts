@@ -5,13 +5,13 @@
 import { execFileSync, spawn } from "node:child_process";
 import { randomUUID } from "node:crypto";
 import { once } from "node:events";
-import { getPriority } from "node:os";
+import { getPriority, setPriority } from "node:os";
 import { createInterface } from "node:readline";
 import type { Readable } from "node:stream";
 import { text } from "node:stream/consumers";
 import { setTimeout as sleep } from "node:timers/promises";
 import { afterEach, beforeEach, expect, test } from "vitest";
-import { type Program, startGuarded } from "../../process/guarded.ts";
+import { type Program, startGuarded, startSpareGuard } from "../../process/guarded.ts";
 import { statOf } from "../../process/proc.ts";
 
 const GUARDED = new URL("../../process/guarded.ts", import.meta.url).href;
@@ -140,16 +140,31 @@ test("if a guard is killed, the launcher ends the programs that it guarded", asy
   expect(marked()).toEqual([]);
 });
 
-test("a program that cannot be started is reported as an error and does not crash the guard", async () => {
-  const guarded = startGuarded({ ...program(), command: "/nowhere/at/all" });
-  expect(await guarded.ended).toMatchObject({ code: 1, reason: expect.stringContaining("ENOENT") });
-});
+// Node emits the first error, but throws the second.
+test.each([
+  ["ENOENT", "/nowhere/at/all"],
+  ["ENOTDIR", "/dev/null/program"],
+])(
+  "a program that fails to start with %s is reported, and does not crash the guard",
+  async (code, command) => {
+    const guarded = startGuarded({ ...program(), command });
+    expect(await guarded.ended).toMatchObject({ code: 1, reason: expect.stringContaining(code) });
+  },
+);
 
 test("a program and its children run with the requested niceness", async () => {
   const guarded = startGuarded(program({ nice: 7 }));
   await up(guarded.stdout);
   for (const { pid } of marked()) expect(getPriority(pid)).toBe(7);
   await guarded.end();
+});
+
+test("a program keeps its launcher's niceness if that is higher than the requested one", async () => {
+  const spare = startSpareGuard(process.env).take();
+  setPriority(spare?.pid ?? Number.NaN, 19);
+  const args = ["-p", "String(os.getPriority())"];
+  const { stdout } = startGuarded({ ...program({ nice: 7 }), args }, { take: () => spare, discard() {} });
+  expect(await text(stdout)).toBe("19\n");
 });
 
 function launch(): ReturnType<typeof spawn> {
