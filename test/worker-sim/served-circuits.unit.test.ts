@@ -47,7 +47,7 @@ async function overbooked(turn_ms_min = 0, usedAt = (): number | undefined => un
     subpoolOf: () => subpool,
     downloading: new Set(),
     pause_ms: 60_000,
-    patience: { idle_ms: 60_000, turn_ms_min },
+    timeouts: { idle_ms: 60_000, turn_ms_min },
   });
   await served.follow(listed as unknown as RegisteredCircuit[]);
   return { served, circuits, problems };

@@ -14,18 +14,18 @@ export interface Usage {
   readonly is_worker_busy: boolean;
 }
 
-export interface Patience {
+export interface EvictionTimeouts {
   /** A circuit is idle after this time without a lease. It covers the gap between a caller's consecutive tasks. */
   readonly idle_ms: number;
   readonly turn_ms_min: number;
 }
 
-export function isIdle({ is_wanted, unused_ms }: Usage, { idle_ms }: Patience): boolean {
+export function isIdle({ is_wanted, unused_ms }: Usage, { idle_ms }: EvictionTimeouts): boolean {
   return !is_wanted && unused_ms >= idle_ms;
 }
 
 /** A circuit whose first task still waits for a slot has not had its turn. */
-export function hasHadTurn(usage: Usage, { turn_ms_min }: Patience): boolean {
+export function hasHadTurn(usage: Usage, { turn_ms_min }: EvictionTimeouts): boolean {
   const { served_ms, load_ms, unused_ms, is_worker_busy } = usage;
   const is_over = served_ms >= Math.max(turn_ms_min, TURN_PER_LOAD * load_ms);
   return is_over && (unused_ms < Infinity || !is_worker_busy);

@@ -13,7 +13,7 @@ import { ServedCircuits, type ServedOptions } from "./served-circuits.ts";
 
 const READ_EVERY_MS = 10_000;
 
-export interface FollowOptions extends Omit<ServedOptions, "pause_ms" | "patience"> {
+export interface FollowOptions extends Omit<ServedOptions, "pause_ms" | "timeouts"> {
   readonly client: Client;
   /** The circuits that the pool has built in or was told to prove. It logs those that its token excludes, or that the cluster lacks. */
   readonly wanted?: readonly string[];
@@ -28,11 +28,11 @@ export interface FollowOptions extends Omit<ServedOptions, "pause_ms" | "patienc
 /** Runs until `signal` is aborted. */
 export async function followCircuits(options: FollowOptions): Promise<void> {
   const { read_every_ms = READ_EVERY_MS } = options;
-  const patience = { idle_ms: read_every_ms / 5, turn_ms_min: 3 * read_every_ms };
-  const served = new ServedCircuits({ ...options, pause_ms: read_every_ms, patience });
+  const timeouts = { idle_ms: read_every_ms / 5, turn_ms_min: 3 * read_every_ms };
+  const served = new ServedCircuits({ ...options, pause_ms: read_every_ms, timeouts });
   await Promise.all([
     followList(served, options, read_every_ms),
-    followDemand(served, options, patience.idle_ms),
+    followDemand(served, options, timeouts.idle_ms),
   ]);
 }
 

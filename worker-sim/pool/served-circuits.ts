@@ -16,7 +16,7 @@ import {
   type Holder,
   hasHadTurn,
   isIdle,
-  type Patience,
+  type EvictionTimeouts,
   type Shortage,
   type Usage,
 } from "./circuit-eviction.ts";
@@ -55,7 +55,7 @@ export interface ServedOptions {
   readonly downloading: Set<RegisteredCircuit>;
   /** The first backoff, and how long one download holds up the next. */
   readonly pause_ms: number;
-  readonly patience: Patience;
+  readonly timeouts: EvictionTimeouts;
 }
 
 interface Known extends Holder {
@@ -134,14 +134,14 @@ export class ServedCircuits {
 
   /** Prepares dormant circuits that have tasks, in the place of others. */
   async meet(demand: CircuitDemand): Promise<void> {
-    const { cache, patience } = this.#options;
+    const { cache, timeouts } = this.#options;
     const waitingOf = ({ circuit }: Known) => demand.waiting.get(circuit.name);
     const waitedMs = (entry: Known) => waitingOf(entry)?.waited_ms ?? 0;
     const wanted = this.#in("dormant")
       .filter((entry) => waitingOf(entry) !== undefined && Date.now() >= entry.retry_at)
-      .filter((entry) => !waitingOf(entry)?.has_provers || waitedMs(entry) >= patience.idle_ms)
+      .filter((entry) => !waitingOf(entry)?.has_provers || waitedMs(entry) >= timeouts.idle_ms)
       .sort((a, b) => a.dropped_at - b.dropped_at || waitedMs(b) - waitedMs(a));
-    const stale_at = Date.now() + patience.idle_ms;
+    const stale_at = Date.now() + timeouts.idle_ms;
     let room: Room | undefined;
     /** Once a circuit waits for others to finish their turns, later ones may not take that room. */
     let is_reserved = false;
@@ -157,7 +157,7 @@ export class ServedCircuits {
         if (evicted === undefined) continue;
         const dropping = Promise.all(evicted.map((other) => this.#drop(other, demand)));
         // A running proof can take hours. A later call then finds the room.
-        if (!(await this.#within(patience.idle_ms, dropping))) return;
+        if (!(await this.#within(timeouts.idle_ms, dropping))) return;
         room = await cache.room();
         if (!this.#isDormant(entry) || this.#shortageOf(entry, room) !== undefined) return;
       }
@@ -240,15 +240,15 @@ export class ServedCircuits {
 
   /** Idle circuits go first, the least recently used before the others. */
   #evictionsFor(entry: Known, shortage: Shortage<Known>, demand: CircuitDemand, may_end_turns: boolean) {
-    const { patience } = this.#options;
+    const { timeouts } = this.#options;
     const usedAt = ({ subpool, circuit }: Known) => subpool.pool.usedAt(circuit.name) ?? 0;
     const served = this.#in("served").sort((a, b) => usedAt(a) - usedAt(b));
-    const idle = served.filter((other) => isIdle(this.#usageOf(other, demand), patience));
+    const idle = served.filter((other) => isIdle(this.#usageOf(other, demand), timeouts));
     const busy = served.filter((other) => {
       const usage = this.#usageOf(other, demand);
       // A circuit whose files were already stored has loaded quickly, but a change costs the download of the other one too.
       const load_ms = Math.max(usage.load_ms, entry.load_ms);
-      return may_end_turns && !isIdle(usage, patience) && hasHadTurn({ ...usage, load_ms }, patience);
+      return may_end_turns && !isIdle(usage, timeouts) && hasHadTurn({ ...usage, load_ms }, timeouts);
     });
     return evictionsFor(shortage, [...idle, ...busy], [entry, ...this.#in("preparing", "served", "leaving")]);
   }
@@ -259,7 +259,7 @@ export class ServedCircuits {
     entry.state = "leaving";
     // Its tasks may need labels or a key that this pool lacks. The backoff keeps it from downloading the files again and again.
     entry.futile_loads = is_wanted && unused_ms === Infinity ? entry.futile_loads + 1 : 0;
-    const pauses = { first_ms: this.#options.patience.turn_ms_min, max_ms: RETRY_MS_MAX };
+    const pauses = { first_ms: this.#options.timeouts.turn_ms_min, max_ms: RETRY_MS_MAX };
     entry.retry_at = entry.futile_loads === 0 ? 0 : Date.now() + backoff(entry.futile_loads, pauses);
     await subpool.pool.withdraw(circuit.name, () => {
       if (this.#isCurrent(entry)) subpool.prover.remove(circuit.name);
