@@ -10,8 +10,11 @@
  *     server.json               the server's settings, which the installed job adds afterwards
  *     backup.settings.json      the retention period, and the last report that the cluster confirmed
  *     generations/N-TIME-ID/    earlier backups that expire, each with the first five entries
+ *     generations/.spare/       the links of an expired generation, which the next one reuses
  *     earlier-…/                earlier backups that are held until a person deletes them
  *     .incomplete/RUN/          the scratch directory of a run
+ *     .incomplete-expired/      a directory that is being deleted
+ *     .incomplete-awaits-N/     an evicted generation whose space isn't free yet
  *     .troika-backup-…          the lock and the lease
  *
  * A run finds the latest backup absent, intact, damaged or renamed (last-backup.ts). It prepares the new one next to it, publishes that
@@ -24,7 +27,8 @@
  * 2. A run deletes and overwrites only what a backup has created (ownership.ts, foreign-entries.ts).
  * 3. A backup with data that the cluster may have lost is never deleted, and another cluster's backup is never replaced.
  * 4. An input that the cluster has erased is gone once the last backup that refers to it has expired.
- * 5. One run at a time changes the directory, even if machines share it (lease.ts).
+ * 5. One run at a time changes the directory, even if machines share it (lease.ts). Only server.json is replaced without the
+ *    lease, by an atomic rename.
  * 6. No file is modified in place, because generations share files through hard links.
  */
 
@@ -312,6 +316,7 @@ async function replaceBackup(workspace: Workspace, flags: BackupFlags): Promise<
 export async function backUp(folder: string, flags: BackupFlags): Promise<void> {
   for (const name of ["files", GENERATIONS]) refuseRootIn(join(folder, name));
   await withOwnerAdvice(folder, async () => {
+    // This precedes every write, so that a rejected directory is left unchanged.
     await requireOwnEntries(folder);
     await mkdir(folder, { recursive: true, mode: 0o700 });
     // This comes before the first entry is created, because Git is told to ignore everything only in an empty directory.

@@ -139,6 +139,7 @@ async function importFolder(run: Import, backup: OpenedExport): Promise<void> {
     );
   for (const held of heldIn(path))
     warn(`${held} may contain data that the cluster had lost before this backup was taken`);
+  // The files go first, because a task can be leased as soon as the last line is imported.
   const restore = { channel, export_id: backup.head.export_id, folder: join(path, "files") };
   // The import of the lines tells why the cluster refuses the files.
   const restored = await restoreFiles(restore, findings.hashes).catch((error: unknown) => {

@@ -116,6 +116,7 @@ export async function holdGenerationIfLost(
     if (is_comparable && !(await lacksDataOf(generation, last))) return;
     const held = join(folder, prefix + unnumbered(path));
     await rename(path, held);
+    // The new name is synced first, so that a power loss can't lose both.
     await flush(folder);
     await flush(dirname(path));
     const reason = is_comparable
@@ -182,6 +183,7 @@ export async function expire(
   await discardSpare(workspace);
   for (const path of expired(generations, days, latest.day, second)) {
     requireLease();
+    // Foreign entries leave before the rename, because a later run deletes the renamed directory without checking it.
     await rescueForeignEntries(path, BACKUP_LAYOUT);
     await discard(
       folder,
@@ -209,6 +211,7 @@ async function settleEviction(folder: string): Promise<boolean> {
 
 /** Deletes a generation that occupies `bytes`. Returns whether that space has been freed. */
 async function evict(folder: string, generation: string, bytes: number): Promise<boolean> {
+  // As with expiry, foreign entries must leave before the rename.
   await rescueForeignEntries(generation, BACKUP_LAYOUT);
   const before = freeBytes(folder);
   // We wait for all of the space but settle for half, because other programs write to the disk too.

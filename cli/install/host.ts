@@ -30,7 +30,8 @@
  * - An installed host has a single copy of its tokens, in its variables.json.
  * - A restored host is out of its clients' reach until the import is complete.
  * - An invited host never bootstraps a cluster.
- * - Without --force, no host is restarted while a working cluster needs it for its quorum.
+ * - Without --force, no host is restarted if that would cost a working cluster its quorum because another voter is unhealthy.
+ *   A cluster of one or two voters always pauses for a restart.
  */
 
 import { type PendingJoin, updateRecord } from "../hosts/record.ts";
@@ -128,7 +129,7 @@ function finishSteps(installation: Installation): readonly Step[] {
     if (options.backupTo !== undefined) steps.push(["Make a backup", () => backUpNow(machine, backup)]);
   }
   steps.push(["Flush the changes to disk", () => syncDisks(installation)]);
-  // The invitation goes last, because the same command needs it again after any earlier failure.
+  // Only the cleanup of old versions follows this, because the same command needs the invitation after any earlier failure.
   if (source.type === "invited")
     steps.push([`Delete the invitation in ${source.folder}`, () => removeInvitation(source.folder)]);
   return steps;
