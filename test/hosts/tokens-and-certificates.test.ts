@@ -13,6 +13,7 @@ import { createIdentity, type Identity } from "../../cli/system/x509.ts";
 import { troika } from "../cli/in-process.ts";
 import { endsWithUs } from "../support/children.ts";
 import { copyToMachine } from "../support/machines.ts";
+import { step } from "../support/named-step.ts";
 import { freePort } from "../support/ports.ts";
 
 const TROIKA = fileURLToPath(new URL("../../cli/troika.js", import.meta.url));
@@ -84,7 +85,7 @@ test("the cluster warns of a certificate for clients that ends soon", async () =
   await expect.poll(warnings, PATIENT).toContain(`expires on ${day}`);
 });
 
-test("a revoked token and its event stream end by the printed steps, without a restart", async () => {
+async function revokeByFile() {
   const stream = await ask("/events", "ci", { headers: { accept: "text/event-stream" } });
   const { errors } = await troika("token", "ci", "--revoke", "--file", variables);
   expect(errors).toContain(`hosts init hosts --variables ${variables}`);
@@ -96,9 +97,9 @@ test("a revoked token and its event stream end by the printed steps, without a r
   expect((await ask("/events", "ops", { method: "POST", body })).status).toBe(200);
   expect(await stream.text()).not.toContain("Secret");
   expect(said).not.toContain("restarted");
-});
+}
 
-test("a file that is half written or has no tokens changes nothing", async () => {
+async function damageFile() {
   const file = join(host, "variables.json");
   const whole = readFileSync(file, "utf8");
   for (const [text, reason] of [
@@ -110,6 +111,14 @@ test("a file that is half written or has no tokens changes nothing", async () =>
     expect([await statusFor("ops"), await statusFor("ci")]).toEqual([200, 401]);
   }
   writeFileSync(file, whole);
+}
+
+test("a running host follows its file of tokens", async () => {
+  await step(
+    "a revoked token and its event stream end by the printed steps, without a restart",
+    revokeByFile,
+  );
+  await step("a file that is half written or has no tokens changes nothing", damageFile);
 });
 
 test("a host says at its start which certificate has expired, and that it has no tokens", async () => {
