@@ -6,6 +6,8 @@ import { mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
+import { BUNDLES } from "../support/bundles.ts";
+import { directoryEndsWithUs, groupEndsWithUs, killGroup } from "../support/children.ts";
 import type { Killer, Mutation } from "./mutation.ts";
 
 export type Attempt =
@@ -17,6 +19,11 @@ export type Attempt =
 export interface Finding {
   readonly seed?: number;
   readonly invariant?: string;
+}
+
+interface Exit {
+  readonly code: number | null;
+  readonly output: string;
 }
 
 interface TestResult {
@@ -38,16 +45,32 @@ const FAULT_LIMIT_MS = 180_000;
 /** A run without a fault has the tests of many faults, and ends by itself. */
 const SOUND_LIMIT_MS = 1_800_000;
 
+/** Many tests mostly wait, so three runs keep two cores busy. */
+export const AT_ONCE = 3;
+/** Each run has ports of its own. A test that lost its port would seem to have found the fault. */
+const freePortBlocks = Array.from(
+  { length: AT_ONCE },
+  (_, nth) => Number(process.env.FIRST_PORT_BLOCK ?? 0) + nth,
+);
+
+/** The runs share the code that Node has compiled, and the Workers that have no fault. */
+const CACHES = {
+  NODE_COMPILE_CACHE: join(ROOT, "node_modules/.cache/node"),
+  [BUNDLES]: directoryEndsWithUs(mkdtempSync(join(tmpdir(), "troika-bundles-"))),
+};
+
 /** Runs Node in the project and returns its output. Throws if it does not end in time. */
-function node(args: readonly string[], mutation?: string): Promise<{ code: number | null; output: string }> {
-  const { MUTATION: _, ...environment } = process.env;
+function node(args: readonly string[], mutation?: string): Promise<Exit> {
+  const block = freePortBlocks.pop();
+  if (block === undefined) throw new Error(`more than ${AT_ONCE} runs at once`);
   const child = spawn(process.execPath, args, {
     cwd: ROOT,
-    env: { ...environment, ...(mutation !== undefined && { MUTATION: mutation }) },
+    env: { ...CACHES, ...process.env, FIRST_PORT_BLOCK: `${block}`, MUTATION: mutation },
     stdio: ["ignore", "pipe", "pipe"],
     // A process group, so that its workers end with it.
     detached: true,
   });
+  groupEndsWithUs(child);
   let output = "";
   for (const stream of [child.stdout, child.stderr]) {
     stream.setEncoding("utf8");
@@ -56,9 +79,9 @@ function node(args: readonly string[], mutation?: string): Promise<{ code: numbe
     });
   }
   const limit_ms = mutation === undefined && !args.includes("--mutation") ? SOUND_LIMIT_MS : FAULT_LIMIT_MS;
-  return new Promise((resolve, reject) => {
+  return new Promise<Exit>((resolve, reject) => {
     const limit = setTimeout(() => {
-      if (child.pid !== undefined) process.kill(-child.pid, "SIGKILL");
+      killGroup(child);
       reject(new Error(`no end within ${limit_ms / 1_000} s`));
     }, limit_ms);
     child.on("error", reject);
@@ -66,7 +89,7 @@ function node(args: readonly string[], mutation?: string): Promise<{ code: numbe
       clearTimeout(limit);
       resolve({ code, output });
     });
-  });
+  }).finally(() => freePortBlocks.push(block));
 }
 
 /** The tests of `files` whose full name matches `pattern`, if given. */
@@ -82,7 +105,7 @@ async function vitest(
       [
         "node_modules/vitest/vitest.mjs",
         "run",
-        ...["--config", "test/mutation/vitest.config.ts"],
+        ...["--config", "test/mutation/vitest.config.ts", "--configLoader", "native"],
         ...["--reporter", "json", "--outputFile", outcome],
         ...(pattern === undefined ? [] : ["--testNamePattern", pattern.source]),
         ...files,
@@ -109,8 +132,8 @@ export function patternOf(title: string): RegExp {
 export async function unsound(killers: readonly Killer[]): Promise<readonly string[]> {
   const tests = killers.filter((killer) => killer.type === "test");
   const titles = new RegExp(tests.map(({ title }) => patternOf(title).source).join("|"));
-  const halves = Map.groupBy(new Set(tests.map(({ file }) => file)), (_, nth) => nth % 2);
-  const results = (await Promise.all(Array.from(halves.values(), (files) => vitest(files, titles)))).flat();
+  const shares = Map.groupBy(new Set(tests.map(({ file }) => file)), (_, nth) => nth % AT_ONCE);
+  const results = (await Promise.all(Array.from(shares.values(), (files) => vitest(files, titles)))).flat();
   const complaints: string[] = [];
   for (const { file, title } of tests) {
     const found = (results.find(({ name }) => name.endsWith(`/${file}`))?.assertionResults ?? []).filter(

@@ -9,6 +9,7 @@ export function faultPlugins(): readonly Plugin[] {
   const { MUTATION } = process.env;
   if (MUTATION === undefined) return [];
   const mutation = mutationNamed(MUTATION);
+  if (!mutation.file.startsWith("src/")) return [];
   const file = join(import.meta.dirname, "../..", mutation.file);
   const contents = mutated(readFileSync(file, "utf8"), mutation);
   const setup: Plugin["setup"] = (building) =>

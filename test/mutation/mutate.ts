@@ -4,12 +4,10 @@
  * information only.
  */
 import { parseArgs } from "node:util";
-import { attempt, found, unsound } from "./attempts.ts";
+import { AT_ONCE, attempt, found, unsound } from "./attempts.ts";
 import { mutationNamed, mutations } from "./faults/index.ts";
 import type { Mutation } from "./mutation.ts";
 import { lineOf, type Row } from "./table.ts";
-
-const AT_ONCE = 2;
 
 const { values } = parseArgs({
   options: {

@@ -7,20 +7,22 @@ import { mutated } from "./mutation.ts";
 
 const ROOT = fileURLToPath(new URL("../../", import.meta.url));
 
-function fault(id: string): Plugin {
-  const mutation = mutationNamed(id);
-  return {
-    name: "fault",
-    enforce: "pre",
-    transform: (code, file) => (file === ROOT + mutation.file ? mutated(code, mutation) : undefined),
-  };
-}
-
 const { MUTATION } = process.env;
+const mutation = MUTATION === undefined ? undefined : mutationNamed(MUTATION);
+const isFaulty = (file: string): boolean => mutation !== undefined && file === ROOT + mutation.file;
+
+const fault: Plugin = {
+  name: "fault",
+  enforce: "pre",
+  transform: (code, file) => (mutation && isFaulty(file) ? mutated(code, mutation) : undefined),
+  // All runs share the transformed modules. The faulty one is neither read from that cache nor written to it.
+  configureVitest: ({ defineCacheKeyGenerator }) =>
+    defineCacheKeyGenerator(({ id }) => (isFaulty(id) ? false : undefined)),
+};
 
 export default defineConfig({
   root: ROOT,
-  plugins: MUTATION === undefined ? [] : [fault(MUTATION)],
+  plugins: [fault],
   test: {
     include: ["test/**/*.test.ts"],
     // With shorter limits than in the usual configuration, a slow test would seem to have found the fault.
@@ -30,7 +32,5 @@ export default defineConfig({
     maxWorkers: 1,
     // One failed test has found the fault.
     bail: MUTATION === undefined ? 0 : 1,
-    // The cache key does not include the fault.
-    fsModuleCache: false,
   },
 });

@@ -25,7 +25,7 @@ const workers = new Map<string, Promise<WorkerBundle>>();
 
 /**
  * The Worker, or one made around it: built once per process. Where a run of tests has a directory for it, each one is
- * built once in all of its processes.
+ * built once in all of its processes, unless it contains a fault.
  */
 export function bundleWorker(entry: URL = WORKER): Promise<WorkerBundle> {
   const path = fileURLToPath(entry);
@@ -35,7 +35,9 @@ export function bundleWorker(entry: URL = WORKER): Promise<WorkerBundle> {
 }
 
 async function bundledWorker(entry: string): Promise<WorkerBundle> {
-  const shared = process.env[BUNDLES] && join(process.env[BUNDLES], "workers");
+  const faults = faultPlugins();
+  const shared =
+    faults.length > 0 ? undefined : process.env[BUNDLES] && join(process.env[BUNDLES], "workers");
   const kept = shared && join(shared, hash("sha256", entry));
   const made = kept && (await readBundle(kept).catch(() => undefined));
   if (made) return made;
@@ -43,7 +45,7 @@ async function bundledWorker(entry: string): Promise<WorkerBundle> {
   const scratch = await mkdtemp(join(shared ?? tmpdir(), "troika-bundle-"));
   try {
     const outdir = join(scratch, "worker");
-    await buildWorker(entry, outdir, [], [...faultPlugins(), ...(shared ? [compact] : [])]);
+    await buildWorker(entry, outdir, [], shared ? [compact] : faults);
     const bundle = await readBundle(outdir);
     // A rename is atomic. If another process has already written the file, that file stays.
     if (kept) await rename(outdir, kept).catch(() => undefined);
